@@ -84,10 +84,18 @@ export type BackupCommand =
   | ({ readonly kind: 'list-locks' } & InRepository)
   /** Removes the locks. Without `all`, it does so only if each one belongs to an ended process of this node. */
   | ({ readonly kind: 'unlock-repository'; readonly all: boolean } & InRepository)
+  /** Answers with an AnonymousVolume for each one that has data and that a running task can write to. */
+  | { readonly kind: 'list-anonymous-volumes' }
   /** Deletes the local copies that `store-volumes` has left for the next run, except those of the volumes with these names. */
   | { readonly kind: 'trim-local-copies'; readonly keep: readonly string[] }
 
 export type BackupCommandOf<K extends BackupCommand['kind']> = Extract<BackupCommand, { kind: K }>
+
+export interface AnonymousVolume {
+  readonly taskId: string
+  /** where the task mounts it */
+  readonly path: string
+}
 
 export interface OpenedRepository {
   readonly id: string

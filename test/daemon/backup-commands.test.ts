@@ -129,6 +129,15 @@ t.test('a run says what it has stored, and ls lists it', async (t) => {
   t.match(await backup('ls -q blog'), { exitCode: 0, stdout: /^$/, stderr: 'No snapshot belongs to' })
 })
 
+t.test('a run that finds snapshots missing stores all again, and exits with 1', async (t) => {
+  nodes.snapshots.length = 0
+  t.match(await backup('run'), {
+    exitCode: 1,
+    stdout: /^LOST: the repository no longer has the last snapshot of .*shop_data\na2\/shop_data: snapshot /,
+    stderr: 'earlier snapshots are lost',
+  })
+})
+
 t.test('a run that fails exits with 1, and says why', async (t) => {
   failing('store-volumes', 'REPOSITORY_FULL', 'the store is full')
   t.match(await backup('run'), {

@@ -8,7 +8,7 @@ import { parseSnapshot, tagsOf } from '../../src/api/backups/snapshot-tags.ts'
 import type { NodeCommand } from '../../src/api/node-command.ts'
 import type { Volume } from '../../src/api/objects.ts'
 import type { StatusJson } from '../../src/api/observe/problems.ts'
-import type { Labels } from '../../src/api/spec.ts'
+import type { Labels, MountSpec, ServiceSpec } from '../../src/api/spec.ts'
 import { STACK_LABEL } from '../../src/api/stack-plan.ts'
 import type { Tunnel } from '../../src/api/tunnel.ts'
 import { atOnce } from '../../src/lib/async/slices.ts'
@@ -17,6 +17,7 @@ import type { Clock } from '../../src/lib/time/clock.ts'
 import { BackupRunner } from '../../src/manager/backups/backup-runner.ts'
 import { duePart, PARTS } from '../../src/manager/backups/read-back.ts'
 import { changeRepository, requireRepository } from '../../src/manager/backups/repository.ts'
+import { runsJson } from '../../src/manager/control/backups/runs.ts'
 import { Links } from '../../src/manager/links/links.ts'
 import { NodeCommands, type OpenCommand } from '../../src/manager/links/node-commands.ts'
 import { clusterStatus } from '../../src/manager/problems/find-problems.ts'
@@ -45,14 +46,14 @@ class BackedUp extends NodeCommands {
   readonly sent: NodeCommand[] = []
   before: (command: NodeCommand) => unknown = () => undefined
   aheadMs = 0
-  readonly #restic: SimulatedBackups
+  readonly restic: SimulatedBackups
 
   constructor(c: SmallCluster) {
     const { clock } = c
     super(() => Promise.reject(new Error('no tunnel is needed')), clock)
     this.c = c
     this.disk = new SimulatedVolumes(new SimulatedEngine({ clock, description: {} }), clock, random)
-    this.#restic = new SimulatedBackups({ host: 'n1', repository: this.repository, volumes: this.disk, clock, random })
+    this.restic = new SimulatedBackups({ host: 'n1', repository: this.repository, volumes: this.disk, clock, random })
   }
 
   static async start(t: Test, hasRepository = true): Promise<BackedUp> {
@@ -123,6 +124,18 @@ class BackedUp extends NodeCommands {
     return this.run!
   }
 
+  /** Removes snapshots behind the cluster's back. */
+  lose(name?: string): void {
+    for (const [id, listed] of this.repository.snapshots) {
+      const one = parseSnapshot(listed)
+      if (!name || (one?.kind === 'volume' && one.name === name)) this.repository.snapshots.delete(id)
+    }
+  }
+
+  hints(view?: StoreView): readonly string[] {
+    return this.status(view).Hints?.map(({ Summary }) => Summary) ?? []
+  }
+
   get run(): BackupRun | undefined {
     return requireRepository(this.c.store).run
   }
@@ -150,7 +163,7 @@ class BackedUp extends NodeCommands {
     this.sent.push(command)
     await this.before(command)
     const tunnel = new PassThrough()
-    const done = applyBackupCommand(this.#restic, command as BackupCommand, tunnel as unknown as Tunnel, signal)
+    const done = applyBackupCommand(this.restic, command as BackupCommand, tunnel as unknown as Tunnel, signal)
       .then((result) => ({ kind: 'done', result }))
       .finally(() => tunnel.end())
     return talk({ tunnel, expect: () => done } as unknown as OpenCommand)
@@ -313,4 +326,111 @@ t.test('volumes without a backup get a hint, and are no problem', async (t) => {
   t.same(hints(), ['2 volumes have no backup yet: blog_data, shop_data', uncovered])
   await shop.daily()
   t.same(hints(), [uncovered])
+})
+
+const LOST = 'critical backup: the repository has lost snapshots'
+
+t.test('the loss of the last snapshots is a problem for a week, and `status` no longer names them', async (t) => {
+  const shop = await BackedUp.start(t)
+  await shop.daily(2)
+  shop.lose()
+  const data = shop.disk.volumes.get('shop_data')!
+  shop.disk.volumes.delete('shop_data')
+  t.match(await shop.daily(), { number: 3 })
+  const loss = "the repository no longer has the last snapshot of the cluster's state, shop_data"
+  t.equal(runsJson(shop.c.store).Run?.Loss, loss)
+  t.match(shop.status().Problems, [{ Cause: loss }, { Cause: /^the repository no longer has the last snapshot; / }])
+  shop.disk.volumes.set('shop_data', data)
+  t.match(await shop.daily(), { hasFailed: false })
+  t.same([shop.problems(), shop.problems(7 * DAY_MS), runsJson(shop.c.store).Run?.Loss], [[LOST], [], undefined])
+})
+
+t.test('one volume’s lost snapshot is noticed, unless the volume has opted out', async (t) => {
+  const shop = await BackedUp.start(t)
+  await shop.addVolume('cache')
+  await shop.daily()
+  await shop.changeVolume('cache', { spec: { Name: 'cache', Labels: { 'io.swarmctl.backup': 'false' } } })
+  shop.lose('cache')
+  await shop.daily()
+  t.same([shop.problems(), shop.c.store.get('volume', 'cache')?.backup?.stored], [[], undefined])
+  shop.lose('shop_data')
+  await shop.daily()
+  t.same(shop.problems(), [LOST])
+})
+
+t.test('a cluster that is restored to an earlier state takes no pruned snapshot for lost', async (t) => {
+  const shop = await BackedUp.start(t)
+  const { store, log, clock } = shop.c
+  await shop.daily()
+  const [{ backup }, { stateRun }] = [store.get('volume', 'shop_data')!, requireRepository(store)]
+  await shop.daily(8)
+  t.notOk(shop.repository.snapshots.has(backup!.stored!.snapshotId))
+  await shop.changeVolume('shop_data', { backup })
+  await clock.wait(
+    changeRepository({ view: store, proposer: log }, () => ({ stateRun })),
+    MINUTE_MS,
+    'the change',
+  )
+  await shop.daily()
+  t.same(shop.problems(), [])
+})
+
+t.test('a volume that is empty, or has become so, gets a hint', async (t) => {
+  const shop = await BackedUp.start(t)
+  await shop.addVolume('unused')
+  shop.disk.volumes.get('unused')!.writes.length = 0
+  await shop.daily()
+  const { writes } = shop.disk.volumes.get('shop_data')!
+  const removed = writes.splice(0)
+  await shop.daily(2)
+  const unused = '1 volume has no data in the last backup: unused'
+  t.same(shop.hints(), ['1 volume has become empty since an earlier backup: shop_data', unused])
+  t.match(runsJson(shop.c.store).Run?.Volumes, [{ Snapshot: { IsEmptied: true } }, { Snapshot: { SizeBytes: 0 } }])
+  writes.push(...removed)
+  await shop.daily()
+  t.same([shop.hints(), shop.problems()], [[unused], []])
+})
+
+t.test('a run and the hints name all that a service writes outside the stored volumes', async (t) => {
+  const shop = await BackedUp.start(t)
+  const { c } = shop
+  const ofType = (type: string) => ({ DriverConfig: { Name: 'local', Options: { type, device: ':/x' } } })
+  const optedOut = { Labels: { 'io.swarmctl.backup': 'false' } }
+  const Mounts: readonly MountSpec[] = [
+    { Type: 'bind', Source: '/srv/uploads', Target: '/a' },
+    { Type: 'bind', Source: '/srv/{{.Node.Hostname}}', Target: '/b' },
+    { Type: 'bind', Source: '/etc/shop', Target: '/c', ReadOnly: true },
+    { Type: 'bind', Source: '/var/run/docker.sock', Target: '/d' },
+    { Type: 'volume', Source: 'nfs', Target: '/e', VolumeOptions: ofType('nfs') },
+    { Type: 'volume', Source: 'nfs_cache', Target: '/f', VolumeOptions: { ...ofType('nfs'), ...optedOut } },
+    { Type: 'volume', Source: 'memory', Target: '/g', VolumeOptions: ofType('tmpfs') },
+    { Type: 'volume', Target: '/cache', VolumeOptions: optedOut },
+  ]
+  const spec = (more: readonly MountSpec[]): ServiceSpec => ({
+    Name: 'db',
+    Labels: { [STACK_LABEL]: 'shop' },
+    Mode: { Replicated: { Replicas: 1 } },
+    TaskTemplate: { ContainerSpec: { Image: 'ok', Mounts: [...Mounts, ...more] } },
+  })
+  await c.create('db', spec([]))
+  await c.untilRunning('db', 1)
+  const taskId = c.running('db')[0]!.id
+  shop.restic.anonymous = ['/data', '/cache'].map((path) => ({ taskId, path }))
+  await shop.daily()
+  t.same(
+    runsJson(c.store).Run?.Volumes.flatMap(({ Name, State }) => (State === 'skipped' ? Name : [])),
+    ['/srv/uploads', '/srv/{{.Node.Hostname}}', 'db:/data', 'nfs'],
+  )
+  const hints = [
+    '1 anonymous volume has data that is in no backup: db:/data',
+    '1 volume has storage that backups cannot include: nfs',
+    '2 bind mounts have no backup: /srv/uploads, /srv/{{.Node.Hostname}}',
+  ]
+  const seenBy = (stack: string) => shop.hints(scopedView(c.store, { role: 'deployer', stacks: [stack] }))
+  t.same([shop.hints(), seenBy('shop'), seenBy('blog')], [hints, hints, []])
+  shop.before = ({ kind }) => kind === 'list-anonymous-volumes' && Promise.reject(new Error('no answer'))
+  await shop.daily()
+  t.same(shop.hints(), hints)
+  await c.write([updateTo({ ...c.store.get('service', 'db')!, spec: spec([{ Type: 'tmpfs', Target: '/data/' }]) })])
+  t.same(shop.hints(), hints.slice(1))
 })

@@ -12,7 +12,7 @@ import { snapshotsJson } from '../../src/manager/control/backups/snapshots.ts'
 import { clusterEvent } from '../../src/manager/control/events/events.ts'
 import { useVolume } from '../../src/manager/control/volumes/volume-choice.ts'
 import { removeVolume } from '../../src/manager/control/volumes/volume-maintenance.ts'
-import { moveVolume } from '../../src/manager/control/volumes/volumes.ts'
+import { moveVolume, volumeRenderer } from '../../src/manager/control/volumes/volumes.ts'
 import { newHistory } from '../../src/manager/membership/new-history.ts'
 import { updateTo } from '../../src/manager/store/types.ts'
 import { updated } from '../../src/manager/volumes/binding.ts'
@@ -370,6 +370,58 @@ t.test('--to restores beside the volume, touches no task, and overwrites nothing
   t.same([r.marks('n1', 'shop_old'), c.running('shop_db')[0]?.id], ['a@n1 b@n1', before?.id])
   t.match(record(c, 'n1', 'shop_old'), { slots: [], rivals: undefined, spec: { Labels: { [STACK_LABEL]: 'shop' } } })
   t.match(await r.begin({ Name: 'shop_data', To: 'shop_old' }), { State: 'done' })
+})
+
+const restoredJson = (r: RestoreCluster, nodeId = 'n1') =>
+  volumeRenderer(r.c.store, () => undefined, 0)(data(r, nodeId)).Restored
+
+t.test('a restore names the replaced data as soon as it ends, and only if there was any', async (t) => {
+  const { r, c, between } = await start(t)
+  r.before = (_, { kind }) => kind === 'list' && data(r).restored && new Promise(() => {})
+  await r.restore({ Name: 'shop' })
+  t.same(
+    [restoredJson(r)?.Replaced, restoredJson(r)?.KeptAs],
+    [{ Node: 'n1', Name: data(r).restored?.keptAs }, undefined],
+  )
+  r.before = () => undefined
+  r.elect()
+  await c.scale('shop_db', 0)
+  await c.clock.advance(30_000)
+  r.disk('n1').volumes.get('shop_data')!.writes.length = 0
+  t.match(await r.restore({ Name: 'shop', At: between }), { State: 'begun' })
+  t.equal(restoredJson(r)?.Replaced, undefined)
+})
+
+t.test('a restore warns if it takes the data of a volume that was created again, or an empty snapshot', async (t) => {
+  const { r, c, second } = await start(t)
+  const notes = async (more = {}) => (await r.begin({ Name: 'shop', DryRun: true, ...more })).Notes
+  const older = `--at ${second[0]!.slice(0, 8)}`
+  t.same(await notes(), [])
+  await r.backUp('c', () => ({ sizeBytes: 0, isEmpty: true }))
+  t.match(await notes(), [new RegExp(`n1/shop_data is empty.*${older}`)])
+  await removeService(r, 'shop_db')
+  await removeVolumes(r)
+  await c.create('again', { ...service([DATA], 'node.id==n2'), Name: 'shop_db' })
+  const [fresh] = await r.backUp('fresh')
+  t.match(await notes(), [new RegExp(`n2/shop_data was created again.*${older}`)])
+  t.same(await notes({ Snapshot: fresh }), [])
+  await r.restore({ Name: 'shop', Snapshot: second[0]! })
+  t.equal(r.marks('n2', 'shop_data'), 'a@n1 b@n1')
+})
+
+t.test('a stack’s restore does not bring back a removed volume that no service uses', async (t) => {
+  const { r, c } = await start(t)
+  await r.restore({ Name: 'shop_data', To: 'shop_old' })
+  await r.backUp('c', () => ({ stack: 'shop' }))
+  await r.request((context) => removeVolume(context, record(c, 'n1', 'shop_old').id, true))
+  const { Volumes, Notes } = await r.begin({ Name: 'shop', DryRun: true })
+  t.same(
+    Volumes.map(({ Name }) => Name),
+    ['n1/shop_data'],
+  )
+  t.match(Notes, [/^shop_old was removed/])
+  const listed = await r.request((context) => snapshotsJson(context, 'n1/shop_data'))
+  t.equal(listed.length, 3)
 })
 
 t.test('a deployer lists and restores his own stack’s data, and nothing else', async (t) => {

@@ -149,6 +149,23 @@ t.test('a store that refuses deletions causes no failure and no problem', LONG, 
   t.match(await lab.swarmctl('status'), /^No problems\./)
 })
 
+t.test('data in an anonymous volume is named, and so is the loss of all snapshots', LONG, async (t) => {
+  const flags = '--no-resolve-image --init --label io.swarmctl.pull-policy=never --constraint node.hostname==n2'
+  const mounts = '--mount src=outer,dst=/db --mount dst=/db/data --mount dst=/unused'
+  await lab.swarmctl(`service create --detach --name db ${flags} ${mounts} busybox sleep 1d`)
+  await lab.runningOn('db', lab.host('n2'))
+  await lab.swarmctl('exec db.1 -- sh -c', 'echo row >/db/data/table')
+  await lab.swarmctl('backup init', ...store.args)
+  const lacking = 'The backup has ended, but it leaves out n2/db:/db/data; it has found no data in n2/outer.\n'
+  t.match(await lab.swarmctl('backup run'), lacking)
+  t.match(await lab.swarmctl('status'), /^No problems\..*no backup: db:\/db\/data\n.*the last backup: outer\n/s)
+  for (const name of namesIn('snapshots')) rmSync(join(data, 'snapshots', name))
+  t.match(await n1.swarmctl(['backup', 'run']), { code: 1, stdout: /^LOST: .* state, files, outer\n/ })
+  t.match(await n1.swarmctl(['status']), { code: 1, stdout: /^CRITICAL +the repository has lost snapshots/ })
+  await lab.swarmctl('backup init', ...store.args)
+  t.match(await lab.swarmctl('status'), /^No problems\./)
+})
+
 /** restic gives each pack to a part by the first byte of its id. A foreign backup adds packs until one belongs to the first part. */
 async function packInFirstPart(): Promise<string> {
   for (;;) {

@@ -42,12 +42,15 @@ export interface RunJson {
   readonly Failed: boolean
   /** why the run could store nothing */
   readonly Error?: string
+  /** which earlier snapshots the run has found missing */
+  readonly Loss?: string
   readonly Volumes: readonly RunVolumeJson[]
   /** the steps that have ended */
   readonly Steps: readonly { readonly Name: StepName; readonly Failed: boolean; readonly Message: string }[]
 }
 
 export interface RunVolumeJson {
+  /** a volume's name, the source of a bind mount, or `service:path` for an anonymous volume */
   readonly Name: string
   readonly Node: string
   /** `skipped` is no failure: backups cannot cover the volume, or it is being restored. */
@@ -59,6 +62,8 @@ export interface RunVolumeJson {
     readonly SizeBytes: number
     readonly AddedBytes: number
     readonly PauseMs: number
+    /** whether the snapshot is empty, and an earlier one was not */
+    readonly IsEmptied?: true
   }
 }
 

@@ -25,6 +25,12 @@ export interface RepositoryRecord {
   readonly setAt?: string | undefined
   /** when the last run ended that has stored the state */
   readonly stateStoredAt?: string | undefined
+  /** the number of the last run that has stored the state */
+  readonly stateRun?: number | undefined
+  /** The last time that a run has found snapshots missing. `backup init` clears it. */
+  readonly loss?: { readonly runId: string; readonly message: string; readonly at: string } | undefined
+  /** what the nodes have reported at the start of the last run */
+  readonly anonymous?: readonly AnonymousData[] | undefined
   /** What has failed, apart from volumes, in the last run that has ended. It lasts while the next one tries again. */
   readonly failure?: RunFailure | undefined
   /** the last check of the repository that came to a result */
@@ -34,6 +40,13 @@ export interface RepositoryRecord {
   readonly images?: readonly StoredImage[] | undefined
   /** Set in a cluster that `backup recover` has made. */
   readonly recovery?: Recovery | undefined
+}
+
+/** A path in a service's containers at which an anonymous volume has data. */
+export interface AnonymousData {
+  readonly serviceId: string
+  readonly nodeId: string
+  readonly path: string
 }
 
 /** What a run does after the volumes, in this order. */
@@ -89,6 +102,8 @@ export interface VolumeBackup {
   /** restic's id of the repository */
   readonly repositoryId: string
   readonly stored?: StoredVolume | undefined
+  /** Set instead of `stored` if the repository no longer has that snapshot. */
+  readonly isLost?: true | undefined
   /** Set if the last attempt has failed. */
   readonly failure?: { readonly runId: string; readonly message: string; readonly at: string } | undefined
 }
@@ -102,6 +117,8 @@ export interface StoredVolume {
   /** The store's index before the volume was read: the snapshot has what tasks had written by then. */
   readonly index: number
   readonly sizeBytes: number
+  /** Set if the snapshot is empty, and an earlier one was not. */
+  readonly isEmptied?: true | undefined
   /** by how much the repository has grown */
   readonly addedBytes: number
   readonly pauseMs: number

@@ -57,6 +57,8 @@ export interface VolumeJson {
     readonly TakenAt: string
     readonly At: string
     readonly KeptAs?: string
+    /** where the restore has left the replaced data, even if no node reports it now; absent if there was none */
+    readonly Replaced?: { readonly Node: string; readonly Name: string }
   }
   readonly Transfer?: TransferJson
   /** set while a task that will use the volume again is not running yet */

@@ -18,6 +18,8 @@ export interface VolumeRestore {
   readonly preferredNodeId?: string | undefined
   /** `downloaded`: the target has the snapshot. `stopped`: in addition, nothing uses the volume any more. */
   readonly reached?: 'downloaded' | 'stopped' | undefined
+  /** whether the target had data under the volume's name when the tasks had stopped */
+  readonly replacesData?: boolean | undefined
   /** how often the download has failed; it is repeated only if the volume has no data to run on */
   readonly failures?: number | undefined
   /** Set if the snapshot only stands in for lost data. The restore is cancelled if that data, which is newer, is found on a node. */
@@ -31,6 +33,8 @@ export interface VolumeRestored extends Pick<VolumeRestore, 'id' | 'snapshotId' 
   readonly stamp: string
   /** the name of the kept volume with the replaced data, if there was any */
   readonly keptAs: string
+  /** the node that has the replaced data; undefined if there was none */
+  readonly keptOn?: string | undefined
   /** Copies up to this generation have the replaced data. */
   readonly generation: number
 }

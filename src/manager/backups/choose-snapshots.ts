@@ -1,8 +1,10 @@
 // Chooses the snapshots for `swarmctl backup restore`. They all come from one run, and none is later than the wanted time. Pure.
 
 import type { Volume } from '../../api/objects.ts'
+import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { groupBy } from '../../lib/collections/group-by.ts'
 import { CodedError } from '../../lib/errors.ts'
+import { bytesSize } from '../../lib/go-text/units.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import { someOf } from '../../lib/text/some-of.ts'
 import { formatTime } from '../../lib/time/clock.ts'
@@ -50,11 +52,19 @@ export function chooseSnapshots(view: StoreView, snapshots: readonly VolumeSnaps
     throw new CodedError('AMBIGUOUS', `${name} is a stack and a volume: use --stack, or write NODE/${name}`)
   if (isStack && isBeside) throw new CodedError('INVALID_PARAMETER', `--to takes one volume, and ${name} is a stack`)
   const own = runs.map((run) => run.filter(isStack ? ofStack : ofVolume))
-  const { at, notes } = chooseRun(view, own, wanted)
+  const { at, notes: ofRun } = chooseRun(view, own, wanted)
   // An id selects one replica's volume, or the run of a whole stack.
-  const chosen = own[at]!.filter(({ snapshot }) => isStack || snapshot.id.startsWith(wanted.idPrefix))
+  const named = own[at]!.filter(({ snapshot }) => isStack || snapshot.id.startsWith(wanted.idPrefix))
+  const isNeeded = (match: Match): boolean => !isStack || !isDiscarded(view, match)
+  const chosen = named.some(isNeeded) ? named.filter(isNeeded) : named
+  const earlier = wanted.idPrefix === '' ? own.slice(at + 1).flat() : []
+  const notes = [
+    ...ofRun,
+    ...chosen.flatMap((match) => otherDataNote(view, match, earlier)),
+    ...named.filter((match) => !chosen.includes(match)).map(discardedNote),
+  ]
   if (isBeside) return { matches: [onlyOne(view, chosen, name)], notes }
-  const together = runs[at]!.filter(({ snapshot }) =>
+  const together = runs[at]!.filter((match) => chosen.includes(match) || isNeeded(match)).filter(({ snapshot }) =>
     chosen.some((one) => one.snapshot.timeMs === snapshot.timeMs && one.snapshot.node === snapshot.node),
   )
   const homeless = together.filter((match) => isHomeless(view, match))
@@ -62,7 +72,9 @@ export function chooseSnapshots(view: StoreView, snapshots: readonly VolumeSnaps
   if (!chosen.some((match) => matches.includes(match))) throw new CodedError('CONFLICT', homelessText(chosen[0]!))
   const added = matches.filter((match) => !chosen.includes(match))
   const isWhole = isStack || wanted.idPrefix === ''
-  const left = isWhole ? unmatched(view, matches, own[at + 1] ?? [], isStack ? ofStack : ofVolume) : []
+  const left = isWhole
+    ? unmatched(view, matches, (own[at + 1] ?? []).filter(isNeeded), isStack ? ofStack : ofVolume)
+    : []
   return {
     matches: matches.toSorted((a, b) => compareText(labelOf(view, a), labelOf(view, b))),
     notes: [
@@ -148,6 +160,45 @@ function unmatched(
     .flatMap((match) => (match.volume ? [] : match.snapshot.name))
     .filter((name) => !matches.some((match) => match.snapshot.name === name))
   return [...present.map((volume) => volumeReference(view, volume)), ...new Set(removed)].sort(compareText)
+}
+
+/**
+ * Names the last snapshot with other data, if the chosen one is empty or was taken after the volume was created again. That is often the
+ * data that the user wants back.
+ * @param earlier the newest first
+ */
+function otherDataNote(view: StoreView, match: Match, earlier: readonly Match[]): readonly string[] {
+  const { snapshot, volume } = match
+  const isPredecessor = ({ snapshot: { name, stack, slot, node }, volume: its }: Match): boolean =>
+    its
+      ? its === volume
+      : name === snapshot.name &&
+        stack === snapshot.stack &&
+        slot === snapshot.slot &&
+        (slot > 0 || node === snapshot.node)
+  const other = earlier
+    .filter(isPredecessor)
+    .map((one) => one.snapshot)
+    .find(({ line, sizeBytes }) => sizeBytes > 0 && (snapshot.sizeBytes === 0 || line !== snapshot.line))
+  if (!other) return []
+  const label = labelOf(view, match)
+  const fact =
+    other.line === snapshot.line
+      ? `The snapshot of ${label} is empty. The last one with data`
+      : `${label} was created again, and this snapshot has only the new data. The last one of the former data`
+  return [
+    `WARNING: ${fact} is from ${timeText(other.timeMs)}, ${bytesSize(other.sizeBytes)}: \`--at ${other.id.slice(0, 8)}\` takes it.`,
+  ]
+}
+
+/** Whether the snapshot is of a removed volume that its stack runs without, such as one that `--to` has made. */
+function isDiscarded(view: StoreView, { snapshot: { name, stack, service }, volume }: Match): boolean {
+  if (volume || service !== '' || view.servicesMounting(name).length > 0) return false
+  return view.list('service').some(({ spec }) => spec.Labels?.[STACK_LABEL] === stack)
+}
+
+function discardedNote({ snapshot: { name } }: Match): string {
+  return `${name} was removed, and no service uses it: \`swarmctl backup restore ${name}\` brings it back.`
 }
 
 /** Whether the snapshot's volume is gone, and other data has its name now. */

@@ -8,6 +8,7 @@ import {
   type StepName,
   type StepResult,
 } from '../../api/backups/records.ts'
+import type { Snapshot } from '../../api/backups/snapshot-tags.ts'
 import type { Volume } from '../../api/objects.ts'
 import { backoffMs } from '../../lib/async/backoff.ts'
 import { assert, errorCode, errorMessage } from '../../lib/errors.ts'
@@ -16,9 +17,11 @@ import type { Surveyor } from '../volumes/surveyor.ts'
 import type { VolumeKeeper } from '../volumes/volume-keeper.ts'
 import { nodeName } from '../volumes/volume-texts.ts'
 import type { VolumeGroup } from '../volumes/volume-users.ts'
+import { findAnonymousData } from './anonymous-volumes.ts'
 import { eachNode } from './each-node.ts'
 import { listSnapshots } from './list-snapshots.ts'
 import { trimLocalCopies } from './local-copies.ts'
+import { recordLostSnapshots } from './lost-snapshots.ts'
 import { changeRepository, requireRepository } from './repository.ts'
 import type { RUN_STEPS, StepContext } from './run-steps.ts'
 import { removeStaleLocks } from './stale-locks.ts'
@@ -100,18 +103,21 @@ export class Run {
   async #begin(): Promise<void> {
     const context = this.#context()
     const { view, surveyor } = this.#options
-    let number: number
+    let listed: readonly Snapshot[]
     try {
-      number = ((await listSnapshots(context, context.repository)).at(-1)?.number ?? 0) + 1
+      listed = await listSnapshots(context, context.repository)
       await removeStaleLocks(context)
     } catch (error) {
       if (!(await this.#isRepeated('begin', error))) await this.#end(errorMessage(error))
       return
     }
+    await recordLostSnapshots(context, listed)
     // The volumes of a stack that was deployed a moment ago are not reported yet.
     await eachNode(view.list('node'), ({ id }) => surveyor.catchUp(id, this.#signal))
     await trimLocalCopies(context)
-    await this.#change(() => ({ number }))
+    const anonymous = await findAnonymousData(context)
+    const number = Math.max(listed.at(-1)?.number ?? 0, context.repository.stateRun ?? 0) + 1
+    await changeRepository(this.#options, () => ({ anonymous, run: { ...this.#context().run, number } }))
   }
 
   async #end(error?: string): Promise<void> {
@@ -122,7 +128,7 @@ export class Run {
       return {
         run: { ...run, endedAt, hasFailed, ...(error && { error }) },
         ...(!hasFailed && { succeededAt: endedAt }),
-        ...(run.steps.state?.hasFailed === false && { stateStoredAt: endedAt }),
+        ...(run.steps.state?.hasFailed === false && { stateStoredAt: endedAt, stateRun: run.number }),
         failure: failureOf(run, error, endedAt),
       }
     })

@@ -30,9 +30,12 @@ export async function storeVolumes(context: StepContext, group: VolumeGroup): Pr
     volumes: group.map((volume) => toStore(view, volume)),
     maxPauseMs: Math.max(...settings.map(({ maxPauseMs }) => maxPauseMs)),
   })
-  await record(context, group, (_, at) => {
+  await record(context, group, (volume, at) => {
     const { snapshotId, timeMs, sizeBytes, addedBytes } = snapshots[at]!
-    return { stored: { runId: run.id, snapshotId, takenAt: formatTime(timeMs), index, sizeBytes, addedBytes, pauseMs } }
+    const last = backupOf(view, volume)?.stored
+    const isEmptied = sizeBytes === 0 && last !== undefined && (last.sizeBytes > 0 || last.isEmptied)
+    const stored = { runId: run.id, snapshotId, takenAt: formatTime(timeMs), index, sizeBytes, addedBytes, pauseMs }
+    return { stored: { ...stored, ...(isEmptied && { isEmptied }) } }
   })
   log.info({ volumes: group.map(({ spec }) => spec.Name), nodeId: group[0].nodeId, pauseMs }, 'volumes backed up')
 }
@@ -41,7 +44,7 @@ export async function storeVolumes(context: StepContext, group: VolumeGroup): Pr
 export async function failVolumes(context: StepContext, group: VolumeGroup, message: string): Promise<void> {
   const { view, run, clock, log } = context
   const failure = { runId: run.id, message, at: formatTime(clock.wallMs()) }
-  await record(context, group, (volume) => ({ stored: backupOf(view, volume)?.stored, failure }))
+  await record(context, group, (volume) => ({ ...backupOf(view, volume), failure }))
   const volumes = group.map(({ spec }) => spec.Name)
   log.warn({ volumes, nodeId: group[0].nodeId, err: message }, 'could not back up volumes')
 }

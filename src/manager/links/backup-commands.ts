@@ -2,6 +2,7 @@
 // api/backup-commands.ts need only `NodeCommands.call`.
 
 import type {
+  AnonymousVolume,
   BackupCommand,
   BackupCommandOf,
   OpenedRepository,
@@ -11,10 +12,12 @@ import type {
 import { parseSnapshot, SNAPSHOT_ID, type Snapshot } from '../../api/backups/snapshot-tags.ts'
 import type { Progress } from '../../api/volumes/commands.ts'
 import { CodedError } from '../../lib/errors.ts'
+import { printable } from '../../lib/text/escape-units.ts'
 import type { NodeCommands } from './node-commands.ts'
 
 const MAX_LIST_BYTES = 128 * 1024 * 1024
 const MAX_LOCKS = 100_000
+const MAX_PATH_LENGTH = 255
 
 type Fields<K extends BackupCommand['kind']> = Omit<BackupCommandOf<K>, 'kind'>
 
@@ -86,6 +89,16 @@ export class BackupCommands {
     const ids = await this.#call({ kind: 'list-locks', ...fields })
     if (!Array.isArray(ids) || ids.length > MAX_LOCKS || !ids.every(isId)) throw malformed()
     return ids
+  }
+
+  async anonymousVolumes(): Promise<readonly AnonymousVolume[]> {
+    const listed = await this.#call({ kind: 'list-anonymous-volumes' })
+    if (!Array.isArray(listed)) throw malformed()
+    return listed.map((one: unknown) => {
+      const { taskId, path } = (one ?? {}) as AnonymousVolume
+      if (typeof taskId !== 'string' || typeof path !== 'string') throw malformed()
+      return { taskId, path: printable(path).slice(0, MAX_PATH_LENGTH) }
+    })
   }
 
   #call(command: BackupCommand): Promise<unknown> {

@@ -1,6 +1,6 @@
 // Backups to the repository that are overdue, have failed or cannot be read, and volumes that have no backup.
 
-import type { RunFailure } from '../../api/backups/records.ts'
+import type { RunFailure, VolumeBackup } from '../../api/backups/records.ts'
 import type { Recovery } from '../../api/backups/recovery.ts'
 import { hasFeature } from '../../api/feature-levels.ts'
 import type { Repository, Volume } from '../../api/objects.ts'
@@ -10,10 +10,12 @@ import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { countText } from '../../lib/text/count-text.ts'
 import { someOf } from '../../lib/text/some-of.ts'
 import { formatTime, parseTime } from '../../lib/time/clock.ts'
-import { coverageOf } from '../backups/coverage.ts'
+import { type Coverage, coverageOf } from '../backups/coverage.ts'
 import { backupOf, repositoryOf } from '../backups/repository.ts'
+import { type UnstoredMount, unstoredMounts } from '../backups/unstored-mounts.ts'
 import { backupTiming } from '../cron/backup-timing.ts'
 import { nextDueMs } from '../cron/due-times.ts'
+import { ageMs } from '../loop/waits.ts'
 import { wholeView } from '../rbac/scoped-view.ts'
 import { withoutValues } from '../rbac/shown-texts.ts'
 import type { StoreView } from '../store/types.ts'
@@ -23,6 +25,9 @@ import { command, type Finding, VIEWER } from './problem.ts'
 
 /** How long after its due time a backup may still be missing. The first one of a large volume takes hours. */
 const OVERDUE_MS = 12 * 3_600_000
+
+/** The next run stores all again within minutes, so a loss that ended with it would go unseen. */
+const LOSS_SHOWN_MS = 7 * 24 * 3_600_000
 
 const NAMED = 3
 
@@ -40,31 +45,36 @@ export function backupProblems(view: StoreView, nowMs: number): readonly Problem
   const repository = repositoryOf(whole)
   if (!repository || repository.recovery?.isRehearsal) return []
   const timing = backupTiming(whole.cluster()?.spec.Labels)
-  const { setAt, recovery, stateStoredAt } = repository
+  const { setAt, recovery, stateStoredAt, loss } = repository
   /** The due time that has been missed, if nothing was stored after any of these times. */
   const missedAt = (...times: readonly (string | undefined)[]): string | undefined => {
     const lastMs = Math.max(...[setAt, recovery?.at, ...times].map((time) => (time ? parseTime(time) : 0)))
     const dueMs = timing && nowMs - lastMs > OVERDUE_MS ? nextDueMs(timing, lastMs) : undefined
     return dueMs !== undefined && nowMs - dueMs > OVERDUE_MS ? formatTime(dueMs) : undefined
   }
-  const clusterMissedAt = missedAt(stateStoredAt)
+  const clusterMissedAt = missedAt(stateStoredAt ?? loss?.at)
   const ofVolumes = view.list('volume').flatMap((volume): readonly ProblemJson[] => {
     const { id, spec, meta } = volume
-    const { stored, failure } = backupOf(whole, volume) ?? {}
+    const { stored, failure, isLost } = backupOf(whole, volume) ?? {}
     // If the last run has neither stored the volume nor failed to, the volume was not due then.
     if ((!failure && !clusterMissedAt) || volume.restore || coverageOf(whole, volume).kind !== 'due') return []
     const missed = missedAt(stored?.takenAt ?? meta.createdAt)
     if (!missed && !failure) return []
     const summary = `the backup of volume ${spec.Name} ${missed ? 'is overdue' : 'has failed'}`
     const object = { Type: 'volume', ID: id, Name: spec.Name } as const
-    const finding = unfinished(summary, missed, failure, stored?.takenAt)
+    const finding = unfinished(summary, missed, failure, lastText(stored?.takenAt, isLost === true))
     return [{ Key: `volume/${id}/backup`, Object: object, Stack: stackOf(volume), ...finding }]
   })
-  return [...(repositoryOf(view) ? ofRepository(view, repository, clusterMissedAt) : []), ...ofVolumes]
+  return [...(repositoryOf(view) ? ofRepository(view, repository, clusterMissedAt, nowMs) : []), ...ofVolumes]
 }
 
-function ofRepository(view: StoreView, repository: Repository, missedAt: string | undefined): readonly ProblemJson[] {
-  const { readBack, stateStoredAt, run } = repository
+function ofRepository(
+  view: StoreView,
+  repository: Repository,
+  missedAt: string | undefined,
+  nowMs: number,
+): readonly ProblemJson[] {
+  const { readBack, stateStoredAt, stateRun, run, loss } = repository
   const failure = readBack?.damage && repository.failure?.step === 'check' ? undefined : repository.failure
   const problems: ProblemJson[] = []
   if (readBack?.damage)
@@ -79,21 +89,38 @@ function ofRepository(view: StoreView, repository: Repository, missedAt: string 
       Command: command('backup', 'run'),
       Since: readBack.at,
     })
+  if (loss && ageMs(parseTime(loss.at), nowMs) < LOSS_SHOWN_MS)
+    problems.push({
+      ...ofCluster(view, 'backup-loss'),
+      Kind: 'backup',
+      Severity: 'critical',
+      Summary: 'the repository has lost snapshots',
+      Cause: loss.message,
+      Advice:
+        'See what is left, and find out what deletes from the store, such as a lifecycle rule. This problem ends after 7 days, or when an admin runs `swarmctl backup init` again.',
+      Command: command('backup', 'ls'),
+      Since: loss.at,
+    })
+  const last = lastText(stateStoredAt, stateRun !== undefined)
   const lasting =
     run?.endedAt === '' ? { at: '', message: `the run of ${toSecond(run.startedAt)} has not ended` } : undefined
   const summary = missedAt ? 'the backup of the cluster is overdue' : failure && FAILED[failure.step]
   if (summary)
-    problems.push({ ...ofCluster(view, 'backup'), ...unfinished(summary, missedAt, failure ?? lasting, stateStoredAt) })
+    problems.push({ ...ofCluster(view, 'backup'), ...unfinished(summary, missedAt, failure ?? lasting, last) })
   return problems
+}
+
+function lastText(storedAt: string | undefined, hadSnapshot: boolean): string {
+  if (storedAt) return `the last snapshot is from ${toSecond(storedAt)}`
+  return hadSnapshot ? 'the repository no longer has the last snapshot' : 'there is no snapshot yet'
 }
 
 function unfinished(
   Summary: string,
   missedAt: string | undefined,
   failure: { readonly message: string; readonly at: string } | undefined,
-  storedAt: string | undefined,
+  last: string,
 ): Finding {
-  const last = storedAt ? `the last snapshot is from ${toSecond(storedAt)}` : 'there is no snapshot yet'
   return {
     Kind: 'backup',
     Severity: missedAt ? 'critical' : 'warning',
@@ -107,31 +134,75 @@ function unfinished(
   }
 }
 
-/** Names the volumes that have no backup and no problem that says so. Bind mounts are left out, because no label can excuse them. */
+/** Names the data that has no backup and no problem that says so. */
 export function backupHints(view: StoreView, stacks: readonly string[] | undefined): readonly HintJson[] {
   const whole = wholeView(view)
   const repository = repositoryOf(whole)
   if (!hasFeature(whole.cluster(), 'backups')) return []
   if (repository?.recovery?.isRehearsal) return [rehearsalHint(repository.recovery)]
-  const lacking = view
+  const isAsked = (stack: string): boolean => stacks?.includes(stack) ?? true
+  const volumes = view
     .list('volume')
-    .filter((volume) => !volume.spec.Name.startsWith('/') && !volume.restore && !backupOf(whole, volume))
-    .filter((volume) => stacks?.includes(stackOf(volume)) ?? true)
-  const hint = (kind: 'due' | 'uncovered', what: string, advice: string, Command: string): readonly HintJson[] => {
-    const volumes = lacking.filter((volume) => coverageOf(whole, volume).kind === kind)
-    const names = [...new Set(volumes.map(({ spec }) => spec.Name))].sort()
-    const Summary = `${countText(names.length, 'volume')} ${names.length === 1 ? 'has' : 'have'} ${what}: ${someOf(names, NAMED)}`
-    const Advice = `${advice}; the label ${BACKUPS.includesVolume.label}=false leaves a volume out.`
-    return names.length > 0 ? [{ Summary, Advice, Command }] : []
-  }
+    .filter((volume) => !volume.spec.Name.startsWith('/') && !volume.restore && isAsked(stackOf(volume)))
+  const named = (kind: Coverage['kind'], test: (backup: VolumeBackup | undefined) => boolean): readonly string[] =>
+    volumes
+      .filter((volume) => test(backupOf(whole, volume)) && coverageOf(whole, volume).kind === kind)
+      .map(({ spec }) => spec.Name)
+  const optOut = `; the label ${BACKUPS.includesVolume.label}=false leaves a volume out.`
+  const lacking = named('due', (backup) => !backup)
+  if (!repository)
+    return hint(
+      lacking,
+      'volume',
+      'no backup',
+      `An admin can turn backups on${optOut}`,
+      command('backup', 'init', '--help'),
+    )
+  const mounts = unstoredMounts(view).filter(({ service }) => isAsked(service.spec.Labels?.[STACK_LABEL] ?? ''))
+  const mounted = (kind: UnstoredMount['kind']): readonly string[] =>
+    mounts.flatMap((mount) => (mount.kind === kind ? mount.name : []))
+  const empty = (isEmptied: true | undefined): readonly string[] =>
+    named('due', (backup) => backup?.stored?.sizeBytes === 0 && backup.stored.isEmptied === isEmptied)
   return [
-    ...(repository
-      ? hint('due', 'no backup yet', 'An admin can start a backup now', command('backup', 'run'))
-      : hint('due', 'no backup', 'An admin can turn backups on', command('backup', 'init', '--help'))),
-    ...(repository
-      ? hint('uncovered', 'storage that backups cannot include', 'Back the data up in another way', '')
-      : []),
+    ...hint(lacking, 'volume', 'no backup yet', `An admin can start a backup now${optOut}`, command('backup', 'run')),
+    ...hint(
+      mounted('anonymous'),
+      'anonymous volume',
+      'data that is in no backup',
+      'The data also ends with its task. Save it, and then mount a named volume at exactly that path, or a tmpfs if the data need not last.',
+    ),
+    ...hint(
+      empty(true),
+      'volume',
+      'become empty since an earlier backup',
+      'If that is a mistake, restore an earlier snapshot.',
+      command('backup', 'ls'),
+    ),
+    ...hint(
+      empty(undefined),
+      'volume',
+      'no data in the last backup',
+      `Check that its service writes to the path where it is mounted${optOut}`,
+    ),
+    ...hint(
+      [...named('uncovered', () => true), ...mounted('storage')],
+      'volume',
+      'storage that backups cannot include',
+      `Back the data up in another way${optOut}`,
+    ),
+    ...hint(
+      mounted('bind'),
+      'bind mount',
+      'no backup',
+      'Move the data into a volume, or back it up in another way. A read-only mount gets no hint.',
+    ),
   ]
+}
+
+function hint(all: readonly string[], noun: string, what: string, Advice: string, Command = ''): readonly HintJson[] {
+  const names = [...new Set(all)].sort()
+  const Summary = `${countText(names.length, noun)} ${names.length === 1 ? 'has' : 'have'} ${what}: ${someOf(names, NAMED)}`
+  return names.length > 0 ? [{ Summary, Advice, Command }] : []
 }
 
 function rehearsalHint({ stateTakenAt }: Recovery): HintJson {

@@ -1,6 +1,7 @@
 // Executes the steps of a restore that send commands to nodes, and stores their results.
 
 import { REPOSITORY_ID } from '../../api/backups/records.ts'
+import type { Inventory } from '../../api/volumes/commands.ts'
 import type { TransferJson } from '../../api/volumes/json.ts'
 import { type Lineage, parseLineage } from '../../api/volumes/lineage.ts'
 import type { VolumeMove } from '../../api/volumes/record.ts'
@@ -36,18 +37,23 @@ const NODE_FAULTS: ReadonlySet<string> = new Set(['VOLUME_DISK_FULL', 'RESTIC_MI
 
 /** @param generation higher than that of every existing copy of the volumes */
 export async function runRestoreJob(job: RestoreJob, generation: number, context: RestoreContext): Promise<void> {
-  const reach = (reached: 'downloaded' | 'stopped'): Promise<void> =>
+  const reach = (reached: 'downloaded' | 'stopped', inventory?: Inventory): Promise<void> =>
     store(job, context, (current) =>
-      current.map((volume) => updated(volume, { restore: { ...volume.restore, reached }, problem: undefined })),
+      current.map((volume) => {
+        const replacesData = inventory?.volumes.some(({ name, isEmpty }) => name === volume.spec.Name && !isEmpty)
+        return updated(volume, { restore: { ...volume.restore, reached, replacesData }, problem: undefined })
+      }),
     )
   switch (job.step) {
     case 'download':
       await surveyTarget(job, context)
       for (const volume of job.volumes) await download(volume, context)
       return reach('downloaded')
-    case 'check':
+    case 'check': {
+      const inventory = await surveyTarget(job, context)
       await check(job, context)
-      return reach('stopped')
+      return reach('stopped', inventory)
+    }
     case 'install':
       return install(job, generation, context)
   }
@@ -79,13 +85,14 @@ export function isCurrent({ view }: Pick<RestoreContext, 'view'>, { volumes }: R
 }
 
 /** Brings the target's records up to date, because the node may have data under the names that the cluster does not know yet. */
-async function surveyTarget({ nodeId, volumes }: RestoreJob, { surveyor, signal }: RestoreContext): Promise<void> {
+async function surveyTarget({ nodeId, volumes }: RestoreJob, { surveyor, signal }: RestoreContext): Promise<Inventory> {
   const inventory = await surveyor.survey(nodeId, Number.MAX_SAFE_INTEGER, signal)
   if (!inventory) throw new CodedError('NODE_UNREACHABLE', 'the node is not connected')
   const foreign = inventory.volumes.find(
     ({ name, storage }) => storage !== 'plain' && volumes.some(({ spec }) => spec.Name === name),
   )
   if (foreign) throw new CodedError('CONFLICT', `its volume ${foreign.name} has a driver or options`)
+  return inventory
 }
 
 /** Returns at once if the node has the download already. */
@@ -103,7 +110,6 @@ function download({ id, restore }: Restoring, context: RestoreContext): Promise<
 
 async function check(job: RestoreJob, context: RestoreContext): Promise<void> {
   const { view, commands, signal } = context
-  await surveyTarget(job, context)
   const volumes = job.volumes
     .flatMap(({ id }) => view.get('volume', id) ?? [])
     .filter(({ nodeId, presence }) => nodeId === job.nodeId && presence === 'present')

@@ -109,6 +109,8 @@ export function completeRestore(
   const hasMoved = toNodeId !== nodeId
   // An empty stamp would match whatever the node has under the name.
   const left = hasMoved && volume.stamp !== '' ? [{ nodeId, stamp: volume.stamp, keepAs: keptAs }] : []
+  const mayReturn = left.length > 0 && volume.presence === 'present' && view.get('node', nodeId) !== undefined
+  const keptOn = mayReturn ? nodeId : restore.replacesData ? toNodeId : undefined
   const change = updated(volume, {
     nodeId: toNodeId,
     stamp,
@@ -125,7 +127,7 @@ export function completeRestore(
     problem: undefined,
     recovery: undefined,
     restore: undefined,
-    restored: { id, snapshotId, takenAt, at: formatTime(nowMs), stamp, keptAs, generation },
+    restored: { id, snapshotId, takenAt, at: formatTime(nowMs), stamp, keptAs, keptOn, generation },
   })
   return [change, ...(hasMoved ? uncovered(view, volume, random) : [])]
 }

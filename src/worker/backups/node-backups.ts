@@ -3,6 +3,7 @@
 
 import type { Readable, Writable } from 'node:stream'
 import type {
+  AnonymousVolume,
   BackupCommand,
   BackupCommandOf,
   OpenedRepository,
@@ -34,6 +35,7 @@ export interface NodeBackups {
   check(command: BackupCommandOf<'check-repository'>, signal: AbortSignal): Promise<void>
   locks(command: BackupCommandOf<'list-locks'>, signal: AbortSignal): Promise<readonly string[]>
   unlock(command: BackupCommandOf<'unlock-repository'>, signal: AbortSignal): Promise<void>
+  anonymousVolumes(signal: AbortSignal): Promise<readonly AnonymousVolume[]>
   trimLocalCopies(command: BackupCommandOf<'trim-local-copies'>): Promise<void>
 }
 
@@ -63,6 +65,7 @@ const HANDLERS: Handlers = {
   'check-repository': (backups, command, signal) => backups.check(command, signal),
   'list-locks': (backups, command, signal) => backups.locks(command, signal),
   'unlock-repository': (backups, command, signal) => backups.unlock(command, signal),
+  'list-anonymous-volumes': (backups, _, signal) => backups.anonymousVolumes(signal),
   'trim-local-copies': (backups, command) => backups.trimLocalCopies(command),
 }
 

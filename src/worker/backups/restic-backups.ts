@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import type { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import {
+  type AnonymousVolume,
   type BackupCommandOf,
   IMAGE_FILE,
   type StoredSnapshot,
@@ -23,7 +24,10 @@ import type { NodeBackups } from './node-backups.ts'
 import { type NewSnapshot, ResticRepository, type ResticRepositoryOptions } from './restic-repository.ts'
 
 export interface ResticBackupsOptions extends Omit<ResticRepositoryOptions, 'cacheDirectory'> {
-  readonly volumes: Pick<EngineVolumes, 'atOneMoment' | 'trimLocalCopies' | 'fillCopy' | 'withFolder' | 'ownFolder'>
+  readonly volumes: Pick<
+    EngineVolumes,
+    'atOneMoment' | 'anonymous' | 'trimLocalCopies' | 'fillCopy' | 'withFolder' | 'ownFolder'
+  >
   /** `docker save`; the stream fails if it is cut off */
   readonly saveImage: (name: string) => Promise<Readable>
 }
@@ -68,6 +72,10 @@ export class ResticBackups extends ResticRepository implements NodeBackups {
       }
       return { pauseMs, snapshots }
     })
+  }
+
+  anonymousVolumes(signal: AbortSignal): Promise<readonly AnonymousVolume[]> {
+    return this.#volumes.anonymous(signal)
   }
 
   async storeFiles(

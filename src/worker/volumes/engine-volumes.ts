@@ -4,6 +4,7 @@ import { constants, existsSync } from 'node:fs'
 import { copyFile, mkdir, rm, stat, statfs, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Readable, Writable } from 'node:stream'
+import type { AnonymousVolume } from '../../api/backup-commands.ts'
 import { dataMounts } from '../../api/data-mounts.ts'
 import type { Task } from '../../api/objects.ts'
 import type { Labels } from '../../api/spec.ts'
@@ -301,6 +302,10 @@ export class EngineVolumes implements NodeVolumes {
         ),
       )
     })
+  }
+
+  anonymous(signal: AbortSignal): Promise<readonly AnonymousVolume[]> {
+    return this.#catalog.anonymous(signal)
   }
 
   /** Calls `work` with an empty folder on the volumes' disk, and deletes it afterwards. */

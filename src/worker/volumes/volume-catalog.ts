@@ -5,6 +5,7 @@ import { existsSync } from 'node:fs'
 import { mkdir, rename } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import type Docker from 'dockerode'
+import type { AnonymousVolume } from '../../api/backup-commands.ts'
 import { storageOf } from '../../api/data-mounts.ts'
 import type { Labels } from '../../api/spec.ts'
 import type { Command, FoundVolume } from '../../api/volumes/commands.ts'
@@ -14,6 +15,7 @@ import { type RequiredVolume, stampsMatch, type VolumeStorage } from '../../api/
 import { CodedError } from '../../lib/errors.ts'
 import type { Random } from '../../lib/random.ts'
 import { type Clock, formatTime } from '../../lib/time/clock.ts'
+import { TASK_ID_LABEL } from '../docker/container-body.ts'
 import { isEngineError, unlessGone } from '../docker/docker-over.ts'
 import type { EngineClient } from '../docker/engine-client.ts'
 import { isEmpty, moveTree, syncDisk } from './directories.ts'
@@ -76,6 +78,20 @@ export class VolumeCatalog {
         lineage,
         isEmpty: directory !== '' && (await isEmpty(directory)),
       })
+    }
+    return found
+  }
+
+  /** The anonymous volumes that have data and that a running task can write to. */
+  async anonymous(signal: AbortSignal): Promise<readonly AnonymousVolume[]> {
+    const found: AnonymousVolume[] = []
+    for (const { Labels, Mounts } of await this.#engine.docker(signal).listContainers()) {
+      const taskId = Labels?.[TASK_ID_LABEL]
+      if (!taskId) continue
+      for (const { Name = '', Destination: path, RW } of Mounts) {
+        const volume = RW && ANONYMOUS.test(Name) ? await this.#find(Name) : undefined
+        if (volume && isReadable(volume) && !(await isEmpty(volume.Mountpoint))) found.push({ taskId, path })
+      }
     }
     return found
   }

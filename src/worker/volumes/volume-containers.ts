@@ -91,7 +91,8 @@ export class VolumeContainers {
       timer.cancel()
     }
     const { ExitCode } = await exec.inspect()
-    if (ExitCode !== 0) throw failed(`ended with ${ExitCode}: ${output.replace(/\p{Cc}+/gu, ' ').trim()}`)
+    const said = output.replace(/\p{Cc}+/gu, ' ').trim()
+    if (ExitCode !== 0) throw failed(`ended with ${ExitCode}${said && `: ${said}`}`)
   }
 
   /**

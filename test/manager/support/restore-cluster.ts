@@ -6,7 +6,7 @@ import type { Test } from 'tap'
 import type { BackupCommandOf } from '../../../src/api/backup-commands.ts'
 import { REPOSITORY_ID } from '../../../src/api/backups/records.ts'
 import type { RestoreJson, RestoreRequest } from '../../../src/api/backups/restore-json.ts'
-import { type ListedSnapshot, tagsOf, type VolumeIdentity } from '../../../src/api/backups/snapshot-tags.ts'
+import { type ListedSnapshot, tagsOf, type VolumeSubject } from '../../../src/api/backups/snapshot-tags.ts'
 import type { NodeCommand } from '../../../src/api/node-command.ts'
 import type { Volume } from '../../../src/api/objects.ts'
 import { ADMIN, type Rights } from '../../../src/api/rbac/rights.ts'
@@ -135,7 +135,7 @@ export class RestoreCluster extends NodeCommands {
   /** Marks the volumes, and stores them in one run. Those of one node are read at one moment. @returns the snapshots' ids */
   async backUp(
     text: string,
-    amend: (volume: Volume) => Partial<VolumeIdentity> | false = () => ({}),
+    amend: (volume: Volume) => Partial<VolumeSubject> | false = () => ({}),
   ): Promise<readonly string[]> {
     const { store, clock } = this.c
     await clock.advance(60_000)

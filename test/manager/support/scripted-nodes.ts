@@ -47,6 +47,7 @@ export class ScriptedNodes extends NodeCommands {
       const { access, addedPassword } = command
       return { id: idOf(access.address), isNew: true, keyId: addedPassword && idOf(addedPassword) }
     }
+    if (command.kind === 'list-anonymous-volumes') return []
     if (command.kind !== 'store-volumes') return undefined
     const snapshots = command.volumes.map(({ identity }): StoredSnapshot => {
       const snapshotId = idOf(String(this.snapshots.length))

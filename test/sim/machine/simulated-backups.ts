@@ -3,6 +3,7 @@
 import type { Readable, Writable } from 'node:stream'
 import { serialize } from 'node:v8'
 import type {
+  AnonymousVolume,
   BackupCommandOf,
   OpenedRepository,
   StoredSnapshot,
@@ -41,6 +42,7 @@ export const SIMULATED_STEPS: typeof RUN_STEPS = {
 }
 
 export class SimulatedBackups implements NodeBackups {
+  anonymous: readonly AnonymousVolume[] = []
   readonly #options: SimulatedBackupsOptions
   readonly #repository: SimulatedRepository
 
@@ -149,6 +151,10 @@ export class SimulatedBackups implements NodeBackups {
     if (!all && [...locks.values()].some(({ host, isAlive }) => isAlive || host !== this.#options.host)) return
     for (const lock of locks.values()) onUnlock(lock)
     locks.clear()
+  }
+
+  async anonymousVolumes(): Promise<readonly AnonymousVolume[]> {
+    return this.anonymous
   }
 
   async trimLocalCopies(): Promise<void> {

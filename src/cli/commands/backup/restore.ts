@@ -24,8 +24,6 @@ import { parseMoment } from './parse-moment.ts'
 const POLL_MS = 300
 /** The command waits this long for the tasks to start again. It succeeds even if they do not. */
 const START_WITHIN_MS = 30_000
-/** The replaced data gets its record a moment after the restore, and a node that is down reports none. */
-const KEPT_WITHIN_MS = 2_000
 /** An election and a restart of the daemon must not end the wait. */
 const UNREACHABLE_MS = 60_000
 
@@ -58,13 +56,19 @@ async function restore(context: Context, flags: Flags, [Name = '']: readonly str
   if (State === 'running') stdout.write('That restore is under way already.\n')
   if (flags.on('dry-run') || flags.on('detach')) return
   const restored = await follow(context, Volumes, `${PROGRAM} backup restore --stop ${To || Name}`)
-  for (const { Name: volume, Node, Restored, Starting } of restored) {
-    const undo = Restored?.KeptAs
-      ? ` Its former data is kept: after scaling its services to 0, \`${PROGRAM} volume use ${Restored.KeptAs}\` goes back to it.`
-      : ''
-    const late = Starting ? ` Its tasks have not started yet: see \`${PROGRAM} status\`.` : ''
-    stdout.write(`${volume} is restored on node ${Node}.${undo}${late}\n`)
+  for (const volume of restored) {
+    const late = volume.Starting ? ` Its tasks have not started yet: see \`${PROGRAM} status\`.` : ''
+    stdout.write(`${volume.Name} is restored on node ${volume.Node}.${keptText(volume)}${late}\n`)
   }
+}
+
+function keptText({ Node, Restored }: VolumeJson): string {
+  const { KeptAs, Replaced } = Restored ?? {}
+  if (!KeptAs && Replaced && Replaced.Node !== Node)
+    return ` If node ${Replaced.Node} returns, it keeps the former data as ${Replaced.Name}.`
+  const kept = KeptAs ?? (Replaced && `${Replaced.Node}/${Replaced.Name}`)
+  if (!kept) return ''
+  return ` Its former data is kept: after scaling its services to 0, \`${PROGRAM} volume use ${kept}\` goes back to it.`
 }
 
 async function stop(context: Context, flags: Flags, body: RestoreRequest): Promise<void> {
@@ -102,9 +106,7 @@ async function follow(
     for (const [at, action] of actions.entries()) if (action) display.update({ id: wanted[at]!.Name, action })
     if (volumes.every(({ Restore }) => !Restore)) {
       doneMs ??= clock.nowMs()
-      const waitMs = ({ Starting, Restored }: VolumeJson): number =>
-        Starting ? START_WITHIN_MS : Restored?.KeptAs ? 0 : KEPT_WITHIN_MS
-      if (clock.nowMs() - doneMs >= Math.max(...volumes.map(waitMs))) return volumes
+      if (!volumes.some(isSettling) || clock.nowMs() - doneMs >= START_WITHIN_MS) return volumes
     }
     const progress = volumes.map(({ Restore, Transfer }) => `${Restore?.Status} ${Transfer?.Bytes}`).join()
     if (noProgress.lastedMs(progress, clock.nowMs()) >= NO_PROGRESS_MS)
@@ -112,6 +114,11 @@ async function follow(
   }
   display.message('Operation continuing in background.')
   return []
+}
+
+/** The replaced data gets its record a moment after the restore, and `volume use` needs that. */
+function isSettling({ Node, Starting, Restored }: VolumeJson): boolean {
+  return Boolean(Starting) || (Restored?.Replaced?.Node === Node && !Restored.KeptAs)
 }
 
 function requireNoFailure(wanted: readonly RestoredVolumeJson[], listed: readonly VolumeJson[], goesOn: string): void {

@@ -2,6 +2,7 @@
 
 import type { RunJson, RunsJson, RunVolumeJson } from '../../../api/backups/json.ts'
 import { bytesSize } from '../../../lib/go-text/units.ts'
+import { someOf } from '../../../lib/text/some-of.ts'
 import { sleep } from '../../../lib/time/clock.ts'
 import type { Command, Context } from '../../command.ts'
 import { RetryingReader } from '../../docker/retrying-reader.ts'
@@ -11,6 +12,7 @@ import { PROGRAM } from '../../line/program.ts'
 import { askBackups } from './ask-backups.ts'
 
 const POLL_MS = 250
+const NAMED = 5
 const INTERRUPTED = 130
 /** An election, or the restart of the only manager, takes less. */
 const OUTAGE_MS = 60_000
@@ -20,12 +22,27 @@ async function run(context: Context, flags: Flags): Promise<void> {
   if (flags.on('detach')) return void context.stdout.write('The backup runs in the background.\n')
   const ended = await follow(context, ID)
   if (ended.Error) throw new CliError(`nothing was backed up: ${ended.Error}`)
-  if (!ended.Failed) return void context.stdout.write('The backup is complete.\n')
+  if (!ended.Failed) {
+    context.stdout.write(`${summaryOf(ended)}\n`)
+    if (ended.Loss) throw new CliError(`earlier snapshots are lost: see "${PROGRAM} status"`)
+    return
+  }
   const failed = [
     ...ended.Volumes.flatMap((volume) => (volume.State === 'failed' ? nameOf(volume) : [])),
     ...ended.Steps.flatMap(({ Name, Failed }) => (Failed ? Name : [])),
   ]
   throw new CliError(`the backup has failed for ${failed.join(', ') || 'a volume'}; the cluster will try again`)
+}
+
+/** Only a run that has left nothing out, and has found data in each volume, is called complete. */
+function summaryOf({ Volumes }: RunJson): string {
+  const skipped = Volumes.filter(({ State }) => State === 'skipped').map(nameOf)
+  const empty = Volumes.filter(({ Snapshot }) => Snapshot?.SizeBytes === 0).map(nameOf)
+  const gaps = [
+    ...(skipped.length > 0 ? [`it leaves out ${someOf(skipped, NAMED)}`] : []),
+    ...(empty.length > 0 ? [`it has found no data in ${someOf(empty, NAMED)}`] : []),
+  ]
+  return gaps.length > 0 ? `The backup has ended, but ${gaps.join('; ')}.` : 'The backup is complete.'
 }
 
 /** Prints each line when it is new. Lines are never overwritten, because a terminal's width would cut the reasons. */
@@ -53,8 +70,9 @@ async function follow(context: Context, id: string): Promise<RunJson> {
   throw new CliError(`The backup continues in the background. "${PROGRAM} status" will report a failure.`, INTERRUPTED)
 }
 
-function linesOf({ Volumes, Steps }: RunJson): readonly string[] {
+function linesOf({ Loss, Volumes, Steps }: RunJson): readonly string[] {
   return [
+    ...(Loss ? [`LOST: ${Loss}`] : []),
     ...Volumes.flatMap((volume) => {
       const text = volumeText(volume)
       return text ? `${nameOf(volume)}: ${text}` : []
@@ -69,7 +87,8 @@ function nameOf({ Node, Name }: RunVolumeJson): string {
 
 function volumeText({ State, Reason, Snapshot }: RunVolumeJson): string | undefined {
   if (Snapshot) {
-    const { ID, SizeBytes, AddedBytes, PauseMs } = Snapshot
+    const { ID, SizeBytes, AddedBytes, PauseMs, IsEmptied } = Snapshot
+    if (SizeBytes === 0) return `snapshot ${ID.slice(0, 8)}, EMPTY${IsEmptied ? ', although it had data before' : ''}`
     return `snapshot ${ID.slice(0, 8)}, ${bytesSize(SizeBytes)}, ${bytesSize(AddedBytes)} new, paused for ${PauseMs}ms`
   }
   if (State === 'pending') return Reason && `waiting: ${Reason}`

@@ -51,11 +51,22 @@ interface Plan {
 
 /** @throws {CodedError} INVALID_PARAMETER, NO_SUCH_OBJECT, AMBIGUOUS, CONFLICT, FORBIDDEN, and the errors of the repository */
 export async function restoreVolumes(context: MaintenanceContext, request: RestoreRequest): Promise<RestoreJson> {
-  const { clock, objectId } = context
+  const { clock, objectId, rights = ADMIN } = context
   const view = wholeView(context.view)
-  const wanted = wantedBy(request, clock.wallMs())
+  const asked = wantedBy(request, clock.wallMs())
   const listed = await listSnapshots({ ...context, view }, requireRepository(view))
-  const snapshots = listed.filter((snapshot) => snapshot.kind === 'volume')
+  // The id of a state stands for the end of its run.
+  const state = listed.find(
+    (one) =>
+      one.kind === 'state' &&
+      asked.idPrefix !== '' &&
+      one.id.startsWith(asked.idPrefix) &&
+      mayReadSnapshot(rights, one),
+  )
+  const wanted = state ? { ...asked, idPrefix: '' } : asked
+  const snapshots = listed
+    .filter((snapshot) => snapshot.kind === 'volume')
+    .filter(({ number }) => number <= (state?.number ?? Infinity))
   const planNow = (): Plan =>
     checkInWhole(context.view, () => planRestore({ ...context, view }, snapshots, wanted, request))
   let plan = planNow()
@@ -110,7 +121,7 @@ export async function stopRestore(
         .filter(({ move }) => switching.some((one) => one.move?.id === move?.id)),
       ...named.flatMap((volume) => restoredWith(whole, volume)),
     ])
-    Stopped = [...volumes].map(({ spec }) => spec.Name).sort()
+    Stopped = [...new Set([...volumes].map(({ spec }) => spec.Name))].sort()
     if (volumes.size > MAX_VOLUMES)
       throw refusal(`${Name} has more than ${MAX_VOLUMES} volumes that are being restored: name each volume`)
     return volumes.size > 0

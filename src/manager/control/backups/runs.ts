@@ -2,14 +2,13 @@
 
 import type { RunJson, RunsJson, RunVolumeJson } from '../../../api/backups/json.ts'
 import { type BackupRun, STEP_NAMES } from '../../../api/backups/records.ts'
-import { bindSources } from '../../../api/bind-sources.ts'
 import type { Volume } from '../../../api/objects.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
 import { IS_BIND } from '../../backups/coverage.ts'
 import { backupOf, changeRepository, refuseRehearsal, requireRepository } from '../../backups/repository.ts'
+import { type UnstoredMount, unstoredMounts } from '../../backups/unstored-mounts.ts'
 import { volumeTurn } from '../../backups/volume-turn.ts'
 import type { StoreView } from '../../store/types.ts'
-import { mayRun } from '../../tasks/slots.ts'
 import { nodeName } from '../../volumes/volume-texts.ts'
 import type { ControlContext } from '../context.ts'
 
@@ -37,13 +36,15 @@ function runJson(view: StoreView, run: BackupRun): RunJson {
     const state = stateOf(view, run, volume)
     return state ? { Name: volume.spec.Name, Node: nodeName(view, volume.nodeId), ...state } : []
   })
+  const { loss } = requireRepository(view)
   return {
     ID: run.id,
     StartedAt: run.startedAt,
     EndedAt: run.endedAt,
     Failed: run.hasFailed,
     ...(run.error && { Error: run.error }),
-    Volumes: [...volumes, ...(run.number > 0 ? unrecordedBinds(view) : [])].sort(
+    ...(loss?.runId === run.id && { Loss: loss.message }),
+    Volumes: [...volumes, ...(run.number > 0 ? unrecorded(view) : [])].sort(
       (a, b) => compareText(a.Name, b.Name) || compareText(a.Node, b.Node),
     ),
     Steps: STEP_NAMES.flatMap((Name) => {
@@ -53,13 +54,18 @@ function runJson(view: StoreView, run: BackupRun): RunJson {
   }
 }
 
-/** The folders of nodes that tasks write to. Only some of them have a volume record. */
-function unrecordedBinds(view: StoreView): readonly RunVolumeJson[] {
-  return view.list('node').flatMap(({ id }) => {
-    const sources = view.tasksOfNode(id).filter(mayRun).flatMap(bindSources)
-    const paths = new Set(sources.flatMap(({ path, holdsData }) => (holdsData && !view.volumeAt(id, path) ? path : [])))
-    return [...paths].map((Name) => ({ Name, Node: nodeName(view, id), State: 'skipped' as const, Reason: IS_BIND }))
-  })
+const REASONS: Readonly<Record<UnstoredMount['kind'], string>> = {
+  bind: IS_BIND,
+  storage: 'it is on shared storage, or has a driver of its own',
+  anonymous: 'it is an anonymous volume, which ends with its task: mount a named volume at exactly this path',
+}
+
+/** Some of these mounts have a volume record, which speaks for them. */
+function unrecorded(view: StoreView): readonly RunVolumeJson[] {
+  const mounts = unstoredMounts(view).filter(({ nodeId, name }) => !view.volumeAt(nodeId, name))
+  return [...new Map(mounts.map((mount) => [`${mount.nodeId} ${mount.name}`, mount])).values()].map(
+    ({ kind, nodeId, name }) => ({ Name: name, Node: nodeName(view, nodeId), State: 'skipped', Reason: REASONS[kind] }),
+  )
 }
 
 function stateOf(view: StoreView, run: BackupRun, volume: Volume): Omit<RunVolumeJson, 'Name' | 'Node'> | undefined {
@@ -72,7 +78,10 @@ function stateOf(view: StoreView, run: BackupRun, volume: Volume): Omit<RunVolum
     return { State: 'pending', ...(turn.kind === 'wait' && { Reason: turn.reason }) }
   if (stored && stored.index >= run.fromIndex) {
     const { snapshotId: ID, sizeBytes: SizeBytes, addedBytes: AddedBytes, pauseMs: PauseMs } = stored
-    return { State: 'stored', Snapshot: { ID, SizeBytes, AddedBytes, PauseMs } }
+    return {
+      State: 'stored',
+      Snapshot: { ID, SizeBytes, AddedBytes, PauseMs, ...(stored.isEmptied && { IsEmptied: true }) },
+    }
   }
   return turn.kind === 'skip' ? { State: 'skipped', Reason: turn.reason } : undefined
 }

@@ -46,7 +46,7 @@ export async function setRepository(
   const { access, isNew } = await open(context, given)
   await proposeCurrent(context, () => {
     const current = repositoryOf(view)
-    if (current?.access.id === access.id) return [updateTo({ ...current, access, keys })]
+    if (current?.access.id === access.id) return [updateTo({ ...current, access, keys, loss: undefined })]
     const now = formatTime(clock.wallMs())
     const object: Repository = {
       ...{

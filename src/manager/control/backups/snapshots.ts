@@ -4,24 +4,31 @@ import type { SnapshotJson } from '../../../api/backups/json.ts'
 import type { Snapshot } from '../../../api/backups/snapshot-tags.ts'
 import { ADMIN } from '../../../api/rbac/rights.ts'
 import { formatTime } from '../../../lib/time/clock.ts'
+import { isNamed } from '../../backups/choose-snapshots.ts'
 import { listSnapshots } from '../../backups/list-snapshots.ts'
 import { requireRepository } from '../../backups/repository.ts'
 import { wholeView } from '../../rbac/scoped-view.ts'
+import type { StoreView } from '../../store/types.ts'
+import { lineageOf } from '../../volumes/volume-users.ts'
 import type { MaintenanceContext } from '../volumes/volume-maintenance.ts'
 import { mayReadSnapshot } from './snapshot-rights.ts'
 
-/** The oldest comes first. @param name a stack or volume; empty: all snapshots */
+/** The oldest comes first. @param name a stack, a volume or `node/volume`; empty: all snapshots */
 export async function snapshotsJson(context: MaintenanceContext, name: string): Promise<readonly SnapshotJson[]> {
   const view = wholeView(context.view)
   const listed = await listSnapshots({ ...context, view }, requireRepository(view))
   const all = listed.filter((snapshot) => mayReadSnapshot(context.rights ?? ADMIN, snapshot))
-  return (name === '' ? all : named(all, name)).map(snapshotJson)
+  return (name === '' ? all : named(view, all, name)).map(snapshotJson)
 }
 
 /** A volume's history includes the snapshots from before it was renamed. */
-function named(all: readonly Snapshot[], name: string): readonly Snapshot[] {
+function named(view: StoreView, all: readonly Snapshot[], name: string): readonly Snapshot[] {
   const volumes = all.filter((snapshot) => snapshot.kind === 'volume')
-  const lines = new Set(volumes.flatMap((snapshot) => (snapshot.name === name ? snapshot.line : [])))
+  const present = view.list('volume').filter((volume) => name.includes('/') && isNamed(view, volume, name))
+  const lines = new Set([
+    ...volumes.flatMap((one) => (name === one.name || name === `${one.node}/${one.name}` ? one.line : [])),
+    ...present.flatMap((volume) => lineageOf(volume)?.line ?? []),
+  ])
   return volumes.filter(({ stack, line }) => stack === name || lines.has(line))
 }
 

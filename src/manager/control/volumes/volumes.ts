@@ -244,10 +244,18 @@ function restoreJson(view: StoreView, volume: Restoring): NonNullable<VolumeJson
 }
 
 function restoredJson(view: StoreView, volume: Volume, restored: VolumeRestored): NonNullable<VolumeJson['Restored']> {
-  const { id, snapshotId, takenAt, at, keptAs } = restored
+  const { id, snapshotId, takenAt, at, keptAs, keptOn } = restored
   const kept = view.volumesKeptFrom(volume.spec.Name).filter((one) => one.spec.Name === keptAs)
-  const own = kept.find((one) => lineageOf(one)?.line === lineageOf(volume)?.line)
-  return { ID: id, Snapshot: snapshotId, TakenAt: takenAt, At: at, ...(own && { KeptAs: volumeReference(view, own) }) }
+  const own =
+    kept.find((one) => lineageOf(one)?.line === lineageOf(volume)?.line) ?? kept.find(({ nodeId }) => nodeId === keptOn)
+  return {
+    ID: id,
+    Snapshot: snapshotId,
+    TakenAt: takenAt,
+    At: at,
+    ...(own && { KeptAs: volumeReference(view, own) }),
+    ...(keptOn && { Replaced: { Node: nodeName(view, keptOn), Name: keptAs } }),
+  }
 }
 
 function moveWarning(view: StoreView, toNodeId: string): { readonly Warning?: string } {
