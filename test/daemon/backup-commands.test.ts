@@ -126,6 +126,7 @@ t.test('a run says what it has stored, and ls lists it', async (t) => {
   )
   t.equal((await backup('ls --quiet shop')).stdout, `${id}\n`)
   t.equal((await backup('ls --format {{.Stack}}:{{.Run}} shop_data')).stdout, 'shop:1\n')
+  t.match((await served.swarmctl(['volume', 'inspect', 'shop_data'])).stdout, `"Snapshot": "${id}`)
   t.match(await backup('ls -q blog'), { exitCode: 0, stdout: /^$/, stderr: 'No snapshot belongs to' })
 })
 

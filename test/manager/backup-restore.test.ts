@@ -377,7 +377,8 @@ const restoredJson = (r: RestoreCluster, nodeId = 'n1') =>
 
 t.test('a restore names the replaced data as soon as it ends, and only if there was any', async (t) => {
   const { r, c, between } = await start(t)
-  r.before = (_, { kind }) => kind === 'list' && data(r).restored && new Promise(() => {})
+  r.before = (_, { kind }) =>
+    kind === 'list' && (data(r).restore?.reached === 'stopped' || data(r).restored) && new Promise(() => {})
   await r.restore({ Name: 'shop' })
   t.same(
     [restoredJson(r)?.Replaced, restoredJson(r)?.KeptAs],
@@ -422,6 +423,13 @@ t.test('a stack’s restore does not bring back a removed volume that no service
   t.match(Notes, [/^shop_old was removed/])
   const listed = await r.request((context) => snapshotsJson(context, 'n1/shop_data'))
   t.equal(listed.length, 3)
+})
+
+t.test('the id of a state selects its run', async (t) => {
+  const { r, second } = await start(t)
+  const Snapshot = r.storeState()
+  await r.backUp('c')
+  t.match(await r.begin({ Name: 'shop', Snapshot, DryRun: true }), { Volumes: [{ Snapshot: second[0] }] })
 })
 
 t.test('a deployer lists and restores his own stack’s data, and nothing else', async (t) => {

@@ -50,6 +50,8 @@ export interface VolumeJson {
     readonly Phase: 'waiting' | 'downloading' | 'stopping' | 'installing'
     readonly Status: string
   }
+  /** the last snapshot in the cluster's repository */
+  readonly Backup?: { readonly Snapshot: string; readonly TakenAt: string; readonly SizeBytes: number }
   /** The last completed restore. `KeptAs` is the replaced data as `node/name`, once a node has reported it. */
   readonly Restored?: {
     readonly ID: string

@@ -1,4 +1,4 @@
-// Carries out a run: first the volumes, then the steps. Each result goes into the store at once, so a new leader repeats only the work that
+// Executes a run: first the volumes, then the steps. Each result goes into the store at once, so a new leader repeats only the work that
 // was under way. A part that fails is recorded, and the run goes on; next-run.ts then plans a retry.
 
 import {
@@ -37,7 +37,7 @@ export interface RunOptions extends Omit<StepContext, 'repository' | 'run' | 'si
 /** Each node stores one group of volumes at a time. */
 const NODES_AT_ONCE = 4
 /** How long a run waits for moves, copies and migrations, after it has stored all that it could store at once. */
-const PATIENCE_MS = 30 * 60_000
+const MAX_WAIT_MS = 30 * 60_000
 /** A migration that keeps failing would make each snapshot outdated, and each snapshot pauses containers. */
 const MAX_SNAPSHOTS = 3
 const POLL_MS = 500
@@ -155,7 +155,7 @@ export class Run {
       },
       NODES_AT_ONCE,
     )
-    this.#waitsUntilMs = Math.min(this.#waitsUntilMs, clock.nowMs() + PATIENCE_MS)
+    this.#waitsUntilMs = Math.min(this.#waitsUntilMs, clock.nowMs() + MAX_WAIT_MS)
     if (this.#hasOpenVolumes()) await sleep(clock, POLL_MS, this.#signal)
   }
 

@@ -119,6 +119,16 @@ export class RestoreCluster extends NodeCommands {
     return (await this.c.clock.wait(this.disk(nodeId).list(LIST), 1_000, 'the list')).copies
   }
 
+  /** Adds the state of the last run. @returns its id */
+  storeState(): string {
+    const { id: clusterId } = this.c.store.cluster()!
+    const origin = { clusterId, writer: clusterId, runId: `run${this.#runs}`, number: this.#runs }
+    const id = createHash('sha256').update(String(this.#snapshots.length)).digest('hex')
+    const tags = tagsOf(origin, { kind: 'state', uses: [] })
+    this.#snapshots.push({ id, time: formatTime(this.c.clock.wallMs()), tags, writes: [] })
+    return id
+  }
+
   /** Adds a mark to the data of all volumes but the kept ones, in the form `mark@node`. */
   mark(text: string): void {
     for (const { nodeId, spec } of this.#volumes())

@@ -163,7 +163,8 @@ async function prune(context: Context, flags: Flags): Promise<void> {
 async function use(context: Context, _flags: Flags, [volume = '']: readonly string[]): Promise<void> {
   const client = await context.client()
   const { Used, Replaced } = await client.json<VolumeUseJson>('POST', `${volumePath(volume)}/use`)
-  const kept = Replaced.length > 0 ? ` The data of ${Replaced.join(' and ')} is kept under another name.` : ''
+  const kept =
+    Replaced.length > 0 ? ` The data that ${Replaced.join(' and ')} had until now is kept under another name.` : ''
   context.stdout.write(`Tasks go on with ${Used.join(' and ')}.${kept}\n`)
 }
 

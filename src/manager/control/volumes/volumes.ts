@@ -7,6 +7,7 @@ import type { TransferJson, VolumeJson } from '../../../api/volumes/json.ts'
 import type { VolumeRestored } from '../../../api/volumes/restore.ts'
 import { CodedError } from '../../../lib/errors.ts'
 import { someOf } from '../../../lib/text/some-of.ts'
+import { backupOf } from '../../backups/repository.ts'
 import { redactedText, storedObject, wholeView } from '../../rbac/scoped-view.ts'
 import { find, findOptional } from '../../store/lookup.ts'
 import { proposeCurrent } from '../../store/propose-current.ts'
@@ -189,6 +190,7 @@ export function volumeRenderer(
       )
     mounted.set(nodeId, names)
     const Transfer = transferOf(id)
+    const stored = backupOf(wholeView(view), volume)?.stored
     return {
       ID: id,
       Name: spec.Name,
@@ -201,6 +203,7 @@ export function volumeRenderer(
       CopiesWanted: settingsOf(view, groupOf(view, volume)).copies,
       Copies: volume.copies.map((copy) => ({ ...on(copy.nodeId), TakenAt: copy.takenAt, PauseMs: copy.pauseMs })),
       CopyRequests: volume.copyRequests.map((requested) => nodeName(view, requested)),
+      ...(stored && { Backup: { Snapshot: stored.snapshotId, TakenAt: stored.takenAt, SizeBytes: stored.sizeBytes } }),
       ...(isRestoring(volume) && { Restore: restoreJson(view, volume) }),
       ...(restored && { Restored: restoredJson(view, volume, restored) }),
       ...(move &&
