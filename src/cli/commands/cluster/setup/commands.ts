@@ -36,7 +36,9 @@ async function create(context: Context, flags: Flags, [name = '', ...hosts]: rea
   const logins = loginsOf(hosts)
   const pattern = (text: string): string => text.replace(/\d+/g, '0')
   if (/\d/.test(name) && logins.some((login) => pattern(requireLogin(login).host) === pattern(name))) {
-    throw new CliError(`"${name}" looks like a host, but the first argument names the cluster: put a name such as prod first`)
+    throw new CliError(
+      `"${name}" looks like a host, but the first argument names the cluster: put a name such as prod first`,
+    )
   }
   const managers = flags.uint('managers')
   if (managers !== undefined && (managers < 1 || managers > logins.length)) {
