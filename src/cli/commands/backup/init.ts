@@ -40,9 +40,13 @@ export const initCommand: Command = {
   name: 'init',
   usage: '[OPTIONS] REPOSITORY',
   summary: 'Set the restic repository for daily backups, or change its credentials',
-  examples: `  swarmctl backup init s3:https://s3.example.com/shop --password-file key --env-file s3.env
-  swarmctl backup init sftp:backup@store.example.com:/srv/shop --password-file key --ssh-key id_ed25519
-  swarmctl backup init /mnt/nas/shop --password-file key    # a folder that every node has mounted`,
+  examples: `  swarmctl backup init s3:https://s3.example.com/shop \\
+    --password-file key --env-file s3.env
+  swarmctl backup init sftp:backup@store.example.com:/srv/shop \\
+    --password-file key --ssh-key id_ed25519
+
+  # A folder that every node has mounted
+  swarmctl backup init /mnt/nas/shop --password-file key`,
   flags: REPOSITORY_FLAGS,
   operands: { min: 1, max: 1 },
   run: init,
@@ -52,6 +56,7 @@ export const offCommand: Command = {
   name: 'off',
   usage: '',
   summary: 'Stop making backups, and keep the repository as it is',
+  examples: '  swarmctl backup off',
   flags: [],
   operands: { min: 0, max: 0 },
   run: off,

@@ -40,6 +40,7 @@ export const listCommand: Command = {
   aliases: ['list'],
   usage: '[OPTIONS] [STACK|VOLUME]',
   summary: 'List the snapshots in the repository, the newest last',
+  examples: '  swarmctl backup ls\n  swarmctl backup ls shop_data',
   flags: [formatFlag, quietFlag('Only display IDs')],
   operands: { min: 0, max: 1 },
   completeOperand: 'stack',

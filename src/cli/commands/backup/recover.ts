@@ -93,8 +93,11 @@ export const recoverCommand: Command = {
   name: 'recover',
   usage: '[OPTIONS] REPOSITORY',
   summary: 'Bring the whole cluster back from its repository, on a new machine',
-  examples: `  swarmctl backup recover s3:https://s3.example.com/shop --password-file key --env-file s3.env
-  swarmctl backup recover /mnt/backups --password-file key --at '2 days ago' --rehearsal`,
+  examples: `  swarmctl backup recover s3:https://s3.example.com/shop \\
+    --password-file key --env-file s3.env
+
+  # Try it on a spare machine, beside the living cluster
+  swarmctl backup recover /mnt/nas/shop --password-file key --rehearsal`,
   flags: [
     ...joinFlags,
     ...REPOSITORY_FLAGS,

@@ -99,6 +99,7 @@ export const runCommand: Command = {
   name: 'run',
   usage: '[OPTIONS]',
   summary: "Back up the volumes, the images and the cluster's state now",
+  examples: '  swarmctl backup run',
   flags: [noWaitFlag('the backup to end')],
   operands: { min: 0, max: 0 },
   run,

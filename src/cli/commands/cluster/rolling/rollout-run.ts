@@ -1,4 +1,4 @@
-// Carries out the steps of next-step.ts, until all nodes are done or one of them waits for too long.
+// Runs the steps of next-step.ts, until all nodes are done or one of them waits for too long.
 
 import {
   HOLD_LABEL,

@@ -1,4 +1,4 @@
-// Carries out the steps of plan-setup.ts.
+// Runs the steps of plan-setup.ts.
 
 import type { InfoJson, NodeJson, SwarmJson } from '../../../../api/docker-json.ts'
 import type { NetworkCheckJson } from '../../../../api/network-check.ts'
