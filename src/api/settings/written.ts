@@ -78,6 +78,13 @@ export const WRITTEN: readonly Setting[] = [
     format: ANY_TEXT,
     writer: 'swarmctl',
   }),
+  row({
+    label: 'io.swarmctl.cluster',
+    scopes: ['context'],
+    help: 'the id of the cluster to which its ssh logins must lead',
+    format: ANY_TEXT,
+    writer: 'swarmctl',
+  }),
   own('io.swarmctl.kept-from', ['volume'], 'the original name of a volume that holds replaced data'),
   own(
     'io.swarmctl.node',
