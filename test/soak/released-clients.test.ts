@@ -161,7 +161,9 @@ async function useServices(client: Client): Promise<void> {
   )
   await client.awaits('service logs talks', /hello/)
   await client.runs('logs talks', /hello/)
-  await client.runs('service update --env-add A=1 web', /converged/)
+  // Like docker, the oldest client ends without a word if the update has completed between two of its requests.
+  await client.runs('service update --env-add A=1 web')
+  await client.awaits('service inspect web', /"A=1".*"State": "completed"/s)
   await client.runs('service rollback web')
   await client.runs('service scale web=2', /converged/)
   await client.runs('service ls', /web +replicated +2\/2/)

@@ -210,7 +210,10 @@ t.test(
   async (t) => {
     t.match(await cluster(t, ['reboot', '--if-required', '--force']), { code: 0, output: 'No node needs a reboot.' })
     await sh(n3, 'touch /run/reboot-required')
-    t.match(await cluster(t, ['reboot', '--if-required', '--dry-run']), { code: 0, output: /order:\n {2}n3$/m })
+    t.match(await cluster(t, ['reboot', '--if-required', '--dry-run']), {
+      code: 0,
+      output: /order:\n {2}n3; only this node runs web\n(?! )/,
+    })
     t.match(await cluster(t, ['reboot', '--dry-run']), { code: 0, output: /Warning: with autolock.*swarm unlock/ })
     const earlier = await bootIds()
     t.ok((await withKills(t, ['reboot', '--timeout', '10m'])) >= 4)
