@@ -18,8 +18,9 @@ export function isTimeZone(name: string): boolean {
   }
 }
 
-/** The time zone of this machine. */
-export function localZone(): string {
+/** The time zone of this machine. @param tz the variable TZ, which counts if it names a zone */
+export function localZone(tz: string | undefined): string {
+  if (tz && isTimeZone(tz)) return tz
   const { timeZone } = new Intl.DateTimeFormat().resolvedOptions()
   return timeZone && isTimeZone(timeZone) ? timeZone : 'UTC'
 }

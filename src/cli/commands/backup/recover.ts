@@ -6,7 +6,7 @@ import type { RecoveredJson, RecoverLine, RecoverRequest } from '../../../api/ba
 import { errorCode } from '../../../lib/errors.ts'
 import { someOf } from '../../../lib/text/some-of.ts'
 import { formatTime } from '../../../lib/time/clock.ts'
-import { isTimeZone, localZone } from '../../../lib/time/time-zone.ts'
+import { localZone } from '../../../lib/time/time-zone.ts'
 import type { Command, Context } from '../../command.ts'
 import type { ApiClient } from '../../docker/client.ts'
 import { CliError } from '../../line/cli-error.ts'
@@ -45,7 +45,7 @@ async function recover(context: Context, flags: Flags, [address = '']: readonly 
 
 function momentOf({ environment: { TZ }, clock }: Context, flags: Flags): Pick<RecoverRequest, 'At' | 'Snapshot'> {
   if (!flags.changed('at')) return {}
-  const { AgoMs, ...moment } = parseMoment(flags.text('at'), clock.wallMs(), TZ && isTimeZone(TZ) ? TZ : localZone())
+  const { AgoMs, ...moment } = parseMoment(flags.text('at'), clock.wallMs(), localZone(TZ))
   return AgoMs === undefined ? moment : { At: formatTime(clock.wallMs() - AgoMs) }
 }
 

@@ -10,7 +10,7 @@ import type { VolumeJson } from '../../../api/volumes/json.ts'
 import { bytesSize, humanDuration } from '../../../lib/go-text/units.ts'
 import { parseTime, sleep } from '../../../lib/time/clock.ts'
 import { NO_PROGRESS_MS, NoProgressTimer, noProgressText } from '../../../lib/time/no-progress.ts'
-import { isTimeZone, localZone } from '../../../lib/time/time-zone.ts'
+import { localZone } from '../../../lib/time/time-zone.ts'
 import type { Command, Context } from '../../command.ts'
 import { RetryingReader } from '../../docker/retrying-reader.ts'
 import { CliError } from '../../line/cli-error.ts'
@@ -33,8 +33,7 @@ async function restore(context: Context, flags: Flags, [Name = '']: readonly str
   if (flags.on('stop')) return stop(context, flags, named)
   const [at, To] = [flags.text('at'), flags.text('to')]
   if (flags.changed('to') && !To) throw new CliError('--to needs the name of a new volume')
-  const zone = environment.TZ && isTimeZone(environment.TZ) ? environment.TZ : localZone()
-  const moment = flags.changed('at') ? parseMoment(at, clock.wallMs(), zone) : {}
+  const moment = flags.changed('at') ? parseMoment(at, clock.wallMs(), localZone(environment.TZ)) : {}
   const body: RestoreRequest = {
     ...named,
     ...moment,
