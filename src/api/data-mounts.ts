@@ -52,6 +52,11 @@ export function storageOf(driver: Driver | undefined, scope = 'local'): VolumeSt
   return Object.keys(options).length > 0 ? 'fixed' : 'plain'
 }
 
+/** Whether the volume's files lie in memory, so that they end with its last container. */
+export function isInMemory(driver: Driver | undefined): boolean {
+  return /^(tmpfs|ramfs)$/i.test(driver?.Options?.type ?? '')
+}
+
 /** The volumes and bind mounts in which the slot keeps data. Each appears once, even if the slot mounts it several times. */
 export function dataMounts(slot: SlotSpec): readonly DataMount[] {
   const found = new Map<string, DataMount>()

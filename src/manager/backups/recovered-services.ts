@@ -2,7 +2,7 @@
 // folder, or let a rehearsal write to the original's storage.
 
 import { bindSources, overlaps } from '../../api/bind-sources.ts'
-import { storageOf } from '../../api/data-mounts.ts'
+import { isInMemory, storageOf } from '../../api/data-mounts.ts'
 import type { Service, Task } from '../../api/objects.ts'
 import type { MountSpec } from '../../api/spec.ts'
 import { labelledToStay } from '../../api/volumes/labels.ts'
@@ -83,6 +83,6 @@ function writtenFolders(service: Service): readonly string[] {
 
 function mayWriteToNetwork({ Type = 'volume', ReadOnly, VolumeOptions }: MountSpec): boolean {
   const driver = VolumeOptions?.DriverConfig
-  if (Type !== 'volume' || ReadOnly || /^(tmpfs|ramfs)$/i.test(driver?.Options?.type ?? '')) return false
+  if (Type !== 'volume' || ReadOnly || isInMemory(driver)) return false
   return (driver?.Name || 'local') !== 'local' || storageOf(driver) === 'shared'
 }

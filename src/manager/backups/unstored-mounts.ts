@@ -1,7 +1,7 @@
 // Finds the data that tasks write outside the volumes that have a record, so that a run and `status` can say that it has no backup.
 
 import { bindSources, isSystemPath } from '../../api/bind-sources.ts'
-import { dataMounts, type SlotSpec, storageOf } from '../../api/data-mounts.ts'
+import { dataMounts, isInMemory, type SlotSpec, storageOf } from '../../api/data-mounts.ts'
 import type { Service } from '../../api/objects.ts'
 import { BACKUPS } from '../../api/settings/backups.ts'
 import { settingValue } from '../../api/settings/setting.ts'
@@ -59,6 +59,5 @@ function writtenBy(slot: SlotSpec): readonly Pick<UnstoredMount, 'kind' | 'name'
 
 function isOtherStorage({ Type = 'volume', VolumeOptions }: MountSpec): boolean {
   const driver = VolumeOptions?.DriverConfig
-  const isTemporary = /^(tmpfs|ramfs)$/i.test(driver?.Options?.type ?? '')
-  return Type === 'cluster' || (Type === 'volume' && storageOf(driver) !== 'plain' && !isTemporary)
+  return Type === 'cluster' || (Type === 'volume' && storageOf(driver) !== 'plain' && !isInMemory(driver))
 }
