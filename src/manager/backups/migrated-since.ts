@@ -1,16 +1,16 @@
 // A recovery runs no migration again. So a state that says "migrated" must not be paired with data from before the migration.
 
 import type { Release, Service, Volume } from '../../api/objects.ts'
-import { STACK_LABEL } from '../../api/stack-plan.ts'
 import type { StoreView } from '../store/types.ts'
 import { isMigration, isMigrationIn, isRunningMigration } from '../tasks/migrations.ts'
+import { recordedStacks } from '../volumes/volume-users.ts'
 
 /**
  * The name of a service in the volume's stack whose migration may have written after the store had this index, or is about to; undefined if
  * there is none. With the index Infinity, only migrations count that have not ended.
  */
 export function migratedSince(view: StoreView, volume: Volume, index: number): string | undefined {
-  for (const stack of stacksOf(volume)) {
+  for (const stack of new Set(recordedStacks(volume).filter(Boolean))) {
     for (const release of view.releasesOf(stack)) {
       const name = (release.state === 'running' || release.meta.version > index) && migrationOf(view, release, index)
       if (name) return name
@@ -19,11 +19,6 @@ export function migratedSince(view: StoreView, volume: Volume, index: number): s
     if (migration) return migration.spec.Name
   }
   return undefined
-}
-
-function stacksOf({ spec, slots, guest }: Volume): ReadonlySet<string> {
-  const stacks = [spec.Labels[STACK_LABEL], guest?.stack, ...slots.map(({ stack }) => stack)]
-  return new Set(stacks.flatMap((stack) => stack || []))
 }
 
 /** The job of a `pre_start` step is removed after its run, so only its release remembers it. */

@@ -20,6 +20,7 @@ import { wholeView } from '../rbac/scoped-view.ts'
 import { withoutValues } from '../rbac/shown-texts.ts'
 import type { StoreView } from '../store/types.ts'
 import { toSecond } from '../volumes/volume-texts.ts'
+import { recordedStacks } from '../volumes/volume-users.ts'
 import { ofCluster } from './nodes.ts'
 import { command, type Finding, VIEWER } from './problem.ts'
 
@@ -213,6 +214,6 @@ function rehearsalHint({ stateTakenAt }: Recovery): HintJson {
   }
 }
 
-function stackOf({ spec, slots, guest }: Volume): string {
-  return spec.Labels[STACK_LABEL] ?? slots[0]?.stack ?? guest?.stack ?? ''
+function stackOf(volume: Volume): string {
+  return recordedStacks(volume)[0] ?? ''
 }

@@ -5,6 +5,7 @@ import { type DataMount, dataMounts, type SlotSpec } from '../../api/data-mounts
 import { hasFeature } from '../../api/feature-levels.ts'
 import { standInOf } from '../../api/hooks/step-job.ts'
 import type { Service, Task, Volume } from '../../api/objects.ts'
+import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { type CopySettings, copySettings, KEPT_LABEL, labelledToStay } from '../../api/volumes/labels.ts'
 import { firstLineage, type Lineage } from '../../api/volumes/lineage.ts'
 import type { VolumeCopy, VolumeSlot } from '../../api/volumes/record.ts'
@@ -25,6 +26,11 @@ export type VolumeGroup = readonly [Volume, ...Volume[]]
 
 /** Caches the lineages that `lineageOf` derives. Deriving one needs a hash, and each volume is compared with all others of its name. */
 const derived = new WeakMap<Volume, Lineage>()
+
+/** The stacks that the record names: first the one that has created the volume, then those of its users. Empty text: no stack. */
+export function recordedStacks({ spec, slots, guest }: Volume): readonly string[] {
+  return [spec.Labels[STACK_LABEL], ...slots.map(({ stack }) => stack), guest?.stack].flatMap((stack) => stack ?? [])
+}
 
 export function hasVolumeRecords(view: StoreView): boolean {
   return hasFeature(view.cluster(), 'volumes')
