@@ -1,5 +1,7 @@
 // Does the same work for many nodes, a few at a time.
 
+import { fewAtOnce } from '../../lib/async/few-at-once.ts'
+
 const AT_ONCE = 8
 
 /** A failure does not stop the others. @throws the first error, when all work has ended */
@@ -8,11 +10,7 @@ export async function eachNode<T>(
   work: (node: T) => Promise<void>,
   atOnce: number = AT_ONCE,
 ): Promise<void> {
-  const queue = nodes.values()
   const errors: unknown[] = []
-  const serve = async (): Promise<void> => {
-    for (const node of queue) await work(node).catch((error: unknown) => errors.push(error))
-  }
-  await Promise.all(Array.from({ length: atOnce }, serve))
+  await fewAtOnce(nodes, atOnce, (node) => work(node).catch((error: unknown) => errors.push(error)))
   if (errors.length > 0) throw errors[0]
 }

@@ -1,5 +1,6 @@
 // Works on several hosts at once.
 
+import { fewAtOnce } from '../../../../lib/async/few-at-once.ts'
 import { CliError, collectErrors } from '../../../line/cli-error.ts'
 
 /** A jump host refuses logins while ten others are under way (MaxStartups). */
@@ -12,15 +13,11 @@ const MAX_PARALLEL = 8
 export async function inParallel<T, R>(items: readonly T[], work: (item: T) => Promise<R>): Promise<readonly R[]> {
   const results: R[] = []
   const failures: string[][] = items.map(() => [])
-  const waiting = items.entries()
-  const lane = async (): Promise<void> => {
-    for (const [at, item] of waiting) {
-      failures[at] = await collectErrors([item], async () => {
-        results[at] = await work(item)
-      })
-    }
-  }
-  await Promise.all(Array.from({ length: MAX_PARALLEL }, lane))
+  await fewAtOnce(items, MAX_PARALLEL, async (item, at) => {
+    failures[at] = await collectErrors([item], async () => {
+      results[at] = await work(item)
+    })
+  })
   const messages = new Set(failures.flat())
   if (messages.size > 0) throw new CliError([...messages].join('\n'))
   return results
