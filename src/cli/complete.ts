@@ -1,13 +1,14 @@
 // Shell completion. The scripts that `swarmctl completion` prints call `swarmctl __complete WORD…`, which prints
 // possible completions of the last word. The daemon supplies the names of services, nodes and other objects.
 
-import { readdirSync, readFileSync } from 'node:fs'
+import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import type { NetworkJson, SecretJson, ServiceJson } from '../api/docker-json.ts'
 import type { ReleaseJson } from '../api/releases/json.ts'
 import { STACK_LABEL } from '../api/stack-plan.ts'
 import type { Command, Context } from './command.ts'
 import { nodeNames } from './docker/names.ts'
+import { readObject } from './docker/read-object.ts'
 import { CliError } from './line/cli-error.ts'
 import { type Flag, Flags, globalFlags, type LabelChoice, type ObjectKind } from './line/flags.ts'
 import { findCommand, groups, topCommands } from './registry.ts'
@@ -179,12 +180,8 @@ function contextNames(directory: string): Candidate[] {
     return names // no context was ever created
   }
   for (const id of entries) {
-    try {
-      const { Name } = JSON.parse(readFileSync(join(folder, id, 'meta.json'), 'utf8')) as { Name?: string }
-      if (Name) names.push({ value: Name })
-    } catch {
-      // a broken context must not hide the other contexts
-    }
+    const { Name } = readObject(join(folder, id, 'meta.json')) as { Name?: string }
+    if (Name) names.push({ value: Name })
   }
   return names
 }

@@ -1,11 +1,11 @@
 // swarmctl can have a current context of its own, so that it works on a cluster while `docker build` and `docker ps` stay on this machine.
 // docker drops unknown fields from config.json, so the choice has its own file.
 
-import { existsSync, readFileSync } from 'node:fs'
+import { existsSync } from 'node:fs'
 import { join } from 'node:path'
-import { tryJson } from '../../lib/encoding/try-json.ts'
 import { CliError } from '../line/cli-error.ts'
 import { contextFile, type DockerConfig } from './docker-config.ts'
+import { readObject } from './read-object.ts'
 
 export interface ContextChoice {
   readonly context: string
@@ -26,7 +26,7 @@ export function choiceFile(directory: string): string {
 export function currentContext({ directory, currentContext: dockers = 'default' }: DockerConfig): string {
   const file = choiceFile(directory)
   if (!existsSync(file)) return dockers
-  const { context, dockerContext } = (readJson(file) ?? {}) as Partial<ContextChoice>
+  const { context, dockerContext } = readObject(file) as Partial<ContextChoice>
   if (typeof context !== 'string') throw new CliError(`cannot read the current context from ${file}: delete that file`)
   if (!existsSync(contextFile(directory, context))) return dockers
   return dockers === dockerContext || isLocalEngine(directory, dockers) ? context : dockers
@@ -34,14 +34,6 @@ export function currentContext({ directory, currentContext: dockers = 'default' 
 
 function isLocalEngine(directory: string, name: string): boolean {
   if (name === 'default') return true
-  const meta = readJson(contextFile(directory, name)) as { Endpoints?: { docker?: { Host?: string } } } | undefined
-  return /^npipe:|^unix:.*\/docker\.sock$/.test(meta?.Endpoints?.docker?.Host ?? '')
-}
-
-function readJson(file: string): unknown {
-  try {
-    return tryJson(readFileSync(file, 'utf8'))
-  } catch {
-    return undefined
-  }
+  const meta = readObject(contextFile(directory, name)) as { Endpoints?: { docker?: { Host?: string } } }
+  return /^npipe:|^unix:.*\/docker\.sock$/.test(meta.Endpoints?.docker?.Host ?? '')
 }

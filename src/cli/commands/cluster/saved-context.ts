@@ -1,12 +1,12 @@
 // Reads and writes the docker context through which this machine reaches a cluster's managers over ssh.
 
-import { existsSync, readFileSync } from 'node:fs'
+import { existsSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { LIMITS } from '../../../api/limits.ts'
-import { tryJson } from '../../../lib/encoding/try-json.ts'
 import { errorMessage } from '../../../lib/errors.ts'
 import { makeFolderDurably, writeFileDurably } from '../../../lib/files/durable-file.ts'
 import { CLUSTER_KEY, contextFile, MANAGERS_KEY } from '../../docker/docker-config.ts'
+import { readObject } from '../../docker/read-object.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { daemonAddress, loginOfAddress, loginText } from './hosts/login.ts'
 
@@ -25,7 +25,7 @@ interface Meta {
 export function readContext(directory: string, name: string): SavedContext | undefined {
   const file = contextFile(directory, name)
   if (!existsSync(file)) return undefined
-  const { Metadata, Endpoints } = (readObject(file) ?? {}) as Meta
+  const { Metadata, Endpoints } = readObject(file) as Meta
   const host = Endpoints?.docker?.Host
   const listed = Metadata?.[MANAGERS_KEY]
   const addresses: readonly unknown[] = Array.isArray(listed) && listed.includes(host) ? [host, ...listed] : [host]
@@ -41,7 +41,7 @@ export async function saveContext(
   clusterId?: string,
 ): Promise<void> {
   const file = contextFile(directory, name)
-  const before = (readObject(file) ?? {}) as Meta
+  const before = readObject(file) as Meta
   const addresses = [...new Set(logins)].slice(0, LIMITS.contextAddresses).map(daemonAddress)
   const meta = {
     Name: name,
@@ -59,16 +59,4 @@ export async function saveContext(
   } catch (error) {
     throw new CliError(`cannot save the context: ${errorMessage(error)}. Make the folder writable, or use --config`)
   }
-}
-
-/** An absent or empty file is an empty object. Returns undefined for anything else that is no JSON object. */
-function readObject(file: string): object | undefined {
-  let text: string
-  try {
-    text = existsSync(file) ? readFileSync(file, 'utf8').trim() : ''
-  } catch {
-    return undefined
-  }
-  const value = tryJson(text || '{}')
-  return typeof value === 'object' && value !== null && !Array.isArray(value) ? value : undefined
 }
