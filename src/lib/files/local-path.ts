@@ -22,6 +22,11 @@ export function pathBelow(folder: string, path: string): string | undefined {
   return isSame(path.slice(0, start.length), start) ? slashed(path.slice(start.length)) : undefined
 }
 
+/** Whether `path` is `folder` or lies in it. */
+export function isInFolder(folder: string, path: string): boolean {
+  return pathBelow(folder, path) !== undefined
+}
+
 /** A file's mode in a container. Windows knows no right to execute, so everything gets it, as with `docker build`. */
 export function containerMode(mode: number): number {
   return IS_WINDOWS ? (mode & 0o755) | 0o111 : mode

@@ -6,7 +6,7 @@ import { dirname, join, relative, resolve } from 'node:path'
 import { encodePack, MODE_BITS, type PackEntry } from '../../../api/file-pack.ts'
 import { LIMITS } from '../../../api/limits.ts'
 import { errorCode, errorMessage } from '../../../lib/errors.ts'
-import { containerMode, pathBelow, slashed } from '../../../lib/files/local-path.ts'
+import { containerMode, isInFolder, slashed } from '../../../lib/files/local-path.ts'
 import { bytesSize } from '../../../lib/go-text/units.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
@@ -30,8 +30,8 @@ export function packFiles(root: string, source: string): Buffer {
   let contentBytes = 0
 
   function requireInside(top: string, path: string, target: string): void {
-    const bounds = isOutside(root, source) ? top : realpathSync(root)
-    if (isOutside(bounds, resolve(dirname(join(top, path)), target)))
+    const bounds = isInFolder(root, source) ? realpathSync(root) : top
+    if (!isInFolder(bounds, resolve(dirname(join(top, path)), target)))
       throw refusal(path, `it is a link to ${printable(target)}, outside the project; copy that into the project`)
   }
 
@@ -69,8 +69,4 @@ export function packFiles(root: string, source: string): Buffer {
   const pack = encodePack(entries)
   if (pack.length > LIMITS.projectMountBytes) throw tooLarge(bytesSize(LIMITS.projectMountBytes))
   return pack
-}
-
-function isOutside(folder: string, path: string): boolean {
-  return pathBelow(folder, path) === undefined
 }

@@ -6,7 +6,7 @@ import { dirname, isAbsolute, posix, relative, resolve } from 'node:path'
 import { isVolumeName } from '../../../api/data-mounts.ts'
 import { groupBy } from '../../../lib/collections/group-by.ts'
 import { errorMessage } from '../../../lib/errors.ts'
-import { IS_WINDOWS, pathBelow, resolveSource, slashed } from '../../../lib/files/local-path.ts'
+import { IS_WINDOWS, isInFolder, pathBelow, resolveSource, slashed } from '../../../lib/files/local-path.ts'
 import { quote } from '../../../lib/go-text/fmt.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
 import { chosenMountKinds, chosenVolumes, type MountKind } from '../../compose/compose-keys.ts'
@@ -142,7 +142,7 @@ function sourcesOf(model: ComposeModel, project: Project, chosen: ReadonlyMap<st
 function nameOf(path: string, { root, home }: Project, isOfHome: boolean): string {
   if (isOfHome && home !== undefined) return posix.join('~', slashed(relative(home, path)))
   const name = slashed(relative(root, path))
-  return name === '' ? '.' : isWithin(root, path) ? `./${name}` : name
+  return name === '' ? '.' : isInFolder(root, path) ? `./${name}` : name
 }
 
 function pathOf(name: string, { root, home }: Project): string {
@@ -195,7 +195,7 @@ function checkSource(
       deployed.kindAt(service, target) === 'files'
     if (chosen === undefined ? uses.some(isNeeded) : chosen === 'files')
       throw new ComposeError(at, `${name} does not exist: create it, or remove its mount`)
-  } else if (existsSync(path) && isWithin(root, path) && !isWithin(realpathSync(root), realpathSync(path))) {
+  } else if (existsSync(path) && isInFolder(root, path) && !isInFolder(realpathSync(root), realpathSync(path))) {
     throw new ComposeError(
       at,
       `${name} is a link that leaves the project, to ${realpathSync(path)}: copy it into the project, or mount that path instead`,
@@ -254,8 +254,7 @@ export const hasContents = ({ found }: Pick<Source, 'found'>): boolean => found 
 
 /** `${PWD}/data` is a path of the project too. Every path would be one if the project lay in `/`. */
 export function isOfProject(root: string, path: string): boolean {
-  return root !== dirname(root) && isWithin(root, path)
+  return root !== dirname(root) && isInFolder(root, path)
 }
 
 const isInside = (folder: string, path: string): boolean => Boolean(pathBelow(folder, path))
-const isWithin = (folder: string, path: string): boolean => pathBelow(folder, path) !== undefined

@@ -2,7 +2,7 @@
 
 import { existsSync, realpathSync } from 'node:fs'
 import { basename, dirname, join, resolve } from 'node:path'
-import { pathBelow, resolveSource } from '../../../../lib/files/local-path.ts'
+import { isInFolder, resolveSource } from '../../../../lib/files/local-path.ts'
 import { isRemoteContext } from '../../../compose/load-build.ts'
 import { loadWatch, type WatchModel } from '../../../compose/load-watch.ts'
 import type { BuildModel, ServiceModel } from '../../../compose/model.ts'
@@ -58,7 +58,7 @@ function requireBuild(service: string, { build }: ServiceModel, { action, at }: 
 
 function isBound({ volumes = [] }: ServiceModel, path: string): boolean {
   return volumes.some(
-    ({ type, source = '' }) => type === 'bind' && pathBelow(withoutLinks(resolveSource(source)), path) !== undefined,
+    ({ type, source = '' }) => type === 'bind' && isInFolder(withoutLinks(resolveSource(source)), path),
   )
 }
 

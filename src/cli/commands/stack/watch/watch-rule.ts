@@ -2,7 +2,7 @@
 
 import { basename, posix } from 'node:path'
 import { groupBy } from '../../../../lib/collections/group-by.ts'
-import { pathBelow } from '../../../../lib/files/local-path.ts'
+import { isInFolder, pathBelow } from '../../../../lib/files/local-path.ts'
 import type { WatchAction, WatchExec } from '../../../compose/load-watch.ts'
 import type { FileChange } from './file-watcher.ts'
 import type { PathPatterns } from './path-patterns.ts'
@@ -47,7 +47,7 @@ export function concerns(rule: WatchRule, path: string): boolean {
 
 /** Whether the folder can contain a path that the rule matches. */
 export function looksInto(rule: WatchRule, folder: string): boolean {
-  if (pathBelow(folder, rule.path) !== undefined) return true
+  if (isInFolder(folder, rule.path)) return true
   const name = pathBelow(rule.path, folder)
   if (name === undefined || isTemporary(name) || rule.dockerignore?.matchesAllIn(folder)) return false
   return !rule.ignore.matchesAllIn(folder) && rule.include?.mayMatchIn(folder) !== false
