@@ -37,7 +37,8 @@ interface Place {
 
 /** The volumes of one task are last seen in use at about the same time. */
 const SAME_TIME_MS = 60_000
-const SYSTEM_PATH = /^\/(?:var\/run|run|dev|proc|sys|etc|tmp$)(?:\/|$)|\.sock$/
+/** Nobody misses these when a volume takes their place. Managers' `isSystemPath` asks another thing: whether a path ties a task to its node. */
+const PATH_WITHOUT_DATA = /^\/(?:var\/run|run|dev|proc|sys|etc|tmp$)(?:\/|$)|\.sock$/
 
 /**
  * @param given the volumes that the user has agreed to leave
@@ -122,7 +123,7 @@ function switchesAfterDown({ volumes }: DataChange, service: string, places: rea
 }
 
 function holdsData({ kind, source, isWritten }: Place): boolean {
-  return kind === 'volume' || (kind === 'node' && isWritten && !SYSTEM_PATH.test(source))
+  return kind === 'volume' || (kind === 'node' && isWritten && !PATH_WITHOUT_DATA.test(source))
 }
 
 function switchText(stack: string, service: string, old: Switch[0], next: Place): string {
