@@ -1,10 +1,8 @@
 /** The command line of the lab of Debian machines. */
-import { spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { resolve } from 'node:path'
 import { parseArgs } from 'node:util'
+import { images, interactive, runCommandLine, say } from './command-line.ts'
 import { DebianLab } from './debian-lab.ts'
-import { isImageSet, tagsOf } from './images.ts'
 import { defaultLabDir } from './layout.ts'
 
 const USAGE = `Bare Debian 12 machines with systemd and sshd, named n1, n2, ..., and a client beside them
@@ -35,12 +33,7 @@ const OPTIONS = {
   help: { type: 'boolean', short: 'h' },
 } as const
 
-try {
-  process.exitCode = await main(process.argv.slice(2))
-} catch (error) {
-  process.stderr.write(`lab: ${error instanceof Error ? error.message : error}\n`)
-  process.exitCode = 1
-}
+await runCommandLine(main)
 
 async function main(argv: readonly string[]): Promise<number> {
   // the words after "exec MACHINE" are the command to run there, even if they look like options
@@ -59,7 +52,7 @@ async function main(argv: readonly string[]): Promise<number> {
         count: Number(values.count),
         engine: !values['no-engine'],
       })
-      for (const { name, address } of lab.machines) process.stdout.write(`${name}  ${address}\n`)
+      for (const { name, address } of lab.machines) say(`${name}  ${address}`)
       return 0
     }
     case 'down':
@@ -67,13 +60,8 @@ async function main(argv: readonly string[]): Promise<number> {
       return 0
     case 'exec':
       return exec(DebianLab.attach(dir), word ?? '', argv.slice(end))
-    case 'images': {
-      const set = word ?? 'base'
-      if (!isImageSet(set)) throw new Error(`"${set}" is not a set of images: base, voting-app, https or compose`)
-      await DebianLab.attach(dir).loadImages(set)
-      process.stdout.write(`${tagsOf(set).join('\n')}\n`)
-      return 0
-    }
+    case 'images':
+      return images(DebianLab.attach(dir), word ?? 'base')
     case 'power-off':
     case 'power-on': {
       const machine = DebianLab.attach(dir).machine(word ?? '')
@@ -85,11 +73,7 @@ async function main(argv: readonly string[]): Promise<number> {
   }
 }
 
-async function exec(lab: DebianLab, where: string, argv: readonly string[]): Promise<number> {
+function exec(lab: DebianLab, where: string, argv: readonly string[]): Promise<number> {
   if (argv.length === 0) throw new Error('the command is missing; "help" shows how to give it')
-  const [program = '', ...args] = where === 'client' ? lab.clientArgv(argv) : lab.machine(where).execArgv(argv)
-  const child = spawn(program, args, { stdio: 'inherit' })
-  for (const name of ['SIGINT', 'SIGTERM'] as const) process.on(name, () => child.kill(name))
-  const [code] = (await once(child, 'exit')) as [number | null]
-  return code ?? 128
+  return interactive(where === 'client' ? lab.clientArgv(argv) : lab.machine(where).execArgv(argv))
 }

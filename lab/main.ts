@@ -1,10 +1,9 @@
 /** The command line of the lab. */
-import { spawn } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
+import { images, interactive, runCommandLine, say } from './command-line.ts'
 import { CONTAINERD_STORE } from './engine-releases.ts'
-import { isImageSet, tagsOf } from './images.ts'
 import { Lab } from './lab.ts'
 import { type LabHost, swarmdProgram, type Target } from './lab-host.ts'
 import { DEFAULT_LAB_NAME, defaultLabDir, projectRoot } from './layout.ts'
@@ -56,15 +55,8 @@ const OPTIONS = {
 } as const
 
 const RAW_COMMANDS = ['exec', 'docker', 'swarmctl']
-const say = (line: string): void => void process.stdout.write(`${line}\n`)
 
-process.stdout.on('error', () => {}) // writing fails after "| head", which must not stop the command halfway
-try {
-  process.exitCode = await main(process.argv.slice(2))
-} catch (error) {
-  process.stderr.write(`lab: ${error instanceof Error ? error.message : error}\n`)
-  process.exitCode = 1
-}
+await runCommandLine(main)
 
 async function main(argv: readonly string[]): Promise<number> {
   // the words after "exec HOST" are the command to run there, even if they look like options
@@ -219,24 +211,6 @@ function execOn(lab: Lab, command: string, name: string, args: readonly string[]
   if (command === 'exec') return interactive(host.execArgv(args))
   if (command === 'docker') return interactive(['docker', ...args], host.clientEnv('engine'))
   return interactive([productNode, join(projectRoot, 'dist/swarmctl.mjs'), ...args], host.clientEnv('swarmd'))
-}
-
-/** Connects the command to this terminal. */
-function interactive(argv: readonly string[], env?: NodeJS.ProcessEnv): Promise<number> {
-  const [program = '', ...args] = argv
-  return new Promise((done, fail) => {
-    const child = spawn(program, args, { stdio: 'inherit', ...(env && { env }) })
-    for (const name of ['SIGINT', 'SIGTERM'] as const) process.on(name, () => child.kill(name))
-    child.once('error', fail)
-    child.once('exit', (code) => done(code ?? 128))
-  })
-}
-
-async function images(lab: Lab, set: string): Promise<number> {
-  if (!isImageSet(set)) throw new Error(`"${set}" is not a set of images: base, voting-app, https or compose`)
-  await lab.loadImages(set)
-  say(tagsOf(set).join('\n'))
-  return 0
 }
 
 async function kill(host: LabHost, what: string): Promise<void> {
