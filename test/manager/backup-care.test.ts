@@ -358,22 +358,31 @@ t.test('one volume’s lost snapshot is noticed, unless the volume has opted out
   t.same(shop.problems(), [LOST])
 })
 
-t.test('a cluster that is restored to an earlier state takes no pruned snapshot for lost', async (t) => {
-  const shop = await BackedUp.start(t)
-  const { store, log, clock } = shop.c
-  await shop.daily()
-  const [{ backup }, { stateRun }] = [store.get('volume', 'shop_data')!, requireRepository(store)]
-  await shop.daily(8)
-  t.notOk(shop.repository.snapshots.has(backup!.stored!.snapshotId))
-  await shop.changeVolume('shop_data', { backup })
-  await clock.wait(
-    changeRepository({ view: store, proposer: log }, () => ({ stateRun })),
-    MINUTE_MS,
-    'the change',
-  )
-  await shop.daily()
-  t.same(shop.problems(), [])
-})
+t.test(
+  'a cluster that is restored to an earlier state takes no pruned snapshot for lost, but a lost one',
+  async (t) => {
+    const shop = await BackedUp.start(t)
+    const { store, log, clock } = shop.c
+    await shop.daily()
+    const [{ backup }, { stateRun }] = [store.get('volume', 'shop_data')!, requireRepository(store)]
+    await shop.daily(8)
+    t.notOk(shop.repository.snapshots.has(backup!.stored!.snapshotId))
+    const restoreAndRun = async (): Promise<void> => {
+      await shop.changeVolume('shop_data', { backup })
+      await clock.wait(
+        changeRepository({ view: store, proposer: log }, () => ({ stateRun })),
+        MINUTE_MS,
+        'the change',
+      )
+      await shop.daily()
+    }
+    await restoreAndRun()
+    t.same(shop.problems(), [])
+    shop.lose('shop_data')
+    await restoreAndRun()
+    t.same(shop.problems(), [LOST])
+  },
+)
 
 t.test('a volume that is empty, or has become so, gets a hint', async (t) => {
   const shop = await BackedUp.start(t)

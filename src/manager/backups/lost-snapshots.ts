@@ -7,6 +7,7 @@ import { formatTime } from '../../lib/time/clock.ts'
 import { proposeCurrent } from '../store/propose-current.ts'
 import type { StoreView } from '../store/types.ts'
 import { updated } from '../volumes/binding.ts'
+import { lineageOf } from '../volumes/volume-users.ts'
 import { coverageOf } from './coverage.ts'
 import { backupOf, changeRepository } from './repository.ts'
 import type { StepContext } from './run-steps.ts'
@@ -25,10 +26,13 @@ export async function recordLostSnapshots(context: StepContext, listed: readonly
       return stored !== undefined && !ids.has(stored.snapshotId)
     })
   const states = listed.filter(({ kind }) => kind === 'state')
-  // A cluster that was restored to an earlier state does not know the later runs, which may have pruned.
+  // A cluster that was restored to an earlier state does not know the later runs, which may have pruned what they have stored again.
   const isBehind = states.some(({ number }) => number > stateRun)
+  const later = isBehind ? listed.filter((one) => one.kind === 'volume').filter(({ number }) => number > stateRun) : []
+  const isStoredAgain = (volume: Volume): boolean =>
+    later.some(({ name, line }) => name === volume.spec.Name || line === lineageOf(volume)?.line)
   const lacksState = stateStoredAt !== undefined && !states.some(({ number }) => number >= stateRun)
-  const volumes = isBehind ? [] : bereft(view).filter((volume) => coverageOf(view, volume).kind === 'due')
+  const volumes = bereft(view).filter((volume) => coverageOf(view, volume).kind === 'due' && !isStoredAgain(volume))
   const names = [
     ...(lacksState ? ["the cluster's state"] : []),
     ...[...new Set(volumes.map(({ spec }) => spec.Name))].sort(),
