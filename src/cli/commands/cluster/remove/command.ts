@@ -16,7 +16,7 @@ import { ShellOpener } from '../hosts/open-shells.ts'
 import { grantSocketAccess } from '../hosts/socket-access.ts'
 import { persist } from '../persist.ts'
 import { readContext, saveContext } from '../saved-context.ts'
-import { findNode, isReachable, otherManagers, planRemoval, type RemovalStep } from './plan-removal.ts'
+import { findNode, isLiveManager, otherManagers, planRemoval, type RemovalStep } from './plan-removal.ts'
 
 const POLL_MS = 200
 const SETTLE_MS = 120_000
@@ -82,7 +82,7 @@ async function openManager(
   leaving: string,
 ): Promise<HostShell> {
   const failures: string[] = []
-  for (const manager of managers.filter(isReachable)) {
+  for (const manager of managers.filter(isLiveManager)) {
     const shell = await open(manager)
     if (!(shell instanceof HostError)) return shell
     failures.push(shell.message)

@@ -6,6 +6,7 @@ import { SSH_LABEL } from '../../../../api/settings/written.ts'
 import { CliError } from '../../../line/cli-error.ts'
 import { parseLogin } from '../hosts/login.ts'
 import { nodeName } from '../hosts/node-logins.ts'
+import { isReachable } from '../node-state.ts'
 
 export interface Removal {
   readonly node: NodeJson
@@ -74,8 +75,8 @@ export function otherManagers(node: NodeJson, nodes: readonly NodeJson[]): reado
   return nodes.filter(({ ID, Spec, ManagerStatus }) => ID !== node.ID && Spec.Role === 'manager' && ManagerStatus)
 }
 
-export function isReachable({ ManagerStatus, Status }: NodeJson): boolean {
-  return ManagerStatus?.Reachability === 'reachable' && Status?.State !== 'down'
+export function isLiveManager(node: NodeJson): boolean {
+  return isReachable(node) && node.Status?.State !== 'down'
 }
 
 function majorityRefusal(node: NodeJson, nodes: readonly NodeJson[]): string | undefined {
@@ -86,7 +87,7 @@ function majorityRefusal(node: NodeJson, nodes: readonly NodeJson[]): string | u
       ? `${name} is the last manager: first run "swarmctl node promote NODE" for another node`
       : `${name} is the last node: run "swarmctl cluster add --role manager HOST" first. To end the cluster with its services and secrets, run "swarmctl swarm leave --force" there`
   }
-  const away = others.filter((other) => !isReachable(other))
+  const away = others.filter((other) => !isLiveManager(other))
   if (2 * (others.length - away.length) > others.length) return undefined
   return `without ${name}, the managers would have no majority, because these do not answer: ${away.map(nodeName).join(', ')}. Bring them back, or remove them first`
 }

@@ -4,6 +4,7 @@ import type { NodeJson, ServiceJson, SwarmJson, TaskJson } from '../../../../api
 import type { ProblemJson } from '../../../../api/observe/problems.ts'
 import type { RebalanceStatusJson } from '../../../../api/rebalance.ts'
 import type { VolumeJson } from '../../../../api/volumes/json.ts'
+import { isReady } from '../node-state.ts'
 
 /** Only requests that older managers know too, because an upgrade begins with them. */
 export interface ClusterState {
@@ -15,14 +16,6 @@ export interface ClusterState {
   readonly volumes: readonly VolumeJson[]
   readonly rebalances: readonly RebalanceStatusJson[]
   readonly problems: readonly ProblemJson[]
-}
-
-export function isReady(node: NodeJson | undefined): boolean {
-  return node?.Status?.State === 'ready'
-}
-
-export function isReachable(node: NodeJson): boolean {
-  return node.ManagerStatus?.Reachability === 'reachable'
 }
 
 export function nodeOf({ nodes }: ClusterState, id: string | undefined): NodeJson | undefined {

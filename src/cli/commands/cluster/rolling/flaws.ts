@@ -6,7 +6,8 @@ import type { Rollout } from '../../../../api/rollout.ts'
 import { isTerminal } from '../../../../api/spec.ts'
 import { parseTime } from '../../../../lib/time/clock.ts'
 import { nodeName } from '../hosts/node-logins.ts'
-import { type ClusterState, isJob, isReachable, isReady, nodeOf, servingTasks } from './cluster-state.ts'
+import { isReachable, isReady } from '../node-state.ts'
+import { type ClusterState, isJob, nodeOf, servingTasks } from './cluster-state.ts'
 
 export interface Flaw {
   readonly key: string

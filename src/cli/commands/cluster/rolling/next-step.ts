@@ -5,7 +5,8 @@ import type { NodeJson } from '../../../../api/docker-json.ts'
 import type { Rollout } from '../../../../api/rollout.ts'
 import { compareNatural } from '../../../../lib/go-text/natural-order.ts'
 import { nodeName } from '../hosts/node-logins.ts'
-import { type ClusterState, isReachable, isReady, nodeOf, servicesOnlyOn, servingTasks } from './cluster-state.ts'
+import { isReachable, isReady } from '../node-state.ts'
+import { type ClusterState, nodeOf, servicesOnlyOn, servingTasks } from './cluster-state.ts'
 import { majorityRisks, newFlaws, runningRebalances, unfinishedWork } from './flaws.ts'
 
 export interface SeenHost {

@@ -13,6 +13,7 @@ import type { HostShell } from '../hosts/host-shell.ts'
 import { inParallel } from '../hosts/in-parallel.ts'
 import { changeNode, nodeName, rememberLogin } from '../hosts/node-logins.ts'
 import { grantSocketAccess } from '../hosts/socket-access.ts'
+import { isReachable, isReady } from '../node-state.ts'
 import { installPackage, stagePackage } from '../package/install-package.ts'
 import type { HostPackage } from '../package/package-source.ts'
 import { persist } from '../persist.ts'
@@ -92,7 +93,7 @@ export class SetupRun {
     await poll(clock, { everyMs: POLL_MS, withinMs: READY_MS }, async () => {
       const nodes = await this.#read<readonly NodeJson[]>('/nodes')
       problems = nodes
-        .filter((node) => ids.includes(node.ID) && !isReady(node))
+        .filter((node) => ids.includes(node.ID) && !hasJoined(node))
         .map((node) => `node ${nodeName(node)} is not ready: ask "swarmctl why ${nodeName(node)}"`)
       return problems.length === 0
     })
@@ -195,8 +196,8 @@ function listenAddress(advertised: string): string {
   return advertised.includes(':') ? '[::]:2377' : '0.0.0.0:2377'
 }
 
-function isReady({ Spec, Status, ManagerStatus }: NodeJson): boolean {
-  return Status?.State === 'ready' && (Spec.Role !== 'manager' || ManagerStatus?.Reachability === 'reachable')
+function hasJoined(node: NodeJson): boolean {
+  return isReady(node) && (node.Spec.Role !== 'manager' || isReachable(node))
 }
 
 /** Puts the host's login before the message of a failure. */
