@@ -58,11 +58,11 @@ await sh(n1, 'swarmctl swarm init --dispatcher-heartbeat 30s --autolock')
 const unlockKey = Buffer.from(await sh(n1, 'swarmctl swarm unlock-key -q'))
 const token = await sh(n1, 'swarmctl swarm join-token -q manager')
 for (const machine of [n2, n3]) await sh(machine, `swarmctl swarm join --token ${token} ${n1.address}:2377`)
-// Both replicas of web begin on n3. The volume of db is on n1, and its copy on n3. n2 gets the broken package and runs no task, because a
-// loaded machine may need more than a minute to put the old one back.
+// Both replicas of web begin on n3. The volume of db is on n1, and its copy on n3. n2 gets the broken packages, and runs `only` until then.
 await sh(
   n1,
-  `for node in n1 n2; do swarmctl node update --availability pause $node; done
+  `swarmctl service create -q --no-resolve-image --name only --constraint node.hostname==n2 -p 8081:8080 hello:1
+  for node in n1 n2; do swarmctl node update --availability pause $node; done
   swarmctl service create -q --no-resolve-image --name web --replicas 2 -p 8080:8080 hello:1
   swarmctl node update --availability active n1
   swarmctl service create -q --no-resolve-image --name db --mount src=data,dst=/data,volume-label=io.swarmctl.copies=1 hello:1
@@ -70,7 +70,8 @@ await sh(
   swarmctl volume copy data n3
   swarmctl node update --label-add io.swarmctl.ssh=deploy@n3 n3`,
 )
-const before = await containers()
+let before = await containers()
+let ports = [8080, 8081]
 
 const [program = '', ...args] = lab.clientArgv([process.execPath, join(import.meta.dirname, 'steady-load.js')])
 const load = spawn(program, args, { stdio: ['pipe', 'pipe', 'inherit'] })
@@ -79,7 +80,8 @@ const reports = createInterface(load.stdout)[Symbol.asyncIterator]()
 
 /** Like a load balancer, the load avoids a machine that is announced to reboot. */
 async function loadWithout(name?: string): Promise<{ readonly answered: number; readonly lost: readonly string[] }> {
-  const urls = lab.machines.flatMap((machine) => (machine.name === name ? [] : `http://${machine.address}:8080/`))
+  const machines = lab.machines.filter((machine) => machine.name !== name)
+  const urls = machines.flatMap(({ address }) => ports.map((port) => `http://${address}:${port}/`))
   load.stdin.write(`${urls.join(' ')}\n`)
   return JSON.parse(String((await reports.next()).value)) as never
 }
@@ -151,13 +153,18 @@ t.test('a dry run and a wrong login change nothing', async (t) => {
   t.same(await onAll('ls /var/backups /var/cache | grep swarmctl || :'), ['', '', ''])
 })
 
-t.test('a node whose new swarmd does not start gets the old one back, also without the client', async (t) => {
-  const [tree, broken] = [join(folder, 'tree'), join(folder, 'broken.deb')]
+/** Packs the released package again, with another program as its swarmd. */
+async function packageWith(name: string, program: string): Promise<string> {
+  const [tree, file] = [join(folder, name), join(folder, `${name}.deb`)]
   await must(['dpkg-deb', '--raw-extract', released, tree])
   const swarmd = (await must(['find', tree, '-name', 'swarmd.mjs', '-type', 'f'])).trim()
-  writeFileSync(swarmd, `${readFileSync(swarmd, 'utf8').split('\n')[0]}\nthrow new Error('a broken build')\n`)
-  await must(['dpkg-deb', '--root-owner-group', '-Znone', '--build', tree, broken])
-  const upgrade = ['upgrade', '--package', broken]
+  writeFileSync(swarmd, `${readFileSync(swarmd, 'utf8').split('\n')[0]}\n${program}\n`)
+  await must(['dpkg-deb', '--root-owner-group', '-Znone', '--build', tree, file])
+  return file
+}
+
+t.test('a node whose new swarmd does not start gets the old one back, also without the client', async (t) => {
+  const upgrade = ['upgrade', '--package', await packageWith('broken', "throw new Error('a broken build')")]
   await leaveHostAlone(t, upgrade)
   t.same(await versions(), [OLD, OLD, OLD])
   t.match(await cluster(t, upgrade), {
@@ -165,6 +172,20 @@ t.test('a node whose new swarmd does not start gets the old one back, also witho
     output: /at node n2: the new swarmd does not start.*previous version again/s,
   })
   await isUndisturbed(t)
+})
+
+t.test('a node whose new swarmd hangs gets the old one back before its tasks are replaced', async (t) => {
+  const hangs = "if (process.argv.includes('-H')) { process.on('SIGTERM', () => {}); setInterval(() => {}, 1000) }"
+  t.match(await cluster(t, ['upgrade', '--package', await packageWith('hanging', hangs)]), {
+    code: 1,
+    output: /at node n2: the new swarmd does not start.*previous version again/s,
+  })
+  await isUndisturbed(t)
+  ports = [8080]
+  await loadWithout()
+  await ctl('service', 'rm', 'only')
+  await eventually(async () => (await containers())[1] === '')
+  before = before.with(1, '')
 })
 
 t.test('an upgrade unlocks the managers, and holds the feature level', async (t) => {

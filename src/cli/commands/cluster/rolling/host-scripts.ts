@@ -2,6 +2,7 @@
 //
 // A build is known by the hash of its swarmd, because all builds before 0.4.0 have the same version.
 
+import { PLANNED_STOP_MS } from '../../../../api/witness.ts'
 import { shellWord } from '../hosts/host-shell.ts'
 import { HOST_SWARMCTL } from '../hosts/ssh-shell.ts'
 import { installScript } from '../package/install-package.ts'
@@ -15,7 +16,8 @@ export interface Build {
 }
 
 const UNIT = 'swarmctl-upgrade'
-const START_SECONDS = 90
+/** The managers replace a node's tasks after PLANNED_STOP_MS. A new swarmd gets half of that, so that the old one can be back in time. */
+const START_SECONDS = { new: PLANNED_STOP_MS / 2_000, old: 90 }
 const STEADY_SECONDS = 3
 const HANDOVER_SECONDS = 60
 
@@ -53,21 +55,22 @@ sync "$dir/$name"
 [ -e "$dir/first" ] || ln -s "$name" "$dir/first"
 ln -sfn "$name" "$dir/last"`
 
-/** `restore FILE` installs what KEEP_INSTALLED has packed, and needs no source of packages. `starts` tells whether swarmd stays up. */
+/** `restore FILE` installs what KEEP_INSTALLED has packed, and needs no source of packages. `starts SECONDS` tells whether swarmd stays up. */
 const RESTORE_AND_WATCH = `restore() {
   case $1 in
   *.deb) for attempt in $(seq 30); do dpkg --force-confold --install "$1" && return; sleep 2; done; return 1 ;;
   *) tar -C / -xf "$1" && systemctl daemon-reload && { systemctl restart swarmd || :; } ;;
   esac
 }
+main_pid() { systemctl show --property MainPID --value swarmd; }
 starts() {
   # The crashes of a former swarmd may have used up the starts that systemd allows.
   systemctl reset-failed swarmd || :
-  systemctl start swarmd || :
+  systemctl start --no-block swarmd || :
   now() { cut -d. -f1 /proc/uptime; }
-  end=$(($(now) + ${START_SECONDS})) steady=0 starts=0 last=
-  while [ "$(now)" -lt $end ] && [ $starts -lt 6 ] && ! systemctl is-failed --quiet swarmd; do
-    pid=$(systemctl show --property MainPID --value swarmd)
+  end=$(($(now) + $1)) steady=0 starts=0 last= state=
+  while { [ "$(now)" -lt $end ] || [ $steady -gt 0 ]; } && [ $starts -lt 6 ] && ! systemctl is-failed --quiet swarmd; do
+    pid=$(main_pid)
     [ "$pid" = "$last" ] || { last=$pid steady=0 starts=$((starts + 1)); }
     state=$(! systemctl is-active --quiet swarmd || membership)
     case $state/\${key:+key} in active/* | pending/* | locked/) steady=$((steady + 1)) ;; *) steady=0 ;; esac
@@ -173,18 +176,29 @@ fi
 touch "$dir/installing"
 trap - EXIT
 sync "$dir"
-if ! (${installScript(build.path)}) 2>"$dir/errors"; then
-  why="the package cannot be installed"
-elif ! starts; then
+why= old_pid=$(main_pid)
+# The new swarmd is watched from its start, because the installation waits for it and may go on for long afterwards.
+(${installScript(build.path)}) 2>"$dir/errors" &
+installer=$!
+while kill -0 $installer 2>/dev/null && [ "$(main_pid)" = "$old_pid" ]; do sleep 1; done
+if ! starts ${START_SECONDS.new}; then
   why="the new swarmd does not start"
-  [ "$(membership)" != locked ] || why="the new swarmd cannot be unlocked"
-  journalctl --identifier swarmd --lines 12 --output cat --no-pager >"$dir/errors" || :
-else
+  [ "$state" != locked ] || why="the new swarmd cannot be unlocked"
+  # A swarmd that hangs would hold up the installation and then its own stop.
+  systemctl stop --no-block swarmd || :
+  systemctl kill --kill-who=main --signal=KILL swarmd || :
+fi
+if ! wait $installer; then
+  why="the package cannot be installed"
+elif [ -z "$why" ] && { [ "$(main_pid)" = "$last" ] || starts ${START_SECONDS.new}; }; then
   rm "$dir/installing"
   exit
+else
+  why=\${why:-the new swarmd does not start}
+  journalctl --identifier swarmd --lines 12 --output cat --no-pager >"$dir/errors" || :
 fi
 { echo "$why:"; sed 's/^/  /' "$dir/errors"; } >"$dir/failure"
-if restore "$dir/$(readlink "$dir/last")" && starts; then
+if restore "$dir/$(readlink "$dir/last")" && starts ${START_SECONDS.old}; then
   echo "The node has its previous version again." >>"$dir/failure"
   rm "$dir/installing"
 else
@@ -198,7 +212,7 @@ export function restoreScript(holdId: string, which: 'first' | 'last'): string {
     lacksKept(holdId, which),
     `touch "$dir/installing"
 sync "$dir"
-if restore "$dir/$(readlink "$dir/${which}")" && starts; then
+if restore "$dir/$(readlink "$dir/${which}")" && starts ${START_SECONDS.old}; then
   rm "$dir/installing"
 else
   echo "the old version does not install or start: see $dir/log and \\"journalctl -u swarmd\\" there" >"$dir/failure"
