@@ -7,15 +7,18 @@ import { Duplex } from 'node:stream'
 const AHEAD_BYTES = 256 * 1024
 
 type Done = (error?: Error | null) => void
+type OnBytes = (sizeBytes: number) => void
 
 class End extends Duplex {
   #other: End | undefined
   #hasEnded = false
   /** callback of the other end's write, which waits until this end has read the data */
   #waiting: Done | undefined
+  readonly #onBytes: OnBytes | undefined
 
-  constructor() {
+  constructor(onBytes: OnBytes | undefined) {
     super({ allowHalfOpen: true, highWaterMark: AHEAD_BYTES })
+    this.#onBytes = onBytes
   }
 
   join(other: End): void {
@@ -58,14 +61,15 @@ class End extends Duplex {
   }
 
   #take(chunk: Buffer, done: Done): void {
+    this.#onBytes?.(chunk.length)
     if (this.destroyed || this.push(chunk)) done()
     else this.#waiting = done
   }
 }
 
 /** Returns both ends of a connection. Each direction can end separately. If one end is destroyed, the other drops what is written to it. */
-export function duplexPair(): readonly [Duplex, Duplex] {
-  const [one, other] = [new End(), new End()]
+export function duplexPair(onBytes?: OnBytes): readonly [Duplex, Duplex] {
+  const [one, other] = [new End(onBytes), new End(onBytes)]
   one.join(other)
   other.join(one)
   return [one, other]

@@ -14,6 +14,7 @@ import { CodedError, errorCode } from '../../lib/errors.ts'
 import { bytesSize } from '../../lib/go-text/units.ts'
 import type { Log } from '../../lib/log.ts'
 import { duplexPair } from '../../lib/net/duplex-pair.ts'
+import { BufferCollector } from '../../lib/process/buffer-collector.ts'
 import type { Random } from '../../lib/random.ts'
 import type { Clock } from '../../lib/time/clock.ts'
 import { CopyStore } from './copy-store.ts'
@@ -233,7 +234,8 @@ export class LocalCopies {
   /** Starts a receiver. When it is ready, this resolves with the function that sends it the volume. */
   #receive(volume: SourceVolume, isLive: boolean, scope: Scope): Promise<() => Promise<void>> {
     const { signal } = scope
-    const [near, far] = duplexPair()
+    const collector = new BufferCollector()
+    const [near, far] = duplexPair((sizeBytes) => collector.count(sizeBytes))
     const send = (sinceMs: number, onChanges: (changes: Changes) => void): Promise<void> =>
       this.#options.source
         .send({ kind: 'send', volume, sinceMs }, { bytes: far, onChanges }, signal)

@@ -12,8 +12,8 @@ export const KEY_BYTES = 16
 export const DIGEST_BYTES = 20
 /** The limit for the digests of one file, which is enough for 256 GiB of data. */
 export const MAX_DIGESTS_BYTES = DIGEST_BYTES * 4 * 1024 * 1024
-/** The number of blocks in one read. Computing their digests keeps the main thread busy for about a millisecond. */
-const BLOCKS_PER_READ = 64
+/** The number of blocks in one read. Each pass over a file has two buffers of this size, which stay until the next full collection. */
+const BLOCKS_PER_READ = 16
 const NONCE = Buffer.alloc(12)
 const ZEROS = Buffer.alloc(BLOCK_BYTES)
 

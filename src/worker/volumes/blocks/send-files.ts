@@ -79,7 +79,7 @@ async function compare(path: string, { directory, key, frames, spool, signal }: 
 
 const MAX_BYTES = 4 * 1024 ** 3
 /** The size of each buffer. It is larger than the patch for one batch of `readBlocks` (digests.ts). */
-const BUFFER_BYTES = 5 * 1024 * 1024
+const BUFFER_BYTES = 2 * 1024 * 1024
 
 /**
  * Buffers patches on the sender's disk, so that paused containers need not wait for the network. When there is no more room, it sends the
