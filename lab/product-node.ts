@@ -1,9 +1,9 @@
-/** Chooses the Node.js on which the lab, the end-to-end tests and the bench run the programs. */
+/** Chooses the Node.js on which the lab, the tests and the bench run the programs. */
 import { existsSync, realpathSync } from 'node:fs'
 import { join } from 'node:path'
 import { projectRoot } from './layout.ts'
 
-/** The first Node.js in PATH, which builds the project and runs the unit tests. */
+/** The first Node.js in PATH, which builds the project. */
 export const machineNode: string = realpathSync(
   (process.env.PATH ?? '')
     .split(':')

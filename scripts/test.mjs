@@ -129,12 +129,14 @@ function listLeft(record) {
   return left.length
 }
 
-function unit(all) {
+async function unit(all) {
   // The simulators take longest, so they start first and none runs alone at the end.
   const isSimulator = (file) => file.startsWith('build/test/sim/')
   const files = all.toSorted((a, b) => isSimulator(b) - isSimulator(a))
   // Node.js reads these certificates at each start, which takes longer than many tests. Unit tests download nothing.
-  return tap(files, [], [...ownProcesses(), 'env', '-u', 'NODE_EXTRA_CA_CERTS'])
+  const within = [...ownProcesses(), 'env', '-u', 'NODE_EXTRA_CA_CERTS']
+  const { productNode } = await import('../build/lab/product-node.js')
+  return tap(files, [], within, productNode)
 }
 
 /** The runner starts the labs that the end-to-end tests share, and runs tap itself. */
@@ -152,9 +154,9 @@ function testFiles(wanted) {
     .toSorted()
 }
 
-function tap(files, flags, within = []) {
+function tap(files, flags, within = [], node = process.execPath) {
   if (files.length === 0) return true
-  const [program, ...args] = [...within, process.execPath, 'scripts/tap-files.mjs', ...flags, ...files]
+  const [program, ...args] = [...within, node, 'scripts/tap-files.mjs', ...flags, ...files]
   return counted(program, args)
 }
 
