@@ -233,7 +233,7 @@ t.test(
     await sh(n3, 'touch /run/reboot-required')
     t.match(await cluster(t, ['reboot', '--if-required', '--dry-run']), {
       code: 0,
-      output: /order:\n {2}n3; only this node runs web\n(?! )/,
+      output: /order:\n {2}n3; only this node runs web($|\n(?! ))/,
     })
     t.match(await cluster(t, ['reboot', '--dry-run']), { code: 0, output: /Warning: with autolock.*swarm unlock/ })
     const earlier = await bootIds()
