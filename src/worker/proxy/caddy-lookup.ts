@@ -5,10 +5,11 @@
 // request should pass few subroutes and few groups.
 
 import type { Site, SiteRoute } from '../../api/http/site.ts'
+import { quoted } from '../../api/routes/go-regex.ts'
 import { routeHandlers } from './caddy-handlers.ts'
 import { answer, type CaddyRoute } from './caddy-routes.ts'
 import { NO_DOT_SEGMENTS } from './caddy-steps.ts'
-import { type Chain, chainOf, withValues } from './chains.ts'
+import { type Chain, chainOf, VALUES_REGEX, withValues } from './chains.ts'
 import { USUAL_ROUTES } from './common-site.ts'
 import { ENTRY_FIELDS, LINK_LEVELS, NAME_MARK, onlyEntryStart, SLASH_MARK } from './table-files.ts'
 
@@ -32,6 +33,7 @@ const SCRATCH_HEADER = 'Swarmctl-Entry'
 
 const NAME = '{http.regexp.host.1}'
 const WILDCARD = '+{http.regexp.host.2}'
+const EVERY_HOST = '+'
 const READ_ENTRY = { handler: 'invoke', name: 'entry' }
 const DROP_ENTRY = { handler: 'headers', request: { delete: [SCRATCH_HEADER] } }
 const CHAINS_IN_LIST = 4
@@ -43,7 +45,7 @@ const BROKEN = [answer(503, 'Service Unavailable\n')]
 /** Routes that serve a request if the table has a route for it. The Caddy server that uses them must also get `namedRoutes`. */
 export function lookupRoutes(scheme: SiteRoute['scheme']): readonly CaddyRoute[] {
   const at = (host: string): CaddyRoute => ({ match: [entryIn(`hosts/${scheme}/${host}`, 1)], handle: [READ_ENTRY] })
-  return [...withHost(scheme, [at(NAME), at(WILDCARD)]), at('+')]
+  return [readHost(), at(NAME), at(WILDCARD), at(EVERY_HOST)]
 }
 
 export function namedRoutes({ chains }: Lookup): object {
@@ -68,10 +70,7 @@ export function namedRoutes({ chains }: Lookup): object {
     ]),
     when({ not: [{ vars: { next: [''] } }] }, [{ match: [{ not: linked }], handle: BROKEN }, { handle: [READ_ENTRY] }]),
   ]
-  const routes = [
-    ...USUAL_ROUTES.map((route) => shortCut(chainOf(routeHandlers(route, 'current')).chain)),
-    { handle: [{ handler: 'subroute', routes: general }] },
-  ]
+  const routes = [...USUAL_ROUTES.map(shortCut), { handle: [{ handler: 'subroute', routes: general }] }]
   return {
     [READ_ENTRY.name]: {
       handle: [
@@ -82,18 +81,13 @@ export function namedRoutes({ chains }: Lookup): object {
   }
 }
 
-/** A fast path for a host whose only rule uses this handler chain (chains.ts): runs the chain without parsing the table entry's fields. */
-function shortCut(chain: Chain): CaddyRoute {
-  const start = onlyEntryStart(chain)
+/** A fast path for a host whose only rule is of this kind: one regex recognises the entry and reads its values. */
+function shortCut(route: SiteRoute): CaddyRoute {
+  const { chain, parts } = chainOf(routeHandlers(route, 'current'))
+  const pattern = `^${quoted(onlyEntryStart(chain))}${parts.pattern}$`
   return {
-    match: [{ header: { [SCRATCH_HEADER]: [`${start}|*`] } }],
-    handle: [
-      { handler: 'headers', request: { replace: { [SCRATCH_HEADER]: [{ search: start, replace: '' }] } } },
-      withValues(`{http.request.header.${SCRATCH_HEADER}}`),
-      DROP_ENTRY,
-      { handler: 'subroute', routes: chain.routes },
-      ...BROKEN,
-    ],
+    match: [{ header_regexp: { [SCRATCH_HEADER]: { name: VALUES_REGEX, pattern } } }],
+    handle: [DROP_ENTRY, { handler: 'subroute', routes: parts.routes }, ...BROKEN],
   }
 }
 
@@ -133,7 +127,8 @@ export function certificateServer({ secret }: Lookup): object {
   const routes = [
     when({ path: [`/${secret}`] }, [
       { handle: [{ handler: 'headers', request: { set: { Host: ['{http.request.uri.query.server_name}'] } } }] },
-      ...withHost('certificate', [{ match: [{ file: { root, try_files: [NAME, WILDCARD] } }], handle: send }]),
+      readHost(),
+      { match: [{ file: { root, try_files: [NAME, WILDCARD] } }], handle: send },
     ]),
     { handle: [answer(404, '')] },
   ]
@@ -141,22 +136,21 @@ export function certificateServer({ secret }: Lookup): object {
 }
 
 /**
- * Runs `routes` with the placeholders NAME and WILDCARD set from the request's host, in lower case and without a trailing dot.
- * @param group the name of a Caddy route group; each call needs a different one
+ * A route that sets the placeholders NAME and WILDCARD from the request's host, in lower case and without a trailing dot. For an invalid
+ * host, both are EVERY_HOST. For a tidy host, the matcher alone sets them.
  */
-function withHost(group: string, routes: readonly CaddyRoute[]): readonly CaddyRoute[] {
+function readHost(): CaddyRoute {
   // Caddy converts only a host's single DNS labels to lower case, so the host is put together from them. Missing labels are empty.
   const labels = Array.from({ length: MAX_LABELS + 1 }, (_, at) => `{http.request.host.labels.${MAX_LABELS - at}}`)
-  const tidy = when({ header_regexp: { Host: { name: 'host', pattern: TIDY_HOST } } }, routes)
-  const untidy = when({ header_regexp: { Host: { pattern: VALID_HOST } } }, [
-    { handle: [{ handler: 'vars', host: '{http.request.host}' }] },
-    {
-      match: [{ header_regexp: { Host: { pattern: '[A-Z]' } } }],
-      handle: [{ handler: 'vars', host: labels.join('.') }],
-    },
-    when({ vars_regexp: { host: { name: 'host', pattern: String.raw`([^.]+((?:\.[^.]+)*))` } } }, routes),
+  const hostIs = (host: string): readonly object[] => [{ handler: 'vars', host }]
+  return when({ not: [{ header_regexp: { Host: { name: 'host', pattern: TIDY_HOST } } }] }, [
+    { handle: hostIs(EVERY_HOST) },
+    when({ header_regexp: { Host: { pattern: VALID_HOST } } }, [
+      { handle: hostIs('{http.request.host}') },
+      { match: [{ header_regexp: { Host: { pattern: '[A-Z]' } } }], handle: hostIs(labels.join('.')) },
+    ]),
+    { match: [{ vars_regexp: { host: { name: 'host', pattern: String.raw`([^.]+((?:\.[^.]+)*))` } } }], handle: [] },
   ])
-  return [tidy, untidy].map((route) => ({ ...route, group }))
 }
 
 /**

@@ -15,7 +15,11 @@ export interface ChainAndValues {
   readonly chain: Chain
   /** the values in one string, each preceded by `|` */
   readonly values: string
+  /** The two parts of the chain: a regex for `values`, and the routes that read its groups if the regex is named VALUES_REGEX. */
+  readonly parts: { readonly pattern: string; readonly routes: readonly CaddyRoute[] }
 }
+
+export const VALUES_REGEX = 'values'
 
 /** Matches the JSON paths (see `mapTexts`) in handlers and matchers at which Caddy fills in placeholders for each request. */
 const OPEN_PLACES: readonly RegExp[] = [
@@ -48,22 +52,23 @@ export function chainOf(handlers: readonly CaddyRoute[]): ChainAndValues {
         values += `|${part}`
         numbers.set(key, numbers.size + 1)
       }
-      return `{http.regexp.values.${numbers.get(key)}}`
+      return `{http.regexp.${VALUES_REGEX}.${numbers.get(key)}}`
     })
     return lifted.join('')
   }
   const open = mapTexts(reachable(handlers), '', (text, place) => {
     if (PATH_MATCHER.test(place)) return lift(text.toLowerCase(), place)
     return OPEN_PLACES.some((one) => one.test(place)) ? lift(text, place) : text
-  })
-  const split = { name: 'values', pattern: `^${String.raw`\|([^|]*)`.repeat(numbers.size)}$` }
+  }) as readonly CaddyRoute[]
+  const pattern = String.raw`\|([^|]*)`.repeat(numbers.size)
+  const split = { name: VALUES_REGEX, pattern: `^${pattern}$` }
   const routes = [
     {
       match: [{ vars_regexp: { '{http.vars.values}': split } }],
       handle: [{ handler: 'subroute', routes: open }],
     },
   ]
-  return { chain: { id: hashOf(JSON.stringify(routes)), routes }, values }
+  return { chain: { id: hashOf(JSON.stringify(routes)), routes }, values, parts: { pattern, routes: open } }
 }
 
 /** A handler that puts the values into the request variable from which the next chain reads them. */
