@@ -1,99 +1,101 @@
 /**
- * The HTTP proxy with 1,000 routes: the time until a new route answers, and the proxy's memory, requests and CPU
- * beside a Caddy that has only one route to the same container. One node runs both, since all hosts share the cores.
+ * The HTTP proxy with 1,000 routes: its requests a second, CPU and memory beside other proxies in front of the same container
+ * (route-peers.ts), and the time until a new route answers. One node runs all of them, since all hosts share the cores.
  */
+import { join } from 'node:path'
 import { httpsLoad } from '../lab/https-load.ts'
 import type { LabHost } from '../lab/lab-host.ts'
-import type { KeyPair } from '../src/api/http/site.ts'
-import type { Labels, SwarmSpec } from '../src/api/spec.ts'
+import type { ContainerSpec, Labels, SwarmSpec } from '../src/api/spec.ts'
 import { SeededRandom } from '../src/lib/random.ts'
 import { newHostCertificate, newWebRoot } from '../src/manager/http/web-certificates.ts'
-import { type BenchCluster, until } from './bench-cluster.ts'
+import { BenchCluster, until } from './bench-cluster.ts'
+import { load } from './load.ts'
 import { type Bench, type Figure, type Measure, rounds, Values } from './measure.ts'
-import { removeServices, runningTasks } from './services.ts'
+import { inNewLab } from './new-lab.ts'
+import { PEER_PORT, PEER_TITLES, routePeers } from './route-peers.ts'
+import { runningTasks } from './services.ts'
 
-const ROUTES = 1_000
+const HOSTS: readonly string[] = Array.from({ length: 1_000 }, (_, at) => `site${at}.test`)
+/** The host that gets the load. It is in the middle, because Traefik tries its routes one after another. */
+const HOST = HOSTS[HOSTS.length / 2]!
 const CLIENTS = 32
-const LOAD_MS = 4_000
-const HOST = 'shop.test'
-const ALONE = 'Caddy alone'
+const LOAD_MS = { keepAlive: 3_000, handshakes: 1_000 } as const
 const PUBLISHED = 'a published port'
+const ECHO: ContainerSpec = { Image: 'echo:1' }
+const ECHO_PORT = 8080
+
+interface Proxy {
+  readonly title: string
+  /** the name of its service */
+  readonly name: string
+  readonly port: number
+}
+
+interface Proxies {
+  readonly all: readonly Proxy[]
+  /** the roots of their certificates */
+  readonly ca: string
+}
 
 export const routes: Measure = {
   name: 'routes',
-  minutes: 4,
-  onlyIfNamed: true,
-  run: async (bench) => {
-    try {
-      return await measure(bench, bench.ours.lab.workers[0]!)
-    } finally {
-      await removeServices(bench.ours)
-    }
-  },
+  minutes: 3,
+  hasOwnLab: true,
+  run: (outer) =>
+    inNewLab(
+      outer.labName,
+      outer.swarmd,
+      async (lab) => {
+        const bench = { ...outer, ours: await BenchCluster.form(lab, 'swarmd') }
+        const node = lab.managers[0]!
+        const proxies = await startProxies(bench, node)
+        return [...(await newRoutes(bench, node)), ...(await requests(bench, node, proxies))]
+      },
+      1,
+    ),
 }
 
-async function measure(bench: Bench, node: LabHost): Promise<readonly Figure[]> {
-  const { ours } = bench
-  const leader = await ours.leader()
-  const here = `node.hostname==${node.name}`
-  const create = (Name: string, Labels: Labels, ContainerSpec: object, more: object = {}) =>
-    ours.api<{ ID: string }>(leader, 'POST', '/services/create', {
-      Name,
-      Labels: { ...Labels, 'io.swarmctl.pull-policy': 'never' },
-      TaskTemplate: { ContainerSpec, Networks: [{ Target: 'routes' }], Placement: { Constraints: [here] } },
-      ...more,
-    })
-  const route = (host: string): Labels => ({ 'io.swarmctl.http': host })
-  const publish = (PublishedPort: number) => ({ EndpointSpec: { Ports: [{ TargetPort: 8080, PublishedPort }] } })
-  const curl = ['curl', '-skf', '-m', '10', '--noproxy', '*', '--connect-to', `::${node.address}:`]
-  const answers = (url: string) => until(url, async () => (await ours.lab.client([...curl, url])).code === 0)
-  const echo = { Image: 'echo:1' }
-
+async function startProxies({ ours, say }: Bench, node: LabHost): Promise<Proxies> {
   await ours.lab.loadImages('https')
-  await setLabels(ours, { 'io.swarmctl.http.image': 'caddy:lab', 'io.swarmctl.http.placement': here })
-  await ours.api(leader, 'POST', '/networks/create', { Name: 'routes', Driver: 'overlay' })
-  const idle = { Mode: { Replicated: { Replicas: 0 } }, TaskTemplate: { ContainerSpec: echo } }
-  for (let at = 1; at < ROUTES; at++) await create(`idle${at}`, route(`idle${at}.test`), echo, idle)
-  await create('shop', route(HOST), echo)
+  await setLabels(ours, { 'io.swarmctl.http.image': 'caddy:lab' })
+  await ours.api(node, 'POST', '/networks/create', { Name: 'routes', Driver: 'overlay' })
   const context = { nowMs: Date.now(), random: new SeededRandom(1) }
   const root = newWebRoot('bench', context)
-  await create('alone', {}, plainCaddy(newHostCertificate(root, HOST, context)), publish(8443))
-  for (const port of [443, 8443]) await answers(`https://${HOST}:${port}`)
-  const ca = root.certPem + (await ours.api<{ Certificate: string }>(leader, 'GET', '/swarmd/routes/ca')).Certificate
+  const hosts = new Map(HOSTS.map((host) => [host, newHostCertificate(root, host, context)]))
+  const folder = join(ours.lab.dir, 'peers')
+  const peers = routePeers({ folder, hosts, host: HOST, task: `tasks.shop:${ECHO_PORT}` }).map((peer, at) => ({
+    ...peer,
+    port: 8443 + at,
+  }))
+  if (!peers.some(({ title }) => title === PEER_TITLES.traefik)) say('there is no Traefik to compare with')
+  const idle = { Mode: { Replicated: { Replicas: 0 } }, TaskTemplate: { ContainerSpec: ECHO } }
+  const specs = [
+    ...HOSTS.filter((host) => host !== HOST).map((host, at) => ({ ...spec(`idle${at}`, ECHO, host), ...idle })),
+    spec('shop', ECHO, HOST),
+    ...peers.map(({ name, container, port }) => ({ ...spec(name, container), ...published(port, PEER_PORT) })),
+  ]
+  const creations = specs.map((body) => ({ method: 'POST', path: '/services/create', body }))
+  await load({ socketPath: ours.socket(node), clients: CLIENTS, requests: creations })
+  const all = [{ title: ours.title, name: 'swarmctl_proxy', port: 443 }, ...peers]
+  for (const { port } of all) await answers(ours, node, `https://${HOST}:${port}`)
+  const { Certificate } = await ours.api<{ Certificate: string }>(node, 'GET', '/swarmd/routes/ca')
+  return { all, ca: root.certPem + Certificate }
+}
 
-  const [first, late, rate] = [new Values(), new Values(), new Values()]
-  const [cpu, handshake, memory] = [new Values(), new Values(), new Values()]
-  const proxies = [
-    [ours.title, 'swarmctl_proxy', 443],
-    [ALONE, 'alone', 8443],
-  ] as const
+async function newRoutes(bench: Bench, node: LabHost): Promise<readonly Figure[]> {
+  const { ours } = bench
+  const [first, late] = [new Values(), new Values()]
   for (const round of rounds(bench)) {
-    for (const [title, service, port] of round % 2 === 0 ? proxies : proxies.toReversed()) {
-      for (const keepAlive of [true, false]) {
-        const addresses = Array<string>(CLIENTS).fill(node.address)
-        const before = await usage(node, service)
-        const load = { addresses, port, host: HOST, ca, keepAlive, pauseMs: 0, maxMs: LOAD_MS }
-        const { answered, failures } = await httpsLoad(ours.lab, load)
-        if (Object.keys(failures).length > 0) bench.say(`${title}: failed requests: ${JSON.stringify(failures)}`)
-        const after = await usage(node, service)
-        const costs = keepAlive ? cpu : handshake
-        costs.add(title, ((after.cpuMs - before.cpuMs) * 1e3) / answered)
-        if (!keepAlive) continue
-        rate.add(title, (answered * 1e3) / LOAD_MS)
-        memory.add(title, after.memoryMiB)
-      }
-    }
-  }
-  for (const round of rounds(bench)) {
-    for (const [title, name, url, labels, more] of [
-      [ours.title, `new${round}`, `https://new${round}.test`, route(`new${round}.test:8080`), {}],
-      [PUBLISHED, `port${round}`, `http://${HOST}:${9000 + round}`, {}, publish(9000 + round)],
+    const port = 9000 + round
+    for (const [title, url, body] of [
+      [ours.title, `https://new${round}.test`, spec(`new${round}`, ECHO, `new${round}.test:${ECHO_PORT}`)],
+      [PUBLISHED, `http://${HOST}:${port}`, { ...spec(`port${round}`, ECHO), ...published(port, ECHO_PORT) }],
     ] as const) {
       const startMs = performance.now()
-      const { ID } = await create(name, labels, echo, more)
-      await until('the task runs', async () => (await runningTasks(ours, leader, ID)) > 0)
+      const { ID } = await ours.api<{ ID: string }>(node, 'POST', '/services/create', body)
+      await until('the task runs', async () => (await runningTasks(ours, node, ID)) > 0)
       const runsMs = performance.now()
-      await answers(url)
+      await answers(ours, node, url)
       late.add(title, performance.now() - runsMs)
       first.add(title, performance.now() - startMs)
     }
@@ -105,15 +107,63 @@ async function measure(bench: Bench, node: LabHost): Promise<readonly Figure[]> 
       { name: '1,000 routes: running task to first answer', unit: 'ms', better: 'lower', limit: { median: 1_000 } },
       PUBLISHED,
     ),
-    rate.figure(bench, { name: '1,000 routes: requests', unit: '/s', better: 'higher', target: 0.9 }, ALONE),
-    cpu.figure(bench, { name: '1,000 routes: proxy CPU for a request', unit: 'µs', better: 'lower' }, ALONE),
-    handshake.figure(
-      bench,
-      { name: '1,000 routes: proxy CPU for a new connection', unit: 'µs', better: 'lower' },
-      ALONE,
-    ),
-    memory.figure(bench, { name: '1,000 routes: proxy memory', unit: 'MiB', better: 'lower' }, ALONE),
   ]
+}
+
+async function requests(bench: Bench, node: LabHost, { all, ca }: Proxies): Promise<readonly Figure[]> {
+  const { ours } = bench
+  const { caddy, loggingCaddy, traefik, loggingTraefik } = PEER_TITLES
+  const turn = async ({ title, name, port }: Proxy, keepAlive: boolean) => {
+    const maxMs = keepAlive ? LOAD_MS.keepAlive : LOAD_MS.handshakes
+    const addresses = Array<string>(CLIENTS).fill(node.address)
+    const before = await usage(node, name)
+    const plan = { addresses, port, host: HOST, ca, keepAlive, pauseMs: 0, maxMs }
+    const { answered, failures } = await httpsLoad(ours.lab, plan)
+    if (Object.keys(failures).length > 0) bench.say(`${title}: failed requests: ${JSON.stringify(failures)}`)
+    const { cpuMs, memoryMiB } = await usage(node, name)
+    return { perSecond: (answered * 1e3) / maxMs, cpuUs: ((cpuMs - before.cpuMs) * 1e3) / answered, memoryMiB }
+  }
+  const [rate, cpu, handshake, memory] = [new Values(), new Values(), new Values(), new Values()]
+  for (const round of rounds(bench)) {
+    for (const proxy of round % 2 === 0 ? all : all.toReversed()) {
+      const { title } = proxy
+      const { perSecond, cpuUs, memoryMiB } = await turn(proxy, true)
+      rate.add(title, perSecond)
+      cpu.add(title, cpuUs)
+      memory.add(title, memoryMiB)
+      if (title === ours.title || title === loggingCaddy) handshake.add(title, (await turn(proxy, false)).cpuUs)
+    }
+  }
+  const higher = { unit: '/s', better: 'higher' } as const
+  const lower = (name: string, unit: string) => ({ name: `1,000 routes: ${name}`, unit, better: 'lower' }) as const
+  return [
+    rate.figure(bench, { ...higher, name: '1,000 routes: requests', target: 0.9 }, loggingCaddy),
+    rate.figure(bench, { ...higher, name: '1,000 routes: requests, beside a bare Caddy' }, caddy),
+    rate.figure(bench, { ...higher, name: '1,000 routes: requests, beside Traefik', target: 1 }, loggingTraefik),
+    rate.figure(bench, { ...higher, name: '1,000 routes: requests, beside a bare Traefik' }, traefik),
+    cpu.figure(bench, lower('proxy CPU for a request', 'µs'), loggingCaddy),
+    cpu.figure(bench, lower('proxy CPU for a request, beside Traefik', 'µs'), loggingTraefik),
+    handshake.figure(bench, lower('proxy CPU for a new connection', 'µs'), loggingCaddy),
+    memory.figure(bench, lower('proxy memory', 'MiB'), loggingCaddy),
+    memory.figure(bench, lower('proxy memory, beside Traefik', 'MiB'), loggingTraefik),
+  ]
+}
+
+function spec(Name: string, ContainerSpec: ContainerSpec, route?: string): object {
+  return {
+    Name,
+    Labels: { 'io.swarmctl.pull-policy': 'never', 'io.swarmctl.http': route },
+    TaskTemplate: { ContainerSpec, Networks: [{ Target: 'routes' }] },
+  }
+}
+
+function published(PublishedPort: number, TargetPort: number): object {
+  return { EndpointSpec: { Ports: [{ TargetPort, PublishedPort }] } }
+}
+
+async function answers({ lab }: BenchCluster, node: LabHost, url: string): Promise<void> {
+  const curl = ['curl', '-skf', '-m', '10', '--noproxy', '*', '--connect-to', `::${node.address}:`]
+  await until(url, async () => (await lab.client([...curl, url])).code === 0)
 }
 
 async function setLabels(cluster: BenchCluster, labels: Labels): Promise<void> {
@@ -123,22 +173,6 @@ async function setLabels(cluster: BenchCluster, labels: Labels): Promise<void> {
     ...Spec,
     Labels: { ...Spec.Labels, ...labels },
   })
-}
-
-function plainCaddy({ certPem, keyPem }: KeyPair): object {
-  const handle = [{ handler: 'reverse_proxy', upstreams: [{ dial: 'tasks.shop:8080' }] }]
-  const server = {
-    listen: [':8080'],
-    automatic_https: { disable: true },
-    tls_connection_policies: [{}],
-    routes: [{ handle }],
-  }
-  const apps = {
-    http: { servers: { server } },
-    tls: { certificates: { load_pem: [{ certificate: certPem, key: keyPem }] } },
-  }
-  const Command = ['sh', '-c', 'printf %s "$CONFIG" > c.json && exec caddy run --config c.json']
-  return { Image: 'caddy:lab', Command, Env: [`CONFIG=${JSON.stringify({ apps })}`] }
 }
 
 async function usage(node: LabHost, service: string): Promise<{ readonly cpuMs: number; readonly memoryMiB: number }> {
