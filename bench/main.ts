@@ -2,8 +2,8 @@
  * `make bench`: compares the cluster with the engine's own Swarm mode in one run on equal hosts: two labs of 3 managers and 2 workers
  * each on this machine, measured in turns. Options (make bench ARGS="…"):
  *   --only NAME   standing, idle, command, writes (cold: only its first part), secrets, deploy, update, requests, failover, loss,
- *                 overlay, start, spread, tables, dns, placement or scale; may be repeated;
- *                 endurance (ten minutes of full load), routes and stack run only if they are named
+ *                 overlay, start, spread, tables, dns, routes, placement or scale; may be repeated;
+ *                 endurance (ten minutes of full load) and stack run only if they are named
  *   --runs N      number of runs of each measure (default 5)
  *   --quick       a first impression in about five minutes
  *   --no-docker   without the comparison
@@ -52,8 +52,8 @@ import { writes } from './writes.ts'
  */
 const MEASURES: readonly Measure[] = [
   ...[standing, idle, command, coldWrites, writes, secrets, deploy, update, lostRequests, failover, loss],
-  ...[overlay, start, spreading, tables, dns, placement, scale],
-  ...[endurance, routes, stack],
+  ...[overlay, start, spreading, tables, dns, routes, placement, scale],
+  ...[endurance, stack],
 ]
 
 /** Time limits of the whole bench. A measure in progress may take longer than its share. */
