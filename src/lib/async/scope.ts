@@ -31,11 +31,12 @@ export class Scope {
     })
     this.#failed.catch(() => {}) // prevents an unhandled rejection if nobody calls wait()
     if (parent?.aborted) this.#controller.abort(parent.reason)
-    else
-      parent?.addEventListener('abort', () => this.#controller.abort(parent.reason), {
-        once: true,
-        signal: this.signal,
-      })
+    else if (parent) {
+      const follow = (): void => this.#controller.abort(parent.reason)
+      parent.addEventListener('abort', follow, { once: true })
+      // Not the option `signal`: after a garbage collection, Node.js 20 removes only the parent's newest such listener.
+      this.signal.addEventListener('abort', () => parent.removeEventListener('abort', follow), { once: true })
+    }
   }
 
   get signal(): AbortSignal {
