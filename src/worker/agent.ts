@@ -13,7 +13,7 @@ import { completeRanges } from '../api/node-ranges.ts'
 import { isAttachment, isStoppedAttachment } from '../api/object-facts.ts'
 import type { Network, Task, TaskStatus } from '../api/objects.ts'
 import type { Holdings } from '../api/resumption.ts'
-import { type BindSourceStates, isTerminal, type NodeDescription } from '../api/spec.ts'
+import type { BindSourceStates, NodeDescription } from '../api/spec.ts'
 import { Scope, untilAborted } from '../lib/async/scope.ts'
 import { Histogram } from '../lib/collections/histogram.ts'
 import type { Log } from '../lib/log.ts'
@@ -52,7 +52,7 @@ import { removeAllTasks, removeTaskFiles } from './tasks/cleanup.ts'
 import { EngineWatch } from './tasks/engine-watch.ts'
 import { NodeDescriber } from './tasks/node-describer.ts'
 import { TaskManager } from './tasks/task-manager.ts'
-import type { UnfinishedTasks, UsageMonitor } from './usage/usage-monitor.ts'
+import type { AssignedTasks, UsageMonitor } from './usage/usage-monitor.ts'
 import type { NodeVolumes } from './volumes/node-volumes.ts'
 
 export type ClusterMessage = Extract<ManagerMessage, { kind: 'cluster' }>
@@ -410,7 +410,7 @@ export class Agent {
       scope.spawn('engine', (signal) => executor.watch(this.#watcher(tasks), signal))
       scope.spawn('engine watch', (signal) => this.#engine.run(tasks, signal))
       scope.spawn('session', (signal) => this.#runSessions({ scope, tasks, receiver, streams }, signal))
-      if (usage) scope.spawn('usage', (signal) => usage.run(() => this.#unfinished(tasks), signal))
+      if (usage) scope.spawn('usage', (signal) => usage.run(() => this.#assigned(tasks), signal))
       const { attachmentsInUse } = this.#options
       if (attachmentsInUse)
         scope.spawn('attachments', (signal) =>
@@ -460,10 +460,10 @@ export class Agent {
       if (!isAttachment(task)) tasks.assign(task, known.statuses.get(task.id))
   }
 
-  #unfinished(tasks: TaskManager): ReturnType<UnfinishedTasks> {
-    return this.#assignments.tasks().flatMap((task) => {
+  #assigned(tasks: TaskManager): ReturnType<AssignedTasks> {
+    return this.#assignments.tasks().map((task) => {
       const { state } = tasks.status(task.id) ?? task.status
-      return isTerminal(state) ? [] : [{ task, state, container: tasks.container(task.id) }]
+      return { task, state, container: tasks.container(task.id) }
     })
   }
 

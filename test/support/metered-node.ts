@@ -53,6 +53,8 @@ export class MeteredNode {
   reads = 0
   readonly #clock: VirtualClock
   readonly #tasks = new Map<string, { readonly task: Task; readonly metered: MeteredContainer }>()
+  /** those that have ended, and that the managers still list */
+  readonly #history = new Map<string, Task>()
   #stop = new AbortController()
   #ended = Promise.resolve()
 
@@ -79,12 +81,14 @@ export class MeteredNode {
     const isShortOfDisk = () => this.isShortOfDisk
     this.monitor = new UsageMonitor({ meter: { gauge }, storage, isShortOfDisk, clock, log: silentLog })
     this.#stop = new AbortController()
-    const tasks = () =>
-      [...this.#tasks.values()].map(({ task }) => ({
+    const tasks = () => [
+      ...[...this.#tasks.values()].map(({ task }) => ({
         task,
         state: 'running' as const,
         container: { containerId: task.id, state: 'running' } as ObservedContainer,
-      }))
+      })),
+      ...[...this.#history.values()].map((task) => ({ task, state: 'complete' as const, container: undefined })),
+    ]
     this.#ended = this.monitor.run(tasks, this.#stop.signal)
   }
 
@@ -100,8 +104,15 @@ export class MeteredNode {
     return metered
   }
 
+  /** The task ends, and stays in its service's history. */
+  complete(taskId: string): void {
+    this.#history.set(taskId, this.#tasks.get(taskId)!.task)
+    this.#tasks.delete(taskId)
+  }
+
   end(taskId: string): void {
     this.#tasks.delete(taskId)
+    this.#history.delete(taskId)
   }
 
   report(query: UsageQuery): Promise<UsageReport> {

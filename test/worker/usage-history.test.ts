@@ -145,6 +145,23 @@ t.test('a crash loop stays in the history and the totals of its service, in one 
   t.ok(node.file!.length < 2.1 * TRACK_BYTES)
 })
 
+t.test('the totals of a service last as long as the node has one of its tasks, and for one more scrape', async (t) => {
+  const { clock, node } = world()
+  const names = (): readonly string[] => node.monitor.totals().map(({ name }) => name)
+  node.run(aTask('t1', 'web', { serviceName: 'web' }), { Cores: 1 })
+  node.run(aTask('t2', 'job', { serviceName: 'job' }), { Cores: 1 })
+  await clock.advance(SAMPLE_MS)
+  node.end('t1')
+  node.complete('t2')
+  await clock.advance(120_000)
+  t.same(names(), ['web', 'job'])
+  await clock.advance(HOUR_MS)
+  t.same(names(), ['job'])
+  node.end('t2')
+  await clock.advance(300_000)
+  t.same(names(), [])
+})
+
 t.test('the peak of a service is that of the sum of its tasks', async (t) => {
   const { clock, node, row } = world()
   node.run(aTask('t1', 'web'), { MemoryBytes: 100 })

@@ -5,7 +5,7 @@
 import type { Task } from '../../api/objects.ts'
 import type { DiskJson } from '../../api/observe/usage.ts'
 import type { UsageQuery, UsageReport } from '../../api/observe/usage-report.ts'
-import type { TaskState } from '../../api/spec.ts'
+import { isTerminal, type TaskState } from '../../api/spec.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { Mutex } from '../../lib/async/mutex.ts'
 import { inSlices, type Steps } from '../../lib/async/slices.ts'
@@ -34,8 +34,8 @@ export interface UsageMonitorOptions {
   readonly log: Log
 }
 
-/** The tasks that have not ended. A container is undefined before its creation, and until the engine has answered after a restart. */
-export type UnfinishedTasks = () => readonly {
+/** The node's tasks, also those that have ended. A container is undefined before its creation, and until the engine has answered after a restart. */
+export type AssignedTasks = () => readonly {
   readonly task: Task
   readonly state: TaskState
   readonly container: ObservedContainer | undefined
@@ -64,7 +64,7 @@ export class UsageMonitor {
   readonly #sampled = new Map<string, Sampled>()
   readonly #totals = new UsageTotals()
   readonly #mutex = new Mutex()
-  #tasks: UnfinishedTasks = () => []
+  #tasks: AssignedTasks = () => []
   #history: UsageHistory
   /** the offset that turns a time of the monotonic clock into a time on the history's axis */
   #axisMs: number
@@ -82,7 +82,7 @@ export class UsageMonitor {
   }
 
   /** Runs until `signal` aborts, and then saves the history. If the disk fails, saved samples are lost, but the monitor keeps running. */
-  async run(tasks: UnfinishedTasks, signal: AbortSignal): Promise<void> {
+  async run(tasks: AssignedTasks, signal: AbortSignal): Promise<void> {
     const { clock } = this.#options
     await this.#mutex.run(async () => {
       await this.#load()
@@ -175,12 +175,15 @@ export class UsageMonitor {
     const isBlind = all.length > 0 && all.every(({ sampler }) => sampler.problem)
     if (this.#allMs >= this.#startMs && !isBlind) this.#history.cover(this.#allMs, roundMs)
     this.#allMs = roundMs
-    this.#totals.trim(roundMs)
+    this.#totals.trim(
+      this.#tasks().map(({ task }) => ownerOf(task)),
+      roundMs,
+    )
   }
 
   /** Keeps a sampler for each running container. @returns the ids of the unfinished tasks */
   #follow(nowMs: number): ReadonlySet<string> {
-    const tasks = this.#tasks()
+    const tasks = this.#tasks().filter(({ state }) => !isTerminal(state))
     const running = new Set<string>()
     for (const { task, state, container } of tasks) {
       if (state === 'starting' && container?.state === 'created') this.#expectsTask = true
@@ -189,7 +192,7 @@ export class UsageMonitor {
       if (this.#sampled.has(task.id)) continue
       this.#sampled.set(task.id, {
         taskId: task.id,
-        owner: { serviceId: task.serviceId, name: task.serviceName, stack: task.serviceLabels[STACK_LABEL] ?? '' },
+        owner: ownerOf(task),
         sampler: new TaskSampler(() => this.#options.meter.gauge(container), this.#startMs),
         firstMs: nowMs,
         dueMs: nowMs,
@@ -234,4 +237,8 @@ export class UsageMonitor {
       log.warn({ reason: errorMessage(error) }, 'could not save the history of usage')
     }
   }
+}
+
+function ownerOf({ serviceId, serviceName, serviceLabels }: Task): Owner {
+  return { serviceId, name: serviceName, stack: serviceLabels[STACK_LABEL] ?? '' }
 }

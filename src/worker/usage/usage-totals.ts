@@ -1,40 +1,41 @@
 // What each service has used on this node since swarmd started, for Prometheus. The sums do not fall when a task ends. They are keyed by
 // name, like the labels of a metric.
 
-import { LIMITS } from '../../api/limits.ts'
 import { type Counters, NO_COUNTS, type Reading } from './meter.ts'
 import { added } from './task-sampler.ts'
 import type { Owner } from './usage-history.ts'
 
-export interface ServiceTotals extends Reading, Pick<Owner, 'name' | 'stack'> {}
+type Named = Pick<Owner, 'name' | 'stack'>
 
-interface Sums extends Pick<Owner, 'name' | 'stack'> {
+export interface ServiceTotals extends Reading, Named {}
+
+interface Sums extends Named {
   readonly counters: Counters
-  readonly lastMs: number
+  /** when the node last had a task of the service */
+  lastMs: number
 }
 
-/** How long the sums of a service without samples are kept. It is longer than a day, so that a daily job keeps its Prometheus series. */
-const KEEP_MS = 25 * 3_600_000
+/** How long the sums outlast the service's tasks on this node, so that a scrape still reads their last values. */
+const KEEP_MS = 150_000
 
 export class UsageTotals {
-  /** the sums of each service, least recently updated first */
   readonly #sums = new Map<string, Sums>()
 
-  add({ name, stack }: Owner, use: Counters, nowMs: number): void {
+  add({ name, stack }: Named, use: Counters, nowMs: number): void {
     const key = keyOf({ name, stack })
     const counters = added(this.#sums.get(key)?.counters ?? NO_COUNTS, use)
-    this.#sums.delete(key)
     this.#sums.set(key, { name, stack, counters, lastMs: nowMs })
   }
 
   /**
-   * Drops the sums of services whose last sample is older than KEEP_MS, and the oldest sums above LIMITS.usageServices. Call this after
-   * sampling all tasks at `nowMs`; the services in that sample are never dropped.
+   * Drops the sums of services that have left this node.
+   * @param present the services of the node's tasks. Ended tasks count, so that a job keeps its series from one run to the next.
    */
-  trim(nowMs: number): void {
-    for (const [key, { lastMs }] of this.#sums) {
-      if (lastMs === nowMs || (this.#sums.size <= LIMITS.usageServices && nowMs - lastMs <= KEEP_MS)) return
-      this.#sums.delete(key)
+  trim(present: readonly Named[], nowMs: number): void {
+    const keys = new Set(present.map(keyOf))
+    for (const [key, sums] of this.#sums) {
+      if (keys.has(key)) sums.lastMs = nowMs
+      else if (nowMs - sums.lastMs > KEEP_MS) this.#sums.delete(key)
     }
   }
 
@@ -52,6 +53,6 @@ export class UsageTotals {
 }
 
 /** The key of a service in `#sums`. It is unambiguous, since a service's name contains no space. */
-function keyOf({ name, stack }: Pick<Owner, 'name' | 'stack'>): string {
+function keyOf({ name, stack }: Named): string {
   return `${name} ${stack}`
 }
