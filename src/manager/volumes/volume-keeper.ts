@@ -150,6 +150,7 @@ export class VolumeKeeper implements Controller {
     const group = volume && groupOf(view, volume)
     this.#watched.delete(id)
     this.#related.delete(id)
+    if (!volume) this.#interruptions.delete(id)
     if (volume && relativesOf(view, volume).length > 0) this.#related.add(id)
     if (group?.[0].id !== id) {
       // A group is reconciled under the id of its first volume.
