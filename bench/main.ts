@@ -3,7 +3,7 @@
  * each on this machine, measured in turns. Options (make bench ARGS="…"):
  *   --only NAME   standing, idle, command, writes (cold: only its first part), secrets, deploy, update, requests, failover, loss,
  *                 overlay, start, spread, tables, dns, routes, placement or scale; may be repeated;
- *                 endurance (ten minutes of full load) and stack run only if they are named
+ *                 endurance (ten minutes of full load), stack and churn run only if they are named
  *   --runs N      number of runs of each measure (default 5)
  *   --quick       a first impression in about five minutes
  *   --no-docker   without the comparison
@@ -19,6 +19,7 @@ import { contained } from '../lab/contained.ts'
 import { Lab } from '../lab/lab.ts'
 import { trustRegistry } from '../test/e2e/support/registry.ts'
 import { BenchCluster } from './bench-cluster.ts'
+import { churn } from './churn.ts'
 import { coldWrites } from './cold-writes.ts'
 import { command } from './command.ts'
 import { deploy } from './deploy.ts'
@@ -53,7 +54,7 @@ import { writes } from './writes.ts'
 const MEASURES: readonly Measure[] = [
   ...[standing, idle, command, coldWrites, writes, secrets, deploy, update, lostRequests, failover, loss],
   ...[overlay, start, spreading, tables, dns, routes, placement, scale],
-  ...[endurance, stack],
+  ...[endurance, stack, churn],
 ]
 
 /** Time limits of the whole bench. A measure in progress may take longer than its share. */

@@ -1,4 +1,4 @@
-/** A lab of managers for a single turn of a measure, so that its daemons have done nothing before. */
+/** A lab for a single turn of a measure, so that its daemons have done nothing before. */
 import { Lab } from '../lab/lab.ts'
 import type { SwarmdOptions } from '../lab/state.ts'
 
@@ -12,8 +12,9 @@ export async function inNewLab<T>(
   swarmd: SwarmdOptions | false,
   work: (lab: Lab) => Promise<T>,
   managers = 3,
+  workers = 0,
 ): Promise<T> {
-  const lab = await Lab.up({ name: newLabOf(labName), managers, workers: 0, images: false, swarmd })
+  const lab = await Lab.up({ name: newLabOf(labName), managers, workers, images: false, swarmd })
   try {
     return await work(lab)
   } finally {

@@ -1,20 +1,21 @@
 /** Saves profiles of other Node.js processes for the option --profile. */
-import { existsSync, mkdirSync, readFileSync, renameSync } from 'node:fs'
+import { existsSync, mkdirSync, renameSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { until } from './bench-cluster.ts'
+import { ownPid } from './usage.ts'
 
 export class Profiler {
-  readonly #directory: string
+  readonly directory: string
 
   constructor(directory: string) {
-    this.#directory = resolve(directory)
-    mkdirSync(this.#directory, { recursive: true })
+    this.directory = resolve(directory)
+    mkdirSync(this.directory, { recursive: true })
   }
 
   /** for each process that is to be profiled */
   get env(): Readonly<Record<string, string>> {
     const program = new URL('profiler-program.js', import.meta.url)
-    return { NODE_OPTIONS: `--import=${program.href}`, SWARMCTL_PROFILES: this.#directory }
+    return { NODE_OPTIONS: `--import=${program.href}`, SWARMCTL_PROFILES: this.directory }
   }
 
   /**
@@ -31,11 +32,9 @@ export class Profiler {
   }
 
   async #save(pid: number, name: string): Promise<void> {
-    // A host of the lab has pids of its own.
-    const ownPid = /^NSpid:.*\s(\d+)$/m.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1]
-    const file = join(this.#directory, `${ownPid}.cpuprofile`)
+    const file = join(this.directory, `${ownPid(pid)}.cpuprofile`)
     process.kill(pid, 'SIGUSR2')
     await until('the profile is saved', async () => existsSync(file))
-    renameSync(file, join(this.#directory, `${name}.cpuprofile`))
+    renameSync(file, join(this.directory, `${name}.cpuprofile`))
   }
 }

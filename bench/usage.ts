@@ -21,6 +21,11 @@ export function pidsOf(initPid: number, program: RegExp): readonly number[] {
     .filter((pid) => pid > 0 && unlessEnded(() => matches(pid), false))
 }
 
+/** The pid by which a process knows itself: a host of the lab has pids of its own. */
+export function ownPid(pid: number): number {
+  return Number(/^NSpid:.*\s(\d+)$/m.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1])
+}
+
 /** The processes and their running children, such as the monitors and shells of swarmd-net. */
 export function withChildren(pids: readonly number[]): readonly number[] {
   return [...new Set([...pids, ...pids.flatMap(childrenOf).map(({ pid }) => pid)])]
