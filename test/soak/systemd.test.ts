@@ -79,7 +79,7 @@ for (const [name, facts] of Object.entries(BOOTS)) {
     const { code, stderr } = await run(boot, { timeoutMs: LIMIT_MS })
     t.equal(code, 0, stderr)
     const output = readFileSync(join(root, 'packages/output'), 'utf8')
-    t.comment(output)
+    t.comment(output.replaceAll('\r', '\n')) // dpkg prints carriage returns, at which tap stops reading
     t.same(output.match(/(?<=^fact: ).*/gm), facts)
   })
 }
