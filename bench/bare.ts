@@ -10,7 +10,7 @@ export interface BareContainer {
   readonly id: string
 }
 
-async function engineCall(socketPath: string, method: string, path: string, body?: unknown): Promise<string> {
+export async function engineCall(socketPath: string, method: string, path: string, body?: unknown): Promise<string> {
   const answer = await callApi(socketPath, { method, path, body })
   if (answer.status >= 400) throw new Error(`${method} ${path}: ${answer.status} ${answer.body.trim()}`)
   return answer.body

@@ -6,7 +6,7 @@
  * Docker's published ports need IPVS, which not every kernel has. Without it, Docker's requests come from a container on the
  * stack's network, which looks up the service's tasks for each one. Docker changes these names together with its load balancer.
  */
-import { existsSync, writeFileSync } from 'node:fs'
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { LabHost } from '../lab/lab-host.ts'
 import { must } from '../lab/run.ts'
@@ -17,6 +17,7 @@ import { engineEvents } from './engine-events.ts'
 import { type Bench, type Figure, type Measure, rounds, type Sample, sampleOf, sides, Values } from './measure.ts'
 import { type Client, type Requests, requestsDuring } from './request-stream.ts'
 import { allRun, containers, runningTasks, tasksThatRun, updateEnd } from './services.ts'
+import { lacksBalancer } from './site.ts'
 import { inContainer } from './traffic.ts'
 
 const STACK = 'lost'
@@ -99,10 +100,6 @@ const OTHERS: readonly Scenario[] = [
   ...MACHINE_FAULTS.map((fault) => ({ name: fault.name, fault, change: (stage: Stage) => suffer(stage, fault) })),
 ]
 
-function isAskedByName({ to }: BenchCluster): boolean {
-  return to === 'engine' && !existsSync('/proc/net/ip_vs')
-}
-
 async function stackCommand({ cluster, leader, registry }: Stage, ...args: readonly string[]): Promise<void> {
   const client = cluster.to === 'engine' ? ['docker'] : cluster.swarmctlArgv()
   const argv = [...client, 'stack', ...args, STACK]
@@ -111,7 +108,7 @@ async function stackCommand({ cluster, leader, registry }: Stage, ...args: reado
 
 async function deploy(stage: Stage, { image, script, healthcheck }: Version): Promise<void> {
   const command = ['sh', '-c', script]
-  const reached = isAskedByName(stage.cluster)
+  const reached = lacksBalancer(stage.cluster)
     ? { deploy: { replicas: REPLICAS, endpoint_mode: 'dnsrr' } }
     : { deploy: { replicas: REPLICAS }, ports: [`${PORT}:80`] }
   const web = { image, command, init: true, healthcheck, ...reached }
@@ -177,7 +174,7 @@ async function setAvailability({ cluster, leader }: Stage, nodes: readonly strin
 async function startClient({ cluster, leader }: Stage, { fault }: Scenario): Promise<Client> {
   const { lab } = cluster
   const asked = lab.hosts.filter((host) => !fault?.losesWorker || host !== brokenWorker(cluster))
-  if (!isAskedByName(cluster))
+  if (!lacksBalancer(cluster))
     return { place: lab.clientArgv([]), urls: asked.map(({ address }) => `http://${address}:${PORT}/text`) }
   // The engine would pass a name without tasks on to the machine's name server.
   await mustDocker(leader, ['run', '-d', '--name', CLIENT, '--network', NETWORK, '--dns', '127.0.0.1', 'busybox'])
@@ -247,7 +244,7 @@ async function play(bench: Bench, cluster: BenchCluster, scenario: Scenario): Pr
       ...(tookMs === undefined ? [] : [`${(tookMs / 1000).toFixed(1)} s`]),
     ]
     bench.say(`${cluster.title}, ${scenario.name}: ${facts.join('; ')}`)
-    if (isAskedByName(cluster)) await mustDocker(leader, ['rm', '-f', CLIENT])
+    if (lacksBalancer(cluster)) await mustDocker(leader, ['rm', '-f', CLIENT])
     // Docker may still count a removed task as a user of the network.
     await until('the stack is removed', () => stackCommand(stage, 'rm').then(() => true))
     await until('the stack is gone', async () => {
@@ -275,7 +272,7 @@ function figuresOf({ ours, theirs }: Bench, scenario: Scenario, outcomes: Outcom
       const sum = (value: typeof count): number => own.reduce((total, outcome) => total + value(outcome), 0)
       return { ...sampleOf([sum(count)]), outOf: sum(({ sent }) => sent) }
     }
-    const what = (of: BenchCluster): string => `${of.title}${isAskedByName(of) ? ', by name (no IPVS)' : ''}`
+    const what = (of: BenchCluster): string => `${of.title}${lacksBalancer(of) ? ', by name (no IPVS)' : ''}`
     const reference = theirs && { reference: { what: what(theirs), sample: sample(theirs) } }
     return { name: `requests lost: ${title}`, unit: 'requests', better: 'lower', ours: sample(ours), ...reference }
   }

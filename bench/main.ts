@@ -1,8 +1,8 @@
 /**
  * `make bench`: compares the cluster with the engine's own Swarm mode in one run on equal hosts: two labs of 3 managers and 2 workers
  * each on this machine, measured in turns. Options (make bench ARGS="…"):
- *   --only NAME   standing, idle, command, writes (cold: only its first part), secrets, deploy, update, requests, failover, loss,
- *                 overlay, start, spread, tables, dns, routes, placement or scale; may be repeated;
+ *   --only NAME   standing, idle, command, writes (cold: only its first part), secrets, deploy, update, image, requests, failover,
+ *                 loss, power, overlay, start, spread, tables, dns, routes, placement or scale; may be repeated;
  *                 endurance (ten minutes of full load), stack and churn run only if they are named
  *   --runs N      number of runs of each measure (default 5)
  *   --quick       a first impression in about five minutes
@@ -31,9 +31,11 @@ import { loss } from './loss.ts'
 import { lostRequests } from './lost-requests.ts'
 import { describeMachine, gitRevision, loadNow } from './machine.ts'
 import type { Bench, Figure, Measure, Product } from './measure.ts'
+import { newImage } from './new-image.ts'
 import { newLabOf } from './new-lab.ts'
 import { overlay } from './overlay.ts'
 import { placement } from './placement.ts'
+import { power } from './power.ts'
 import { Profiler } from './profiler.ts'
 import { lastResults, type Results, saveResults, table } from './results.ts'
 import { routes } from './routes.ts'
@@ -52,7 +54,8 @@ import { writes } from './writes.ts'
  * daemons have done anything.
  */
 const MEASURES: readonly Measure[] = [
-  ...[standing, idle, command, coldWrites, writes, secrets, deploy, update, lostRequests, failover, loss],
+  ...[standing, idle, command, coldWrites, writes, secrets, deploy],
+  ...[update, newImage, lostRequests, failover, loss, power],
   ...[overlay, start, spreading, tables, dns, routes, placement, scale],
   ...[endurance, stack, churn],
 ]

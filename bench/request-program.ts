@@ -35,11 +35,13 @@ async function isAnswered(url: string): Promise<boolean> {
 
 const [perSecond = '', ...urls] = process.argv.slice(2)
 const lostAtMs: number[] = []
+const answeredAtMs: number[] = []
 const sent: Promise<void>[] = []
 
 async function send(url: string): Promise<void> {
   const atMs = Date.now()
-  if (!(await isAnswered(url))) lostAtMs.push(atMs)
+  if (await isAnswered(url)) answeredAtMs.push(Date.now())
+  else lostAtMs.push(atMs)
 }
 
 const timer = setInterval(() => sent.push(send(urls[sent.length % urls.length] ?? '')), 1000 / Number(perSecond))
@@ -47,4 +49,4 @@ process.stdout.write('ready\n')
 await once(process.stdin.resume(), 'end')
 clearInterval(timer)
 await Promise.all(sent)
-process.stdout.write(`${JSON.stringify({ sent: sent.length, lostAtMs } satisfies Requests)}\n`)
+process.stdout.write(`${JSON.stringify({ sent: sent.length, lostAtMs, answeredAtMs } satisfies Requests)}\n`)

@@ -8,19 +8,24 @@ export interface Client {
   readonly place: Place
   /** asked in turn; a name needs the place of a container */
   readonly urls: readonly string[]
+  /** default 20 */
+  readonly perSecond?: number
 }
 
 export interface Requests {
   readonly sent: number
   /** the wall time at which each request was sent that did not get a whole answer with the status 200 */
   readonly lostAtMs: readonly number[]
+  /** the wall time at which each of the other requests had its answer, in rising order */
+  readonly answeredAtMs: readonly number[]
 }
 
 const PER_SECOND = 20
 const program = join(import.meta.dirname, 'request-program.js')
 
-export async function requestsDuring({ place, urls }: Client, work: () => Promise<void>): Promise<Requests> {
-  const [command = '', ...args] = [...place, process.execPath, program, String(PER_SECOND), ...urls]
+export async function requestsDuring(client: Client, work: () => Promise<void>): Promise<Requests> {
+  const { place, urls, perSecond = PER_SECOND } = client
+  const [command = '', ...args] = [...place, process.execPath, program, String(perSecond), ...urls]
   const child = spawn(command, args, { stdio: ['pipe', 'pipe', 'inherit'] })
   const lines = createInterface(child.stdout)[Symbol.asyncIterator]()
   const nextLine = async (): Promise<string> => {

@@ -77,6 +77,13 @@ export async function setCable(labName: string, host: HostPlan, up: boolean): Pr
   await must(['ip', '-n', switchNetns(labName), 'link', 'set', portOf(host), up ? 'up' : 'down'])
 }
 
+/** Limits how fast the host receives; undefined ends the limit. */
+export async function setRate(labName: string, host: HostPlan, megabits: number | undefined): Promise<void> {
+  const queue =
+    megabits === undefined ? ['noqueue'] : ['tbf', 'rate', `${megabits}mbit`, 'burst', '128k', 'latency', '20ms']
+  await must(['tc', '-n', switchNetns(labName), 'qdisc', 'replace', 'dev', portOf(host), 'root', ...queue])
+}
+
 /** Drops the traffic from `from` to `to` (one direction), or allows it again. Idempotent. */
 export async function setPath(labName: string, from: HostPlan, to: HostPlan, open: boolean): Promise<void> {
   const verb = open ? 'delete' : 'add'
