@@ -509,6 +509,18 @@ t.test('reboots and drains use up no attempts of the restart policy', async (t) 
   await cluster.stop()
 })
 
+t.test('a replica that a reboot has ended returns without the restart delay', async (t) => {
+  const TaskTemplate = { ContainerSpec: { Image: OLD }, RestartPolicy: { Delay: 60e9 } }
+  const cluster = await started(spec(1, {}, { TaskTemplate }))
+  await report(cluster, serving(cluster)[0]!, { state: 'failed', cause: { EndedByNode: true } })
+  await cluster.clock.advance(2_000)
+  t.equal(serving(cluster).length, 1, 'after a reboot')
+  await cluster.kill(serving(cluster)[0]!)
+  await cluster.clock.advance(50_000)
+  t.equal(serving(cluster).length, 0, 'after a crash')
+  await cluster.stop()
+})
+
 t.test('in a full network, the old task runs until its node has the new image', async (t) => {
   const cluster = await SmallCluster.start()
   const network = { Name: 'net', IPAMOptions: { Configs: [{ Subnet: '10.9.0.0/30' }] } }

@@ -185,7 +185,8 @@ function backoffAfter(
   cause: 'end' | 'lost-node' | 'retry',
 ): Required<Pick<NewTask, 'failures' | 'startAfter'>> {
   if (plan.changesVersion(task)) return { failures: 0, startAfter: '' }
-  if (cause !== 'end') {
+  // The delay slows down a program that keeps failing. After a reboot it would only keep the service away for longer.
+  if (cause !== 'end' || task.status.cause?.EndedByNode) {
     const startAfter = cause === 'retry' && isDelayed(plan, task) ? task.startAfter : ''
     return { failures: task.failures ?? 0, startAfter }
   }

@@ -25,7 +25,6 @@ const JITTER = 0.25
  */
 export function failuresWith(service: Service, task: Task): number {
   const { state } = task.status
-  if (task.status.cause?.EndedByNode) return task.failures ?? 0
   if (state === 'complete') return 0
   const before = isRetried(service, task) ? 0 : (task.failures ?? 0)
   return state === 'failed' || state === 'rejected' ? before + 1 : before
