@@ -2,7 +2,7 @@
  * `make bench`: compares the cluster with the engine's own Swarm mode in one run on equal hosts: two labs of 3 managers and 2 workers
  * each on this machine, measured in turns. Options (make bench ARGS="…"):
  *   --only NAME   standing, idle, command, writes (cold: only its first part), secrets, deploy, update, image, requests, failover,
- *                 loss, power, overlay, start, spread, tables, dns, routes, placement or scale; may be repeated;
+ *                 loss, power, overlay, dump, start, spread, tables, dns, routes, placement or scale; may be repeated;
  *                 endurance (ten minutes of full load), stack and churn run only if they are named
  *   --runs N      number of runs of each measure (default 5)
  *   --quick       a first impression in about five minutes
@@ -24,6 +24,7 @@ import { coldWrites } from './cold-writes.ts'
 import { command } from './command.ts'
 import { deploy } from './deploy.ts'
 import { dns } from './dns.ts'
+import { dump } from './dump.ts'
 import { endurance } from './endurance.ts'
 import { failover } from './failover.ts'
 import { idle } from './idle.ts'
@@ -56,7 +57,7 @@ import { writes } from './writes.ts'
 const MEASURES: readonly Measure[] = [
   ...[standing, idle, command, coldWrites, writes, secrets, deploy],
   ...[update, newImage, lostRequests, failover, loss, power],
-  ...[overlay, start, spreading, tables, dns, routes, placement, scale],
+  ...[overlay, dump, start, spreading, tables, dns, routes, placement, scale],
   ...[endurance, stack, churn],
 ]
 
