@@ -62,7 +62,7 @@ async function startProxies({ ours, say }: Bench, node: LabHost): Promise<Proxie
   const context = { nowMs: Date.now(), random: new SeededRandom(1) }
   const root = newWebRoot('bench', context)
   const hosts = new Map(HOSTS.map((host) => [host, newHostCertificate(root, host, context)]))
-  const folder = join(ours.lab.dir, 'peers')
+  const folder = join(node.paths.dir, 'peers')
   const peers = routePeers({ folder, hosts, host: HOST, task: `tasks.shop:${ECHO_PORT}` }).map((peer, at) => ({
     ...peer,
     port: 8443 + at,
