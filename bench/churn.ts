@@ -15,6 +15,7 @@ import { BenchCluster, until } from './bench-cluster.ts'
 import { Heaps } from './heaps.ts'
 import { type Bench, type Figure, type Measure, sampleOf } from './measure.ts'
 import { inNewLab } from './new-lab.ts'
+import { loadProxyImage } from './services.ts'
 import { pidsOf } from './usage.ts'
 
 /** The first stacks load and compile the code, and fill the logs. */
@@ -86,10 +87,9 @@ async function series(host: LabHost): Promise<readonly string[]> {
 
 async function prepare(cluster: BenchCluster): Promise<void> {
   const leader = await cluster.leader()
-  for (const set of ['base', 'https'] as const) await cluster.lab.loadImages(set)
-  // No registry is asked for an image that is given by its id.
-  const { Id } = await cluster.api<{ Id: string }>(leader, 'GET', '/images/caddy:lab/json')
-  await swarmctl(leader, 'swarm', 'update', `--label-add=io.swarmctl.http.image=${Id}`, ...SMALL_LOGS)
+  await cluster.lab.loadImages('base')
+  const image = await loadProxyImage(cluster)
+  await swarmctl(leader, 'swarm', 'update', `--label-add=io.swarmctl.http.image=${image}`, ...SMALL_LOGS)
   // A lasting route keeps the proxy running.
   const lasting = ['--name=lasting', '--replicas=0', '--label=io.swarmctl.http=lasting.test:80']
   await swarmctl(leader, 'service', 'create', '--no-resolve-image', ...lasting, 'busybox')

@@ -13,7 +13,7 @@ import { load } from './load.ts'
 import { type Bench, type Figure, type Measure, rounds, Values } from './measure.ts'
 import { inNewLab } from './new-lab.ts'
 import { PEER_PORT, PEER_TITLES, routePeers } from './route-peers.ts'
-import { runningTasks } from './services.ts'
+import { loadProxyImage, runningTasks } from './services.ts'
 
 const HOSTS: readonly string[] = Array.from({ length: 1_000 }, (_, at) => `site${at}.test`)
 /** The host that gets the load. It is in the middle, because Traefik tries its routes one after another. */
@@ -56,8 +56,7 @@ export const routes: Measure = {
 }
 
 async function startProxies({ ours, say }: Bench, node: LabHost): Promise<Proxies> {
-  await ours.lab.loadImages('https')
-  await setLabels(ours, { 'io.swarmctl.http.image': 'caddy:lab' })
+  await setLabels(ours, { 'io.swarmctl.http.image': await loadProxyImage(ours) })
   await ours.api(node, 'POST', '/networks/create', { Name: 'routes', Driver: 'overlay' })
   const context = { nowMs: Date.now(), random: new SeededRandom(1) }
   const root = newWebRoot('bench', context)

@@ -29,6 +29,12 @@ export async function createService(cluster: BenchCluster, host: LabHost, spec: 
   return (await cluster.api<{ ID: string }>(host, 'POST', '/services/create', spec)).ID
 }
 
+/** Loads the proxy's image into all engines. @returns its id, for which no engine asks a registry, as it would for the tag */
+export async function loadProxyImage(cluster: BenchCluster): Promise<string> {
+  await cluster.lab.loadImages('https')
+  return (await cluster.api<{ Id: string }>(await cluster.leader(), 'GET', '/images/caddy:lab/json')).Id
+}
+
 export interface TaskObject {
   readonly ID: string
   readonly NodeID?: string
