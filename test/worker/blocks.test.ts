@@ -74,7 +74,7 @@ t.test('a file is opened through no link, because a container may point one out 
 })
 
 /** Each is larger than half of the spool's buffer, so that the next one sends it to the disk. */
-const PATCHES = [1, 2, 3, 4].map((value) => Buffer.alloc(3 * 1024 * 1024, value))
+const PATCHES = [1, 2, 3, 4].map((value) => Buffer.alloc(1.5 * 1024 * 1024, value))
 
 interface Disk {
   readonly freeBytes?: number
