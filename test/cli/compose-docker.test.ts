@@ -43,7 +43,8 @@ for (const names of CASES) {
     else t.equal(text, golden.config, 'the same file')
 
     const recorder = new StackRecorder()
-    const socket = join(folder, `${name}.sock`)
+    // The case's name would be too long for a socket.
+    const socket = join(folder, `${CASES.indexOf(names)}.sock`)
     await recorder.listen(socket)
     t.teardown(() => recorder.close())
     const deploy = () =>

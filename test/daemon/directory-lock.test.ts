@@ -73,8 +73,10 @@ t.test('a released lock is free, and each data root has its own lock', async (t)
 /** Binds the lock's name, with or without listening, and accepts no connection. */
 async function squatter(t: Test, root: string, listens: boolean) {
   const name = `swarmd-of-${createHash('sha256').update(root).digest('hex').slice(0, 32)}`
-  const listen = listens ? 'listen(S, 5) or die;' : ''
-  const program = `use Socket; $| = 1; socket(S, AF_UNIX, SOCK_STREAM, 0) or die; bind(S, pack('Sa108', AF_UNIX, qq(\\0${name}))) or die; ${listen} print "there"; sleep 60`
+  const listen = listens ? 'listen($s, 5) or die;' : ''
+  // Node.js 20 pads the name with zeros, and later versions do not.
+  const bind = `for my $form ('Sa108', 'Sa*') { socket(my $s, AF_UNIX, SOCK_STREAM, 0) or die; bind($s, pack($form, AF_UNIX, qq(\\0${name}))) or die; ${listen} push @held, $s }`
+  const program = `use Socket; $| = 1; ${bind} print "there"; sleep 60`
   const child = spawn('perl', ['-e', program], { stdio: ['ignore', 'pipe', 'inherit'] })
   t.teardown(() => child.kill('SIGKILL'))
   t.equal(await said(child), 'there')
