@@ -170,7 +170,8 @@ function ownProcesses() {
 /** Runs a command that uses scripts/tap-files.mjs, which writes its counts to a file. */
 async function counted(program, args) {
   const file = join(scratch, `counts-${process.hrtime.bigint()}`)
-  const code = await run(program, args, { SWARMCTL_TEST_COUNTS: file })
+  // Hundreds of processes load the same programs, and would each compile them again.
+  const code = await run(program, args, { SWARMCTL_TEST_COUNTS: file, NODE_COMPILE_CACHE: join(scratch, 'compiled') })
   const counts = existsSync(file) ? JSON.parse(readFileSync(file, 'utf8')) : { ...NO_COUNTS }
   if (code !== 0 && counts.failed === 0) counts.failed = 1
   for (const key of Object.keys(sum)) sum[key] += counts[key]

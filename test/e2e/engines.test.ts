@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import t from 'tap'
 import { Lab } from '../../lab/lab.ts'
 import { defaultLabDir, projectRoot } from '../../lab/layout.ts'
+import { soakTest } from '../support/soak.ts'
 import { Cluster } from './support/cluster.ts'
 import { Registry, trustRegistry } from './support/registry.ts'
 import { FILE_TIMEOUT_MS } from './support/shared-lab.ts'
@@ -65,7 +66,7 @@ t.test('a task has its secrets, names and gateway on an engine with user namespa
   t.match(text, /Name:\s+eng-a/)
 })
 
-t.test('a service can use a network although the engine has another one with its name', async (t) => {
+soakTest('a service can use a network although the engine has another one with its name', async (t) => {
   await n2.docker(['network', 'create', 'eng-both'], { to: 'engine' })
   await cluster.swarmctl(n1, 'network', 'create', '-d', 'overlay', 'eng-both')
   const text = await said(

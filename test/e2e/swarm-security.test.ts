@@ -272,7 +272,7 @@ t.test('a manager whose majority is lost continues alone, and the others return 
   t.equal(await cluster.docker(n2, 'config', 'ls', '-q'), kept)
 })
 
-t.test('a manager that has lost a file keeps its Raft log through every refused command', async (t) => {
+soakTest('a manager that has lost a file keeps its Raft log through every refused command', async (t) => {
   const directory = join(n2.paths.swarmdData, 'swarm')
   const lose = (name: string): (() => void) => {
     const [path, away] = [join(directory, name), join(n2.paths.swarmdData, name)]

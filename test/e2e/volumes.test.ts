@@ -81,7 +81,7 @@ soakTest('a move that a plain container would spoil fails before it stops the ta
   await n3.docker(['rm', '-f', 'keep-side'])
 })
 
-t.test('a move to a node that cannot get the image fails before it stops the task', async (t) => {
+soakTest('a move to a node that cannot get the image fails before it stops the task', async (t) => {
   await n3.docker(['tag', 'busybox', 'keep-only-here'])
   await update('--no-resolve-image --image keep-only-here')
   const task = await lab.runningOn('keep', n3)
