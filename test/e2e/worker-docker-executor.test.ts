@@ -136,6 +136,17 @@ async function inspected(container: ObservedContainer): Promise<Record<string, u
   return (JSON.parse(await engine.docker('inspect', container.containerId)) as Record<string, unknown>[])[0]!
 }
 
+async function listedBy(lister: DockerExecutor): Promise<readonly ObservedContainer[]> {
+  const abort = new AbortController()
+  let listed: readonly ObservedContainer[] = []
+  const onList = (containers: readonly ObservedContainer[]) => {
+    listed = containers
+    abort.abort()
+  }
+  await lister.watch({ onList, onChange: () => {}, onGone: () => {}, onLost: () => {} }, abort.signal)
+  return listed
+}
+
 async function failure(promise: Promise<unknown>): Promise<string> {
   return promise.then(() => 'it succeeded', errorMessage)
 }
@@ -490,18 +501,25 @@ soakTest('a container whose creation was interrupted is created again, or remove
   t.equal((await executor.start(made)).state, 'running')
   await executor.remove(made, never)
   const again = await leave()
-  const abort = new AbortController()
-  let listed: readonly ObservedContainer[] | undefined
-  const onList = (containers: readonly ObservedContainer[]) => {
-    listed = containers
-  }
-  const watch = executor.watch({ onList, onChange: () => {}, onGone: () => {}, onLost: () => {} }, abort.signal)
-  await until(() => listed !== undefined, 'the list')
-  abort.abort()
-  await watch
-  t.notOk(listed?.some(({ containerId }) => containerId === again))
+  t.notOk((await listedBy(executor)).some(({ containerId }) => containerId === again))
   t.match(await failure(engine.docker('inspect', again)), /No such (object|container)/i)
 })
+
+t.test(
+  'a container that was not started before a reboot has ended by its node, so it counts as no failure',
+  async (t) => {
+    const Secrets = [{ SecretID: 's1', SecretName: 'password', File: { Name: 'password' } }]
+    const given = { secrets: [makeSecret('s1', 'x')] }
+    const prepare = () => executor.prepare(makeResolvedTask(taskOf(shell(STEADY, { Secrets })), given), never)
+    const [lost, whole] = [await prepare(), await prepare()]
+    await new TaskFiles(engine.execRoot).remove(lost.taskId)
+    const listed = await listedBy(newExecutor())
+    const seen = ({ taskId }: ObservedContainer) => listed.find((one) => one.taskId === taskId)
+    t.match(seen(lost), { state: 'exited', isEndedByNode: true, error: /restarted before/ })
+    t.equal(seen(whole)?.state, 'created')
+    for (const container of [lost, whole]) await executor.remove(container, never)
+  },
+)
 
 t.test('case 18: a volume that a deployer has named is not mounted if it was made with options', async (t) => {
   await engine.docker('volume', 'create', '-o', 'type=none', '-o', 'o=bind', '-o', `device=${engine.dir}`, 'bound-web')

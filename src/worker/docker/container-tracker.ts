@@ -13,6 +13,7 @@ import { type EngineClient, lines } from './engine-client.ts'
 import { ENDED_BY_ENGINE, type EngineExits } from './engine-exits.ts'
 import { type InspectedContainer, isIncomplete, observed } from './observed.ts'
 import { listSteps } from './step-containers.ts'
+import type { TaskFiles } from './task-files.ts'
 
 /** The fields that are read from GET /events. */
 interface EngineEvent {
@@ -39,11 +40,13 @@ const EVENTS = ['create', 'start', 'die', 'destroy', 'health_status', 'oom', 'ki
  * failed check is `exec_die`, which also fires for every check of every healthy container.
  */
 const HEALTH_POLL_MS = { first: 2_000, max: 15_000 }
+const NOT_STARTED = 'the machine restarted before the container started'
 
 export class ContainerTracker {
   readonly #engine: EngineClient
   readonly #exits: EngineExits
   readonly #memory: Pick<MemoryWatch, 'killIn'> | undefined
+  readonly #files: Pick<TaskFiles, 'isLost'> | undefined
   readonly #nodeId: string
   readonly #clock: Clock
   readonly #known = new Map<string, Known>()
@@ -70,12 +73,14 @@ export class ContainerTracker {
     readonly engine: EngineClient
     readonly exits: EngineExits
     readonly memory?: Pick<MemoryWatch, 'killIn'> | undefined
+    readonly files?: Pick<TaskFiles, 'isLost'>
     readonly nodeId: string
     readonly clock: Clock
   }) {
     this.#engine = options.engine
     this.#exits = options.exits
     this.#memory = options.memory
+    this.#files = options.files
     this.#nodeId = options.nodeId
     this.#clock = options.clock
   }
@@ -171,7 +176,7 @@ export class ContainerTracker {
     try {
       const inspected: InspectedContainer = await this.#engine.docker().getContainer(containerId).inspect()
       const State = this.#withOomEvent.has(containerId) ? { ...inspected.State, OOMKilled: true } : inspected.State
-      const container = await this.#withCause(observed({ ...inspected, State }, this.#memory), State.FinishedAt ?? '')
+      const container = await this.#withCause(observed({ ...inspected, State }, this.#memory), inspected)
       if (isIncomplete(inspected) && !this.#making.has(container.taskId)) {
         await this.#engine.docker().getContainer(containerId).remove({ v: true, force: true })
         this.#known.delete(containerId)
@@ -203,14 +208,16 @@ export class ContainerTracker {
 
   /**
    * Marks the container if a shutdown of the engine or machine has caused its exit. If the exit code is 0, this also sets an error, so that
-   * the task does not count as complete.
+   * the task does not count as complete. A container that a reboot has left without its files can never start, so it has ended too.
    */
-  async #withCause(container: ObservedContainer, finishedAt: string): Promise<ObservedContainer> {
-    const { containerId, state, exitCode, error } = container
+  async #withCause(container: ObservedContainer, { State, Mounts }: InspectedContainer): Promise<ObservedContainer> {
+    const { taskId, containerId, state, exitCode, error } = container
+    if (state === 'created' && !this.#making.has(taskId) && Mounts?.some(({ Source }) => this.#files?.isLost(Source)))
+      return { ...container, state: 'exited', isEndedByNode: true, error: NOT_STARTED }
     if (state !== 'exited' || this.#stopping.has(containerId)) return container
     const before = this.#known.get(containerId)?.container
     const wasEnded =
-      before?.state === 'exited' ? before.isEndedByNode : await this.#exits.wasEnded(container, finishedAt)
+      before?.state === 'exited' ? before.isEndedByNode : await this.#exits.wasEnded(container, State.FinishedAt ?? '')
     if (!wasEnded) return container
     return { ...container, isEndedByNode: true, error: error || (exitCode === 0 ? ENDED_BY_ENGINE : '') }
   }

@@ -168,6 +168,7 @@ export class DockerExecutor implements Executor {
       nodeId: options.nodeId,
       clock: options.clock,
       memory: options.memory,
+      files: this.#files,
     })
     this.#networks = new LocalNetworks(this.#engine, options)
   }

@@ -2,6 +2,7 @@
 // that secrets never reach a disk. The directory is removed with the task.
 
 import { execFile } from 'node:child_process'
+import { existsSync } from 'node:fs'
 import { chmod, chown, mkdir, readdir, readFile, rename, rm, statfs, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
@@ -87,6 +88,11 @@ export class TaskFiles {
 
   pathOf(taskId: string, name: string): string {
     return join(this.#root, taskId, name)
+  }
+
+  /** Whether the path names a task's file that is gone, as all of them are after a reboot. */
+  isLost(path: string): boolean {
+    return path.startsWith(`${this.#root}/`) && !existsSync(path)
   }
 
   async remove(taskId: string): Promise<void> {
