@@ -178,7 +178,7 @@ t.test('a node whose new swarmd hangs gets the old one back before its tasks are
   const hangs = "if (process.argv.includes('-H')) { process.on('SIGTERM', () => {}); setInterval(() => {}, 1000) }"
   t.match(await cluster(t, ['upgrade', '--package', await packageWith('hanging', hangs)]), {
     code: 1,
-    output: /at node n2: the new swarmd does not start.*previous version again/s,
+    output: /at node n2: the new swarmd does not start within 30 s.*previous version again.*by hand/s,
   })
   await isUndisturbed(t)
   ports = [8080]
