@@ -25,9 +25,9 @@ async function mostSent({ nodes, clock }: SimulatedPaths, durationMs: number): P
 t.test('without a leader, what is dead is bypassed within 10 s, and nothing else; a seed repeats', async (t) => {
   const digests: string[] = []
   for (const seed of SEEDS) {
-    const { failure, digest, bypassed } = await simulatePaths({ seed })
+    const { failure, digest, bypassed, replicas } = await simulatePaths({ seed })
     t.equal(failure?.message, undefined, `node build/test/sim/main.js paths:${seed}`)
-    t.ok(bypassed > 0)
+    t.equal(bypassed > 0, replicas > 1, 'the run bypasses a task, unless each service has only one')
     digests.push(digest)
   }
   t.equal(new Set(digests).size, new Set(SEEDS).size)

@@ -15,7 +15,7 @@ const PAUSE_MS = 2_000
 export async function simulatePaths(options: {
   readonly seed: number
   readonly onTrace?: (line: string) => void
-}): Promise<RouteSimulationResult & { readonly bypassed: number }> {
+}): Promise<RouteSimulationResult & { readonly bypassed: number; readonly replicas: number }> {
   const random = new SeededRandom(options.seed)
   const pick = <T>(all: readonly T[]): T => all[random.below(all.length)]!
   const count = SIZES[options.seed % SIZES.length]!
@@ -136,5 +136,6 @@ export async function simulatePaths(options: {
     lastEvents: failure ? events.slice(-60) : [],
     virtualMs: Math.round(clock.nowMs()),
     bypassed,
+    replicas: placement.length,
   }
 }
