@@ -128,7 +128,7 @@ export class DebianLab {
 
   async #start(key: string): Promise<void> {
     const names = this.machines.map(({ address, name }) => `${address} ${name}\n`).join('')
-    const hostKeys = await Promise.all(this.machines.map((each) => each.install(`127.0.0.1 localhost\n${names}`)))
+    const hostKeys = await Promise.all(this.machines.map((each) => each.install(layout.CLOSED_HOSTS + names)))
     await this.#writeHome(key, hostKeys.join(''))
     await network.createSwitch(this.name)
     await network.connectClient(this.name)

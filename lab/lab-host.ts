@@ -7,7 +7,7 @@ import { closeSync, existsSync, mkdirSync, openSync, rmSync, writeFileSync } fro
 import { dirname, join } from 'node:path'
 import { delegateControllers, hostCgroup, removeCgroups, thawCgroups } from './cgroups.ts'
 import { inHost, startInHost, tail } from './host-process.ts'
-import { type HostPaths, type HostPlan, hostPaths, projectRoot } from './layout.ts'
+import { CLOSED_HOSTS, type HostPaths, type HostPlan, hostPaths, projectRoot } from './layout.ts'
 import { connectHost, deleteNetns, disconnectHost, inNetns } from './network.ts'
 import { childrenOf, isAlive, type ProcessId, resume, signal, waitGone } from './processes.ts'
 import { productNode } from './product-node.ts'
@@ -99,7 +99,7 @@ export class LabHost {
     await connectHost(this.#labName, this.plan)
     const record = readState(this.#labDir)
     const names = record?.hosts.map((host) => `${host.address} ${host.name}\n`).join('') ?? ''
-    writeFileSync(join(this.paths.dir, 'hosts'), `127.0.0.1 localhost\n${names}`)
+    writeFileSync(join(this.paths.dir, 'hosts'), CLOSED_HOSTS + names)
     recordProcess(this.#labDir, this.name, 'init', await this.#startInit())
   }
 

@@ -19,6 +19,11 @@ export const SUBNET_PREFIX_LENGTH = 24
 /** The kernel's limit for the path of a Unix socket: 108 bytes, including the final NUL. */
 export const SOCKET_PATH_BYTES_MAX = 107
 export const HOSTS_MAX = 99
+/**
+ * The first lines of /etc/hosts for every engine of the tests. An engine asks Docker Hub for each short name of an image. With these lines
+ * it looks up no name, and fails at once, because TCP never connects to a broadcast address.
+ */
+export const CLOSED_HOSTS = '127.0.0.1 localhost\n255.255.255.255 registry-1.docker.io index.docker.io auth.docker.io\n'
 
 /** The folder of this project, found from the compiled file. */
 export const projectRoot: string = (() => {

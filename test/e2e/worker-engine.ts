@@ -4,13 +4,14 @@
  */
 import { spawn } from 'node:child_process'
 import { createWriteStream, existsSync } from 'node:fs'
-import { copyFile, mkdir, mkdtemp, readFile, rm, symlink } from 'node:fs/promises'
+import { copyFile, mkdir, mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises'
 import { request } from 'node:http'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { removeCgroups } from '../../lab/cgroups.ts'
 import { firstOutput } from '../../lab/first-output.ts'
+import { CLOSED_HOSTS } from '../../lab/layout.ts'
 import { must, run } from '../../lab/run.ts'
 
 export const BOX_IMAGE = 'box:latest'
@@ -22,6 +23,7 @@ const INIT = `
 set -eu
 d=$1
 ip link set lo up
+mount --bind "$d/hosts" /etc/hosts
 mkdir -p "$d/cg"
 mount --rbind /sys/fs/cgroup "$d/cg"
 mount -t sysfs sysfs /sys
@@ -121,6 +123,7 @@ export class WorkerEngine {
   }
 
   async #boot(): Promise<void> {
+    await writeFile(join(this.dir, 'hosts'), CLOSED_HOSTS)
     const namespaces = ['--net', '--mount', '--uts', '--pid', '--fork', '--kill-child', '--mount-proc']
     const init = ['--propagation', 'private', 'bash', '-c', INIT, 'init', this.dir]
     const child = spawn('unshare', [...namespaces, ...init], { stdio: ['ignore', 'pipe', 'ignore'] })

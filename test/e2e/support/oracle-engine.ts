@@ -2,10 +2,21 @@
 // kernel ends with its first process; `stop` removes its data folder.
 
 import { type ChildProcess, execFile, spawn } from 'node:child_process'
-import { cpSync, existsSync, mkdirSync, mkdtempSync, openSync, readFileSync, rmSync, symlinkSync } from 'node:fs'
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  openSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
 import { tmpdir } from 'node:os'
 import { basename, join } from 'node:path'
 import { promisify } from 'node:util'
+import { CLOSED_HOSTS } from '../../../lab/layout.ts'
 
 const exec = promisify(execFile)
 const START_DEADLINE_MS = 60_000
@@ -13,6 +24,7 @@ const STOP_DEADLINE_MS = 30_000
 
 const BOOT = `
 hostname oracle
+mount --bind "$D/hosts" /etc/hosts
 mkdir -p "$D/cg" && mount --rbind /sys/fs/cgroup "$D/cg" && mount -t sysfs sysfs /sys && mount --rbind "$D/cg" /sys/fs/cgroup
 mkdir -p /run/docker /run/containerd && mount -t tmpfs tmpfs /run/docker && mount -t tmpfs tmpfs /run/containerd
 ip link set lo up && ip link add br0 type bridge && ip addr add 10.66.1.1/24 dev br0 && ip link set br0 up
@@ -34,6 +46,7 @@ export class OracleEngine {
   /** Starts an engine with the image busybox:latest. Rejects with the engine's log if it does not start. */
   static async start(): Promise<OracleEngine> {
     const folder = mkdtempSync(join(tmpdir(), 'cli-oracle-'))
+    writeFileSync(join(folder, 'hosts'), CLOSED_HOSTS)
     const log = openSync(join(folder, 'log'), 'a')
     const child = spawn(
       'unshare',
