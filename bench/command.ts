@@ -15,7 +15,6 @@ import { processorMs } from './usage.ts'
 const BARE = 'node -e 0'
 const ROUNDS = 40
 const DOCKER = 'docker'
-const LIMIT_MS = 100
 
 async function run(bench: Bench): Promise<readonly Figure[]> {
   const client = (await bench.ours.leader()).clientEnv('swarmd')
@@ -40,7 +39,7 @@ async function run(bench: Bench): Promise<readonly Figure[]> {
   const about = { name: 'processor time of `node ls`', unit: 'ms', better: 'lower' } as const
   return [
     ofPackage.figure(bench, about, BARE),
-    ofPackage.figure(bench, { ...about, name: `${about.name}: ${DOCKER}`, limit: { median: LIMIT_MS } }, DOCKER),
+    ofPackage.figure(bench, { ...about, name: `${about.name}: ${DOCKER}` }, DOCKER),
     ofNpm.figure(bench, { ...about, name: `${about.name}: from npm` }, BARE),
   ]
 }

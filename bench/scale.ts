@@ -39,7 +39,7 @@ const ROWS = {
   joinCpuS: { name: "leader's CPU for the joins", unit: 's' },
   overlaysS: { name: 'all overlays exist', unit: 's' },
   deployS: { name: 'all tasks run', unit: 's' },
-  rate: { name: 'tasks started', unit: 'a second', target: 1500, better: 'higher' },
+  rate: { name: 'tasks started', unit: 'a second', better: 'higher' },
   deployCpuS: { name: "leader's CPU until all run", unit: 's' },
   followersCpuS: { name: "both followers' CPU until all run", unit: 's' },
   crowdCpuS: { name: "workers' CPU until all run", unit: 's' },

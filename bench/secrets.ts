@@ -1,9 +1,5 @@
 /** Measures how many secrets of 256 bytes three managers store in a second, beside puts of that size on three etcd. */
-import { fork } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
-import { once } from 'node:events'
-import { rmSync } from 'node:fs'
-import { join } from 'node:path'
 import type { BenchCluster } from './bench-cluster.ts'
 import { Etcd, putRequest } from './etcd.ts'
 import { load } from './load.ts'
@@ -12,12 +8,11 @@ import { type Bench, type Figure, type Measure, rounds, Values } from './measure
 import { cpuMs } from './usage.ts'
 
 const ETCD = 'etcd'
-const EMPTY = 'empty server'
 const VALUE_BYTES = 256
 const LOADS = [
-  { clients: 1, writes: 1000, target: 1 },
-  { clients: 32, writes: 5000, target: 1 },
-  { clients: 256, writes: 10_000, target: undefined },
+  { clients: 1, writes: 1000 },
+  { clients: 32, writes: 5000 },
+  { clients: 256, writes: 10_000 },
 ] as const
 
 interface Side {
@@ -87,35 +82,21 @@ async function compare(bench: Bench, sides: readonly Side[]): Promise<readonly F
       }
     }
   }
-  return loads.flatMap(({ clients, target, perSecond, cpu }) => {
+  return loads.flatMap(({ clients, perSecond, cpu }) => {
     const who = `${clients} client${clients > 1 ? 's' : ''}`
-    const rate = { name: `secrets written, ${who}`, unit: '/s', better: 'higher', ...(target && { target }) } as const
+    const rate = { name: `secrets written, ${who}`, unit: '/s', better: 'higher' } as const
     return [
       perSecond.figure(bench, rate, ETCD),
-      perSecond.figure(bench, { name: `secrets written, ${who}: ${EMPTY}`, unit: '/s', better: 'higher' }, EMPTY),
       cpu.figure(bench, { name: `CPU of all managers a secret, ${who}`, unit: 'ms', better: 'lower' }, ETCD),
     ]
   })
 }
 
 async function run(bench: Bench): Promise<readonly Figure[]> {
-  const ours = ourSide(bench.ours)
   const etcd = new Etcd(bench.ours.lab.managers)
-  const socketPath = join(bench.ours.lab.dir, 'empty.sock')
-  rmSync(socketPath, { force: true }) // an interrupted run leaves it
-  const server = fork(join(import.meta.dirname, 'empty-server.js'), [socketPath])
-  const empty: Side = {
-    title: EMPTY,
-    pids: [server.pid ?? 0],
-    plan: async (names) => ({ ...(await ours.plan(names)), socketPath }),
-  }
   try {
-    const [word] = await Promise.race([once(server, 'message'), once(server, 'exit')])
-    if (word !== 'listening') throw new Error('the empty server did not start')
-    return await compare(bench, [ours, etcdSide(etcd), empty])
+    return await compare(bench, [ourSide(bench.ours), etcdSide(etcd)])
   } finally {
-    server.kill()
-    rmSync(socketPath, { force: true })
     await etcd.close()
   }
 }

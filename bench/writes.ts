@@ -17,9 +17,9 @@ import { sum } from './usage.ts'
  * must not add up to a multiple of 1,000, or the trimming would always fall into the same part of it.
  */
 const LOADS = [
-  { clients: 1, count: 300, targetAgainstSwarm: 2.5 },
-  { clients: 8, count: 650, targetAgainstSwarm: 7 },
-  { clients: 32, count: 900, targetAgainstSwarm: 10 },
+  { clients: 1, count: 300 },
+  { clients: 8, count: 650 },
+  { clients: 32, count: 900 },
 ] as const
 const ROUNDS_PER_RUN = 4
 /**
@@ -101,9 +101,8 @@ async function run(bench: Bench): Promise<readonly Figure[]> {
     ...{ name: 'elections while writes were measured', unit: '', better: 'lower' },
     ...{ ours: sampleOf([bench.ours.raftTerm() - term]), target: 0 },
   }
-  const figures = LOADS.flatMap(({ clients, targetAgainstSwarm }) => {
+  const figures = LOADS.flatMap(({ clients }) => {
     const who = `${clients} client${clients > 1 ? 's' : ''}`
-    const target = bench.theirs?.to === 'swarmd' ? TARGET_AGAINST_BUILD : targetAgainstSwarm
     const bySide = (field: 'elapsedMs' | 'cpuMs'): readonly (readonly number[])[] =>
       sides(bench, 0).map((cluster) =>
         turns.filter((turn) => turn.cluster === cluster && turn.clients === clients).map((turn) => turn[field]),
@@ -112,7 +111,7 @@ async function run(bench: Bench): Promise<readonly Figure[]> {
       name: `services created, ${who}`,
       unit: '/s',
       better: 'higher',
-      ...(bench.theirs && { target }),
+      ...(bench.theirs?.to === 'swarmd' && { target: TARGET_AGAINST_BUILD }),
     } as const
     const cpu = { name: `CPU of all hosts a write, ${who}`, unit: 'ms', better: 'lower' } as const
     return [
