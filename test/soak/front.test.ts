@@ -95,13 +95,24 @@ t.test('a task sees the proxy in the ingress network', async (t) => {
   t.match(peers, INGRESS)
 })
 
-t.test('a front that is a task has the address of its node', async (t) => {
-  const [task = ''] = await web.tasks('web', 1)
-  for (const { address } of lab.hosts) {
-    await web.swarmctl('exec', task, 'sh', '-c', `timeout 20 wget -qO- http://${address}/; true`)
-    const line = await web.waitFor('its line', () => web.swarmctl('route', 'logs', '--format=json', address))
-    const { Client } = JSON.parse(line) as { Client: string }
-    t.ok(lab.hosts.some((host) => host.address === Client) || Client.startsWith('169.254.77.'), Client)
+t.test('a front that is a task has the address of its node, unless it connects to that node', async (t) => {
+  for (const from of lab.hosts) {
+    const front = `front-${from.name}`
+    await web.create(front, `--constraint=node.hostname==${from.name}`)
+    const [task = ''] = await web.tasks(front, 1)
+    for (const to of lab.hosts) {
+      const path = `/${from.name}-to-${to.name}`
+      await web.swarmctl('exec', task, 'sh', '-c', `timeout 20 wget -qO- http://${to.address}${path}; true`)
+      const line = await web.waitFor('its line', async () =>
+        (await web.swarmctl('route', 'logs', '--format=json', to.address))
+          .split('\n')
+          .find((one) => one.includes(path)),
+      )
+      const { Client } = JSON.parse(line) as { Client: string }
+      if (to === from) t.match(Client, from === n2 ? /^169\.254\.77\.1$/ : INGRESS, path)
+      else t.equal(Client, from.address, path)
+    }
+    await web.swarmctl('service', 'rm', front)
   }
 })
 
