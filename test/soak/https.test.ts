@@ -24,13 +24,15 @@ const web = new Web(cluster)
 const acme = await startAcmeServer(lab, web, lab.host('n5').address, CERTIFICATE_SECONDS)
 t.teardown(() => acme.stop())
 web.trust(acme.rootPem)
-await web.swarmctl('config', 'create', 'acme', acme.trustFile)
-await web.set('image=caddy:lab', 'placement=node.hostname!=n5', `acme=${acme.directory}`, 'acme.trust=acme')
+await web.set('image=caddy:lab', 'placement=node.hostname!=n5')
 await web.swarmctl('network', 'create', '-d', 'overlay', '--opt', 'encrypted', 'front')
 const health = ['--health-cmd=wget -qO- 127.0.0.1:8080', '--health-interval=2s', '--health-start-period=60s']
 await web.create('web', '--replicas=2', '--network=front', ...health, '--label=io.swarmctl.http=shop.test')
 await web.tasks('swarmctl_proxy', 4)
 await web.tasks('web', 2)
+// The updates run with the cluster's own certificate, because one of the ACME server could expire during a slow update.
+const clusterCa = await web.swarmctl('route', 'ca')
+for (const node of lab.hosts) await web.echo('https://shop.test', ['--insecure'], node)
 
 const route = (to: string) => web.swarmctl('service', 'update', '-d', `--label-add=io.swarmctl.http=${to}`, 'web')
 
@@ -42,24 +44,13 @@ async function serials(): Promise<readonly string[]> {
   return [...new Set(answers.map(({ stdout }) => stdout))]
 }
 
-async function losesNothing(t: Test, work: () => Promise<unknown>): Promise<void> {
+async function losesNothing(t: Test, ca: string, work: () => Promise<unknown>): Promise<void> {
   const addresses = lab.hosts.map(({ address }) => address)
-  const load = { addresses, host: 'shop.test', ca: acme.rootPem, keepAlive: false, pauseMs: 50, maxMs: 600_000 }
+  const load = { addresses, host: 'shop.test', ca, keepAlive: false, pauseMs: 50, maxMs: 600_000 }
   const { answered, failures } = await httpsLoad(lab, load, work)
   t.ok(answered > 0, `${answered} requests`)
   t.same(failures, {})
 }
-
-t.test('five nodes serve one certificate, and its renewal loses no request', async (t) => {
-  for (const node of lab.hosts) await web.echo('https://shop.test', [], node)
-  const before = await serials()
-  await losesNothing(t, () =>
-    web.waitFor('every node has the same new certificate', async () => {
-      const [serial, ...others] = await serials()
-      return others.length === 0 && serial && !before.includes(serial)
-    }),
-  )
-})
 
 for (const [service, count] of [
   ['web', 2],
@@ -67,7 +58,7 @@ for (const [service, count] of [
 ] as const) {
   t.test(`an update of ${service} loses no request`, async (t) => {
     const old = await web.tasks(service, count)
-    await losesNothing(t, async () => {
+    await losesNothing(t, clusterCa, async () => {
       await web.swarmctl('service', 'update', '-d', '--force', service)
       await web.waitFor(
         'all tasks are new',
@@ -78,12 +69,25 @@ for (const [service, count] of [
 }
 
 t.test('new routes lose no request of another host', async (t) => {
-  await losesNothing(t, async () => {
+  await losesNothing(t, clusterCa, async () => {
     for (let count = 0; count < 5; count++) {
       await route(`shop.test,http://new${count}.test`)
       await web.echo(`http://new${count}.test`)
     }
   })
+})
+
+t.test('five nodes serve one certificate, and its renewal loses no request', async (t) => {
+  await web.swarmctl('config', 'create', 'acme', acme.trustFile)
+  await web.set(`acme=${acme.directory}`, 'acme.trust=acme')
+  for (const node of lab.hosts) await web.echo('https://shop.test', [], node)
+  const before = await serials()
+  await losesNothing(t, acme.rootPem, () =>
+    web.waitFor('every node has the same new certificate', async () => {
+      const [serial, ...others] = await serials()
+      return others.length === 0 && serial && !before.includes(serial)
+    }),
+  )
 })
 
 /** Chromium has no flag for another root, but accepts chains that contain this key. */
