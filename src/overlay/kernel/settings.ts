@@ -183,7 +183,8 @@ export class KernelSettings {
     }
     const wrong = Object.entries(wanted).filter(([name, value]) => values.has(name) && values.get(name) !== value)
     if (wrong.length === 0) return []
-    const args = ['-qw', ...wrong.map(([name, value]) => `${name}=${value}`)]
+    // `-e` skips the setting of a link that has gone since it was read, as a container's does at any time.
+    const args = ['-qew', ...wrong.map(([name, value]) => `${name}=${value}`)]
     succeed(await this.#commands[where]('sysctl', args), 'cannot change kernel settings')
     for (const [name, value] of wrong) values.set(name, value)
     return wrong.map(([name, value]) => `${name}=${value}`)
