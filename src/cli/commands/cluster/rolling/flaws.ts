@@ -14,6 +14,8 @@ export interface Flaw {
   /** how many replicas or copies are missing; 1 for other flaws */
   readonly size: number
   readonly text: string
+  /** set if the flaw is that a node is away */
+  readonly nodeId?: string
 }
 
 /** The problems of `swarmctl status` that a restart or a reboot can cause, and that the counts below do not show. */
@@ -91,11 +93,13 @@ export function runningRebalances({ rebalances }: ClusterState): readonly string
 }
 
 function ofNode(node: NodeJson): readonly Flaw[] {
-  const name = nodeName(node)
+  const [nodeId, name] = [node.ID, nodeName(node)]
   const isCutOff = node.ManagerStatus !== undefined && !isReachable(node)
   return [
-    ...(isReady(node) ? [] : [{ key: `ready/${node.ID}`, size: 1, text: `node ${name} is ${node.Status?.State}` }]),
-    ...(isCutOff ? [{ key: `reachable/${node.ID}`, size: 1, text: `manager ${name} is unreachable` }] : []),
+    ...(isReady(node)
+      ? []
+      : [{ key: `ready/${nodeId}`, size: 1, text: `node ${name} is ${node.Status?.State}`, nodeId }]),
+    ...(isCutOff ? [{ key: `reachable/${nodeId}`, size: 1, text: `manager ${name} is unreachable`, nodeId }] : []),
   ]
 }
 

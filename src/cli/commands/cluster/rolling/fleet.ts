@@ -160,8 +160,10 @@ export class Fleet {
     if (risks.length > 0) throw new CliError(`${risks.join('\n')}\nNothing was changed.`)
     if (this.interrupted) this.say(`Continuing the ${this.#kind} of ${this.interrupted.startedAt.slice(0, 19)}Z.`)
     const tolerated = this.#flags.on('force') ? undefined : this.interrupted?.tolerated
-    for (const { key, size, text } of flawsOf(this.state)) {
-      if (!tolerated || size <= (tolerated[key] ?? 0))
+    for (const { key, size, text, nodeId } of flawsOf(this.state)) {
+      if (nodeId === turnId && nodes.some(({ ID }) => ID === nodeId))
+        stderr.write(`Warning: ${text}; the ${this.#kind} begins with it, and waits for it. --force leaves it out\n`)
+      else if (!tolerated || size <= (tolerated[key] ?? 0))
         stderr.write(`Warning: ${text}; the ${this.#kind} does not wait for that\n`)
     }
     return nodes

@@ -110,7 +110,8 @@ async function stage(fleet: Fleet, node: NodeJson, facts: HostFacts, hostPackage
 /** For a swarmd that runs, but does not return to the cluster. One that does not start is replaced by its host. */
 async function undo({ clock }: Context, fleet: Fleet, nodeId: string, holdId: string): Promise<string> {
   const failure = await fleet.change(nodeId, scripts.restoreScript(holdId, 'last'))
-  if (failure !== undefined) return `The node keeps the new version: ${failure}`
+  if (failure !== undefined)
+    return `The previous version could not be put back, so the node may have either: ${failure}`
   const host = await poll(clock, { everyMs: POLL_MS, withinMs: WAIT_MS }, async () => {
     const state = await fleet.look(nodeId, scripts.lacksKept(holdId, 'last'))
     return state.kind === 'seen' && state
