@@ -223,11 +223,27 @@ t.test('a node is removed with its volume, although the client is killed at each
     '9999',
   )
   await swarmctl('exec', 'db', 'sh', '-c', 'echo kept >/data/file')
+  const gone = ['--name=gone', '--no-resolve-image', '--mount=source=old,target=/data']
+  await swarmctl(
+    'service',
+    'create',
+    '-q',
+    ...gone,
+    '--stop-grace-period=1s',
+    '--constraint=node.hostname==n4',
+    'caddy:lab',
+    'sleep',
+    '9999',
+  )
+  await swarmctl('service', 'rm', 'gone')
+  await waitFor('its volume is unused', async () => /^old +n4 +unused/m.test(await swarmctl('volume', 'ls')), WAIT_MS)
   const remove = ['cluster', 'remove', 'n4']
   const stuck = await lab.swarmctl(remove, { ...LONG, input: `${PASSWORD}\n` })
   t.match(stuck, { code: 1, stderr: /volume data: it cannot move[\s\S]*Nothing was changed/ })
   t.equal(await swarmctl('exec', 'db', 'cat', '/data/file'), 'kept', 'db runs on')
   await swarmctl('service', 'update', '--detach', '--constraint-rm', 'node.hostname==n4', 'db')
+  const dry = await lab.swarmctl([...remove, '--dry-run'], { ...LONG, input: `${PASSWORD}\n` })
+  t.same(dry.stderr.match(/volume \S+ is unused, so it stays on n4/g), ['volume old is unused, so it stays on n4'])
 
   for (const line of [/n4: move/, /n4: become a worker/, /n4: leave/, /n4: remove it/]) await killAt(line, remove)
   if ((await nodes()).length > 3) t.match(await lab.swarmctl(remove, { ...LONG, input: `${PASSWORD}\n` }), { code: 0 })

@@ -2,10 +2,11 @@
 
 import type { InfoJson, NodeJson } from '../../../../api/docker-json.ts'
 import type { DrainJson } from '../../../../api/retirement.ts'
+import type { VolumeJson } from '../../../../api/volumes/json.ts'
 import { poll } from '../../../../lib/async/poll.ts'
 import { limitText } from '../../../../lib/time/no-progress.ts'
 import type { Command, Context } from '../../../command.ts'
-import { type ApiClient, restrictedRole } from '../../../docker/client.ts'
+import { type ApiClient, orUndefined, restrictedRole } from '../../../docker/client.ts'
 import { CliError, ignoreCliError } from '../../../line/cli-error.ts'
 import { type Flags, switchType } from '../../../line/flags.ts'
 import { followDrain } from '../../node-drain.ts'
@@ -52,7 +53,19 @@ async function remove(context: Context, flags: Flags, [text = '']: readonly stri
   const [shell, failure] = opened instanceof HostError ? [undefined, opened] : [opened, undefined]
   const drainPath = `/swarmd/nodes/${node.ID}/drain`
   const { Obstacles: obstacles = [] } = await persist(context.clock, () => client.json<DrainJson>('GET', drainPath))
-  const plan = planRemoval({ node, nodes, obstacles, sshFailure: failure?.message, isForced: flags.on('force') })
+  const volumes = await persist(context.clock, () =>
+    orUndefined(client.json<readonly VolumeJson[]>('GET', '/swarmd/volumes')),
+  )
+  const unusedVolumes =
+    volumes?.flatMap(({ Name, NodeID, State }) => (NodeID === node.ID && State === 'unused' ? Name : [])) ?? []
+  const plan = planRemoval({
+    node,
+    nodes,
+    obstacles,
+    unusedVolumes,
+    sshFailure: failure?.message,
+    isForced: flags.on('force'),
+  })
   if (plan.kind === 'refusal') throw new CliError(`${plan.message}\nNothing was changed.`)
   for (const warning of plan.warnings) context.stderr.write(`WARNING: ${warning}\n`)
   if (flags.on('dry-run')) {

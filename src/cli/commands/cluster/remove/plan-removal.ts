@@ -13,6 +13,8 @@ export interface Removal {
   readonly nodes: readonly NodeJson[]
   /** the volumes that a drain would leave on the node */
   readonly obstacles: readonly HoldJson[]
+  /** the names of the node's volumes that no service uses; a drain leaves them there */
+  readonly unusedVolumes?: readonly string[]
   /** why no ssh login leads to the node; undefined if one does */
   readonly sshFailure: string | undefined
   readonly isForced: boolean
@@ -25,7 +27,14 @@ export type RemovalPlan =
   | { readonly kind: 'refusal'; readonly message: string }
   | { readonly kind: 'steps'; readonly steps: readonly RemovalStep[]; readonly warnings: readonly string[] }
 
-export function planRemoval({ node, nodes, obstacles, sshFailure, isForced }: Removal): RemovalPlan {
+export function planRemoval({
+  node,
+  nodes,
+  obstacles,
+  unusedVolumes = [],
+  sshFailure,
+  isForced,
+}: Removal): RemovalPlan {
   const name = nodeName(node)
   const isDown = node.Status?.State === 'down'
   const isManager = node.Spec.Role === 'manager' || node.ManagerStatus !== undefined
@@ -61,6 +70,10 @@ export function planRemoval({ node, nodes, obstacles, sshFailure, isForced }: Re
     ],
     warnings: [
       ...losses,
+      ...unusedVolumes.map(
+        (volume) =>
+          `volume ${volume} is unused, so it stays on ${name}. If its service returns, it waits for that machine: keep the disk, or first run "swarmctl volume move ${name}/${volume} NODE"`,
+      ),
       ...(isManager && staying % 2 === 0
         ? [
             `${staying} managers remain without ${name}, and they survive no more failures than ${staying - 1}: promote or demote a node`,
