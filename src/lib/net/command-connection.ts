@@ -23,8 +23,14 @@ export class CommandConnection extends Duplex {
    * If the program cannot be started or its exit code is not 0, the connection fails with COMMAND_FAILED. The error's
    * message contains the program's standard error.
    * @param advice text for the error message: what the user should check
+   * @param shown how the error message names the command
    */
-  constructor(program: string, words: readonly string[], advice: string) {
+  constructor(
+    program: string,
+    words: readonly string[],
+    advice: string,
+    shown: string = [program, ...words].join(' '),
+  ) {
     super({ allowHalfOpen: true })
     // The program runs in its own session, as with the docker CLI. So Ctrl-C in the terminal reaches only this process,
     // which may still need the connection. On Windows, that would open a window for each jump host.
@@ -32,8 +38,7 @@ export class CommandConnection extends Duplex {
     this.#child = child
     const fail = (why: string) => {
       const text = this.#complaint.trim() || (this.#greeting?.toString().trim() ?? '')
-      const command = `command [${[program, ...words].join(' ')}]`
-      this.destroy(new CodedError('COMMAND_FAILED', `${command} ${why}, ${advice}: stderr=${text}`))
+      this.destroy(new CodedError('COMMAND_FAILED', `command [${shown}] ${why}, ${advice}: stderr=${text}`))
     }
     child.on('error', (error) => {
       const isAbsent = errorCode(error) === 'ENOENT'

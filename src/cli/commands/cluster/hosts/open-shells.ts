@@ -45,7 +45,7 @@ if ! command -v sudo >/dev/null; then echo missing; elif [ "$(id -u)" = 0 ] || s
       if (typeof second === 'string') return second
     }
     first.message +=
-      '\n    "ssh" to this host must work without a question: confirm its host key, and use a key or an agent.'
+      '\n    The host must be up, and "ssh" to it must ask no question: that needs a known host key, and a key or an agent.'
     throw first
   }
 

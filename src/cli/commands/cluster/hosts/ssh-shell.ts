@@ -96,7 +96,7 @@ export class SshShell implements HostShell {
     const { clock } = this.#options
     const connect = (): Duplex => {
       const advice = 'make sure that the host is up and that swarmd runs there'
-      const connection = new CommandConnection('ssh', this.#arguments(), advice)
+      const connection = new CommandConnection('ssh', this.#arguments(), advice, `ssh ${this.login}`)
       connection.write(this.#request(`exec ${HOST_SWARMCTL} system dial-stdio`))
       return connection
     }
