@@ -1,5 +1,6 @@
 // The program of the images hello:*. It answers every HTTP request and every UDP datagram with its own name and version
-// and the client's address. Environment variables: PORT, VERSION, and UNHEALTHY=1 to fail the health check.
+// and the client's address. Environment variables: PORT, VERSION, UNHEALTHY=1 to fail the health check, and
+// IDLE_MS, after which an idle connection is closed (0: never).
 const { createSocket } = require('node:dgram')
 const { createServer } = require('node:http')
 const { hostname } = require('node:os')
@@ -21,6 +22,7 @@ const server = createServer((request, response) => {
   const { remoteAddress, remotePort } = request.socket
   response.writeHead(200, { 'content-type': 'text/plain' }).end(answer(remoteAddress, remotePort))
 })
+server.keepAliveTimeout = Number(process.env.IDLE_MS || 5000)
 
 const datagrams = createSocket('udp6')
 datagrams.on('message', (_, { address, port: clientPort }) => {

@@ -44,7 +44,8 @@ export class NetworkLab {
     const made = new NetworkLab(await Cluster.form(lab), lab.hosts.length)
     await made.swarmctl('network create -d overlay plain')
     await made.swarmctl('network create -d overlay --opt encrypted sealed')
-    const create = 'service create -d --no-resolve-image -l io.swarmctl.pull-policy=never'
+    // A connection that a test keeps open must not end because the network pauses.
+    const create = 'service create -d --no-resolve-image -e IDLE_MS=0 -l io.swarmctl.pull-policy=never'
     await made.swarmctl(`${create} --name plain --mode global --network plain -p 8080:8080 hello:1`)
     await made.swarmctl(`${create} --name sealed --mode global --network sealed hello:1`)
     await Promise.all([made.tasks('plain'), made.tasks('sealed')])
