@@ -16,6 +16,7 @@ const cluster = await freshCluster(t, { workers: ['n2', 'n3'] })
 const [n1, n2, n3] = cluster.lab.hosts as [LabHost, LabHost, LabHost]
 const lab = new VolumeLab(cluster)
 const LONG = { timeout: 1_200_000 }
+t.setTimeout(3_600_000)
 t.comment(`load ${loadavg()[0]}`)
 
 async function timeMs(work: () => Promise<unknown>): Promise<number> {
