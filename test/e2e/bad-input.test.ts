@@ -203,7 +203,7 @@ soakTest('invalid compose files are refused with the position', async (t) => {
   t.strictSame(await everything(), before, 'nothing has changed')
 })
 
-t.test('a service waits for a used host port and shows the reason', async (t) => {
+soakTest('a service waits for a used host port and shows the reason', async (t) => {
   const publish = 'mode=host,published=7001,target=80'
   const name = 'bad-port'
   await succeed(n1, ...create, '--name', name, '--publish', publish, 'busybox')

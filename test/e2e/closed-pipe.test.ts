@@ -5,6 +5,7 @@ import t from 'tap'
 import { swarmctlProgram } from '../../lab/lab-host.ts'
 import { productNode } from '../../lab/product-node.ts'
 import { run } from '../../lab/run.ts'
+import { soakTest } from '../support/soak.ts'
 import { sharedCluster } from './support/cluster.ts'
 
 /** The reader has ended before the command starts. */
@@ -38,13 +39,13 @@ t.test('a command finishes its work, and its exit code tells the result', async 
   t.notMatch(await listed('service'), 'unread_none')
 })
 
-t.test('a command that follows a log ends', async (t) => {
+soakTest('a command that follows a log ends', async (t) => {
   t.equal(await unread('service logs --follow unread-talks'), 0)
   t.equal(await unread('audit --follow'), 0)
   t.equal(await unread('service logs --follow unread-absent'), 1)
 })
 
-t.test('output that is the purpose of a command does not count as delivered', async (t) => {
+soakTest('output that is the purpose of a command does not count as delivered', async (t) => {
   t.equal(await unread('exec unread-talks.1 yes'), 141)
   const passphrase = join(t.testdir({ passphrase: 'a passphrase of some length' }), 'passphrase')
   t.equal(await unread(`swarm backup --passphrase-file ${passphrase}`), 141)

@@ -354,7 +354,7 @@ t.test('nodes can be demoted, leave, be removed, join only with the new token, a
   t.match(await succeeds(NEW, third, 'node', 'ps', 'self', leader.name), /ID\s+NAME/)
 })
 
-t.test('a plain container runs on one machine beside the swarm', async (t) => {
+soakTest('a plain container runs on one machine beside the swarm', async (t) => {
   t.equal(await succeeds(NEW, follower, 'run', '--rm', 'busybox', 'echo', 'hello'), 'hello')
   await succeeds(NEW, leader, 'service', 'rm', 'cli-web')
   await until('the service is gone', async () => (await containersOf('cli-web')).length === 0)

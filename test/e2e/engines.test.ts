@@ -44,7 +44,7 @@ async function said(service: string, end: string, flags: readonly string[], comm
   )
 }
 
-t.test('a task has its secrets, names and gateway on an engine with user namespaces', async (t) => {
+soakTest('a task has its secrets, names and gateway on an engine with user namespaces', async (t) => {
   await cluster.swarmctl(n1, 'network', 'create', '-d', 'overlay', 'eng-net')
   await cluster.swarmctl(n1, 'secret', 'create', 'eng-s', join(projectRoot, 'package.json'))
   const script =
@@ -82,7 +82,7 @@ soakTest('a service can use a network although the engine has another one with i
   t.equal(stdout.trim(), 'bridge 0', 'the engine’s own is left alone')
 })
 
-t.test(
+soakTest(
   'lines of a terminal have timestamps only on request, and details include those of the log driver',
   async (t) => {
     const log = ['--log-driver', 'json-file', '--log-opt', 'env=ZONE', '--env', 'ZONE=east']

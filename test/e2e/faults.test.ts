@@ -6,8 +6,8 @@ import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import t from 'tap'
 import type { LabHost } from '../../lab/lab-host.ts'
-import { DAMAGES, type Damage, damageFile } from '../support/file-damage.ts'
-import { quickOrFull, variants } from '../support/soak.ts'
+import { DAMAGES, damageFile } from '../support/file-damage.ts'
+import { soakTest, variants } from '../support/soak.ts'
 import { DamagedNode } from './support/damaged-node.ts'
 import { freshCluster } from './support/fresh-cluster.ts'
 import { electionsSince, markLogs, newestRaftFile } from './support/raft-log.ts'
@@ -123,12 +123,12 @@ for (const [at, damage] of variants(['was set back to a snapshot', 'has a wrong 
   })
 }
 
-t.test('a follower whose files are all damaged at once goes on with the same containers', async (t) => {
+soakTest('a follower whose files are all damaged at once goes on with the same containers', async (t) => {
   const leader = await cluster.leader()
   const [follower = n1] = others(leader)
   const node = new DamagedNode(cluster, follower, leader)
   await node.prepare()
-  for (const damage of quickOrFull<readonly Damage[]>(['a wrong byte'], DAMAGES)) {
+  for (const damage of DAMAGES) {
     await node.damage(damage, (name) => !name.endsWith('.copy'))
     await node.check()
     const isManager = async () => (await cluster.swarmState(follower)).ControlAvailable

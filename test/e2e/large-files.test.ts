@@ -68,7 +68,7 @@ t.test('a pass while the file changes sends only its changed blocks, whatever it
   t.strictSame(describeTree(pair.copy), describeTree(pair.volume))
 })
 
-t.test('a new large file is sent for one copy, and the next one takes it from there', async (t) => {
+soakTest('a new large file is sent for one copy, and the next one takes it from there', async (t) => {
   const pair = new CopyPair(t, DIRECTORY)
   await pair.finish()
   pair.write('table', 0, noise(8 * MIB))
@@ -86,7 +86,7 @@ t.test('a new large file is sent for one copy, and the next one takes it from th
   t.strictSame(describeTree(first), moment)
 })
 
-t.test('a copy follows the attributes of `rsync --fake-super`', async (t) => {
+soakTest('a copy follows the attributes of `rsync --fake-super`', async (t) => {
   // tmpfs has no attributes of users before Linux 6.6.
   const pair = new CopyPair(t, tmpdir())
   pair.write('large', 0, noise(4 * MIB))
@@ -131,7 +131,7 @@ t.test('holes are neither read nor sent, in a copy and in a move', async (t) => 
   }
 })
 
-t.test('a new hole frees its space in the copy', async (t) => {
+soakTest('a new hole frees its space in the copy', async (t) => {
   const pair = await withTable(t)
   runOn(pair.path('table'), 'fallocate', '--punch-hole', '--offset=4K', '--length=6M')
   await pair.finish()
@@ -139,7 +139,7 @@ t.test('a new hole frees its space in the copy', async (t) => {
   t.equal(usedBytes(join(pair.copy, 'table')), 2 * MIB)
 })
 
-t.test('what does not fit on the disk of the sender is sent in the pause', async (t) => {
+soakTest('what does not fit on the disk of the sender is sent in the pause', async (t) => {
   const pair = await withTable(t)
   pair.write('table', 0, noise(17 * MIB))
   const { inPauseBytes, laterBytes } = await pair.finish({ spoolFolder: smallDisk(t, '6m') })

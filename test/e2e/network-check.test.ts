@@ -205,7 +205,7 @@ t.test('a node avoids the task behind a dead tunnel until the tunnel works again
   await cluster.waitFor('all three answer', () => served(3), DEADLINE_MS)
 })
 
-t.test("a forward chain of the owner's is named only if it drops all connections of one direction", async (t) => {
+soakTest("a forward chain of the owner's is named only if it drops all connections of one direction", async (t) => {
   const onHost = async (argv: readonly string[]) => {
     const { code, stdout, stderr } = await two!.exec(argv)
     return { status: code ?? 1, stdout, stderr }

@@ -142,7 +142,7 @@ t.test('leave --force leaves nothing, and the machine can start a new swarm', as
   t.match(await answer(), /^hello version=1 /)
 })
 
-t.test("leave removes networks and swarmd-net although a task's files cannot be removed", async (t) => {
+soakTest("leave removes networks and swarmd-net although a task's files cannot be removed", async (t) => {
   const busy = '/run/swarmd/task-files/busy'
   await must(host.execArgv(['sh', '-c', `mkdir -p ${busy} && mount -t tmpfs busy ${busy}`]))
   const logged = readFileSync(host.paths.swarmdLog, 'utf8').length
