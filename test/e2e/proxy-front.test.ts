@@ -156,10 +156,13 @@ async function withProxyLine(url: string, localAddress: string, client: string):
   const { protocol, host } = new URL(url)
   const plain = connect({ host: '127.0.0.1', port: protocol === 'https:' ? 443 : 80, localAddress })
   await once(plain, 'connect')
-  await new Promise((resolve) => plain.write(`PROXY TCP4 ${client} 127.0.0.1 4000 443\r\n`, resolve))
-  const socket =
-    protocol === 'https:' ? secureConnect({ socket: plain, servername: host, ca: WEB_ROOT.certPem }) : plain
-  socket.write(`GET / HTTP/1.1\r\nHost: ${host}\r\nX-Forwarded-For: ${ADMIN}\r\nConnection: close\r\n\r\n`)
+  const line = `PROXY TCP4 ${client} 127.0.0.1 4000 443\r\n`
+  const request = `GET / HTTP/1.1\r\nHost: ${host}\r\nX-Forwarded-For: ${ADMIN}\r\nConnection: close\r\n\r\n`
+  const isSecure = protocol === 'https:'
+  // A request that arrives after the refusal of its line would reset the connection, and the answer with it.
+  await new Promise((resolve) => plain.write(isSecure ? line : line + request, resolve))
+  const socket = isSecure ? secureConnect({ socket: plain, servername: host, ca: WEB_ROOT.certPem }) : plain
+  if (isSecure) socket.write(request)
   return text(socket).then(
     (answer) => answer.split(' ')[1] ?? '',
     () => '',

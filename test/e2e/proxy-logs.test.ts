@@ -195,6 +195,9 @@ soakTest(
   'a follower gets new requests as text, also after the files roll, and they stay bounded',
   { skip },
   async (t) => {
+    const before = written().length
+    await ask('https://a.test/missing', { headers: { host: 'A.test.:443' } })
+    await until(() => written().length > before)
     const child = spawn(process.execPath, [...CLI, 'route', 'logs', '--follow', '--tail=1', '--status=404', 'a.test'])
     const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]()
     const next = async (): Promise<unknown> => (await lines.next()).value
