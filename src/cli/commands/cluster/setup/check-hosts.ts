@@ -33,7 +33,7 @@ export function checkNewHost(host: HostFacts, files: readonly PackageFile[], dat
       compareVersions(engine.version, OLDEST_ENGINE) < 0 &&
       `its Docker Engine is ${engine.version}: upgrade it to ${OLDEST_ENGINE} or later`,
     engine?.isInSwarm &&
-      'its engine is in a Docker Swarm. Install our package on a manager of that Swarm, and save it there with "swarmctl -H unix:///var/run/docker.sock swarm import --output swarm.yml". Then run "docker swarm leave --force" on this host; on the last manager, that deletes the services and secrets',
+      'its engine is in a Docker Swarm. Save that first: install our package on one of its managers, and run "swarmctl -H unix:///var/run/docker.sock swarm import --output swarm.yml" there. Then run "docker swarm leave --force" on this host; on the last manager, that deletes the services and secrets',
     installer === 'none' &&
       missingPrograms.length > 0 &&
       `it lacks ${missingPrograms.join(', ')}: install iproute, nftables and conntrack-tools there`,
