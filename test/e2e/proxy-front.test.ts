@@ -22,9 +22,14 @@ const [CLIENT, ADMIN] = ['198.51.100.7', '192.0.2.1']
 const { tasks, serve, load, isOld } = await realProxy(t)
 const skip = isOld && 'Caddy 2.6 has no trusted proxies'
 for (const name of ['web', 'admin', 'plain', 'traefik']) await tasks.start(name)
-const lines = createServer((socket) =>
-  socket.once('data', (data) => socket.end(`HTTP/1.1 200 OK\r\n\r\n${data.toString().split('\r')[0]}`)),
-).listen(TASK_PORT, tasks.newAddress('lines'))
+const lines = createServer((socket) => {
+  let received = ''
+  socket.on('data', (data) => {
+    received += data.toString()
+    // The line can arrive alone, and the proxy takes no answer before it has sent the request.
+    if (received.endsWith('\r\n\r\n')) socket.end(`HTTP/1.1 200 OK\r\n\r\n${received.split('\r')[0]}`)
+  })
+}).listen(TASK_PORT, tasks.newAddress('lines'))
 t.teardown(() => lines.close())
 
 const behind = (cluster: Labels) =>
