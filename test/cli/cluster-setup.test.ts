@@ -4,6 +4,7 @@ import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import t from 'tap'
 import type { NodeJson } from '../../src/api/docker-json.ts'
+import type { HoldJson } from '../../src/api/retirement.ts'
 import { SSH_LABEL } from '../../src/api/settings/written.ts'
 import { type HostAddress, type HostFacts, parseFacts } from '../../src/cli/commands/cluster/hosts/host-facts.ts'
 import { loginText, parseLogin } from '../../src/cli/commands/cluster/hosts/login.ts'
@@ -352,6 +353,39 @@ t.test('data that cannot move stops a removal before the drain, and --force name
   t.match(remove(node(2, 'worker'), true), { kind: 'refusal', message: /volume data: stuck/ })
   t.match(remove(node(2, 'worker', 'down'), false), { kind: 'refusal', message: /With --force/ })
   t.match(remove(node(2, 'worker', 'down'), true), { warnings: [/volume data: without n2, db would lose it/] })
+})
+
+t.test('one warning names the volumes that a removal leaves on the node', async (t) => {
+  const volume = (Name: string, State: 'unused' | 'in use' | 'unreachable', NodeID = 'id2') => ({
+    ID: Name,
+    Name,
+    NodeID,
+    State,
+    Copies: [],
+  })
+  const remove = (
+    target: NodeJson,
+    volumes: readonly ReturnType<typeof volume>[],
+    obstacles: readonly HoldJson[] = [],
+  ) =>
+    planRemoval({
+      node: target,
+      nodes: [node(1, 'manager'), target],
+      obstacles,
+      volumes,
+      sshFailure: undefined,
+      isForced: true,
+    })
+  const unused = Array.from({ length: 12 }, (_, index) => volume(`v${index}`, 'unused'))
+  t.hasStrict(remove(node(2, 'worker'), [volume('used', 'in use'), volume('far', 'unused', 'id1'), ...unused]), {
+    warnings: [
+      'these volumes stay on n2: v0, v1, v2, v3, v4, v5, v6, v7, v8, v9 and 2 more. A service that mounts one of them again waits for that machine: keep the disk, or first run "swarmctl volume move n2/VOLUME NODE"',
+    ],
+  })
+  const needed = { ID: 'data', Subject: 'volume data', Passes: false, State: 'stuck' }
+  t.match(remove(node(2, 'worker', 'down'), [volume('data', 'unreachable'), volume('old', 'unreachable')], [needed]), {
+    warnings: [/^volume data: /, /^these volumes stay on n2: old\. .*keep the disk$/],
+  })
 })
 
 t.test('a node is found by its name, id or login, and never by a guess', async (t) => {

@@ -243,7 +243,9 @@ t.test('a node is removed with its volume, although the client is killed at each
   t.equal(await swarmctl('exec', 'db', 'cat', '/data/file'), 'kept', 'db runs on')
   await swarmctl('service', 'update', '--detach', '--constraint-rm', 'node.hostname==n4', 'db')
   const dry = await lab.swarmctl([...remove, '--dry-run'], { ...LONG, input: `${PASSWORD}\n` })
-  t.same(dry.stderr.match(/volume \S+ is unused, so it stays on n4/g), ['volume old is unused, so it stays on n4'])
+  t.match(dry.stderr, /these volumes stay on n4: old\. .*"swarmctl volume move n4\/VOLUME NODE"/)
+  await swarmctl('volume', 'move', 'n4/old', 'n2')
+  await waitFor('the advice moves it', async () => /^old +n2 +unused/m.test(await swarmctl('volume', 'ls')), WAIT_MS)
 
   for (const line of [/n4: move/, /n4: become a worker/, /n4: leave/, /n4: remove it/]) await killAt(line, remove)
   if ((await nodes()).length > 3) t.match(await lab.swarmctl(remove, { ...LONG, input: `${PASSWORD}\n` }), { code: 0 })

@@ -56,13 +56,11 @@ async function remove(context: Context, flags: Flags, [text = '']: readonly stri
   const volumes = await persist(context.clock, () =>
     orUndefined(client.json<readonly VolumeJson[]>('GET', '/swarmd/volumes')),
   )
-  const unusedVolumes =
-    volumes?.flatMap(({ Name, NodeID, State }) => (NodeID === node.ID && State === 'unused' ? Name : [])) ?? []
   const plan = planRemoval({
     node,
     nodes,
     obstacles,
-    unusedVolumes,
+    volumes,
     sshFailure: failure?.message,
     isForced: flags.on('force'),
   })

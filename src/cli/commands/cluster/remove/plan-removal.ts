@@ -3,18 +3,24 @@
 import type { NodeJson } from '../../../../api/docker-json.ts'
 import { type HoldJson, holdsText } from '../../../../api/retirement.ts'
 import { SSH_LABEL } from '../../../../api/settings/written.ts'
+import type { VolumeJson } from '../../../../api/volumes/json.ts'
+import { someOf } from '../../../../lib/text/some-of.ts'
 import { CliError } from '../../../line/cli-error.ts'
 import { parseLogin } from '../hosts/login.ts'
 import { nodeName } from '../hosts/node-logins.ts'
 import { isReachable } from '../node-state.ts'
+
+const NAMED_VOLUMES = 10
+
+type Volume = Pick<VolumeJson, 'ID' | 'Name' | 'NodeID' | 'State' | 'Copies'>
 
 export interface Removal {
   readonly node: NodeJson
   readonly nodes: readonly NodeJson[]
   /** the volumes that a drain would leave on the node */
   readonly obstacles: readonly HoldJson[]
-  /** the names of the node's volumes that no service uses; a drain leaves them there */
-  readonly unusedVolumes?: readonly string[]
+  /** the cluster's volumes */
+  readonly volumes?: readonly Volume[] | undefined
   /** why no ssh login leads to the node; undefined if one does */
   readonly sshFailure: string | undefined
   readonly isForced: boolean
@@ -27,14 +33,7 @@ export type RemovalPlan =
   | { readonly kind: 'refusal'; readonly message: string }
   | { readonly kind: 'steps'; readonly steps: readonly RemovalStep[]; readonly warnings: readonly string[] }
 
-export function planRemoval({
-  node,
-  nodes,
-  obstacles,
-  unusedVolumes = [],
-  sshFailure,
-  isForced,
-}: Removal): RemovalPlan {
+export function planRemoval({ node, nodes, obstacles, volumes = [], sshFailure, isForced }: Removal): RemovalPlan {
   const name = nodeName(node)
   const isDown = node.Status?.State === 'down'
   const isManager = node.Spec.Role === 'manager' || node.ManagerStatus !== undefined
@@ -70,10 +69,7 @@ export function planRemoval({
     ],
     warnings: [
       ...losses,
-      ...unusedVolumes.map(
-        (volume) =>
-          `volume ${volume} is unused, so it stays on ${name}. If its service returns, it waits for that machine: keep the disk, or first run "swarmctl volume move ${name}/${volume} NODE"`,
-      ),
+      ...stayingVolumesWarning(node, volumes, obstacles),
       ...(isManager && staying % 2 === 0
         ? [
             `${staying} managers remain without ${name}, and they survive no more failures than ${staying - 1}: promote or demote a node`,
@@ -81,6 +77,23 @@ export function planRemoval({
         : []),
     ],
   }
+}
+
+/** A drain leaves the volumes that no service uses. On a node that is down, these are the ones without a copy that are no obstacle. */
+function stayingVolumesWarning(
+  node: NodeJson,
+  volumes: readonly Volume[],
+  obstacles: readonly HoldJson[],
+): readonly string[] {
+  const stays = ({ ID, State, Copies }: Volume): boolean =>
+    State === 'unused' || (State === 'unreachable' && Copies.length === 0 && !obstacles.some((one) => one.ID === ID))
+  const names = volumes.filter((volume) => volume.NodeID === node.ID && stays(volume)).map(({ Name }) => Name)
+  if (names.length === 0) return []
+  const name = nodeName(node)
+  const move = node.Status?.State === 'down' ? '' : `, or first run "swarmctl volume move ${name}/VOLUME NODE"`
+  return [
+    `these volumes stay on ${name}: ${someOf(names, NAMED_VOLUMES)}. A service that mounts one of them again waits for that machine: keep the disk${move}`,
+  ]
 }
 
 /** The managers that stay. One that is being promoted has no vote yet, and one that is being demoted will lose it. */
