@@ -169,7 +169,7 @@ t.test('a node whose new swarmd does not start gets the old one back, also witho
   t.same(await versions(), [OLD, OLD, OLD])
   t.match(await cluster(t, upgrade), {
     code: 1,
-    output: /at node n2: the new swarmd does not start.*previous version again/s,
+    output: /at node n2: the new swarmd does not start:.*previous version again(?!.*by hand)/s,
   })
   await isUndisturbed(t)
 })

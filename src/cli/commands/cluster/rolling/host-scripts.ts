@@ -18,7 +18,8 @@ export interface Build {
 const UNIT = 'swarmctl-upgrade'
 /** The managers replace a node's tasks after PLANNED_STOP_MS. A new swarmd gets half of that, so that the old one can be back in time. */
 const START_SECONDS = { new: PLANNED_STOP_MS / 2_000, old: 90 }
-const NOT_STARTED = `the new swarmd does not start within ${START_SECONDS.new} s`
+const CRASHES = 'the new swarmd does not start'
+const TOO_SLOW = `${CRASHES} within ${START_SECONDS.new} s`
 const STEADY_SECONDS = 3
 const HANDOVER_SECONDS = 60
 
@@ -79,6 +80,12 @@ starts() {
     sleep 1
   done
   return 1
+}
+# The old swarmd's stop and the new one's first start are two changes of the process. More mean that it crashes.
+why_not_started() {
+  if [ "$state" = locked ]; then echo "the new swarmd cannot be unlocked"
+  elif [ $starts -gt 2 ] || systemctl is-failed --quiet swarmd; then echo "${CRASHES}"
+  else echo "${TOO_SLOW}"; fi
 }`
 
 /**
@@ -183,8 +190,7 @@ why= old_pid=$(main_pid)
 installer=$!
 while kill -0 $installer 2>/dev/null && [ "$(main_pid)" = "$old_pid" ]; do sleep 1; done
 if ! starts ${START_SECONDS.new}; then
-  why="${NOT_STARTED}"
-  [ "$state" != locked ] || why="the new swarmd cannot be unlocked"
+  why=$(why_not_started)
   # A swarmd that hangs would hold up the installation and then its own stop.
   systemctl stop --no-block swarmd || :
   systemctl kill --kill-who=main --signal=KILL swarmd || :
@@ -195,13 +201,13 @@ elif [ -z "$why" ] && { [ "$(main_pid)" = "$last" ] || starts ${START_SECONDS.ne
   rm "$dir/installing"
   exit
 else
-  why=\${why:-${NOT_STARTED}}
+  why=\${why:-$(why_not_started)}
   journalctl --identifier swarmd --lines 12 --output cat --no-pager >"$dir/errors" || :
 fi
 { echo "$why:"; sed 's/^/  /' "$dir/errors"; } >"$dir/failure"
 if restore "$dir/$(readlink "$dir/last")" && starts ${START_SECONDS.old}; then
   echo "The node has its previous version again." >>"$dir/failure"
-  [ "$why" != "${NOT_STARTED}" ] || echo "If swarmd only needs more time on this host, install the package there by hand." >>"$dir/failure"
+  [ "$why" != "${TOO_SLOW}" ] || echo "If swarmd only needs more time on this host, install the package there by hand." >>"$dir/failure"
   rm "$dir/installing"
 else
   echo "The previous version does not start either: see $dir/log and \\"journalctl -u swarmd\\" there." >>"$dir/failure"
