@@ -38,7 +38,7 @@ build: deps-node ## compile to build/ and bundle the programs to dist/
 docs: build ## write the generated parts of docs/
 	@node build/test/support/write-docs.js
 
-check: deps-node ## types, formatting, lint
+check: deps-node ## formatting and lint; `make build` checks the types
 	@node scripts/test.mjs check
 
 unit: deps-node ## build, and run the tests that need no root
