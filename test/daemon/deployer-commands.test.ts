@@ -7,6 +7,7 @@ import { promisify } from 'node:util'
 import t from 'tap'
 import { LIMITS } from '../../src/api/limits.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
+import { newTask } from '../../src/manager/orchestrator/new-task.ts'
 import { deployerApi, FILE, serviceOf } from '../support/deployer-api.ts'
 import { bind, port } from '../support/deployer-cases.ts'
 import { DOCKER_CLIENTS } from '../support/docker-clients.ts'
@@ -247,6 +248,19 @@ t.test('an operator rebalances his own services, and moves no volume', async (t)
   t.match(await rebalance({}), { status: 200, json: { Services: 1 } })
   t.equal((await rebalance({ Services: ['blog_db'] })).status, 404)
   t.equal((await rebalance({ Volumes: true })).status, 403)
+})
+
+t.test('a refused stack rm does not wait for the tasks', async (t) => {
+  const api = await deployerApi(t)
+  const operator = await api.user('ops', { role: 'operator', stacks: ['shop'] })
+  await api.make('service', serviceOf('shop', 'app'))
+  const request = { id: 'a', slot: 1, nodeId: '', desiredState: 'running', origin: { kind: 'replica' } } as const
+  const task = newTask(api.cluster.store.byName('service', 'shop_app')!, undefined, request, 0)
+  api.cluster.apply([{ kind: 'create', object: task }])
+  const { code, stderr } = await operator.swarmctl('stack', 'rm', 'shop')
+  t.equal(code, 1)
+  t.match(stderr, /Failed to remove service/)
+  t.notMatch(stderr, /have not stopped/)
 })
 
 t.test('a plan tells a deployer only about the paths that its stack may bind', async (t) => {

@@ -67,10 +67,12 @@ async function removeStack(context: Context, client: ApiClient, stack: string, w
     context.stderr.write(`Nothing found in stack: ${stack}\n`)
     return true
   }
-  let isComplete = await removeServices(context, client, services)
-  isComplete = (await removeEach(context, client, [...secrets, ...configs])) && isComplete
-  const held = await removeNetworks(context, client, networks, !wait)
-  if (!wait) return held.length === 0 && isComplete
+  const areServicesGone = await removeServices(context, client, services)
+  let isComplete = (await removeEach(context, client, [...secrets, ...configs])) && areServicesGone
+  // The tasks of a service that stays would never end.
+  const waits = wait && areServicesGone
+  const held = await removeNetworks(context, client, networks, !waits)
+  if (!waits) return held.length === 0 && isComplete
   isComplete = (await waitForTasks(context, client, stack, services)) && isComplete
   return (await removeNetworks(context, client, held, true)).length === 0 && isComplete
 }
