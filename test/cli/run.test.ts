@@ -108,7 +108,7 @@ t.test('a command of the engine, or a command without its group, gets the right 
 })
 
 t.test('the error for an unreachable daemon has its address and tells what to do', async (t) => {
-  const { code, stderr } = await swarmctl(['--debug', '-H', absent('nobody'), 'node', 'ls'])
+  const { code, stderr } = await swarmctl(['--debug', '-l', 'error', '-H', absent('nobody'), 'node', 'ls'])
   t.equal(code, 1)
   t.match(stderr, /^Cannot connect to the daemon at unix:\S+\/nobody\.sock\. Is swarmd running\?\nStart swarmd/)
 })

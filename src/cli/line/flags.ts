@@ -174,6 +174,7 @@ export const globalFlags: readonly Flag[] = [
   },
   { name: 'debug', short: 'D', type: switchType, help: 'Enable debug mode' },
   { name: 'host', short: 'H', type: listType, help: 'Daemon socket to connect to' },
+  { name: 'log-level', short: 'l', type: textType, help: 'Has no effect; for scripts that were written for docker' },
   { name: 'tls', type: switchType, help: 'Use TLS; implied by --tlsverify' },
   { name: 'tlscacert', type: textType, help: 'Trust certs signed only by this CA', shownDefault: '"~/.docker/ca.pem"' },
   { name: 'tlscert', type: textType, help: 'Path to TLS certificate file', shownDefault: '"~/.docker/cert.pem"' },
