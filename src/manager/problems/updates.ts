@@ -129,7 +129,7 @@ function failure(view: StoreView, failed: Release, rollback: Release | undefined
     Severity: 'warning',
     Summary: `release ${number} of stack ${stack} has failed${rollback ? ` and was taken back to ${rollback.restores}` : ''}`,
     Cause: step ? `${step.service}: ${step.reason ?? 'failed'}` : reason,
-    Advice: `Correct the stack and deploy it again${rollback ? '' : ', or roll it back'}.`,
+    Advice: `Correct the stack and deploy it again${rollback ? '. Without a new release, this warning ends an hour after the failure' : ', or roll it back'}.`,
     Command: command('stack', 'inspect', stack, String(number)),
     Since: endedAt,
   }
