@@ -325,9 +325,14 @@ export class ClusterNode {
     const { clock } = this.#options
     const known = this.#agent.connectedTo
     if (known) {
+      const isOnlyManager = this.managers.every(({ nodeId }) => nodeId === this.nodeId)
+      // The only manager is not made a worker here, because that would delete a state which may be newer than the backup.
+      const advice = isOnlyManager
+        ? `That is its own. If the cluster was restored at ${address}, this node runs a second one, with its own tasks. Save its state with "swarmctl swarm backup", run "swarmctl swarm leave --force" here and "swarmctl node rm --force ${this.nodeId}" there, and join again. Its volumes stay`
+        : 'If that is the wrong manager, stop it and try again'
       throw new CodedError(
         'MANAGER_KNOWN',
-        `this node is connected to the manager at ${known.address}, so it needs no rejoin. If that is the wrong manager, stop it and try again`,
+        `this node is connected to the manager at ${known.address}, so it needs no rejoin. ${advice}`,
       )
     }
     // The answer does not matter: the TLS handshake fails unless a manager of this cluster listens at the address.

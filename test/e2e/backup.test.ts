@@ -88,4 +88,17 @@ t.test('a cluster is restored from a backup, and the containers of its workers k
     stderr: /is connected to the manager/,
   })
   t.same(await taskContainers(n3), before, 'the same container, and not restarted')
+
+  await n1.startSwarmd()
+  const advised = async () => {
+    // An address without a manager keeps the node from rejoining before it has reached its own manager.
+    const { stderr } = await n1.swarmctl(['swarm', 'rejoin', '127.0.0.1:9'])
+    return /runs a second one.*"swarmctl (swarm leave --force)" here and "swarmctl ([^"]+)" there/.exec(stderr) ?? false
+  }
+  const [, here = '', there = ''] = await cluster.waitFor('the old manager leads itself', advised, WAIT_MS, n1)
+  await cluster.swarmctl(n1, ...here.split(' '))
+  await cluster.swarmctl(n2, ...there.split(' '))
+  await cluster.swarmctl(n1, 'swarm', 'join', '--token', token, `${n2.address}:2377`)
+  const statuses = () => cluster.docker(n2, 'node', 'ls', '--filter=name=n1', '--format={{.Status}}')
+  await cluster.waitFor('n1 is listed once, and ready', async () => (await statuses()) === 'Ready', WAIT_MS, n2)
 })
