@@ -100,5 +100,5 @@ t.test('a cluster is restored from a backup, and the containers of its workers k
   await cluster.swarmctl(n2, ...there.split(' '))
   await cluster.swarmctl(n1, 'swarm', 'join', '--token', token, `${n2.address}:2377`)
   const statuses = () => cluster.docker(n2, 'node', 'ls', '--filter=name=n1', '--format={{.Status}}')
-  await cluster.waitFor('n1 is listed once, and ready', async () => (await statuses()) === 'Ready', WAIT_MS, n2)
+  await cluster.waitFor('n1 is listed once, and ready', async () => (await statuses()) === 'Ready\n', WAIT_MS, n2)
 })
