@@ -270,6 +270,8 @@ t.test('a node that lacks its address is named as the cause, in both directions 
   t.match(said(n2, result('network', 'secret', 'n2')), [cause, cause], 'WireGuard follows a new address by itself')
   const dataPath = { ...QUIET_REPORT, problems: [{ code: ADDRESS_GONE, message: 'it is gone', subject: '' }] }
   t.match(said({ ...n2, dataPath }), [/n2 reports: it is gone$/, /n2 reports: it is gone$/])
+  const lossy = result('network', 'secret', 'n2', { sent: 10, answered: 9 })
+  t.match(said({ ...n2, dataPath }, lossy)[1], /1 of 10 packets are lost: n2 reports: it is gone$/)
 })
 
 t.test('a task that waits for its restart is not a network failure', async (t) => {

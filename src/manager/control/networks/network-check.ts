@@ -153,7 +153,7 @@ function problemOf(result: ProbeResult, { from, fromId, to, network, view, resul
   const where = `network ${nameOf(network)}: from ${from} to ${to}${by}`
   switch (stateOf(result)) {
     case 'loss':
-      return `${where} ${sent - answered} of ${sent} packets are lost`
+      return `${where} ${sent - answered} of ${sent} packets are lost${cause ? `: ${cause}` : ''}`
     case 'mtu':
       return `${where} packets of ${mtu} bytes do not pass: the hosts' network carries less than their links say; ${mtuHint(view, [fromId, result.to], network)}`
     case 'unreachable': {
