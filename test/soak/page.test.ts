@@ -286,6 +286,8 @@ t.test('Ctrl-C ends the command although its manager is frozen', async (t) => {
 
 t.test('1,000 tasks on 50 nodes are in the first snapshot', async (t) => {
   await cluster.reset('shop')
+  // The simulated workers have a low priority. On a busy machine they would be down in turns, and their tasks would gather on a few.
+  await swarmctl('swarm', 'update', '--dispatcher-heartbeat', '10m')
   const token = await swarmctl('swarm', 'join-token', '-q', 'worker')
   const crowd = new Crowd(lab, { manager: `${n1.address}:2377`, token, first: 1, workers: 50 })
   t.teardown(() => crowd.close())
@@ -297,6 +299,7 @@ t.test('1,000 tasks on 50 nodes are in the first snapshot', async (t) => {
   }
   const page = await browser.open(t, address)
   await page.getByText(/1,?000 of 1,?000 tasks running/).waitFor()
+  await page.locator('ul[aria-label^=Tasks] a').nth(999).waitFor()
   // The page measures itself, from the start of its navigation to the frame after the one with all tiles.
   await page.addInitScript(`window.pictured = new Promise((resolve) => {
     const look = () => document.querySelectorAll('ul[aria-label^=Tasks] a').length === 1000
