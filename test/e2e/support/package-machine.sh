@@ -5,7 +5,7 @@
 set -eEuo pipefail
 export DEBIAN_FRONTEND=noninteractive
 cd "$(dirname "$0")"
-trap 'failed="line $LINENO: $BASH_COMMAND"; tail -n 20 /var/log/{swarmd,dockerd}.log /run/swarmd/net/*.log >&2 || :; echo "$failed" >&2' ERR
+trap 'failed="line $LINENO: $BASH_COMMAND"; tail -n 20 /var/log/{swarmd,dockerd}.log /run/swarmd/net/*.log missed >&2 || :; echo "$failed" >&2' ERR
 
 fact() { echo "fact: $*"; }
 wait_for() {
@@ -29,7 +29,7 @@ if [ "${1-}" = --bare ]; then
 fi
 [ -n "${PACKAGES_INSIDE-}" ] || exec env PACKAGES_INSIDE=1 unshare --net "$PWD/$(basename "$0")" "$@"
 
-answers() { curl -fsm 10 http://127.0.0.1:8080/ | grep -q 'Hello from a package'; }
+answers() { curl -fsSm 10 http://127.0.0.1:8080/ | grep -q 'Hello from a package'; }
 tasks() { docker ps -q --no-trunc | sort; }
 files() { find /etc /usr /var -xdev \( -path /var/lib/docker -o -path /var/lib/containerd -o -path /var/lib/dpkg -o -path /var/log \) -prune -o -print | sort; }
 start_swarmd() {
@@ -63,9 +63,9 @@ deb() {
   before=$(tasks)
   touch visiting
   while [ -e visiting ]; do
-    answers || echo missed
+    answers || date -u +'a request was lost at %T.%3N'
     sleep 0.1
-  done >missed &
+  done >missed 2>&1 &
   visitor=$!
   touch /usr/libexec/swarmctl/swarmctl.cache # as a released package leaves it
   dpkg --install swarmctl_*.deb >/dev/null
