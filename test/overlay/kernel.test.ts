@@ -6,13 +6,16 @@ import { dataPlaneKey, endpointMac } from '../../src/api/data-plane.ts'
 import { DEFAULT_NODE_RANGES } from '../../src/api/node-ranges.ts'
 import { atOnce, inSlices } from '../../src/lib/async/slices.ts'
 import { containsAddress, parseAddress, parseCidr } from '../../src/lib/ip/cidr.ts'
+import { silentLog } from '../../src/lib/log.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import { SystemClock, sleep } from '../../src/lib/time/clock.ts'
+import { Commands } from '../../src/overlay/kernel/commands.ts'
 import { DesiredKernel, type KernelChange } from '../../src/overlay/kernel/desired-kernel.ts'
 import { describeEntry, type EntryMap, entryDevice, isIpv6 } from '../../src/overlay/kernel/entry.ts'
 import { overlayMtu, underlayMtu } from '../../src/overlay/kernel/mtu.ts'
 import { type ObservedTexts, observedEntrySteps, outputsOf } from '../../src/overlay/kernel/observe.ts'
 import { type Plan, plan } from '../../src/overlay/kernel/plan.ts'
+import { RuleKeeper } from '../../src/overlay/kernel/rule-keeper.ts'
 import { reportsFirewallChange, reportsHostLoss, reportsLoss } from '../../src/overlay/kernel/watcher.ts'
 import {
   bridgeMac,
@@ -67,6 +70,27 @@ t.test('end points without an IPv4 address have unique MACs', async (t) => {
   ])
   const macs = [...kernel.entries.values()].flatMap((entry) => (entry.kind === 'tunnel-fdb' ? [entry.mac] : []))
   t.equal(new Set([...macs, bridgeMac(six)]).size, 3, macs.join())
+})
+
+t.test("the host's rules are loaded only when those of the data plane are in place", async (t) => {
+  const clock = new SystemClock()
+  const done = { status: 0, stdout: '', stderr: '' }
+  const loaded: string[] = []
+  const note = (namespace: string): typeof done => {
+    loaded.push(namespace)
+    return done
+  }
+  class SlowDataPlane extends Commands {
+    override script = () => sleep(clock, 1).then(() => note('data plane'))
+    override hostScript = async () => note('host')
+    override dataPlane = async () => done
+  }
+  const store = new DesiredStore()
+  store.apply({ self, revision: 1, complete: true, set: [gateway], removed: [] })
+  const commands = new SlowDataPlane({ dataPlane: config.namespace, host: '' })
+  const own = { controlPorts: [], servedPorts: undefined, locals: () => [] }
+  await new RuleKeeper({ ...own, commands, config, clock, log: silentLog }).load(store.state)
+  t.same(loaded, ['data plane', 'host'])
 })
 
 t.test('names and numbers', async (t) => {

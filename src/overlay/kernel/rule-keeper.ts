@@ -89,7 +89,9 @@ export class RuleKeeper {
   /** Replaces all tables, in one transaction for each namespace. So no packet passes unfiltered, and connections continue. */
   async load(state: DesiredState): Promise<void> {
     const full = await inSlices(this.#rules.fullSteps(state, this.#locals()), this.#clock)
-    await this.#run(full)
+    // The data plane's rules come first: the host's may lead to an address that the rules of an earlier version refuse.
+    await this.#run({ ...full, host: '' })
+    await this.#run({ ...full, dataPlane: '' })
     await this.#flows.forget(full.flows)
   }
 
