@@ -1,5 +1,5 @@
-// Replaces a leader at once if its process has ended, without waiting for the core's election timeout. Also notices
-// when a leadership transfer succeeds or fails.
+// Campaigns without waiting for the core's election timeout: when the leader's process has ended, and after this member's
+// start. Also notices when a leadership transfer succeeds or fails.
 
 import { CodedError } from '../lib/errors.ts'
 import type { Log } from '../lib/log.ts'
@@ -40,6 +40,11 @@ export class LeaderWatch {
 
   constructor(options: LeaderWatchOptions) {
     this.#options = options
+  }
+
+  /** After a power loss, all members start without a leader. If there is one, the others refuse the pre-vote, and nothing changes. */
+  started(): void {
+    this.#campaignSoon(1, this.#options.core.status().term)
   }
 
   /**

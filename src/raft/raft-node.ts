@@ -422,6 +422,7 @@ export class RaftNode<Result> {
     // A cluster's only member has nobody to wait for, so it campaigns at once.
     const { conf } = core.status()
     if (conf.voters.length === 1 && conf.voters[0] === id && !isJoint(conf)) core.campaignNow()
+    else leaderWatch.started()
     this.#becomeReadyIfRecovered()
     this.#ticker.start()
     driver.schedule()

@@ -145,6 +145,34 @@ t.test('a leader that is killed and restarted at once is replaced as quickly', a
   }
 })
 
+t.test('members that start together elect a leader before an election timeout has passed', async (t) => {
+  for (let seed = 10; seed < quickOrFull(13, 40); seed++) {
+    const cluster = new SimulatedCluster(seed)
+    await cluster.grow(3)
+    await cluster.converged()
+    const ids = ['n1', 'n2', 'n3']
+    for (const id of ids) cluster.kill(id)
+    const onAtMs = cluster.clock.nowMs()
+    for (const id of ids) await cluster.start(id)
+    await cluster.leader()
+    const gapMs = cluster.clock.nowMs() - onAtMs
+    t.ok(gapMs < 800, `seed ${seed}: elected after ${gapMs.toFixed(0)} ms`)
+  }
+})
+
+t.test('a follower that starts leaves a resting leader in its term', async (t) => {
+  for (let seed = 10; seed < quickOrFull(13, 40); seed++) {
+    const cluster = new SimulatedCluster(seed)
+    const [n1] = await cluster.grow(3)
+    await cluster.clock.advance(10_000)
+    const { term } = n1!.node.status()
+    cluster.kill('n3')
+    const n3 = await cluster.start('n3')
+    await cluster.clock.advance(5_000)
+    t.match(n3.node.status(), { term, leader: 'n1' }, `seed ${seed}`)
+  }
+})
+
 t.test('a leader whose machine fails is replaced after one to two seconds', async (t) => {
   for (let seed = 30; seed < quickOrFull(31, 36); seed++) {
     const cluster = new SimulatedCluster(seed)
