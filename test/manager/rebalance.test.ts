@@ -23,6 +23,7 @@ import { whySubject } from '../../src/manager/control/why/why-subject.ts'
 import { ClusterMap } from '../../src/manager/placement/cluster-map.ts'
 import { Balance } from '../../src/manager/rebalance/rebalance-moves.ts'
 import type { ServiceMoves } from '../../src/manager/rebalance/rebalance-plan.ts'
+import { movableTasks } from '../../src/manager/rebalance/rebalance-rules.ts'
 import { QUIET_REPORT } from '../sim/machine/simulated-data-plane.ts'
 import { quickOrFull } from '../support/soak.ts'
 import { nanos, replicatedSpec, SmallCluster, withImage } from './support/small-cluster.ts'
@@ -193,6 +194,18 @@ t.test('moves obey the scheduler: constraints, resources, host ports, replicas p
   t.equal(moves.filter(({ Service }) => Service === 'large').length, 1, 'there is room for one')
   await cluster.setAvailability('n2', 'pause')
   t.same((await rebalance(cluster, { DryRun: true })).Moves, [])
+  await cluster.stop()
+})
+
+t.test('a move is planned with the labels that the new task would get', async (t) => {
+  const cluster = await crowded(2)
+  const service = cluster.service('web')
+  const Labels = { tier: 'front' }
+  const movable = movableTasks(cluster.store, { ...service, spec: { ...service.spec, Labels } })
+  t.same(
+    movable.map(({ serviceLabels }) => serviceLabels),
+    [Labels, Labels],
+  )
   await cluster.stop()
 })
 

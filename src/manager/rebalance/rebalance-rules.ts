@@ -58,11 +58,11 @@ export function obstacleOf(
 }
 
 /**
- * Returns the tasks that can be moved: each runs and is alone in its slot. The returned tasks have the service's current spec, because a
- * move creates the new task from it.
+ * Returns the tasks that can be moved: each runs and is alone in its slot. The returned tasks have the service's current spec and labels,
+ * because a move creates the new task from them.
  */
 export function movableTasks(view: StoreView, service: Service): readonly Task[] {
-  const template = service.spec.TaskTemplate ?? {}
+  const { TaskTemplate: template = {}, Labels: serviceLabels = {} } = service.spec
   const live = view.tasksOfService(service.id).filter(isLive)
   const slots = new Map<number, number>()
   for (const { slot } of live) slots.set(slot, (slots.get(slot) ?? 0) + 1)
@@ -70,7 +70,7 @@ export function movableTasks(view: StoreView, service: Service): readonly Task[]
     .filter((task) => isRunning(task) && slots.get(task.slot) === 1 && !isHeldByData(view, task))
     .filter((task) => !followsBindData(view, service) || claimedDirectories(view, task).length === 0)
     .filter((task) => sharedPaths(view, task).length === 0)
-    .map((task) => ({ ...task, spec: template }))
+    .map((task) => ({ ...task, spec: template, serviceLabels }))
 }
 
 /**

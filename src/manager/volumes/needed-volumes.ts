@@ -51,7 +51,8 @@ export function taskOfSlot(
   const service = view.get('service', serviceId)
   if (!service) return undefined
   const live = newest(view.tasksOfSlot(serviceId, slot).filter((task) => isLive(task) && !hasEnded(task)))
-  if (live) return { ...live, spec: { ...live.spec, Placement: service.spec.TaskTemplate?.Placement ?? {} } }
+  const { TaskTemplate, Labels: serviceLabels = {} } = service.spec
+  if (live) return { ...live, spec: { ...live.spec, Placement: TaskTemplate?.Placement ?? {} }, serviceLabels }
   const request = { id: serviceId, slot, nodeId: '', desiredState: 'shutdown', origin: { kind: 'replica' } } as const
   return newTask(service, undefined, request, 0)
 }

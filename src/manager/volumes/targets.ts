@@ -136,7 +136,8 @@ function futureTasks(view: StoreView, volumes: readonly Volume[]): readonly Task
   return [...new Set(users.map(({ service }) => service))].flatMap((service) => {
     const slots = new Set(users.filter((user) => user.service === service).map(({ slot }) => slot))
     const live = [...slots].flatMap((slot) => newest(view.tasksOfSlot(service.id, slot).filter(isLive)) ?? [])
-    if (live.length > 0) return live.map((task) => ({ ...task, spec: service.spec.TaskTemplate ?? {} }))
+    const { TaskTemplate: spec = {}, Labels: serviceLabels = {} } = service.spec
+    if (live.length > 0) return live.map((task) => ({ ...task, spec, serviceLabels }))
     const request: NewTask = {
       id: service.id,
       slot: 1,
