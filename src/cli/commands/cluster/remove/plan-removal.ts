@@ -79,7 +79,10 @@ export function planRemoval({ node, nodes, obstacles, volumes = [], sshFailure, 
   }
 }
 
-/** A drain leaves the volumes that no service uses. On a node that is down, these are the ones without a copy that are no obstacle. */
+/**
+ * Warns about volumes that no service uses, because a drain does not move them. A node that is down reports no use, so there a volume
+ * counts as unused unless it has a copy or already blocks the removal.
+ */
 function stayingVolumesWarning(
   node: NodeJson,
   volumes: readonly Volume[],
