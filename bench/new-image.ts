@@ -7,7 +7,7 @@ import { setRate } from '../lab/network.ts'
 import { mustDocker, Registry } from '../test/e2e/support/registry.ts'
 import { engineCall } from './bare.ts'
 import { type BenchCluster, pause } from './bench-cluster.ts'
-import { type Bench, type Figure, type Measure, rounds, Values } from './measure.ts'
+import { type Bench, type Figure, type Measure, rounds, sides, Values } from './measure.ts'
 import { requestsDuring } from './request-stream.ts'
 import { updateEnd } from './services.ts'
 import { clusterCommand, lacksBalancer, PLAIN_SITE, SITE, SITE_PORT, untilAnswered, visitor, withSite } from './site.ts'
@@ -135,22 +135,26 @@ async function engineGapsMs(host: LabHost): Promise<readonly number[]> {
 async function run(bench: Bench): Promise<readonly Figure[]> {
   if (bench.quick) return []
   const [seconds, gaps] = [new Values(), new Values()]
-  const { ours, theirs } = bench
+  const { ours } = bench
   const timeUpdate = async (stage: Stage): Promise<void> => {
     const took = (await updateMs(stage)) / 1000
     seconds.add(stage.cluster.title, took)
     bench.say(`${stage.cluster.title}, ${REPLICAS} replicas to a new image: ${took.toFixed(1)} s`)
   }
-  for (const _round of rounds(bench)) {
-    await withStage(ours, async (stage) => {
-      // Both clusters are updated at once, because they mostly wait for their links. The gaps are short, so nothing runs beside them.
-      await (theirs ? withStage(theirs, (other) => Promise.all([stage, other].map(timeUpdate))) : timeUpdate(stage))
-      const worker = ours.lab.workers[0]!
-      const [gap, alone] = [await replicaGapMs(stage, worker), await engineGapsMs(worker)]
-      gaps.add(ours.title, gap)
-      for (const each of alone) gaps.add(ENGINE, each)
-      bench.say(`a single replica gives no answer for ${gap} ms; ${ENGINE}: ${alone.join(', ')} ms`)
-    })
+  const timeGap = async (stage: Stage): Promise<void> => {
+    const worker = ours.lab.workers[0]!
+    const [gap, alone] = [await replicaGapMs(stage, worker), await engineGapsMs(worker)]
+    gaps.add(ours.title, gap)
+    for (const each of alone) gaps.add(ENGINE, each)
+    bench.say(`a single replica gives no answer for ${gap} ms; ${ENGINE}: ${alone.join(', ')} ms`)
+  }
+  for (const round of rounds(bench)) {
+    for (const cluster of sides(bench, round)) {
+      await withStage(cluster, async (stage) => {
+        await timeUpdate(stage)
+        if (cluster === ours) await timeGap(stage)
+      })
+    }
   }
   const name = `update to a new image of ${IMAGE_MB} MB at ${LINK_MEGABITS} Mbit/s`
   return [
@@ -159,4 +163,4 @@ async function run(bench: Bench): Promise<readonly Figure[]> {
   ]
 }
 
-export const newImage: Measure = { name: 'image', minutes: 3.5, run }
+export const newImage: Measure = { name: 'image', minutes: 4, run }
