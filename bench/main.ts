@@ -62,7 +62,7 @@ const MEASURES: readonly Measure[] = [
 ]
 
 /** Time limits of the whole bench. A measure in progress may take longer than its share. */
-const LIMIT_MINUTES = { full: 45, quick: 10 } as const
+const LIMIT_MINUTES = { full: 60, quick: 10 } as const
 /** The part of these minutes that is kept for starting the labs and for rounds that take longer than planned. */
 const OTHER_MINUTES = 2
 /** In a quick run, each measure gets this fraction of its normal time. */
