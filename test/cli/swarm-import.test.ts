@@ -177,6 +177,11 @@ t.test('services come with the registry’s credentials, and are waited for as l
   const { exitCode, stderr } = await to.run(['swarm', 'import', '--apply', from.file, ...flags])
   t.equal(exitCode, 1)
   t.match(stderr, /^not converged after 10ms:\n {2}alone: /m)
+  t.match(
+    await to.run(['swarm', 'import', '--apply', from.file, ...flags]),
+    { exitCode: 1, stdout: /nothing to do/, stderr: /^not converged after 10ms:/m },
+    'a second run waits too',
+  )
   const services = to.cluster.store.list('service')
   t.strictSame(
     services.map(({ registryAuth }) => Buffer.from(registryAuth, 'base64url').toString()),
@@ -211,6 +216,26 @@ t.test('the file says where data is, and the import tells the cluster and does n
   const again = await to.run(['swarm', 'import', '--apply', file, '--yes'])
   t.strictSame([again.exitCode, again.stderr], [0, ''])
   t.match(again.stdout, 'nothing to do')
+})
+
+t.test('the export names a volume that is deleted with its task', async (t) => {
+  const { must, run } = await serve(t)
+  await must('service', 'create', '-d', '--no-resolve-image', '--name', 'db', '--mount', 'dst=/data', 'db:1')
+  t.match((await run(['swarm', 'import'])).stderr, 'Note: service db: the volume at /data has no name')
+})
+
+t.test('a network in the subnet of the ingress network gets a free one, and keeps it', async (t) => {
+  const to = await serve(t)
+  await to.must('network', 'create', '-d', 'overlay', '--ingress', '--subnet', '10.0.0.0/24', 'ingress')
+  await to.must('network', 'create', '-d', 'overlay', '--subnet', '10.0.2.0/23', 'here')
+  const network = (third: number): string =>
+    `{IPAM: {Config: [{Subnet: 10.0.${third}.0/24, Gateway: 10.0.${third}.1}]}}`
+  const file = to.write('swarm.yml', `format: 2\nnetworks: {first: ${network(0)}, second: ${network(1)}}\n`)
+  const apply = ['swarm', 'import', '--apply', file, '--yes']
+  t.match(await to.must(...apply), 'network first: gets 10.0.4.0/24')
+  const subnet = '{{range .IPAM.Config}}{{.Subnet}}{{end}}'
+  t.equal(await to.must('network', 'inspect', '-f', subnet, 'first', 'second'), '10.0.4.0/24\n10.0.1.0/24\n')
+  t.match(await to.must(...apply), 'nothing to do')
 })
 
 t.test('a cluster in which slots do not return gets a constraint instead, and keeps it', async (t) => {

@@ -20,8 +20,9 @@ import { applyPlan, removeSurplus } from '../../stack/apply-plan.ts'
 import { wantedStack } from '../../stack/desired-stack.ts'
 import { makePlan } from '../../stack/make-plan.ts'
 import { hasChanges, planText, type ShownAction } from '../../stack/plan-text.ts'
-import { waitForServices } from '../../stack/wait.ts'
+import { type Deployed, waitForServices } from '../../stack/wait.ts'
 import { updateSwarm } from '../flags.ts'
+import { besideIngress, type ListedNetwork } from './beside-ingress.ts'
 import { type DataPlan, type DataTarget, planData, type VolumeClaim } from './data-plan.ts'
 import { notTaken } from './not-taken.ts'
 import { only } from './only.ts'
@@ -31,10 +32,13 @@ import { readSwarmFile, type SwarmFile, type SwarmSettings } from './swarm-file.
 import { wantedOf } from './wanted.ts'
 
 export async function applyImport(context: Context, flags: Flags, path: string): Promise<void> {
-  const file = only(readSwarmFile(path), flags.list('only'))
-  const given = givenSecrets(file, flags.list('secret'))
+  const whole = readSwarmFile(path)
+  const given = givenSecrets(only(whole, flags.list('only')), flags.list('secret'))
   const client = await context.client()
   const nodeId = await requireManager(client)
+  // The whole file counts here, so that no network takes the subnet of one that a later `--only` creates.
+  const moved = besideIngress(whole, await client.json<readonly ListedNetwork[]>('GET', '/networks'))
+  const file = only(moved.file, flags.list('only'))
   const contents = await contentsOf(context, client, flags, file, given)
   const swarm = await client.json<SwarmJson & SwarmSettings>('GET', '/swarm')
   const nodes = await client.json<readonly NodeJson[]>('GET', '/nodes')
@@ -59,12 +63,15 @@ export async function applyImport(context: Context, flags: Flags, path: string):
   const shown = { ...work.plan, Actions: [...work.settings.map(({ action }) => action), ...work.plan.Actions] }
   context.stdout.write(planText(shown, path))
   const known = new Set(target.services.keys())
-  writeList(context, 'Not taken over, or otherwise here', notTaken(file, { swarm, nodes, services: known }))
+  writeList(context, 'Not taken over, or otherwise here', [
+    ...notTaken(file, { swarm, nodes, services: known }),
+    ...[...file.networks.keys()].flatMap((name) => moved.notes.get(name) ?? []),
+  ])
   writeList(context, 'Services with data', work.data.notes)
   // The warnings go to stdout, where the confirmation prompt follows. With --yes they go to stderr, because nobody may be reading stdout.
   const warned = flags.on('yes') ? context.stderr : context.stdout
   for (const text of work.data.warnings) warned.write(`Warning: ${text}\n`)
-  if (!hasChanges(shown)) return
+  if (!hasChanges(shown)) return await waitForImported(context, flags, work.data, [], services)
   if (!flags.on('yes') && !(await confirm(context, '\nMake these changes? [y/N] '))) {
     throw new CliError('Nothing was changed.')
   }
@@ -82,12 +89,25 @@ export async function applyImport(context: Context, flags: Flags, path: string):
     warnings: new Map(),
   })
   for (const [name, what] of data.waiting) context.stdout.write(`Service ${name} waits for ${what}\n`)
-  if (!flags.on('detach')) {
-    const timeoutMs = (flags.duration('timeout') ?? 0) / 1e6
-    const starting = deployed.filter(({ name }) => !data.waiting.has(name))
-    await waitForServices(context, ANY_STACK, starting, { quiet: flags.on('quiet'), timeoutMs })
-  }
+  await waitForImported(context, flags, data, deployed, services)
   await removeSurplus(context, client, plan)
+}
+
+/** Waits for unchanged services too, because an interrupted import may have created them. */
+async function waitForImported(
+  context: Context,
+  flags: Flags,
+  { file, waiting }: DataPlan,
+  deployed: readonly Deployed[],
+  existing: readonly ServiceJson[],
+): Promise<void> {
+  if (flags.on('detach')) return
+  const unchanged = existing
+    .map(({ ID, Spec }): Deployed => ({ id: ID, name: Spec.Name ?? '', before: Spec }))
+    .filter(({ id, name }) => file.services.has(name) && !deployed.some((one) => one.id === id))
+  const starting = [...deployed, ...unchanged].filter(({ name }) => !waiting.has(name))
+  const timeoutMs = (flags.duration('timeout') ?? 0) / 1e6
+  await waitForServices(context, ANY_STACK, starting, { quiet: flags.on('quiet'), timeoutMs })
 }
 
 function writeList(context: Context, title: string, lines: readonly string[]): void {

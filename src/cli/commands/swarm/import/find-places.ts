@@ -66,7 +66,16 @@ export function findPlaces(sources: PlaceSources): FoundPlaces {
       )
     }
   }
-  return { places, notes: [...nodesWithData(places), ...notes] }
+  return { places, notes: [...nodesWithData(places), ...notes, ...sources.services.flatMap(anonymousVolumeNotes)] }
+}
+
+function anonymousVolumeNotes({ Spec }: ServiceJson): readonly string[] {
+  return (Spec.TaskTemplate?.ContainerSpec?.Mounts ?? [])
+    .filter(({ Type, Source, ReadOnly }) => Type === 'volume' && !Source && !ReadOnly)
+    .map(
+      ({ Target }) =>
+        `service ${Spec.Name}: the volume at ${Target} has no name, so it is deleted with its task. Copy out what you need before you stop the service`,
+    )
 }
 
 /**
