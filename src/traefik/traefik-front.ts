@@ -3,6 +3,7 @@
 import { upstreamRangesIn } from '../api/routes/route-values.ts'
 import { PROXY } from '../api/settings/proxy.ts'
 import type { ContainerSpec } from '../api/spec.ts'
+import { traefikFlags } from './traefik-flags.ts'
 
 const OPTIONS = { forwardedHeaders: PROXY.trustedProxies.label, proxyProtocol: PROXY.proxyProtocolFrom.label } as const
 
@@ -10,16 +11,8 @@ const OPTIONS = { forwardedHeaders: PROXY.trustedProxies.label, proxyProtocol: P
  * Returns advice on which cluster settings replace Traefik's flags. These settings apply to both HTTP and HTTPS, so the advice combines the
  * address ranges of all of Traefik's entry points.
  */
-export function traefikFrontAdvice({ Command = [], Args = [], Env = [] }: ContainerSpec): readonly string[] {
-  const words = [
-    ...Command,
-    ...Args,
-    ...Env.map((one) => one.replace(/^TRAEFIK_([^=]*)/, (_, name: string) => `--${name.replaceAll('_', '.')}`)),
-  ]
-  const text = words
-    .join(' ')
-    .replace(/["']/g, '')
-    .replace(/\s*,\s*/g, ',')
+export function traefikFrontAdvice(container: ContainerSpec): readonly string[] {
+  const text = traefikFlags(container)
   return Object.entries(OPTIONS).flatMap(([option, label]) => {
     const flag = String.raw`--entrypoints\.[\w.-]{1,128}\.${option}\.`
     const lists = [...text.matchAll(new RegExp(String.raw`${flag}trustedips[= ](\S+)`, 'gi'))].map(([, list]) => list)

@@ -12,6 +12,7 @@ const STACK = `services:
     image: web
     deploy:
       labels:
+        traefik.enable: 'true'
         traefik.http.routers.web.rule: Host("$DOMAIN")
         traefik.http.routers.web.middlewares: secure
   db:
@@ -59,6 +60,33 @@ t.test('route import names the settings for the proxies in front of Traefik', as
       'environment: [TRAEFIK_ENTRYPOINTS_WEB_PROXYPROTOCOL_TRUSTEDIPS=10.0.0.1, TRAEFIK_ENTRYPOINTS_WEB_FORWARDEDHEADERS_INSECURE=true]',
     ),
     /forwardedHeaders trusts every address.*\n.*io.swarmctl.http.proxy-protocol.from=10.0.0.1\/32\n$/,
+  )
+})
+
+t.test('route import names the services that Traefik hides and the proxy would serve', async (t) => {
+  const said = (traefik: string): string => {
+    const router = (name: string): string => `"traefik.http.routers.${name}.rule=Host(\`${name}.test\`)"`
+    const stack = `services:
+  edge: {image: traefik, ${traefik}}
+  public: {image: web, deploy: {labels: [${router('public')}, traefik.enable=true]}}
+  private: {image: web, deploy: {labels: [${router('private')}]}}
+  off: {image: web, deploy: {labels: [${router('off')}, traefik.enable=false]}}
+  own: {image: web, deploy: {labels: [io.swarmctl.http=own.test]}}
+`
+    const argv = ['--', 'dist/swarmctl.mjs', 'route', 'import', '-c', `${t.testdir({ 'stack.yml': stack })}/stack.yml`]
+    const { status, stderr } = spawnSync(process.execPath, argv, { encoding: 'utf8', env: {} })
+    return `${status} ${stderr}`
+  }
+  const hidden = /^1 service private: Traefik hides it.*traefik.enable=false\n$/
+  t.match(said('command: [--providers.swarm.exposedByDefault=false]'), hidden)
+  t.match(said('environment: [TRAEFIK_PROVIDERS_DOCKER_EXPOSEDBYDEFAULT=false]'), hidden)
+  t.match(
+    said('command: [--configFile=/traefik.yml]'),
+    /^0 service private: a Traefik with exposedByDefault=false.*\n$/,
+  )
+  t.match(
+    said('command: ["--providers.swarm.constraints=Label(`a`, `b`)"]'),
+    /^0 service public: Traefik's constraints/,
   )
 })
 

@@ -12,6 +12,7 @@ import { HTTP_LABEL } from '../../api/settings/routes.ts'
 import { compareNatural } from '../../lib/go-text/natural-order.ts'
 import { escapeUnits, printable } from '../../lib/text/escape-units.ts'
 import { guardGaps, type NamedRoute } from '../../traefik/guard-gaps.ts'
+import { hiddenServices } from '../../traefik/hidden-services.ts'
 import { misplacedLabels, portMistakes, unreadLabels } from '../../traefik/label-mistakes.ts'
 import { traefikFrontAdvice } from '../../traefik/traefik-front.ts'
 import { traefikRoutes } from '../../traefik/traefik-labels.ts'
@@ -201,6 +202,11 @@ async function importRoutes(context: Context, flags: Flags): Promise<void> {
     )
   })
   problems.push(...new Set(guardGaps(named).map(({ text }) => text)))
+  const routed = services.filter(
+    ({ name, spec }) => spec.Labels?.[HTTP_LABEL] === undefined && named.some(({ service }) => service === name),
+  )
+  const hidden = hiddenServices(services, routed)
+  problems.push(...hidden.problems)
   printListing(context, {
     format: flags.text('format'),
     table: '{{.URL}}\t{{.Service}}\t{{.Port}}\t{{.Options}}',
@@ -210,6 +216,7 @@ async function importRoutes(context: Context, flags: Flags): Promise<void> {
   for (const { name, spec } of services)
     for (const advice of traefikFrontAdvice(spec.TaskTemplate?.ContainerSpec ?? {}))
       context.stderr.write(`service ${name}: ${advice}\n`)
+  for (const doubt of hidden.doubts) context.stderr.write(`${doubt}\n`)
   if (problems.length > 0) throw new CliError(problems.join('\n'))
 }
 
