@@ -14,6 +14,7 @@ import { contextTlsFolder } from '../../src/cli/docker/docker-config.ts'
 import { run } from '../../src/cli/run.ts'
 import { ApiServer } from '../../src/daemon/api/api-server.ts'
 import { AccessGuard } from '../../src/daemon/api/authorization/access-guard.ts'
+import { CodedError } from '../../src/lib/errors.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import { nodeIdentity } from '../../src/lib/net/x509-node.ts'
 import { SystemClock } from '../../src/lib/time/clock.ts'
@@ -110,6 +111,36 @@ t.test('an exported context works until it is revoked, and open connections end 
   t.equal(refused.statusCode, 403)
   t.match(await textOf(refused), /the access of \\"alice\\" was revoked/)
   t.match(await swarmctl('context', 'revoke', 'alice'), { code: 1, stderr: /context "alice" has no access/ })
+})
+
+t.test('a manager that still applies its log asks clients to try again', async (t) => {
+  const file = join(folder, 'early.dockercontext')
+  await swarmctl('context', 'export', 'early', file)
+  const early = await imported('early', file)
+  const readIndex = cluster.readIndex.bind(cluster)
+  cluster.readIndex = () => Promise.reject(new CodedError('RAFT_NOT_RUNNING', 'this Raft member does not run'))
+  const answer = await ask('/v1.41/nodes', early)
+  t.equal(answer.statusCode, 503)
+  t.match(await textOf(answer), 'this manager is starting')
+  cluster.readIndex = () => new Promise(() => {})
+  t.equal(await textOf(await ask('/_ping', early)), 'OK', 'one that has started admits them without a leader')
+  cluster.readIndex = readIndex
+  await swarmctl('context', 'revoke', 'early')
+})
+
+t.test('a renewal replaces the file of the first export', async (t) => {
+  const before = process.cwd()
+  process.chdir(folder)
+  t.teardown(() => process.chdir(before))
+  await swarmctl('context', 'export', 'dana')
+  const first = readFileSync('dana.dockercontext')
+  t.equal((await swarmctl('context', 'export', '--renew', '--address', 'wrong', 'dana')).code, 1)
+  t.same(readFileSync('dana.dockercontext'), first, 'a refused renewal keeps it')
+  t.equal((await swarmctl('context', 'export', '--renew', 'dana')).code, 0)
+  const answer = await ask('/v1.41/nodes', await imported('dana-renewed', 'dana.dockercontext'))
+  await textOf(answer)
+  t.equal(answer.statusCode, 200)
+  await swarmctl('context', 'revoke', 'dana')
 })
 
 t.test('the name of an existing context is refused, with the docker command that exports it', async (t) => {

@@ -2,7 +2,7 @@
 // an existing context with its key. To keep users from confusing the two commands, swarmctl refuses to export under the name of a context
 // that exists on this machine.
 
-import { closeSync, existsSync, fsyncSync, openSync, rmSync, writeFileSync } from 'node:fs'
+import { closeSync, existsSync, fsyncSync, openSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { LIMITS } from '../../api/limits.ts'
 import { ADMIN } from '../../api/rbac/rights.ts'
@@ -45,7 +45,9 @@ async function exportContext(context: Context, flags: Flags, [name = '', file]: 
   }
   const client = await context.client()
   // The file is created before the request, so that no access is granted if the file cannot be written.
-  const output = path === '-' ? undefined : create(path)
+  // A renewal ends the certificate in the earlier file, so it replaces that file.
+  const written = flags.on('renew') && file === undefined ? `${path}.${process.pid}` : path
+  const output = path === '-' ? undefined : create(written)
   try {
     const keyPem = createKey()
     const expiry = flags.duration('expiry')
@@ -66,12 +68,13 @@ async function exportContext(context: Context, flags: Flags, [name = '', file]: 
     } else {
       writeFileSync(output, archive)
       fsyncSync(output)
+      renameSync(written, path)
       await syncFolder(dirname(path))
     }
     if (path !== '-') context.stderr.write(`Written file ${JSON.stringify(path)}\n`)
     context.stderr.write((await notes(client, granted, OtherAddresses)).map((note) => `${note}\n`).join(''))
   } catch (error) {
-    if (output !== undefined) rmSync(path, { force: true })
+    if (output !== undefined) rmSync(written, { force: true })
     throw error
   } finally {
     if (output !== undefined) closeSync(output)

@@ -5,13 +5,15 @@ import { constants, X509Certificate } from 'node:crypto'
 import { hostname } from 'node:os'
 import type { TLSSocket, TlsOptions } from 'node:tls'
 import type { Identity } from '../../../api/rbac/caller.ts'
+import { unlessAborted } from '../../../lib/async/scope.ts'
+import { withinTime } from '../../../lib/async/within-time.ts'
 import { createKey, publicKeyOf } from '../../../lib/crypto/x509.ts'
-import { CodedError } from '../../../lib/errors.ts'
+import { CodedError, errorCode } from '../../../lib/errors.ts'
 import type { Log } from '../../../lib/log.ts'
 import { validityOf } from '../../../lib/net/x509-node.ts'
 import type { Random } from '../../../lib/random.ts'
 import { realClock } from '../../../lib/time/awake-clock.ts'
-import { type Clock, sleep, type Timer } from '../../../lib/time/clock.ts'
+import type { Clock, Timer } from '../../../lib/time/clock.ts'
 import { accessName, createApiCertificate } from '../../../manager/ca/access-certificates.ts'
 import { certLifeMs } from '../../../manager/ca/create-cluster.ts'
 import { contextHosts } from '../../../manager/control/users/remote-access.ts'
@@ -114,19 +116,20 @@ export class AccessGuard implements ConnectionGuard {
   async admit(socket: TLSSocket): Promise<Identity> {
     const { verify, cluster, clock, log } = this.#options
     if (!verify) return ANONYMOUS
-    const isCurrent = new AbortController()
-    const read = cluster.readIndex().then(
-      () => isCurrent.abort(),
-      () => isCurrent.abort(),
+    const code = await withinTime(clock, CURRENT_MS, undefined, (late) =>
+      unlessAborted(cluster.readIndex().catch(errorCode), late),
     )
-    await Promise.race([read, sleep(clock, CURRENT_MS, isCurrent.signal)])
     if (socket.destroyed) throw new CodedError('CONNECTION_CLOSED', 'the client has disconnected')
+    // While the log is applied after a start, the store has only the users and revocations of an old snapshot.
+    if (code === 'RAFT_NOT_RUNNING') {
+      this.#closeSoon(socket)
+      throw new CodedError(code, 'this manager is starting or stopping: try again', { retryable: true })
+    }
     const certificate = socket.getPeerX509Certificate()
     const problem = this.#problem(socket, certificate)
     if (problem !== undefined || !certificate) {
       log.info({ remoteAddress: socket.remoteAddress, reason: problem?.message }, 'refused an API client')
-      const timer = clock.setTimer(REFUSED_MS, () => socket.destroy())
-      socket.once('close', () => timer.cancel())
+      this.#closeSoon(socket)
       const details = { ...problem?.details, user: certificate && this.#provenName(certificate) }
       throw new CodedError('FORBIDDEN', problem?.message ?? '', { details })
     }
@@ -161,6 +164,11 @@ export class AccessGuard implements ConnectionGuard {
   close(): void {
     this.#source?.stop()
     this.#source = undefined
+  }
+
+  #closeSoon(refused: TLSSocket): void {
+    const timer = this.#options.clock.setTimer(REFUSED_MS, () => refused.destroy())
+    refused.once('close', () => timer.cancel())
   }
 
   #view(): StoreView | undefined {
