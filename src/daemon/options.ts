@@ -5,7 +5,7 @@ import yargs from 'yargs'
 import type { GenericResource } from '../api/spec.ts'
 import { CodedError } from '../lib/errors.ts'
 import type { LogFormat, LogLevel } from '../lib/log.ts'
-import { type ListenAddress, parseListenAddress } from './api/http/connections.ts'
+import { addressText, type ListenAddress, parseListenAddress } from './api/http/connections.ts'
 import { parsePressure, parseReserve } from './disk/disk-flags.ts'
 import type { PressureLimit } from './disk/disk-level.ts'
 import type { EngineAddress } from './engine/engine.ts'
@@ -264,7 +264,8 @@ export async function parseOptions(argv: readonly string[], version: string): Pr
  */
 function hostsOf(given: readonly string[] | undefined, tls: ApiTls, execRoot: string): readonly ListenAddress[] {
   if (!given) return [DEFAULT_HOST, ...(tls.kind === 'off' ? [] : [DEFAULT_TLS_HOST])].map(parseListenAddress)
-  const hosts = given.map(parseListenAddress)
+  // The systemd unit names the unix socket, and SWARMD_OPTS may name it again.
+  const hosts = [...new Map(given.map(parseListenAddress).map((host) => [addressText(host), host])).values()]
   if (tls.kind !== 'cluster' || hosts.some(({ kind }) => kind === 'unix')) return hosts
   return [...hosts, { kind: 'unix', path: join(execRoot, 'swarmd.sock') }]
 }

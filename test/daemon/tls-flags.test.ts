@@ -76,6 +76,7 @@ t.test(
     t.same(await hosts('--tlsverify'), ['/run/swarmd/swarmd.sock', 'localhost:2376'])
     t.same(await hosts('--tlsverify', '-H', 'tcp://0.0.0.0:2376'), ['0.0.0.0:2376', '/run/swarmd/swarmd.sock'])
     t.same(await hosts('--tlsverify', '-H', 'unix:///a', '-H', 'tcp://[::]:2376'), ['/a', ':::2376'])
+    t.same(await hosts('-H', 'unix:///a', '-H', '/a'), ['/a'], 'the unit and SWARMD_OPTS may name the same socket')
     const { tls } = await parseOptions(['--tls=false', '-H', 'tcp://0.0.0.0:2375'], '1')
     t.same(tls, { kind: 'off', isMeant: true })
   },
