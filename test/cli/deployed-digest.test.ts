@@ -26,6 +26,11 @@ async function deployed(test: Pick<typeof t, 'teardown'>) {
   return { served, store, run, web, image: () => web().spec.TaskTemplate?.ContainerSpec?.Image }
 }
 
+t.test('an image id is not looked up in a registry', async (t) => {
+  const { run } = await deployed(t)
+  t.has(await run(`service create -d --name plain ${DIGEST}`), { exitCode: 0, stderr: '' })
+})
+
 t.test('an unchanged stack changes nothing while its registry fails, and the warning says why', async (t) => {
   const { run, store, image } = await deployed(t)
   const specs = store.list('service').map(({ spec }) => spec)

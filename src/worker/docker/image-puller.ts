@@ -4,6 +4,7 @@
 
 import type { Readable } from 'node:stream'
 import { mayNameBuiltImage } from '../../api/images/built-image.ts'
+import { isImageId } from '../../api/images/image-id.ts'
 import { paddedLogin } from '../../api/registry-login.ts'
 import type { PullPolicy } from '../../api/service-labels.ts'
 import { CodedError } from '../../lib/errors.ts'
@@ -137,11 +138,6 @@ export class ImagePuller {
       throw new CodedError('IMAGE_PULL_FAILED', 'the pull was interrupted', { cause: error })
     }
   }
-}
-
-/** Whether the image is given by its id (`sha256:…`). Registries do not know ids, so such an image cannot be pulled. */
-function isImageId(image: string): boolean {
-  return /^(sha256:)?[0-9a-f]{64}$/.test(image)
 }
 
 /**

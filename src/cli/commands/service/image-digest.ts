@@ -7,6 +7,7 @@ import {
   keptDigestWarning,
   withDeployedDigest,
 } from '../../../api/images/deployed-digest.ts'
+import { isImageId } from '../../../api/images/image-id.ts'
 import { LIMITS } from '../../../api/limits.ts'
 import { pullPolicy } from '../../../api/service-labels.ts'
 import type { Platform, ServiceSpec } from '../../../api/spec.ts'
@@ -61,7 +62,7 @@ export async function resolveImage(
   // The image is pinned to the registry's digest only with the pull policy `always`, because with other policies a node may use a
   // different, local image. An image from `--build` is not looked up either: it is in no registry, and its name already identifies its
   // content.
-  if (!options.query || pullPolicy(spec.Labels) !== 'always' || parseBuiltImage(image))
+  if (!options.query || pullPolicy(spec.Labels) !== 'always' || parseBuiltImage(image) || isImageId(image))
     return { spec: withImage(image), warning: undefined }
   const kept = withDeployedDigest(withImage(image), options.deployed)
   const found = await (kept ? lookUpInTime : lookUp)(context, client, image, options)

@@ -1,6 +1,7 @@
 // Loads the Compose files that the command line names into one model.
 
 import { resolve } from 'node:path'
+import { isImageId } from '../../../api/images/image-id.ts'
 import { LIMITS } from '../../../api/limits.ts'
 import { readStdinWithin } from '../../../lib/files/read-file.ts'
 import { ValueError } from '../../../lib/go-text/strconv.ts'
@@ -82,7 +83,7 @@ export function checkImages(model: ComposeModel): void {
     const where = `${place(at)}: invalid image reference for service ${name}`
     if (image === '') throw new CliError(`${where}: no image specified`)
     // `parseReference` rejects image ids, but a service may use an image by its id.
-    if (parseReference(image) || /^(?:sha256:)?[a-f0-9]{64}$/.test(image)) continue
+    if (parseReference(image) || isImageId(image)) continue
     const lower = parseReference(image.toLowerCase())
     const path = lower?.domain === 'docker.io' && !image.includes('/') ? `library/${image}` : image
     const reason = lower ? `: repository name (${path}) must be lowercase` : ''
