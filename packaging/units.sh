@@ -51,5 +51,5 @@ stop_units() {
 remove_state() {
   # secrets are mounted below the runtime folder
   awk '$5 ~ "^/run/swarmd/" { print $5 }' /proc/self/mountinfo | sort -r | while read -r point; do umount -l "$point"; done
-  rm -rf /run/swarmd /var/lib/swarmd
+  rm -rf /run/swarmd /var/lib/swarmd /var/cache/swarmctl
 }

@@ -48,6 +48,6 @@ done <<<"$made"
 if [ -z "$dest" ] && [ "$(id -u)" = 0 ]; then
   # The runtime folder contains only tmpfs mounts for secrets.
   while read -r point; do umount -l "$point"; done < <(awk '$5 ~ "^/run/swarmd/" { print $5 }' /proc/self/mountinfo | sort -r)
-  rm -rf /run/swarmd "$data"
+  rm -rf /run/swarmd /var/cache/swarmctl "$data"
 fi
 echo "removed swarmctl and swarmd from $prefix"

@@ -86,8 +86,10 @@ deb() {
   leave
   dpkg --remove swarmctl >/dev/null
   [ -e /etc/default/swarmd ]
+  mkdir -p /var/cache/swarmctl
   dpkg --purge swarmctl >/dev/null
   diff files-before <(files)
+  [ ! -e /var/cache/swarmctl ]
   [ ! -e /run/swarmd ]
   [ -z "$(ip netns list)" ]
   fact 'removing keeps the configuration, purging leaves nothing'
