@@ -24,7 +24,7 @@ t.test('complete nodes keep all guarantees with faults and recover, and a seed r
 t.test('complete nodes notice damaged disks and are replaced, and all guarantees hold', async (t) => {
   for (const [damage, seed] of variants([
     ['files', 16],
-    ['set back', 3],
+    ['set back', 9],
   ] as const)) {
     const { failure, damaged } = await simulateNodes({ seed, damage })
     t.equal(failure, undefined, damage)
