@@ -1,7 +1,7 @@
 /** Measures how long writes fail after the leader's daemon was killed or its network cable was cut. */
 import { setMaxListeners } from 'node:events'
 import { callApi } from '../lab/engine-api.ts'
-import { type BenchCluster, pause } from './bench-cluster.ts'
+import { type BenchCluster, pause, until } from './bench-cluster.ts'
 import { type Bench, type Figure, type Measure, rounds, sides, Values } from './measure.ts'
 import { removeServices, serviceSpec } from './services.ts'
 
@@ -61,6 +61,8 @@ async function failed(cluster: BenchCluster, how: 'kill' | 'cut', prefix: string
   const tookMs = await firstWriteMs(sockets, prefix, ATTEMPTS[how])
   await done
   await (how === 'kill' ? cluster.startDaemon(leader) : cluster.lab.heal(leader.name))
+  // A new leader may call a manager reachable that still reads its log. The next fault would then leave no majority.
+  await until('the former leader answers', () => cluster.api(leader, 'GET', '/nodes').then(() => true))
   await cluster.whole()
   await removeServices(cluster)
   await pause(SETTLE_MS)
