@@ -42,7 +42,7 @@ export class LeaderWatch {
     this.#options = options
   }
 
-  /** After a power loss, all members start without a leader. If there is one, the others refuse the pre-vote, and nothing changes. */
+  /** Campaigns soon, because no member leads after a power loss. A running leader stays, because the others refuse the pre-vote. */
   started(): void {
     this.#campaignSoon(1, this.#options.core.status().term)
   }
