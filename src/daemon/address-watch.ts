@@ -7,11 +7,12 @@ import { withChecksum } from '../lib/encoding/checksum.ts'
 import { errorMessage } from '../lib/errors.ts'
 import { writeFileDurably } from '../lib/files/durable-file.ts'
 import type { Log } from '../lib/log.ts'
+import { ownAddresses } from '../lib/net/own-addresses.ts'
 import { type Clock, sleep, untilMultipleMs } from '../lib/time/clock.ts'
 import { hostCommand } from '../overlay/kernel/commands.ts'
 import { hostSurvey, SURVEY_ARGS } from '../overlay/kernel/host-survey.ts'
 import { type AddressPlace, addressStatusOf } from './address-status.ts'
-import { hostOf, joinHostPort, machineAddresses, portOf } from './addresses.ts'
+import { hostOf, isLinkLocal, joinHostPort, portOf } from './addresses.ts'
 import type { Membership } from './identity/membership-file.ts'
 import { readJson } from './json-file.ts'
 
@@ -50,9 +51,9 @@ export class AddressWatch {
     const { clock } = this.#options
     let seen: string | undefined
     while (!signal.aborted) {
-      // `machineAddresses` is cheap, but omits links without a carrier. So a change in its result only triggers `look`, which runs `ip`.
-      const now = machineAddresses()
-        .flatMap(({ address, isLocal }) => (isLocal ? [] : [address]))
+      // `ownAddresses` is cheap, but names no devices. So a change in its result only triggers `look`, which runs `ip`.
+      const now = ownAddresses()
+        .filter((address) => !isLinkLocal(address))
         .join()
       const news = now === seen ? undefined : await this.look()
       if (news && !signal.aborted) listener(news)

@@ -38,13 +38,18 @@ function invalid(message: string): CodedError {
   return new CodedError('INVALID_ADDRESS', message)
 }
 
+export function isLinkLocal(address: string): boolean {
+  return address.startsWith('fe80:') || address.startsWith('169.254.')
+}
+
+/** Can block for seconds, so frequent callers use `ownAddresses`. */
 export function machineAddresses(): readonly InterfaceAddress[] {
   return Object.entries(networkInterfaces()).flatMap(([name, addresses]) =>
     (addresses ?? []).map((entry) => ({
       interface: name,
       address: entry.address,
       family: entry.family === 'IPv6' ? (6 as const) : (4 as const),
-      isLocal: entry.internal || entry.address.startsWith('fe80:') || entry.address.startsWith('169.254.'),
+      isLocal: entry.internal || isLinkLocal(entry.address),
     })),
   )
 }

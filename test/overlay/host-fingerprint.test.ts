@@ -31,6 +31,7 @@ t.test("changes of the host's links, addresses, routes and settings show, and co
     ['ip link add veth1 type veth peer name fc0123456789a', false],
     ['ip link set veth1 up; ip link set fc0123456789a up', false],
     ['ip link set br1 up mtu 1300; ip addr add 10.9.0.1/24 dev br1', true],
+    ['ip addr add 10.9.0.2/24 dev br1', true],
     ['ip route del 10.9.0.0/24', true],
     ['sysctl -qw net.ipv4.ip_forward=1', true],
     ['ip link del br1', true],

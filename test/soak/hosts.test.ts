@@ -108,7 +108,7 @@ t.test(`${many} containers that are killed at once are all replaced`, async (t) 
   t.strictSame(electionsSince(mark, lab.managers), [], 'nobody was elected')
   t.comment(
     `${killed} containers killed at once: all replaced and running after ${seconds(againMs)} (scaled up in ${seconds(scaledMs)});` +
-      ` meanwhile never ${seconds(longestMs)} without a write, none refused, no election`,
+      ` meanwhile never ${seconds(longestMs)} without a write`,
   )
   await cluster.docker(n1, 'service', 'scale', '-d', `${SERVICE}=${REPLICAS}`)
   await settled(cluster, n1, SERVICE, REPLICAS, WAIT_MS)
@@ -205,6 +205,6 @@ t.test(`${minutes} minutes of full load cause no election`, async (t) => {
   t.equal(refused, 0, 'nothing was refused')
   t.comment(
     `${minutes} minutes of 16 clients' writes and ${updates} updates of ${REPLICAS} tasks, one after the other: ${writes} writes` +
-      ` (${Math.round(writes / minutes / 60)}/s), the slowest pair ${seconds(longestMs)}, none refused, no election`,
+      ` (${Math.round(writes / minutes / 60)}/s), the slowest pair ${seconds(longestMs)}`,
   )
 })

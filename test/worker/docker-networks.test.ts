@@ -151,7 +151,7 @@ t.test('a host-mode port is bound on those of its addresses that this node has',
         spec: { Image: 'x' },
         files: [],
         dockerSocket: undefined,
-        hostAddresses: [
+        hostAddresses: () => [
           { device: 'lo', address: '127.0.0.1' },
           { device: 'eth0', address: '10.1.2.3' },
           { device: 'eth0', address: 'fd00::5' },

@@ -2,7 +2,7 @@
 // waits for a disk. It is needed because the Watcher's monitors do not report the host's kernel settings, links and routes.
 
 import { closeSync, existsSync, openSync, readSync } from 'node:fs'
-import { networkInterfaces } from 'node:os'
+import { ownAddresses } from '../../lib/net/own-addresses.ts'
 
 /** This buffer limits how much of a file is read, since a router may have a million routes. Audits find changes in the rest. */
 const buffer = Buffer.alloc(256 * 1024)
@@ -35,9 +35,7 @@ export function hostFingerprint(settings: readonly string[]): string | undefined
     addresses,
     // IPv4 addresses are listed separately, since the routes below stay the same when a link gets a second address in the same subnet as
     // its first.
-    Object.values(networkInterfaces()).flatMap((all = []) =>
-      all.flatMap(({ family, address }) => (family === 'IPv4' ? [address] : [])),
-    ),
+    ownAddresses().filter((address) => !address.includes(':')),
     textOf('/proc/net/route'),
   ])
 }

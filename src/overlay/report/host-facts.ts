@@ -102,7 +102,10 @@ export async function mtuOfAddress(address: string, command?: Command): Promise<
   return links.find(({ ifname }) => ifname === device)?.mtu ?? 0
 }
 
-/** All addresses of this machine, including loopback, but without those of the data plane's links. */
+/**
+ * All addresses of this machine, including loopback, but without those of the data plane's links. Can block for seconds (see
+ * own-addresses.ts), so call it only for a port that is published on certain addresses.
+ */
 export function hostAddresses(): readonly NodeAddress[] {
   return Object.entries(networkInterfaces()).flatMap(([device, addresses = []]) =>
     OWN_LINK.test(device) ? [] : addresses.map(({ address }) => ({ device, address })),

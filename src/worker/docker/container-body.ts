@@ -83,7 +83,7 @@ export interface ContainerBodyOptions {
   /** replaces the engine's socket in bind mounts; undefined: containers get the engine's own socket */
   readonly dockerSocket: SocketSource | undefined
   /** addresses of this node, for ports that are published on certain addresses only */
-  readonly hostAddresses?: readonly NodeAddress[]
+  readonly hostAddresses?: () => readonly NodeAddress[]
   /** the container's networks; undefined if the task is on no cluster network */
   readonly networks?: BodyNetworks | undefined
 }
@@ -134,8 +134,7 @@ export function containerBody(resolved: ResolvedTask, options: ContainerBodyOpti
       ...resources(task.spec, spec),
       ConsoleSize: task.oneOff?.consoleSize,
       GroupAdd: spec.Groups,
-      PortBindings:
-        published.length > 0 ? undefined : portBindings(ports, task.serviceLabels, options.hostAddresses ?? []),
+      PortBindings: published.length > 0 ? undefined : portBindings(ports, task.serviceLabels, options.hostAddresses),
       Mounts: mounts(options, isReplaced, asBinds),
       Binds: [...asBinds.map(bindText), ...labelledBinds(options)],
       ReadonlyRootfs: spec.ReadOnly,
@@ -235,7 +234,7 @@ interface PortBinding {
 function portBindings(
   ports: readonly PortConfig[],
   labels: Labels,
-  here: readonly NodeAddress[],
+  here: () => readonly NodeAddress[] = () => [],
 ): Record<string, readonly PortBinding[]> | undefined {
   if (ports.length === 0) return undefined
   const bindings: Record<string, PortBinding[]> = {}
@@ -247,7 +246,7 @@ function portBindings(
     const binding = published > 0 ? { HostPort: String(published) } : {}
     const wanted = addressesOfPort(labels, port)
     if (wanted.length === 0) list.push(binding)
-    else list.push(...hostIps(port, wanted, here).map((HostIp) => ({ HostIp, ...binding })))
+    else list.push(...hostIps(port, wanted, here()).map((HostIp) => ({ HostIp, ...binding })))
   }
   return bindings
 }

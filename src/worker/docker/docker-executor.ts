@@ -298,7 +298,7 @@ export class DockerExecutor implements Executor {
       defaultLogDriver: info.LoggingDriver,
       engineLogOptions: await this.#jsonFileOptions(info, spec.Image ?? ''),
       dockerSocket,
-      hostAddresses: hostAddresses(),
+      hostAddresses,
       networks: networks && {
         endpoints: Object.fromEntries(atOnce),
         count: all.length,

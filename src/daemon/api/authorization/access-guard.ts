@@ -10,6 +10,7 @@ import { withinTime } from '../../../lib/async/within-time.ts'
 import { createKey, publicKeyOf } from '../../../lib/crypto/x509.ts'
 import { CodedError, errorCode } from '../../../lib/errors.ts'
 import type { Log } from '../../../lib/log.ts'
+import { ownAddresses } from '../../../lib/net/own-addresses.ts'
 import { validityOf } from '../../../lib/net/x509-node.ts'
 import type { Random } from '../../../lib/random.ts'
 import { realClock } from '../../../lib/time/awake-clock.ts'
@@ -21,7 +22,6 @@ import { forbidden, rightsOf } from '../../../manager/rbac/rights-of.ts'
 import { allUsers } from '../../../manager/rbac/users.ts'
 import type { StoreView } from '../../../manager/store/types.ts'
 import { trustOf } from '../../../manager/trust/trusted-roots.ts'
-import { machineAddresses } from '../../addresses.ts'
 import type { StateAccess } from '../cluster-access.ts'
 import { ANONYMOUS, type ConnectionGuard } from '../http/connections.ts'
 
@@ -245,7 +245,6 @@ export class AccessGuard implements ConnectionGuard {
 
 /** The host names and addresses for this manager's server certificate: this machine's own, and those that users' contexts connect to. */
 function hostsOf(view: StoreView): readonly string[] {
-  const own = machineAddresses().map(({ address }) => address)
-  const all = ['localhost', hostname(), ...own, ...contextHosts(allUsers(view))]
+  const all = ['localhost', hostname(), ...ownAddresses(), ...contextHosts(allUsers(view))]
   return [...new Set(all)].filter((host) => /^[\w.:-]+$/.test(host)).sort()
 }
