@@ -1,9 +1,10 @@
 #!/bin/bash
 # Builds the disk of the machine of booted-machine.ts in FOLDER: Debian 13 with its kernel, systemd, Docker Engine and what the .deb needs.
 # It knows no other machine: no mirror, no name server, no time server. Its address comes from the kernel's command line.
-#   booted-image.sh FOLDER    writes disk.img, vmlinuz, initrd.img and root's ssh key
+#   booted-image.sh FOLDER HOSTS    writes disk.img, vmlinuz, initrd.img and root's ssh key; HOSTS is the text of /etc/hosts
 set -euo pipefail
 folder=$1
+hosts=$2
 work=$folder.partial
 root=$work/root
 packages=linux-image-amd64,initramfs-tools,zstd,systemd-sysv,udev,dbus,kmod,apparmor,systemd-resolved,openssh-server
@@ -22,7 +23,7 @@ mmdebstrap --quiet --variant=minbase --include=$packages --dpkgopt=force-unsafe-
 write() { install -D -m 644 /dev/stdin "$root/$1"; }
 write root/.ssh/authorized_keys <"$work/key.pub"
 write etc/hostname <<<booted
-write etc/hosts <<<'127.0.0.1 localhost booted'
+write etc/hosts <<<"$hosts"
 write etc/fstab <<<'/dev/vda / ext4 defaults 0 0'
 write etc/apt/sources.list </dev/null
 write etc/systemd/resolved.conf.d/closed.conf <<<$'[Resolve]\nFallbackDNS='

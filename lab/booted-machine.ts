@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { tail } from './host-process.ts'
 import type { Lab } from './lab.ts'
-import { projectRoot, subnetOf, switchNetns } from './layout.ts'
+import { CLOSED_HOSTS, projectRoot, subnetOf, switchNetns } from './layout.ts'
 import { inNetns } from './network.ts'
 import { must, type RunResult, run } from './run.ts'
 
@@ -44,9 +44,10 @@ export class BootedMachine {
   /** Builds the image unless .build has it. @param folder for the machine's disk, console and sockets */
   static async create(lab: Lab, folder: string): Promise<BootedMachine> {
     const script = join(projectRoot, 'lab/booted-image.sh')
-    const version = createHash('sha256').update(readFileSync(script)).digest('hex').slice(0, 12)
+    const hosts = `${CLOSED_HOSTS}127.0.0.1 ${NAME}`
+    const version = createHash('sha256').update(readFileSync(script)).update(hosts).digest('hex').slice(0, 12)
     const image = join(projectRoot, `.build/booted-${version}`)
-    if (!existsSync(image)) await must([script, image], { timeoutMs: STEP_MS })
+    if (!existsSync(image)) await must([script, image, hosts], { timeoutMs: STEP_MS })
     await must(['cp', '--sparse=always', join(image, 'disk.img'), folder])
     const input = `tuntap add ${PORT} mode tap\nlink set ${PORT} master br0 up\n`
     await must(['ip', '-n', switchNetns(lab.name), '-batch', '-'], { input })

@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import t from 'tap'
 import { removeCgroups } from '../../lab/cgroups.ts'
 import { debianMirror } from '../../lab/engine-releases.ts'
-import { projectRoot } from '../../lab/layout.ts'
+import { CLOSED_HOSTS, projectRoot } from '../../lab/layout.ts'
 import { must, run } from '../../lab/run.ts'
 import { ARCHITECTURE } from '../e2e/support/package-machine.ts'
 
@@ -49,7 +49,8 @@ cpSync(join(projectRoot, 'dist/packages'), join(root, 'packages'), { recursive: 
 cpSync(join(projectRoot, 'test/soak/systemd-machine.sh'), join(root, 'packages/try.sh'))
 mkdirSync(join(root, 'etc/docker'), { recursive: true })
 writeFileSync(join(root, 'etc/docker/daemon.json'), '{"storage-driver": "vfs"}')
-writeFileSync(join(root, 'etc/resolv.conf'), 'nameserver 127.0.0.1\n') // so that a look-up of a registry fails at once
+writeFileSync(join(root, 'etc/hosts'), CLOSED_HOSTS)
+writeFileSync(join(root, 'etc/resolv.conf'), 'nameserver 127.0.0.1\n') // this machine's name server cannot be reached from there
 for (const [name, text] of Object.entries(UNITS)) {
   writeFileSync(join(root, 'etc/systemd/system', name), text)
   symlinkSync(`../${name}`, join(root, 'etc/systemd/system/multi-user.target.wants', name))

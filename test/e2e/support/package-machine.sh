@@ -169,7 +169,7 @@ ip link set outside up
 ip addr add 10.77.250.1/24 dev eth0
 ip link set eth0 up
 ip route add default dev eth0
-echo 'nameserver 127.0.0.1' >/etc/resolv.conf # nobody there: whoever asks for a registry is refused at once
+echo 'nameserver 127.0.0.1' >/etc/resolv.conf # the outer machine's name server cannot be reached from this network
 dockerd --cgroup-parent=/swarmctl-packages --storage-driver=vfs >/var/log/dockerd.log 2>&1 &
 wait_for docker info
 mkdir -p image/www

@@ -1,9 +1,9 @@
 /** Runs package-machine.sh with the packages of dist/packages, on the "machine" of lab/enter-root.sh whose files are in `root`. */
-import { cpSync, mkdtempSync, rmSync } from 'node:fs'
+import { cpSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { freemem, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { removeCgroups } from '../../../lab/cgroups.ts'
-import { projectRoot } from '../../../lab/layout.ts'
+import { CLOSED_HOSTS, projectRoot } from '../../../lab/layout.ts'
 import { must, run } from '../../../lab/run.ts'
 import type { TestFile } from './shared-lab.ts'
 
@@ -45,6 +45,7 @@ export async function tryPackages(
   cpSync(join(projectRoot, 'dist/packages'), folder, { recursive: true })
   cpSync(older, join(folder, 'older.deb'))
   cpSync(join(projectRoot, 'test/e2e/support/package-machine.sh'), join(folder, 'try.sh'))
+  writeFileSync(join(root, 'etc/hosts'), CLOSED_HOSTS)
   try {
     const argv = [join(projectRoot, 'lab/enter-root.sh'), root, '/packages/try.sh', ...words]
     const { code, stdout, stderr } = await run(argv, { timeoutMs })
