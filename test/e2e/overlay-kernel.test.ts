@@ -235,7 +235,7 @@ t.test('a restart takes over the existing links and rules without losing a packe
   t.same(await again.audit(), [])
   const replies = output.length
   await waitFor('more traffic', () => Promise.resolve(output.length > replies + 500), 10_000)
-  ping.kill('SIGINT')
+  ping.kill('SIGKILL') // after SIGINT, busybox may print its last line twice
   await ended
   const answered = [...output.matchAll(/ seq=(\d+) /g)].map((match) => Number(match[1]))
   t.strictSame(
