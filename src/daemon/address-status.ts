@@ -8,7 +8,7 @@ import { deviceWith, type HostAddress } from '../overlay/kernel/host-survey.ts'
  */
 export interface AddressPlace {
   readonly device: string
-  /** The device's other addresses at that time. */
+  /** The device's other addresses at that time, and floating ones that have stood beside the node's address since. */
   readonly beside: readonly string[]
 }
 
@@ -22,7 +22,8 @@ export type AddressStatus =
 /**
  * Decides whether this machine still has `address`, and if not, whether another address has replaced it. A replacement must be the only new
  * address of the same IP family on the same device. Addresses of other devices do not count, because they may be on a network that must not
- * carry the cluster's traffic. The device's older addresses do not count, because after a boot they may just be up first.
+ * carry the cluster's traffic. The device's older addresses do not count, because after a boot they may just be up first. Floating
+ * addresses do not count, because they may move to another machine.
  * @param place where the node has seen the address before; undefined if it has never seen the address on this machine
  */
 export function addressStatusOf(
@@ -30,18 +31,19 @@ export function addressStatusOf(
   place: AddressPlace | undefined,
   present: readonly HostAddress[],
 ): AddressStatus {
-  const lasting = (device: string): readonly string[] =>
-    present.flatMap((one) =>
-      one.device === device && one.isLasting && isIP(one.address) === isIP(address) ? [one.address] : [],
+  const othersOn = (device: string): readonly HostAddress[] =>
+    present.filter(
+      (one) => one.device === device && one.isLasting && one.address !== address && isIP(one.address) === isIP(address),
     )
   const device = deviceWith(present, address)
   if (device !== undefined) {
-    return {
-      kind: 'here',
-      place: place?.device === device ? place : { device, beside: lasting(device).filter((one) => one !== address) },
-    }
+    const known = place?.device === device ? place.beside : undefined
+    // Any other address that comes later may be a successor that is configured before the node's address is removed.
+    const noted = othersOn(device).filter((one) => known === undefined || one.mayFloat)
+    const beside = [...new Set([...(known ?? []), ...noted.map((one) => one.address)])]
+    return { kind: 'here', place: { device, beside } }
   }
   if (!place) return { kind: 'elsewhere' }
-  const [by, another] = lasting(place.device).filter((one) => !place.beside.includes(one))
-  return by !== undefined && another === undefined ? { kind: 'replaced', by } : { kind: 'gone', device: place.device }
+  const [by, another] = othersOn(place.device).filter((one) => !place.beside.includes(one.address))
+  return by && !another ? { kind: 'replaced', by: by.address } : { kind: 'gone', device: place.device }
 }

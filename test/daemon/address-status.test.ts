@@ -4,10 +4,12 @@ import t from 'tap'
 import { addressStatusOf } from '../../src/daemon/address-status.ts'
 import { hostSurvey } from '../../src/overlay/kernel/host-survey.ts'
 
-/** @param links addresses by device; `~` marks a temporary one */
+/** @param links addresses by device; `~` marks a temporary one, and `*` one with a lease */
 function present(links: Readonly<Record<string, string>>) {
   const info = (text: string) => ({
-    local: text.replace('~', ''),
+    local: text.replace(/^[~*]|\/\d+$/g, ''),
+    prefixlen: Number(text.split('/')[1] ?? 24),
+    dynamic: text.startsWith('*'),
     scope: text.startsWith('fe80') ? 'link' : 'global',
     temporary: text.startsWith('~'),
   })
@@ -43,4 +45,20 @@ t.test('only a single new address on the same device replaces a lost one', async
   t.same(status({ eth0: '10.0.0.2 10.0.0.3' }), GONE, 'not one of two')
   const six = addressStatusOf('fd00::1', { device: 'eth0', beside: [] }, present({ eth0: 'fe80::1 ~fd01::9 fd01::1' }))
   t.same(six, { kind: 'replaced', by: 'fd01::1' }, 'not a link-local or temporary one')
+})
+
+t.test('a floating address that has stood beside the own one never replaces it', async (t) => {
+  const afterLoss = (own: string, added: string) => {
+    const seen = addressStatusOf(own, { device: 'eth0', beside: [] }, present({ eth0: `${own} ${added}` }))
+    return addressStatusOf(own, seen.kind === 'here' ? seen.place : undefined, present({ eth0: added }))
+  }
+  t.same(afterLoss('10.0.0.1', '10.0.0.100/32'), GONE)
+  t.same(afterLoss('fd00::1', 'fd00::100/128'), GONE)
+  t.same(afterLoss('fd00::1', 'fd01::1/32'), { kind: 'replaced', by: 'fd01::1' }, 'an address with a subnet does')
+  t.same(afterLoss('fd00::1', '*fd00::2/128'), { kind: 'replaced', by: 'fd00::2' }, 'so does a lease')
+  t.same(
+    addressStatusOf('10.0.0.1', place, present({ eth0: '10.0.0.2/32' })),
+    { kind: 'replaced', by: '10.0.0.2' },
+    'and a /32 that comes when the own address goes',
+  )
 })

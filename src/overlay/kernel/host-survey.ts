@@ -20,6 +20,8 @@ export interface HostAddress {
   readonly address: string
   /** False if other machines cannot rely on the address, because it is temporary, or valid only on this host or link. */
   readonly isLasting: boolean
+  /** True if the address has neither a subnet nor a lease, like those that keepalived or a cloud moves between machines. */
+  readonly mayFloat: boolean
 }
 
 /** The fields that are read from a link in the output of `ip -json addr show`. `linkinfo` needs the option `-details`. */
@@ -37,6 +39,7 @@ export interface ListedLink {
     readonly scope: string
     readonly temporary?: boolean
     readonly deprecated?: boolean
+    readonly dynamic?: boolean
   }[]
 }
 
@@ -46,9 +49,12 @@ export const SURVEY_ARGS: readonly string[] = ['-json', '-details', 'addr', 'sho
 export function hostSurvey(listing: string): HostSurvey {
   const links = JSON.parse(listing.trim() || '[]') as readonly Partial<ListedLink>[]
   const addresses = links.flatMap(({ ifname = '', addr_info = [] }) =>
-    addr_info.flatMap(({ local, scope, temporary, deprecated }): readonly HostAddress[] =>
-      local ? [{ device: ifname, address: local, isLasting: scope === 'global' && !temporary && !deprecated }] : [],
-    ),
+    addr_info.flatMap(({ local, prefixlen, scope, temporary, deprecated, dynamic }): readonly HostAddress[] => {
+      if (!local) return []
+      const isLasting = scope === 'global' && !temporary && !deprecated
+      const mayFloat = !dynamic && prefixlen === (local.includes(':') ? 128 : 32)
+      return [{ device: ifname, address: local, isLasting, mayFloat }]
+    }),
   )
   const bridge = addresses.find(({ device, address }) => device === ENGINE_GATEWAY_BRIDGE && !address.includes(':'))
   return {
