@@ -1,7 +1,7 @@
 // The problems of paths between nodes, of forwarding and of upstream DNS.
 
 import t, { type Test } from 'tap'
-import { type DataPlaneReport, FORWARD_DROPPED, UPSTREAM_DNS_DEAD } from '../../src/api/data-plane.ts'
+import { ADDRESS_GONE, type DataPlaneReport, FORWARD_DROPPED, UPSTREAM_DNS_DEAD } from '../../src/api/data-plane.ts'
 import { peerOf } from '../../src/manager/dispatcher/data-plane-records.ts'
 import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
 import { QUIET_REPORT } from '../sim/machine/simulated-data-plane.ts'
@@ -38,6 +38,17 @@ t.test('the advice names the port of WireGuard, or the MTU that passes', async (
   await say('n1', broken(['n2'], 1400))
   await say('n2', broken(['n1'], 1380))
   t.match(problemsOf(c), { length: 1, 0: { Advice: /"ip link set LINK mtu 1380"/ } })
+})
+
+t.test('a lost address at either end is the cause, and no firewall is blamed', async (t) => {
+  const { c, say } = await started(t)
+  const problems = [{ code: ADDRESS_GONE, message: 'it is gone', subject: '192.0.2.1' }]
+  await say('n1', { ...broken(['n2']), problems })
+  await say('n2', broken(['n1']))
+  t.match(
+    problemsOf(c).find(({ Kind }) => Kind === 'path-broken'),
+    { Key: 'node/n2/paths', Cause: 'node n1 has lost its address 192.0.2.1', Advice: /^Restore that address/ },
+  )
 })
 
 t.test('a dropping firewall and dead DNS are listed once each', async (t) => {

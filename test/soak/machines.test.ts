@@ -2,6 +2,8 @@
 // routes into our ranges, with and without IPv6, and with a firewall that is reloaded.
 // TAP_GREP=/Tailscale/ selects tests.
 
+import { readFile } from 'node:fs/promises'
+import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import type { LabHost } from '../../lab/lab-host.ts'
 import { clientNetns } from '../../lab/layout.ts'
@@ -74,9 +76,22 @@ scenario('workers and managers follow a new address, or say that theirs is gone'
   await follows(n2, lan(43))
   t.same(await net.containerIds(), containers, 'no container is replaced')
 
-  await renumber(n2, lan(44), lan(45))
+  const whyOfN2 = async (): Promise<string> => (await n1.swarmctl(['why', 'n2'])).stdout
   const gone = `address ${lan(43)} is gone from eth0`
-  await net.until('n2 says so', async () => (await n1.swarmctl(['why', 'n2'])).stdout.includes(gone))
+  await shell(n2, `ip addr add ${lan(100)}/32 dev eth0`)
+  await net.until('n2 has seen the floating address', async () =>
+    (await readFile(join(n2.paths.swarmdData, 'swarm/addresses.json'), 'utf8')).includes(lan(100)),
+  )
+  await shell(n2, `ip addr del ${lan(43)}/24 dev eth0; ip route replace ${lan(0)}/24 dev eth0`)
+  await net.until('n2 does not take the floating address', async () => (await whyOfN2()).includes(gone))
+  await renumber(n2, lan(43))
+  await net.until('n2 has its address again', async () => !(await whyOfN2()).includes(gone))
+  await follows(n2, lan(43))
+
+  await renumber(n2, lan(44), lan(45))
+  await net.until('n2 says so', async () => (await whyOfN2()).includes(gone))
+  await net.until('the tunnels count as broken', async () => (await whyOfN2()).includes('the tunnel between'))
+  t.match(await whyOfN2(), `does not work: node n2 has lost its address ${lan(43)}`)
   const { Problems } = await net.check()
   t.ok(Problems.length > 0)
   for (const problem of Problems) t.match(problem, gone)

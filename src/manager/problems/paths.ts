@@ -1,6 +1,6 @@
 // Network problems: broken paths between nodes, a firewall that drops forwarded packets, and dead name servers.
 
-import { type BrokenPath, FORWARD_DROPPED, UPSTREAM_DNS_DEAD } from '../../api/data-plane.ts'
+import { ADDRESS_GONE, type BrokenPath, FORWARD_DROPPED, UPSTREAM_DNS_DEAD } from '../../api/data-plane.ts'
 import type { Node } from '../../api/objects.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
@@ -96,10 +96,23 @@ function brokenPaths(view: StoreView, node: Node, breaks: readonly Break[]): Fin
     Severity: 'critical',
     Peers: [...others].map(({ id }) => id).sort(compareText),
     Summary: `the tunnel between node ${name} and ${someOf(names, NAMED_MAX)} does not work`,
-    ...diagnosis(node, name, breaks),
+    ...(lostAddress(view, breaks) ?? diagnosis(node, name, breaks)),
     Command: command('network', 'check'),
     Since: '',
   }
+}
+
+/** A node without its address looks like one behind a firewall: no packet passes. */
+function lostAddress(view: StoreView, breaks: readonly Break[]): Pick<Finding, 'Cause' | 'Advice'> | undefined {
+  for (const end of breaks.flatMap(({ ends, mtu }) => (mtu === 0 ? ends : []))) {
+    const gone = end.dataPath?.problems.find(({ code }) => code === ADDRESS_GONE)
+    if (!gone) continue
+    return {
+      Cause: `node ${nodeName(view, end.id)} has lost its address ${gone.subject}`,
+      Advice: 'Restore that address, or give its link exactly one new address, which the node then takes.',
+    }
+  }
+  return undefined
 }
 
 /** Describes only the worst fault among the broken paths. A lesser fault is shown once the worst is repaired. */
