@@ -3,7 +3,7 @@
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import type { LabHost } from '../../lab/lab-host.ts'
@@ -45,10 +45,10 @@ line="$name $*"
 [ $name = rsync ] && [ "$(docker -H unix://${n2.paths.engineSocket} ps -q -f status=paused)" ] && line='rsync while paused'
 if [ "$gate" ] && echo "$line" | grep -q "$gate"; then
   if [ "$gate" = '${STEPS.upload}' ]; then
-    (sleep 2; hostname >${at('reached')}) >&- 2>&- &
+    (sleep 2; echo "$(hostname) $gate" >>${at('reached')}) >&- 2>&- &
     exec restic --limit-upload=100 "$@"
   fi
-  hostname >${at('reached')}
+  echo "$(hostname) $gate" >>${at('reached')}
   while [ "$(cat ${at('gate')})" = "$gate" ]; do sleep 0.1; done
 fi
 exec $name "$@"
@@ -68,7 +68,7 @@ t.teardown(async () => {
 const lab = new VolumeLab(cluster)
 
 function holdAt(pattern: string): void {
-  rmSync(at('reached'), { force: true })
+  writeFileSync(at('reached'), '')
   writeFileSync(at('next-gate'), pattern)
   renameSync(at('next-gate'), at('gate'))
 }
@@ -83,9 +83,11 @@ const isPaused = async (): Promise<boolean> => (await n2.docker(['ps', '-q', '--
 const inVolume = (script: string): Promise<string> => shell(n2, `cd ${volumeDirectory(n2, 'rows')}; ${script}`)
 
 /** Returns the host whose program is held. A run that has failed before that step is followed by another. */
-function reached(step: string): Promise<LabHost> {
+function reached(step: string, pattern: string): Promise<LabHost> {
   return lab.until(`a run reaches the step ${step}`, async () => {
-    const name = existsSync(at('reached')) && readFileSync(at('reached'), 'utf8').trim()
+    // A program that has read the previous gate may report itself after the gate has changed.
+    const lines = readFileSync(at('reached'), 'utf8').split('\n')
+    const name = lines.find((line) => line.endsWith(` ${pattern}`))?.split(' ')[0]
     if (name) return lab.host(name)
     const { Run, RequestedID } = await cluster.api<RunsJson>(n1, 'GET', '/swarmd/backups/runs')
     if (!RequestedID && Run?.EndedAt !== '') await lab.swarmctl('backup run --detach')
@@ -137,8 +139,9 @@ for (const victim of ['node', 'leader', 'store'] as const) {
     const checksum = await inVolume('head -c 400K /dev/urandom >fresh; cksum <fresh')
     const steps = Object.entries(STEPS)
     holdAt(STEPS.list)
-    for (const [index, [step]] of steps.entries()) {
-      const working = await reached(step)
+    for (const [index, [step, pattern]] of steps.entries()) {
+      const working = await reached(step, pattern)
+      if (step === 'pause') t.equal(working.name, n2.name, "the volume's node holds the pause")
       const host = victim === 'store' ? undefined : victim === 'node' ? working : await cluster.leader()
       await (host ? host.killSwarmd() : store.kill())
       // The local copy is still held here, so only the loss itself can end the pause.
