@@ -2,8 +2,10 @@
 // streams. The cluster is one manager in this process, and tasks do not run.
 
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { connect } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { text } from 'node:stream/consumers'
 import t from 'tap'
 import { type RunResult, run } from '../../lab/run.ts'
 import { ApiServer } from '../../src/daemon/api/api-server.ts'
@@ -228,3 +230,13 @@ for (const client of variants(CLIENTS)) {
     t.match(await succeeds(t, 'info'), /Swarm: inactive/)
   })
 }
+
+t.test(
+  'a client that ends its side after the request, as nc does, gets the answer that the engine gives it',
+  async (t) => {
+    const status = async (path: string, request: string): Promise<string> =>
+      (await text(connect({ path }).end(`${request} HTTP/1.0\r\n\r\n`))).slice(9, 12)
+    for (const request of ['GET /_ping', 'GET /version', 'GET /volumes/none', `POST /containers/${PREFIX}-none/kill`])
+      t.equal(await status(socket, request), await status(engine, request), request)
+  },
+)

@@ -34,6 +34,7 @@ import { EventHub } from './event-hub.ts'
 import type { AuthorizedRequest, Origin, Via } from './http/authorized-request.ts'
 import { Call, readBody, sendError } from './http/call.ts'
 import { type ListenAddress, Listeners } from './http/connections.ts'
+import { answerHalfClosedClients } from './http/half-close.ts'
 import { managerCaller } from './http/passed-headers.ts'
 import {
   gate,
@@ -124,6 +125,7 @@ export class ApiServer {
     this.#connections = new OpenConnections(options)
     // Requests have no time limit, because uploads (build, load) can take long.
     this.#http = createServer({ requestTimeout: 0, keepAliveTimeout: KEEP_ALIVE_MS })
+    answerHalfClosedClients(this.#http)
     this.#http.on('request', (request: IncomingMessage, response: ServerResponse) => {
       void this.#serve(request, response, this.#originOf(request))
     })
