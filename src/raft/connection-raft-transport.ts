@@ -3,7 +3,7 @@
 
 import { assert, errorCode, errorMessage } from '../lib/errors.ts'
 import type { Log } from '../lib/log.ts'
-import type { Connection, Dialer } from '../lib/net/connection.ts'
+import { type Connection, type Dialer, remoteHostOf } from '../lib/net/connection.ts'
 import type { Random } from '../lib/random.ts'
 import type { Clock } from '../lib/time/clock.ts'
 import { type LinkLimits, PeerLink } from './peer-link.ts'
@@ -80,7 +80,10 @@ export class ConnectionRaftTransport implements RaftTransport {
    * and a lagging member could otherwise not answer a leader whose address has changed.
    */
   readonly #hints = new Map<RaftId, string>()
-  /** Each member's previous address in the configuration. If a peer still announces that outdated address, the announcement is ignored. */
+  /**
+   * Each member's previous address in the configuration. An announcement of it is ignored, because a peer of an older version announces the
+   * address in its own configuration, which may be outdated. It counts only if the peer also connects from that address.
+   */
   readonly #replaced = new Map<RaftId, string>()
   readonly #removed = new Set<RaftId>()
   #handlers: TransportHandlers | undefined
@@ -218,6 +221,9 @@ export class ConnectionRaftTransport implements RaftTransport {
       if (other.from === frame.from && other.snapshot === incoming.snapshot) this.#close(other, 1000, 'replaced')
     incoming.from = frame.from
     if (frame.address !== '') this.#hints.set(frame.from, frame.address)
+    // The peer is back at its previous address. The configuration cannot say so yet if no leader can be elected without this peer.
+    if (frame.address === this.#replaced.get(frame.from) && comesFrom(incoming.connection, frame.address))
+      this.#replaced.delete(frame.from)
     this.#closeOutdatedLinks()
     this.#links.get(frame.from)?.wake()
     if (!incoming.snapshot) {
@@ -311,4 +317,9 @@ export class ConnectionRaftTransport implements RaftTransport {
     this.#links.set(to, link)
     return link
   }
+}
+
+function comesFrom(connection: Connection, address: string): boolean {
+  const host = remoteHostOf(connection)
+  return address.startsWith(`${host}:`) || address.startsWith(`[${host}]:`)
 }

@@ -237,6 +237,23 @@ t.test('a member with an outdated configuration answers a peer at its new addres
   t.same(world.heard.get('a'), ['b:heartbeat-reply:1'])
 })
 
+for (const [previous, configured, what] of [
+  ['a:1', 'floating:1', 'a peer that has returned to its previous address is answered there'],
+  ['former:1', 'a:1', 'a peer that only announces its previous address is answered at its new one'],
+] as const) {
+  t.test(what, async (t) => {
+    const world = new World()
+    const [a, b] = [world.transport('a', {}, previous), world.transport('b')]
+    a.setMembers(members('a', 'b'))
+    for (const address of [previous, configured]) b.setMembers([{ id: 'a', address }, ...members('b')])
+    a.send('b', [heartbeat(1)])
+    await world.clock.advance(100)
+    b.send('a', [heartbeat(2)])
+    await world.clock.advance(100)
+    t.same(world.heard.get('a'), ['b:heartbeat:2'])
+  })
+}
+
 t.test('a peer that does not know the sender answers to the address in its hello', async (t) => {
   const world = new World()
   const [a, b] = [world.transport('a'), world.transport('b')]
