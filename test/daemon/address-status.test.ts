@@ -56,9 +56,17 @@ t.test('a floating address that has stood beside the own one never replaces it',
   t.same(afterLoss('fd00::1', 'fd00::100/128'), GONE)
   t.same(afterLoss('fd00::1', 'fd01::1/32'), { kind: 'replaced', by: 'fd01::1' }, 'an address with a subnet does')
   t.same(afterLoss('fd00::1', '*fd00::2/128'), { kind: 'replaced', by: 'fd00::2' }, 'so does a lease')
-  t.same(
-    addressStatusOf('10.0.0.1', place, present({ eth0: '10.0.0.2/32' })),
-    { kind: 'replaced', by: '10.0.0.2' },
-    'and a /32 that comes when the own address goes',
-  )
+})
+
+t.test('a floating address that appears when the own one goes replaces only an address of its own kind', async (t) => {
+  const afterChange = (own: string, next: string) => {
+    const seen = addressStatusOf('10.0.0.1', undefined, present({ eth0: own }))
+    return addressStatusOf('10.0.0.1', seen.kind === 'here' ? seen.place : undefined, present({ eth0: next }))
+  }
+  const replaced = { kind: 'replaced', by: '10.0.0.2' }
+  t.same(afterChange('10.0.0.1', '10.0.0.100/32'), GONE)
+  t.same(afterChange('*10.0.0.1/32', '10.0.0.100/32'), GONE, 'nor a lease without a subnet, as some clouds give it')
+  t.same(afterChange('10.0.0.1', '10.0.0.100/32 10.0.0.2'), replaced, 'it does not hide the real successor')
+  t.same(afterChange('10.0.0.1/32', '10.0.0.2/32'), replaced, 'a VPN gives its link another /32')
+  t.same(afterChange('10.0.0.1/32 10.0.0.100/32', '10.0.0.100/32'), GONE, 'but not one that has stood beside it')
 })
