@@ -110,6 +110,6 @@ export class AddressWatch {
 }
 
 function goneProblem(address: string, device: string): DataPlaneProblem {
-  const message = `this node's address ${address} is gone from ${device}, and no single new address there replaces it: restore it, or let the node leave and join again`
+  const message = `this node's address ${address} is gone from ${device}, and no single new address there replaces it: restore it, or let the node leave and join again with another --advertise-addr`
   return { code: ADDRESS_GONE, message, subject: address }
 }

@@ -101,6 +101,7 @@ export class ClusterNode {
   readonly usage: UsageMonitor
   /** the advertised IP address */
   readonly address: string
+  #lostAddress: string | undefined
   /** The manager that `rejoin` is connecting to; undefined while no rejoin is in progress. */
   #rejoiningAt: ManagerAddress | undefined
   #taskSocket: TaskSocketKind = 'swarmd'
@@ -454,7 +455,13 @@ export class ClusterNode {
     }
   }
 
+  /** An address of this node that the machine no longer has. */
+  get lostAddress(): string | undefined {
+    return this.#lostAddress
+  }
+
   #onAddressChange({ next, problems }: AddressChange): void {
+    this.#lostAddress = problems[0]?.subject
     for (const { code, message } of problems)
       this.#options.log.error({ code, reason: message }, 'this node has lost an address')
     this.#agent.setOwnProblems(problems)

@@ -128,6 +128,7 @@ export class Swarmd {
       proposer: manager.userProposer,
       subscribe: (listener) => manager.store.subscribe(listener),
       reachability: (id) => manager.reachability(id),
+      lostAddress: node.lostAddress,
     }
   }
 

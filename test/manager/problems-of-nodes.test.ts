@@ -1,14 +1,16 @@
 // The problems of nodes, managers, volumes and certificates.
 
 import t, { type Test } from 'tap'
-import { SPARED } from '../../src/api/missing-node.ts'
+import { AWAITED_AND_BYPASSED, SPARED } from '../../src/api/missing-node.ts'
 import type { Node, Volume } from '../../src/api/objects.ts'
 import { overdueCertificate } from '../../src/daemon/identity/renewal.ts'
+import { atOnce } from '../../src/lib/async/slices.ts'
 import type { NodeCertificate } from '../../src/lib/net/x509-node.ts'
 import { formatTime } from '../../src/lib/time/clock.ts'
 import { whyNode } from '../../src/manager/control/why/why-node.ts'
 import { nextFailure, orderPlan } from '../../src/manager/http/order-plan.ts'
 import { routeTable } from '../../src/manager/http/route-table.ts'
+import { clusterStatus } from '../../src/manager/problems/find-problems.ts'
 import { command } from '../../src/manager/problems/problem.ts'
 import { newUser } from '../../src/manager/rbac/users.ts'
 import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
@@ -78,6 +80,28 @@ t.test(
   },
 )
 
+t.test('after a restore, a service that runs only on missing nodes is critical, and not whole', async (t) => {
+  const c = await started(t, 2)
+  const pinned = replicatedSpec(1)
+  const Placement = { Constraints: ['node.id==n1'] }
+  await c.create('spread', replicatedSpec(2))
+  await c.create('web', { ...pinned, TaskTemplate: { ...pinned.TaskTemplate, Placement } })
+  await c.untilRunning('spread', 2)
+  await c.untilRunning('web', 1)
+  const services = () =>
+    atOnce(clusterStatus(c.store, { nowMs: c.clock.wallMs(), hasLeader: true, reachability: () => 'reachable' }))
+      .Services
+  t.same(services(), { Whole: 2, Total: 2 })
+  await c.changeNode('n1', ({ status }) => ({
+    awaitedUntil: formatTime(c.clock.wallMs() + MINUTE_MS),
+    status: { ...status, state: 'unknown', message: AWAITED_AND_BYPASSED },
+  }))
+  t.same(listed(c), [
+    'critical node-down: node n1 has not returned since the restore; no node that has returned runs web',
+  ])
+  t.same(services(), { Whole: 0, Total: 2 })
+})
+
 t.test('a node that stays unknown is listed after ten seconds, with the reason', async (t) => {
   const c = await started(t)
   await c.changeNode('n1', ({ status }) => ({ status: { ...status, state: 'unknown', message: 'most are silent' } }))
@@ -128,6 +152,9 @@ t.test('an unreachable manager is critical when the quorum is at its edge', asyn
   )
   t.match(problemsOf(c, { hasLeader: false }), { length: 1, 0: { Kind: 'no-leader', Cause: /needs 3 of .* n1, n2/ } })
   t.match(problemsOf(c, { hasLeader: false }), [{ Advice: /gone for good.*swarm init --force-new-cluster/ }])
+  t.match(problemsOf(c, { hasLeader: false, lostAddress: '10.0.0.1' }), [
+    { Kind: 'no-leader', Cause: 'it has lost its address 10.0.0.1', Advice: /^Restore that address[^-]*$/ },
+  ])
 })
 
 t.test('a node whose address has another family than most is named', async (t) => {

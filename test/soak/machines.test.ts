@@ -2,8 +2,6 @@
 // routes into our ranges, with and without IPv6, and with a firewall that is reloaded.
 // TAP_GREP=/Tailscale/ selects tests.
 
-import { readFile } from 'node:fs/promises'
-import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import type { LabHost } from '../../lab/lab-host.ts'
 import { clientNetns } from '../../lab/layout.ts'
@@ -78,11 +76,9 @@ scenario('workers and managers follow a new address, or say that theirs is gone'
 
   const whyOfN2 = async (): Promise<string> => (await n1.swarmctl(['why', 'n2'])).stdout
   const gone = `address ${lan(43)} is gone from eth0`
-  await shell(n2, `ip addr add ${lan(100)}/32 dev eth0`)
-  await net.until('n2 has seen the floating address', async () =>
-    (await readFile(join(n2.paths.swarmdData, 'swarm/addresses.json'), 'utf8')).includes(lan(100)),
-  )
-  await shell(n2, `ip addr del ${lan(43)}/24 dev eth0; ip route replace ${lan(0)}/24 dev eth0`)
+  // as keepalived does when it no longer hears its peers
+  await shell(n2, `ip addr del ${lan(43)}/24 dev eth0; ip addr add ${lan(100)}/32 dev eth0`)
+  await shell(n2, `ip route replace ${lan(0)}/24 dev eth0`)
   await net.until('n2 does not take the floating address', async () => (await whyOfN2()).includes(gone))
   await renumber(n2, lan(43))
   await net.until('n2 has its address again', async () => !(await whyOfN2()).includes(gone))
@@ -115,6 +111,18 @@ scenario('workers and managers follow a new address, or say that theirs is gone'
     await renumber(n1, lan(52 + at))
     await follows(n1, lan(52 + at), '.ManagerStatus.Addr')
   }
+
+  await n2.killSwarmd()
+  await renumber(n1)
+  await net.until('n1 names its lost address', async () =>
+    (await n1.swarmctl(['status'])).stdout.includes(`it has lost its address ${lan(53)}`),
+  )
+  await renumber(n1, lan(52))
+  await net.until('two of three managers elect a leader, with n1 at its previous address', async () =>
+    (await n3.swarmctl(['node', 'inspect', '-f', '{{.ManagerStatus.Addr}}', 'n1'])).stdout.startsWith(lan(52)),
+  )
+  await n2.startSwarmd()
+  await follows(n1, lan(52), '.ManagerStatus.Addr')
 })
 
 /** The first one lies in the default node subnet. */

@@ -33,6 +33,8 @@ export type ClusterState =
       readonly subscribe: (listener: (events: readonly StoreEvent[]) => void) => () => void
       /** Whether this manager can reach the manager with this node id. Followers often do not know. */
       readonly reachability: (nodeId: string) => 'reachable' | 'unreachable' | 'unknown'
+      /** an address of this node that its machine no longer has */
+      readonly lostAddress?: string | undefined
     }
 
 export type ManagerState = Extract<ClusterState, { kind: 'manager' }>

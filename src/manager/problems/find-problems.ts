@@ -12,7 +12,7 @@ import { userCertificateProblems, webCertificateProblems } from './certificates.
 import { channelProblems } from './channels.ts'
 import { jobProblem } from './jobs.ts'
 import { clockProblems, memoryProblems, nodeFaults } from './node-faults.ts'
-import { absentNodes, clonedNodes, noLeader, silentNodes } from './nodes.ts'
+import { absentNodes, bypassedTasks, clonedNodes, noLeader, silentNodes } from './nodes.ts'
 import { pathProblems } from './paths.ts'
 import { oneLine, type ProblemFacts } from './problem.ts'
 import { type ReplicaCount, replicaCount } from './replica-count.ts'
@@ -41,11 +41,13 @@ export function* clusterStatus(view: StoreView, facts: ProblemFacts, stacks?: re
   const evaluated = yield* evaluate(view, services, facts)
   const { counts } = evaluated
   const nodes = view.list('node')
+  const inDoubt = new Set(nodes.flatMap((node) => bypassedTasks(view, node)).map(({ serviceId }) => serviceId))
+  const whole = counts.filter((count) => isWhole(count) && !inDoubt.has(count.service.id))
   // Without a leader, list no other problem. The store is outdated, so it may show problems that are resolved, and tasks that seem late
   // only because they wait for a leader.
   const found = facts.hasLeader
     ? problemsOf(view, facts, evaluated).filter(({ Stack }) => stacks?.includes(Stack) ?? true)
-    : [noLeader(view)]
+    : [noLeader(view, facts)]
   const hints = facts.hasLeader ? [...(stacks ? [] : rolloutHints(view)), ...backupHints(view, stacks)] : []
   return {
     Problems: firstOfEachKey(found)
@@ -53,7 +55,7 @@ export function* clusterStatus(view: StoreView, facts: ProblemFacts, stacks?: re
       .sort(byUrgency),
     ...(hints.length > 0 && { Hints: hints }),
     Nodes: { Ready: nodes.filter(({ status }) => status.state === 'ready').length, Total: nodes.length },
-    Services: { Whole: counts.filter(isWhole).length, Total: counts.length },
+    Services: { Whole: whole.length, Total: counts.length },
     Tasks: {
       Running: counts.reduce((sum, { running }) => sum + running, 0),
       Desired: counts.reduce((sum, { desired }) => sum + desired, 0),

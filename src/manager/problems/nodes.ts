@@ -1,22 +1,25 @@
 // Nodes that are absent or exist twice, and what that means for the managers' quorum.
 
+import { serves } from '../../api/convergence/slot-task.ts'
 import { runsNothing } from '../../api/engine-outage.ts'
-import { isSpared, SPARED } from '../../api/missing-node.ts'
-import type { Node } from '../../api/objects.ts'
+import { isBypassedAsMissing, isSpared, SPARED } from '../../api/missing-node.ts'
+import type { Node, Task } from '../../api/objects.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'
 import { countText } from '../../lib/text/count-text.ts'
+import { someOf } from '../../lib/text/some-of.ts'
 import { parseTime } from '../../lib/time/clock.ts'
 import { ageMs } from '../loop/waits.ts'
 import type { StoreView } from '../store/types.ts'
 import { nodeName, nodeReference } from '../volumes/volume-texts.ts'
-import { command, type Finding, isAway, ofNode, type ProblemFacts } from './problem.ts'
+import { command, type Finding, isAway, ofNode, type ProblemFacts, RESTORE_ADDRESS } from './problem.ts'
 
 /** A node's state may be `unknown` for this long before it is reported, because every node has that state just after an election. */
 const UNKNOWN_MS = 10_000
 /** A promotion may take this long, because the new manager has to catch up with the Raft log. */
 const PROMOTION_MS = 60_000
+const NAMED_MAX = 5
 
-export function noLeader(view: StoreView): ProblemJson {
+export function noLeader(view: StoreView, { lostAddress }: ProblemFacts): ProblemJson {
   const managers = view.managers().filter(({ manager }) => manager)
   const names = managers.map(({ id }) => nodeName(view, id)).sort()
   return {
@@ -29,6 +32,12 @@ export function noLeader(view: StoreView): ProblemJson {
       'Start the missing managers, or repair the network between them. If they are gone for good, run "swarmctl swarm init --force-new-cluster" on the remaining manager that last had contact with the others.',
     Command: '',
     Since: '',
+    // The others probably have a leader, so a new cluster here would be a second one.
+    ...(lostAddress !== undefined && {
+      Summary: 'this manager reaches no leader: containers keep running, and the other managers may have one',
+      Cause: `it has lost its address ${lostAddress}`,
+      Advice: RESTORE_ADDRESS,
+    }),
   }
 }
 
@@ -140,7 +149,7 @@ function down(view: StoreView, node: Node): Finding {
     Summary: `node ${nodeName(view, node.id)} is down`,
     Cause: node.status.message,
     Advice:
-      'Start its machine, Docker and swarmd, and let it reach the managers; drain it if it stays off, or remove it if it is gone for good. If all managers were replaced meanwhile, run "swarmctl swarm rejoin" on it.',
+      'Start its machine, Docker and swarmd, and let it reach the managers; drain it if it stays off, or remove it if it is gone for good. If all managers were replaced or have new addresses, run "swarmctl swarm rejoin" on it.',
     Command: whyNode(view, node),
     Since: node.downSince,
   }
@@ -164,16 +173,33 @@ function silent(view: StoreView, node: Node): Finding {
 }
 
 function awaited(view: StoreView, node: Node): Finding {
+  const stranded = strandedServices(view, node)
+  const unserved = `; no node that has returned runs ${someOf(stranded, NAMED_MAX)}`
   return {
     Kind: 'node-down',
-    Severity: 'warning',
-    Summary: `node ${nodeName(view, node.id)} has not returned since the restore`,
+    Severity: stranded.length > 0 ? 'critical' : 'warning',
+    Summary: `node ${nodeName(view, node.id)} has not returned since the restore${stranded.length > 0 ? unserved : ''}`,
     Cause: 'its tasks count as running until it returns, or until the time of --await-nodes is over',
     Advice:
-      'Run "swarmctl swarm rejoin" with the address of a manager on that node, or remove it if it is gone for good.',
+      'Run "swarmctl swarm rejoin" with the address of a manager on that node. If it is gone for good, remove it with "swarmctl node rm": its tasks then start elsewhere at once.',
     Command: whyNode(view, node),
     Since: '',
   }
+}
+
+/** The tasks that count as running on a missing node, although new connections avoid them. */
+export function bypassedTasks(view: StoreView, node: Node): readonly Task[] {
+  return isBypassedAsMissing(node) ? view.tasksOfNode(node.id).filter(serves) : []
+}
+
+/** The names of the node's services that run only on missing nodes. */
+function strandedServices(view: StoreView, node: Node): readonly string[] {
+  const isReached = (task: Task): boolean => {
+    const host = view.get('node', task.nodeId)
+    return serves(task) && host !== undefined && host.status.state !== 'down' && !isBypassedAsMissing(host)
+  }
+  const stranded = bypassedTasks(view, node).filter(({ serviceId }) => !view.tasksOfService(serviceId).some(isReached))
+  return [...new Set(stranded.map(({ serviceName }) => serviceName))].sort()
 }
 
 export function whyNode(view: StoreView, node: Node): string {

@@ -7,7 +7,7 @@ import { compareText } from '../../lib/text/compare-text.ts'
 import { someOf } from '../../lib/text/some-of.ts'
 import type { StoreView } from '../store/types.ts'
 import { nodeName } from '../volumes/volume-texts.ts'
-import { command, type Finding, isAway, ofNode } from './problem.ts'
+import { command, type Finding, isAway, ofNode, RESTORE_ADDRESS } from './problem.ts'
 
 /** A broken path, whichever of its ends has reported it. */
 interface Break extends Omit<BrokenPath, 'nodeId'> {
@@ -109,7 +109,7 @@ function lostAddress(view: StoreView, breaks: readonly Break[]): Pick<Finding, '
     if (!gone) continue
     return {
       Cause: `node ${nodeName(view, end.id)} has lost its address ${gone.subject}`,
-      Advice: 'Restore that address, or give its link exactly one new address, which the node then takes.',
+      Advice: RESTORE_ADDRESS,
     }
   }
   return undefined

@@ -20,6 +20,8 @@ export interface ProblemFacts {
   readonly nowMs: number
   /** false: this manager reaches no leader, so its store may be outdated */
   readonly hasLeader: boolean
+  /** an address of this manager that its machine no longer has */
+  readonly lostAddress?: string | undefined
   /** Whether this manager reaches the given manager. A follower knows only whether it reaches the leader. */
   readonly reachability: (nodeId: string) => 'reachable' | 'unreachable' | 'unknown'
   /** Remembers when problems began. Without it, `Since` of a long crash loop is only the oldest failure that the store still has. */
@@ -34,6 +36,9 @@ export type Finding = Omit<ProblemJson, 'Key' | 'Object' | 'Stack'>
  * rooms.
  */
 export const VIEWER: Rights = { role: 'viewer' }
+
+export const RESTORE_ADDRESS =
+  'Restore that address, or give its link exactly one new address, which the node then takes.'
 
 /** How long the list shows an incident that the cluster has already repaired, such as an update that it has rolled back. */
 const NOTICE_MS = 3_600_000

@@ -157,6 +157,9 @@ async function restore(context: Context, flags: Flags): Promise<void> {
   context.stdout.write(
     `Swarm restored as of ${manifest.createdAt}: current node (${nodeId}) is its manager now.
 
+First remove the nodes that are lost for good, with "${PROGRAM} node rm NODE".
+Their tasks start elsewhere only then, or when the wait for them is over.
+
 To tell a node that still runs where the manager is, run there:
 
     ${PROGRAM} swarm rejoin ${node.ManagerStatus?.Addr ?? ''}

@@ -97,7 +97,12 @@ function addressCauses(view: StoreView, checked: readonly CheckedNode[]): Readon
       const { address, others } = lack
       const has = `${nameOf(node)} announces ${address}, but has ${others.join(', ') || 'no address'}`
       const nat = `behind a NAT, ${address} must lead to it and be the source of its packets, with UDP ${node.dataPath?.port} let through`
-      return [[node.id, `${has}: if its address has changed, let it leave and join again; ${nat}`]]
+      return [
+        [
+          node.id,
+          `${has}: if its address has changed, let it leave and join again with the new one as --advertise-addr; ${nat}`,
+        ],
+      ]
     }),
   )
 }

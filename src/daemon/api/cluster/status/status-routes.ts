@@ -34,7 +34,7 @@ async function answer(server: ServerContext, call: Call): Promise<void> {
   requireManager(call.state())
   const hasLeader = await reachesLeader(server, call)
   const send = async (state: ManagerState): Promise<void> => {
-    const facts = { ...problemFacts(state, clock.wallMs()), hasLeader }
+    const facts = { ...problemFacts(state, clock.wallMs()), hasLeader, lostAddress: state.lostAddress }
     const stacks = hasLeader ? namedStacks(call, state.view) : undefined
     sendJson(call, 200, await inSlices(clusterStatus(state.view, facts, stacks), clock))
   }
