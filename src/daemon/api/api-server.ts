@@ -9,6 +9,7 @@ import { refusal } from '../../api/validation/refusal.ts'
 import { assert, CodedError } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import { duplexPair } from '../../lib/net/duplex-pair.ts'
+import { answerHalfClosedClients, type SilenceLimits } from '../../lib/net/half-close.ts'
 import type { Random } from '../../lib/random.ts'
 import type { Clock } from '../../lib/time/clock.ts'
 import { joinHostPort } from '../addresses.ts'
@@ -34,7 +35,6 @@ import { EventHub } from './event-hub.ts'
 import type { AuthorizedRequest, Origin, Via } from './http/authorized-request.ts'
 import { Call, readBody, sendError } from './http/call.ts'
 import { type ListenAddress, Listeners } from './http/connections.ts'
-import { answerHalfClosedClients } from './http/half-close.ts'
 import { managerCaller } from './http/passed-headers.ts'
 import {
   gate,
@@ -75,6 +75,11 @@ export interface ApiServerOptions {
  * client that is just sending a request would get an error.
  */
 const KEEP_ALIVE_MS = 120_000
+/**
+ * Stopping a container takes 10 s by default, so the wait for an answer is longer. A client that ends its side during an answer has usually
+ * pressed Ctrl-C, which must soon stop a build or a followed log.
+ */
+const HALF_CLOSED_LIMITS: SilenceLimits = { waitingMs: 15_000, answeringMs: 1_000 }
 
 export class ApiServer {
   readonly #options: ApiServerOptions
@@ -125,7 +130,7 @@ export class ApiServer {
     this.#connections = new OpenConnections(options)
     // Requests have no time limit, because uploads (build, load) can take long.
     this.#http = createServer({ requestTimeout: 0, keepAliveTimeout: KEEP_ALIVE_MS })
-    answerHalfClosedClients(this.#http)
+    answerHalfClosedClients(this.#http, HALF_CLOSED_LIMITS)
     this.#http.on('request', (request: IncomingMessage, response: ServerResponse) => {
       void this.#serve(request, response, this.#originOf(request))
     })

@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import t, { type Test } from 'tap'
-import { answerHalfClosedClients, type SilenceLimits } from '../../src/daemon/api/http/half-close.ts'
+import { answerHalfClosedClients, type SilenceLimits } from '../../src/lib/net/half-close.ts'
 
 const NEVER_MS = 3_600_000
 

@@ -1,5 +1,5 @@
-// Answers a client that has ended its side of the connection after its request, as `nc`, `socat` and `system dial-stdio` do at the end of
-// their input. Docker answers such a client. Node's HTTP server would close the connection without an answer.
+// Makes an HTTP server answer a client that has ended its side of the connection after its request, as `nc` and `socat` do at the end of
+// their input. By default, Node closes such a connection without an answer.
 
 import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import { Socket } from 'node:net'
@@ -10,15 +10,13 @@ import type { Duplex } from 'node:stream'
  * its request must end.
  */
 export interface SilenceLimits {
-  /** if the client ended its side before the answer began; longer than the 10 s that stopping a container takes by default */
+  /** if the client ended its side before the answer began */
   readonly waitingMs: number
-  /** if it ended its side during the answer; short, because that is usually Ctrl-C, which must stop a build or a followed log */
+  /** if it ended its side during the answer */
   readonly answeringMs: number
 }
 
-const LIMITS: SilenceLimits = { waitingMs: 15_000, answeringMs: 1_000 }
-
-export function answerHalfClosedClients(server: Server, limits: SilenceLimits = LIMITS): void {
+export function answerHalfClosedClients(server: Server, limits: SilenceLimits): void {
   // Node has no option for this, only a property without a type.
   Object.assign(server, { httpAllowHalfOpen: true })
   const lastResponses = new WeakMap<Duplex, ServerResponse>()
@@ -38,7 +36,7 @@ export function answerHalfClosedClients(server: Server, limits: SilenceLimits = 
         const isAnswering = response.headersSent && !response.writableEnded
         connection.setTimeout(isAnswering ? limits.answeringMs : limits.waitingMs)
       } else {
-        // This is a tunnel from another node, which ends its side only when it has left.
+        // A stream within this process, such as a tunnel, ends its side only when its client has left.
         connection.end()
       }
     })
