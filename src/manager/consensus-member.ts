@@ -123,14 +123,18 @@ export class ConsensusMember {
    * A manager that was removed while it was offline cannot find the removal in its log, because the other managers send
    * it nothing more. So after some time without a leader, it asks them with `refresh`. If the leader answers
    * MEMBER_REMOVED, this manager stops and the node joins again.
+   *
+   * It also reports its address again if the store has another. At the start, the store may have lacked the entry with that other address.
    */
   async #watch(signal: AbortSignal): Promise<void> {
-    const { manager, managers, clock } = this.#options
+    const { manager, managers, address, clock } = this.#options
     for (let wasLeaderless = false; !signal.aborted; ) {
       await sleep(clock, LEADERLESS_CHECK_MS, signal)
       const status = manager.status()
       const leaderless = this.#joined && status !== undefined && status.leader === undefined
-      if (leaderless && wasLeaderless) await this.#ask('refresh', signal, managers().length + 1)
+      const stored = manager.store.get('node', manager.nodeId)?.manager?.address ?? address
+      const isOutdated = this.#joined && status?.leader !== undefined && stored !== address
+      if ((leaderless && wasLeaderless) || isOutdated) await this.#ask('refresh', signal, managers().length + 1)
       wasLeaderless = leaderless
     }
   }

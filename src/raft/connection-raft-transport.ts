@@ -3,7 +3,7 @@
 
 import { assert, errorCode, errorMessage } from '../lib/errors.ts'
 import type { Log } from '../lib/log.ts'
-import { type Connection, type Dialer, remoteHostOf } from '../lib/net/connection.ts'
+import type { Connection, Dialer } from '../lib/net/connection.ts'
 import type { Random } from '../lib/random.ts'
 import type { Clock } from '../lib/time/clock.ts'
 import { type LinkLimits, PeerLink } from './peer-link.ts'
@@ -80,11 +80,8 @@ export class ConnectionRaftTransport implements RaftTransport {
    * and a lagging member could otherwise not answer a leader whose address has changed.
    */
   readonly #hints = new Map<RaftId, string>()
-  /**
-   * Each member's previous address in the configuration. An announcement of it is ignored, because a peer of an older version announces the
-   * address in its own configuration, which may be outdated. It counts only if the peer also connects from that address.
-   */
-  readonly #replaced = new Map<RaftId, string>()
+  /** The peers whose announced address is not used now, because the configuration has replaced it since, or because it has failed. */
+  readonly #doubted = new Set<RaftId>()
   readonly #removed = new Set<RaftId>()
   #handlers: TransportHandlers | undefined
 
@@ -103,7 +100,7 @@ export class ConnectionRaftTransport implements RaftTransport {
     const before = this.#members
     this.#members = new Map(members.map(({ id, address }) => [id, address]))
     for (const [id, address] of before) {
-      if (this.#members.get(id) !== address) this.#replaced.set(id, address)
+      if (this.#members.get(id) !== address && this.#hints.get(id) === address) this.#doubted.add(id)
       if (this.#members.has(id)) continue
       this.#removed.add(id)
       for (const incoming of this.#incoming)
@@ -122,7 +119,17 @@ export class ConnectionRaftTransport implements RaftTransport {
   }
 
   send(to: RaftId, messages: readonly Message[]): void {
+    if (this.#links.get(to)?.isFailing) this.#tryOtherAddress(to)
     this.#link(to)?.send(messages)
+  }
+
+  /**
+   * Alternates between a peer's announced and configured address. Either can be outdated, and only a leader can correct the configuration,
+   * which may not be electable without this peer.
+   */
+  #tryOtherAddress(id: RaftId): void {
+    if (!this.#doubted.delete(id)) this.#doubted.add(id)
+    this.#closeOutdatedLinks()
   }
 
   async sendSnapshot(message: SnapshotMessage, chunks: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<void> {
@@ -221,9 +228,7 @@ export class ConnectionRaftTransport implements RaftTransport {
       if (other.from === frame.from && other.snapshot === incoming.snapshot) this.#close(other, 1000, 'replaced')
     incoming.from = frame.from
     if (frame.address !== '') this.#hints.set(frame.from, frame.address)
-    // The peer is back at its previous address. The configuration cannot say so yet if no leader can be elected without this peer.
-    if (frame.address === this.#replaced.get(frame.from) && comesFrom(incoming.connection, frame.address))
-      this.#replaced.delete(frame.from)
+    this.#doubted.delete(frame.from)
     this.#closeOutdatedLinks()
     this.#links.get(frame.from)?.wake()
     if (!incoming.snapshot) {
@@ -278,7 +283,7 @@ export class ConnectionRaftTransport implements RaftTransport {
 
   #addressOf(id: RaftId): string | undefined {
     const hint = this.#hints.get(id)
-    return hint === undefined || hint === this.#replaced.get(id) ? (this.#members.get(id) ?? hint) : hint
+    return hint === undefined || this.#doubted.has(id) ? (this.#members.get(id) ?? hint) : hint
   }
 
   #hello(to: RaftId): Hello {
@@ -317,9 +322,4 @@ export class ConnectionRaftTransport implements RaftTransport {
     this.#links.set(to, link)
     return link
   }
-}
-
-function comesFrom(connection: Connection, address: string): boolean {
-  const host = remoteHostOf(connection)
-  return address.startsWith(`${host}:`) || address.startsWith(`[${host}]:`)
 }

@@ -98,6 +98,11 @@ export class PeerLink {
     return this.#options.address
   }
 
+  /** True after two or more failures in a row. A lost connection alone says nothing about the address. */
+  get isFailing(): boolean {
+    return this.#state.kind !== 'open' && this.#failures >= 2
+  }
+
   /** Call this when a message from the peer has arrived on the connection that the peer has dialed. Most pings are then skipped. */
   heard(): void {
     this.#hasHeard = true

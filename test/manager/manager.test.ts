@@ -248,3 +248,22 @@ t.test(
     })
   },
 )
+
+t.test('a manager reports its address again if an entry with another one arrives after its start', async (t) => {
+  const clock = new VirtualClock()
+  const { manager, stop } = await startManager(clock, new SimulatedDisk({ clock, random: new SeededRandom(2) }), {})
+  const own = { raftId: 'n1-1', address: '127.0.0.1:2377', featureLevel: 1 }
+  const ask = () => Promise.reject(new Error('a leader asks nobody'))
+  const member = new ConsensusMember({ ...own, manager, joined: true, managers: () => [], ask, clock, log: silentLog })
+  const abort = new AbortController()
+  const kept = member.keep(abort.signal)
+  const stored = () => manager.store.get('node', 'n1')?.manager?.address
+  await clock.advance(100)
+  await clock.wait(manager.refreshMember({ ...own, nodeId: 'n1', address: '127.0.0.2:2377' }), 1_000, 'the entry')
+  t.equal(stored(), '127.0.0.2:2377')
+  await clock.advance(6_000)
+  t.equal(stored(), own.address)
+  abort.abort()
+  await kept
+  await stop()
+})

@@ -246,13 +246,38 @@ for (const [previous, configured, what] of [
     const [a, b] = [world.transport('a', {}, previous), world.transport('b')]
     a.setMembers(members('a', 'b'))
     for (const address of [previous, configured]) b.setMembers([{ id: 'a', address }, ...members('b')])
-    a.send('b', [heartbeat(1)])
-    await world.clock.advance(100)
-    b.send('a', [heartbeat(2)])
-    await world.clock.advance(100)
-    t.same(world.heard.get('a'), ['b:heartbeat:2'])
+    const answersOfRounds = async (): Promise<number> => {
+      for (let round = 0; round < 100; round++) {
+        a.send('b', [heartbeat(1)])
+        await world.clock.advance(100)
+        b.send('a', [heartbeat(2)])
+        await world.clock.advance(100)
+      }
+      return (world.heard.get('a') ?? []).splice(0).filter((what) => what === 'b:heartbeat:2').length
+    }
+    t.ok((await answersOfRounds()) >= 50)
+    world.network.disconnect('a', 'b')
+    world.network.cutOneWay('b', 'a')
+    await answersOfRounds()
+    world.network.healAll()
+    t.ok((await answersOfRounds()) >= 50, 'also after a time in which neither address worked')
   })
 }
+
+t.test(
+  'a peer whose announced address has gone is reached at its configured one, also if it sends nothing',
+  async (t) => {
+    const world = new World()
+    const [a, b] = [world.transport('a', {}, 'former:1'), world.transport('b')]
+    for (const transport of [a, b]) transport.setMembers(members('a', 'b'))
+    a.send('b', [heartbeat(1)])
+    for (let round = 0; round < 100; round++) {
+      await world.clock.advance(100)
+      b.send('a', [heartbeat(2)])
+    }
+    t.ok(world.heard.get('a')?.includes('b:heartbeat:2'))
+  },
+)
 
 t.test('a peer that does not know the sender answers to the address in its hello', async (t) => {
   const world = new World()

@@ -23,7 +23,6 @@ export interface PeerIdentity {
  */
 export interface Connection {
   readonly peer: PeerIdentity | undefined
-  /** `host:port`; an IPv6 address has no brackets */
   readonly remoteAddress: string
   /** number of bytes that wait to be sent */
   readonly bufferedBytes: number
@@ -85,8 +84,4 @@ export interface Dialer {
 /** Whether a dial failed before the other machine accepted the TCP connection. A manager that is only busy never fails this way. */
 export function isUnreachable(failure: unknown): boolean {
   return failure instanceof CodedError && failure.details.unreachable === true
-}
-
-export function remoteHostOf({ remoteAddress }: Connection): string {
-  return remoteAddress.slice(0, remoteAddress.lastIndexOf(':'))
 }

@@ -19,7 +19,7 @@ import { SlicedQueue } from '../../lib/async/slices.ts'
 import { encode } from '../../lib/encoding/codec.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
-import { type Connection, remoteHostOf } from '../../lib/net/connection.ts'
+import type { Connection } from '../../lib/net/connection.ts'
 import { AwakeClock } from '../../lib/time/awake-clock.ts'
 import { formatTime, type Timer, untilMultipleMs } from '../../lib/time/clock.ts'
 import type { LoopOptions } from '../loop/loop-options.ts'
@@ -275,7 +275,7 @@ export class Dispatcher {
         connection.close(SESSION_CLOSE.malformed, errorMessage(error).slice(0, 100))
       }
     }
-    const addressOr = (given: string): string => given || remoteHostOf(connection)
+    const addressOr = (given: string): string => given || hostOf(connection.remoteAddress)
     const admit = (): void =>
       handle(() => {
         this.#awaitingWelcome.delete(connection)
@@ -423,7 +423,8 @@ export class Dispatcher {
     })
     this.#sendCluster(session, node)
     const serve = (): void => {
-      if (this.#sessions.get(nodeId) === session) this.#serve(session, hello, remoteHostOf(connection), isResumed)
+      if (this.#sessions.get(nodeId) === session)
+        this.#serve(session, hello, hostOf(connection.remoteAddress), isResumed)
     }
     if (isResumed) this.#returning.add(session, serve)
     else serve()
@@ -618,6 +619,10 @@ export class Dispatcher {
   #sendCluster(session: Session, node: Node): void {
     session.send(clusterMessage(this.#view, node, this.#keptImages.names, this.#bindSources.paths))
   }
+}
+
+function hostOf(remoteAddress: string): string {
+  return remoteAddress.slice(0, remoteAddress.lastIndexOf(':'))
 }
 
 /** Tells a worker that has connected to a follower where the leader is, and closes the connection. */

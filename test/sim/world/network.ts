@@ -383,7 +383,7 @@ class End implements Connection {
     this.#clock = clock
     this.#pipe = pipe
     this.host = host
-    this.remoteAddress = `${remoteHost}:0`
+    this.remoteAddress = remoteHost
     this.peer = peer
   }
 
