@@ -90,7 +90,8 @@ export class Engine {
   #open(options: RequestOptions): ClientRequest {
     // Each request has its own connection: opening a unix socket takes 0.1 ms, and a new connection is never stale. The header still says
     // `keep-alive`, because with `close` an engine that refuses a request closes the connection before it has read the body.
-    const headers = { ...options.headers, connection: 'keep-alive' }
+    // A client of HTTP/1.0 may have sent no `Host`, which this request of HTTP/1.1 needs.
+    const headers = { host: 'docker', ...options.headers, connection: 'keep-alive' }
     const address = this.#address
     if (address.kind === 'dialed') {
       // The caller may take over the connection, so the request has no agent: an agent would put the connection into
@@ -162,7 +163,7 @@ export class Engine {
   }
 
   #respond(options: RequestOptions, body: string | undefined): Promise<IncomingMessage> {
-    const outgoing = this.#open({ ...options, headers: { ...options.headers, host: 'docker' } })
+    const outgoing = this.#open(options)
     return responseTo(outgoing, body).catch((error: unknown) => {
       throw this.unreachable(error)
     })

@@ -44,7 +44,7 @@ export async function attachContainer(client: Duplex, options: AttachOptions): P
 async function attach({ engine, containerId }: AttachOptions, streams: string): Promise<Duplex> {
   const path = await engine.versionedUrl(`/containers/${encodeURIComponent(containerId)}/attach?stream=1&${streams}`)
   return new Promise((resolve, reject) => {
-    const request = engine.request({ method: 'POST', path, headers: { host: 'docker', upgrade: 'tcp' } })
+    const request = engine.request({ method: 'POST', path, headers: { upgrade: 'tcp' } })
     request.setHeader('connection', 'Upgrade')
     request.once('upgrade', (_response, socket, head) => {
       socket.unshift(head)

@@ -98,7 +98,7 @@ async function live(server: ServerContext, call: Call, path: string, filters: Fi
   const { engine, parts, events: hub, clock } = server
   const { response } = call
   await parts.list() // reads the names of all networks now, because a removed network cannot be looked up
-  const outgoing = engine.request({ method: 'GET', path, headers: { host: 'docker' } })
+  const outgoing = engine.request({ method: 'GET', path })
   const incoming = await opened(engine, outgoing)
   if (incoming.statusCode !== 200) {
     response.writeHead(incoming.statusCode ?? 502, { 'Content-Type': 'application/json' })

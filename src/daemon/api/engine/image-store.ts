@@ -115,7 +115,6 @@ export async function saveImage(engine: Engine, name: string): Promise<Readable>
   const outgoing = engine.request({
     method: 'GET',
     path: await engine.versionedPath(41, `/images/${encodeURIComponent(name)}/get`),
-    headers: { host: 'docker' },
   })
   const incoming = await responseTo(outgoing)
   if (incoming.statusCode === 200) return incoming
@@ -131,7 +130,7 @@ export async function loadImage(engine: Engine, archive: Readable): Promise<read
   const outgoing = engine.request({
     method: 'POST',
     path: await engine.versionedPath(41, '/images/load?quiet=1'),
-    headers: { host: 'docker', 'content-type': 'application/x-tar', 'transfer-encoding': 'chunked' },
+    headers: { 'content-type': 'application/x-tar', 'transfer-encoding': 'chunked' },
   })
   const sent = pipeline(archive, outgoing)
   const loaded = once(outgoing, 'response').then(

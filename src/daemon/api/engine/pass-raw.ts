@@ -46,6 +46,7 @@ function headBytes(request: RawRequest): Buffer {
   const connection = headerOf(request, 'connection')
   const lines = [
     `${request.method} ${request.url} HTTP/1.1`,
+    ...(headerOf(request, 'host') === undefined ? ['Host: docker'] : []),
     ...withoutHeaders(request, ['connection', 'expect']).headers.map(([name, value]) => `${name}: ${value}`),
     `Connection: ${connection === undefined ? '' : `${connection}, `}close`,
   ]

@@ -168,7 +168,7 @@ class NodeStreams {
     const engine = engines.of(node)
     const url = await engine.versionedUrl(path)
     if (signal.aborted) return
-    const outgoing = engine.request({ method: 'GET', path: url, headers: { host: 'docker' } })
+    const outgoing = engine.request({ method: 'GET', path: url })
     const stop = () => outgoing.destroy()
     signal.addEventListener('abort', stop, { once: true })
     try {
