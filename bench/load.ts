@@ -5,7 +5,8 @@ import { must } from '../lab/run.ts'
 import type { LoadPlan, LoadResult } from './load-generator.ts'
 
 const program = join(fileURLToPath(new URL('.', import.meta.url)), 'load-generator.js')
-const TIMEOUT_MS = 600_000
+/** Creating the services of 5,000 workers can take more than ten minutes. */
+const TIMEOUT_MS = 1_800_000
 
 /**
  * @param prefix the words before the generator's command, such as those of `inNetns`
