@@ -26,7 +26,7 @@ export function tuneV8ForManager(): void {
   for (const flag of FLAGS) setFlagsFromString(flag)
 }
 
-const GROWTH_BYTES = 256 * 1024 * 1024
+const GROWTH_BYTES = 128 * 1024 * 1024
 const LARGE_BYTES = 128 * 1024 * 1024
 const GROWTH_PERCENT = { least: 20, most: 60 } as const
 
