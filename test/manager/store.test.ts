@@ -10,6 +10,7 @@ import { decode, encode } from '../../src/lib/encoding/codec.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import { SystemClock } from '../../src/lib/time/clock.ts'
 import { decodeEntry, encodeEntry, encodeTransaction } from '../../src/manager/store/entry.ts'
+import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
 import { Store } from '../../src/manager/store/store.ts'
 import { CHECKPOINT_INTERVAL, StoreMachine } from '../../src/manager/store/store-machine.ts'
 import { StoreProposer } from '../../src/manager/store/store-proposer.ts'
@@ -554,6 +555,21 @@ t.test('at most 10,000 writes wait and 8 entries are under way; a refused write 
   await Promise.all(waiting)
   t.equal(store.count('node'), 1)
   await t.resolves(proposer.propose(oneMore))
+})
+
+t.test("1,000 writes of clients may still wait when the cluster's own writes fill the queue", async (t) => {
+  const { store, proposer } = proposing()
+  create(store, aCluster({ featureLevel: OWN_FEATURE_LEVEL }), aNode('a'))
+  const check: Transaction = [{ kind: 'check', objectKind: 'node', id: 'a', expectedVersion: 1 }]
+  const ofClient = (id: string): Transaction => [
+    { kind: 'create', object: aNode(id) },
+    { kind: 'create', object: { kind: 'audit', id, meta: aNode(id).meta, user: 'ci', topic: 'deploy', json: '{}' } },
+  ]
+  const own = Array.from({ length: 10_000 }, () => proposer.propose(check))
+  const clients = Array.from({ length: 1_000 }, (_, at) => proposer.propose(ofClient(`n${at}`)))
+  await t.rejects(proposer.propose(ofClient('last')), { code: 'PROPOSAL_QUEUE_FULL', retryable: true })
+  await Promise.all([...own, ...clients])
+  t.equal(store.count('node'), 1_001)
 })
 
 t.test('writes that are too large for one entry together get an entry each', async (t) => {

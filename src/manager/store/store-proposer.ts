@@ -29,7 +29,11 @@ const MAX_IN_FLIGHT = 8
  * although a write may have to wait for the previous commit.
  */
 const MAX_IN_FLIGHT_UNFILLED = 1
-const MAX_QUEUED = 10_000
+/**
+ * The most waiting transactions. Clients get further room, because the reports of thousands of workers can fill the queue. The cluster
+ * repeats its own refused writes, but a client would see an error.
+ */
+const MAX_QUEUED = { own: 10_000, client: 11_000 } as const
 
 /** The fields that end in `Now` are gauges. All others are counted since the start of the process. */
 export interface ProposerMetrics {
@@ -107,7 +111,8 @@ export class StoreProposer implements Proposer {
     if (bytes.byteLength > MAX_TRANSACTIONS_BYTES + records * AUDIT_BYTES) {
       return Promise.reject(tooLarge(`${bytes.byteLength} bytes, ${MAX_TRANSACTIONS_BYTES} at most`))
     }
-    if (this.#queue.length >= MAX_QUEUED) {
+    const isOfClient = records > 0
+    if (this.#queue.length >= (isOfClient ? MAX_QUEUED.client : MAX_QUEUED.own)) {
       const message = 'too many writes are waiting for the cluster; try again later'
       return Promise.reject(new CodedError('PROPOSAL_QUEUE_FULL', message, { retryable: true }))
     }
@@ -115,7 +120,6 @@ export class StoreProposer implements Proposer {
       const format = formatOf(transaction)
       if (format > 1) this.#requireLevels(transaction)
       const startMs = this.#options.clock.nowMs()
-      const isOfClient = records > 0
       this.#queue.push({ startMs, changes: transaction.length, isOfClient, format, bytes, resolve, reject })
       if (isOfClient) this.#clients.arrived()
       this.#queuedChanges += transaction.length
