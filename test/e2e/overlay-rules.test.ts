@@ -280,6 +280,47 @@ soakTest('connections to a task on a dead node are reset when the node is down o
   }
 })
 
+t.test('connections that a dead task has not answered go to another one when the node doubts it', async (t) => {
+  const ways = [
+    { who: asker.place, host: '10.0.1.2', port: 80 },
+    { who: asker.place, host: 'fd00:1::2', port: 80 },
+    { who: client, host: one.address, port: 8080 },
+  ]
+  const places = placesOf(web2, 'web')
+  const doubted = places.flatMap((record) =>
+    record.kind === 'end-point' ? [endpointRecord({ ...record.endpoint, doubt: 'silent' })] : [],
+  )
+  const eachTask = <T>(ask: (way: (typeof ways)[number], turn: number) => Promise<T>) =>
+    Promise.all(ways.flatMap((way) => webs.map((_, turn) => ask(way, turn))))
+  const isAnswer = (answer: string) => answer.startsWith('web')
+  const halfOpen = () =>
+    ['ipv4', 'ipv6'].flatMap(
+      (family) => one.dataPlane.attempt('conntrack', '-L', '-f', family, '-p', 'tcp').output.match(/SYN_SENT/g) ?? [],
+    ).length
+  const held = await eachTask(({ who, host, port }, turn) =>
+    who.request({ op: 'hold', key: `open ${host} ${turn}`, host, port }),
+  )
+  web2.place.nft(
+    'add table inet dead; add chain inet dead hears { type filter hook prerouting priority -400; policy drop; }',
+  )
+  const before = halfOpen()
+  const givenUp = await eachTask(async ({ who, host, port }, turn) => {
+    const from = { localPort: 7100 + turn }
+    return isAnswer(await who.probe(host, port, from)) ? [] : [() => who.ask(host, port, from)]
+  })
+  const waiting = eachTask(({ who, host, port }) => who.ask(host, port, { timeoutMs: 20_000 }))
+  await waitFor('two connections on each way hang', async () => halfOpen() === before + 2 * ways.length, 10_000)
+  world.change(doubted)
+  t.equal((await waiting).filter(isAnswer).length, held.length, 'the repeated SYN of a client that still waits')
+  const later = await Promise.all(givenUp.flat().map((ask) => ask()))
+  t.equal(later.filter(isAnswer).length, ways.length, 'a later connection from the port of a client that gave up')
+  web2.place.nft('delete table inet dead')
+  const again = await eachTask(({ who, host }, turn) => who.request({ op: 'again', key: `open ${host} ${turn}` }))
+  const name = (answer: string) => answer.split(' ')[0]
+  t.same(again.map(name), held.map(name), 'open connections stay, since the doubt may be wrong')
+  world.change(places)
+})
+
 const STORM_ROUNDS = 6
 
 /** Opens connections without a pause on four ways while `during` runs. */

@@ -122,12 +122,9 @@ export class RuleSet {
     const known = keys.flatMap(({ kind, id }) => (kind === 'end-point' ? (this.#endpoints.get(id) ?? []) : []))
     for (const key of keys) for (const id of this.#concerned(state, key)) ids.add(id)
     if (ids.has('peers')) for (const id of this.#followIpv4Only(state)) ids.add(id)
-    const gone = this.#goneAddresses(
-      state,
-      known.filter(({ lost }) => !lost),
-    )
+    const unreachable = known.flatMap((before) => this.#unreachableFlows(state, before))
     const change = this.#update(state, ids)
-    return gone.length === 0 ? change : { ...change, flows: [...change.flows, ...gone] }
+    return unreachable.length === 0 ? change : { ...change, flows: [...change.flows, ...unreachable] }
   }
 
   attach(state: DesiredState, local: LocalAttachment): RuleChange {
@@ -201,19 +198,16 @@ export class RuleSet {
   }
 
   /**
-   * Connections to end points whose records were removed or whose nodes are down.
-   * @param before the end points before the change
+   * The connections to delete if the change has removed an end point's record, has marked its node as down, or has brought a new doubt.
+   * @param before the end point before the change
    */
-  #goneAddresses({ networks }: DesiredState, before: readonly OverlayEndpoint[]): readonly FlowFlush[] {
-    const gone = before.filter((endpoint) => {
-      const now = this.#endpoints.get(endpointKey(endpoint))
-      return !now || now.lost === true
-    })
-    return gone.flatMap((endpoint) =>
-      addressesIn(this.#options.config, endpoint, networks.get(endpoint.networkId) ?? { ingress: false }).map(
-        (address): FlowFlush => ({ kind: 'gone', address }),
-      ),
-    )
+  #unreachableFlows({ networks }: DesiredState, before: OverlayEndpoint): readonly FlowFlush[] {
+    const now = this.#endpoints.get(endpointKey(before))
+    const isGone = !now || now.lost === true
+    const isDoubted = now?.doubt !== undefined && now.doubt !== before.doubt
+    if (before.lost || !(isGone || isDoubted)) return []
+    const addresses = addressesIn(this.#options.config, before, networks.get(before.networkId) ?? { ingress: false })
+    return addresses.map((address) => ({ kind: isGone ? 'gone' : 'doubted', address }))
   }
 
   /** Addresses of all end points to which connections may exist. */

@@ -1,13 +1,16 @@
 // Finds connections that must be deleted from conntrack because their end point no longer answers. conntrack would send a UDP flow to the
 // same end point for as long as packets come. So the flow is deleted when the end point is withdrawn, and its next packet goes to another
 // end point. A TCP connection is deleted later: when the end point's record was removed or its node is down. The client's next packet is
-// then answered with a reset, so that the client notices at once.
+// then answered with a reset, so that the client notices at once. Only an unanswered SYN is deleted as soon as this node doubts the end
+// point: for two minutes, conntrack would send its repetitions there, and also a new connection from the same client port.
 
 import { shortAddress } from '../../lib/ip/cidr.ts'
 
 export type FlowFlush =
   /** Deletes UDP flows to this end point. */
   | { readonly kind: 'back-end'; readonly address: string }
+  /** Deletes TCP connections that this end point has not answered yet. Open ones stay, since the doubt may be wrong. */
+  | { readonly kind: 'doubted'; readonly address: string }
   /** Deletes TCP connections to this end point, because its record was removed or its node is down. */
   | { readonly kind: 'gone'; readonly address: string }
   /**
@@ -46,7 +49,7 @@ export function flowListings(flushes: readonly FlowFlush[]): readonly FlowCall[]
   const kinds = new Set(flushes.map(({ kind }) => kind))
   const protocols = [
     ...(kinds.has('back-end') || kinds.has('others') || kinds.has('port') ? ['udp'] : []),
-    ...(kinds.has('gone') || kinds.has('others') ? ['tcp'] : []),
+    ...(kinds.has('doubted') || kinds.has('gone') || kinds.has('others') ? ['tcp'] : []),
   ]
   // Each call reads the whole connection table, so list only the IP families of the given addresses.
   const addresses = flushes.flatMap((flush) => ('address' in flush ? [flush.address] : []))
@@ -95,18 +98,19 @@ function portDeletions(namespace: FlowNamespace, flows: readonly Flow[]): readon
 }
 
 function endPointDeletions(flushes: readonly FlowFlush[], flows: readonly Flow[]): readonly FlowCall[] {
-  const addressesOf = (wanted: 'back-end' | 'gone') =>
+  const addressesOf = (wanted: 'back-end' | 'doubted' | 'gone') =>
     new Set(flushes.flatMap((flush) => (flush.kind === wanted ? [flush.address] : [])))
   const others = flushes.find((flush) => flush.kind === 'others')
   const stale = {
     udp: staleness(addressesOf('back-end'), others?.addresses),
     tcp: staleness(addressesOf('gone'), others?.known),
   }
+  const doubted = addressesOf('doubted')
   const doomed = flows.filter(({ protocol, state, to, from }) => {
     // Skip connections that are already closing: a reset could discard data that the client has not read yet.
     if (protocol === 'tcp' && !LASTING_STATES.has(state)) return false
     // Skip connections whose destination was not translated: they were not balanced, so no other end point can take them.
-    return to !== from && stale[protocol](from)
+    return to !== from && (stale[protocol](from) || (state === 'SYN_SENT' && doubted.has(from)))
   })
   return distinctCalls('dataPlane', doomed, ({ state, to, from }) => [
     ...(state === '' ? [] : ['--state', state]),
