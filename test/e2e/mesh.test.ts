@@ -117,6 +117,15 @@ const CALLS = `
   process.on('exit', () => console.log(JSON.stringify(result)))
 `
 
+soakTest('a port answers that was added together with a constraint that the node meets', async (t) => {
+  await create('mesh-placed', 'hello:1')
+  await running('mesh-placed', 1)
+  const flags = ['--no-resolve-image', '--publish-add', '8097:8080', '--constraint-add', 'node.platform.os==linux']
+  await cluster.swarmctl(n1, 'service', 'update', ...flags, 'mesh-placed')
+  await t.resolves(open(8097))
+  await remove('mesh-placed')
+})
+
 soakTest('a rolling update of a service without a virtual address loses no request by name', async (t) => {
   await cluster.docker(n1, 'network', 'create', '-d', 'overlay', 'mesh-names')
   const replicas = 4

@@ -538,6 +538,29 @@ t.test('only relevant changes replace tasks', async (t) => {
   await cluster.stop()
 })
 
+t.test('a constraint that the nodes meet hides no other change of the same update', async (t) => {
+  const Placement = { Constraints: ['node.platform.os==linux'] }
+  const changes: readonly ServiceSpec[] = [
+    { EndpointSpec: { Ports: [{ TargetPort: 80, PublishedPort: 8080 }] } },
+    { EndpointSpec: { Ports: [{ TargetPort: 80, PublishedPort: 8080, PublishMode: 'host' }] } },
+    { EndpointSpec: { Mode: 'dnsrr' } },
+    { Labels: { 'io.swarmctl.health-check': 'readiness' } },
+    { TaskTemplate: { ForceUpdate: 1 } },
+  ]
+  for (const change of changes) {
+    const cluster = await started(1)
+    const before = cluster.running('web')[0]!
+    await cluster.update('web', (old) => ({
+      ...old,
+      ...change,
+      TaskTemplate: { ...old.TaskTemplate, ...change.TaskTemplate, Placement },
+    }))
+    await cluster.clock.advance(20_000)
+    t.not(cluster.running('web')[0]!.id, before.id, JSON.stringify(change))
+    await cluster.stop()
+  }
+})
+
 t.test('a constraint that a node does not meet any more moves only the tasks of that node', async (t) => {
   const cluster = await started(2, {}, {}, 2)
   const stays = cluster.running('web').find((task) => task.nodeId === 'n1')!

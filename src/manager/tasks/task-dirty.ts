@@ -69,8 +69,9 @@ function differenceOf({ spec, httpRole }: Service, task: Task): Difference {
   // role does not, because it is read at each request.
   if (hasSocketRole(spec.Labels) !== hasSocketRole(task.serviceLabels)) return 'other'
   if (!sameHostAddresses(spec.EndpointSpec?.Ports, spec.Labels, task.serviceLabels)) return 'other'
+  if (!specsEqual(spec.EndpointSpec, task.endpoint?.spec)) return 'other'
   const wanted = spec.TaskTemplate ?? {}
-  if (specsEqual(wanted, task.spec)) return specsEqual(spec.EndpointSpec, task.endpoint?.spec) ? 'none' : 'other'
+  if (specsEqual(wanted, task.spec)) return 'none'
   return specsEqual(withoutPlacement(wanted), withoutPlacement(task.spec)) ? 'placement' : 'other'
 }
 
