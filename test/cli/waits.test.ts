@@ -138,6 +138,12 @@ t.test('every command ends within three minutes if the daemon is frozen', async 
 const NODE = { ID: 'n', Version: { Index: 1 }, Spec: {}, Description: { Hostname: 'n' }, Status: { State: 'ready' } }
 const NODES = { 'GET /info': { Swarm: { NodeID: 'n' } }, 'GET /nodes': [NODE], 'GET /nodes/n': NODE }
 const SERVICE = { ID: 'web', Spec: { Name: 'web' } }
+const SCALED_TO_ZERO = {
+  ...SERVICE,
+  Version: { Index: 1 },
+  Spec: { ...SERVICE.Spec, Mode: { Replicated: { Replicas: 0 } }, TaskTemplate: { ContainerSpec: { Image: 'x' } } },
+}
+const STOPPING_TASK = { DesiredState: 'remove', Status: { State: 'running' } }
 const transfer = (Bytes: number) => ({ Bytes, Percent: 0, ElapsedMs: 1 })
 const holds = (step: number, isDone: boolean) => ({
   Availability: 'drain',
@@ -200,6 +206,18 @@ const WAITS: readonly Wait[] = [
     }),
     noProgress: { minutes: 2, stderr: /50 of the stack's tasks have not stopped: nothing has changed for 2m/ },
   },
+  ...['service scale web=0', 'service update --replicas 0 web'].map(
+    (line): Wait => ({
+      line,
+      answers: (...work) => ({
+        ...NODES,
+        'GET /services/web': SCALED_TO_ZERO,
+        'POST /services/web/update': {},
+        'GET /tasks': Array.from({ length: left(...work) }, () => STOPPING_TASK),
+      }),
+      noProgress: { minutes: 2, stderr: /50 of the service's tasks have not stopped: nothing has changed for 2m/ },
+    }),
+  ),
   {
     line: 'swarm ca --rotate',
     answers: (...work) => {
@@ -250,6 +268,16 @@ for (const { line, answers, noProgress, isEndless } of WAITS) {
     else t.match(frozen, { code: 1, minutes: 3, stderr: FROZEN }, 'ends when the daemon freezes')
   })
 }
+
+t.test('a scale to 0 does not wait for a task that a later scale has started', async (t) => {
+  const answers = (_step: number, isDone: boolean) => ({
+    ...NODES,
+    'GET /services/web': SCALED_TO_ZERO,
+    'POST /services/web/update': {},
+    'GET /tasks': [isDone ? { ID: 'later', DesiredState: 'running', Status: { State: 'running' } } : STOPPING_TASK],
+  })
+  t.match(await swarmctl('service scale web=0', { answers, doneAtMs: MINUTE_MS }), { code: 0, minutes: 1 })
+})
 
 t.test('a request ends if a daemon that runs never answers it', async (t) => {
   const stderr = /runs, but has not answered GET \/v1\.\d+\/containers\/json for 30m0s/

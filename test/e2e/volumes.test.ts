@@ -205,8 +205,8 @@ soakTest('a volume that was removed by hand is not replaced by an empty one', as
 soakTest('kept data becomes the volume again, and what it replaces is kept in turn', async (t) => {
   const lost = await lab.volume(/^keep_data\.lost-/, ({ Node }) => Node === 'n3')
   t.match(await lab.refusal(`volume use ${lost.Name}`), 'the service keep runs on n3/keep_data: scale it to 0 first')
-  await lab.swarmctl('service scale --detach keep=0')
-  await lab.volume(NAME, ({ State }) => State === 'idle')
+  await lab.swarmctl('service scale keep=0')
+  t.equal((await n3.docker(['ps', '--quiet', '--filter', `volume=${NAME}`])).stdout, '', 'the scale awaits the stop')
   await inVolume(n3, 'echo later >later')
   t.match(await lab.swarmctl(`volume use ${lost.Name}`), 'Tasks go on with n3/keep_data.')
   await lab.swarmctl('service scale --detach keep=1')

@@ -8,9 +8,11 @@ import { sleep } from '../../../lib/time/clock.ts'
 import type { Context } from '../../command.ts'
 import type { ApiClient } from '../../docker/client.ts'
 import { RetryingReader } from '../../docker/retrying-reader.ts'
+import { CliError } from '../../line/cli-error.ts'
 import { PROGRAM } from '../../line/program.ts'
 import { ProgressDisplay } from '../../output/progress-display.ts'
 import { explainedFailure } from '../last-lines.ts'
+import { waitForStop } from '../wait-for-stop.ts'
 
 const POLL_MS = 200
 /**
@@ -63,6 +65,7 @@ export async function waitForService(context: Context, serviceId: string, option
         throw await explainedFailure(context, said, [{ id: service.ID, name: service.Spec.Name ?? '', sinceIndex }])
       }
       if (stage.kind === 'converged') {
+        if (isScaledToZero(service) && !(await waitUntilStopped(context, service, display))) break
         for (const warning of new Set(reading.tasks.flatMap(({ Status }) => Status.Warning ?? [])))
           context.stderr.write(`Warning: ${printable(warning)}\n`)
         if (service.JobStatus) display?.message(jobOutcome(service.JobStatus))
@@ -84,14 +87,30 @@ export async function waitForService(context: Context, serviceId: string, option
       isVerifying = stage.kind === 'verifying'
     }
     await sleep(context.clock, POLL_MS, interrupted)
-    if (interrupted.aborted) {
-      if (!isVerifying) {
-        display?.message('Operation continuing in background.')
-        display?.message(`Use \`${PROGRAM} service ps ${serviceId}\` to check progress.`)
-      }
-      return
-    }
+    if (interrupted.aborted) break
   }
+  if (isVerifying) return
+  display?.message('Operation continuing in background.')
+  display?.message(`Use \`${PROGRAM} service ps ${serviceId}\` to check progress.`)
+}
+
+function isScaledToZero({ Spec, JobStatus }: ServiceJson): boolean {
+  return Spec.Mode?.Replicated?.Replicas === 0 && !JobStatus
+}
+
+/**
+ * People scale a service to 0 in order to work on its data, so the command must not end while a container still runs.
+ * @returns false after Ctrl-C
+ */
+async function waitUntilStopped(
+  context: Context,
+  service: ServiceJson,
+  display: ProgressDisplay | undefined,
+): Promise<boolean> {
+  const filters = { service: { [service.ID]: true } } as const
+  const end = await waitForStop(context, { of: 'service', services: [service], filters }, display)
+  if (end.kind !== 'stuck') return end.kind === 'stopped'
+  throw new CliError(`${end.message}\n\`${PROGRAM} service ps ${service.Spec.Name ?? service.ID}\` shows their nodes.`)
 }
 
 /** The service's tasks that have an earlier spec. The caller reads them only once, because it needs only their failures. */

@@ -1,18 +1,15 @@
 // `stack rm` removes services, secrets, configs and networks. Without --detach it waits until all tasks have ended, so
 // that the same stack can be deployed again at once.
 
-import type { NodeJson, ServiceJson, TaskJson } from '../../../api/docker-json.ts'
-import { drainTimeMs } from '../../../api/service-labels.ts'
-import { poll } from '../../../lib/async/poll.ts'
+import type { ServiceJson } from '../../../api/docker-json.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
 import { sleep } from '../../../lib/time/clock.ts'
-import { NoProgressTimer, noProgressText } from '../../../lib/time/no-progress.ts'
 import type { Context } from '../../command.ts'
 import { type ApiClient, restrictedRole } from '../../docker/client.ts'
-import { RetryingReader } from '../../docker/retrying-reader.ts'
 import { CliError } from '../../line/cli-error.ts'
 import type { Flags } from '../../line/flags.ts'
 import { ProgressDisplay } from '../../output/progress-display.ts'
+import { waitForStop } from '../wait-for-stop.ts'
 import { StackReleases } from './release/stack-releases.ts'
 import {
   checkStackName,
@@ -68,13 +65,15 @@ async function removeStack(context: Context, client: ApiClient, stack: string, w
     return true
   }
   const areServicesGone = await removeServices(context, client, services)
-  let isComplete = (await removeEach(context, client, [...secrets, ...configs])) && areServicesGone
+  const isComplete = (await removeEach(context, client, [...secrets, ...configs])) && areServicesGone
   // The tasks of a service that stays would never end.
   const waits = wait && areServicesGone
   const held = await removeNetworks(context, client, networks, !waits)
   if (!waits) return held.length === 0 && isComplete
-  isComplete = (await waitForTasks(context, client, stack, services)) && isComplete
-  return (await removeNetworks(context, client, held, true)).length === 0 && isComplete
+  const display = new ProgressDisplay(context.stdout)
+  const end = await waitForStop(context, { of: 'stack', services, filters: plannedFilters(stack) }, display)
+  if (end.kind === 'stuck') context.stderr.write(`${end.message}\n`)
+  return (await removeNetworks(context, client, held, true)).length === 0 && isComplete && end.kind !== 'stuck'
 }
 
 const VOLUME_IN_USE = /volume is in use/
@@ -133,53 +132,3 @@ async function removeNetworks(
   }
   return held
 }
-
-/** A task stops within this time, plus its service's stop grace period and drain time, unless its node or engine hangs. */
-const STOP_TIMEOUT_MS = 120_000
-
-/**
- * Waits until no task of the stack can still run. Tasks on nodes that are down are ignored.
- * @returns false if tasks do not stop
- */
-async function waitForTasks(
-  context: Context,
-  client: ApiClient,
-  stack: string,
-  services: readonly ServiceJson[],
-): Promise<boolean> {
-  const stopMs = ({ Spec }: ServiceJson) =>
-    (Spec.TaskTemplate?.ContainerSpec?.StopGracePeriod ?? 0) / 1e6 + drainTimeMs(Spec.Labels)
-  const limitMs = STOP_TIMEOUT_MS + Math.max(0, ...services.map(stopMs))
-  const noProgress = new NoProgressTimer()
-  const interrupted = context.interrupted()
-  const reader = new RetryingReader(context.clock)
-  // The number of remaining tasks is shown only on a terminal, so that scripts read the same lines as from docker.
-  const display = context.stdout.isTTY ? new ProgressDisplay(context.stdout) : undefined
-  let isShown = false
-  const end = await poll(context.clock, { everyMs: POLL_MS, signal: interrupted }, async () => {
-    const left = await reader.read(() => tasksLeft(client, stack))
-    if (left === 0) {
-      if (isShown) display?.update({ id: 'tasks', action: 'all stopped' })
-      return 'stopped'
-    }
-    if (left === undefined) return undefined
-    display?.update({ id: 'tasks', action: `${left} to stop` })
-    isShown = true
-    if (noProgress.lastedMs(String(left), reader.nowMs()) < limitMs) return undefined
-    context.stderr.write(`${left} of the stack's tasks have not stopped: ${noProgressText(limitMs)}\n`)
-    return 'stuck'
-  })
-  return end !== 'stuck'
-}
-
-async function tasksLeft(client: ApiClient, stack: string): Promise<number> {
-  const tasks = (await client.json<TaskJson[]>('GET', '/tasks', { filters: plannedFilters(stack) })).filter(
-    ({ Status }) => !hasEnded(Status.State),
-  )
-  if (tasks.length === 0) return 0
-  const nodes = await client.json<NodeJson[]>('GET', '/nodes')
-  const down = new Set(nodes.filter(({ Status }) => Status?.State === 'down').map(({ ID }) => ID))
-  return tasks.filter(({ NodeID }) => !down.has(NodeID ?? '')).length
-}
-
-const hasEnded = (state: string) => ['complete', 'shutdown', 'failed', 'rejected', 'remove', 'orphaned'].includes(state)
