@@ -201,6 +201,23 @@ t.test('a stack that was removed comes back, with its secrets and networks; what
   })
 })
 
+t.test('a job that was paused in the backup is restored paused', async (t) => {
+  const run = async (line: string, ...more: readonly string[]) => {
+    const { code, text, stderr } = await swarmctl(...line.split(' '), ...more)
+    t.equal(code, 0, stderr)
+    return text
+  }
+  const create = 'service create -d --no-resolve-image -l com.docker.stack.namespace=jobs --mode replicated-job'
+  for (const name of ['active', 'paused', 'resumed'])
+    await run(`${create} --name jobs_${name} -l`, 'io.swarmctl.schedule=30 2 * * *', 'busybox')
+  await run('job pause jobs_paused jobs_resumed')
+  await run('swarm backup -o', file, '--passphrase-file', passphraseFile)
+  await run('job resume jobs_resumed')
+  await run('service rm jobs_active jobs_paused')
+  t.match(await run('stack restore jobs --from', file, '--passphrase-file', passphraseFile), 'Pausing job jobs_paused')
+  t.same((await run('job ls')).match(/^\S+(?=.* paused by )/gm), ['jobs_paused'])
+})
+
 t.test('swarmctl saves a backup that it cannot read', async (t) => {
   const future = Buffer.from('a format of the future')
   const newer = createServer((request, response) => {

@@ -1,6 +1,7 @@
 // `swarmctl stack restore` creates the missing objects of a stack from a backup of the cluster. Existing objects stay
 // unchanged.
 
+import type { JobJson } from '../../../api/cron/json.ts'
 import type { NetworkJson, SecretJson, ServiceJson } from '../../../api/docker-json.ts'
 import { standInOf } from '../../../api/hooks/step-job.ts'
 import { LIMITS } from '../../../api/limits.ts'
@@ -14,6 +15,7 @@ import type { ApiClient } from '../../docker/client.ts'
 import { CliError } from '../../line/cli-error.ts'
 import type { Flags } from '../../line/flags.ts'
 import { openBackup } from '../backup-file.ts'
+import { jobPath } from '../job-output.ts'
 import { makePlan } from './make-plan.ts'
 import { ReleaseWatch } from './release/release-watch.ts'
 import { fitsOneRequest, type SentRequest, StackReleases } from './release/stack-releases.ts'
@@ -91,6 +93,7 @@ async function restoreAsRelease(context: Context, client: ApiClient, backup: Sta
   const { Release } = await watch.whenFree(() => releases.deploy({ ...request, Restore: true, Detach: true }))
   for (const object of [...(fits ? backup.objects : []), ...backup.services]) announce(context, backup, object)
   const refused = (await watch.untilApplied(Release)).Steps.filter(({ ServiceID }) => ServiceID === undefined)
+  await restorePauses(context, client, backup)
   const lines = refused.map(
     ({ Service, Reason = 'another change has come in between' }) =>
       `failed to create service ${Service}: ${printable(Reason)}`,
@@ -105,6 +108,18 @@ async function restoreOneByOne(context: Context, client: ApiClient, backup: Stac
     announce(context, backup, service)
     const { Spec: body, RegistryAuth: auth } = missing.get(service.spec.Name) ?? {}
     if (body) await client.json('POST', '/services/create', { body, headers: auth ? { 'X-Registry-Auth': auth } : {} })
+  }
+  await restorePauses(context, client, backup)
+}
+
+/** A pause is not part of the spec, so a job that was created again would follow its schedule. */
+async function restorePauses({ stdout }: Context, client: ApiClient, backup: StackBackup): Promise<void> {
+  const paused = backup.services.filter((one) => backup.isMissing(one) && one.schedule?.pausedBy !== undefined)
+  if (paused.length === 0) return
+  for (const { ID, Name, Schedule } of await client.json<readonly JobJson[]>('GET', '/swarmd/jobs')) {
+    if (!Schedule || !paused.some(({ spec }) => spec.Name === Name)) continue
+    stdout.write(`Pausing job ${Name}: it is paused in the backup\n`)
+    await client.text('POST', `${jobPath(ID)}/pause`)
   }
 }
 
