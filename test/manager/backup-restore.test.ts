@@ -16,7 +16,8 @@ import { moveVolume, volumeRenderer } from '../../src/manager/control/volumes/vo
 import { newHistory } from '../../src/manager/membership/new-history.ts'
 import { updateTo } from '../../src/manager/store/types.ts'
 import { updated } from '../../src/manager/volumes/binding.ts'
-import { withRestore } from '../../src/manager/volumes/restores.ts'
+import { restoreText } from '../../src/manager/volumes/restore-step.ts'
+import { isRestoring, withRestore } from '../../src/manager/volumes/restores.ts'
 import { surveyCopies } from '../../src/manager/volumes/survey-copies.ts'
 import { UNSTORED } from '../support/objects.ts'
 import { RestoreCluster } from './support/restore-cluster.ts'
@@ -366,7 +367,13 @@ t.test('--to restores beside the volume, touches no task, and overwrites nothing
   r.disk('n3').fill('shop_unknown', {})
   for (const To of ['shop_data', 'shop_unknown'])
     await t.rejects(r.begin({ Name: 'shop_data', To }), /overwrites nothing/)
+  const progress: string[] = []
+  c.store.subscribe(() => {
+    for (const volume of c.store.list('volume').filter(isRestoring)) progress.push(restoreText(c.store, volume))
+  })
   await r.restore({ Name: 'shop_data', To: 'shop_old' }, ANN)
+  t.match(progress.join(), 'node n1 is about to switch to it')
+  t.notMatch(progress.join(), 'tasks')
   t.same([r.marks('n1', 'shop_old'), c.running('shop_db')[0]?.id], ['a@n1 b@n1', before?.id])
   t.match(record(c, 'n1', 'shop_old'), { slots: [], rivals: undefined, spec: { Labels: { [STACK_LABEL]: 'shop' } } })
   t.match(await r.begin({ Name: 'shop_data', To: 'shop_old' }), { State: 'done' })

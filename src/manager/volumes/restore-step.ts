@@ -88,5 +88,6 @@ export function restoreText(view: StoreView, volume: Restoring): string {
   if (isInstalling(volume)) return `${node} switches to it`
   const job = jobUsing(view, volume)
   if (job) return `${job.serviceName} must finish first`
-  return move ? 'its tasks are stopping' : 'other volumes are not ready yet'
+  if (!move) return 'other volumes are not ready yet'
+  return tasksToStop(view, volume).length > 0 ? 'its tasks are stopping' : `${node} is about to switch to it`
 }

@@ -68,6 +68,8 @@ export function restoreWaitText(view: StoreView, volume: Restoring): string {
 /** The end of a text about a restore that no node can take; otherwise empty. */
 export function unplacedRemedy(view: StoreView, volume: Restoring): string {
   if (!isUnplaced(volume) || placeRestore(view, volume).kind === 'node') return ''
+  // A node that is renaming its own data may be able to take the volume in a moment.
+  if (volume.leftBehind.some(({ nodeId }) => !isDown(view.get('node', nodeId)))) return ''
   return `; let a suitable machine join, or end the wait without the data: \`swarmctl volume rm --force ${volumeReference(view, volume)}\``
 }
 

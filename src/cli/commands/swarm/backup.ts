@@ -112,7 +112,7 @@ function described({ manifest, objects }: Backup, wallMs: number): string {
     ...counts.map(({ name, count }) => [titleOf(name), String(count)]),
     ['Whole', 'yes'],
   ]
-  return rows.map(([name, value]) => `${`${name}:`.padEnd(12)}${value}\n`).join('')
+  return rows.map(([name, value]) => `${`${name}:`.padEnd(11)} ${value}\n`).join('')
 }
 
 /**
