@@ -11,6 +11,7 @@ import { removeVolume } from '../../src/manager/control/volumes/volume-maintenan
 import { newHistory } from '../../src/manager/membership/new-history.ts'
 import { problemsOfVolumes } from '../../src/manager/problems/volumes.ts'
 import { updateTo } from '../../src/manager/store/types.ts'
+import { volumeProblems } from '../../src/manager/volumes/problems.ts'
 import { withRestore } from '../../src/manager/volumes/restores.ts'
 import { surveyCopies } from '../../src/manager/volumes/survey-copies.ts'
 import { RestoreCluster } from './support/restore-cluster.ts'
@@ -84,6 +85,18 @@ for (const [origin, leftover] of Object.entries(LEFTOVERS)) {
   })
 }
 
+t.test('while a leftover is being renamed, nothing advises to give up the backup', async (t) => {
+  const r = await recovering(t, { db: spec([DATA]) })
+  const { c } = r
+  t.match(problems(r), [{ Cause: /volume rm --force/ }])
+  await c.addNode('m1')
+  const volume = c.store.volumesNamed('data')[0]!
+  const leftBehind = [{ nodeId: 'm1', stamp: 'r', keepAs: 'data.replaced' }]
+  t.notMatch(volumeProblems(c.store, { ...volume, leftBehind }, 0).join(), 'volume rm --force')
+  await c.takeDown('m1')
+  t.match(volumeProblems(c.store, { ...volume, leftBehind }, 0).join(), 'volume rm --force', 'unless its node is down')
+})
+
 t.test('the leftover of a machine that joins later is kept and named, and a user can choose it', async (t) => {
   const r = await recovering(t, { db: spec([DATA]) })
   await r.addNode('m1')
@@ -134,6 +147,28 @@ t.test(
     t.same([problems(r), surplusVolumes(r.c.store), r.marks('m1', 'data')], [[], [], 'a@n2'])
   },
 )
+
+for (const Hostname of OLD) {
+  t.test(`a global service that has never restarted gets the snapshot of its host ${Hostname}`, async (t) => {
+    const r = await recovering(t, { db: GLOBAL })
+    await r.c.addNode('m1')
+    await r.c.changeNode('m1', ({ description }) => ({
+      description: { ...description, Hostname, VolumeProblem: '', ResticProblem: '' },
+    }))
+    t.same([await places(r.c), r.marks('m1', 'data')], ['m1', `a@${Hostname}`])
+  })
+}
+
+t.test('a record that an older leader has written without its global service gets it at the next survey', async (t) => {
+  const r = await RestoreCluster.start(t)
+  await r.c.create('db', GLOBAL)
+  await r.c.clock.advance(10_000)
+  await r.backUp('a')
+  await r.c.write([updateTo({ ...r.c.store.volumeAt('n1', 'data')!, guest: undefined })])
+  r.elect()
+  await r.c.clock.advance(10_000)
+  t.same(r.c.store.volumeAt('n1', 'data')?.guest, { service: 'db', stack: '' })
+})
 
 t.test('on one node the oldest replica gets its data, and the others say what ends their wait', async (t) => {
   const r = await recovering(t, { db: spec([DATA], 3) })

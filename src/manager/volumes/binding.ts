@@ -178,9 +178,20 @@ function bindMount(
  * `guest`.
  */
 function visited(view: StoreView, task: Task, { writes }: DataMount, volume: Volume): Change {
-  const guest = { service: task.serviceName, stack: stackOf(task) }
+  const guest = asGuest(task)
   const isNew = writes && isOfGlobalService(view, task) && !isDeepStrictEqual(guest, volume.guest)
   return isNew ? updated(volume, { guest }) : unchanged(volume)
+}
+
+/** The global service that writes to this volume now. Its first task creates the volume, so there was no record to note it in. */
+export function presentGuest(view: StoreView, name: string, tasks: readonly Task[]): Volume['guest'] {
+  const writes = (task: Task): boolean => trackedMounts(view, task).some((mount) => mount.writes && mount.name === name)
+  const writer = tasks.find((task) => mayRun(task) && isOfGlobalService(view, task) && writes(task))
+  return writer && asGuest(writer)
+}
+
+function asGuest(task: Task): Volume['guest'] {
+  return { service: task.serviceName, stack: stackOf(task) }
 }
 
 function stackOf({ serviceLabels }: Task): string {

@@ -11,7 +11,7 @@ import { formatTime } from '../../lib/time/clock.ts'
 import type { ReconcileContext } from '../loop/controller.ts'
 import type { Change, StoreView } from '../store/types.ts'
 import { isLive, mayRun } from '../tasks/slots.ts'
-import { newVolume, removed, updated } from './binding.ts'
+import { newVolume, presentGuest, removed, updated } from './binding.ts'
 import { created, NOT_REPLACED } from './found-data.ts'
 import { historyOf, isUnheard } from './history.ts'
 import { needsItsSnapshot, recoveredOver } from './leftovers.ts'
@@ -242,7 +242,9 @@ function repaired(
   const isResized =
     found.sizeBytes >= 0 && Math.abs(found.sizeBytes - volume.sizeBytes) > SIZE_TOLERANCE * volume.sizeBytes
   const endings = tasks.filter((task) => !mayRun(task) && task.status.container).map(({ status }) => status.timestamp)
+  const guest = volume.guest || volume.slots.length > 0 ? undefined : presentGuest(view, found.name, tasks)
   const next = {
+    ...(guest && { guest }),
     presence: 'present',
     storage: found.storage,
     stamp: found.stamp || stamp,
@@ -336,7 +338,8 @@ function discovered(
     lineage,
     presence: 'present',
   } as const
-  if (!lost) return created(view, random.id(), known)
+  const guest = presentGuest(view, name, view.tasksOfNode(nodeId))
+  if (!lost) return created(view, random.id(), { ...known, ...(guest && { guest }) })
   const left = { nodeId: lost.nodeId, stamp, keepAs: keptName(name, 'lost', formatTime(nowMs)) }
   const copies = lost.copies.filter((copy) => copy.nodeId !== nodeId)
   return updated(lost, {
