@@ -81,7 +81,11 @@ t.test('a follower gives the leader’s list, and answers by itself without a le
   await third.stop()
   await eventually(async () => /manager m3 is unreachable\n.*the loss of one more/.test((await ask()).stdout))
   await leader.stop()
-  t.match(await ask(), { code: 1, stdout: /^CRITICAL +the cluster has no leader/, stderr: /^$/ })
+  t.match(await ask(), {
+    code: 1,
+    stdout: /^CRITICAL +this manager reaches no leader: .* the other managers may have one/,
+    stderr: /^$/,
+  })
 })
 
 t.test('a worker, an older swarmd and a Docker Engine are named as such', async (t) => {

@@ -133,6 +133,14 @@ t.test('a promoted node that does not join the managers is listed after a minute
   t.same(listed(c, later(c, 61_000)), [])
 })
 
+t.test('a manager without a leader says that there is none only if the others have no majority', async (t) => {
+  const c = await started(t, 3)
+  for (const [id, Summary] of Object.entries({ n1: /cluster has no/, n2: /cluster has no/, n3: /may have one/ })) {
+    await c.changeNode(id, () => ({ manager: { raftId: id, address: '', featureLevel: OWN_FEATURE_LEVEL } }))
+    t.match(problemsOf(c, { hasLeader: false }), [{ Summary, Advice: /Only if none has a leader/ }])
+  }
+})
+
 t.test('an unreachable manager is critical when the quorum is at its edge', async (t) => {
   const c = await started(t, 5)
   for (const { id } of c.store.list('node'))

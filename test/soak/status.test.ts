@@ -93,7 +93,7 @@ t.test('lost managers put the quorum at its edge, and then end it', LONG, async 
   await n2.killSwarmd()
   const { code, stdout } = await n1.swarmctl(['status'])
   t.comment(stdout)
-  t.same([code, /^CRITICAL +the cluster has no leader/.test(stdout)], [1, true])
+  t.same([code, /^CRITICAL +this manager reaches no leader/.test(stdout)], [1, true])
   await n2.startSwarmd()
   await n3.boot()
   await emptied()

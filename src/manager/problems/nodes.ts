@@ -18,23 +18,28 @@ const UNKNOWN_MS = 10_000
 /** A promotion may take this long, because the new manager has to catch up with the Raft log. */
 const PROMOTION_MS = 60_000
 const NAMED_MAX = 5
+const MAY_HAVE_LEADER = 'this manager reaches no leader: containers keep running, and the other managers may have one'
 
 export function noLeader(view: StoreView, { lostAddress }: ProblemFacts): ProblemJson {
   const managers = view.managers().filter(({ manager }) => manager)
   const names = managers.map(({ id }) => nodeName(view, id)).sort()
+  // A manager that is cut off cannot tell whether the others are gone or have a majority without it.
+  const mayHaveLeader = managers.length > quorumOf(managers.length)
   return {
     ...ofCluster(view, 'leader'),
     Kind: 'no-leader',
     Severity: 'critical',
-    Summary: 'the cluster has no leader: containers keep running, but nothing is changed or replaced',
-    Cause: `a leader needs ${quorumOf(managers.length)} of the managers ${names.join(', ')}, and this manager reaches none`,
+    Summary: mayHaveLeader
+      ? MAY_HAVE_LEADER
+      : 'the cluster has no leader: containers keep running, but nothing is changed or replaced',
+    Cause: `a leader needs ${quorumOf(managers.length)} of the managers ${names.join(', ')}, and this manager hears from no leader`,
     Advice:
-      'Start the missing managers, or repair the network between them. If they are gone for good, run "swarmctl swarm init --force-new-cluster" on the remaining manager that last had contact with the others.',
+      'Run "swarmctl status" on the other managers. Start those that are missing, or repair the network between them. Only if none has a leader and the missing ones are gone for good, run "swarmctl swarm init --force-new-cluster" on the remaining manager that last had contact with the others.',
     Command: '',
     Since: '',
     // The others probably have a leader, so a new cluster here would be a second one.
     ...(lostAddress !== undefined && {
-      Summary: 'this manager reaches no leader: containers keep running, and the other managers may have one',
+      Summary: MAY_HAVE_LEADER,
       Cause: `it has lost its address ${lostAddress}`,
       Advice: RESTORE_ADDRESS,
     }),
@@ -123,7 +128,8 @@ function unreachable(view: StoreView, node: Node, reached: number, managers: num
     Severity: isAtEdge ? 'critical' : 'warning',
     Summary: `manager ${nodeName(view, node.id)} is ${state}`,
     Cause: `the leader reaches ${reached} of ${countText(managers, 'manager')}${isAtEdge ? ': the loss of one more ends the quorum' : ''}`,
-    Advice: 'Start its machine and swarmd; if it is gone for good, demote and remove it, and promote another node.',
+    Advice:
+      'Start its machine and swarmd, or repair the network between it and the leader; if it is gone for good, demote and remove it, and promote another node.',
     Command: whyNode(view, node),
     Since: node.downSince,
   }
