@@ -16,6 +16,7 @@ import { updateTo } from '../../src/manager/store/types.ts'
 import { isBackingOff, startsAtMs } from '../../src/manager/tasks/restart-backoff.ts'
 import { isLive } from '../../src/manager/tasks/slots.ts'
 import { VOLUME_TIES } from '../../src/manager/volumes/volume-ties.ts'
+import { QUIET_REPORT } from '../sim/machine/simulated-data-plane.ts'
 import { aNetwork } from '../support/objects.ts'
 import { listed } from './support/problem-watch.ts'
 import { ReleasedStack, shopService } from './support/released-stack.ts'
@@ -615,6 +616,25 @@ t.test('the successor of a writer whose engine cannot stop it waits beyond the t
   t.equal(cluster.running('web').length, 0)
   await report(cluster, writer!, { state: 'shutdown' })
   await cluster.untilRunning('web', 1)
+  await cluster.stop()
+})
+
+t.test('broken tunnels to nodes that are down do not keep tasks away from the node that reports them', async (t) => {
+  const cluster = await SmallCluster.start({ nodes: 4 })
+  const brokenPaths = ['n3', 'n4'].map((nodeId) => ({ nodeId, encrypted: false, mtu: 0 }))
+  await cluster.changeNode('n1', () => ({ dataPath: { ...QUIET_REPORT, brokenPaths } }))
+  const nodesOf = async (name: string, replicas: number) => {
+    await cluster.create(name, replicatedSpec(replicas))
+    await cluster.untilRunning(name, replicas)
+    return cluster
+      .running(name)
+      .map(({ nodeId }) => nodeId)
+      .sort()
+  }
+  t.same(await nodesOf('before', 1), ['n2'])
+  for (const { nodeId } of brokenPaths) await cluster.takeDown(nodeId)
+  t.same(await nodesOf('single', 1), ['n1'])
+  t.same(await nodesOf('web', 4), ['n1', 'n1', 'n2', 'n2'])
   await cluster.stop()
 })
 

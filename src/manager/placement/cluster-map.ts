@@ -90,6 +90,7 @@ export class ClusterMap {
         this.#keepRooms(view.tasksOfNode(next.id), view)
       }
       this.#changed(event.id)
+      if (old?.kind === 'node' && old.status.state !== view.get('node', old.id)?.status.state) this.#peerStateChanged()
     } else if (event.objectKind === 'task') {
       return this.#observeSlot(old?.kind === 'task' ? old : undefined, next?.kind === 'task' ? next : undefined, view)
     } else if (event.objectKind === 'service' && !next) this.#failedOn.deleteAll(event.id)
@@ -144,6 +145,11 @@ export class ClusterMap {
     if (view.get('service', serviceId)) this.#failedOn.add(serviceId, nodeId)
   }
 
+  /** A node's rank depends on whether the peers that it cannot reach are ready. */
+  #peerStateChanged(): void {
+    for (const { node } of this.#nodes.values()) if (node.dataPath?.brokenPaths) this.#changed(node.id)
+  }
+
   #changed(nodeId: string): void {
     for (const ranking of this.#rankings.values()) ranking.changed(nodeId)
   }
@@ -155,7 +161,7 @@ export class ClusterMap {
 }
 
 export function nodeInfoOf(node: Node, view: StoreView): NodeInfo {
-  const info = new NodeInfo(node)
+  const info = new NodeInfo(node, (id) => view.get('node', id)?.status.state === 'ready')
   for (const task of view.tasksOfNode(node.id)) {
     if (occupiesNode(task)) info.put(task)
     else if (isFailure(task)) noteFailure(info, task)

@@ -65,9 +65,12 @@ export class NodeInfo implements Room {
   /** the generic resources that each slot uses, by `slotKey` */
   readonly #withGenericResources = new Map<string, GenericResources>()
   readonly #failures = new Map<string, number[]>()
+  readonly #isReady: (nodeId: string) => boolean
 
-  constructor(node: Node) {
+  /** @param isReady whether another node is ready now; only `cutPeers` needs it */
+  constructor(node: Node, isReady: (nodeId: string) => boolean = () => true) {
     this.node = node
+    this.#isReady = isReady
   }
 
   /** number of tasks that count when tasks are spread evenly */
@@ -76,12 +79,12 @@ export class NodeInfo implements Room {
   }
 
   /**
-   * The number of other nodes to which this node's overlay tunnels are broken. A single one is ignored, because the fault may be at its
+   * The number of ready nodes to which this node's overlay tunnels are broken. A single one is ignored, because the fault may be at its
    * end.
    */
   get cutPeers(): number {
     const paths = this.node.dataPath?.brokenPaths
-    const count = paths ? new Set(paths.map(({ nodeId }) => nodeId)).size : 0
+    const count = paths ? new Set(paths.map(({ nodeId }) => nodeId).filter(this.#isReady)).size : 0
     return count > 1 ? count : 0
   }
 
