@@ -32,9 +32,14 @@ export function carriedBytes({ recent }: PathVerdict): number {
   return Math.max(0, ...recent.filter((bytes) => bytes !== WHOLE))
 }
 
-/** Whether the last probe contradicts `isBroken`: it succeeded on a broken path, or failed on a working one. */
-export function isInDoubt({ recent, isBroken }: PathVerdict): boolean {
-  return isBroken ? recent.at(-1) === WHOLE : recent.length > 0
+/**
+ * Whether the last probe contradicts the verdict: it failed on a working path, succeeded on a broken one, or got no answer at all on one
+ * that carried small packets.
+ */
+export function isInDoubt(verdict: PathVerdict): boolean {
+  const last = verdict.recent.at(-1)
+  if (!verdict.isBroken) return last !== undefined
+  return last === WHOLE || (last === 0 && carriedBytes(verdict) > 0)
 }
 
 /**

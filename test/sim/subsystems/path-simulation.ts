@@ -49,6 +49,8 @@ export async function simulatePaths(options: {
         const isChosen = chosen.some(({ taskId }) => taskId === one.taskId)
         const detail = `${one.taskId} on node${one.nodeNumber}, from ${node.peer.nodeId}`
         if (!isChosen) bypassed++
+        const isListedAsDead = node.saved.deadTasks.some(({ taskIds }) => taskIds.includes(one.taskId))
+        if (isListedAsDead && paths.works(node, one) && !canAsk(node, paths.nodeOf(one))) continue
         // Nothing can be known of an older node.
         if (paths.works(node, one) || !paths.nodeOf(one).peer.answersProbes)
           hold(isChosen, 'what works is used', detail)
@@ -56,10 +58,11 @@ export async function simulatePaths(options: {
       }
     }
   }
-  /** Notices take the plain tunnel, so without it the death of a task on an encrypted network is not told. */
-  const isHeard = (from: PathNode, to: PathNode): boolean =>
-    ![...obstacles].some((one) => one.encrypted === false && (one.from ?? from) === from && (one.to ?? to) === to) ||
-    paths.deadTasks.size === 0
+  /** Notices take the plain tunnel, so without it neither the death nor the return of a task on an encrypted network is told. */
+  const passesNotices = (from: PathNode, to: PathNode): boolean =>
+    ![...obstacles].some((one) => one.encrypted === false && (one.from ?? from) === from && (one.to ?? to) === to)
+  const isHeard = (from: PathNode, to: PathNode): boolean => passesNotices(from, to) || paths.deadTasks.size === 0
+  const canAsk = (one: PathNode, other: PathNode): boolean => passesNotices(one, other) && passesNotices(other, one)
 
   const watchFor = async (durationMs: number, look: () => void): Promise<void> => {
     for (let leftMs = durationMs; leftMs > 0 && !failure; leftMs -= LOOK_MS) {
