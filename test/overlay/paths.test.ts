@@ -79,6 +79,8 @@ t.test('an own task is dead without a container, or if swarmd says so', async (t
 t.test('malformed and oversized datagrams are ignored', async (t) => {
   const notice = { nodeId: 'node2', deadTaskIds: ['t2'], suspects: [3], asks: true }
   t.same(parseDatagram(encodeNotice(notice)), { kind: 'notice', ...notice })
+  t.match(parseDatagram(encodeNotice({ ...notice, servingTaskIds: ['t1'] })), { servingTaskIds: ['t1'] })
+  t.equal(parseDatagram(Buffer.from(`\x02${JSON.stringify({ ...notice, servingTaskIds: 't1' })}`)), undefined)
   const long = encodeNotice({ ...notice, suspects: Array.from({ length: LISTED_MAX + 1 }, () => 1) })
   const texts = ['', '\x01', '\x02', '\x02null', '\x02{"nodeId":"a","deadTaskIds":[1],"suspects":[]}', '\x03{}']
   for (const datagram of [long, ...texts.map((text) => Buffer.from(text))]) t.equal(parseDatagram(datagram), undefined)

@@ -206,6 +206,15 @@ t.test('without a leader, a task that is killed or unhealthy is bypassed, but no
   await whole(t)
 })
 
+t.test('a node that has missed an update avoids the tasks that are gone', async (t) => {
+  await n2.killSwarmd()
+  await told(t, /node n2 is down/)
+  await web.swarmctl('service', 'update', '--quiet', '--no-resolve-image', '--force', 'web')
+  await until(t, 'n2 serves by itself', async () => (await fromClient(`http://${n2.address}:8080/`)) === 'n2')
+  await n2.startSwarmd()
+  await whole(t)
+})
+
 t.test('a node that dies with the leader is bypassed, also when it returns without its tasks', async (t) => {
   await n1.powerOff()
   await servedBy(t, 'n2 n3')

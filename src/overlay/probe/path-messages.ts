@@ -15,12 +15,14 @@ export interface Echo {
 export interface Notice {
   readonly kind: 'notice'
   readonly nodeId: string
-  /** All of the sender's tasks that are gone or have failed, although their records still say `serving`. */
+  /** All of the sender's tasks that are gone or have failed, although the sender's or the receiver's records still say `serving`. */
   readonly deadTaskIds: readonly string[]
   /** Numbers of nodes that have just stopped answering the sender. The receiver probes them itself. */
   readonly suspects: readonly number[]
   /** True if the sender lists some of the receiver's tasks as dead, and asks the receiver for its current list of dead tasks. */
   readonly asks: boolean
+  /** The receiver's tasks that serve according to the sender's records. The receiver answers if one of them is gone. */
+  readonly servingTaskIds?: readonly string[] | undefined
 }
 
 /** Maximum length of a list in a notice. */
@@ -53,9 +55,17 @@ export function parseDatagram(datagram: Buffer): Echo | Notice | undefined {
 }
 
 function parseNotice(text: string): Notice | undefined {
-  const { nodeId, deadTaskIds, suspects, asks } = (tryJson(text) ?? {}) as Notice
+  const { nodeId, deadTaskIds, suspects, asks, servingTaskIds } = (tryJson(text) ?? {}) as Notice
   const isValid = typeof nodeId === 'string' && isListOf('string', deadTaskIds) && isListOf('number', suspects)
-  return isValid ? { kind: 'notice', nodeId, deadTaskIds, suspects, asks: Boolean(asks) } : undefined
+  if (!isValid || (servingTaskIds !== undefined && !isListOf('string', servingTaskIds))) return undefined
+  return {
+    kind: 'notice',
+    nodeId,
+    deadTaskIds,
+    suspects,
+    asks: Boolean(asks),
+    ...(servingTaskIds && { servingTaskIds }),
+  }
 }
 
 function isListOf(type: 'string' | 'number', value: unknown): boolean {

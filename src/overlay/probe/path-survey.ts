@@ -1,6 +1,7 @@
-// Derives from the records what a node must watch: the paths to its peers, and its own tasks. Pure.
+// Derives from the records what a node must watch: the paths to its peers, their tasks, and its own tasks. Pure.
 
 import type { OverlayEndpoint, Peer } from '../../api/data-plane.ts'
+import { groupBy } from '../../lib/collections/group-by.ts'
 import { overlayMtu, underlayMtu } from '../kernel/mtu.ts'
 import { gatewayNetwork } from '../records/data-plane-config.ts'
 import type { DesiredState, LocalAttachment } from '../records/desired-state.ts'
@@ -48,6 +49,23 @@ export function deadTasksOf({ self, endpoints }: DesiredState, locals: Iterable<
     .filter((taskId) => !alive.has(taskId))
     .sort()
     .slice(0, LISTED_MAX)
+}
+
+/** Ids of this node's tasks that have an attached container, whether they serve or not. */
+export function attachedTasksOf(
+  { self, endpoints }: DesiredState,
+  locals: Iterable<LocalAttachment>,
+): ReadonlySet<string> {
+  const places = new Set([...locals].flatMap(placesOf))
+  const own = [...endpoints.values()].filter(({ nodeNumber }) => nodeNumber === self?.number)
+  return new Set(own.filter((one) => placesOf(one).some((place) => places.has(place))).map(({ taskId }) => taskId))
+}
+
+/** Ids of the tasks whose records say `serving`, by the number of their node. */
+export function servingTasksOf({ endpoints }: DesiredState): ReadonlyMap<number, readonly string[]> {
+  const serving = [...endpoints.values()].filter(({ serving, serviceId }) => serving && serviceId !== '')
+  const idsOf = (own: readonly OverlayEndpoint[]) => [...new Set(own.map(({ taskId }) => taskId))].slice(0, LISTED_MAX)
+  return new Map([...groupBy(serving, ({ nodeNumber }) => nodeNumber)].map(([number, own]) => [number, idsOf(own)]))
 }
 
 function placesOf({ networkId, addresses }: Pick<OverlayEndpoint, 'networkId' | 'addresses'>): readonly string[] {

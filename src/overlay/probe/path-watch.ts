@@ -1,13 +1,14 @@
 // Finds the paths and tasks that this node's traffic should avoid, without help from a manager. It probes a few peers in each round, and
-// tells its peers which of its own tasks are dead. Its packet rate has a limit that does not depend on the cluster's size.
+// tells its peers which of its own tasks are dead. It also lets each peer check the tasks that its records list there, because a node
+// without a session misses updates. Its packet rate has a limit that does not depend on the cluster's size.
 
 import { isDeepStrictEqual } from 'node:util'
 import type { BrokenPath, Peer } from '../../api/data-plane.ts'
 import type { Random } from '../../lib/random.ts'
 import { type Clock, type Timer, untilMultipleMs } from '../../lib/time/clock.ts'
 import type { DesiredState, LocalAttachment } from '../records/desired-state.ts'
-import { type Echo, encodeNotice, encodeProbe, type Notice, parseDatagram } from './path-messages.ts'
-import { deadTasksOf, type Path, pathsOf } from './path-survey.ts'
+import { type Echo, encodeNotice, encodeProbe, LISTED_MAX, type Notice, parseDatagram } from './path-messages.ts'
+import { attachedTasksOf, deadTasksOf, type Path, pathsOf, servingTasksOf } from './path-survey.ts'
 import {
   afterProbe,
   brokenAt,
@@ -82,6 +83,7 @@ export class PathWatch {
   #peers: readonly (readonly Watched[])[] = []
   #probeTurn: number
   #noticeTurn: number
+  #checkTurn: number
   /** Paths whose full-sized probe packet has not come back yet. The value is the size of the largest smaller packet that has come back. */
   readonly #open = new Map<Watched, number>()
   /** The paths to probe again soon, to confirm a change of their state. This set and `#broken` are queues, in insertion order. */
@@ -89,6 +91,10 @@ export class PathWatch {
   readonly #broken = new Set<Watched>()
   readonly #deadOfPeers = new Map<string, readonly string[]>()
   #ownDead: readonly string[] = []
+  #ownAttached: ReadonlySet<string> = new Set()
+  #servingByNode: ReadonlyMap<number, readonly string[]> = new Map()
+  /** For each peer with outdated records: the tasks that it expects on this node, but that are gone. */
+  readonly #goneForPeers = new Map<string, readonly string[]>()
   /** Number of notices that must still be sent about the last change of `#ownDead`. */
   #pendingNotices = 0
   #findings = NO_FINDINGS
@@ -101,6 +107,7 @@ export class PathWatch {
     this.#options = options
     this.#probeTurn = options.random.below(0x10000)
     this.#noticeTurn = options.random.below(0x10000)
+    this.#checkTurn = options.random.below(0x10000)
   }
 
   get findings(): Findings {
@@ -168,6 +175,7 @@ export class PathWatch {
     if (isAble) {
       this.#probe(isRound)
       this.#spread(suspects)
+      if (isRound) for (const paths of this.#peersFrom(this.#checkTurn++, 1)) this.#checkRecords(peerOf(paths))
     }
     this.#wait(isAble && this.#hasPendingWork)
     this.#publish()
@@ -219,9 +227,15 @@ export class PathWatch {
     }
     // Notices are repeated here, since earlier ones may have been lost, or either side may have restarted.
     for (const peer of inTurn.map(peerOf)) {
-      const asks = this.#deadOfPeers.has(peer.nodeId)
-      if (asks || this.#ownDead.length > 0) this.#tell(peer, { asks })
+      if (this.#deadOfPeers.has(peer.nodeId)) this.#checkRecords(peer)
+      else if (this.#ownDead.length > 0) this.#tell(peer, {})
     }
+  }
+
+  #checkRecords(peer: Peer): void {
+    const asks = this.#deadOfPeers.has(peer.nodeId)
+    const servingTaskIds = this.#servingByNode.get(peer.number) ?? []
+    if (asks || servingTaskIds.length > 0) this.#tell(peer, { asks, servingTaskIds })
   }
 
   #spread(suspects: readonly number[]): void {
@@ -237,9 +251,10 @@ export class PathWatch {
     return Array.from({ length: Math.min(count, length) }, (_, at) => this.#peers[(turn + at) % length]!)
   }
 
-  #tell(peer: Peer, { suspects = [], asks = false }: Partial<Notice>): void {
+  #tell(peer: Peer, { suspects = [], asks = false, servingTaskIds }: Partial<Notice>): void {
     const nodeId = this.#options.state().self?.nodeId ?? ''
-    this.#options.send(peer, 'notice', encodeNotice({ nodeId, deadTaskIds: this.#ownDead, suspects, asks }))
+    const deadTaskIds = [...this.#ownDead, ...(this.#goneForPeers.get(peer.nodeId) ?? [])].slice(0, LISTED_MAX)
+    this.#options.send(peer, 'notice', encodeNotice({ nodeId, deadTaskIds, suspects, asks, servingTaskIds }))
   }
 
   #onEcho({ nodeNumber, encrypted, bytes }: Echo): void {
@@ -252,10 +267,13 @@ export class PathWatch {
     }
     const { isBroken } = watched.verdict
     this.#evaluate(watched, WHOLE)
-    if (isBroken) this.#publish()
+    if (!isBroken) return
+    // This node may have been cut off from the leader too. The answer arrives before the path counts as whole again.
+    this.#checkRecords(watched.path.peer)
+    this.#publish()
   }
 
-  #onNotice({ nodeId, deadTaskIds, suspects, asks }: Notice): void {
+  #onNotice({ nodeId, deadTaskIds, suspects, asks, servingTaskIds }: Notice): void {
     const peer = this.#options.state().peers.get(nodeId)
     if (!peer) return
     if (deadTaskIds.length > 0) this.#deadOfPeers.set(nodeId, deadTaskIds)
@@ -264,8 +282,18 @@ export class PathWatch {
       const watched = this.#watched.get(key)
       if (watched && !watched.verdict.isBroken && !this.#open.has(watched)) this.#inDoubt.add(watched)
     }
-    if (asks) this.#tell(peer, {})
+    if (servingTaskIds) this.#noteGoneTasks(nodeId, servingTaskIds)
+    if (asks || (servingTaskIds && this.#goneForPeers.has(nodeId))) this.#tell(peer, {})
     this.#publish()
+  }
+
+  #noteGoneTasks(nodeId: string, expected: readonly string[]): void {
+    const goneNow = () => expected.filter((id) => !this.#ownAttached.has(id) && !this.#ownDead.includes(id))
+    // A task that has started since the last step must not count as gone.
+    if (this.#isOutdated && goneNow().length > 0) this.#survey()
+    const gone = goneNow()
+    if (gone.length > 0) this.#goneForPeers.set(nodeId, gone)
+    else this.#goneForPeers.delete(nodeId)
   }
 
   #survey(): void {
@@ -290,6 +318,9 @@ export class PathWatch {
     for (const gone of before.values()) for (const all of [this.#open, this.#inDoubt, this.#broken]) all.delete(gone)
     for (const nodeId of this.#deadOfPeers.keys())
       if (nodeId === state.self?.nodeId || !state.peers.get(nodeId)?.answersProbes) this.#deadOfPeers.delete(nodeId)
+    for (const nodeId of this.#goneForPeers.keys()) if (!state.peers.has(nodeId)) this.#goneForPeers.delete(nodeId)
+    this.#servingByNode = servingTasksOf(state)
+    this.#ownAttached = attachedTasksOf(state, this.#options.locals())
     const dead = deadTasksOf(state, this.#options.locals())
     if (!isDeepStrictEqual(dead, this.#ownDead)) this.#pendingNotices = 2 * this.#peers.length
     this.#ownDead = dead

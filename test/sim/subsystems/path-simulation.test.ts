@@ -2,6 +2,7 @@
 
 import t from 'tap'
 import { SeededRandom } from '../../../src/lib/random.ts'
+import { encodeNotice } from '../../../src/overlay/probe/path-messages.ts'
 import { quickOrFull } from '../../support/soak.ts'
 import { simulatePaths } from './path-simulation.ts'
 import { SimulatedPaths } from './simulated-paths.ts'
@@ -71,6 +72,66 @@ t.test(
     t.same(one!.watch!.report, [])
   },
 )
+
+t.test('a node with outdated records avoids a task that is gone, and stops asking once it has caught up', async (t) => {
+  const paths = await settled(5)
+  const [one, , stale] = paths.nodes
+  const used = () => paths.chosen(stale!, 'plain').map(({ nodeNumber }) => nodeNumber)
+  paths.removeUnnoticed(paths.chosen(stale!, 'plain')[0]!)
+  await paths.clock.advance(10_000)
+  t.same(used(), [2])
+  paths.setDead(paths.chosen(stale!, 'small')[0]!, true)
+  await paths.clock.advance(10_000)
+  t.same(used(), [2], 'also after a notice about another task')
+  stale!.state = { ...stale!.state, endpoints: one!.state.endpoints }
+  stale!.watch!.changed()
+  await paths.clock.advance(4_000)
+  t.same(stale!.watch!.findings.deadTasks, [{ nodeId: 'node1', taskIds: ['small.0'] }])
+})
+
+t.test('a node that was cut off never returns to a task that went meanwhile', async (t) => {
+  const paths = await settled(20)
+  const stale = paths.nodes[1]!
+  const [gone] = paths.chosen(stale, 'plain')
+  paths.obstacles.add({ to: stale, mtu: 0 }).add({ from: stale, mtu: 0 })
+  await paths.clock.advance(10_000)
+  paths.removeUnnoticed(gone!)
+  await paths.clock.advance(10_000)
+  paths.obstacles.clear()
+  const used = new Set<number>()
+  for (let left = 200; left > 0; left--) {
+    await paths.clock.advance(100)
+    for (const { nodeNumber } of paths.chosen(stale, 'plain')) used.add(nodeNumber)
+  }
+  t.same([[...used], paths.chosen(stale, 'small').length], [[2], 2])
+})
+
+t.test('a task that has just started does not count as gone', async (t) => {
+  const paths = await settled(2)
+  const [one, two] = paths.nodes
+  const [task] = paths.chosen(two!, 'plain')
+  const { state } = one!
+  paths.removeUnnoticed(task!)
+  paths.stop(one!)
+  paths.start(one!)
+  one!.state = state
+  paths.setDead(task!, false)
+  const servingTaskIds = [task!.taskId]
+  one!.watch!.receive(encodeNotice({ nodeId: 'node2', deadTaskIds: [], suspects: [], asks: true, servingTaskIds }))
+  await paths.clock.advance(10)
+  t.equal(paths.chosen(two!, 'plain').length, 2)
+})
+
+t.test('a node that dies behind a narrow path is avoided in time, also on a network whose packets fit', async (t) => {
+  const paths = await settled(2)
+  const [one, two] = paths.nodes
+  paths.obstacles.add({ to: two!, mtu: 1400 })
+  await paths.clock.advance(20_000)
+  t.equal(paths.chosen(one!, 'small').length, 2)
+  paths.powerOff(two!)
+  await paths.clock.advance(10_000)
+  t.equal(paths.chosen(one!, 'small').length, 1)
+})
 
 t.test('a slow path that loses a twentieth of its packets is used', async (t) => {
   const paths = await settled(2)

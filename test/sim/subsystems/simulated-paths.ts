@@ -21,7 +21,7 @@ export interface Obstacle {
 export interface PathNode {
   readonly peer: Peer
   readonly clock: StallingClock
-  readonly state: DesiredState
+  state: DesiredState
   /** Outlives the process, as the rules in the kernel do. */
   readonly bypass: Bypass
   /** undefined while swarmd-net does not run, and on a node of an older version */
@@ -147,6 +147,14 @@ export class SimulatedPaths {
     if (isDead) this.deadTasks.add(one.taskId)
     else this.deadTasks.delete(one.taskId)
     this.nodeOf(one).watch?.changed()
+  }
+
+  /** The task's node drops its record, as after an update that all other nodes have missed. */
+  removeUnnoticed(one: OverlayEndpoint): void {
+    const node = this.nodeOf(one)
+    const endpoints = new Map([...node.state.endpoints].filter(([, { taskId }]) => taskId !== one.taskId))
+    node.state = { ...node.state, endpoints }
+    this.setDead(one, true)
   }
 
   #passes(from: PathNode, to: PathNode, encrypted: boolean, bytes: number): boolean {
