@@ -15,8 +15,9 @@ import { newAgeKey, sealInSlices } from '../../src/lib/crypto/age-file.ts'
 import { formatTime, SystemClock } from '../../src/lib/time/clock.ts'
 import { lastStates, type StateSnapshot } from '../../src/manager/backups/last-states.ts'
 import { requireRepository } from '../../src/manager/backups/repository.ts'
+import { updateTo } from '../../src/manager/store/types.ts'
 import { indexedArchive } from '../support/image-archives.ts'
-import { aCluster } from '../support/objects.ts'
+import { aCluster, aService } from '../support/objects.ts'
 import { serveApi } from '../support/served-api.ts'
 
 t.setTimeout(300_000)
@@ -137,6 +138,26 @@ t.test("the newest real state is recovered, but a worker's image only on request
   t.notMatch(JSON.stringify(cluster.restored), PASSWORD)
   await cluster.leave()
   t.match(await recover('--at 22222222 --trust-workers'), { code: 1, output: 'app:1: its snapshot has another image' })
+})
+
+t.test('the report waits until the node has told its host name', async (t) => {
+  const restore = cluster.restore.bind(cluster)
+  t.teardown(() => Object.assign(cluster, { restore }))
+  cluster.restore = async (request) => {
+    const nodeId = await restore(request)
+    const describe = (description: { readonly Hostname?: string }) =>
+      cluster.apply([updateTo({ ...cluster.store.get('node', nodeId)!, description })])
+    for (const name of ['here', 'elsewhere']) {
+      const service = aService(name)
+      const TaskTemplate = { Placement: { Constraints: [`node.hostname==${name}`] } }
+      cluster.apply([{ kind: 'create', object: { ...service, spec: { ...service.spec, TaskTemplate } } }])
+    }
+    describe({})
+    setImmediate(() => describe({ Hostname: 'here' }))
+    return nodeId
+  }
+  await cluster.leave()
+  t.same((await recover('--at 11111111')).output.match(/\w+(?= needs a node)/g), ['elsewhere'])
 })
 
 t.test('a recovered cluster replaces its original, unless that has gone on', async (t) => {

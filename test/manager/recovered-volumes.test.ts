@@ -11,7 +11,6 @@ import { removeVolume } from '../../src/manager/control/volumes/volume-maintenan
 import { newHistory } from '../../src/manager/membership/new-history.ts'
 import { problemsOfVolumes } from '../../src/manager/problems/volumes.ts'
 import { updateTo } from '../../src/manager/store/types.ts'
-import { volumeProblems } from '../../src/manager/volumes/problems.ts'
 import { withRestore } from '../../src/manager/volumes/restores.ts'
 import { surveyCopies } from '../../src/manager/volumes/survey-copies.ts'
 import { RestoreCluster } from './support/restore-cluster.ts'
@@ -85,16 +84,24 @@ for (const [origin, leftover] of Object.entries(LEFTOVERS)) {
   })
 }
 
-t.test('while a leftover is being renamed, nothing advises to give up the backup', async (t) => {
-  const r = await recovering(t, { db: spec([DATA]) })
+t.test('while a leftover is being renamed, nothing advises to give up a backup of its name', async (t) => {
+  const r = await recovering(t, { db: GLOBAL })
   const { c } = r
-  t.match(problems(r), [{ Cause: /volume rm --force/ }])
   await c.addNode('m1')
-  const volume = c.store.volumesNamed('data')[0]!
+  t.match(JSON.stringify(problems(r)), 'volume rm --force')
   const leftBehind = [{ nodeId: 'm1', stamp: 'r', keepAs: 'data.replaced' }]
-  t.notMatch(volumeProblems(c.store, { ...volume, leftBehind }, 0).join(), 'volume rm --force')
+  r.before = () => Promise.reject(new Error('not yet'))
+  await c.write([updateTo({ ...c.store.volumesNamed('data')[0]!, leftBehind })])
+  t.notMatch(JSON.stringify(problems(r)), 'volume rm --force')
   await c.takeDown('m1')
-  t.match(volumeProblems(c.store, { ...volume, leftBehind }, 0).join(), 'volume rm --force', 'unless its node is down')
+  t.match(JSON.stringify(problems(r)), 'volume rm --force', 'unless its node is down')
+})
+
+t.test('if the only node is paused, the advice is to activate it', async (t) => {
+  const r = await recovering(t, { db: spec([DATA]) })
+  await r.c.addNode('m1')
+  await r.c.setAvailability('m1', 'pause')
+  t.match(problems(r), [{ Cause: /run `swarmctl node update --availability active m1`$/ }])
 })
 
 t.test('the leftover of a machine that joins later is kept and named, and a user can choose it', async (t) => {

@@ -4,7 +4,7 @@ import type { Volume } from '../../api/objects.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import { formatTime } from '../../lib/time/clock.ts'
 import type { StoreView } from '../store/types.ts'
-import { isDown } from '../tasks/slots.ts'
+import { isDown, isReadyAndActive } from '../tasks/slots.ts'
 import { choiceText, divergenceText, RESTORE_ADVICE } from './choice-texts.ts'
 import { isUnheard, nodesInDoubt, unheardNodes } from './history.ts'
 import { relativesOf, rivalsOf } from './lines.ts'
@@ -69,7 +69,12 @@ export function restoreWaitText(view: StoreView, volume: Restoring): string {
 export function unplacedRemedy(view: StoreView, volume: Restoring): string {
   if (!isUnplaced(volume) || placeRestore(view, volume).kind === 'node') return ''
   // A node that is renaming its own data may be able to take the volume in a moment.
-  if (volume.leftBehind.some(({ nodeId }) => !isDown(view.get('node', nodeId)))) return ''
+  const renamed = view.volumesNamed(volume.spec.Name).flatMap(({ leftBehind }) => leftBehind)
+  if (renamed.some(({ nodeId }) => !isDown(view.get('node', nodeId)))) return ''
+  const nodes = view.list('node').filter((node) => !isDown(node))
+  const paused = nodes.find(({ spec }) => spec.Availability === 'pause')
+  if (paused && !nodes.some(isReadyAndActive))
+    return `; let a machine join, or run \`swarmctl node update --availability active ${nodeReference(view, paused.id)}\``
   return `; let a suitable machine join, or end the wait without the data: \`swarmctl volume rm --force ${volumeReference(view, volume)}\``
 }
 

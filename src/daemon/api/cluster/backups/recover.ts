@@ -7,6 +7,7 @@ import type { RecoveredJson, RecoverLine } from '../../../../api/backups/recover
 import type { StoredImage } from '../../../../api/backups/recovery.ts'
 import type { KnownRepository, RepositoryAccess } from '../../../../api/backups/repository-access.ts'
 import { parseSnapshot } from '../../../../api/backups/snapshot-tags.ts'
+import { poll } from '../../../../lib/async/poll.ts'
 import { CodedError, errorCode, errorMessage } from '../../../../lib/errors.ts'
 import { someOf } from '../../../../lib/text/some-of.ts'
 import { formatTime } from '../../../../lib/time/clock.ts'
@@ -41,6 +42,7 @@ export interface RecoverOptions {
 
 const PASSWORD_BYTES = 32
 const MAX_NAMED_VOLUMES = 10
+const OWN_DESCRIPTION = { everyMs: 100, withinMs: 30_000 } as const
 /** After these errors the next image would fail too, and a repeated request may succeed. */
 const INTERRUPTIONS: ReadonlySet<string> = new Set(['REPOSITORY_UNREACHABLE', 'ENGINE_UNAVAILABLE'])
 
@@ -59,6 +61,10 @@ export async function recover(options: RecoverOptions): Promise<RecoveredJson> {
     ? await loadImages(options, repository, await lackingImages(options, earlier))
     : await createCluster(options, repository)
   const { view, nodeId } = requireManager(state())
+  // Which volumes and services fit this node depends on its host name, which its worker reports a moment after the start.
+  await poll(server.clock, { ...OWN_DESCRIPTION, signal }, () =>
+    Boolean(view.get('node', nodeId)?.description.Hostname),
+  )
   const { stateTakenAt = '', notices = [] } = requireRepository(view).recovery ?? {}
   return {
     NodeID: nodeId,
