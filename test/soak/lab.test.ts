@@ -125,8 +125,11 @@ t.test('a process that ends by itself is reported with the end of its log', asyn
   await watching.host('n2').restartEngine()
   process.kill(n2.process('engine')?.pid ?? 0, 'SIGTERM')
   const awake = setInterval(() => {}, 1_000) // the lab does not keep the process alive
-  t.match(await told, /^n2 engine exit code 0\n--- the end of .*engine\.log\n.*Processing signal/s)
+  const report = await told
   clearInterval(awake)
+  // The number of lines that an engine writes while it stops varies, so no particular line is sure to be among the last.
+  const end = readFileSync(n2.paths.engineLog, 'utf8').trimEnd().split('\n').slice(-15)
+  t.same(report.split('\n'), ['n2 engine exit code 0', `--- the end of ${n2.paths.engineLog}`, ...end])
   await lab.host('n2').startEngine()
 })
 
