@@ -80,6 +80,11 @@ async function runFile(file) {
     failures.push(`not ok ${file}: ${reason}\n`)
     sum.failed++
   }
+  if (failures.length === 0 && results.plan.skipAll) {
+    sum.skipped++
+    console.log(`skip ${file}: ${results.plan.skipReason}`)
+    return
+  }
   const tookMs = Math.round(performance.now() - startMs)
   times.push([file, tookMs])
   if (passedFile && failures.length === 0 && !stopped) appendFileSync(passedFile, `${file}\n`)
