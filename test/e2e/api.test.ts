@@ -231,12 +231,13 @@ for (const client of variants(CLIENTS)) {
   })
 }
 
-t.test(
-  'a client that ends its side after the request, as nc does, gets the answer that the engine gives it',
-  async (t) => {
-    const status = async (path: string, request: string): Promise<string> =>
-      (await text(connect({ path }).end(`${request} HTTP/1.0\r\n\r\n`))).slice(9, 12)
-    for (const request of ['GET /_ping', 'GET /version', 'GET /volumes/none', `POST /containers/${PREFIX}-none/kill`])
-      t.equal(await status(socket, request), await status(engine, request), request)
-  },
-)
+t.test("a client that ends its side after the request, as nc does, gets the engine's answer", async (t) => {
+  const status = async (path: string, send: 'end' | 'write', request: string): Promise<string> => {
+    const connection = connect({ path })
+    connection[send](`${request} HTTP/1.0\r\n\r\n`)
+    return (await text(connection)).slice(9, 12)
+  }
+  // The connection to the engine stays open, because the engine sometimes cancels the request of a client that has ended its side.
+  for (const request of ['GET /_ping', 'GET /version', 'GET /volumes/none', `POST /containers/${PREFIX}-none/kill`])
+    t.equal(await status(socket, 'end', request), await status(engine, 'write', request), request)
+})
