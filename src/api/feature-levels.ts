@@ -7,7 +7,7 @@ import type { SwarmSpec } from './spec.ts'
 import { managerRefusal } from './validation/refusal.ts'
 
 /**
- * The level from which each feature exists. Released versions have the levels 4, 5 and 11, so no node or cluster has a level from 6 to 10.
+ * The level from which each feature exists. Released versions have the levels 4, 5, 11 and 12, so no node or cluster has one from 6 to 10.
  */
 export const LEVELS = {
   /** the features that every version has */
@@ -93,6 +93,8 @@ export const LEVELS = {
   nestedBackups: 12,
   /** An older leader would make no backup to the repository. */
   backups: 12,
+  /** An older leader would go on with an update whose new task listens on none of its published ports. */
+  closedPorts: 13,
 } as const
 export type Feature = keyof typeof LEVELS
 
