@@ -616,3 +616,22 @@ t.test(
     t.same(world.ask('web'), ['10.0.1.11'])
   },
 )
+
+t.test('a name that means one member resolves to a starting task, unless a serving task has it too', async (t) => {
+  const member = { slot: 2, hostname: 'm-2', serving: false }
+  const starting = endpoint({ ...member, taskId: 'new', name: 'web.2.new', addresses: ['10.0.1.12'], starting: true })
+  const old = { ...member, taskId: 'old', name: 'web.2.old', addresses: ['10.0.1.22'] }
+  const world = new World(service({ virtualIps: ['10.0.1.2'] }), starting, endpoint(old))
+  for (const name of ['m-2', '2.web', 'web.2.new', 'm-2.front']) t.same(world.ask(name), ['10.0.1.12'], name)
+  t.same([world.ask('tasks.web'), world.ask('web.2.old')], [[], []])
+  world.set(endpoint({ ...old, serving: true }))
+  for (const name of ['m-2', '2.web']) t.same(world.ask(name), ['10.0.1.22'], name)
+
+  const own = endpoint({ hostname: 'web', serving: false, starting: true })
+  t.same(new World(service({}), own).ask('web'), ['10.0.1.11'], 'also the name of its service, with dnsrr')
+  t.same(
+    new World(service({ virtualIps: ['10.0.1.2'] }), own).ask('web'),
+    ['10.0.1.2'],
+    'clients keep a virtual address',
+  )
+})

@@ -146,13 +146,13 @@ function targetsOf({ endpoint }: Task): Pick<OverlayEndpoint, 'targets'> {
 
 /**
  * The container's hostname: by default the first twelve digits of the container's id, which is known once the container
- * runs.
+ * starts.
  */
 function hostnameOf(task: Task, node: Node): string {
   const given = task.spec.ContainerSpec?.Hostname ?? ''
   if (given !== '') return expanded(given, task, node)
   const containerId = task.status.container?.ContainerID ?? ''
-  return task.status.state === 'running' ? containerId.slice(0, 12) : ''
+  return compareTaskStates(task.status.state, 'starting') >= 0 ? containerId.slice(0, 12) : ''
 }
 
 /** Expands the templates in a host name or a variable. Returns '' if a template is invalid; the worker then refuses the task anyway. */

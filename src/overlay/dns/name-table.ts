@@ -280,8 +280,8 @@ export class NameTable {
 
 function findIn(zone: Zone, name: string): Found {
   const found = findAmong((each) => zone.services.get(each), name)
-  const hosts = found.kind === 'addresses' ? undefined : zone.hosts.get(name)
-  return hosts ? serving([...hosts]) : found
+  const hosts = found.kind === 'addresses' && found.addresses.length > 0 ? undefined : zone.hosts.get(name)
+  return hosts ? member([...hosts]) : found
 }
 
 /** Finds a stack's service by its short name, which is its name in the Compose file. */
@@ -312,7 +312,7 @@ function findAmong(servicesOf: (name: string) => Iterable<ServiceNode> | undefin
   const slot = SLOT.exec(name)?.[1]
   const inSlot = slot === undefined ? undefined : tasksAfter(`${slot}.`)?.filter((n) => n.record.slot === Number(slot))
   if (!inSlot) return UNKNOWN
-  return inSlot.length > 0 ? serving(inSlot) : NONEXISTENT
+  return inSlot.length > 0 ? member(inSlot) : NONEXISTENT
 }
 
 function isSameSlot(a: OverlayEndpoint, b: OverlayEndpoint): boolean {
@@ -329,6 +329,17 @@ function serving(nodes: readonly EndpointNode[]): Extract<Found, { kind: 'addres
   const chosen = new Set(leastSuspected(nodes.map(({ record }) => record)))
   const addresses = nodes.flatMap((node) => (chosen.has(node.record) ? node.addresses : []))
   return { kind: 'addresses', addresses }
+}
+
+/**
+ * The answer for a name that means one member, such as a host name. There is no other replica to choose, and peers may need the member
+ * before it can become healthy, so a starting task has the name unless a serving one has it too.
+ */
+function member(nodes: readonly EndpointNode[]): Found {
+  const found = serving(nodes)
+  if (found.addresses.length > 0) return found
+  const starting = nodes.filter(({ record }) => record.starting && record.serviceId !== '')
+  return { kind: 'addresses', addresses: starting.flatMap(({ addresses }) => addresses) }
 }
 
 const RANK: Readonly<Record<Found['kind'], number>> = { unknown: 0, nonexistent: 1, addresses: 2 }
