@@ -94,7 +94,7 @@ export const LEVELS = {
   /** An older leader would make no backup to the repository. */
   backups: 12,
   /** An older leader would go on with an update whose new task listens on none of its published ports. */
-  closedPorts: 13,
+  publicPorts: 13,
 } as const
 export type Feature = keyof typeof LEVELS
 

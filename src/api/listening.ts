@@ -1,12 +1,17 @@
 // Rules about the TCP ports on which tasks listen, shared by managers and workers.
 
-import type { TaskStatus } from './objects.ts'
+import { LIMITS } from './limits.ts'
+import type { Task, TaskStatus } from './objects.ts'
 import type { EndpointSpec } from './spec.ts'
 
-/** How long a new task without a health check may take to listen on the same ports as its predecessor. */
+/** How long a new task without a health check may take to listen on the same ports as the replicas that serve. */
 export const LISTEN_MAX_MS = 60_000
-/** If a new task has listened for this long on other ports than its predecessor did, its program has probably changed its ports. */
-export const MOVED_AFTER_MS = 10_000
+/** A task that has lacked its public port for this long says so. Most programs open it sooner. */
+export const CLOSED_NOTICE_MS = 10_000
+/** How long an update waits for a new task to open a public port, unless the service has a progress deadline. */
+export const CLOSED_MAX_MS = 10 * 60_000
+
+type Ports = Pick<TaskStatus, 'listeningPorts' | 'exposedPorts'>
 
 /** The container's TCP ports that are published, in either mode. */
 export function targetPorts(endpoint: EndpointSpec | undefined): readonly number[] {
@@ -19,15 +24,36 @@ export function mayBeRandom(port: number): boolean {
   return port >= 32_768 && port <= 60_999
 }
 
+/** The public ports of a task if it is known to listen on none of them; otherwise empty. */
+export function closedPorts(
+  need: Task['publicPorts'],
+  { listeningPorts, exposedPorts = [] }: Ports,
+): readonly number[] {
+  // A full list may be cut off before the port.
+  if (!need || !listeningPorts || listeningPorts.length >= LIMITS.listeningPorts) return []
+  const ports = [...new Set([...need.ports, ...(need.orExposed && exposedPorts.length === 1 ? exposedPorts : [])])]
+  return ports.some((port) => listeningPorts.includes(port)) ? [] : ports
+}
+
+/** Whether the task should listen on a public port, and is known not to. */
+export function isClosed({ publicPorts, status }: Pick<Task, 'publicPorts' | 'status'>): boolean {
+  return closedPorts(publicPorts, status).length > 0
+}
+
 /** Formats a list of ports: "port 80", "ports 80, 443". */
 export function portsText(ports: readonly number[]): string {
   return `${ports.length === 1 ? 'port' : 'ports'} ${ports.join(', ')}`
 }
 
-/** The warning about a task that did not listen on its expected ports in time; '' for any other task. */
-export function listenWarning({ missedPorts, listeningPorts = [] }: TaskStatus): string {
-  if (!missedPorts) return ''
-  const advice =
-    listeningPorts.length > 0 ? `it listens on ${portsText(listeningPorts)}` : 'a slow program needs a health check'
-  return `not listening on ${portsText(missedPorts)}, but the task gets traffic after a timeout: ${advice}`
+/** Says that a task lacks these ports, and where it listens instead. */
+export function notListeningText(ports: readonly number[], { listeningPorts = [] }: Ports): string {
+  const instead = listeningPorts.length > 0 ? `only on ${portsText(listeningPorts)}` : 'or only on its loopback address'
+  return `does not listen on ${portsText(ports)}, ${instead}`
+}
+
+/** The warning about a task that has not opened its expected ports in time; '' for any other task. */
+export function listenWarning({ publicPorts, status }: Pick<Task, 'publicPorts' | 'status'>): string {
+  const { state, missedPorts } = status
+  const ports = (state === 'starting' ? closedPorts(publicPorts, status) : missedPorts) ?? []
+  return ports.length > 0 ? `the task ${notListeningText(ports, status)}` : ''
 }

@@ -294,7 +294,9 @@ export interface UpdateProgress {
   /** Since when the update has been unable to stop the next old task (RFC 3339). */
   readonly waitsSince?: string
   /** What the update has been waiting for since `waitsSince`. Older leaders do not set it, and wait only for a node. */
-  readonly waitsFor?: 'node' | 'image' | 'new-task'
+  readonly waitsFor?: 'node' | 'image' | 'new-task' | 'port'
+  /** with `port`: the id of the task that has not opened it */
+  readonly waitsForTask?: string
 }
 
 export interface ContainerStatus {
@@ -334,14 +336,23 @@ export interface TaskStatus {
   /** The task runs but gets no traffic: its health check fails, and the service uses that check for readiness instead of restarts. */
   readonly isNotReady?: true
   /**
-   * The TCP ports on which the program accepts connections from outside its container. They are reported from the state `running` on, and
-   * stay in the status when the task ends. undefined for jobs, and from older workers.
+   * The TCP ports on which the program accepts connections from outside its container. They are reported from the state `running` on, or
+   * earlier if the task waits only for a public port, and stay in the status when the task ends. undefined for jobs, and from older workers.
    */
   readonly listeningPorts?: readonly number[]
-  /** the `awaitedPorts` on which the task was still not listening when the wait timed out */
+  /** the awaited or public ports on which a running task was still not listening after LISTEN_MAX_MS */
   readonly missedPorts?: readonly number[]
   /** whether the node has the image of the task's successor; read it with `nextImageOn` */
   readonly nextImage?: NextImageReport
+}
+
+/** The container's TCP ports that a spec publishes or routes. */
+export interface PublicPorts {
+  readonly ports: readonly number[]
+  /** A route names no port, so it leads to the one that the image exposes, if that is a single one. */
+  readonly orExposed?: true
+  /** The task starts beside its predecessor, so a program that listens nowhere may be waiting for that one's lock. */
+  readonly mayAwaitLock?: true
 }
 
 export interface Attachment {
@@ -404,10 +415,12 @@ export interface Task extends Base {
   /** why the task was created */
   readonly origin?: TaskOrigin
   /**
-   * The TCP ports on which a task without a health check must listen before it counts as running. They are normally those of its
-   * predecessor. undefined if the predecessor's ports are unknown.
+   * The TCP ports on which a task without a health check must listen before it counts as running: those of the replicas that serve. The
+   * leader removes a port when they no longer offer it.
    */
   readonly awaitedPorts?: readonly number[]
+  /** Set if the task replaces a version that listened on a published or routed port. Its update waits until it listens on one too. */
+  readonly publicPorts?: PublicPorts
   /**
    * For tasks of an update: when the leader saw that the task was running or had ended (RFC 3339). The update's delay
    * and monitor period begin at this time.

@@ -79,6 +79,13 @@ export interface ContainerWatcher {
  * Runs the containers of tasks. All methods throw the same errors: ENGINE_UNAVAILABLE (retryable), STEP_ABORTED (by the signal) and
  * TASK_FAILED. TASK_FAILED means that the same step would fail again; the user sees its message on the task.
  */
+export interface Listeners {
+  /** the TCP ports that others can reach, in ascending order */
+  readonly ports: readonly number[]
+  /** whether the program listens on a loopback address too */
+  readonly isOnLoopback: boolean
+}
+
 export interface Executor {
   /** The engine's description of this node. */
   describe(): Promise<NodeDescription>
@@ -98,11 +105,8 @@ export interface Executor {
   start(container: ObservedContainer, signal: AbortSignal): Promise<ObservedContainer>
   /** Whether the process of a container that was last seen running still exists; undefined if unknown. Works while the engine is down. */
   runs(container: ObservedContainer): boolean | undefined
-  /**
-   * The TCP ports on which the container listens now, in ascending order, except those bound to loopback. undefined if the container does
-   * not run or its process is not visible. Never throws.
-   */
-  listeningPorts(container: ObservedContainer): Promise<readonly number[] | undefined>
+  /** Where the container listens now. undefined if it does not run or its process is not visible. Never throws. */
+  listeningPorts(container: ObservedContainer): Promise<Listeners | undefined>
   /**
    * The number of TCP sockets in the container's network namespace, including listeners. Far cheaper than `listeningPorts`. Never throws.
    */

@@ -2,32 +2,46 @@
 
 import { Readable } from 'node:stream'
 import t from 'tap'
+import { LEVELS } from '../../src/api/feature-levels.ts'
 import type { Task } from '../../src/api/objects.ts'
 import { SERVICE } from '../../src/api/settings/services.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
 import { atOnce } from '../../src/lib/async/slices.ts'
 import { silentLog } from '../../src/lib/log.ts'
-import { sleep } from '../../src/lib/time/clock.ts'
+import { formatTime, sleep } from '../../src/lib/time/clock.ts'
 import { whyTraffic } from '../../src/manager/control/why/why-service.ts'
 import { clusterStatus } from '../../src/manager/problems/find-problems.ts'
 import { AnswerWatch } from '../../src/manager/releases/answer-watch.ts'
 import { answerTallies, errorGate } from '../../src/manager/releases/error-gate.ts'
 import { taskJson } from '../../src/manager/render/render.ts'
+import { isStarting } from '../../src/manager/tasks/slots.ts'
 import { aNetwork } from '../support/objects.ts'
 import { problemsOf } from './support/problem-watch.ts'
 import { ReleasedStack, shopService } from './support/released-stack.ts'
-import { imageOf } from './support/small-cluster.ts'
+import { imageOf, replicatedSpec, SmallCluster } from './support/small-cluster.ts'
 
 type Teardown = Parameters<typeof ReleasedStack.start>[0]
 
+const MINUTE_MS = 60_000
 const ROLLS_BACK = { RollbackOnFailure: true }
 const web = (image: string, over: ServiceSpec = {}) => [shopService('web', image, over)]
 const routed = (port: number, more: Record<string, string> = {}): ServiceSpec => ({
   Labels: { 'io.swarmctl.http': `http://shop.test:${port}`, ...more },
 })
+const PUBLISHED: ServiceSpec = { EndpointSpec: { Ports: [{ TargetPort: 80, PublishedPort: 8000 }] } }
 const running = (shop: ReleasedStack): readonly Task[] =>
   shop.cluster.running(shop.service('web').id).toSorted((a, b) => a.slot - b.slot)
 const awaited = (shop: ReleasedStack) => running(shop).map(({ awaitedPorts }) => awaitedPorts)
+
+function opens(
+  { cluster }: ReleasedStack,
+  { id: taskId, status }: Task,
+  listeningPorts: readonly number[],
+): Promise<number> {
+  const timestamp = formatTime(cluster.clock.wallMs() + 1)
+  const { missedPorts: _missed, ...rest } = status
+  return cluster.write([{ kind: 'task-status', taskId, status: { ...rest, listeningPorts, timestamp } }])
+}
 
 async function startShop(test: Teardown): Promise<ReleasedStack> {
   const shop = await ReleasedStack.start(test)
@@ -36,7 +50,7 @@ async function startShop(test: Teardown): Promise<ReleasedStack> {
   return shop
 }
 
-t.test('updates, restarts, drains and added replicas hand over the ports, also after a failed start', async (t) => {
+t.test('in updates, restarts, drains and scales, a task waits for the ports of the replicas that serve', async (t) => {
   const shop = await startShop(t)
   const { cluster } = shop
   await shop.deploy(web('v1:listens-80'))
@@ -54,14 +68,39 @@ t.test('updates, restarts, drains and added replicas hand over the ports, also a
   t.same(awaited(shop), [[80], [80]])
 })
 
-t.test('a program that never listened causes no wait, and the ports of an older worker are unknown', async (t) => {
+t.test(
+  'a program that listens nowhere causes no wait, and an older worker is taken to serve the published port',
+  async (t) => {
+    const shop = await startShop(t)
+    await shop.deploy(web('v1:listens-0'))
+    await shop.deploy(web('v2', PUBLISHED))
+    t.same(awaited(shop), [[], [80]])
+  },
+)
+
+t.test('the only replica waits for no port, and neither do replicas that have all ended', async (t) => {
   const shop = await startShop(t)
-  shop.cluster.namesContainers = true
-  await shop.deploy(web('v1'))
-  await shop.deploy(web('v2:listens-0'))
-  t.same(awaited(shop), [undefined, undefined])
-  await shop.deploy(web('v3:listens-0'))
-  t.same(awaited(shop), [[], []])
+  const { cluster } = shop
+  await shop.deploy(web('v0'))
+  const { id } = shop.service('web')
+  await cluster.setImage(id, 'v1:listens-80:start-3000')
+  await cluster.untilUpdate(id, 'completed')
+  await cluster.kill(running(shop)[0]!)
+  await shop.pass(1_000)
+  t.same(
+    cluster
+      .tasks(id)
+      .filter(isStarting)
+      .map(({ awaitedPorts }) => awaitedPorts),
+    [[80]],
+  )
+  await cluster.kill(running(shop)[0]!)
+  await cluster.untilRunning(id, 2)
+  t.same(awaited(shop)[0], [], 'the first one had begun to wait')
+  await cluster.scale(id, 1)
+  await cluster.setImage(id, 'v2:listens-80')
+  await cluster.untilUpdate(id, 'completed')
+  t.same(awaited(shop), [[]])
 })
 
 t.test('a port that the spec moves is awaited at its new number', async (t) => {
@@ -76,48 +115,109 @@ t.test('a port that the spec moves is awaited at its new number', async (t) => {
   }
 })
 
-t.test(
-  'only the first slot waits for a port that has moved, users are warned, and a rollback does not wait',
-  async (t) => {
-    const shop = await startShop(t)
-    await shop.deploy(web('v1:listens-80'))
-    const warning = 'not listening on port 80, but the task gets traffic after a timeout: it listens on port 8080'
-    t.match(await shop.deploy(web('v2:listens-8080')), { state: 'live', steps: [{ reason: warning }] })
-    t.same(awaited(shop).map(String).sort(), ['80', '8080'])
-    t.match(taskJson(running(shop).find(({ status }) => status.missedPorts)!).Status, {
-      Err: warning,
-      Warning: warning,
-    })
-    t.match(whyTraffic(shop.cluster.store, running(shop)), [warning])
-    await shop.rollBack()
-    t.same(awaited(shop), [[80], [80]])
-  },
-)
+t.test('only the first slot waits for a port that has moved, and users are warned', async (t) => {
+  const shop = await startShop(t)
+  await shop.deploy(web('v1:listens-80'))
+  const warning = 'the task does not listen on port 80, only on port 8080'
+  t.match(await shop.deploy(web('v2:listens-8080')), { state: 'live', steps: [{ reason: warning }] })
+  t.same(awaited(shop).map(String).sort(), ['80', '8080'])
+  t.match(taskJson(running(shop).find(({ status }) => status.missedPorts)!).Status, {
+    Err: warning,
+    Warning: warning,
+  })
+  t.match(whyTraffic(shop.cluster.store, running(shop)), [warning])
+})
 
-t.test('a published port on which no task listens is critical, and the advice is the rollback', async (t) => {
+t.test('an update waits for a task that lacks its published port, says so, and fails after ten minutes', async (t) => {
   const shop = await startShop(t)
   const { cluster } = shop
-  await shop.deploy(web('v1:listens-80', { EndpointSpec: { Ports: [{ TargetPort: 80, PublishedPort: 8000 }] } }))
+  await shop.deploy(web('v1:listens-80', PUBLISHED))
   const { id } = shop.service('web')
-  await cluster.setImage(id, 'v2:listens-0')
-  await cluster.until(() => problemsOf(cluster).length > 0, 'the first task that does not listen', 60_000)
-  t.match(problemsOf(cluster), [{ Severity: 'warning', Kind: 'service-stuck' }])
-  await cluster.untilUpdate(id, 'completed')
-  t.match(problemsOf(cluster), [
-    {
-      Severity: 'critical',
-      Summary: 'web has no task that listens on its published port',
-      Command: 'swarmctl service rollback web',
-    },
-  ])
-  const facts = { nowMs: cluster.clock.wallMs(), hasLeader: true, reachability: () => 'reachable' as const }
-  t.same(atOnce(clusterStatus(cluster.store, facts)).Services, { Whole: 0, Total: 1 })
+  await cluster.setImage(id, 'v2:listens-8080')
+  await shop.pass(5 * MINUTE_MS)
+  cluster.elect()
+  await shop.pass(4 * MINUTE_MS)
+  const lack = 'does not listen on port 80, only on port 8080'
+  t.match(shop.service('web').updateStatus, {
+    State: 'updating',
+    Message: new RegExp(`holds: the new task of .* ${lack}`),
+  })
+  t.match(
+    problemsOf(cluster)
+      .map(({ Cause }) => Cause)
+      .join(),
+    lack,
+  )
+  t.match(whyTraffic(cluster.store, cluster.tasks(id)).join(), `gets no traffic: the task ${lack}`)
+  await cluster.untilUpdate(id, 'paused')
+  t.match(shop.service('web').updateStatus?.Message, lack)
+  t.same(running(shop).map(imageOf), ['v1:listens-80'])
   await cluster.rollBack(id)
   await cluster.untilUpdate(id, 'rollback_completed')
   t.same(problemsOf(cluster), [])
-  await cluster.setImage(id, 'v3:listens-8080')
+})
+
+t.test(
+  'a published port on which no task listens is critical, also after a restart, and the advice is the rollback',
+  async (t) => {
+    const shop = await startShop(t)
+    const { cluster } = shop
+    await shop.deploy(web('v1:listens-80', { ...PUBLISHED, Mode: { Replicated: { Replicas: 1 } } }))
+    const { id } = shop.service('web')
+    await cluster.setImage(id, 'v2:listens-0')
+    await shop.pass(2 * MINUTE_MS)
+    await cluster.kill(running(shop)[0]!)
+    await shop.pass(2 * MINUTE_MS)
+    t.equal(shop.service('web').updateStatus?.State, 'updating')
+    t.match(problemsOf(cluster), [
+      {
+        Severity: 'critical',
+        Summary: 'web has no task that listens on its published port',
+        Command: 'swarmctl service rollback web',
+      },
+    ])
+    const facts = { nowMs: cluster.clock.wallMs(), hasLeader: true, reachability: () => 'reachable' as const }
+    t.same(atOnce(clusterStatus(cluster.store, facts)).Services, { Whole: 0, Total: 1 })
+  },
+)
+
+t.test('the failure action continue, and a cluster with an older manager, wait for no published port', async (t) => {
+  for (const isOld of [false, true]) {
+    const cluster = await SmallCluster.start(isOld ? { cluster: { featureLevel: LEVELS.listeningPorts } } : {})
+    const EndpointSpec = { Ports: [{ TargetPort: 80, PublishMode: 'host' as const }] }
+    const UpdateConfig = { Parallelism: 1, FailureAction: isOld ? ('pause' as const) : ('continue' as const) }
+    await cluster.create('web', replicatedSpec(2, { image: 'listens-80', EndpointSpec, UpdateConfig }))
+    await cluster.untilRunning('web', 2)
+    await cluster.setImage('web', 'listens-0')
+    await t.resolves(cluster.untilUpdate('web', 'completed'))
+    await cluster.stop()
+  }
+})
+
+t.test('if only the active replica listens, an update waits only while none does', async (t) => {
+  const shop = await startShop(t)
+  const { cluster } = shop
+  await shop.deploy(web('v1:listens-0', PUBLISHED))
+  const { id } = shop.service('web')
+  await opens(shop, running(shop)[1]!, [80])
+  await cluster.setImage(id, 'v2:listens-0')
+  await cluster.untilRunning(id, 2, 'v2:listens-0')
+  await shop.pass(MINUTE_MS)
+  t.match(shop.service('web').updateStatus, { State: 'updating', Message: /does not listen on port 80/ })
+  await opens(shop, running(shop)[0]!, [80])
   await cluster.untilUpdate(id, 'completed')
-  t.match(problemsOf(cluster), [{ Severity: 'critical' }], 'also if only the first task has waited for the port')
+})
+
+t.test('the corrected port of a route ends the wait of a task that keeps running', async (t) => {
+  const shop = await startShop(t)
+  const { cluster } = shop
+  await shop.deploy(web('v1:listens-80', routed(80)))
+  await shop.submit(web('v2:listens-80', routed(81)))
+  await shop.pass(MINUTE_MS)
+  const { id, updateStatus } = shop.service('web')
+  t.match(updateStatus?.Message, 'does not listen on port 81, only on port 80')
+  await cluster.update(id, (spec) => ({ ...spec, Labels: { ...spec.Labels, ...routed(80).Labels } }))
+  await cluster.untilRunning(id, 2, 'v2:listens-80')
 })
 
 t.test('a change of the readiness label replaces the tasks, because workers read it from them', async (t) => {
@@ -147,11 +247,23 @@ t.test('a release whose image has moved or closed the port of its route fails', 
   for (const image of ['listens-8080', 'listens-0']) {
     const shop = await startShop(t)
     await shop.deploy(web('listens-80', routed(80)))
-    const failed = await shop.deploy(web(image, routed(80)), ROLLS_BACK)
-    t.match(failed, { state: 'failed', steps: [{ reason: /no task listens on port 80/ }] })
+    await shop.submit(web(image, routed(80)), ROLLS_BACK)
+    await shop.pass(10 * MINUTE_MS)
+    const failed = await shop.untilRelease(2)
+    t.match(failed, { state: 'failed', steps: [{ reason: /does not listen on port 80/ }] })
     t.equal((await shop.untilRelease(3)).state, 'live')
     t.same(running(shop).map(imageOf), ['listens-80', 'listens-80'])
   }
+})
+
+t.test('a release gives the only replica minutes to open the port of its route', async (t) => {
+  const shop = await startShop(t)
+  const single = { ...routed(80), Mode: { Replicated: { Replicas: 1 } } }
+  await shop.deploy(web('v1:listens-80', single))
+  await shop.submit(web('v2:listens-9090', single), ROLLS_BACK)
+  await shop.pass(5 * MINUTE_MS)
+  await opens(shop, running(shop)[0]!, [80, 9090])
+  t.equal((await shop.untilRelease(2)).state, 'live')
 })
 
 t.test('a route that did not answer before, or whose tasks tell no ports, fails no release', async (t) => {
@@ -230,15 +342,4 @@ t.test('a leader that steps down during a release stops counting its answers', a
   stop.abort()
   await clock.wait(watching, 1_000, 'the end of the watch')
   t.equal(answerTallies(store).size, 0)
-})
-
-t.test('a task that never listens is a problem, and its restart waits for the published port again', async (t) => {
-  const shop = await startShop(t)
-  const published = { EndpointSpec: { Ports: [{ TargetPort: 80, PublishedPort: 8000 }] } }
-  await shop.deploy(web('v1:listens-80', published))
-  await shop.deploy(web('v2:listens-0', published))
-  t.match(problemsOf(shop.cluster), [{ Kind: 'service-stuck', Cause: /^not listening on port 80/ }])
-  await shop.cluster.kill(running(shop)[0]!)
-  await shop.pass(90_000)
-  t.same(awaited(shop), [[80], [80]])
 })

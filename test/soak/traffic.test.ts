@@ -18,6 +18,8 @@ interface Shop {
   readonly routePort?: number
   readonly status?: number
   readonly version: string
+  /** the update's progress deadline */
+  readonly deadline?: string
 }
 
 /** It has a random port and one on loopback from its start. */
@@ -30,7 +32,7 @@ const SERVER = `
   setTimeout(() => server().listen(port), delay * 1000)
 `
 
-function deploy({ listensAfterS = 0, port = 8080, routePort = 8080, status = 200, version }: Shop) {
+function deploy({ listensAfterS = 0, port = 8080, routePort = 8080, status = 200, version, deadline }: Shop) {
   const service = {
     image: 'hello:1',
     entrypoint: ['node', '-e', SERVER, ...[listensAfterS, port, status].map(String)],
@@ -39,7 +41,11 @@ function deploy({ listensAfterS = 0, port = 8080, routePort = 8080, status = 200
     deploy: {
       replicas: 2,
       update_config: { order: 'start-first', monitor: '8s' },
-      labels: { 'io.swarmctl.http': `http://shop.test:${routePort}`, 'io.swarmctl.update.max-5xx-increase': '0.05' },
+      labels: {
+        'io.swarmctl.http': `http://shop.test:${routePort}`,
+        'io.swarmctl.update.max-5xx-increase': '0.05',
+        ...(deadline && { 'io.swarmctl.update.progress-deadline': deadline }),
+      },
     },
   }
   const file = web.file('shop.json', JSON.stringify({ services: { web: service } }))
@@ -86,6 +92,12 @@ t.test('a route with a wrong port fails its release, which is rolled back', asyn
   await web.until(200, 'http://shop.test')
 })
 
+t.test('a version that listens on another port than its route loses no request, and is rolled back', async (t) => {
+  const [result, statuses] = await underLoad(deploy({ version: '4', port: 8081, deadline: '40s' }))
+  t.match(result, { code: 1, stderr: /does not listen on port 8080, only on ports 8081, \d+.*has returned/s })
+  t.same(statuses, ['200'])
+})
+
 t.test('new tasks that answer with 500 fail their release, which is rolled back', async (t) => {
   const [result] = await underLoad(deploy({ version: '4', status: 500 }))
   t.match(result, { code: 1, stderr: /requests to new tasks got 5xx, and 0 of \d+ to old ones.*has returned/s })
@@ -95,13 +107,28 @@ t.test('new tasks that answer with 500 fail their release, which is rolled back'
 t.test('a program that moves its port is updated with a warning', async (t) => {
   const command = (port: number) => `exec httpd -f -p ${port}`
   const flags = ['-q', '--no-resolve-image', '--init', '--update-monitor=5s']
-  await web.swarmctl('service', 'create', ...flags, '--name=moves', 'busybox', 'sh', '-c', command(80))
+  await web.swarmctl('service', 'create', ...flags, '--name=moves', '--replicas=2', 'busybox', 'sh', '-c', command(80))
   const update = ['service', 'update', ...flags, '--args', `sh -c '${command(81)}'`, 'moves']
-  const warning = 'not listening on port 80, but the task gets traffic after a timeout: it listens on port 81'
+  const warning = 'the task does not listen on port 80, only on port 81'
   t.match(await one.swarmctl(['-H', `unix://${one.paths.swarmdSocket}`, ...update]), { code: 0, stderr: warning })
   t.match(await web.swarmctl('service', 'ps', '--no-trunc', 'moves'), warning)
   t.match(await web.swarmctl('why', 'moves'), warning)
   await web.swarmctl('service', 'rm', 'moves')
+})
+
+t.test('a healthy version that listens only on loopback fails its update, and the other replica serves', async (t) => {
+  const check = ['--health-cmd=wget -qO- http://127.0.0.1/', '--health-interval=1s']
+  const flags = ['-q', '--no-resolve-image', '--init', '--label=io.swarmctl.update.progress-deadline=40s', '-p=8091:80']
+  const server = ['busybox', 'sh', '-c', 'echo hi >/tmp/index.html; exec httpd -f -p $AT:80 -h /tmp']
+  await web.swarmctl('service', 'create', ...flags, ...check, '--replicas=2', '-e=AT=0.0.0.0', '--name=deaf', ...server)
+  const update = ['service', 'update', '-q', '--no-resolve-image', '--env-add=AT=127.0.0.1', 'deaf']
+  t.match(await one.swarmctl(['-H', `unix://${one.paths.swarmdSocket}`, ...update]), {
+    code: 1,
+    stderr: 'does not listen on port 80, or only on its loopback address',
+  })
+  const { stdout } = await lab.client(['curl', '-s', '-m', '2', `http://${one.address}:8091/?[1-6]`])
+  t.equal(stdout.match(/hi/g)?.length, 6)
+  await web.swarmctl('service', 'rm', 'deaf')
 })
 
 t.test('a task whose readiness check fails leaves its published port, and returns', async (t) => {

@@ -13,14 +13,14 @@ const SERVER = `
   Promise.all(['0.0.0.0', undefined, '127.0.0.1', '127.0.0.11'].map(open)).then((ports) => console.log(JSON.stringify(ports)))
   process.stdin.resume().on('end', () => process.exit())`
 
-t.test('only the listeners of a container’s own processes count, and none on loopback', async (t) => {
+t.test('only the listeners of a container’s own processes count, and those on loopback are told apart', async (t) => {
   const stranger = createServer().listen(0)
   t.teardown(() => stranger.close())
   const shell = spawn('sh', ['-c', '"$0" -e "$1"; true', process.execPath, SERVER])
   const [line] = await once(shell.stdout, 'data')
   const reachable = (JSON.parse(String(line)) as number[]).slice(0, 2).sort((a, b) => a - b)
   const container = { pid: shell.pid!, containerId: '' }
-  t.same(await listeningPorts(container), reachable)
+  t.same(await listeningPorts(container), { ports: reachable, isOnLoopback: true })
   t.equal(await listeningPorts({ ...container, containerId: 'another' }), undefined, 'its pid was used again')
   shell.stdin.end()
   await once(shell, 'exit')
@@ -40,7 +40,25 @@ t.test('a table is not read while the kernel counts no socket in it', async (t) 
   const self = { ns: { net: t.fixture('symlink', 'host') } }
   const proc = t.testdir({ self, 1: task(0, 0), 2: task(1, 0), 3: task(0, 10), 4: task(1, 1), 5: task(1, undefined) })
   const found = await Promise.all([1, 2, 3, 4, 5].map((pid) => listeningPorts({ pid, containerId: '' }, proc)))
-  t.same(found, [[], [80], [81], [80, 81], [80]])
+  t.same(
+    found.map((one) => one?.ports),
+    [[], [80], [81], [80, 81], [80]],
+  )
   const counts = [1, 2, 3, 4, 5, 6].map((pid) => socketCount({ pid }, proc))
   t.same(counts, [0, 1, 10, 2, 1, undefined])
+})
+
+t.test('the name server in every container is not the program', async (t) => {
+  const task = (address: string) => ({
+    cgroup: '',
+    ns: { net: t.fixture('symlink', 'task') },
+    net: { tcp: `sl\n0: ${address}:0050 00000000:0000 0A 0 0 0 0 0 1\n`, sockstat: 'TCP: inuse 1\n' },
+  })
+  const proc = t.testdir({
+    self: { ns: { net: t.fixture('symlink', 'host') } },
+    1: task('0B00007F'),
+    2: task('0100007F'),
+  })
+  t.same(await listeningPorts({ pid: 1, containerId: '' }, proc), { ports: [], isOnLoopback: false })
+  t.same(await listeningPorts({ pid: 2, containerId: '' }, proc), { ports: [], isOnLoopback: true })
 })

@@ -16,7 +16,7 @@ function watched() {
     socketCount: () => program.ports.length,
     listeningPorts: async () => {
       program.looks++
-      return program.ports
+      return { ports: program.ports, isOnLoopback: false }
     },
   }
   const [container, status] = [{} as ObservedContainer, { state: 'running' } as TaskStatus]

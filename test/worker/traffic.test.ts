@@ -1,4 +1,4 @@
-// When a worker lets a task have traffic: once it listens where its predecessor did, and with a readiness check only while that passes.
+// When a worker lets a task have traffic: once it listens where the other replicas do, and with a readiness check only while that passes.
 
 import t from 'tap'
 import type { Assigned } from '../../src/api/dispatcher.ts'
@@ -20,6 +20,9 @@ const successor = (over: Partial<Task> = {}): Task => ({
   awaitedPorts: [80],
   ...over,
 })
+const PUBLIC = { publicPorts: { ports: [80] } }
+/** stands for a listener on loopback */
+const LOOPBACK = 0
 const READINESS = { [SERVICE.healthCheck.label]: 'readiness' }
 
 function worker(task: Task, behaviour: Behaviour, featureLevel: number = LEVELS.listeningPorts) {
@@ -127,33 +130,68 @@ t.test('a task from before an upgrade reports its ports to the first leader that
   await next.stop()
 })
 
+t.test('the wait ends when the leader says that no other replica serves', async (t) => {
+  const { clock, status, stop, m1 } = worker(successor(), { ports: [7000] })
+  await clock.advance(5_000)
+  t.equal(status().state, 'starting')
+  m1.assign([assigned(successor({ awaitedPorts: [] }))])
+  await clock.advance(400)
+  t.match(status(), { state: 'running', listeningPorts: [7000], missedPorts: undefined })
+  await stop()
+})
+
+t.test('a task that lacks its public port says so, and runs only when it listens', async (t) => {
+  const { clock, status, stop } = worker(successor(PUBLIC), { listensAfterMs: 300_000 })
+  await clock.advance(9_000)
+  t.match(status(), { state: 'starting', listeningPorts: undefined })
+  await clock.advance(290_000)
+  t.same([status().state, status().listeningPorts], ['starting', []])
+  await clock.advance(3_500)
+  t.match(status(), { state: 'running', listeningPorts: [80], missedPorts: undefined })
+  await stop()
+})
+
+t.test('the only replica runs at once, warns after a minute, and soon tells that it listens', async (t) => {
+  const { clock, status, stop } = worker(successor({ ...PUBLIC, awaitedPorts: [] }), { listensAfterMs: 300_000 })
+  await clock.advance(200)
+  t.match(status(), { state: 'running', missedPorts: undefined })
+  await clock.advance(65_000)
+  t.same(status().missedPorts, [80])
+  await clock.advance(238_000)
+  t.match(status(), { listeningPorts: [80], missedPorts: undefined })
+  await stop()
+})
+
 t.test('how long a task waits for ports that it does not open', (t) => {
-  const published = (TargetPort: number) => ({
-    endpoint: { spec: { Ports: [{ TargetPort }] }, ports: [], virtualIps: [] },
-  })
   const outcome = (task: Task, ports: readonly number[], container: Partial<ObservedContainer> = {}): string => {
-    for (let ms = 0; ; ms += 1_000) {
-      const listening = { ports, ageMs: ms, steadyMs: ms }
-      const wait = listenWait(task, { health: 'none', ...container } as ObservedContainer, listening)
+    const listeners = { ports: ports.filter((port) => port !== LOOPBACK), isOnLoopback: ports.includes(LOOPBACK) }
+    for (let ms = 0; ms < 1e6; ms += 1_000) {
+      const wait = listenWait(task, { health: 'none', ...container } as ObservedContainer, listeners, ms)
+      if (wait.kind === 'closed') return 'closed'
       if (wait.kind === 'over') return `${ms / 1e3} s${wait.missed.map((port) => `, missed ${port}`).join('')}`
     }
+    return 'waits'
   }
   t.equal(outcome(successor(), [], { health: 'starting' }), '0 s', 'a health check decides by itself')
   t.equal(outcome(successor({ awaitedPorts: [80, 9090] }), [9090]), '60 s, missed 80', 'one of two')
-  t.equal(outcome(successor(), [8080]), '10 s, missed 80', 'another port')
-  t.equal(outcome(successor(), [8080], { exposedPorts: [8080] }), '0 s', 'another port that the image names')
-  t.equal(outcome(successor(published(80)), [8080], { exposedPorts: [8080] }), '60 s, missed 80', 'a published one')
-  t.equal(outcome(successor({ httpRole: 'backend' }), [9090]), '60 s, missed 80', 'one that a route may name')
-  t.equal(outcome(successor(), [41_000]), '60 s, missed 80', 'a random port is no sign of a move')
+  t.equal(outcome(successor(), [41_000]), '60 s, missed 80', 'a random port for a fixed one')
   t.equal(outcome(successor({ awaitedPorts: [80, 40_000] }), [80, 41_000]), '0 s', 'a random port for another')
-  t.equal(outcome(successor({ awaitedPorts: [80, 40_000] }), [80]), '10 s', 'a random port that is missing')
-  t.equal(outcome(successor({ awaitedPorts: [50_051], ...published(50_051) }), [41_000]), '60 s, missed 50051')
+  t.equal(outcome(successor({ awaitedPorts: [50_051] }), [41_000], { exposedPorts: [50_051] }), '60 s, missed 50051')
   const serviceLabels = { [SERVICE.progressDeadline.label]: '20s' }
   t.equal(outcome(successor({ serviceLabels }), []), '10 s, missed 80', 'half of the progress deadline')
-  const { awaitedPorts: _known, ...ofOlderNode } = successor()
-  t.equal(outcome(ofOlderNode, []), '0 s')
-  t.equal(outcome({ ...ofOlderNode, ...published(80) }, []), '10 s')
-  t.equal(outcome({ ...ofOlderNode, ...published(80) }, [80]), '0 s')
+
+  t.equal(outcome(successor(PUBLIC), []), 'closed')
+  t.equal(outcome(successor(PUBLIC), [LOOPBACK], { health: 'healthy' }), 'closed', 'a check of localhost passes')
+  t.equal(outcome(successor(PUBLIC), [], { health: 'starting' }), 'waits', 'a long start period is no failure')
+  t.equal(outcome(successor({ publicPorts: { ports: [80, 443] } }), [443]), '60 s, missed 80', 'one of them suffices')
+  const unnamed = successor({ publicPorts: { ports: [80], orExposed: true } })
+  t.equal(outcome(unnamed, [8080], { exposedPorts: [8080] }), '60 s, missed 80', 'the route follows the image')
+  t.equal(outcome(successor(PUBLIC), [8080], { exposedPorts: [8080] }), 'closed', 'a named port does not')
+  const beside = successor({ publicPorts: { ports: [80], mayAwaitLock: true } })
+  t.equal(outcome(beside, []), '60 s, missed 80', 'it may wait for the lock of its predecessor')
+  t.equal(outcome(beside, [], { health: 'healthy' }), '0 s')
+  t.equal(outcome(beside, [LOOPBACK]), 'closed')
+  t.equal(outcome(beside, [8080]), 'closed')
   t.end()
 })
 

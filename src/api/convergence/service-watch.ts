@@ -159,10 +159,11 @@ export class ServiceWatch {
     // The managers pause an update if a task ends early. The pause is no failure if every slot has completed its work.
     const isWorkDone = step.converged && step.slots.length > 0 && step.slots.every((slot) => isDone(service.Spec, slot))
     if (state === 'paused' && !isWorkDone) return end(`service update paused: ${message}`)
-    if (!step.converged) this.#convergedAtMs = undefined
+    const isThere = step.converged && !(isUpdating(service) && service.UpdateWaitsFor === 'port')
+    if (!isThere) this.#convergedAtMs = undefined
     const stage =
       this.#failed(service, step) ??
-      (step.converged ? this.#there(service, step, nowMs, wallMs) : this.#coming(reading, step, nowMs, wallMs))
+      (isThere ? this.#there(service, step, nowMs, wallMs) : this.#coming(reading, step, nowMs, wallMs))
     return { lines: step.lines, stage: this.#stalled(reading, stage, nowMs) ?? stage, isRollingBack }
   }
 

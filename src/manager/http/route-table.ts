@@ -25,7 +25,7 @@ import { isServing } from '../tasks/serving.ts'
 import { newest } from '../tasks/slots.ts'
 import { type GivenCertificate, givenCertificate, resolvedSteps, taskTrust, versionsOf } from './route-objects.ts'
 import { RoutePeers } from './route-peers.ts'
-import { routeClaim, routeReader } from './service-routes.ts'
+import { DEFAULT_PORT, portOfRoute, routeClaim, routeReader } from './service-routes.ts'
 
 export interface RouteEntry<Server = Peer> {
   readonly service: Service
@@ -51,9 +51,6 @@ export interface HostRoutes {
 }
 
 export type RouteTable = ReadonlyMap<string, HostRoutes>
-
-const DEFAULT_PORT = 80
-const HTTPS_PORT = 443
 
 /** Caches the route table of the store's latest index. Several controllers need it after each change, and deriving it blocks the leader. */
 const latest = new WeakMap<StoreView, { readonly index: number; readonly table: RouteTable }>()
@@ -135,14 +132,6 @@ function entryOf(
   if (route.port === undefined && ports.length > 1 && !ports.includes(port))
     problems.push(`the container has the ports ${ports.join(', ')}: name one of them in the route`)
   return { service, route, steps, port, tls, isActive: owner === service, given, problems }
-}
-
-/**
- * The container port to which the route leads: the one that it names, else the service's only port, else 80 or 443.
- * @param ports the container ports that the service publishes, or else those that its image exposes
- */
-export function portOfRoute({ port, options }: Route, ports: readonly number[]): number {
-  return port ?? (ports.length === 1 ? ports[0]! : options.protocol === 'https' ? HTTPS_PORT : DEFAULT_PORT)
 }
 
 /**

@@ -3,7 +3,7 @@
 import { hasFeature } from '../../api/feature-levels.ts'
 import { httpSettings } from '../../api/http/proxy-settings.ts'
 import { labelRoutes } from '../../api/http/route-labels.ts'
-import type { Service } from '../../api/objects.ts'
+import type { PublicPorts, Service } from '../../api/objects.ts'
 import { isFallback, type Route, type ServiceRoutes } from '../../api/routes/route.ts'
 import { HTTP_LABEL } from '../../api/settings/routes.ts'
 import type { Labels, ServiceSpec } from '../../api/spec.ts'
@@ -12,6 +12,9 @@ import { type Middleware, sharedMiddlewares } from '../../traefik/traefik-middle
 import type { StoreEvent, StoreView } from '../store/types.ts'
 
 export type RouteReader = (spec: ServiceSpec | undefined) => ServiceRoutes
+
+export const DEFAULT_PORT = 80
+const HTTPS_PORT = 443
 
 const NONE: ServiceRoutes = { routes: [], problems: [] }
 const UNREACHABLE: ServiceRoutes = {
@@ -106,7 +109,19 @@ function mayNameOthers(backends: readonly Service[]): boolean {
   return result
 }
 
-/** The container ports that the routes in these labels name. */
-export function routePorts(view: StoreView, Labels: Labels): readonly number[] {
-  return routeReader(view)({ Labels }).routes.flatMap(({ port }) => port ?? [])
+/**
+ * The container port to which the route leads: the one that it names, else the service's only port, else 80 or 443.
+ * @param ports the container ports that the service publishes, or else those that its image exposes
+ */
+export function portOfRoute({ port, options }: Route, ports: readonly number[]): number {
+  return port ?? (ports.length === 1 ? ports[0]! : options.protocol === 'https' ? HTTPS_PORT : DEFAULT_PORT)
+}
+
+/** The container ports to which the routes in these labels lead, if the service publishes these ports. */
+export function routePorts(view: StoreView, Labels: Labels, published: readonly number[]): PublicPorts {
+  const { routes } = routeReader(view)({ Labels })
+  const ports = routes.map((route) => portOfRoute(route, published))
+  return published.length === 0 && routes.some(({ port }) => port === undefined)
+    ? { ports, orExposed: true }
+    : { ports }
 }

@@ -1,25 +1,33 @@
-// Decides on which TCP ports a new task should listen before it gets traffic: those of the task that it replaces. The predecessor may be on
-// another node and may be removed soon, so the ports are stored in the new task.
+// Decides on which TCP ports a new task should listen. It gets no traffic until it listens where the serving replicas do, and its update
+// waits until it listens on a published or routed port. Both are guesses from what the other replicas do now. So a task waits only for what
+// another replica offers meanwhile, and no guess keeps a service down.
 
-import { targetPorts } from '../../api/listening.ts'
-import type { Service, Task, TaskOrigin } from '../../api/objects.ts'
-import { compareTaskStates, type EndpointSpec, type Labels } from '../../api/spec.ts'
+import { isDeepStrictEqual } from 'node:util'
+import { hasFeature } from '../../api/feature-levels.ts'
+import { closedPorts, isClosed, targetPorts } from '../../api/listening.ts'
+import type { PublicPorts, Service, Task, TaskOrigin } from '../../api/objects.ts'
+import type { EndpointSpec, Labels } from '../../api/spec.ts'
 import { specsEqual } from '../../api/spec-equality.ts'
-import { groupBy } from '../../lib/collections/group-by.ts'
 import type { StoreView } from '../store/types.ts'
-import { isJob } from '../tasks/service-settings.ts'
-import { isRunning, newest, slotKey } from '../tasks/slots.ts'
+import { currentUpdateSettings, isJob } from '../tasks/service-settings.ts'
+import { isServing } from '../tasks/serving.ts'
+import { isDown, isRunning } from '../tasks/slots.ts'
+import { DirtyTasks } from '../tasks/task-dirty.ts'
+import { startsFirst } from '../tasks/update-run.ts'
 import type { ServiceTies } from './service-ties.ts'
 
-/**
- * Tasks whose listening ports are known, to serve as models for a new task. The tasks in `moved` and `bySlot` have the service's current
- * container spec.
- */
-interface Listeners {
-  readonly running: Task | undefined
-  /** a task that listens, but not on its predecessor's ports */
-  readonly moved: Task | undefined
-  readonly bySlot: ReadonlyMap<string, Task | undefined>
+export type ExpectedPorts = Pick<Task, 'awaitedPorts' | 'publicPorts'>
+
+/** What the serving replicas show about the service's program. */
+interface Survey {
+  /** the ports on which all of them listen */
+  readonly common: readonly number[]
+  /** those that listen on a published or routed port */
+  readonly open: readonly Task[]
+  /** whether they all do; in some services only the active replica listens */
+  readonly areAllOpen: boolean
+  /** whether an update has yet to replace one that does */
+  readonly hasOldOpen: boolean
 }
 
 /** Create one instance per service and reconciliation, because it caches what it reads about the service's tasks. */
@@ -27,82 +35,112 @@ export class AwaitedPorts {
   readonly #view: StoreView
   readonly #service: Service
   readonly #routePorts: ServiceTies['routePorts']
-  readonly #sameByVersion = new Map<number, boolean>()
-  #listeners: Listeners | undefined
+  readonly #dirty: DirtyTasks
+  readonly #byVersion = new Map<number, { readonly isSameProgram: boolean; readonly named: PublicPorts }>()
+  #surveyed: Survey | undefined
+  #current: PublicPorts | undefined
 
   constructor(view: StoreView, service: Service, { routePorts }: ServiceTies) {
     this.#view = view
     this.#service = service
     this.#routePorts = routePorts
+    this.#dirty = new DirtyTasks(service)
   }
 
-  /** The `awaitedPorts` of a new task. The field is left out if the predecessor's worker is too old to report listening ports. */
-  of({ predecessorId }: TaskOrigin): Pick<Task, 'awaitedPorts'> {
+  /** The ports of a task that is created now, or whose turn has come. */
+  of({ predecessorId = '' }: TaskOrigin): ExpectedPorts {
     const { spec, httpRole } = this.#service
     if (isJob(spec) || httpRole === 'proxy') return {}
-    const model = this.#modelFor(this.#view.get('task', predecessorId ?? ''))
-    const ports = model && portsOf(model)
-    return ports ? { awaitedPorts: this.#followingSpec(model, ports) } : {}
+    const { common, open, areAllOpen, hasOldOpen } = this.#survey()
+    const predecessor = this.#view.get('task', predecessorId)
+    const wouldClose = hasOldOpen && (areAllOpen || open.some(({ id }) => id === predecessorId))
+    // A restart must not make a version look good that has never opened its port.
+    const isRepeated = predecessor !== undefined && isClosed(predecessor) && !this.#isOld(predecessor)
+    const publicPorts = wouldClose || isRepeated ? this.#required() : undefined
+    return { awaitedPorts: common, ...(publicPorts && { publicPorts }) }
   }
 
-  /** The task whose ports best predict where the new task will listen. */
-  #modelFor(predecessor: Task | undefined): Task | undefined {
-    const { running, moved, bySlot } = this.#survey()
-    // An added replica has no predecessor, but must not get traffic too early either.
-    if (!predecessor) return running
-    if (this.#hasSameProgram(predecessor)) return predecessor
-    // The predecessor runs another program, so prefer a task with the current container spec: an earlier task of this slot, which exists
-    // after a rollback, or else a task of any slot that turned out to listen on other ports than expected.
-    return bySlot.get(slotKey(predecessor)) ?? moved ?? predecessor
+  /** The ports of a task that still lacks them, if it should expect less by now; otherwise undefined. */
+  revised(task: Task): ExpectedPorts | undefined {
+    const { awaitedPorts = [], publicPorts } = task
+    const waits = isRunning(task) ? isClosed(task) : awaitedPorts.length > 0 || publicPorts !== undefined
+    if (!waits) return undefined
+    const { common, open } = this.#survey()
+    const awaited = awaitedPorts.filter((port) => common.includes(port))
+    const isStandby = awaited.length === 0 && open.length > 0
+    // The user may have corrected the port of a route, which replaces no task.
+    const required = !publicPorts || isStandby ? undefined : this.#isOld(task) ? publicPorts : this.#required()
+    const isSame = awaited.length === awaitedPorts.length && isDeepStrictEqual(required, publicPorts)
+    return isSame ? undefined : { awaitedPorts: awaited, ...(required && { publicPorts: required }) }
   }
 
-  #survey(): Listeners {
-    if (this.#listeners) return this.#listeners
-    const all = this.#view.tasksOfService(this.#service.id).filter(({ status }) => status.listeningPorts?.length)
-    const same = all.filter((task) => this.#hasSameProgram(task))
-    this.#listeners = {
-      running: newest(same.filter(isRunning)) ?? newest(all.filter(isRunning)),
-      moved: same.find(({ status }) => status.missedPorts),
-      bySlot: new Map([...groupBy(same, slotKey)].map(([key, tasks]) => [key, newest(tasks)])),
+  #required(): PublicPorts | undefined {
+    const named = this.#namedNow()
+    const goesOn = currentUpdateSettings(this.#service).failureAction === 'continue'
+    if (named.ports.length === 0 || goesOn || !hasFeature(this.#view.cluster(), 'publicPorts')) return undefined
+    return startsFirst(this.#view, this.#service) ? { ...named, mayAwaitLock: true } : named
+  }
+
+  #survey(): Survey {
+    if (this.#surveyed) return this.#surveyed
+    const models = this.#view.tasksOfService(this.#service.id).filter((task) => this.#isModel(task))
+    const same = models.filter((task) => this.#versionOf(task).isSameProgram)
+    const [first = [], ...others] = (same.length > 0 ? same : models).map((task) => this.#followingSpec(task))
+    const open = models.filter((task) => this.#isOpen(task))
+    this.#surveyed = {
+      common: first.filter((port) => others.every((ports) => ports.includes(port))),
+      open,
+      areAllOpen: open.length === models.length,
+      hasOldOpen: open.some((task) => this.#isOld(task)),
     }
-    return this.#listeners
+    return this.#surveyed
   }
 
-  #hasSameProgram({ spec, specVersion }: Task): boolean {
-    const isSame =
-      this.#sameByVersion.get(specVersion) ??
-      specsEqual(spec.ContainerSpec, this.#service.spec.TaskTemplate?.ContainerSpec)
-    this.#sameByVersion.set(specVersion, isSame)
-    return isSame
+  /** Whether the task answers clients, as far as its ports tell. One that is still expected to listen shows nothing about the program. */
+  #isModel(task: Task): boolean {
+    const { listeningPorts, missedPorts } = task.status
+    const isLate = isClosed(task) || (missedPorts !== undefined && listeningPorts?.length === 0)
+    return isServing(task) && !isLate && !isDown(this.#view.get('node', task.nodeId))
   }
 
-  /**
-   * Adapts the model task's ports to the new spec: if that spec publishes or routes another port in place of one of them, the new port is
-   * expected.
-   */
-  #followingSpec(model: Task, ports: readonly number[]): readonly number[] {
-    const { spec, specVersion } = this.#service
-    if (model.specVersion === specVersion) return ports
-    const before = this.#namedPorts(model.endpoint?.spec, model.serviceLabels)
-    const now = this.#namedPorts(spec.EndpointSpec, spec.Labels)
+  /** A task keeps the labels that it was created with, so its route may be in those or in the present ones. */
+  #isOpen(task: Task): boolean {
+    const { status } = task
+    const listensOn = (named: PublicPorts): boolean => named.ports.length > 0 && closedPorts(named, status).length === 0
+    return status.listeningPorts !== undefined && [this.#versionOf(task).named, this.#namedNow()].some(listensOn)
+  }
+
+  #isOld(task: Task): boolean {
+    return this.#dirty.has(task, this.#view.get('node', task.nodeId))
+  }
+
+  /** The ports of the model. If the new spec publishes or routes another port in place of one of them, the new port is expected. */
+  #followingSpec(model: Task): readonly number[] {
+    // A worker of 0.3.0 reports no ports.
+    const ports = model.status.listeningPorts ?? targetPorts(model.endpoint?.spec)
+    const [before, now] = [this.#versionOf(model).named.ports, this.#namedNow().ports]
     const added = now.filter((port) => !before.includes(port))
     const kept = ports.filter((port) => now.includes(port) || !before.includes(port))
     return added.length > 0 && kept.length < ports.length ? [...new Set([...kept, ...added])] : ports
   }
 
-  #namedPorts(endpoint: EndpointSpec | undefined, labels: Labels = {}): readonly number[] {
-    const routed = this.#service.httpRole ? this.#routePorts(this.#view, labels) : []
-    return [...targetPorts(endpoint), ...routed]
+  #versionOf({ spec, specVersion, endpoint, serviceLabels }: Task) {
+    const known = this.#byVersion.get(specVersion) ?? {
+      isSameProgram: specsEqual(spec.ContainerSpec, this.#service.spec.TaskTemplate?.ContainerSpec),
+      named: this.#named(endpoint?.spec, serviceLabels),
+    }
+    this.#byVersion.set(specVersion, known)
+    return known
   }
-}
 
-/**
- * The ports that the task's successor should wait for. A task that never counted as running passes on the ports that it waited for. A task
- * that ran but never listened passes on only the published ones among the ports that it waited for.
- */
-function portsOf({ status, awaitedPorts, endpoint }: Task): readonly number[] | undefined {
-  const { state, listeningPorts, container } = status
-  if (listeningPorts?.length === 0) return targetPorts(endpoint?.spec).filter((port) => awaitedPorts?.includes(port))
-  const hasStarted = compareTaskStates(state, 'running') >= 0 && container !== undefined
-  return listeningPorts ?? awaitedPorts ?? (hasStarted ? undefined : [])
+  #namedNow(): PublicPorts {
+    this.#current ??= this.#named(this.#service.spec.EndpointSpec, this.#service.spec.Labels)
+    return this.#current
+  }
+
+  #named(endpoint: EndpointSpec | undefined, labels: Labels = {}): PublicPorts {
+    const published = targetPorts(endpoint)
+    const routed = this.#service.httpRole ? this.#routePorts(this.#view, labels, published) : { ports: [] }
+    return { ...routed, ports: [...new Set([...published, ...routed.ports])] }
+  }
 }

@@ -49,7 +49,7 @@ export function handOver(plan: ServicePlan, old: readonly Task[], successor: Tas
   const stops = old.flatMap((task) => plan.stop(task, 'shutdown'))
   if (!isBeforeTurn(successor)) return stops
   // Choose again on which ports the successor must listen: new tasks of other slots may show by now that the new version uses other ones.
-  return [...stops, plan.update(successor, { turnAt: formatTime(plan.nowMs), ...plan.portsFor(successor) })]
+  return [...stops, plan.update(plan.withPorts(successor), { turnAt: formatTime(plan.nowMs) })]
 }
 
 /** Stops a task that its slot does not need. If the task is a successor that never got to start, it is removed, and not kept as history. */

@@ -119,6 +119,7 @@ export class ServiceController implements Controller {
     else if (service.oneOff) reconcileOneOff(plan, service.oneOff, tasks)
     else if (service.jobStatus?.isIdle) reconcileIdleJob(plan, tasks)
     else RECONCILERS[serviceKind(service.spec)](plan, tasks)
+    plan.revisePorts(tasks)
     return plan.decision()
   }
 
@@ -165,17 +166,19 @@ function* taskConcerns(old: Task | undefined, next: Task | undefined, view: Stor
   }
   const { serviceId } = next
   if (next.nodeId !== (old?.nodeId ?? '') && isInvalidNode(view.get('node', next.nodeId))) yield serviceId
-  else if (old && (isBeforeTurn(next) ? old.status !== next.status : hasNews(old, next))) yield serviceId
+  else if (old && (isBeforeTurn(next) ? old.status !== next.status : hasNews(old, next, view))) yield serviceId
   else if (!old || next.status.state === old.status.state || compareTaskStates(next.status.state, 'running') < 0) return
   else if (hasEnded(next) || next.failures || next.turnAt || isReplacement(next, view)) yield serviceId
 }
 
 /**
- * Whether a running task has reported something that an update may be waiting for: a change of its readiness, or the result of prefetching
- * its successor's image.
+ * Whether a task has reported something that an update may be waiting for: a change of its readiness or its ports, or the result of
+ * prefetching its successor's image.
  */
-function hasNews({ status: old }: Task, { status: next }: Task): boolean {
-  return old.isNotReady !== next.isNotReady || !isDeepStrictEqual(old.nextImage, next.nextImage)
+function hasNews({ status: old }: Task, { status: next, serviceId }: Task, view: StoreView): boolean {
+  if (old.isNotReady !== next.isNotReady || !isDeepStrictEqual(old.nextImage, next.nextImage)) return true
+  const isUpdated = view.get('service', serviceId)?.updateStatus !== undefined
+  return isUpdated && old.state === next.state && !isDeepStrictEqual(old.listeningPorts, next.listeningPorts)
 }
 
 /** Whether an update or another task in the same slot waits until this task runs. */

@@ -1,6 +1,7 @@
 // Collects the changes of one pass over a service. A pass writes each task and the service at most once; further changes wait for the next
 // pass, which follows as soon as these changes are applied.
 
+import { isBeforeTurn } from '../../api/convergence/slot-task.ts'
 import { hasFeature } from '../../api/feature-levels.ts'
 import { type NextImageState, nextImageOn } from '../../api/images/next-image.ts'
 import type { Cluster, Node, Service, Task } from '../../api/objects.ts'
@@ -19,10 +20,10 @@ import { isMigration, isRunningMigration, isToBeRepeated } from '../tasks/migrat
 import { joinersOf } from '../tasks/pods.ts'
 import { shouldRestart } from '../tasks/restart-policy.ts'
 import { isJob } from '../tasks/service-settings.ts'
-import { isDown, isInvalidNode, isLive, isRunning } from '../tasks/slots.ts'
+import { hasEnded, isDown, isInvalidNode, isLive, isRunning } from '../tasks/slots.ts'
 import { DirtyTasks } from '../tasks/task-dirty.ts'
 import { isPaused, startsFirst } from '../tasks/update-run.ts'
-import { AwaitedPorts } from './awaited-ports.ts'
+import { AwaitedPorts, type ExpectedPorts } from './awaited-ports.ts'
 import { asOfTask, isRepeatable } from './kept-version.ts'
 import { type NewTask, newTask } from './new-task.ts'
 import type { ServiceTies, VolumeTies } from './service-ties.ts'
@@ -241,16 +242,29 @@ export class ServicePlan {
     const service = kept ?? this.service
     const task = newTask(service, this.#cluster, { id: this.newId(), index: this.#view.index, ...request }, this.nowMs)
     const object: Task = kept ? { ...task, endpoint: kept.endpoint, hasKeptVersion: true } : task
-    return { kind: 'create', object: withRejections(this.#view, { ...object, ...this.portsFor(object) }) }
+    return { kind: 'create', object: withRejections(this.#view, this.withPorts(object)) }
   }
 
-  /** The ports on which the task is expected to listen, according to the current state. */
-  portsFor(task: Task): Pick<Task, 'awaitedPorts'> {
-    if (!task.origin) return {}
+  /** The task with the ports on which it is expected to listen, according to the current state. */
+  withPorts(task: Task): Task {
+    return task.origin ? expecting(task, this.#portsOf(task).of(task.origin)) : task
+  }
+
+  /** Ends or shortens the waits for ports that no serving replica offers any more. Call this last in a pass. */
+  revisePorts(tasks: readonly Task[]): void {
+    const written = new Set(this.#units.flat().map((change) => (change.kind === 'update' ? change.object.id : '')))
+    for (const task of tasks) {
+      if (!isLive(task) || hasEnded(task) || isBeforeTurn(task) || written.has(task.id)) continue
+      const ports = this.#portsOf(task).revised(task)
+      if (ports && !this.isFull) this.add(updateTo(expecting(task, ports)))
+    }
+  }
+
+  #portsOf(task: Task): AwaitedPorts {
     const service = task.hasKeptVersion ? asOfTask(this.service, task) : this.service
     const ports = this.#ports.get(service.specVersion) ?? new AwaitedPorts(this.#view, service, this.#ties)
     this.#ports.set(service.specVersion, ports)
-    return ports.of(task.origin)
+    return ports
   }
 
   update(task: Task, change: Partial<Task>): Change {
@@ -279,4 +293,8 @@ export class ServicePlan {
     const packed = packChanges(this.#units, MAX_CHANGES_PER_ENTRY - checks.length)
     return { transactions: packed.map((changes) => [...checks, ...changes]), requeueAtMs: this.#requeueAtMs }
   }
+}
+
+function expecting({ publicPorts: _before, ...task }: Task, ports: ExpectedPorts): Task {
+  return { ...task, ...ports }
 }

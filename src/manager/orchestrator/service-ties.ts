@@ -1,14 +1,14 @@
 // The orchestrator's interface to volumes and routes. The implementation is injected, so the orchestrator imports neither folder.
 
-import type { Service, Task, Volume } from '../../api/objects.ts'
+import type { PublicPorts, Service, Task, Volume } from '../../api/objects.ts'
 import type { Labels } from '../../api/spec.ts'
 import type { VolumePlacement } from '../scheduler/volume-placement.ts'
 import type { StoreView } from '../store/types.ts'
 
 export interface ServiceTies {
   readonly volumes: VolumeTies
-  /** The ports of a service's tasks to which the routes in its labels lead. */
-  readonly routePorts: (view: StoreView, labels: Labels) => readonly number[]
+  /** The ports of a service's tasks to which the routes in its labels lead, if it publishes these ports. */
+  readonly routePorts: (view: StoreView, labels: Labels, published: readonly number[]) => PublicPorts
 }
 
 export interface VolumeTies extends VolumePlacement {

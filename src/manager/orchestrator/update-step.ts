@@ -3,6 +3,7 @@
 
 import { FAILURES_IN_A_LOOP } from '../../api/convergence/failure-series.ts'
 import { isBeforeTurn, serves } from '../../api/convergence/slot-task.ts'
+import { closedPorts, notListeningText } from '../../api/listening.ts'
 import type { Task, UpdateProgress } from '../../api/objects.ts'
 import { progressDeadlineMs } from '../../api/service-labels.ts'
 import { compareTaskStates } from '../../api/spec.ts'
@@ -22,6 +23,7 @@ import {
   type StandingSlot,
 } from '../tasks/slots.ts'
 import { isPaused, progressOf } from '../tasks/update-run.ts'
+import { closedTask, isWorthNotice } from './closed-task.ts'
 import { awaitsTurn, dismiss, handOver, hasNoNode, preparationOf } from './handover.ts'
 import { isMovingIn } from './rebalance-run.ts'
 import type { ServicePlan } from './service-plan.ts'
@@ -30,6 +32,7 @@ import { hasFailed, holdingTask, isOverdue } from './update-failures.ts'
 export interface Obstacle {
   readonly kind: NonNullable<UpdateProgress['waitsFor']>
   readonly text: string
+  readonly taskId?: string
 }
 
 /** Retry interval for an update that waits for resources. It polls, because almost any change in the cluster can free some. */
@@ -44,7 +47,9 @@ export class UpdateStep {
   readonly #settings: UpdateSettings
   readonly #runId: string
   readonly #progressDeadlineMs: number | undefined
-  /** A new task that is down, if there is one. As long as there is, the update stops no task that serves. */
+  /** A new task that has not opened a public port, if there is one. */
+  readonly #closed: Task | undefined
+  /** That task, or a new task that is down. As long as there is one, the update stops no task that serves. */
   readonly #holder: Task | undefined
   readonly #startable: StandingSlot[] = []
   /** old tasks whose successor only waits for its turn */
@@ -64,7 +69,8 @@ export class UpdateStep {
     this.#settings = currentUpdateSettings(service)
     this.#runId = progressOf(service)?.id ?? `v${service.specVersion}`
     this.#progressDeadlineMs = progressDeadlineMs(service.spec.Labels)
-    this.#holder = holdingTask(plan, slots)
+    this.#closed = closedTask(plan, slots)
+    this.#holder = this.#closed ?? holdingTask(plan, slots)
     for (const slot of slots) this.#look(slot)
   }
 
@@ -75,12 +81,13 @@ export class UpdateStep {
 
   /** Why the update waits; undefined if it does not, or if other slots still make progress. */
   get obstacle(): Obstacle | undefined {
-    if (this.#places > 0) return undefined
-    if (this.#holder) {
-      const { serviceName, slot, nodeId } = this.#holder
-      const place = slot > 0 ? slot : this.#plan.node(nodeId)?.description.Hostname || nodeId
-      return { kind: 'new-task', text: `the new task of ${serviceName}.${place} is down` }
+    const closed = this.#closed
+    if (closed && isWorthNotice(this.#plan, closed)) {
+      const lack = notListeningText(closedPorts(closed.publicPorts, closed.status), closed.status)
+      return { kind: 'port', text: `the new task of ${this.#slotName(closed)} ${lack}`, taskId: closed.id }
     }
+    if (this.#places > 0 || closed) return undefined
+    if (this.#holder) return { kind: 'new-task', text: `the new task of ${this.#slotName(this.#holder)} is down` }
     return this.#preparing > 0 ? undefined : this.#lack
   }
 
@@ -110,6 +117,10 @@ export class UpdateStep {
     if (!this.#holder && this.#lack?.kind !== 'image')
       for (const slot of this.#startable.filter(isServed)) this.#startInTurn(slot)
     for (const slot of unplaced) if (this.#places + this.#preparing < parallelism) this.#startInTurn(slot)
+  }
+
+  #slotName({ serviceName, slot, nodeId }: Task): string {
+    return `${serviceName}.${slot > 0 ? slot : this.#plan.node(nodeId)?.description.Hostname || nodeId}`
   }
 
   #look(slot: StandingSlot): void {

@@ -3,6 +3,7 @@
 // created stores the update's id and the time at which the task settled. A task settles when the updater sees for the
 // first time that it runs or has ended. The service stores which tasks have failed and when the last slot was done.
 
+import { CLOSED_MAX_MS } from '../../api/listening.ts'
 import type { UpdateProgress } from '../../api/objects.ts'
 import { progressDeadlineMs } from '../../api/service-labels.ts'
 import { updateWaitText } from '../../api/update-wait.ts'
@@ -50,22 +51,25 @@ export function stepUpdate(plan: ServicePlan, slots: readonly StandingSlot[], wa
 function showWait(plan: ServicePlan, progress: UpdateProgress, obstacle: Obstacle | undefined): void {
   const { service, nowMs } = plan
   const what = isRollingBack(service) ? 'rollback' : 'update'
-  const { waitsSince, waitsFor, ...going } = progress
+  const { waitsSince, waitsFor, waitsForTask, ...going } = progress
   const show = (Message: string, updateProgress: UpdateProgress): void =>
     plan.updateService({ updateStatus: { ...service.updateStatus, Message }, updateProgress })
   if (obstacle === undefined) {
     if (waitsSince !== undefined) show(`${what} in progress`, going)
     return
   }
-  const withinMs = progressDeadlineMs(service.spec.Labels)
+  const withinMs = progressDeadlineMs(service.spec.Labels) ?? (obstacle.kind === 'port' ? CLOSED_MAX_MS : undefined)
   const lacksNode = obstacle.kind === 'node'
   // The status message says "waits" only if no node fits, and "holds" otherwise, because older clients give up when they read "waits".
   const message = lacksNode ? updateWaitText(what, obstacle.text) : `${what} holds: ${obstacle.text}`
-  const since = waitsFor === obstacle.kind || waitsFor === undefined ? waitsSince : undefined
+  // Each task gets the whole time to open its port.
+  const isSameWait = waitsFor === undefined || (waitsFor === obstacle.kind && waitsForTask === obstacle.taskId)
+  const since = isSameWait ? waitsSince : undefined
   if (since !== undefined && withinMs !== undefined && endOfWatch(parseTime(since), withinMs, plan) <= nowMs) {
     actOnFailure(plan, `after ${withinMs / 1000}s ${lacksNode ? 'with' : 'as'} ${obstacle.text}`, going)
   } else if (since === undefined || service.updateStatus?.Message !== message) {
-    show(message, { ...going, waitsSince: since ?? formatTime(nowMs), waitsFor: obstacle.kind, lastSlotDoneAt: '' })
+    const wait = { waitsSince: since ?? formatTime(nowMs), waitsFor: obstacle.kind }
+    show(message, { ...going, ...wait, ...(obstacle.taskId && { waitsForTask: obstacle.taskId }), lastSlotDoneAt: '' })
   } else if (withinMs !== undefined) plan.requeueAt(endOfWatch(parseTime(since), withinMs, plan))
 }
 

@@ -3,6 +3,7 @@
 
 import { isEndedByNode } from '../../api/convergence/failure-series.ts'
 import { failureHint } from '../../api/convergence/slot-condition.ts'
+import { LISTEN_MAX_MS } from '../../api/listening.ts'
 import type { Release, Service, Task } from '../../api/objects.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'
 import { parseTime } from '../../lib/time/clock.ts'
@@ -27,6 +28,7 @@ const WAITS = {
     timeoutMs: STARTING_TIMEOUT_MS,
     remedy: 'Remove the cause of its failure',
   },
+  port: { what: 'a new task to listen', timeoutMs: LISTEN_MAX_MS, remedy: 'Correct the program or the port' },
 } as const
 
 export function updateProblem(view: StoreView, service: Service, nowMs: number): ProblemJson | undefined {

@@ -1,14 +1,15 @@
 // Evaluates a step of a release by what its service's clients see (routes and 5xx responses), in addition to the task states.
 
 import { LIMITS } from '../../api/limits.ts'
-import { LISTEN_MAX_MS, listenWarning, MOVED_AFTER_MS, portsText, targetPorts } from '../../api/listening.ts'
+import { CLOSED_MAX_MS, CLOSED_NOTICE_MS, listenWarning, portsText, targetPorts } from '../../api/listening.ts'
 import type { Release, Service, Task } from '../../api/objects.ts'
 import type { ReleaseStep } from '../../api/releases/records.ts'
 import { type Route, routeUrl } from '../../api/routes/route.ts'
+import { progressDeadlineMs } from '../../api/service-labels.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import { parseTime } from '../../lib/time/clock.ts'
-import { portOfRoute, routeTable } from '../http/route-table.ts'
-import { routeReader } from '../http/service-routes.ts'
+import { routeTable } from '../http/route-table.ts'
+import { portOfRoute, routeReader } from '../http/service-routes.ts'
 import { ageMs } from '../loop/waits.ts'
 import type { StoreView } from '../store/types.ts'
 import { isServing } from '../tasks/serving.ts'
@@ -55,7 +56,7 @@ export function gatedStep(step: ReleaseStep, observation: GateObservation): Rele
   if (tally?.isCurrent === false && !hasFailed) return { ...bare, state: 'applied' }
   const silent = view.tasksOfService(service.id).find((task) => isRunning(task) && task.status.missedPorts)
   const warnings = [
-    ...(silent ? [listenWarning(silent.status)] : []),
+    ...(silent ? [listenWarning(silent)] : []),
     ...(errors?.kind === 'not-judged' ? [errors.reason] : []),
     ...(allowed !== undefined && !tally ? ['5xx answers not judged: the release had failed before'] : []),
   ]
@@ -92,7 +93,7 @@ function routeGate(view: StoreView, service: Service, before: readonly ServiceSp
     const instead =
       listeningPorts.length > 0 ? `only on ${portsText(listeningPorts)}` : 'or only on its loopback address'
     const reason = `the route ${routeUrl(route)} answered before, and now cannot connect: no task listens on port ${port}, ${instead}`
-    if (current.some((task) => hasSettled(task, nowMs))) return { kind: 'failed', reason, taskId: first.id }
+    if (current.some((task) => hasSettled(task, service, nowMs))) return { kind: 'failed', reason, taskId: first.id }
     verdict = { kind: 'waits', reason }
   }
   return verdict
@@ -111,7 +112,7 @@ function answeredRoutes(
       const published = targetPorts(earlier.EndpointSpec)
       const took = (route: Route, { status, awaitedPorts = [] }: Task): boolean => {
         const port = portOfRoute(route, published.length > 0 ? published : (status.exposedPorts ?? []))
-        // The old tasks may be removed already. Each successor has stored its predecessor's listening ports as `awaitedPorts`.
+        // The old tasks may be removed already. A successor may have their listening ports as `awaitedPorts`.
         return status.listeningPorts?.includes(port) === true || awaitedPorts.includes(port)
       }
       return read(earlier)
@@ -143,9 +144,11 @@ function refuses({ status: { listeningPorts: ports } }: Task, port: number): boo
 }
 
 /**
- * Whether the task has had enough time to listen. The time counts from the task's last change, which is normally the report of its newest
- * listening port.
+ * Whether the task has had enough time to listen. A new one gets as long as from its update. The time counts from the task's last change,
+ * which is normally the report of its newest listening port.
  */
-function hasSettled({ meta, status }: Task, nowMs: number): boolean {
-  return ageMs(parseTime(meta.updatedAt), nowMs) >= (status.listeningPorts?.length ? MOVED_AFTER_MS : LISTEN_MAX_MS)
+function hasSettled({ meta, status, specVersion }: Task, service: Service, nowMs: number): boolean {
+  const mayStillStart = specVersion === service.specVersion || !status.listeningPorts?.length
+  const withinMs = mayStillStart ? (progressDeadlineMs(service.spec.Labels) ?? CLOSED_MAX_MS) : CLOSED_NOTICE_MS
+  return ageMs(parseTime(meta.updatedAt), nowMs) >= withinMs
 }

@@ -3,7 +3,7 @@
 
 import { createReadStream, existsSync, readFileSync } from 'node:fs'
 import { readdir, readFile, readlink } from 'node:fs/promises'
-import type { ObservedContainer } from '../executor.ts'
+import type { Listeners, ObservedContainer } from '../executor.ts'
 import { lines } from './engine-client.ts'
 
 export class ContainerProcesses {
@@ -34,6 +34,7 @@ export class ContainerProcesses {
 interface Listener {
   readonly port: number
   readonly inode: string
+  readonly isLoopback: boolean
 }
 
 type Table = (typeof TABLES)[number]
@@ -46,22 +47,25 @@ const PAGE_BYTES = 4096
  * 32 bits in little-endian byte order.
  */
 const LOOPBACK = /^(?:(?:0{16}FFFF0000)?\w{6}7F|0{24}01000000)$/
+/** 127.0.0.11, where the engine listens in every container. */
+const NAME_SERVER = '0B00007F'
 /** Limits of the search for a container's sockets. A server opens its listeners early, so the first processes and descriptors suffice. */
 const MAX_PROCESSES = 64
 const MAX_DESCRIPTORS = 256
 
-/** The container's listening ports, in ascending order; undefined if the container has ended or its process is not visible in `proc`. */
+/** Where the container listens; undefined if the container has ended or its process is not visible in `proc`. */
 export async function listeningPorts(
   { pid, containerId }: Pick<ObservedContainer, 'pid' | 'containerId'>,
   proc = '/proc',
-): Promise<readonly number[] | undefined> {
+): Promise<Listeners | undefined> {
   try {
     if (!(await readFile(`${proc}/${pid}/cgroup`, 'utf8')).includes(containerId)) return undefined
     const all: Listener[] = []
     for (const table of TABLES) if (socketsIn(proc, pid, table) !== 0) all.push(...(await listeners(proc, pid, table)))
     const own = all.length > 0 && (await isOnHostNetwork(proc, pid)) ? await descriptorsOf(proc, pid) : undefined
-    const ports = all.filter(({ inode }) => own?.has(`socket:[${inode}]`) ?? true).map(({ port }) => port)
-    return [...new Set(ports)].sort((a, b) => a - b)
+    const ofProgram = all.filter(({ inode }) => own?.has(`socket:[${inode}]`) ?? true)
+    const ports = ofProgram.flatMap(({ port, isLoopback }) => (isLoopback ? [] : port))
+    return { ports: [...new Set(ports)].sort((a, b) => a - b), isOnLoopback: ports.length < ofProgram.length }
   } catch {
     return undefined
   }
@@ -97,7 +101,8 @@ async function listeners(proc: string, pid: number, table: Table): Promise<reado
     // The listeners come first, and a busy server has thousands of connections after them.
     if (state !== LISTEN) break
     const [address = '', port = ''] = local.split(':')
-    if (!LOOPBACK.test(address)) found.push({ port: Number.parseInt(port, 16), inode })
+    if (address !== NAME_SERVER)
+      found.push({ port: Number.parseInt(port, 16), inode, isLoopback: LOOPBACK.test(address) })
   }
   return found
 }

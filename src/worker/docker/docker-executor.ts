@@ -435,7 +435,7 @@ export class DockerExecutor implements Executor {
     return this.#processes.runs(container)
   }
 
-  listeningPorts(container: ObservedContainer): Promise<readonly number[] | undefined> {
+  listeningPorts(container: ObservedContainer): ReturnType<Executor['listeningPorts']> {
     return listeningPorts(container, this.#options.engineProc)
   }
 

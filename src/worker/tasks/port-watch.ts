@@ -2,11 +2,11 @@
 // its ports, then less often as the task ages. Reading the ports is costly, so it is skipped if nothing seems changed.
 
 import { LIMITS } from '../../api/limits.ts'
-import { mayBeRandom } from '../../api/listening.ts'
+import { CLOSED_NOTICE_MS, closedPorts, LISTEN_MAX_MS, mayBeRandom } from '../../api/listening.ts'
 import type { Task, TaskStatus } from '../../api/objects.ts'
 import type { Clock, Timer } from '../../lib/time/clock.ts'
-import type { Executor, ObservedContainer } from '../executor.ts'
-import { listenWait } from './listen-wait.ts'
+import type { Executor, Listeners, ObservedContainer } from '../executor.ts'
+import { type ListenWait, listenWait } from './listen-wait.ts'
 
 export interface PortWatchOptions {
   readonly task: Task
@@ -21,6 +21,7 @@ export interface PortWatchOptions {
 /** The pause between two polls is `share` times the time since the watch began, but between `leastMs` and `mostMs`. */
 const PACE = {
   waiting: { share: 1 / 20, leastMs: 20, mostMs: 250 },
+  closed: { share: 1 / 20, leastMs: 100, mostMs: 2_000 },
   running: { share: 1 / 2, leastMs: 500, mostMs: 300_000 },
 }
 /**
@@ -28,14 +29,19 @@ const PACE = {
  * replace one listener by another.
  */
 const SETUP_MS = 60_000
+const NOWHERE: Listeners = { ports: [], isOnLoopback: false }
 
 export class PortWatch {
   readonly #options: PortWatchOptions
+  #task: Task
+  #container: ObservedContainer
   #sinceMs: number
-  #changedMs: number
   #ports: readonly number[] | undefined
+  #wait: ListenWait
+  /** since when the task has lacked nothing but a public port */
+  #closedSinceMs: number | undefined
+  #isOverdue = false
   #missed: readonly number[]
-  #isWaiting: boolean
   #lastLook: { readonly atMs: number; readonly sockets: number | undefined } | undefined
   #timer: Timer | undefined
   #isClosed = false
@@ -44,17 +50,29 @@ export class PortWatch {
     const { task, container, status, clock } = options
     const isStarting = status.state === 'starting'
     this.#options = options
+    this.#task = task
+    this.#container = container
     this.#sinceMs = clock.nowMs()
-    this.#changedMs = this.#sinceMs
     this.#ports = status.listeningPorts ?? (isStarting ? [] : undefined)
     this.#missed = status.missedPorts ?? []
-    this.#isWaiting = isStarting && listenWait(task, container, { ports: [], ageMs: 0, steadyMs: 0 }).kind === 'waits'
-    this.#lookIn(isStarting && !this.#isWaiting ? PACE.running.leastMs : 0)
+    this.#wait = isStarting ? listenWait(task, container, NOWHERE, 0) : { kind: 'over', missed: [] }
+    this.#lookIn(isStarting && !this.isWaiting ? this.#pace.leastMs : 0)
   }
 
   /** Whether the task must not count as running yet. */
   get isWaiting(): boolean {
-    return this.#isWaiting
+    return this.#wait.kind !== 'over'
+  }
+
+  /** Whether the task has waited so long for a public port that the leader should know its ports. */
+  get isOverdue(): boolean {
+    return this.#isOverdue
+  }
+
+  /** Call this when the task or its container may have changed: the leader revises the expected ports, and the health changes. */
+  follow(task: Task, container: ObservedContainer): void {
+    this.#task = task
+    this.#container = container
   }
 
   get facts(): Pick<TaskStatus, 'listeningPorts' | 'missedPorts'> {
@@ -67,12 +85,24 @@ export class PortWatch {
   /** Call this when the task becomes `running`. Polls quickly again, since the last poll may be old after a long start. */
   hurry(): void {
     this.#sinceMs = this.#options.clock.nowMs()
-    if (this.#timer) this.#lookIn(PACE.running.leastMs)
+    if (this.#timer) this.#lookIn(this.#pace.leastMs)
   }
 
   close(): void {
     this.#isClosed = true
     this.#timer?.cancel()
+  }
+
+  /** The task's public ports, while it listens on none of them. */
+  get #lacked(): readonly number[] {
+    const { exposedPorts = [] } = this.#container
+    return closedPorts(this.#task.publicPorts, { listeningPorts: this.#ports ?? [], exposedPorts })
+  }
+
+  get #pace(): (typeof PACE)['waiting'] {
+    const isYoung = this.#options.clock.nowMs() - this.#sinceMs < SETUP_MS
+    if (this.isWaiting && isYoung) return PACE.waiting
+    return this.isWaiting || this.#lacked.length > 0 ? PACE.closed : PACE.running
   }
 
   #lookIn(delayMs: number): void {
@@ -84,7 +114,8 @@ export class PortWatch {
   }
 
   #look(): void {
-    const { container, executor, clock } = this.#options
+    const { executor, clock } = this.#options
+    const container = this.#container
     const nowMs = clock.nowMs()
     const sockets = executor.socketCount(container)
     if (this.#isUnchanged(sockets, nowMs)) {
@@ -92,53 +123,50 @@ export class PortWatch {
       return
     }
     this.#lastLook = { atMs: nowMs, sockets }
-    void executor
-      .listeningPorts(container)
-      .then((ports) => this.#isClosed || this.#saw(ports?.slice(0, LIMITS.listeningPorts)))
+    void executor.listeningPorts(container).then((listeners) => this.#isClosed || this.#saw(listeners))
   }
 
   #isUnchanged(sockets: number | undefined, nowMs: number): boolean {
     const last = this.#lastLook
-    if (this.#isWaiting || this.#missed.length > 0 || sockets === undefined || sockets !== last?.sockets) return false
+    if (this.isWaiting || this.#missed.length > 0 || sockets === undefined || sockets !== last?.sockets) return false
     return last.atMs - this.#sinceMs >= SETUP_MS && nowMs - last.atMs < PACE.running.mostMs
   }
 
   #lookLater(): void {
-    const { share, leastMs, mostMs } = this.#isWaiting ? PACE.waiting : PACE.running
+    const { share, leastMs, mostMs } = this.#pace
     const ageMs = this.#options.clock.nowMs() - this.#sinceMs
     this.#lookIn(Math.min(mostMs, Math.max(leastMs, Math.round(ageMs * share))))
   }
 
-  #saw(ports: readonly number[] | undefined): void {
-    const { task, container, clock, onChange } = this.#options
+  /** @param listeners undefined once the container has exited. The task then keeps waiting, since a busy engine reports the exit later. */
+  #saw(listeners: Listeners | undefined): void {
+    const { clock, onChange } = this.#options
     const nowMs = clock.nowMs()
     const ageMs = nowMs - this.#sinceMs
-    const wasWaiting = this.#isWaiting
-    const hasChanged = ports !== undefined && isNews(ports, this.#ports)
-    if (hasChanged) {
-      this.#ports = ports
-      this.#changedMs = nowMs
-      this.#missed = this.#missed.filter((port) => !ports.includes(port))
-    }
-    if (wasWaiting) {
-      // `ports` is undefined once the container has exited. The task then keeps waiting, since a busy engine reports the
-      // exit seconds later.
-      const listening = { ports: ports ?? [], ageMs, steadyMs: nowMs - this.#changedMs }
-      const wait = listenWait(task, container, listening)
-      this.#isWaiting = wait.kind === 'waits'
-      if (wait.kind === 'over') this.#missed = wait.missed
-    }
+    const news = (): string => JSON.stringify([this.facts, this.isWaiting, this.#isOverdue])
+    const before = news()
+    const lacked = this.#lacked
+    const ports = listeners?.ports.slice(0, LIMITS.listeningPorts)
+    if (ports && isNews(ports, this.#ports, lacked)) this.#ports = ports
+    if (this.isWaiting) {
+      this.#wait = listenWait(this.#task, this.#container, listeners ?? NOWHERE, ageMs)
+      this.#closedSinceMs = this.#wait.kind === 'closed' ? (this.#closedSinceMs ?? nowMs) : undefined
+      this.#isOverdue ||= nowMs - (this.#closedSinceMs ?? nowMs) >= CLOSED_NOTICE_MS
+      if (this.#wait.kind === 'over') this.#missed = this.#wait.missed
+    } else if (ageMs >= LISTEN_MAX_MS && this.#missed.length === 0) this.#missed = this.#lacked
+    const expected = [...(this.#task.awaitedPorts ?? []), ...this.#lacked]
+    this.#missed = this.#missed.filter((port) => expected.includes(port) && !this.#ports?.includes(port))
     this.#lookLater()
-    if (hasChanged || wasWaiting !== this.#isWaiting) onChange()
+    if (news() !== before) onChange()
   }
 }
 
 /**
  * Whether to report the ports. Each report costs an entry in the Raft log, so nothing is reported when one ephemeral port replaces another.
- * Nothing is reported either when the last listener closes: the program is about to exit, and its successor needs to know the ports.
+ * Nothing is reported either when the last listener closes, because the program is about to exit.
  */
-function isNews(ports: readonly number[], known: readonly number[] | undefined): boolean {
-  if (!known) return true
+function isNews(ports: readonly number[], known: readonly number[] | undefined, lacked: readonly number[]): boolean {
+  if (!known || ports.some((port) => lacked.includes(port))) return true
   const fixed = (list: readonly number[]): string => list.filter((port) => !mayBeRandom(port)).join()
   return ports.length > known.length || (ports.length > 0 && fixed(ports) !== fixed(known))
 }

@@ -498,6 +498,7 @@ export class TaskManager implements ContainerWatcher {
     if (compareTaskStates(status.state, 'starting') < 0) return
     const { executor, clock } = this.#options
     entry.ports ??= new PortWatch({ task, container, status, clock, executor, onChange: () => this.#poke(entry) })
+    entry.ports.follow(task, container)
   }
 
   #abortNeedlessHooks(entry: Entry): void {
@@ -579,7 +580,8 @@ export class TaskManager implements ContainerWatcher {
   #facts(entry: Entry, { state, error }: Pick<TaskStatus, 'state' | 'error'>): Facts {
     const isNotReady = state === 'running' && failsReadiness(entry)
     const cause = statusCause(state, { ...this.#causeView(entry), isFenced: error === ALONE, isNotReady })
-    const watch = state === 'running' && this.#leaderKeepsPorts ? entry.ports : undefined
+    const tellsPorts = state === 'running' || (state === 'starting' && entry.ports?.isOverdue)
+    const watch = tellsPorts && this.#leaderKeepsPorts ? entry.ports : undefined
     const { listeningPorts, missedPorts } = watch?.facts ?? entry.status
     return {
       ...(cause && { cause }),
@@ -593,7 +595,8 @@ export class TaskManager implements ContainerWatcher {
   #reportNews(entry: Entry): void {
     const { task, status, container } = entry
     if (!task || !entry.assigned || this.#isHeld || typeof container !== 'object') return
-    if (status.state !== 'running' && !container.failedCheck && !container.outOfMemory) return
+    if (status.state !== 'running' && !container.failedCheck && !container.outOfMemory && !entry.ports?.isOverdue)
+      return
     const { cause: _cause, isNotReady: _ready, listeningPorts: _ports, missedPorts: _missed, ...rest } = status
     const next = { ...rest, ...this.#facts(entry, status) }
     if (isDeepStrictEqual(next, status)) return

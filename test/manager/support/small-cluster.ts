@@ -3,6 +3,7 @@
 
 import { setMaxListeners } from 'node:events'
 import type { BackupState } from '../../../src/api/backup-archive.ts'
+import { CLOSED_NOTICE_MS, closedPorts } from '../../../src/api/listening.ts'
 import type { Cluster, Node, Service, Task, TaskStatus } from '../../../src/api/objects.ts'
 import type { TaskCause } from '../../../src/api/observe/task-cause.ts'
 import { compareTaskStates, isTerminal, type ServiceSpec, type TaskState } from '../../../src/api/spec.ts'
@@ -17,6 +18,8 @@ import { decodeEntry, encodeEntry, encodeTransaction } from '../../../src/manage
 import { OWN_FEATURE_LEVEL } from '../../../src/manager/store/own-level.ts'
 import { Store } from '../../../src/manager/store/store.ts'
 import type { Proposer, StoreEvent, Transaction } from '../../../src/manager/store/types.ts'
+import type { ObservedContainer } from '../../../src/worker/executor.ts'
+import { listenWait } from '../../../src/worker/tasks/listen-wait.ts'
 import { StallingClock } from '../../sim/world/stalling-clock.ts'
 import { VirtualClock } from '../../sim/world/virtual-clock.ts'
 import { aCluster, aNode, aService } from '../../support/objects.ts'
@@ -314,6 +317,10 @@ export class SmallCluster {
     if (!node || node.status.state === 'down' || isTerminal(task.status.state)) return
     if (compareTaskStates(task.status.state, 'assigned') < 0) return
     if (this.#stalled.has(task.nodeId)) return
+    if (lacksPublicPort(task)) {
+      if (!task.status.listeningPorts) this.clock.setTimer(CLOSED_NOTICE_MS, () => this.#tellPorts(task.id))
+      return
+    }
     const isRejected = this.rejecting.has(task.nodeId) && task.status.state === 'preparing'
     const next = isRejected ? REJECTION : nextStep(task, this.#failing.has(task.nodeId), this.#pushed)
     if (!next || this.#steps.get(task.id) === next.name) return
@@ -327,12 +334,17 @@ export class SmallCluster {
     })
   }
 
+  #tellPorts(taskId: string): void {
+    const task = this.store.get('task', taskId)
+    if (task && lacksPublicPort(task)) void this.#report(task, { name: '', afterMs: 0, state: 'starting' })
+  }
+
   async #report(task: Task, step: Step): Promise<void> {
     const { state, error = '', cause } = step
     const status: TaskStatus = {
       ...task.status,
       ...(cause && { cause }),
-      ...(state === 'running' && portsOf(task)),
+      ...((state === 'running' || (state === 'starting' && lacksPublicPort(task))) && portsOf(task)),
       state,
       error,
       message: state,
@@ -352,8 +364,18 @@ export class SmallCluster {
 function portsOf(task: Task): Pick<TaskStatus, 'listeningPorts' | 'missedPorts'> {
   const { listens } = behaviourOf(imageOf(task))
   if (listens === undefined) return {}
-  const missedPorts = task.awaitedPorts?.filter((port) => port !== listens) ?? []
-  return { listeningPorts: listens > 0 ? [listens] : [], ...(missedPorts.length > 0 && { missedPorts }) }
+  const listeningPorts = listens > 0 ? [listens] : []
+  const expected = [...(task.awaitedPorts ?? []), ...closedPorts(task.publicPorts, { listeningPorts })]
+  const missedPorts = lacksPublicPort(task) ? [] : [...new Set(expected)].filter((port) => port !== listens)
+  return { listeningPorts, ...(missedPorts.length > 0 && { missedPorts }) }
+}
+
+/** Whether a real worker would keep the task `starting` for good. */
+function lacksPublicPort(task: Task): boolean {
+  const { listens } = behaviourOf(imageOf(task))
+  if (listens === undefined || task.status.state !== 'starting' || task.desiredState !== 'running') return false
+  const listeners = { ports: listens > 0 ? [listens] : [], isOnLoopback: false }
+  return listenWait(task, { health: 'none' } as ObservedContainer, listeners, 0).kind === 'closed'
 }
 
 interface Step {

@@ -1,8 +1,10 @@
 // What a client of the services gets. It knows what each program does from the engines, and where connections go from the kernels. From
 // the store it takes only what was asked for.
 
+import { hasFeature } from '../../../src/api/feature-levels.ts'
+import { taskHookLabel } from '../../../src/api/hooks/task-hooks.ts'
 import type { Service, Task } from '../../../src/api/objects.ts'
-import type { StoreEvent } from '../../../src/manager/store/types.ts'
+import type { StoreEvent, StoreView } from '../../../src/manager/store/types.ts'
 import { updateSettings } from '../../../src/manager/tasks/service-settings.ts'
 import type { SimMachine } from '../cluster/cluster-machine.ts'
 import { neededBy, versionOf } from '../cluster/cluster-programs.ts'
@@ -46,13 +48,18 @@ export class Client {
   /** by the ids of services, the oldest first */
   readonly #ofService = new Map<string, Run[]>()
   readonly #running = new Set<Run>()
-  /** Tasks whose predecessor listened when they were created. Of others, nobody can know that they will ever listen. */
+  /**
+   * Tasks whose predecessor listened when they were created, and beside which other replicas have answered ever since. Of others, nobody
+   * can know that they will ever listen without getting traffic first.
+   */
   readonly #replacements = new Set<string>()
+  /** since when a started program has got no traffic although no other replica does */
+  readonly #withheldSinceMs = new Map<Run, number>()
 
   constructor(cluster: SimulatedCluster, isCalm: () => boolean) {
     this.#cluster = cluster
     this.isCalm = isCalm
-    cluster.observers.add((event) => this.#observe(event))
+    cluster.observers.add((event, view) => this.#observe(event, view))
     for (const machine of cluster.machines)
       machine.engine.onProgram = (task, event) => cluster.guard(() => this.#follow(machine, task, event))
   }
@@ -135,7 +142,9 @@ export class Client {
   /** Ends the programs that miss the service that they need, and checks where connections go. @throws {ClusterViolation} */
   look(): void {
     const nowMs = this.#cluster.clock.nowMs()
-    for (const { task, machine, startMs, listenMs } of this.running()) {
+    for (const run of this.running()) {
+      const { task, machine, startMs, listenMs } = run
+      this.#checkNotWithheld(run)
       const needed = neededBy(task.spec)
       if (needed !== undefined && nowMs - startMs >= CONNECT_MS && this.answering(needed).length === 0)
         machine.engine.crash(task.id, 1)
@@ -148,6 +157,45 @@ export class Client {
           `${sender.host} sends connections to ${task.serviceName}.${placeOf(task)} (${task.id})`,
         )
     }
+  }
+
+  #checkNotWithheld(run: Run): void {
+    const { task, hasPassed, listenMs, isSignalled } = run
+    const nowMs = this.#cluster.clock.nowMs()
+    const view = this.#cluster.leader()?.manager?.store
+    const isWanted = view?.get('task', task.id)?.desiredState === 'running' && !isSignalled
+    const waits = isWanted && hasPassed && listenMs === undefined && hasAddress(task) && !this.#senderTo(task)
+    const isAlone = waits && !this.#othersOf(task).some((other) => this.#senderTo(other.task))
+    const isUpToDate = this.#cluster.machines.every((machine) => hasFeature(machine, 'publicPorts'))
+    const sinceMs = this.#withheldSinceMs.get(run) ?? nowMs
+    if (!isAlone || !isUpToDate || !this.isCalm() || taskHookLabel(task.serviceLabels))
+      this.#withheldSinceMs.delete(run)
+    else if (nowMs - sinceMs <= 3 * NEWS_MS) this.#withheldSinceMs.set(run, sinceMs)
+    else
+      throw new ClusterViolation(
+        'nothing is withheld while no other replica serves',
+        `${task.serviceName}.${placeOf(task)} (${task.id})`,
+      )
+  }
+
+  #othersOf({ id, serviceId }: Task): readonly Run[] {
+    return this.running().filter(({ task }) => task.serviceId === serviceId && task.id !== id)
+  }
+
+  /** Whether other replicas get traffic, and all that do are known to listen. */
+  #hasAnsweringPeers(task: Task, view: StoreView): boolean {
+    const isUp = ({ id, nodeId }: Task): boolean => {
+      const stored = view.get('task', id)
+      const runs = stored?.desiredState === 'running' && stored.status.state === 'running' && !stored.status.error
+      return runs && view.get('node', nodeId)?.status.state !== 'down'
+    }
+    const peers = this.#othersOf(task).filter((run) => isUp(run.task))
+    return peers.length > 0 && peers.every((run) => this.#isSeenListening(run))
+  }
+
+  #isSeenListening({ task, listenMs, startMs }: Run): boolean {
+    // Workers poll for listeners, with pauses of half the task's age.
+    return listenMs !== undefined && this.works(task.id) && !this.#isNews(listenMs + (listenMs - startMs) / 2)
   }
 
   #hasBegun({ task, hasPassed, listenMs }: Run): boolean {
@@ -164,13 +212,14 @@ export class Client {
     )
   }
 
-  #observe({ old, new: task }: StoreEvent): void {
-    if (task?.kind !== 'task' || old) return
-    const before = this.#runs.get(task.origin?.predecessorId ?? '')
-    if (before?.listenMs === undefined || !this.works(before.task.id)) return
-    // Workers poll for listeners, with pauses of half the task's age.
-    const seenMs = before.listenMs + (before.listenMs - before.startMs) / 2
-    if (!this.#isNews(seenMs)) this.#replacements.add(task.id)
+  #observe({ old, new: task }: StoreEvent, view: StoreView): void {
+    const before = task?.kind === 'task' && !old ? this.#runs.get(task.origin?.predecessorId ?? '') : undefined
+    if (task && before && this.#isSeenListening(before)) this.#replacements.add(task.id)
+    for (const id of this.#replacements) {
+      const stored = view.get('task', id)
+      const hasListened = this.#runs.get(id)?.listenMs !== undefined
+      if (!stored || hasListened || !this.#hasAnsweringPeers(stored, view)) this.#replacements.delete(id)
+    }
   }
 
   #follow(machine: SimMachine, task: Task, event: ProgramEvent): void {

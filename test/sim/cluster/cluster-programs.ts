@@ -10,8 +10,11 @@ export const PROGRAMS = ['good', 'slow', 'stubborn', 'missing', 'unpushed', 'bro
 export const SLOW_TO_SERVE = ['late', 'big'] as const
 /** `dying` works for longer than any monitor period. `picky` needs a file that only `PICKY_HOST` has. */
 export const FAILING_LATE = ['dying', 'picky'] as const
-/** `needy` ends whenever the service in its variable NEEDS does not serve. `lengthy` is a migration that outlasts the loss of its node. */
-const ALL = [...PROGRAMS, ...SLOW_TO_SERVE, ...FAILING_LATE, 'needy', 'lengthy'] as const
+/**
+ * `needy` ends whenever the service in its variable NEEDS does not serve. `lengthy` is a migration that outlasts the loss of its node.
+ * `deaf` listens only on loopback, and `tardy` after five minutes.
+ */
+const ALL = [...PROGRAMS, ...SLOW_TO_SERVE, ...FAILING_LATE, 'needy', 'lengthy', 'deaf', 'tardy'] as const
 export type Program = (typeof ALL)[number]
 
 export const PICKY_HOST = 'm1'
@@ -39,7 +42,7 @@ interface Site {
 /** Whether the image runs until it is stopped. `sick` does so only without a health check. */
 export function isSound(spec: TaskSpec | undefined): boolean {
   const program = programOf(spec)
-  const isAlways = ['good', 'slow', 'stubborn', ...SLOW_TO_SERVE].includes(program)
+  const isAlways = ['good', 'slow', 'stubborn', 'tardy', ...SLOW_TO_SERVE].includes(program)
   return isAlways || (program === 'sick' && !spec?.ContainerSpec?.Healthcheck)
 }
 
@@ -71,7 +74,7 @@ export function behaviourOf(spec: TaskSpec, random: SeededRandom, { host, regist
   const between = (low: number, high: number) => low + random.float() * (high - low)
   const slow = program === 'slow' ? 4 : 1
   const checked = (spec.ContainerSpec?.Healthcheck?.Test?.[0] ?? 'NONE') !== 'NONE'
-  const listensAfterMs = program === 'late' ? between(3_000, 7_000) : 0
+  const listensAfterMs = program === 'late' ? between(3_000, 7_000) : program === 'tardy' ? 300_000 : 0
   // A needy program ends before its health check could pass.
   const checkedAfterMs = program === 'needy' ? 1_000 : listensAfterMs
   return {
@@ -79,6 +82,7 @@ export function behaviourOf(spec: TaskSpec, random: SeededRandom, { host, regist
     createMs: between(5, 60),
     startMs: between(20, 300) * slow,
     listensAfterMs,
+    ...(program === 'deaf' && { ports: [], isOnLoopback: true }),
     imageMissing: (isUnknown || registry.isDown) && !images.has(image),
     ...(program === 'picky' &&
       host !== PICKY_HOST && { createError: `bind source path does not exist: ${PICKY_PATH}` }),

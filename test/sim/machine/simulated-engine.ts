@@ -7,7 +7,7 @@ import type { NodeDescription, PortConfig } from '../../../src/api/spec.ts'
 import { CodedError } from '../../../src/lib/errors.ts'
 import { type Clock, formatTime, type Timer } from '../../../src/lib/time/clock.ts'
 import { ENDED_BY_ENGINE } from '../../../src/worker/docker/engine-exits.ts'
-import type { ContainerWatcher, EngineLoss, ObservedContainer } from '../../../src/worker/executor.ts'
+import type { ContainerWatcher, EngineLoss, Listeners, ObservedContainer } from '../../../src/worker/executor.ts'
 import { SimulatedHooks } from './simulated-hooks.ts'
 
 /** The script of a container. By default, each step succeeds after a short time, and the container runs until it is stopped. */
@@ -36,6 +36,8 @@ export interface Behaviour {
   readonly output?: readonly string[]
   /** the TCP ports on which the program listens; 80 by default */
   readonly ports?: readonly number[]
+  /** whether it listens on loopback from its start */
+  readonly isOnLoopback?: boolean
 }
 
 /** What happens to a program, whether or not the engine is up to tell of it. `kill`: its container is removed while it runs. */
@@ -244,11 +246,11 @@ export class SimulatedEngine {
     container.startedMs = this.#clock.nowMs()
     this.onMoment(container.task.id, 'start')
     this.onState(container.task, 'running')
-    const { health, exit, output, listensAfterMs } = container.behaviour
+    const { health, exit, output, listensAfterMs, ports } = container.behaviour
     this.onProgram(container.task, { kind: 'start', hasHealthCheck: health !== undefined })
     const listen = (): void => this.onProgram(container.task, { kind: 'listen' })
     if (listensAfterMs) this.#later(container, listensAfterMs, listen)
-    else listen()
+    else if (ports?.length !== 0) listen()
     this.#change(container, { state: 'running', pid: 1_000 + this.#made, health: health ? 'starting' : 'none' })
     const time = formatTime(this.#clock.wallMs())
     container.log.push(...(output ?? []).map((line) => ({ line, time })))
@@ -268,11 +270,12 @@ export class SimulatedEngine {
   }
 
   /** undefined unless the container runs */
-  listeningPorts(containerId: string): readonly number[] | undefined {
+  listeningPorts(containerId: string): Listeners | undefined {
     const container = this.#containers.get(containerId)
     if (container?.view.state !== 'running') return undefined
-    const { ports = [80], listensAfterMs = 0 } = container.behaviour
-    return this.#clock.nowMs() >= (container.startedMs ?? 0) + listensAfterMs ? ports : []
+    const { ports = [80], listensAfterMs = 0, isOnLoopback = false } = container.behaviour
+    const listens = this.#clock.nowMs() >= (container.startedMs ?? 0) + listensAfterMs
+    return { ports: listens ? ports : [], isOnLoopback }
   }
 
   hooksOf(taskId: string): SimulatedHooks | undefined {

@@ -9,6 +9,7 @@ import type { Clock } from '../../../src/lib/time/clock.ts'
 import {
   type ContainerWatcher,
   type Executor,
+  type Listeners,
   type MissingImage,
   type ObservedContainer,
   type ResolvedTask,
@@ -109,12 +110,12 @@ export class SimulatedExecutor implements Executor {
     return this.#engine.runs(containerId)
   }
 
-  async listeningPorts({ containerId }: ObservedContainer): Promise<readonly number[] | undefined> {
+  async listeningPorts({ containerId }: ObservedContainer): Promise<Listeners | undefined> {
     return this.#engine.listeningPorts(containerId)
   }
 
   socketCount({ containerId }: ObservedContainer): number | undefined {
-    return this.#engine.listeningPorts(containerId)?.length
+    return this.#engine.listeningPorts(containerId)?.ports.length
   }
 
   async runHooks({ taskId }: ObservedContainer, phase: HookPhase, signal: AbortSignal): Promise<void> {

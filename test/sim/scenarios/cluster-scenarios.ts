@@ -4,13 +4,20 @@
 import type { SeededRandom } from '../../../src/lib/random.ts'
 import type { Program } from '../cluster/cluster-programs.ts'
 import { BIND_SCENARIOS } from './scenario-binds.ts'
+import { LISTENING_SCENARIOS } from './scenario-listening.ts'
 import { MACHINE_SCENARIOS } from './scenario-machines.ts'
 import { POD_SCENARIOS } from './scenario-pods.ts'
 import { RELEASE_SCENARIOS } from './scenario-releases.ts'
 import { SERVICE_SCENARIOS } from './scenario-services.ts'
 import { Stage, type StageOptions } from './scenario-stage.ts'
 
-const WITHOUT_RELEASES = { ...SERVICE_SCENARIOS, ...MACHINE_SCENARIOS, ...POD_SCENARIOS, ...BIND_SCENARIOS }
+const WITHOUT_RELEASES = {
+  ...SERVICE_SCENARIOS,
+  ...MACHINE_SCENARIOS,
+  ...POD_SCENARIOS,
+  ...BIND_SCENARIOS,
+  ...LISTENING_SCENARIOS,
+}
 const SCENARIOS = { ...WITHOUT_RELEASES, ...RELEASE_SCENARIOS }
 
 export interface Settings {

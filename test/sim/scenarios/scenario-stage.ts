@@ -1,5 +1,6 @@
 // The commands and waits of which scenarios are written. Each lets virtual time pass until it is done.
 
+import { type Feature, hasFeature } from '../../../src/api/feature-levels.ts'
 import type { Node, Service } from '../../../src/api/objects.ts'
 import type { ServiceSpec, TaskSpec } from '../../../src/api/spec.ts'
 import { removeNetwork } from '../../../src/manager/control/networks/networks.ts'
@@ -53,6 +54,10 @@ export class Stage {
 
   service(name: string): Service {
     return this.view.byName('service', name)!
+  }
+
+  hasNodeWithout(feature: Feature): boolean {
+    return this.cluster.machines.some((machine) => !hasFeature(machine, feature))
   }
 
   /** An image that no engine has. */

@@ -24,6 +24,8 @@ export type ClusterProperty =
   | 'no task stops before its successor has the image'
   | 'a paused update spreads no further'
   | 'no traffic before a replacement listens'
+  | 'nothing is withheld while no other replica serves'
+  | 'a version that never listens replaces no further replica'
   | 'exit code 0 is true'
   | 'a good change succeeds'
   | 'a service returns after its dependency'

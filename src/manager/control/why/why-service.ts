@@ -204,13 +204,17 @@ export function whyTraffic(view: StoreView, tasks: readonly Task[]): readonly st
   })
 }
 
-function trafficText({ status, awaitedPorts = [] }: Task): string {
+function trafficText(task: Task): string {
+  const { status, awaitedPorts = [] } = task
   const { state, isNotReady, cause } = status
+  const warning = listenWarning(task)
   if (isNotReady)
     return `not ready, and gets no traffic: ${causeLine(cause, 'with-output') || 'its health check fails'}`
+  if (warning !== '')
+    return `${state === 'starting' ? 'starting, and gets no traffic' : `${state}, and gets traffic`}: ${warning}`
   if (state === 'starting' && !cause && awaitedPorts.length > 0)
     return `starting, and gets traffic when it is healthy or, without a health check, listens on ${portsText(awaitedPorts)}`
-  return listenWarning(status)
+  return ''
 }
 
 // What `swarmctl why` adds for a job: its schedule, its last run and its next one.

@@ -19,6 +19,7 @@ const HOLDS = {
   node: 'a node fits its successor',
   image: 'the node of its successor has the image',
   'new-task': 'the new task that is down runs again',
+  port: 'the new task listens on a published or routed port',
 } as const
 
 export interface UpdateAccount {
