@@ -1,20 +1,21 @@
 // Finds what a release needs from the services that it removes: their ports, routes, addresses, volumes and reserved resources.
 
 import { writtenVolumes } from '../../api/data-mounts.ts'
+import { occupiesNode } from '../../api/object-facts.ts'
 import type { Node, Service, Task } from '../../api/objects.ts'
 import { routeUrl } from '../../api/routes/route.ts'
 import type { PortConfig, ServiceSpec } from '../../api/spec.ts'
 import { staticAddresses } from '../../api/static-addresses.ts'
 import { routeClaim, routeReader } from '../http/service-routes.ts'
+import { NodeInfo } from '../placement/node-info.ts'
 import { isUpToDate } from '../specs/up-to-date.ts'
 import { findOptional } from '../store/lookup.ts'
-import { Reservations, reservationOf } from '../store/reservations.ts'
 import type { StoreView } from '../store/types.ts'
 import { nodeMeetsExpressions } from '../tasks/constraint.ts'
 import { isDown, isLive } from '../tasks/slots.ts'
 
 interface Claim {
-  readonly kind: 'port' | 'route' | 'address' | 'volume'
+  readonly kind: 'port' | 'route' | 'address' | 'volume' | 'network'
   /** The name of the port, route, address or volume in messages, such as "80/tcp". */
   readonly name: string
 }
@@ -53,20 +54,25 @@ export function holdersOfResources(
 ): readonly Service[] {
   const reserving = leaving
     .flatMap(({ id }) => view.tasksOfService(id))
-    .filter((task) => Object.values(reservationOf(task)).some((amount) => amount > 0))
+    .filter((task) => occupiesNode(task) && reserves(task))
   if (reserving.length === 0) return []
   const nodes = view.list('node').filter((node) => !isDown(node) && (node.spec.Availability ?? 'active') === 'active')
-  const [now, without] = [new Reservations(), new Reservations()]
-  for (const task of nodes.flatMap(({ id }) => view.tasksOfNode(id))) for (const sums of [now, without]) sums.add(task)
-  for (const task of reserving) without.subtract(task)
+  const roomsWithout = (gone: ReadonlySet<Task>): readonly NodeInfo[] =>
+    nodes.map((node) => {
+      const info = new NodeInfo(node)
+      for (const task of view.tasksOfNode(node.id)) if (occupiesNode(task) && !gone.has(task)) info.put(task)
+      return info
+    })
+  const [now, without] = [roomsWithout(new Set()), roomsWithout(new Set(reserving))]
 
   const freedFor = ({ spec, nodeId }: Task): Node | undefined => {
-    const { NanoCPUs: nanoCpus = 0, MemoryBytes: memoryBytes = 0 } = spec.Resources?.Reservations ?? {}
-    const allowed = nodes.filter((node) =>
-      nodeId === '' ? nodeMeetsExpressions(node, spec.Placement?.Constraints) : node.id === nodeId,
-    )
-    const firstIn = (sums: Reservations) => allowed.find((node) => sums.fits(node, { nanoCpus, memoryBytes }))
-    return firstIn(now) ? undefined : firstIn(without)
+    const { NanoCPUs = 0, MemoryBytes = 0, GenericResources } = spec.Resources?.Reservations ?? {}
+    const fits = (info: NodeInfo): boolean =>
+      (nodeId === '' ? nodeMeetsExpressions(info.node, spec.Placement?.Constraints) : info.node.id === nodeId) &&
+      (NanoCPUs === 0 || NanoCPUs <= info.freeNanoCpus) &&
+      (MemoryBytes === 0 || MemoryBytes <= info.freeMemoryBytes) &&
+      info.freeGenericResources().choose(GenericResources ?? []) !== undefined
+    return now.some(fits) ? undefined : without.find(fits)?.node
   }
   const needed = new Set(
     others.flatMap(({ id }) => {
@@ -79,6 +85,11 @@ export function holdersOfResources(
   )
   const ids = new Set(reserving.filter(({ nodeId }) => needed.has(nodeId)).map(({ serviceId }) => serviceId))
   return leaving.filter(({ id }) => ids.has(id))
+}
+
+function reserves({ spec }: Task): boolean {
+  const { NanoCPUs, MemoryBytes, GenericResources } = spec.Resources?.Reservations ?? {}
+  return Boolean(NanoCPUs || MemoryBytes || GenericResources?.length)
 }
 
 /** The keys of all that the service holds: what its spec claims, and the ports and addresses that the allocator has chosen for it. */
@@ -102,6 +113,8 @@ function claimsOf(view: StoreView, spec: ServiceSpec): ReadonlyMap<string, Claim
   }
   for (const { network, addresses } of staticAddresses(spec.Labels))
     for (const address of addresses) add('address', address, `${findOptional(view, 'network', network)?.id} ${address}`)
+  // No spec names the ports that a program opens on the host's network, so any two services there may need the same.
+  if (spec.TaskTemplate?.Networks?.some(({ Target }) => Target === 'host')) add('network', 'host')
   for (const volume of writtenVolumes(spec)) add('volume', volume)
   return claims
 }
