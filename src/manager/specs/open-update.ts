@@ -42,11 +42,11 @@ function isUnproven(view: StoreView, current: Service, next: Service, wallMs: nu
   if (state === undefined) return hasOldServing(view, current)
   // In a rollback, the previous spec is the one that was given up.
   if (state !== 'updating' && state !== 'paused') return false
-  if (hasOldServing(view, current)) return true
-  // No old task is left. Only another task template starts an update then, and clients would wait for one as long as the templates of the
+  const steady = view.tasksOfService(current.id).filter((task) => servesSteadily(task, wallMs))
+  if (steady.length > 0) return steady.some((task) => !isUpToDate(view, task))
+  // If no old task is left, only another task template starts an update, and clients would wait for one as long as the templates of the
   // spec and the previous spec differ.
-  if (specsEqual(current.spec.TaskTemplate, next.spec.TaskTemplate)) return false
-  return !view.tasksOfService(current.id).some((task) => servesSteadily(task, wallMs))
+  return hasOldServing(view, current) || !specsEqual(current.spec.TaskTemplate, next.spec.TaskTemplate)
 }
 
 function hasOldServing(view: StoreView, { id }: Service): boolean {
