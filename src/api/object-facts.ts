@@ -1,6 +1,7 @@
 // Facts that follow from a stored object alone, such as whether a task occupies its node.
 
 import { type Cidr, parseCidr } from '../lib/ip/cidr.ts'
+import { isSystemPath } from './bind-sources.ts'
 import { ENCRYPTED_OPTION } from './object-checks.ts'
 import type { Network, Service, Task } from './objects.ts'
 import { isTerminal, isToRun, type PortConfig, TASK_STATES } from './spec.ts'
@@ -59,10 +60,11 @@ export function isFenced(task: Task): boolean {
   return task.stopAloneAfterMs !== undefined
 }
 
-/** Whether the task can write to a named volume or a folder of its machine, also on shared storage. */
+/** Whether the task can write data to a named volume or a folder of its machine, also on shared storage. */
 export function writesToMount({ spec }: Task): boolean {
   return (spec.ContainerSpec?.Mounts ?? []).some(
-    ({ Type = 'volume', Source, ReadOnly }) => (Type === 'volume' || Type === 'bind') && Source && !ReadOnly,
+    ({ Type = 'volume', Source, ReadOnly }) =>
+      Source && !ReadOnly && (Type === 'volume' || (Type === 'bind' && !isSystemPath(Source))),
   )
 }
 
