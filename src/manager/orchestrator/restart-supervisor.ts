@@ -29,6 +29,7 @@ import {
 import { isPaused, runOf } from '../tasks/update-run.ts'
 import { awaitsTurn, dismiss, handOver, isDelayed, isPrepared } from './handover.ts'
 import type { NewTask } from './new-task.ts'
+import { failsWithOldVersion, hasNodeOnlyWithNewVersion, versionBeforeTry } from './other-version.ts'
 import { isMovingIn } from './rebalance-run.ts'
 import type { ServicePlan } from './service-plan.ts'
 
@@ -45,7 +46,8 @@ export function superviseSlot(plan: ServicePlan, slot: Slot): boolean {
     const { done, ended, lostNode } = conditionOf(plan, task)
     if (done) continue
     if (!ended && !lostNode) {
-      if (task.desiredState === 'ready') changed = startWhenDue(plan, slot, task) || changed
+      if (slot.live.length === 1 && hasNodeOnlyWithNewVersion(plan, task)) changed = restart(plan, slot, task, false)
+      else if (task.desiredState === 'ready') changed = startWhenDue(plan, slot, task) || changed
       else if (!slot.live.some(isBeforeTurn)) changed = recover(plan, task) || changed
     } else if (leavesInTurn(plan, slot, task)) {
       changed = prepareMove(plan, slot, task) || changed
@@ -145,9 +147,13 @@ function recover(plan: ServicePlan, task: Task): boolean {
  * @returns whether the task gets a successor
  */
 function restart(plan: ServicePlan, slot: Slot, task: Task, lostNode: boolean): boolean {
-  const isRetry = plan.retriesElsewhere(task)
+  const restarts = shouldRestart(plan.service, task, slot.tasks) || plan.leavesForJoiner(task)
+  const oldVersion = versionBeforeTry(plan, slot, task)
+  const isRetry = !oldVersion && plan.retriesElsewhere(task)
+  // A task that has neither ended nor lost its node comes here only because its version finds no node.
+  const triesNew = (!lostNode && !hasEnded(task)) || (!isRetry && failsWithOldVersion(plan, task, restarts))
   const stop = plan.stop(task, 'shutdown', isRetry ? { isRetriedElsewhere: true } : {})
-  if (!shouldRestart(plan.service, task, slot.tasks) && !plan.leavesForJoiner(task)) {
+  if (!restarts && !triesNew) {
     plan.add(...stop)
     return false
   }
@@ -173,7 +179,7 @@ function restart(plan: ServicePlan, slot: Slot, task: Task, lostNode: boolean): 
         detail: reasonOf(plan, task, lostNode),
       },
     },
-    task,
+    triesNew ? undefined : (oldVersion ?? task),
   )
   plan.add(successor, ...stop)
   return true

@@ -18,6 +18,7 @@ import { isGlobal, isJob, type ServiceKind, serviceKind } from '../tasks/service
 import { hasEnded, isDown, isInvalidNode, isLive } from '../tasks/slots.ts'
 import { isUnderWay } from '../tasks/update-run.ts'
 import { reconcileGlobal } from './global.ts'
+import { hasNoNode } from './handover.ts'
 import { reconcileGlobalJob, reconcileIdleJob, reconcileReplicatedJob, reconcileStepJob } from './jobs.ts'
 import { reconcileOneOff } from './one-off.ts'
 import { reconcileReplicated } from './replicated.ts'
@@ -157,7 +158,7 @@ function breaksNewConstraints(task: Task, node: Node, view: StoreView): boolean 
 
 /**
  * Yields the task's service if the change requires a decision. Most changes require none, such as the task's assignment or the pull of its
- * image. Such changes matter only if an old task keeps running until this one is prepared.
+ * image. Such changes matter only if an old task keeps running until this one is prepared, or if a kept version finds no node.
  */
 function* taskConcerns(old: Task | undefined, next: Task | undefined, view: StoreView): Iterable<string> {
   if (!next) {
@@ -166,6 +167,7 @@ function* taskConcerns(old: Task | undefined, next: Task | undefined, view: Stor
   }
   const { serviceId } = next
   if (next.nodeId !== (old?.nodeId ?? '') && isInvalidNode(view.get('node', next.nodeId))) yield serviceId
+  else if (old && next.hasKeptVersion && hasNoNode(next) && old.status !== next.status) yield serviceId
   else if (old && (isBeforeTurn(next) ? old.status !== next.status : hasNews(old, next, view))) yield serviceId
   else if (!old || next.status.state === old.status.state || compareTaskStates(next.status.state, 'running') < 0) return
   else if (hasEnded(next) || next.failures || next.turnAt || isReplacement(next, view)) yield serviceId

@@ -4,6 +4,8 @@
 import { hasFeature } from '../../../src/api/feature-levels.ts'
 import type { Service, Task } from '../../../src/api/objects.ts'
 import { isRepeatable } from '../../../src/manager/orchestrator/kept-version.ts'
+import { hasFailed } from '../../../src/manager/orchestrator/update-failures.ts'
+import { wasAssigned } from '../../../src/manager/placement/disk-pressure-filter.ts'
 import type { StoreEvent, StoreView } from '../../../src/manager/store/types.ts'
 import { isLive, isRunning, slotKey } from '../../../src/manager/tasks/slots.ts'
 import { isPaused } from '../../../src/manager/tasks/update-run.ts'
@@ -32,6 +34,7 @@ export class PausedUpdateWatch {
       const kept = slots.get(slotKey(next))
       // A slot that was scaled away has no version to keep.
       if (next.desiredState === 'remove' && kept && isSameVersion(kept, next)) slots.delete(slotKey(next))
+      else if (!old && followsFailedCopy(view, next)) slots.delete(slotKey(next))
       else if (!old && kept && !isSameVersion(kept, next) && isRepeatable(view, service, kept))
         throw new ClusterViolation(
           'a paused update spreads no further',
@@ -40,6 +43,12 @@ export class PausedUpdateWatch {
     }
     for (const task of unreachedTasks(service, view)) slots.set(slotKey(task), task)
   }
+}
+
+/** A slot may try the new version once a copy of the old one has failed too, or has found no node. */
+function followsFailedCopy(view: StoreView, { origin }: Task): boolean {
+  const copy = view.get('task', origin?.predecessorId ?? '')
+  return copy?.hasKeptVersion === true && (hasFailed(copy) || !wasAssigned(copy))
 }
 
 function unreachedTasks(service: Service, view: StoreView): readonly Task[] {
