@@ -3,6 +3,7 @@
 import t from 'tap'
 import { OUTAGE_MS } from '../../src/api/engine-outage.ts'
 import type { Task } from '../../src/api/objects.ts'
+import { sleep } from '../../src/lib/time/clock.ts'
 import { isServing } from '../../src/manager/tasks/serving.ts'
 import type { Behaviour } from '../sim/machine/simulated-engine.ts'
 import { world } from './agent-world.ts'
@@ -176,5 +177,20 @@ t.test('a connection that breaks is reported in plain words', async (t) => {
     m1.heardOf('describe').at(-1)?.description.EngineProblem,
     'the connection to it broke, and it has not come back: it has probably crashed or was killed',
   )
+  await stop()
+})
+
+t.test('an engine that always needs long for its description does not count as stopped', async (t) => {
+  const { clock, engine, executor, m1, outage, stop } = await worker(SERVER)
+  const describe = executor.describe.bind(executor)
+  executor.describe = () => sleep(clock, 2 * OUTAGE_MS).then(describe)
+  await clock.advance(2 * LONG_MS)
+  const before = m1.heardOf('describe').length
+  await clock.advance(4 * LONG_MS)
+  t.same([m1.heardOf('describe').slice(before).length, outage()], [0, undefined])
+  engine.freeze()
+  await clock.advance(3 * LONG_MS)
+  t.equal(outage(), 'containers-stay')
+  engine.thaw()
   await stop()
 })

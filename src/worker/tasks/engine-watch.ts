@@ -57,6 +57,8 @@ export class EngineWatch {
   #lost: (Failure & EngineLoss) | undefined
   /** since when, and why, a request for the engine's description has had no answer; undefined after the next answer */
   #unanswered: Failure | undefined
+  /** How long the last two descriptions took. One slow answer may be the end of an outage; two mean that the engine is slow. */
+  #tookMs: readonly [number, number] = [0, 0]
   /** tasks whose process was missing at the last check */
   #missing: ReadonlySet<string> = new Set()
   #facts: EngineFacts = {}
@@ -167,8 +169,10 @@ export class EngineWatch {
   async #ask(): Promise<void> {
     const { ask, clock } = this.#options
     this.#unanswered ??= { sinceMs: clock.nowMs(), reason: SILENT }
+    const askedMs = clock.nowMs()
     try {
       this.#last = await ask()
+      this.#tookMs = [this.#tookMs[1], clock.nowMs() - askedMs]
       this.#unanswered = undefined
     } catch (error) {
       this.#unanswered &&= { ...this.#unanswered, reason: reasonOf(error) }
@@ -182,7 +186,8 @@ export class EngineWatch {
     if (!tasks) return
     const { executor, hasAttachments, clock } = this.#options
     const lost = this.#lost
-    const overdue = [lost, this.#unanswered].find((one) => one && clock.nowMs() - one.sinceMs >= OUTAGE_MS)
+    const limitMs = lost ? OUTAGE_MS : Math.max(OUTAGE_MS, 2 * Math.min(...this.#tookMs))
+    const overdue = [lost, this.#unanswered].find((one) => one && clock.nowMs() - one.sinceMs >= limitMs)
     const seen = tasks
       .lastKnown()
       .map((known) => (lost && !known.container ? { ...known, container: reportedContainer(known) } : known))
