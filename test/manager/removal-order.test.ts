@@ -2,7 +2,7 @@
 
 import t from 'tap'
 import { PRE_START_LABEL } from '../../src/api/hooks/pre-start.ts'
-import type { ServiceSpec } from '../../src/api/spec.ts'
+import type { MountSpec, ServiceSpec } from '../../src/api/spec.ts'
 import { ingressNetwork } from '../../src/manager/addresses/ingress-network.ts'
 import { createNetwork } from '../../src/manager/control/networks/networks.ts'
 import { after, ReleasedStack, shopJob, shopService } from './support/released-stack.ts'
@@ -12,9 +12,15 @@ const migrating = (image: string, over: ServiceSpec = {}): ServiceSpec => ({
   ...over,
   Labels: { ...over.Labels, [PRE_START_LABEL]: JSON.stringify([{ image }]) },
 })
+const mounting = (...Mounts: readonly MountSpec[]): ServiceSpec => ({ TaskTemplate: { ContainerSpec: { Mounts } } })
+const FOLDER: MountSpec = { Type: 'bind', Source: '/srv/db', Target: '/data' }
+const NFS = { DriverConfig: { Options: { type: 'nfs', device: ':/db' } } }
 const HELD: Readonly<Record<string, ServiceSpec>> = {
   port: { EndpointSpec: { Ports: [{ TargetPort: 80, PublishedPort: 8080 }] } },
   route: { Labels: { 'io.swarmctl.http': 'http://shop.example.com' } },
+  folder: mounting(FOLDER),
+  'volume on NFS': mounting({ Type: 'volume', Source: 'data', Target: '/data', VolumeOptions: NFS }),
+  'host network': { TaskTemplate: { Networks: [{ Target: 'host' }] } },
   address: { Labels: { 'io.swarmctl.network.net.ip': '10.9.0.200' }, TaskTemplate: { Networks: [{ Target: 'net' }] } },
 }
 const VOLUME: ServiceSpec = {
@@ -85,6 +91,33 @@ t.test(
     t.same(changes(stack), ['create web', 'remove web', 'create app'])
   },
 )
+
+t.test('a reader, a job or an earlier fellow writer of its folder does not make a service go early', async (t) => {
+  const folder = mounting(FOLDER)
+  const stack = await start(t, folder)
+  await stack.deploy([shopService('web', 'ok', folder), shopService('fellow', 'ok', folder)])
+  const others = [
+    shopService('fellow', 'broken', folder),
+    shopService('reader', 'ok', mounting({ ...FOLDER, ReadOnly: true })),
+    shopJob('migrate', 'exit-100', folder),
+  ]
+  t.match(await stack.deploy(others, PRUNE), { state: 'failed' })
+  t.same(changes(stack), ['create web'])
+})
+
+t.test('a service gives up the GPU that its successor waits for', async (t) => {
+  const GenericResources = [{ DiscreteResourceSpec: { Kind: 'gpu', Value: 1 } }]
+  const gpu = {
+    Mode: { Replicated: { Replicas: 1 } },
+    TaskTemplate: { Resources: { Reservations: { GenericResources } } },
+  }
+  const stack = await ReleasedStack.start(t)
+  await stack.cluster.changeNode('n1', ({ description }) => ({
+    description: { ...description, Resources: { ...description.Resources, GenericResources } },
+  }))
+  await stack.deploy([shopService('web', 'ok', gpu)])
+  t.match(await stack.deploy([shopService('app', 'ok', gpu)], { ...PRUNE, TimeoutMs: 20_000 }), { state: 'live' })
+})
 
 t.test('a service gives up the room that its successor waits for, unless that one could not use it', async (t) => {
   const large = (Constraints: readonly string[] = []): ServiceSpec => ({

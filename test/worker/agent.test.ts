@@ -581,11 +581,11 @@ t.test('a stop announces a minute, leaving the cluster none', async (t) => {
 })
 
 t.test('a task starts only when a stopping writer of its volume has ended, unless they are replicas', async (t) => {
-  const overlaps = async (change: Partial<Task>, desiredState: Task['desiredState']): Promise<boolean> => {
+  const overlaps = async (change: Partial<Task>, desiredState: Task['desiredState'], mount = {}): Promise<boolean> => {
     const { manager, startAgent, until, engine, clock } = world({
       behaviour: () => ({ stop: { afterMs: 8_000, code: 0 } }),
     })
-    const spec = { ContainerSpec: { Image: 'db', Mounts: [{ Source: 'data', Target: '/data' }] } }
+    const spec = { ContainerSpec: { Image: 'db', Mounts: [{ Source: 'data', Target: '/data', ...mount }] } }
     const m1 = manager('m1')
     m1.assigned = [assigned(makeTask({ id: 'old', spec }))]
     const { stop } = startAgent([m1])
@@ -604,6 +604,10 @@ t.test('a task starts only when a stopping writer of its volume has ended, unles
   t.equal(await overlaps({ slot: 2 }, 'shutdown'), true, 'another replica')
   t.equal(await overlaps({}, 'running'), true, 'start-first')
   t.equal(await overlaps({ soleWriterOf: ['data'] }, 'running'), false, 'start-first with one writer')
+  const [bind, other] = [{ Type: 'bind', Source: '/srv/db' }, { serviceId: 'other' }]
+  t.equal(await overlaps(other, 'remove', bind), false, 'renamed, on a bind mount')
+  t.equal(await overlaps(other, 'shutdown', bind), true, 'the update of a service that shares the folder')
+  t.equal(await overlaps({ ...other, origin: { kind: 'restart' } }, 'remove', bind), true, 'a restart')
 })
 
 t.test('a writer waits for a stopping container whose assignment the worker has lost', async (t) => {

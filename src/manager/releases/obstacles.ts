@@ -1,22 +1,25 @@
-// Finds what a release needs from the services that it removes: their ports, routes, addresses, volumes and reserved resources.
+// Finds what a release needs from the services that it removes: their ports, routes, addresses, data and reserved resources.
 
+import { overlaps } from '../../api/bind-sources.ts'
 import { writtenVolumes } from '../../api/data-mounts.ts'
 import { occupiesNode } from '../../api/object-facts.ts'
 import type { Node, Service, Task } from '../../api/objects.ts'
 import { routeUrl } from '../../api/routes/route.ts'
 import type { PortConfig, ServiceSpec } from '../../api/spec.ts'
 import { staticAddresses } from '../../api/static-addresses.ts'
+import { writtenPlaces } from '../../api/written-places.ts'
 import { routeClaim, routeReader } from '../http/service-routes.ts'
 import { NodeInfo } from '../placement/node-info.ts'
 import { isUpToDate } from '../specs/up-to-date.ts'
 import { findOptional } from '../store/lookup.ts'
 import type { StoreView } from '../store/types.ts'
 import { nodeMeetsExpressions } from '../tasks/constraint.ts'
+import { isJob } from '../tasks/service-settings.ts'
 import { isDown, isLive } from '../tasks/slots.ts'
 
 interface Claim {
-  readonly kind: 'port' | 'route' | 'address' | 'volume' | 'network'
-  /** The name of the port, route, address or volume in messages, such as "80/tcp". */
+  readonly kind: 'port' | 'route' | 'address' | 'volume' | 'mount' | 'network'
+  /** Its name in messages, such as "80/tcp". */
   readonly name: string
 }
 
@@ -35,15 +38,29 @@ export function obstaclesOf(
   const holders = new Map<string, string[]>()
   for (const service of leaving)
     for (const key of heldBy(view, service)) holders.set(key, [...(holders.get(key) ?? []), service.spec.Name ?? ''])
-  if (holders.size === 0) return []
+  if (leaving.length === 0) return []
   return specs.flatMap((spec) => {
     const neededBy = spec.Name ?? ''
     // What the service already holds is no obstacle, even if a service that is to be removed holds it too: both can share it until then.
-    const shared = heldBy(view, view.byName('service', neededBy))
-    return [...claimsOf(view, spec)].flatMap(([key, claim]) =>
+    const current = view.byName('service', neededBy)
+    const shared = heldBy(view, current)
+    const claims = [...claimsOf(view, spec)].flatMap(([key, claim]) =>
       shared.has(key) ? [] : (holders.get(key) ?? []).map((holder) => ({ ...claim, holder, neededBy })),
     )
+    const mounts = placesOf(spec).flatMap((name) => {
+      const writes = (service: Service): boolean => placesOf(service.spec).some((other) => overlaps(name, other))
+      const writers = current && writes(current) ? [] : leaving.filter(writes)
+      return writers.map((one): Obstacle => ({ kind: 'mount', name, holder: one.spec.Name ?? '', neededBy }))
+    })
+    return [...claims, ...mounts]
   })
+}
+
+/** A job has none: it works beside the service whose folder it mounts, and replaces none. */
+function placesOf(spec: ServiceSpec): readonly string[] {
+  const { Name = '', Labels = {}, TaskTemplate = {} } = spec
+  const slot = { spec: TaskTemplate, serviceId: '', serviceName: Name, serviceLabels: Labels, slot: 1 }
+  return isJob(spec) ? [] : writtenPlaces(slot)
 }
 
 /** The services in `leaving` whose reservations keep a waiting task of `others` from getting a node. */
@@ -113,9 +130,10 @@ function claimsOf(view: StoreView, spec: ServiceSpec): ReadonlyMap<string, Claim
   }
   for (const { network, addresses } of staticAddresses(spec.Labels))
     for (const address of addresses) add('address', address, `${findOptional(view, 'network', network)?.id} ${address}`)
-  // No spec names the ports that a program opens on the host's network, so any two services there may need the same.
-  if (spec.TaskTemplate?.Networks?.some(({ Target }) => Target === 'host')) add('network', 'host')
   for (const volume of writtenVolumes(spec)) add('volume', volume)
+  // No spec names the ports that a task opens in the host's network.
+  const isHost = ({ Target = '' }): boolean => (findOptional(view, 'network', Target)?.spec.Name ?? Target) === 'host'
+  if (!isJob(spec) && spec.TaskTemplate?.Networks?.some(isHost)) add('network', 'host')
   return claims
 }
 

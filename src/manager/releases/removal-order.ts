@@ -70,7 +70,8 @@ export function removalOrder(
   )
   const holders = holdersIn([...byName.values()], specOf)
   const dependencies: Holders = ({ service }) => holders(byName.get(service)!)
-  // A volume must be free before the `pre_start` steps, which may write to it. Ports, routes and addresses are needed only after them.
+  // A volume must be free before the `pre_start` steps, which may write to it. All else is needed only after them: services
+  // often share a folder, so a failed migration must leave its other writer serving.
   const isNeededNow = ({ neededBy, kind }: Obstacle): boolean => {
     const step = byName.get(neededBy)!
     if (step.state !== 'waiting' || dependencies(step).length > 0) return false

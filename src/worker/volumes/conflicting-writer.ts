@@ -1,8 +1,10 @@
 // One writer at a time: a container does not start while another one on this node is still stopping and writes to the same volume. Managers
 // cannot enforce this alone: they give up the tasks of a lost node, and the node may return with those tasks still running.
 
+import { overlaps } from '../../api/bind-sources.ts'
 import { dataMounts } from '../../api/data-mounts.ts'
 import type { Task } from '../../api/objects.ts'
+import { writtenPlaces } from '../../api/written-places.ts'
 
 export interface RunningTask {
   /** the assigned task; undefined for a container whose assignment this node has lost, so that its mounts are unknown */
@@ -19,13 +21,26 @@ function writtenVolumes(task: Task): readonly string[] {
 /** @param others the node's other tasks whose containers run or are being started */
 export function hasConflictingWriter(task: Task, others: () => readonly RunningTask[]): boolean {
   const names = writtenVolumes(task)
-  if (names.length === 0) return false
-  return others().some(({ task: other, isStopping, isAssigned }) => {
+  const places = writtenPlaces(task)
+  if (names.length + places.length === 0) return false
+  return others().some((running) => {
+    const { task: other, isStopping, isAssigned } = running
     if (!other) return isStopping
+    const sharesPlace = (): boolean => writtenPlaces(other).some((one) => places.some((own) => overlaps(one, own)))
+    if (isStopping && mayReplace(task, other, isAssigned) && sharesPlace()) return true
     const shared = writtenVolumes(other).filter((name) => names.includes(name))
     if (shared.some((name) => task.soleWriterOf?.includes(name) || other.soleWriterOf?.includes(name))) return true
     const isReplica =
       other.serviceId === task.serviceId && other.slot !== task.slot && isAssigned && other.desiredState !== 'remove'
     return shared.length > 0 && isStopping && !isReplica
   })
+}
+
+/**
+ * Whether the task may be the successor of the stopping one. Unrelated services often share a folder, such as one for logs. So the restart
+ * or update of another service holds up nothing, and a restart waits only for its own slot.
+ */
+function mayReplace(task: Task, other: Task, isAssigned: boolean): boolean {
+  if (other.serviceId === task.serviceId) return other.slot === task.slot
+  return (other.desiredState === 'remove' || !isAssigned) && task.origin?.kind !== 'restart'
 }

@@ -1,0 +1,13 @@
+// Where a slot writes, apart from its local volumes. Services often share such a place, so only a writer that goes away holds up another.
+
+import { bindSources } from './bind-sources.ts'
+import { isInMemory, type SlotSpec, storageOf } from './data-mounts.ts'
+
+/** The paths of writable bind mounts, and the names of writable volumes on a network file system. Compare them with `overlaps`. */
+export function writtenPlaces(slot: SlotSpec): readonly string[] {
+  const onNetwork = (slot.spec.ContainerSpec?.Mounts ?? []).flatMap(({ Source = '', ReadOnly, VolumeOptions }) => {
+    const driver = VolumeOptions?.DriverConfig
+    return Source && !ReadOnly && storageOf(driver) === 'shared' && !isInMemory(driver) ? Source : []
+  })
+  return [...bindSources(slot).flatMap(({ path, holdsData }) => (holdsData ? path : [])), ...onNetwork]
+}
