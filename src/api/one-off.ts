@@ -44,7 +44,7 @@ export interface OneOffJson {
    * - `failed`: the command could not start, or its outcome is unknown
    */
   readonly State: 'waiting' | 'preparing' | 'created' | 'running' | 'exited' | 'failed'
-  /** why the task waits or has failed, or what the exit code does not say; empty otherwise */
+  /** why the task waits or has failed, which data it lacks, or what the exit code does not say; empty otherwise */
   readonly Reason: string
   readonly ExitCode?: number
 }

@@ -229,22 +229,12 @@ t.test('a volume that cannot move does not keep the others on a drained node', a
 })
 
 for (const mount of ['va', 'va:ro']) {
-  t.test(`a job with ${mount} waits if it cannot run beside the data, or says that it runs without`, async (t) => {
+  t.test(`a job with ${mount} runs beside the data, or where it is pinned with a notice`, async (t) => {
     const shop = await start(t)
     const a = service('a', 'va', { on: '==n2' })
     await shop.deploy([a])
     await survey(shop)
-    await shop.submit([a, job('backup', mount, { on: '==n3' })])
-    t.equal(await places(shop, 'backup'), '')
-    t.match(
-      waiting(shop, 'backup'),
-      /^waiting for node n2, which has the volume va.*constraints not satisfied.*=anywhere/,
-    )
-    await shop.deploy([
-      a,
-      job('backup', mount, { on: '==n3', policy: 'anywhere' }),
-      job('free', mount, { policy: 'anywhere' }),
-    ])
+    await shop.deploy([a, job('backup', mount, { on: '==n3' }), job('free', mount, { policy: 'anywhere' })])
     const [pinned, free] = ['backup', 'free'].map((name) =>
       shop.cluster.tasks(shop.service(name).id).find(({ status }) => status.state === 'complete'),
     )

@@ -120,6 +120,8 @@ async function awaitContainer(run: Run): Promise<void> {
   let reason = ''
   const hasNode = ({ State, Reason }: OneOffJson): boolean => {
     if (State === 'waiting' && Reason !== reason && Reason !== '') run.context.stderr.write(`waiting: ${Reason}\n`)
+    if ((State === 'preparing' || State === 'created') && Reason !== reason && Reason !== '')
+      run.context.stderr.write(`warning: the command ${Reason}\n`)
     reason = Reason
     return State !== 'waiting'
   }

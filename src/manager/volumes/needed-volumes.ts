@@ -7,7 +7,7 @@ import { newTask } from '../orchestrator/new-task.ts'
 import type { StoreView } from '../store/types.ts'
 import { isOfGlobalService } from '../tasks/service-settings.ts'
 import { hasEnded, isLive, newest } from '../tasks/slots.ts'
-import { type SlotData, slotData } from './slot-data.ts'
+import { slotData } from './slot-data.ts'
 import { hasLastingSlot, trackedMounts } from './volume-users.ts'
 
 /** The volumes of which a mount needs one. Only a reader has a choice, between the volumes of a writer's replicas. */
@@ -16,19 +16,9 @@ export type Choice = readonly [Volume, ...Volume[]]
 export function neededVolumes(view: StoreView, given: Task): readonly Choice[] {
   const task = asItsReplica(given)
   return (isOfGlobalService(view, task) ? [] : trackedMounts(view, task)).flatMap((mount): readonly Choice[] => {
-    const data = neededData(view, task, mount)
+    const data = slotData(view, task, mount)
     return data.kind === 'own' ? [[data.volume]] : data.kind === 'found' ? [data.volumes] : []
   })
-}
-
-/**
- * Like `slotData`, but a job needs another service's volume even if its constraints exclude that node. A backup of a new, empty volume
- * would succeed, and nobody would notice until the restore.
- */
-export function neededData(view: StoreView, task: Task, mount: DataMount): SlotData {
-  const data = slotData(view, task, mount)
-  const [others] = data.kind === 'none' ? volumesOfOthers(view, task, mount) : []
-  return others ? { kind: 'found', volumes: [others] } : data
 }
 
 /** If the task belongs to a job: the volumes under the mount's name that existing services have claimed. */

@@ -15,9 +15,8 @@ import { isOfGlobalService } from '../tasks/service-settings.ts'
 import { isLive, mayRun } from '../tasks/slots.ts'
 import { nodesInDoubt, unheardNodes } from './history.ts'
 import { contestedVolumes, isContested } from './lines.ts'
-import { neededData } from './needed-volumes.ts'
 import { isRestoring, type Restoring } from './restores.ts'
-import { lendersTo, type SlotData } from './slot-data.ts'
+import { lendersTo, type SlotData, slotData } from './slot-data.ts'
 import { nodeName } from './volume-texts.ts'
 import { closedNodes, hasLastingSlot, isInTransit, isLost, stays, trackedMounts, volumeOfSlot } from './volume-users.ts'
 import { ambiguityText, restoreWaitText, unheardText } from './wait-texts.ts'
@@ -40,7 +39,7 @@ export function volumeFilter(view: StoreView, given: Task, others: readonly Filt
   let [preferredNodeId, waitText]: (string | undefined)[] = []
   // A task that already has a node is not tied to its data here, because the orchestrator or the rebalancer has chosen that node.
   for (const mount of task.nodeId ? [] : mounts) {
-    const data = neededData(view, task, mount)
+    const data = slotData(view, task, mount)
     waitText ??= reasonToWait(view, task, mount, data)
     if (data.kind === 'none') {
       preferredNodeId ??= data.preferredNodeId

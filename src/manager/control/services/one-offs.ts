@@ -16,6 +16,7 @@ import { find } from '../../store/lookup.ts'
 import { proposeCurrent } from '../../store/propose-current.ts'
 import { type StoreView, updateTo } from '../../store/types.ts'
 import { slotOf } from '../../tasks/mount-settings.ts'
+import { isJob } from '../../tasks/service-settings.ts'
 import { hasEnded, isDown, isLive } from '../../tasks/slots.ts'
 import { nodeName } from '../../volumes/volume-texts.ts'
 import type { ControlContext } from '../context.ts'
@@ -70,9 +71,11 @@ export function oneOffJson(view: StoreView, id: string): OneOffJson {
   if (hasEnded(task)) return outcomeOf(view, task)
   if (!isLive(task) || isDown(view.get('node', task.nodeId))) return lost(view, task)
   if (oneOff.mayStart) return { State: task.status.state === 'running' ? 'running' : 'created', Reason: '' }
-  // A command on other data than its replica's would succeed without doing its work.
-  if (task.volumeNotice) return failed(`it was not started, because its task ${task.volumeNotice}`)
-  return { State: task.status.state === 'ready' ? 'created' : 'preparing', Reason: '' }
+  // A command on other data than its replica's would succeed without doing its work. A job has no data of its own to miss.
+  const { volumeNotice = '', standsFor } = task
+  if (volumeNotice && !isJob(view.get('service', standsFor?.serviceId ?? '')?.spec ?? {}))
+    return failed(`it was not started, because its task ${volumeNotice}`)
+  return { State: task.status.state === 'ready' ? 'created' : 'preparing', Reason: volumeNotice }
 }
 
 function outcomeOf(view: StoreView, task: Task): OneOffJson {
