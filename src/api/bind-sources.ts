@@ -9,6 +9,11 @@ import type { BindSourceState, MountSpec, ServiceSpec } from './spec.ts'
 export const MAX_BIND_SOURCES = 512
 export const MAX_BIND_SOURCE_LENGTH = 255
 
+/** The most paths whose contents nodes compare. */
+export const MAX_COMPARED_SOURCES = 128
+/** The digest of a folder without files. */
+export const EMPTY_FOLDER = 'empty'
+
 export const BIND_SOURCE_STATES: readonly BindSourceState[] = ['missing', 'local', 'network', 'special', 'unknown']
 
 export interface BindSource {

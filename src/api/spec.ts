@@ -4,6 +4,7 @@
 
 import type { DiskPressure } from './disk-pressure.ts'
 import type { FailingRoute, MemoryShortage } from './node-troubles.ts'
+import type { RemovedVolume } from './removed-volume.ts'
 
 export type Labels = Readonly<Record<string, string>>
 
@@ -334,6 +335,12 @@ export interface NodeDescription {
   readonly ResticProblem?: string
   /** what the node has at the paths that services bind; undefined from older workers */
   readonly BindSources?: BindSourceStates
+  /**
+   * The digests of the local paths that services write to; empty for one that is large, unreadable or has just changed. No client may see
+   * them, because a short secret can be guessed from its digest.
+   */
+  readonly BindContents?: Readonly<Record<string, string>>
+  readonly RemovedVolumes?: readonly RemovedVolume[]
 }
 
 /**

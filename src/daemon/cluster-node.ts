@@ -27,6 +27,7 @@ import { rootDigest } from '../manager/trust/join-token.ts'
 import type { DesiredState } from '../overlay/records/desired-state.ts'
 import { Agent, type ClusterMessage } from '../worker/agent.ts'
 import { ResticBackups } from '../worker/backups/restic-backups.ts'
+import { BindContents } from '../worker/docker/bind-contents.ts'
 import { BindProbe } from '../worker/docker/bind-probe.ts'
 import { BuiltImageSweep } from '../worker/docker/built-image-sweep.ts'
 import { CleanUp } from '../worker/docker/clean-up.ts'
@@ -169,6 +170,7 @@ export class ClusterNode {
       engine: new EngineClient(engine),
       runDirectory: join(options.execRoot, 'volumes'),
       pauseGuard: { program: swarmdProgram(), engine },
+      onRemoval: () => this.#agent.refreshDescription(),
       clock,
       random,
       log,
@@ -198,6 +200,7 @@ export class ClusterNode {
     })
     const sourceClient = new EngineClient(engine)
     const sources = new BindProbe(() => sourceClient.docker(), clock)
+    const contents = new BindContents(clock, () => this.#agent.refreshDescription())
     this.#agent = new Agent({
       nodeId: identity.nodeId,
       dialer: this.#withLocalManager(reportingClock(new WsDialer({ credentials, clock }), credentials, clock)),
@@ -219,6 +222,7 @@ export class ClusterNode {
       volumes: this.volumes,
       backups: this.backups,
       lookAtSources: (paths) => sources.lookAt(paths),
+      digestSources: (paths) => contents.digestsOf(paths),
       images: imageCommands(new Engine(engineAddress, clock)),
       peerSockets: tlsPeerSockets(boundHost(membership), credentials, clock),
       usage: this.usage,
@@ -239,6 +243,7 @@ export class ClusterNode {
         ...(options.identityFile.unlockKey && clearKeys(this.managerRole.foldersWithUnencryptedKeys())),
         ...overdueCertificate(this.#identity.parsed.certificate, clock.wallMs()),
         ...this.#memory.description(),
+        ...this.volumes.removed.description(),
         ...this.#agent.requests.description(),
         SwarmdVersion: VERSION,
       }),

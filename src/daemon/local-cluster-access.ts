@@ -127,6 +127,10 @@ export class LocalClusterAccess implements ClusterAccess {
     return this.#swarmd.node?.volumes.pauseGate
   }
 
+  removedVolumes(): EngineVolumes['removed'] | undefined {
+    return this.#swarmd.node?.volumes.removed
+  }
+
   rotateNetworkKeys(): Promise<void> {
     return this.#options.dataPlane.rotateKeys()
   }

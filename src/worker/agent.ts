@@ -71,6 +71,8 @@ export interface AgentOptions {
   readonly backups?: NodeBackups
   /** tells what this node has at the paths that services bind; undefined if the node cannot tell */
   readonly lookAtSources?: (paths: readonly string[]) => Promise<BindSourceStates>
+  /** returns the node's `BindContents`; undefined if the node cannot tell */
+  readonly digestSources?: (paths: readonly string[]) => Promise<Readonly<Record<string, string>>>
   /** sockets for direct connections to other nodes; undefined: all transfers of this node pass through the leader */
   readonly peerSockets?: PeerSockets | undefined
   /** Measures what the tasks use, such as CPU and memory. The agent runs it. undefined if the node measures no usage. */
@@ -142,6 +144,7 @@ export class Agent {
   #previousSessionId = ''
   /** the bind sources on which the leader wants reports */
   #watchedSources: readonly string[] = []
+  #comparedSources: readonly string[] = []
   /**
    * True if the node's description changed while there was no session. The description is then sent after the next `welcome`, because that
    * session's `hello` may have been sent before the change.
@@ -198,7 +201,7 @@ export class Agent {
       describe: async () => ({
         ...options.describe(await this.#engine.describe()),
         ...(this.#proxies?.report && { Proxy: this.#proxies.report }),
-        ...(options.lookAtSources && { BindSources: await options.lookAtSources(this.#bindSources()) }),
+        ...(await this.#describeSources()),
       }),
       onChange: () => this.#sendDescription(),
       facts: () => this.#engine.facts,
@@ -571,14 +574,23 @@ export class Agent {
     this.#statuses.sessionBegan((message) => session.send(message))
   }
 
+  async #describeSources(): Promise<Pick<NodeDescription, 'BindSources' | 'BindContents'>> {
+    const { lookAtSources, digestSources } = this.#options
+    if (!lookAtSources) return {}
+    const BindSources = await lookAtSources(this.#bindSources())
+    const BindContents = await digestSources?.(this.#comparedSources.filter((path) => BindSources[path] === 'local'))
+    return { BindSources, ...(BindContents && Object.keys(BindContents).length > 0 && { BindContents }) }
+  }
+
   /** The paths of this node's tasks count too, because the leader's list has no path that comes from a template. */
   #bindSources(): readonly string[] {
     const own = this.#assignments.tasks().flatMap(bindSources)
     return [...new Set([...this.#watchedSources, ...own.map(({ path }) => path).sort()])].slice(0, MAX_BIND_SOURCES)
   }
 
-  #watchSources(paths: readonly string[] = []): void {
-    if (paths.join() === this.#watchedSources.join()) return
+  #watchSources(paths: readonly string[] = [], compared: readonly string[] = []): void {
+    if (paths.join() === this.#watchedSources.join() && compared.join() === this.#comparedSources.join()) return
+    this.#comparedSources = compared
     this.#watchedSources = paths
     this.#describer.refresh()
   }
@@ -618,7 +630,7 @@ export class Agent {
         this.#link?.setSettings(message.dataPathPort ?? DEFAULT_DATA_PATH_PORT, completeRanges(message.nodeRanges))
         this.#picker.update(message.managers)
         this.#writer.add([{ kind: 'managers', managers: this.#picker.managers }])
-        this.#watchSources(message.bindSources)
+        this.#watchSources(message.bindSources, message.comparedSources)
         this.#options.onClusterChange(message)
         return
       case 'open-stream':

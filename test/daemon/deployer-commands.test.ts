@@ -266,8 +266,9 @@ t.test('a refused stack rm does not wait for the tasks', async (t) => {
 t.test('a plan tells a deployer only about the paths that its stack may bind', async (t) => {
   const { admin, ci, cluster } = await deployerApi(t)
   const BindSources = { '/srv/shop': 'missing', '/srv/other': 'missing' } as const
+  const BindContents = { '/srv/other': 'its-digest' }
   for (const node of cluster.store.list('node')) {
-    const object = { ...node, description: { ...node.description, BindSources } }
+    const object = { ...node, description: { ...node.description, BindSources, BindContents } }
     cluster.apply([{ kind: 'update', object, expectedVersion: node.meta.version }])
   }
   await admin.swarmctl('stack', 'allow', 'shop', '--folder', '/srv/shop')
@@ -279,4 +280,5 @@ t.test('a plan tells a deployer only about the paths that its stack may bind', a
   t.notMatch(await plan('/srv/other'), 'does not exist')
   t.notMatch(await plan('/srv/other', '/srv/shop'), '/srv/other does not exist')
   t.equal((await ci.ask('GET', '/swarmd/bind-sources?path=/srv/other')).status, 403)
+  t.notMatch(JSON.stringify(await ci.ask('GET', '/nodes')), 'its-digest')
 })

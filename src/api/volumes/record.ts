@@ -79,6 +79,8 @@ export interface VolumeSlot {
   readonly stack?: string
   /** When the slot got its claim (RFC 3339). The slots with the oldest claims stay when a service is scaled down. */
   readonly since?: string
+  /** Only in `leftBy`: the digest of the directory, if the slot has found the same contents on its new node. */
+  readonly contents?: string
 }
 
 export interface VolumeCopy {

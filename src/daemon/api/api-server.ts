@@ -304,6 +304,12 @@ export class ApiServer {
     if (authorized.via === 'forwarded' || isOwnPath(authorized.target.path)) throw pageNotFound()
     const image = lookedUpImage(authorized)
     if (image !== undefined) return this.#lookUps.lookUp(image, request, response)
+    const volume = removedVolumeName(authorized)
+    const removed = this.#options.cluster.removedVolumes?.()
+    if (volume !== undefined && removed) {
+      const remove = () => passThrough(this.#engine, request, response).then(() => response.statusCode === 204)
+      return removed.during(volume, remove)
+    }
     const body = await readExecBody(authorized, request)
     return this.#outsidePause(authorized, () => passThrough(this.#engine, request, response, body))
   }
@@ -339,6 +345,10 @@ export class ApiServer {
         return this.#places.onLeader(call, (state) => route.handle(call, state))
     }
   }
+}
+
+function removedVolumeName({ method, target }: AuthorizedRequest): string | undefined {
+  return method === 'DELETE' ? /^\/volumes\/([\w.-]+)$/.exec(target.path)?.[1] : undefined
 }
 
 function upgradeRequired(): CodedError {

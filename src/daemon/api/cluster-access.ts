@@ -169,6 +169,8 @@ export interface VolumeAccess {
   nodeVolumes(): Pick<EngineVolumes, 'backUp' | 'restore'>
   /** undefined on a machine that is in no cluster */
   pauseGate?(): EngineVolumes['pauseGate'] | undefined
+  /** undefined on a machine that is in no cluster */
+  removedVolumes?(): EngineVolumes['removed'] | undefined
 }
 
 /** restic on this machine, also while it is in no cluster. */

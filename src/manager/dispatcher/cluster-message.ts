@@ -10,6 +10,7 @@ import type { Node, StoreObject } from '../../api/objects.ts'
 import type { SwarmSpec } from '../../api/spec.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
 import { changesTrust, trustDigests } from '../trust/trusted-roots.ts'
+import type { SourceLists } from './watched-sources.ts'
 
 export function managerAddresses(view: StoreView): readonly ManagerAddress[] {
   return view.managers().flatMap((node) => (node.manager ? [{ nodeId: node.id, address: node.manager.address }] : []))
@@ -19,7 +20,7 @@ export function clusterMessage(
   view: StoreView,
   node: Node,
   keptImages: readonly string[],
-  bindSources: readonly string[],
+  { bindSources, comparedSources }: SourceLists,
 ): ManagerMessage {
   const cluster = view.cluster()
   const recovery = view.get('repository', REPOSITORY_ID)?.recovery
@@ -36,6 +37,7 @@ export function clusterMessage(
     keptImages,
     ...(recovery && { recoveredImages: recovery.images.map(({ name }) => name) }),
     ...(bindSources.length > 0 && { bindSources }),
+    ...(comparedSources.length > 0 && { comparedSources }),
     keptLogs: keptLogSettings(cluster?.spec),
     dataPathPort: cluster?.dataPathPort || DEFAULT_DATA_PATH_PORT,
     nodeRanges: nodeRangesOf(cluster?.spec),

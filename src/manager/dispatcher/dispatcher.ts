@@ -617,7 +617,7 @@ export class Dispatcher {
   }
 
   #sendCluster(session: Session, node: Node): void {
-    session.send(clusterMessage(this.#view, node, this.#keptImages.names, this.#bindSources.paths))
+    session.send(clusterMessage(this.#view, node, this.#keptImages.names, this.#bindSources.lists))
   }
 }
 

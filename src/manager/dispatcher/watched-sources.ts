@@ -1,12 +1,19 @@
 // The bind sources that the leader asks every node to report on.
 
-import { commonBindSources, MAX_BIND_SOURCES } from '../../api/bind-sources.ts'
+import { isDeepStrictEqual } from 'node:util'
+import { type BindSource, commonBindSources, MAX_BIND_SOURCES, MAX_COMPARED_SOURCES } from '../../api/bind-sources.ts'
 import type { StoreObject } from '../../api/objects.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
 
+export interface SourceLists {
+  readonly bindSources: readonly string[]
+  /** Nodes read only the files that some service may write to, because no others tie a task. */
+  readonly comparedSources: readonly string[]
+}
+
 export class WatchedSources {
   readonly #view: StoreView
-  #paths: readonly string[] = []
+  #lists: SourceLists = { bindSources: [], comparedSources: [] }
 
   constructor(view: StoreView) {
     this.#view = view
@@ -14,26 +21,28 @@ export class WatchedSources {
 
   /** Call this when this manager becomes the leader. */
   lead(): void {
-    this.#paths = [...new Set(this.#view.list('service').flatMap(pathsOf))].sort().slice(0, MAX_BIND_SOURCES)
+    const sources = this.#view.list('service').flatMap(sourcesOf)
+    const bindSources = [...new Set(sources.map(({ path }) => path))].sort().slice(0, MAX_BIND_SOURCES)
+    const written = new Set(sources.flatMap(({ path, holdsData }) => (holdsData ? path : [])))
+    const comparedSources = bindSources.filter((path) => written.has(path)).slice(0, MAX_COMPARED_SOURCES)
+    this.#lists = { bindSources, comparedSources }
   }
 
-  get paths(): readonly string[] {
-    return this.#paths
+  get lists(): SourceLists {
+    return this.#lists
   }
 
-  /** Updates the list, and returns whether it has changed. */
+  /** Updates the lists, and returns whether they have changed. */
   observe(events: readonly StoreEvent[]): boolean {
-    if (events.every(({ old, new: next }) => pathsOf(old).join() === pathsOf(next).join())) return false
-    const before = this.#paths
+    if (events.every(({ old, new: next }) => isDeepStrictEqual(sourcesOf(old), sourcesOf(next)))) return false
+    const before = this.#lists
     this.lead()
-    return before.join() !== this.#paths.join()
+    return !isDeepStrictEqual(before, this.#lists)
   }
 }
 
 /** The previous spec counts too, because its tasks may still be restarted, and a rollback needs it. */
-function pathsOf(object: StoreObject | undefined): readonly string[] {
+function sourcesOf(object: StoreObject | undefined): readonly BindSource[] {
   if (object?.kind !== 'service') return []
-  return [object.spec, object.previousSpec ?? {}, object.schedule?.runTemplate?.spec ?? {}]
-    .flatMap(commonBindSources)
-    .map(({ path }) => path)
+  return [object.spec, object.previousSpec ?? {}, object.schedule?.runTemplate?.spec ?? {}].flatMap(commonBindSources)
 }

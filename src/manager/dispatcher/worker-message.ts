@@ -1,11 +1,17 @@
 // Parses and validates the messages that workers send in their sessions.
 
-import { BIND_SOURCE_STATES, MAX_BIND_SOURCE_LENGTH, MAX_BIND_SOURCES } from '../../api/bind-sources.ts'
+import {
+  BIND_SOURCE_STATES,
+  MAX_BIND_SOURCE_LENGTH,
+  MAX_BIND_SOURCES,
+  MAX_COMPARED_SOURCES,
+} from '../../api/bind-sources.ts'
 import { type DataPlaneReport, MAX_REPORTED } from '../../api/data-plane.ts'
 import { DISPATCHER_PROTOCOL_VERSION, type WorkerMessage } from '../../api/dispatcher.ts'
 import { LIMITS } from '../../api/limits.ts'
 import type { NextImageReport, TaskStatus } from '../../api/objects.ts'
 import type { FailedCheck, TaskCause } from '../../api/observe/task-cause.ts'
+import { MAX_REMOVED_VOLUMES } from '../../api/removed-volume.ts'
 import type { Holdings } from '../../api/resumption.ts'
 import { TASK_STATES } from '../../api/spec.ts'
 import { MAX_STOPPING_TASKS, type WitnessReport } from '../../api/witness.ts'
@@ -51,7 +57,7 @@ function description(value: unknown): Fields {
   ]
   return ['Hostname', 'SwarmdVersion', 'ApiAddress', ...problems].reduce(
     withText,
-    withBindSources(withTroubles(fields(value, 'description'))),
+    withRemovedVolumes(withBindContents(withBindSources(withTroubles(fields(value, 'description'))))),
   )
 }
 
@@ -62,6 +68,25 @@ function withBindSources(description: Fields): Fields {
     ([path, state]) => path.length <= MAX_BIND_SOURCE_LENGTH && BIND_SOURCE_STATES.some((one) => one === state),
   )
   return { ...description, BindSources: Object.fromEntries(known.slice(0, MAX_BIND_SOURCES)) }
+}
+
+function withBindContents(description: Fields): Fields {
+  if (description.BindContents === undefined) return description
+  const digests = Object.entries(fields(description.BindContents, 'BindContents')).filter(
+    ([path, digest]) => path.length <= MAX_BIND_SOURCE_LENGTH && typeof digest === 'string' && digest.length <= 64,
+  )
+  return { ...description, BindContents: Object.fromEntries(digests.slice(0, MAX_COMPARED_SOURCES)) }
+}
+
+function withRemovedVolumes(description: Fields): Fields {
+  const given: unknown = description.RemovedVolumes
+  if (given === undefined) return description
+  if (!Array.isArray(given)) throw malformed('RemovedVolumes')
+  const RemovedVolumes = given.slice(-MAX_REMOVED_VOLUMES).map((one: unknown) => {
+    const volume = fields(one, 'RemovedVolumes')
+    return Object.fromEntries(['Name', 'Stamp', 'Line'].map((key) => [key, text(volume[key], key).slice(0, 255)]))
+  })
+  return { ...description, RemovedVolumes }
 }
 
 function number(value: unknown, what: string): number {

@@ -117,6 +117,8 @@ function node(stored: Node): Node {
     BackupProblem: _target,
     ClearKeys: _places,
     BindSources: _paths,
+    BindContents: _digests,
+    RemovedVolumes: _names,
     Proxy: _everyonesRoutes,
     FailingRoutes: _everyones,
     ...description

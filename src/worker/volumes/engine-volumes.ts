@@ -31,6 +31,7 @@ import { PauseGate } from './pause-gate.ts'
 import { guardPause, type PauseGuard, resumeListed } from './pause-guard.ts'
 import { PauseReaders } from './pause-readers.ts'
 import { runProgram } from './program.ts'
+import { RemovedVolumes } from './removed-volumes.ts'
 import { rsyncVersion } from './rsync.ts'
 import { VolumeCatalog } from './volume-catalog.ts'
 import { VolumeContainers } from './volume-containers.ts'
@@ -41,6 +42,8 @@ export interface EngineVolumesOptions {
   readonly engine: EngineClient
   /** a directory for small files that have to be written even when the disk is full */
   readonly runDirectory: string
+  /** called when `removed` has a new description */
+  readonly onRemoval?: () => void
   /** resumes paused containers if swarmd dies during a copy; undefined: they stay paused until swarmd starts again */
   readonly pauseGuard?: PauseGuard
   readonly clock: Clock
@@ -73,6 +76,7 @@ const PAUSED_PREFIX = 'paused-'
 
 export class EngineVolumes implements NodeVolumes {
   readonly pauseGate: PauseGate
+  readonly removed: RemovedVolumes
   readonly #options: EngineVolumesOptions
   readonly #containers: VolumeContainers
   readonly #catalog: VolumeCatalog
@@ -93,6 +97,10 @@ export class EngineVolumes implements NodeVolumes {
     this.#containers = containers
     this.#catalog = new VolumeCatalog({ ...parts, root: async () => (await this.#disk()).volumes })
     this.#report = new VolumeReport(parts)
+    this.removed = new RemovedVolumes(
+      (name) => this.#catalog.identify(name),
+      () => options.onRemoval?.(),
+    )
   }
 
   /** Resumes the containers that a killed swarmd has left paused, and runs until `signal` aborts. */
@@ -121,6 +129,7 @@ export class EngineVolumes implements NodeVolumes {
   }
 
   async beginWriting(task: Task): Promise<void> {
+    for (const { name } of dataMounts(task)) this.removed.reused(name)
     for (const { name } of dataMounts(task).filter(({ writes, storage }) => writes && storage === 'plain'))
       await this.#catalog.update(name, (lineage) => granted(lineage, task, this.#now()))
   }

@@ -7,6 +7,7 @@ import { basename, dirname, join } from 'node:path'
 import type Docker from 'dockerode'
 import type { AnonymousVolume } from '../../api/backup-commands.ts'
 import { storageOf } from '../../api/data-mounts.ts'
+import type { RemovedVolume } from '../../api/removed-volume.ts'
 import type { Labels } from '../../api/spec.ts'
 import type { Command, FoundVolume } from '../../api/volumes/commands.ts'
 import { KEPT_LABEL } from '../../api/volumes/labels.ts'
@@ -99,6 +100,13 @@ export class VolumeCatalog {
   async absence(wanted: RequiredVolume): Promise<Absence | undefined> {
     const found = await this.#lookUp(wanted)
     return typeof found === 'string' ? found : undefined
+  }
+
+  /** What identifies the volume's data after its removal; undefined if there is no such volume. */
+  async identify(Name: string): Promise<RemovedVolume | undefined> {
+    const volume = await this.#find(Name)
+    const lineage = volume && isReadable(volume) ? await this.#marks.read(marked(volume)) : undefined
+    return volume && { Name, Stamp: lineage?.stamp ?? '', Line: lineage?.line ?? '' }
   }
 
   /** @throws {CodedError} CONFLICT if the volume is no plain directory */
