@@ -94,13 +94,14 @@ function forWriter(view: StoreView, task: Task, mount: DataMount, namesakes: rea
   // volume of the same name.
   const hasWritten = (volume: Volume): boolean =>
     hasWriter(view, volume, task) || namesWriter(view, volume.replacement, task)
-  if (!isFirst) return { kind: 'none', passedOver: left ?? namesakes.find(hasWritten) }
+  const removedFrom = nodeOfRemoval(view, mount)
+  if (!isFirst) return { kind: 'none', preferredNodeId: removedFrom, passedOver: left ?? namesakes.find(hasWritten) }
   const [best, ...rest] = unclaimed.filter(
     (volume) => admits(view, task, volume) && !isOfOtherReplica(view, task, volume),
   )
   if (!best) {
     const passedOver = namesakes.find((volume) => holdsData(view, volume))
-    return { kind: 'none', preferredNodeId: nodeOfOtherUser(view, task, mount), passedOver }
+    return { kind: 'none', preferredNodeId: removedFrom ?? nodeOfOtherUser(view, task, mount), passedOver }
   }
   if (rest.length === 0) {
     const passedOver = namesakes.find((volume) => volume.slots.length > 0 && !admits(view, task, volume))
@@ -227,6 +228,16 @@ function nodeOfOtherUser(view: StoreView, task: Task, { source }: DataMount): st
     .servicesMounting(source)
     .flatMap(({ id }) => (id === task.serviceId ? [] : view.tasksOfService(id)))
   return tasks.find((other) => other.nodeId !== '' && isLive(other) && !isOfGlobalService(view, other))?.nodeId
+}
+
+/** A node on which a user has removed a volume of this name. The user may have restored it there since the node's last survey. */
+function nodeOfRemoval(view: StoreView, { name }: DataMount): string | undefined {
+  return view
+    .list('node')
+    .find(
+      ({ id, description }) =>
+        description.RemovedVolumes?.some(({ Name }) => Name === name) && !view.volumeAt(id, name)?.slots.length,
+    )?.id
 }
 
 function byClaims(a: Volume, b: Volume): number {

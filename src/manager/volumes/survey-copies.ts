@@ -28,7 +28,7 @@ export interface CopySurvey {
   readonly reached: ReadonlyMap<string, Lineage>
   /** The copies that belong to no volume record; only the newest copy of each such volume is listed. */
   readonly orphans: readonly FoundCopy[]
-  /** Copies of a replaced branch that contain writes which the valid volume lacks. They should be preserved as volumes of another name. */
+  /** Copies of replaced or removed data that contain writes which no valid volume has. They should be kept as volumes of another name. */
   readonly strays: readonly (FoundCopy & { readonly lineage: Lineage })[]
 }
 
@@ -73,7 +73,10 @@ export function surveyCopies(view: StoreView, nodeId: string, copies: readonly F
     listed.set(volume.id, best && (listing(volume, nodeId, best) ?? asListed(volume, nodeId, best)))
   }
   const heads = ownerless.filter((copy) => !ownerless.some((other) => isBefore(copy, other)))
+  const isOfRemoved = ({ line }: Lineage): boolean =>
+    view.list('node').some(({ description }) => description.RemovedVolumes?.some(({ Line }) => Line === line))
   const isReplaced = (lineage: Lineage): boolean =>
+    isOfRemoved(lineage) ||
     recoveredOver(view, lineage.name, lineage) !== undefined ||
     relatives(view, lineage).some(([, own]) => replaces(own, lineage))
   const isKept = (lineage: Lineage): boolean =>

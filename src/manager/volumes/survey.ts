@@ -222,6 +222,8 @@ function repaired(
   const { presence, stamp, copies, leftBehind, move, nodeId } = volume
   const isSame = found !== undefined && isSameData(volume, found)
   if (!isSame) {
+    // Without the record, the slot takes whatever has this name next. survey-copies.ts keeps the copies.
+    if (wasRemovedByName(view, volume) && !move && !volume.restore && leftBehind.length === 0) return removed(volume)
     // After a restore, a volume that a record still expects may have been created and removed since.
     const isExpected = presence === 'expected' && !isUnheard(view, nodeId)
     const mayHaveCopies = !isExpected && !tasks.some(mayRun) && settingsOf(view, [volume]).copies > 0
@@ -258,6 +260,11 @@ function repaired(
   return isKnown
     ? undefined
     : updated(volume, { ...next, ...NOT_REPLACED, lineage, spec: { ...volume.spec, Labels: found.labels } })
+}
+
+function wasRemovedByName(view: StoreView, { nodeId, spec, stamp, presence }: Volume): boolean {
+  const removals = presence === 'expected' ? [] : view.get('node', nodeId)?.description.RemovedVolumes
+  return removals?.some(({ Name, Stamp }) => Name === spec.Name && Stamp === stamp) === true
 }
 
 /** Whether another replica's data has replaced the volume between the backup and the restore. That data needs its own record. */

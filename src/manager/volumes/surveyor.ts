@@ -2,6 +2,7 @@
 // and from time to time.
 
 import { setMaxListeners } from 'node:events'
+import { isDeepStrictEqual } from 'node:util'
 import { dataMounts } from '../../api/data-mounts.ts'
 import type { Volume } from '../../api/objects.ts'
 import { compareTaskStates } from '../../api/spec.ts'
@@ -189,7 +190,9 @@ function concernedNodes(view: StoreView, { old, new: next }: StoreEvent): readon
   if (next?.kind === 'cluster') return view.list('node').map(({ id }) => id)
   if (next?.kind === 'node' && old?.kind === 'node') {
     const isSame =
-      old.status.state === next.status.state && old.description.VolumeProblem === next.description.VolumeProblem
+      old.status.state === next.status.state &&
+      old.description.VolumeProblem === next.description.VolumeProblem &&
+      isDeepStrictEqual(old.description.RemovedVolumes, next.description.RemovedVolumes)
     return isSame && old.readySince === next.readySince ? [] : [next.id]
   }
   if (next?.kind === 'task' && old?.kind === 'task' && next.nodeId && old.status.state !== next.status.state) {
