@@ -1,6 +1,7 @@
 // Where tasks with bind mounts go, and what `status` says when their data stays behind.
 
 import t from 'tap'
+import { EMPTY_FOLDER } from '../../src/api/bind-sources.ts'
 import type { ProblemJson } from '../../src/api/observe/problems.ts'
 import type { BindSourceState, MountSpec, ServiceSpec } from '../../src/api/spec.ts'
 import { atOnce } from '../../src/lib/async/slices.ts'
@@ -13,6 +14,7 @@ import { SmallCluster } from './support/small-cluster.ts'
 import { keep, places, random, record, spec, waitText } from './support/volume-cluster.ts'
 
 const BIND: MountSpec = { Type: 'bind', Source: '/srv/db', Target: '/data' }
+const READ: MountSpec = { ...BIND, ReadOnly: true }
 const LOCAL = ['local', 'local', 'local'] as const
 
 function report(c: SmallCluster, nodeId: string, state: BindSourceState | 'nothing', path = '/srv/db'): Promise<void> {
@@ -172,7 +174,81 @@ t.test('a scale down keeps the replica with the oldest data', async (t) => {
   t.match(c.running('db'), [{ slot: 1, nodeId: 'n3' }])
 })
 
-const READ: MountSpec = { ...BIND, ReadOnly: true }
+/** @param digests what n1, n2 and n3 have at /srv/db; undefined: the worker is too old to tell */
+async function contain(c: SmallCluster, ...digests: readonly (string | undefined)[]): Promise<void> {
+  for (const [at, digest] of digests.entries()) {
+    const BindContents = digest === undefined ? {} : { '/srv/db': digest }
+    await c.changeNode(`n${at + 1}`, ({ description }) => ({ description: { ...description, BindContents } }))
+  }
+}
+
+t.test('a writer leaves a dead node at once only for one with the same contents', async (t) => {
+  const cases: readonly (readonly [string, readonly (string | undefined)[], string])[] = [
+    ['the same', ['a', 'b', 'a'], 'n3'],
+    ['nothing written', [EMPTY_FOLDER, 'b', EMPTY_FOLDER], 'n3'],
+    ['others', ['a', 'b', EMPTY_FOLDER], ''],
+    ['large, or just changed', ['', '', ''], ''],
+    ['old workers', [undefined, undefined, undefined], ''],
+  ]
+  for (const [name, digests, place] of cases) {
+    const c = await start(spec([BIND]), LOCAL)
+    await places(c)
+    await contain(c, ...digests)
+    await c.takeDown('n1')
+    t.same([await places(c), leftBehind(c)], [place, []], name)
+  }
+  const c = await start(spec([BIND, { ...BIND, Source: '/srv/rows', Target: '/rows' }]), LOCAL)
+  await places(c)
+  await contain(c, 'a', 'a', 'a')
+  await c.takeDown('n1')
+  t.equal(await places(c), '', 'every source must be the same')
+})
+
+t.test('a node that returns with later writes is listed, but the writes of the new task are not', async (t) => {
+  const c = await start(spec([BIND]), LOCAL)
+  await places(c)
+  await contain(c, 'a', 'a')
+  await c.takeDown('n1')
+  t.equal(await places(c), 'n2')
+  await c.bringBack('n1')
+  await contain(c, 'a', 'b')
+  t.same(leftBehind(c), [])
+  await contain(c, 'c', 'b')
+  t.match(leftBehind(c), [{ Summary: 'db has left its data in /srv/db on node n1' }])
+})
+
+t.test(
+  'a writer prefers its node to one with the same contents, and an empty folder ties it while it runs',
+  async (t) => {
+    for (const [digest, place] of [
+      ['a', 'n1'],
+      [EMPTY_FOLDER, 'n3'],
+    ]) {
+      const c = await startOnLast()
+      await contain(c, digest, '', digest)
+      await c.force('db')
+      t.equal(await places(c), 'n3')
+      await c.setAvailability('n3', 'pause')
+      await c.force('db')
+      t.equal(await places(c), place)
+    }
+  },
+)
+
+t.test('a job does not wait for a node whose contents another one has too', async (t) => {
+  const c = await startOnLast()
+  await contain(c, 'b', 'a', 'a')
+  await c.setAvailability('n3', 'pause')
+  t.equal(await placeOfJob(c, 'backup', spec([READ])), 'n2')
+})
+
+t.test('a writer goes to the data of a removed service', async (t) => {
+  const c = await startOnLast()
+  await c.write([{ kind: 'remove', objectKind: 'service', id: 'db' }])
+  await c.clock.advance(60_000)
+  await c.create('renamed', spec([BIND]))
+  t.equal(await places(c, 'renamed'), 'n3')
+})
 
 /** Starts `db` on n3. All nodes then have the directory, its parent and a subdirectory. */
 async function startOnLast(): Promise<SmallCluster> {
@@ -188,10 +264,10 @@ async function startOnLast(): Promise<SmallCluster> {
   return c
 }
 
-/** Creates a one-off command of `db`, and returns the id of its job. */
-async function run(c: SmallCluster): Promise<string> {
+/** Creates a one-off command of the service, and returns the id of its job. */
+async function run(c: SmallCluster, service = 'db'): Promise<string> {
   const context = { view: c.store, proposer: c.log, clock: c.clock, random, objectId: random.id() }
-  const id = await c.clock.wait(createOneOff(context, 'db', { Cmd: ['ls'] }), 10_000, 'a request')
+  const id = await c.clock.wait(createOneOff(context, service, { Cmd: ['ls'] }), 10_000, 'a request')
   await c.clock.advance(10_000)
   return id
 }
@@ -249,7 +325,12 @@ t.test("a job runs on the data of another service's bind mount, or says why it w
   t.equal(await placeOfJob(c, 'same', spec([READ])), 'n3')
   t.equal(await placeOfJob(c, 'parent', parent), 'n3')
   t.equal(await placeOfJob(c, 'rest', parent, ['node.id==n1']), 'n1')
-  t.match(await placeOfJob(c, 'pinned', spec([READ]), ['node.id==n1']), 'has written to /srv/db on node n3')
+  t.equal(await placeOfJob(c, 'pinned', spec([BIND]), ['node.id==n1']), 'n1')
+  t.same(
+    ['same', 'pinned'].map((name) => c.tasks(name)[0]?.volumeNotice),
+    [undefined, 'runs without the data that another service has in /srv/db on node n3'],
+  )
+  t.match(oneOffJson(c.store, await run(c, 'pinned')), { State: 'created', Reason: /^runs without the data/ })
   t.equal(await placeOfJob(c, 'free', spec([READ], 1, { 'io.swarmctl.binds': 'anywhere' }), ['node.id==n1']), 'n1')
   await c.scale('db', 0)
   await c.takeDown('n3')

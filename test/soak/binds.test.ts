@@ -99,3 +99,48 @@ t.test('a plan tells that a volume on a node keeps its options', async (t) => {
     'volume app_ram: it exists with another driver or other driver_opts on node n2',
   )
 })
+
+t.test('a renamed database starts only when its old self has ended', async (t) => {
+  t.setTimeout(300_000)
+  await shell(n2, 'mkdir /etc/app-rows')
+  const create = (name: string): Promise<string> =>
+    lab.swarmctl(
+      `service create --detach --no-resolve-image --label io.swarmctl.pull-policy=never --name ${name} --stop-grace-period 5s --mount type=bind,source=/etc/app-rows,target=/d busybox sh -c`,
+      `while :; do echo ${name} >>/d/log; sleep 0.1; done`,
+    )
+  await create('first')
+  await lab.runningOn('first', n2)
+  await lab.swarmctl('service rm first')
+  await create('second')
+  await lab.until(
+    'the new one writes',
+    async () => Number(await shell(n2, 'grep -c second /etc/app-rows/log || true')) > 5,
+  )
+  t.equal(await shell(n2, 'uniq /etc/app-rows/log'), 'first\nsecond\n')
+  await lab.swarmctl('service rm second')
+})
+
+t.test('a service starts on a volume that was removed by name and restored by hand, and its copy stays', async (t) => {
+  t.setTimeout(300_000)
+  for (const name of ['n1', 'n3']) await lab.swarmctl(`node update --availability pause ${name}`)
+  await lab.swarmctl(
+    'service create --detach --no-resolve-image --label io.swarmctl.pull-policy=never --name restored --stop-grace-period 1s --mount source=rows,target=/d busybox sh -c',
+    'echo row >>/d/rows; exec pause',
+  )
+  await lab.runningOn('restored', n2)
+  for (const name of ['n1', 'n3']) await lab.swarmctl(`node update --availability active ${name}`)
+  await lab.swarmctl('volume copy rows n3')
+  await lab.volume('rows', ({ Copies }) => Copies.length > 0)
+  await lab.swarmctl('service scale restored=0')
+  await lab.until(
+    'the volume is removed',
+    async () => (await n2.docker(['volume', 'rm', 'rows'], { to: 'swarmd' })).code === 0,
+  )
+  const inVolume = (host: LabHost, name: string, command: string): Promise<string> =>
+    cluster.docker(host, ...`run --rm --pull never --network none -v ${name}:/d busybox sh -c`.split(' '), command)
+  await inVolume(n2, 'rows', 'echo restored >/d/rows')
+  await lab.swarmctl('service scale restored=1')
+  t.equal((await inVolume(n2, 'rows', 'cat /d/rows')).trim(), 'restored\nrow')
+  const kept = await lab.volume(/^rows\.lost-/, ({ Node }) => Node === 'n3')
+  t.equal((await inVolume(n3, kept.Name, 'cat /d/rows')).trim(), 'row')
+})

@@ -1,5 +1,7 @@
-// Keeps a replica on the node on whose disk it has written through a bind mount. volumes/bind-keeper.ts records that node.
+// Keeps a replica on the node on whose disk it has written through a bind mount, or on one with the same contents. volumes/bind-keeper.ts
+// records that node.
 
+import { bindSources, EMPTY_FOLDER } from '../../api/bind-sources.ts'
 import { dataMounts, type SlotSpec } from '../../api/data-mounts.ts'
 import { asItsReplica } from '../../api/hooks/step-job.ts'
 import type { Node, Task, Volume } from '../../api/objects.ts'
@@ -8,6 +10,7 @@ import { countText } from '../../lib/text/count-text.ts'
 import type { StoreView } from '../store/types.ts'
 import {
   claimedDirectories,
+  commonContents,
   lastStarted,
   leftDirectories,
   localPaths,
@@ -16,8 +19,9 @@ import {
   writtenPaths,
 } from '../tasks/bind-data.ts'
 import { nodeMeetsExpressions } from '../tasks/constraint.ts'
-import { isDown, isLive } from '../tasks/slots.ts'
+import { isDown, isLive, mayRun } from '../tasks/slots.ts'
 import type { Filter } from './filters.ts'
+import type { NodeInfo } from './node-info.ts'
 
 interface Home {
   readonly node: Node
@@ -25,24 +29,69 @@ interface Home {
 }
 
 export function bindHomeFilter(view: StoreView, given: Task): Filter | undefined {
-  if (given.nodeId !== '' || writtenPaths(given).length === 0 || !taskFollowsBindData(view, given)) return undefined
-  const task = asItsReplica(given)
-  const { serviceId } = task.standsFor ?? task
-  const home = task.oneOff ? homeOfCommand(view, { ...task, serviceId }) : homeOf(view, task, serviceId)
+  const home = homeFor(view, given)
   if (!home) return undefined
+  const task = asItsReplica(given)
+  const written = bindSources(task).filter(
+    ({ path, holdsData }) =>
+      holdsData && !['network', 'special'].includes(home.node.description.BindSources?.[path] ?? ''),
+  )
+  // Some programs write only when they stop, so an empty folder proves nothing while the predecessor runs.
+  const mayStillWrite =
+    !isDown(home.node) && view.tasksOfSlot(task.serviceId, task.slot).some((one) => one.nodeId && mayRun(one))
+  // What a command or a `pre_start` step writes must be where its replica is.
+  const mayLeave = !task.standsFor || isDown(home.node)
+  const hasSame = (node: Node): boolean =>
+    written.every((source) => {
+      const contents = commonContents(home.node, node, source)
+      return contents !== undefined && !(mayStillWrite && contents === EMPTY_FOLDER)
+    })
   const { id, description } = home.node
   const name = description.Hostname || id
   const place = `${task.oneOff ? task.serviceName : 'it'} has written to ${home.path} on node ${name}`
   const waitOfReplica = isDown(home.node) ? ', and waits some minutes for that node' : ''
   const wait = task.oneOff ? closedText(home.node) : waitOfReplica
   return {
-    check: ({ node }) => node.id === id,
+    check: ({ node }) => node.id === id || (mayLeave && hasSame(node)),
     what: 'data of a bind mount not available',
     explain: (nodes) => `data of a bind mount not available on ${countText(nodes, 'node')}`,
     reason: () => `${place}${wait}`,
     detail: () => `${place}${wait}; the service's label ${BINDS_LABEL}=anywhere starts without that data`,
-    dependsOnTasks: false,
+    dependsOnTasks: mayStillWrite && written.some(({ path }) => description.BindContents?.[path] === EMPTY_FOLDER),
   }
+}
+
+/**
+ * Tests for the nodes that the task prefers for its data: its own node, because equal contents may be about to change, or else the nodes of
+ * a removed service that has written to the same place, and that the task's service has probably replaced.
+ */
+export function bindHomePreferences(view: StoreView, given: Task): readonly ((info: NodeInfo) => boolean)[] {
+  const home = homeFor(view, given)
+  const task = asItsReplica(given)
+  const ids = home ? [home.node.id] : taskFollowsBindData(view, given) ? nodesOfPredecessors(view, task) : []
+  return ids.length > 0 ? [({ node }) => ids.includes(node.id)] : []
+}
+
+function nodesOfPredecessors(view: StoreView, task: Task): readonly string[] {
+  if (writtenPaths(task).length === 0) return []
+  const isOfRemoved = ({ slots, spec }: Volume): boolean =>
+    slots.some(({ service, slot }) => slot === task.slot && !view.byName('service', service)) &&
+    writesTo(task, spec.Name)
+  // A network file system has no record. On the old task's node, the worker starts the new one only after its end.
+  const isStopping = (other: Task): boolean =>
+    other.slot === task.slot &&
+    !view.get('service', other.serviceId) &&
+    mayRun(other) &&
+    writtenPaths(other).some((path) => writesTo(task, path))
+  const stopping = task.slot === 1 ? view.list('task').filter(isStopping) : []
+  return [...view.list('volume').filter(isOfRemoved), ...stopping].map(({ nodeId }) => nodeId)
+}
+
+function homeFor(view: StoreView, given: Task): Home | undefined {
+  if (given.nodeId !== '' || writtenPaths(given).length === 0 || !taskFollowsBindData(view, given)) return undefined
+  const task = asItsReplica(given)
+  const { serviceId } = task.standsFor ?? task
+  return task.oneOff ? homeOfCommand(view, { ...task, serviceId }) : homeOf(view, task, serviceId)
 }
 
 /** Why the node takes no task and what to do, as the end of a sentence that names it. */

@@ -1,17 +1,19 @@
 // Brings services together that bind the same directory, if one of them writes to it. A job must run where the writer's data is, because a
-// backup of an empty directory would succeed. Any other task only prefers that node, because it may work with a directory of its own.
+// backup of an empty directory would succeed, unless its constraints send it elsewhere. Any other task only prefers that node, because it may
+// work with a directory of its own.
 
-import { type BindSource, bindSources, isSystemPath, isWithin, overlaps } from '../../api/bind-sources.ts'
+import { type BindSource, bindSources, EMPTY_FOLDER, isSystemPath, overlaps } from '../../api/bind-sources.ts'
 import { standInOf } from '../../api/hooks/step-job.ts'
 import type { Node, Service, Task, Volume } from '../../api/objects.ts'
 import { BINDS_LABEL, labelledToStay } from '../../api/volumes/labels.ts'
+import { groupBy } from '../../lib/collections/group-by.ts'
 import { countText } from '../../lib/text/count-text.ts'
 import type { StoreView } from '../store/types.ts'
-import { hasDefaultBindRules } from '../tasks/bind-data.ts'
+import { commonContents, hasDefaultBindRules } from '../tasks/bind-data.ts'
 import { nodeMeetsExpressions } from '../tasks/constraint.ts'
 import { slotOf } from '../tasks/mount-settings.ts'
 import { isGlobal, isJob } from '../tasks/service-settings.ts'
-import { isLive } from '../tasks/slots.ts'
+import { isDown, isLive } from '../tasks/slots.ts'
 import { closedText } from './bind-home-filter.ts'
 import type { Filter } from './filters.ts'
 import type { NodeInfo } from './node-info.ts'
@@ -21,6 +23,12 @@ interface Share {
   readonly own: BindSource
   readonly other: BindSource
   readonly service: Service
+}
+
+/** The nodes on which other services have written to one bind source of a job, each with the writer's own source. Never empty. */
+interface Need {
+  readonly own: BindSource
+  readonly places: readonly { readonly node: Node; readonly source: BindSource }[]
 }
 
 /** Caches `sourcesOf`, because each placement compares its task with all services. */
@@ -48,28 +56,17 @@ export function sharedBindPreferences(view: StoreView, task: Task): readonly ((i
   ]
 }
 
-/** Keeps a job on the nodes where other services have written to its bind sources; undefined if there are none, or for any other task. */
+/** Keeps a job on the nodes where other services have written to its bind sources; undefined if it may run on none, or for any other task. */
 export function sharedBindFilter(view: StoreView, task: Task): Filter | undefined {
-  const shares = task.nodeId === '' && runsAsJob(view, task) ? sharesOf(view, task) : []
-  const needs = [...new Set(shares.map(({ own }) => own.path))].flatMap((path) => {
-    const places = shares
-      .filter(({ own }) => own.path === path)
-      .flatMap((share) => nodesWithData(view, share).map((node) => ({ node, path: share.other.path })))
-      // A job that binds a parent directory, and whose constraints choose other nodes, is there for the other files in it.
-      .filter(
-        (place) => isWithin(path, place.path) || nodeMeetsExpressions(place.node, task.spec.Placement?.Constraints),
-      )
-    return places.length > 0 ? [{ path, places }] : []
+  const needs = needsOf(view, task).flatMap((need) => {
+    const places = need.places.filter(({ node }) => nodeMeetsExpressions(node, task.spec.Placement?.Constraints))
+    return places.length > 0 ? [{ ...need, places }] : []
   })
   if (needs.length === 0) return undefined
-  // The writer's node may serve its directory to the others.
-  const unmetOn = ({ id, description }: Node): (typeof needs)[number] | undefined =>
-    needs.find(
-      ({ path, places }) => description.BindSources?.[path] !== 'network' && places.every(({ node }) => node.id !== id),
-    )
+  const unmetOn = (node: Node): Need | undefined => needs.find((need) => !isMet(need, node))
   const reason = (info: NodeInfo): string => {
-    const { node, path } = (unmetOn(info.node) ?? needs[0]!).places[0]!
-    return `another service has written to ${path} on node ${node.description.Hostname || node.id}${closedText(node)}; the job's label ${BINDS_LABEL}=anywhere runs it without that data`
+    const { node, source } = (unmetOn(info.node) ?? needs[0]!).places[0]!
+    return `another service has written to ${source.path} on node ${node.description.Hostname || node.id}${closedText(node)}; the job's label ${BINDS_LABEL}=anywhere runs it without that data`
   }
   return {
     check: ({ node }) => !unmetOn(node),
@@ -78,6 +75,33 @@ export function sharedBindFilter(view: StoreView, task: Task): Filter | undefine
     reason,
     dependsOnTasks: true,
   }
+}
+
+/** The notice for a job that runs apart from what another service has written to its bind sources; otherwise undefined. */
+export function sharedBindNotice(view: StoreView, task: Task, nodeId: string): string | undefined {
+  const node = view.get('node', nodeId)
+  const need = node && needsOf(view, task).find((one) => !isMet(one, node))
+  if (!need) return undefined
+  const { id, description } = need.places[0]!.node
+  return `runs without the data that another service has in ${need.own.path} on node ${description.Hostname || id}`
+}
+
+function needsOf(view: StoreView, task: Task): readonly Need[] {
+  const shares = task.nodeId === '' && runsAsJob(view, task) ? sharesOf(view, task) : []
+  return [...groupBy(shares, ({ own }) => own.path).values()].flatMap((same) => {
+    const places = same.flatMap((share) => nodesWithData(view, share).map((node) => ({ node, source: share.other })))
+    return places.length > 0 ? [{ own: same[0]!.own, places }] : []
+  })
+}
+
+function isMet({ own, places }: Need, node: Node): boolean {
+  // The writer's node may serve its directory to the others.
+  if (node.description.BindSources?.[own.path] === 'network') return true
+  return places.some((place) => {
+    const contents = commonContents(place.node, node, place.source)
+    // A job may be there to fill the writer's empty folder.
+    return place.node.id === node.id || (contents !== undefined && (contents !== EMPTY_FOLDER || isDown(place.node)))
+  })
 }
 
 function sharesOf(view: StoreView, task: Task): readonly Share[] {

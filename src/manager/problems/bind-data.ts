@@ -5,7 +5,7 @@ import type { ProblemJson } from '../../api/observe/problems.ts'
 import type { VolumeSlot } from '../../api/volumes/record.ts'
 import { wholeView } from '../rbac/scoped-view.ts'
 import type { StoreView } from '../store/types.ts'
-import { followsBindData, writesTo } from '../tasks/bind-data.ts'
+import { commonContents, followsBindData, writesTo } from '../tasks/bind-data.ts'
 import { nodeMeetsExpressions } from '../tasks/constraint.ts'
 import { isDown, isLive, newest } from '../tasks/slots.ts'
 import { nodeName, volumeReference } from '../volumes/volume-texts.ts'
@@ -27,7 +27,7 @@ function leftBehind(view: StoreView, volume: Volume, claim: VolumeSlot): Problem
   const isStillUsed = slots.some(
     (other) => other.service === claim.service && tasksOf(other.slot).some((one) => one.nodeId === nodeId),
   )
-  if (isStillUsed) return undefined
+  if (isStillUsed || holdsNothingNew(view, volume, claim, task.nodeId)) return undefined
   const [before, now] = [nodeName(view, nodeId), nodeName(view, task.nodeId)]
   const node = view.get('node', nodeId)
   const removals = (service.spec.TaskTemplate?.Placement?.Constraints ?? [])
@@ -45,6 +45,21 @@ function leftBehind(view: StoreView, volume: Volume, claim: VolumeSlot): Problem
     Since: claim.since ?? '',
   })
   return { ...problem, Key: `${problem.Key}/left/${nodeId}` }
+}
+
+/**
+ * Whether the directory has what the replica found on its new node, or what is there now. A node that returns may report other contents, if
+ * the old task wrote after the node's last report.
+ */
+function holdsNothingNew(
+  view: StoreView,
+  { nodeId, spec }: Volume,
+  { contents }: VolumeSlot,
+  newNodeId: string,
+): boolean {
+  const [before, now] = [nodeId, newNodeId].map((id) => wholeView(view).get('node', id))
+  if (contents && (before?.description.BindContents?.[spec.Name] ?? contents) === contents) return true
+  return Boolean(before && now && commonContents(before, now, { path: spec.Name, isCreated: false }))
 }
 
 /** What the operator must do before the node takes the task again, as the start of a sentence. */

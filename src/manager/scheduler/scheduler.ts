@@ -18,6 +18,7 @@ import { formatTime } from '../../lib/time/clock.ts'
 import type { Controller, Decision, ReconcileContext } from '../loop/controller.ts'
 import { packChanges } from '../loop/pack-changes.ts'
 import { statusAfter } from '../loop/task-status.ts'
+import { bindHomePreferences } from '../placement/bind-home-filter.ts'
 import { awaitsBindReports } from '../placement/bind-source-filter.ts'
 import { ClusterMap } from '../placement/cluster-map.ts'
 import { waitsFor } from '../placement/dependencies.ts'
@@ -358,7 +359,10 @@ class Pass {
     }
     const filters = filter ? [...others, filter] : others
     const preferred = this.#map.get(filter?.preferredNodeId ?? '')
-    const preferences = combined(companions?.preferences ?? [], isFree ? sharedBindPreferences(this.#view, task) : [])
+    const forBinds = isFree
+      ? combined(bindHomePreferences(this.#view, task), sharedBindPreferences(this.#view, task))
+      : []
+    const preferences = combined(companions?.preferences ?? [], forBinds)
     const nodes = preferred && passes(filters, preferred) ? [preferred] : this.#preferredNodes(preferences, filters)
     if (this.#spread([task], filters, nodes).length === 0) {
       if (this.proposed.has(task.id)) for (const name of names) this.names.add(name)

@@ -1,10 +1,10 @@
 // Which bind mounts of a replica keep data on a node. Without the label `io.swarmctl.binds`, a replica stays with that data as long as it
 // can (placement/bind-home-filter.ts). With `stay`, the rules for volumes apply instead, and with `anywhere` no rule does.
 
-import { bindSources, overlaps } from '../../api/bind-sources.ts'
+import { type BindSource, bindSources, EMPTY_FOLDER, overlaps } from '../../api/bind-sources.ts'
 import type { SlotSpec } from '../../api/data-mounts.ts'
 import { hasFeature } from '../../api/feature-levels.ts'
-import type { Service, Task, Volume } from '../../api/objects.ts'
+import type { Node, Service, Task, Volume } from '../../api/objects.ts'
 import type { Labels } from '../../api/spec.ts'
 import { labelledToStay } from '../../api/volumes/labels.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
@@ -79,4 +79,18 @@ export function localPaths(view: StoreView, task: Task): readonly string[] {
       holdsData && (states[path] === 'local' || (isCreated && states[path] === 'missing')),
   )
   return [...new Set(local.map(({ path }) => path))]
+}
+
+/**
+ * The digest of what a task finds at the source on both nodes; undefined if they differ, or if one cannot tell. For a node that is down,
+ * its last report counts.
+ */
+export function commonContents(
+  home: Node,
+  other: Node,
+  { path, isCreated }: Pick<BindSource, 'path' | 'isCreated'>,
+): string | undefined {
+  const { BindSources, BindContents } = other.description
+  const there = isCreated && BindSources?.[path] === 'missing' ? EMPTY_FOLDER : BindContents?.[path]
+  return there && there === home.description.BindContents?.[path] ? there : undefined
 }

@@ -2,6 +2,7 @@
 // record under its path, so the claim outlasts the task history, a scale-down and `stack rm`. The controller's keys are service ids.
 
 import { isDeepStrictEqual } from 'node:util'
+import { bindSources } from '../../api/bind-sources.ts'
 import { standInOf } from '../../api/hooks/step-job.ts'
 import type { Node, Service, Task, Volume } from '../../api/objects.ts'
 import type { TaskSpec } from '../../api/spec.ts'
@@ -13,6 +14,7 @@ import { endOfWait } from '../loop/waits.ts'
 import type { Change, StoreEvent, StoreView, Transaction } from '../store/types.ts'
 import {
   claimedDirectories,
+  commonContents,
   followsBindData,
   lastStarted,
   localPaths,
@@ -92,8 +94,16 @@ function mayRollBack(view: StoreView, { updateStatus, previousSpec }: Service, t
 /** Moves the slot's claims to the task's node. */
 function follow(view: StoreView, edits: Edits, task: Task): void {
   const slot = { service: task.serviceName, slot: task.slot }
-  for (const volume of claimedDirectories(view, task)) if (volume.nodeId !== task.nodeId) edits.leave(volume, slot)
+  for (const volume of claimedDirectories(view, task))
+    if (volume.nodeId !== task.nodeId) edits.leave(volume, slot, contentsFound(view, volume, task))
   for (const path of localPaths(view, task)) edits.claim(task, path)
+}
+
+/** The digest of the directory, if the task's node has the same contents. */
+function contentsFound(view: StoreView, { nodeId, spec }: Volume, task: Task): string | undefined {
+  const [before, now] = [view.get('node', nodeId), view.get('node', task.nodeId)]
+  const source = bindSources(task).find(({ path }) => path === spec.Name)
+  return before && now && source && commonContents(before, now, source)
 }
 
 /**
@@ -142,11 +152,12 @@ class Edits {
     this.#put({ ...volume, slots, usedAt: since, ...(volume.leftBy && { leftBy: without(volume.leftBy, claim) }) })
   }
 
-  leave({ nodeId, spec }: Volume, slot: Slot): void {
+  leave({ nodeId, spec }: Volume, slot: Slot, contents?: string): void {
     const volume = this.#at(nodeId, spec.Name)!
     const claim = volume.slots.find((one) => isSame(one, slot))
     if (!claim) return
-    const leftBy = [...without(volume.leftBy ?? [], slot), { ...claim, since: formatTime(this.#context.nowMs) }]
+    const since = formatTime(this.#context.nowMs)
+    const leftBy = [...without(volume.leftBy ?? [], slot), { ...claim, since, ...(contents && { contents }) }]
     this.#put({ ...volume, slots: without(volume.slots, slot), leftBy })
   }
 

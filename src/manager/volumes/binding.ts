@@ -9,6 +9,7 @@ import { STACK_LABEL } from '../../api/stack-plan.ts'
 import type { RequiredVolume, VolumeRecord, VolumeSlot } from '../../api/volumes/record.ts'
 import { formatTime } from '../../lib/time/clock.ts'
 import type { ReconcileContext } from '../loop/controller.ts'
+import { sharedBindNotice } from '../placement/shared-binds.ts'
 import type { Binding } from '../scheduler/volume-placement.ts'
 import { type Change, type StoreView, updateTo } from '../store/types.ts'
 import { unchanged } from '../store/unchanged.ts'
@@ -64,7 +65,7 @@ export function bindVolumes(view: StoreView, given: Task, nodeId: string, contex
       : [],
   )
   const requiredVolumes = bound.flatMap(({ required }) => required ?? [])
-  const volumeNotice = bound.find(({ notice }) => notice)?.notice
+  const volumeNotice = bound.find(({ notice }) => notice)?.notice ?? sharedBindNotice(view, given, nodeId)
   const soleWriterOf = written.flatMap(({ mount, settings }) => (settings.hasOneWriter ? [mount.name] : []))
   const aloneMs = hasLastingSlot(view, task)
     ? Math.min(...written.map(({ settings }) => stopAloneAfterMs(task, settings)))

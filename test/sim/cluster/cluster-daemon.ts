@@ -25,7 +25,7 @@ import type { SimulatedDisk } from '../world/disk.ts'
 import type { SimulatedNetwork } from '../world/network.ts'
 import { type Certificate, type CertifiedPeer, isWanted, tlsInfoOf, verifies } from './cluster-certificate.ts'
 import { askCertificate, ManagerPart } from './cluster-manager.ts'
-import { PICKY_HOST, PICKY_PATH } from './cluster-programs.ts'
+import { COMMON_PATH, PICKY_HOST, PICKY_PATH } from './cluster-programs.ts'
 import type { SessionWatch } from './cluster-sessions.ts'
 import { SimulatedWorkerStorage } from './cluster-storage.ts'
 
@@ -99,6 +99,8 @@ export class Daemon {
         Object.fromEntries(
           paths.map((path) => [path, path === PICKY_PATH && options.host !== PICKY_HOST ? 'missing' : 'local']),
         ),
+      digestSources: async (paths) =>
+        Object.fromEntries(paths.map((path) => [path, path === COMMON_PATH ? 'common' : options.host])),
       peerSockets: options.peerSockets,
       storage: new SimulatedWorkerStorage(workerDisk.attach()),
       clock,

@@ -19,6 +19,8 @@ export type Program = (typeof ALL)[number]
 
 export const PICKY_HOST = 'm1'
 export const PICKY_PATH = '/site.conf'
+/** The only bind source whose contents are the same on all machines. */
+export const COMMON_PATH = '/common.conf'
 
 function programOf(spec: TaskSpec | undefined): Program {
   const name = (spec?.ContainerSpec?.Image ?? '').replace(/^.*\/|:.*/g, '')

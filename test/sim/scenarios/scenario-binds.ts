@@ -4,7 +4,8 @@ import { hasFeature } from '../../../src/api/feature-levels.ts'
 import type { MountSpec, ServiceSpec } from '../../../src/api/spec.ts'
 import { atOnce } from '../../../src/lib/async/slices.ts'
 import { findProblems } from '../../../src/manager/problems/find-problems.ts'
-import { PICKY_HOST, PICKY_PATH } from '../cluster/cluster-programs.ts'
+import { isReadyAndActive } from '../../../src/manager/tasks/slots.ts'
+import { COMMON_PATH, PICKY_HOST, PICKY_PATH } from '../cluster/cluster-programs.ts'
 import { type Stage, TIMEOUT_MS } from './scenario-stage.ts'
 
 const PLACED = 'placement'
@@ -16,6 +17,16 @@ export const BIND_SCENARIOS = {
     const hosts = (): readonly unknown[] =>
       stage.view.list('task').map(({ nodeId }) => stage.view.get('node', nodeId)?.description.Hostname)
     await stage.expect(PLACED, 'no task has tried another node', 0, () => hosts().every((host) => host === PICKY_HOST))
+  },
+
+  async 'same contents in a bind mount'(stage: Stage): Promise<void> {
+    if (hasOldNode(stage) || stage.view.list('node').filter(isReadyAndActive).length < 2) return
+    await stage.establish(binding(stage, 'web', { Source: COMMON_PATH }, 1))
+    const { machine, task } = stage.client.answering('web')[0]!
+    await stage.changeNodes([stage.view.get('node', task.nodeId)!], { Availability: 'pause' })
+    await stage.crash('web')
+    const hasMoved = (): boolean => stage.client.answering('web').some((one) => one.machine !== machine)
+    await stage.expect(PLACED, 'web answers on another node', 60_000, hasMoved)
   },
 
   /** Neighbours make the writer's node the scheduler's last choice. */
