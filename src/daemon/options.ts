@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import yargs from 'yargs'
 import type { GenericResource } from '../api/spec.ts'
 import { CodedError } from '../lib/errors.ts'
+import { daemonFlags } from '../lib/go-text/daemon-flags.ts'
 import type { LogFormat, LogLevel } from '../lib/log.ts'
 import { addressText, type ListenAddress, parseListenAddress } from './api/http/connections.ts'
 import { parsePressure, parseReserve } from './disk/disk-flags.ts'
@@ -45,6 +46,97 @@ const DEFAULT_ENGINE = 'unix:///var/run/docker.sock'
 const LOG_LEVELS = ['debug', 'info', 'warn', 'error', 'fatal'] as const
 
 const LOG_FORMATS = ['json', 'text'] as const
+
+const FLAGS = {
+  host: {
+    alias: 'H',
+    type: 'string',
+    array: true,
+    nargs: 1,
+    defaultDescription: DEFAULT_HOST,
+    describe: 'Serve the API on this socket (repeatable)',
+  },
+  tls: { type: 'boolean', describe: 'Use TLS; implied by --tlsverify' },
+  tlscacert: {
+    type: 'string',
+    describe: 'Trust certs signed only by this CA',
+    defaultDescription: '~/.docker/ca.pem, or the CA of the cluster',
+  },
+  tlscert: {
+    type: 'string',
+    describe: 'Path to TLS certificate file',
+    defaultDescription: '~/.docker/cert.pem, or one of the cluster',
+  },
+  tlskey: {
+    type: 'string',
+    describe: 'Path to TLS key file',
+    defaultDescription: '~/.docker/key.pem, or one of the cluster',
+  },
+  tlsverify: { type: 'boolean', describe: 'Use TLS and verify the remote' },
+  engine: { type: 'string', default: DEFAULT_ENGINE, describe: 'Socket of the local Docker Engine' },
+  'data-root': { type: 'string', default: '/var/lib/swarmd', describe: 'Directory of durable state' },
+  'exec-root': { type: 'string', default: '/run/swarmd', describe: 'Directory of runtime state' },
+  pidfile: {
+    alias: 'p',
+    type: 'string',
+    describe: 'Path of the file with the process id (default: swarmd.pid in exec-root)',
+  },
+  'swarm-default-advertise-addr': {
+    type: 'string',
+    default: '',
+    describe: 'Default address or interface for the swarm’s advertised address',
+  },
+  'log-level': {
+    alias: 'l',
+    type: 'string',
+    choices: LOG_LEVELS,
+    default: 'info',
+    describe: 'Minimum level of logged messages',
+  },
+  'log-format': {
+    type: 'string',
+    choices: LOG_FORMATS,
+    default: 'json',
+    describe: 'Log format',
+  },
+  'metrics-addr': {
+    type: 'string',
+    default: '',
+    describe: 'Serve metrics, /healthz and /readyz on this address and port (default: off)',
+  },
+  'disk-reserve': {
+    type: 'string',
+    default: '64m',
+    describe:
+      'On a manager: disk space reserved for the cluster’s state; with less than that free beside it, new objects are refused (0: off)',
+  },
+  'disk-pressure': {
+    type: 'string',
+    default: '5%',
+    describe: 'Free disk space below which the node gets no new tasks (N%, at most 5 GiB; a size; off)',
+  },
+  debug: { alias: 'D', type: 'boolean', default: false, describe: 'Log at level debug' },
+  label: {
+    type: 'string',
+    array: true,
+    nargs: 1,
+    default: [] as string[],
+    describe: 'Engine label of this node, key=value (repeatable)',
+  },
+  'node-generic-resource': {
+    type: 'string',
+    array: true,
+    nargs: 1,
+    default: [] as string[],
+    describe: 'Generic resource that this node offers, such as gpu=2 (repeatable)',
+  },
+  group: {
+    alias: 'G',
+    type: 'string',
+    default: 'docker',
+    describe: 'Group with access to the unix socket, if it exists',
+  },
+} as const
 
 function invalid(flag: string, value: string, expected: string): CodedError {
   return new CodedError('INVALID_FLAG', `invalid value "${value}" for flag --${flag}: ${expected}`)
@@ -103,7 +195,11 @@ function parseMetricsAddress(text: string): DaemonOptions['metricsAddress'] {
  * @throws {CodedError} INVALID_FLAG with a message for the user
  */
 export async function parseOptions(argv: readonly string[], version: string): Promise<DaemonOptions> {
-  const parser = yargs([...argv])
+  const { values, operands, helpWanted } = daemonFlags(argv, { ...FLAGS, version: { type: 'boolean', alias: 'v' } })
+  const words = [...values].flatMap(([name, texts]) => texts.map((text) => `--${name}=${text}`))
+  const extra = operands.find((word) => word !== 'help')
+  if (extra !== undefined && !helpWanted) throw new CodedError('INVALID_FLAG', `unexpected argument "${extra}"`)
+  const parser = yargs(helpWanted ? ['--help'] : [...words, ...operands])
     .scriptName('swarmd')
     .usage('$0 [options]\n\nRuns this machine’s part of a swarm next to its Docker Engine.')
     .parserConfiguration({
@@ -111,94 +207,7 @@ export async function parseOptions(argv: readonly string[], version: string): Pr
       'parse-positional-numbers': false,
       'duplicate-arguments-array': true,
     })
-    .option('host', {
-      alias: 'H',
-      type: 'string',
-      array: true,
-      nargs: 1,
-      defaultDescription: DEFAULT_HOST,
-      describe: 'Serve the API on this socket (repeatable)',
-    })
-    .option('tls', { type: 'boolean', describe: 'Use TLS; implied by --tlsverify' })
-    .option('tlscacert', {
-      type: 'string',
-      describe: 'Trust certs signed only by this CA',
-      defaultDescription: '~/.docker/ca.pem, or the CA of the cluster',
-    })
-    .option('tlscert', {
-      type: 'string',
-      describe: 'Path to TLS certificate file',
-      defaultDescription: '~/.docker/cert.pem, or one of the cluster',
-    })
-    .option('tlskey', {
-      type: 'string',
-      describe: 'Path to TLS key file',
-      defaultDescription: '~/.docker/key.pem, or one of the cluster',
-    })
-    .option('tlsverify', { type: 'boolean', describe: 'Use TLS and verify the remote' })
-    .option('engine', { type: 'string', default: DEFAULT_ENGINE, describe: 'Socket of the local Docker Engine' })
-    .option('data-root', { type: 'string', default: '/var/lib/swarmd', describe: 'Directory of durable state' })
-    .option('exec-root', { type: 'string', default: '/run/swarmd', describe: 'Directory of runtime state' })
-    .option('pidfile', {
-      alias: 'p',
-      type: 'string',
-      describe: 'Path of the file with the process id (default: swarmd.pid in exec-root)',
-    })
-    .option('swarm-default-advertise-addr', {
-      type: 'string',
-      default: '',
-      describe: 'Default address or interface for the swarm’s advertised address',
-    })
-    .option('log-level', {
-      alias: 'l',
-      type: 'string',
-      choices: LOG_LEVELS,
-      default: 'info',
-      describe: 'Minimum level of logged messages',
-    })
-    .option('log-format', {
-      type: 'string',
-      choices: LOG_FORMATS,
-      default: 'json',
-      describe: 'Log format',
-    })
-    .option('metrics-addr', {
-      type: 'string',
-      default: '',
-      describe: 'Serve metrics, /healthz and /readyz on this address and port (default: off)',
-    })
-    .option('disk-reserve', {
-      type: 'string',
-      default: '64m',
-      describe:
-        'On a manager: disk space reserved for the cluster’s state; with less than that free beside it, new objects are refused (0: off)',
-    })
-    .option('disk-pressure', {
-      type: 'string',
-      default: '5%',
-      describe: 'Free disk space below which the node gets no new tasks (N%, at most 5 GiB; a size; off)',
-    })
-    .option('debug', { alias: 'D', type: 'boolean', default: false, describe: 'Log at level debug' })
-    .option('label', {
-      type: 'string',
-      array: true,
-      nargs: 1,
-      default: [],
-      describe: 'Engine label of this node, key=value (repeatable)',
-    })
-    .option('node-generic-resource', {
-      type: 'string',
-      array: true,
-      nargs: 1,
-      default: [],
-      describe: 'Generic resource that this node offers, such as gpu=2 (repeatable)',
-    })
-    .option('group', {
-      alias: 'G',
-      type: 'string',
-      default: 'docker',
-      describe: 'Group with access to the unix socket, if it exists',
-    })
+    .options(FLAGS)
     .epilogue(
       'swarmd-net keeps overlay networks, names and published ports working while swarmd is stopped.\n"swarmd-net remove" removes them from a machine that will not run swarmd again.',
     )
@@ -210,27 +219,6 @@ export async function parseOptions(argv: readonly string[], version: string): Pr
       throw error ?? new CodedError('INVALID_FLAG', message)
     })
   const flags = await parser.parse()
-  for (const name of [
-    'engine',
-    'data-root',
-    'exec-root',
-    'pidfile',
-    'swarm-default-advertise-addr',
-    'log-level',
-    'log-format',
-    'metrics-addr',
-    'disk-reserve',
-    'disk-pressure',
-    'group',
-    'tls',
-    'tlscacert',
-    'tlscert',
-    'tlskey',
-    'tlsverify',
-  ]) {
-    const value: unknown = flags[name]
-    if (Array.isArray(value)) throw invalid(name, value.join(' '), 'given more than once')
-  }
   const execRoot = flags['exec-root']
   const reserve = parseReserve(flags['disk-reserve'])
   if (reserve === undefined) {

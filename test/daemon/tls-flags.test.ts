@@ -81,3 +81,47 @@ t.test(
     t.same(tls, { kind: 'off', isMeant: true })
   },
 )
+
+t.test('switches are read by the rules of Go, and any other value is refused', async (t) => {
+  process.env.DOCKER_CERT_PATH = empty.DOCKER_CERT_PATH
+  t.teardown(() => delete process.env.DOCKER_CERT_PATH)
+  const read = (line: string) => parseOptions(line.split(' '), '1')
+  const verified = { kind: 'cluster', verify: true }
+  for (const value of ['1', 't', 'T', 'true', 'True', 'TRUE']) {
+    t.same((await read(`--tlsverify=${value}`)).tls, verified)
+    t.same((await read(`--tls=${value}`)).tls, verified)
+    t.equal((await read(`-D=${value}`)).logLevel, 'debug')
+  }
+  for (const value of ['0', 'f', 'F', 'false', 'False', 'FALSE']) {
+    t.same((await read(`--tlsverify=${value}`)).tls, { kind: 'cluster', verify: false })
+    t.same((await read(`--tls=${value}`)).tls, { kind: 'off', isMeant: true })
+  }
+  for (const value of ['yes', 'on', '', 'tRUE', '2'])
+    for (const name of ['tls', 'tlsverify', 'debug'])
+      await t.rejects(read(`--${name}=${value} --${name}`), {
+        code: 'INVALID_FLAG',
+        message: `invalid argument "${value}" for "--${name}" flag: strconv.ParseBool: parsing "${value}": invalid syntax`,
+      })
+  for (const line of [
+    '--tlsverify 1',
+    '-- --tlsverify',
+    '--tls.verify',
+    '-tlsverify',
+    '--no-group',
+    '--tls --tlscacert',
+  ])
+    await t.rejects(read(line), { code: 'INVALID_FLAG' }, line)
+
+  t.same((await read('--tlsverify=0 --tlsverify=1')).tls, verified, 'the last value counts')
+  t.match(await read('-l warn -lerror -Gstaff -Htcp://127.0.0.1:1 --label a=1 --label=b=2'), {
+    logLevel: 'error',
+    group: 'staff',
+    hosts: [{ port: 1 }],
+    engineLabels: { a: '1', b: '2' },
+  })
+
+  t.same((await read('--tlsverify true')).tls, verified, 'released spellings stay')
+  for (const line of ['--tls false', '--no-tls']) t.same((await read(line)).tls, { kind: 'off', isMeant: true })
+  t.match(await read('--dataRoot /a --execRoot=/b --l warn'), { dataRoot: '/a', execRoot: '/b', logLevel: 'warn' })
+  t.match(await read('--group --tlsverify --metrics-addr'), { group: 'docker', tls: verified })
+})

@@ -238,7 +238,7 @@ t.test('swarmd refuses invalid flags', async (t) => {
     ),
     { code: 1, stderr: /^swarmd: cannot listen on unix:\/\/\S+: another process serves it/ },
   )
-  t.match(await swarmd('--nope'), { code: 125, stderr: /^swarmd: Unknown argument: nope\nRun "swarmd --help"/ })
+  t.match(await swarmd('--nope'), { code: 125, stderr: /^swarmd: unknown flag: --nope\nRun "swarmd --help"/ })
   t.match(await swarmd('--log-level=loud'), { code: 125, stderr: /log-level.*"loud".*"debug"/s })
   t.match(await swarmd('--engine=ftp://x'), {
     code: 125,

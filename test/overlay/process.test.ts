@@ -437,7 +437,16 @@ t.test('sockets of systemd are taken by name, and only by the process for which 
 t.test('unknown flags and commands are refused', async (t) => {
   t.match(parseNetCommand([]), { kind: 'start', options: { stateDirectory: '/var/lib/swarmd/net' } })
   t.match(parseNetCommand(['remove', '--state-dir=/x']), { kind: 'remove', options: { stateDirectory: '/x' } })
-  for (const argv of [['frobnicate'], ['--nope'], ['remove', 'x'], ['--log-level=loud']]) {
+  t.match(parseNetCommand(['--supervised=True']), { options: { supervised: true } })
+  t.match(parseNetCommand(['--supervised', '--supervised=0']), { options: { supervised: false } })
+  for (const argv of [
+    ['frobnicate'],
+    ['--supervised=yes'],
+    ['--run-dir'],
+    ['--nope'],
+    ['remove', 'x'],
+    ['--log-level=loud'],
+  ]) {
     t.throws(() => parseNetCommand(argv), { code: 'INVALID_FLAG' }, argv.join(' '))
   }
 })

@@ -3,8 +3,8 @@
 
 import { Parser } from 'yargs/helpers'
 import { quote } from '../../lib/go-text/fmt.ts'
+import { pflagWords } from '../../lib/go-text/pflag-words.ts'
 import { ValueError } from '../../lib/go-text/strconv.ts'
-import { suggestionList, suggestions } from '../../lib/text/suggest.ts'
 import { type Environment, type Flag, Flags, switchType } from './flags.ts'
 
 /** An unknown or malformed flag; the message is pflag's. */
@@ -42,7 +42,6 @@ export function parse(
   const known = [own.some(({ short }) => short === 'h') ? HELP : { ...HELP, short: 'h' }, ...own]
   const { readable, mistake, helpWanted } = pflagWords(words, known, stopAtOperand)
   const { _: operands, ...given } = Parser([...readable], {
-    alias: Object.fromEntries(known.flatMap(({ name, short }) => (short ? [[name, short]] : []))),
     narg: Object.fromEntries(known.map(({ name }) => [name, 1])),
     configuration: { ...LIKE_PFLAG, 'halt-at-non-option': stopAtOperand },
   })
@@ -69,63 +68,3 @@ function accepted(flag: Flag, texts: readonly string[], environment: Environment
 }
 
 const HELP: Flag = { name: 'help', type: switchType, help: '' }
-
-export interface PflagWords {
-  /** The words up to where parsing stops, rewritten so that yargs reads them as pflag does. */
-  readonly readable: readonly string[]
-  readonly helpWanted: boolean
-  /** pflag's error message for the word at which parsing has stopped. */
-  readonly mistake?: string
-}
-
-/**
- * The rules of pflag for which yargs has no setting: `-abVALUE` is `-a -b VALUE`, a switch never takes the next word, parsing stops at
- * `--help` or at the first error, and errors have pflag's texts. All other words are left unchanged.
- */
-function pflagWords(words: readonly string[], known: readonly Flag[], stopAtOperand: boolean): PflagWords {
-  const readable: string[] = []
-  const rest = [...words]
-  const fail = (mistake: string): PflagWords => ({ readable, helpWanted: false, mistake })
-  for (let word = rest.shift(); word !== undefined; word = rest.shift()) {
-    const isOperand = word === '-' || !word.startsWith('-')
-    if (word === '--' || (isOperand && stopAtOperand))
-      return { readable: [...readable, word, ...rest], helpWanted: false }
-    if (isOperand) {
-      readable.push(word)
-      continue
-    }
-    const parts = word.startsWith('--') ? [word] : splitLetters(word, known)
-    let helpWanted = false
-    for (const [index, part] of parts.entries()) {
-      const [head = '', value] = part.split(/(?<=..)=(.*)/s)
-      const flag = known.find(({ name, short }) => head === `--${name}` || (short && head === `-${short}`))
-      const letter = word.startsWith('--') ? undefined : `'${word[index + 1]}' in -${word.slice(index + 1)}`
-      if (!flag) return fail(letter ? `unknown shorthand flag: ${letter}` : unknownName(word, head.slice(2), known))
-      if (flag.name === HELP.name) helpWanted = (value ?? 'true') === 'true'
-      else if (value !== undefined) readable.push(part)
-      else if (flag.type.isSwitch) readable.push(part, 'true')
-      else if (rest.length > 0) readable.push(part, rest.shift()!)
-      else return fail(`flag needs an argument: ${letter ?? word}`)
-    }
-    if (helpWanted) return { readable, helpWanted }
-  }
-  return { readable, helpWanted: false }
-}
-
-/** `-abcVALUE` → `-a`, `-b`, `-c=VALUE`, if only `-c` takes a value. */
-function splitLetters(word: string, known: readonly Flag[]): string[] {
-  const parts: string[] = []
-  for (let at = 1; at < word.length; at++) {
-    const isSwitch = known.find(({ short }) => short === word[at])?.type.isSwitch
-    const after = word.slice(at + 1)
-    if (after.startsWith('=') || (after && !isSwitch)) return [...parts, `-${word[at]}=${after.replace(/^=/, '')}`]
-    parts.push(`-${word[at]}`)
-  }
-  return parts
-}
-
-function unknownName(word: string, name: string, known: readonly Flag[]): string {
-  if (name === '' || name.startsWith('-')) return `bad flag syntax: ${word}`
-  const names = known.map((flag) => flag.name)
-  return `unknown flag: --${name}${suggestionList(suggestions(name, names).map((each) => `--${each}`))}`
-}

@@ -1,7 +1,7 @@
 // The command line of swarmd-net. swarmd or systemd starts this program; the only command that people need is `remove`.
 
-import { parseArgs } from 'node:util'
 import { CodedError } from '../../lib/errors.ts'
+import { daemonFlags } from '../../lib/go-text/daemon-flags.ts'
 import type { LogLevel } from '../../lib/log.ts'
 
 export interface NetOptions {
@@ -50,22 +50,34 @@ Options:
 
 const LOG_LEVELS: readonly LogLevel[] = ['debug', 'info', 'warn', 'error', 'fatal']
 
+const TEXT = { type: 'string' } as const
+const SWITCH = { type: 'boolean' } as const
+const FLAGS = {
+  'state-dir': TEXT,
+  'run-dir': TEXT,
+  'plugin-dir': TEXT,
+  'log-level': TEXT,
+  supervised: SWITCH,
+  version: SWITCH,
+}
+
 /** @throws {CodedError} INVALID_FLAG with a message for the user */
 export function parseNetCommand(argv: readonly string[]): NetCommand {
-  const { values, positionals } = parsed(argv)
-  if (values.help) return { kind: 'help' }
-  if (values.version) return { kind: 'version' }
-  const logLevel = LOG_LEVELS.find((level) => level === values['log-level'])
+  const { values, operands, helpWanted } = daemonFlags(argv, FLAGS)
+  const text = (name: keyof typeof FLAGS): string | undefined => values.get(name)?.[0]
+  if (helpWanted) return { kind: 'help' }
+  if (text('version') === 'true') return { kind: 'version' }
+  const logLevel = LOG_LEVELS.find((level) => level === (text('log-level') ?? 'info'))
   if (!logLevel)
-    throw invalid(`invalid value "${values['log-level']}" for flag --log-level: expected ${LOG_LEVELS.join(', ')}`)
+    throw invalid(`invalid value "${text('log-level')}" for flag --log-level: expected ${LOG_LEVELS.join(', ')}`)
   const options: NetOptions = {
-    stateDirectory: values['state-dir'],
-    runDirectory: values['run-dir'],
-    pluginDirectory: values['plugin-dir'],
+    stateDirectory: text('state-dir') ?? '/var/lib/swarmd/net',
+    runDirectory: text('run-dir') ?? '/run/swarmd/net',
+    pluginDirectory: text('plugin-dir') ?? '/run/docker/plugins',
     logLevel,
-    supervised: values.supervised,
+    supervised: text('supervised') === 'true',
   }
-  const [command = 'start', argument = '', ...more] = positionals
+  const [command = 'start', argument = '', ...more] = operands
   if (more.length > 0) throw invalid(`unexpected argument "${more[0]}"`)
   switch (command) {
     case 'start':
@@ -94,26 +106,6 @@ export function optionArguments(options: NetOptions, instance: number): readonly
     `--log-level=${options.logLevel}`,
     ...(options.supervised ? ['--supervised'] : []),
   ]
-}
-
-function parsed(argv: readonly string[]) {
-  try {
-    return parseArgs({
-      args: [...argv],
-      allowPositionals: true,
-      options: {
-        'state-dir': { type: 'string', default: '/var/lib/swarmd/net' },
-        'run-dir': { type: 'string', default: '/run/swarmd/net' },
-        'plugin-dir': { type: 'string', default: '/run/docker/plugins' },
-        'log-level': { type: 'string', default: 'info' },
-        supervised: { type: 'boolean', default: false },
-        help: { type: 'boolean', default: false },
-        version: { type: 'boolean', default: false },
-      },
-    })
-  } catch (error) {
-    throw invalid(error instanceof Error ? error.message : String(error))
-  }
 }
 
 function invalid(message: string): CodedError {
