@@ -46,6 +46,8 @@ export interface ResolvedTask {
   readonly registryAuth: string
   /** the container of `task.joinedTaskId` */
   readonly joinedContainerId?: string | undefined
+  /** True if the task's images were fetched before. No registry is asked again for those that the engine still has. */
+  readonly isFetched?: boolean
 }
 
 export interface MissingImage {
@@ -78,6 +80,9 @@ export interface ContainerWatcher {
 /**
  * Runs the containers of tasks. All methods throw the same errors: ENGINE_UNAVAILABLE (retryable), STEP_ABORTED (by the signal) and
  * TASK_FAILED. TASK_FAILED means that the same step would fail again; the user sees its message on the task.
+ *
+ * `prepare`, `start` and the hooks of `pre_start` may also throw PREPARATION_LOST: somebody has removed the container, an image or a
+ * network, as `docker system prune` does. The task then has no container, and this call has started nothing that would run again.
  */
 export interface Listeners {
   /** the TCP ports that others can reach, in ascending order */
@@ -93,6 +98,12 @@ export interface Executor {
   watch(watcher: ContainerWatcher, signal: AbortSignal): Promise<void>
   /** Creates the task's container with its image, files and mounts. If the container already exists, returns it. */
   prepare(resolved: ResolvedTask, signal: AbortSignal): Promise<ObservedContainer>
+  /**
+   * Gets only the task's images, if its container must not be created before its turn. That is so with a volume of a plugin: the engine
+   * mounts a volume when it creates a container, and a plugin may then refuse, or take the disk from the task that still runs.
+   * @returns false if the container may be created now; nothing was done then
+   */
+  prepareWithoutContainer(resolved: ResolvedTask, signal: AbortSignal): Promise<boolean>
   /**
    * Gets an image as `prepare` would. An executor that needs no images omits this method.
    * @returns why the image is still missing; undefined if the engine has it now
@@ -145,6 +156,11 @@ export interface Executor {
 
 export function taskFailed(message: string, cause?: unknown): CodedError {
   return new CodedError('TASK_FAILED', message, { cause })
+}
+
+/** @param message the task's error if it cannot be prepared again */
+export function preparationLost(message: string, cause?: unknown): CodedError {
+  return new CodedError('PREPARATION_LOST', message, { cause })
 }
 
 export function stepAborted(): CodedError {

@@ -178,6 +178,16 @@ export async function executorConformance(t: Test, bench: Workbench): Promise<vo
     await bench.wait(executor.remove(created, never), 'remove')
   })
 
+  await t.test('the start of a removed container says so, and the task can be prepared again', async (t) => {
+    const task = bench.task('steady')
+    const first = await bench.wait(prepare(task), 'prepare')
+    await bench.wait(bench.former.remove(first, never), 'remove')
+    t.match(await rejection(executor.start(first, never)), { code: 'PREPARATION_LOST' })
+    const second = await bench.wait(prepare(task), 'prepare again')
+    t.match(await bench.wait(executor.start(second, never), 'start'), { state: 'running' })
+    await bench.wait(executor.remove(second, never), 'remove')
+  })
+
   await t.test('changes of the health are reported', async (t) => {
     const watch = watching(bench)
     await bench.until(() => watch.listed() !== undefined, 'the list')

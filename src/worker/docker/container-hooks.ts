@@ -13,6 +13,8 @@ import type { TaskFiles } from './task-files.ts'
 
 interface Progress {
   readonly execId?: string
+  /** true if the engine may have started the container of a `pre_start` step */
+  readonly hasBegun?: boolean
   /** The hook's error message, or '' if it has succeeded. undefined until the hook has ended. */
   readonly error?: string
 }
@@ -35,6 +37,12 @@ export class ContainerHooks {
     return this.#files.store(taskId, PLAN_FILE, plan)
   }
 
+  async hasBegunSteps(taskId: string): Promise<boolean> {
+    const [first] = (await this.#files.load<HookPlan>(taskId, PLAN_FILE))?.pre_start ?? []
+    const progress = first && (await this.#files.load<Progress>(taskId, `pre_start-${first.number}`))
+    return progress?.hasBegun === true || progress?.error !== undefined
+  }
+
   /** See `Executor.runHooks`. */
   async run({ taskId, containerId }: ObservedContainer, phase: HookPhase, signal: AbortSignal): Promise<void> {
     const plan = await this.#files.load<HookPlan>(taskId, PLAN_FILE)
@@ -42,13 +50,13 @@ export class ContainerHooks {
     for (const hook of plan[phase]) {
       const file = `${phase}-${hook.number}`
       const keep = (progress: Progress): Promise<void> => this.#files.store(taskId, file, progress)
-      let { execId, error } = (await this.#files.load<Progress>(taskId, file)) ?? {}
+      let { execId, hasBegun = false, error } = (await this.#files.load<Progress>(taskId, file)) ?? {}
       if (error === undefined) {
         const output = new HookOutput(plan.hidden)
         const run = { engine: this.#engine, clock: this.#clock, containerId, output, signal }
         const end = await this.#within(run, hook, (limited) =>
           'body' in hook
-            ? runStep(limited, hook)
+            ? runStep(limited, hook, { hasBegun, keep: (now) => keep({ hasBegun: now }) })
             : runExec(limited, hook, { execId, keep: (id) => keep({ execId: id }) }),
         )
         if ('body' in hook && end !== 0) await readStepOutput(run, hook)

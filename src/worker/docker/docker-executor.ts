@@ -21,6 +21,7 @@ import {
   type MissingImage,
   type ObservedContainer,
   type ProxyAccess,
+  preparationLost,
   type ResolvedTask,
   taskFailed,
 } from '../executor.ts'
@@ -59,6 +60,7 @@ import { hookPlan } from './hook-plan.ts'
 import { type AskPeers, ImageFetcher } from './image-fetcher.ts'
 import { ImagePuller } from './image-puller.ts'
 import { routeIngressReplies } from './ingress-replies.ts'
+import { isPruned } from './is-pruned.ts'
 import { Limiter } from './limiter.ts'
 import { LocalNetworks } from './local-networks.ts'
 import { engineLogOptions, type LogDriverOptions } from './log-rotation.ts'
@@ -80,6 +82,7 @@ import {
   withPartNames,
   withSiblings,
 } from './task-networks.ts'
+import { hasAnonymousVolume, mountsPluginVolume } from './task-volumes.ts'
 
 export interface DockerExecutorOptions {
   /** The id of this node, which labels all of its containers. Containers of other nodes on the same engine are never touched. */
@@ -211,37 +214,62 @@ export class DockerExecutor implements Executor {
 
   async prepare(resolved: ResolvedTask, signal: AbortSignal): Promise<ObservedContainer> {
     const { task } = resolved
-    const asked = task.spec.ContainerSpec
-    if (!asked) throw taskFailed('this node runs containers only')
-    if (!asked.Image) throw taskFailed('dockerexec: image required')
-    const spec = expandContainerSpec(resolved, task.httpRole === 'proxy' ? proxyContainerSpec(asked) : asked)
-    checkFeatures(spec, await this.#engine.apiVersion())
+    const spec = await this.#checkedSpec(resolved)
+    if (resolved.isFetched) this.#networks.forget() // whoever has removed the container may have removed its networks too
     const networks = await this.#networksOf(resolved)
     if (usesVolumePlugin(spec)) this.#onPlugins.add(task.id)
     const hasOwn = predefinedNetworks(resolved).length > 0 || task.attachments.some(({ isNodeLocal }) => isNodeLocal)
     if (!hasOwn) this.#withOneGateway.add(task.id)
     const made = this.#tracker.making(task.id)
-    let pullProblem = ''
     try {
       const [held, image] = await Promise.all([
         networks && this.#hold(task.id, networks),
-        this.#images.fetch(wantedImage(resolved), this.#peers({ taskId: task.id }, signal), signal),
+        this.#fetchImages(resolved, signal),
       ])
-      if (image.kind === 'missing') pullProblem = image.problem
-      await this.#pullSteps(resolved, signal)
       // `#make` does not get `signal`: an aborted request could still create the container, and the worker would not know of it.
-      if (image.kind === 'missing') return await this.#make(resolved, spec, held)
-      return await this.#make(withImage(resolved, image.name), { ...spec, Image: image.name }, held)
+      return await this.#make(withImage(resolved, image), { ...spec, Image: image }, held)
     } catch (error) {
       this.#forget(task.id)
       if (errorCode(error) !== 'ENGINE_ERROR') throw error
       await this.#removeFiles(task.id)
-      const message = errorMessage(error)
-      const isMissing = pullProblem !== '' && message.startsWith('No such image')
-      throw taskFailed(isMissing ? missingImageText(spec.Image ?? asked.Image, pullProblem) : message, error)
+      throw taskFailed(errorMessage(error), error)
     } finally {
       made()
     }
+  }
+
+  async prepareWithoutContainer(resolved: ResolvedTask, signal: AbortSignal): Promise<boolean> {
+    const spec = await this.#checkedSpec(resolved)
+    if (!(await mountsPluginVolume(this.#engine, spec, signal))) return false
+    try {
+      await requirePlainVolumes(this.#engine, resolved.task, spec)
+      await this.#fetchImages(resolved, signal)
+      return true
+    } catch (error) {
+      throw errorCode(error) === 'ENGINE_ERROR' ? taskFailed(errorMessage(error), error) : error
+    }
+  }
+
+  /** The task's container spec with its templates expanded. @throws {CodedError} TASK_FAILED if this engine cannot run it */
+  async #checkedSpec(resolved: ResolvedTask): Promise<ContainerSpec> {
+    const {
+      spec: { ContainerSpec: asked },
+      httpRole,
+    } = resolved.task
+    if (!asked) throw taskFailed('this node runs containers only')
+    if (!asked.Image) throw taskFailed('dockerexec: image required')
+    const spec = expandContainerSpec(resolved, httpRole === 'proxy' ? proxyContainerSpec(asked) : asked)
+    checkFeatures(spec, await this.#engine.apiVersion())
+    return spec
+  }
+
+  /** Gets the images of the task and of its steps. @returns the name under which the engine has the task's image */
+  async #fetchImages(resolved: ResolvedTask, signal: AbortSignal): Promise<string> {
+    const wanted = wantedImage(resolved)
+    const image = await this.#images.fetch(wanted, this.#peers({ taskId: resolved.task.id }, signal), signal)
+    if (image.kind === 'missing') throw taskFailed(missingImageText(wanted.image, image.problem))
+    await this.#pullSteps(resolved, signal)
+    return image.name
   }
 
   #infoNow(): Promise<EngineInfo> {
@@ -280,6 +308,9 @@ export class DockerExecutor implements Executor {
   ): Promise<ObservedContainer> {
     const { task } = resolved
     await requirePlainVolumes(this.#engine, task, spec)
+    const hasBegunSteps = resolved.isFetched && (await this.#hooks.hasBegunSteps(task.id))
+    if (hasBegunSteps && (await hasAnonymousVolume(this.#engine, spec)))
+      throw taskFailed('the container was removed, and with it the anonymous volumes that pre_start has filled')
     const info = await this.#infoNow()
     const security = engineSecurity(info)
     const files = [...(await this.#files.write(resolved, spec, security))]
@@ -334,6 +365,11 @@ export class DockerExecutor implements Executor {
         const create = () => this.#engine.docker().createContainer({ ...body, name })
         return (await this.#limiterOf(task.id).run('begin', create)).id
       } catch (error) {
+        if (
+          isEngineError(error, 404) &&
+          !(await this.#engine.docker().getImage(String(body.Image)).inspect().catch(unlessGone))
+        )
+          throw preparationLost(errorMessage(error), error)
         const there = isEngineError(error, 409) ? await this.#find(name) : undefined
         if (there !== undefined && there.taskId === task.id) return there
         if (there !== undefined || !retry || !isEngineError(error, 409)) throw error
@@ -341,7 +377,7 @@ export class DockerExecutor implements Executor {
     }
   }
 
-  /** Connects a created container to further networks. @throws {CodedError} ENGINE_ERROR after removing the container */
+  /** Connects a created container to further networks. @throws {CodedError} ENGINE_ERROR or PREPARATION_LOST after removing the container */
   async #connect(containerId: string, endpoints: ContainerNetworks['endpoints']): Promise<void> {
     try {
       for (const [name, settings] of endpoints) {
@@ -349,8 +385,8 @@ export class DockerExecutor implements Executor {
         await this.#engine.docker().getNetwork(encodeURIComponent(name)).connect(body)
       }
     } catch (error) {
-      await this.#delete(containerId)
-      throw error
+      await this.#discard(containerId)
+      throw isEngineError(error, 404) || isEngineError(error, 409) ? preparationLost(errorMessage(error), error) : error
     }
   }
 
@@ -394,7 +430,7 @@ export class DockerExecutor implements Executor {
     const { containerId, taskId } = container
     const started = this.#tracker.starting(containerId)
     try {
-      await this.#limiterOf(taskId).run('finish', () => this.#engine.docker().getContainer(containerId).start())
+      await this.#requestStart(container)
       const [now] = await Promise.all([
         this.#tracker.inspect(containerId),
         this.#networkFiles
@@ -414,6 +450,24 @@ export class DockerExecutor implements Executor {
     } finally {
       started()
     }
+  }
+
+  async #requestStart({ containerId, taskId }: ObservedContainer): Promise<void> {
+    try {
+      await this.#limiterOf(taskId).run('finish', () => this.#engine.docker().getContainer(containerId).start())
+    } catch (error) {
+      if (!isEngineError(error) || !(await isPruned(this.#engine, containerId))) throw error
+      await this.#discard(containerId)
+      throw preparationLost(`starting container failed: ${errorMessage(error)}`, error)
+    }
+  }
+
+  /** Removes a container that has never run, but not the task's files, which the next container needs. */
+  async #discard(containerId: string): Promise<void> {
+    await this.#delete(containerId).catch((error: unknown) => {
+      if (!isEngineError(error, 409)) throw error // 409: somebody else is removing it
+    })
+    this.#tracker.removed(containerId)
   }
 
   /**
@@ -443,8 +497,13 @@ export class DockerExecutor implements Executor {
     return socketCount(container, this.#options.engineProc)
   }
 
-  runHooks(container: ObservedContainer, phase: HookPhase, signal: AbortSignal): Promise<void> {
-    return this.#hooks.run(container, phase, signal)
+  async runHooks(container: ObservedContainer, phase: HookPhase, signal: AbortSignal): Promise<void> {
+    try {
+      await this.#hooks.run(container, phase, signal)
+    } catch (error) {
+      if (errorCode(error) === 'PREPARATION_LOST') await this.#discard(container.containerId)
+      throw error
+    }
   }
 
   async removeSteps(taskId: string, signal: AbortSignal): Promise<void> {
@@ -639,6 +698,11 @@ export class DockerExecutor implements Executor {
     try {
       const found = await this.#inspect(name)
       if (!found.Config.Labels?.[TASK_ID_LABEL]) return undefined
+      // The name is free only when the removal has ended.
+      if (found.State.Status === 'removing') {
+        await this.#engine.docker().getContainer(found.Id).wait({ condition: 'removed' })
+        return undefined
+      }
       if (!isIncomplete(found)) return await this.#tracker.inspect(found.Id)
       await this.#delete(found.Id)
       return undefined
@@ -649,8 +713,19 @@ export class DockerExecutor implements Executor {
   }
 }
 
-function wantedImage({ task: { serviceId, spec, serviceLabels }, registryAuth }: ResolvedTask): WantedImage {
-  return { serviceId, image: spec.ContainerSpec?.Image ?? '', registryAuth, policy: pullPolicy(serviceLabels) }
+function wantedImage({
+  task,
+  registryAuth,
+  isFetched = false,
+}: ResolvedTask): WantedImage & { readonly isFetched: boolean } {
+  const { serviceId, spec, serviceLabels } = task
+  return {
+    serviceId,
+    image: spec.ContainerSpec?.Image ?? '',
+    registryAuth,
+    policy: pullPolicy(serviceLabels),
+    isFetched,
+  }
 }
 
 /** Replaces the image in the task's spec. The containers of `pre_start` steps are made from that spec, so they get the image too. */

@@ -6,7 +6,7 @@ import { copyName } from '../../api/images/copy-name.ts'
 import type { WantedImage } from '../../api/images/next-image.ts'
 import { CodedError } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
-import type { MissingImage } from '../executor.ts'
+import type { MissingImage, ResolvedTask } from '../executor.ts'
 import type { ImagePuller, PullStall } from './image-puller.ts'
 
 /** The result of a fetch. If the image is present, `name` is the name under which the engine has it. */
@@ -32,11 +32,16 @@ export class ImageFetcher {
   }
 
   /** @throws {CodedError} STEP_ABORTED, ENGINE_UNAVAILABLE, ENGINE_ERROR */
-  async fetch(wanted: WantedImage, askPeers: AskPeers | undefined, signal: AbortSignal): Promise<FetchedImage> {
-    const { serviceId, image } = wanted
-    const isPinned = image.includes('@')
-    const known = isPinned && (await this.#find([image, copyName(serviceId, image)], signal))
+  async fetch(
+    wanted: WantedImage & Pick<ResolvedTask, 'isFetched'>,
+    askPeers: AskPeers | undefined,
+    signal: AbortSignal,
+  ): Promise<FetchedImage> {
+    const { serviceId, image, isFetched } = wanted
+    const isSettled = isFetched || image.includes('@')
+    const known = isSettled && (await this.#find([image, copyName(serviceId, image)], signal))
     if (known) return known
+    if (isFetched) this.#puller.forget(image)
     const over = new AbortController()
     const abort = (): void => over.abort()
     if (signal.aborted) abort()

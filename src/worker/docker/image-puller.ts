@@ -64,6 +64,12 @@ export class ImagePuller {
     await this.#share(pull, signal)
   }
 
+  /** Call this when the image has been removed, so that no task shares a pull of it that has ended. */
+  forget(image: string): void {
+    for (const [key, { endedMs }] of this.#pulls)
+      if (endedMs !== undefined && key.startsWith(`${image}\n`)) this.#pulls.delete(key)
+  }
+
   #begin(image: string, registryAuth: string): Pull {
     const abort = new AbortController()
     let timeout: CodedError | undefined

@@ -22,6 +22,7 @@ export interface InspectedContainer {
     readonly ExitCode: number
     readonly Error: string
     readonly OOMKilled?: boolean
+    readonly StartedAt?: string
     readonly FinishedAt?: string
     readonly Health?:
       | {
@@ -51,11 +52,11 @@ export function observed(container: InspectedContainer, memory?: Pick<MemoryWatc
   const tcp = Object.keys(container.Config.ExposedPorts ?? {}).filter((key) => /^\d+(\/tcp)?$/.test(key))
   const failedCheck = failedCheckOf(container)
   const LimitBytes = container.HostConfig?.Memory ?? 0
-  const kill = stateOf(state.Status) === 'exited' ? memory?.killIn(container.Id, LimitBytes) : undefined
+  const kill = stateOf(state) === 'exited' ? memory?.killIn(container.Id, LimitBytes) : undefined
   return {
     taskId: container.Config.Labels?.[TASK_ID_LABEL] ?? '',
     containerId: container.Id,
-    state: stateOf(state.Status),
+    state: stateOf(state),
     pid: state.Pid,
     exitCode: state.ExitCode,
     error: state.Error,
@@ -81,18 +82,22 @@ export function observed(container: InspectedContainer, memory?: Pick<MemoryWatc
 /** Whether the container was created but not connected to all its networks, because its creator was interrupted. */
 export function isIncomplete({ Config, State, NetworkSettings }: InspectedContainer): boolean {
   const wanted = Number(Config.Labels?.[NETWORK_COUNT_LABEL] ?? 0)
-  return stateOf(State.Status) === 'created' && Object.keys(NetworkSettings.Networks ?? {}).length < wanted
+  return State.Status === 'created' && Object.keys(NetworkSettings.Networks ?? {}).length < wanted
 }
 
-function stateOf(status: string): ObservedContainer['state'] {
-  switch (status) {
+function stateOf({ Status, StartedAt }: InspectedContainer['State']): ObservedContainer['state'] {
+  switch (Status) {
     case 'created':
       return 'created'
     case 'running':
     case 'paused':
     case 'restarting':
       return 'running'
-    default: // exited, dead, removing
+    case 'removing':
+    case 'dead':
+      // Otherwise a job whose container is being pruned would count as complete, with the exit code 0.
+      return StartedAt?.startsWith('0001-') ? 'created' : 'exited'
+    default:
       return 'exited'
   }
 }

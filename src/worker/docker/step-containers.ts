@@ -1,10 +1,13 @@
 // The containers of `pre_start` steps. Each has a fixed name, so the next swarmd finds the one that an earlier swarmd has started.
 
+import { errorMessage } from '../../lib/errors.ts'
+import { preparationLost, taskFailed } from '../executor.ts'
 import { NODE_ID_LABEL, TASK_ID_LABEL } from './container-body.ts'
-import { unlessGone } from './docker-over.ts'
+import { isEngineError, unlessGone } from './docker-over.ts'
 import type { EngineClient } from './engine-client.ts'
 import type { HookRun } from './hook-exec.ts'
 import { type PlannedStep, STEP_NODE_LABEL } from './hook-plan.ts'
+import { isPruned } from './is-pruned.ts'
 
 export interface StepContainer {
   readonly containerId: string
@@ -15,27 +18,46 @@ export interface StepContainer {
 export const HOSTNAME_LENGTH = 12
 const LOG_LINES = 20
 
+/** Remembers whether a step may have started, because its container may be removed before anybody has read its exit code. */
+interface StepMemory {
+  readonly hasBegun: boolean
+  readonly keep: (hasBegun: boolean) => Promise<void>
+}
+
 /** Starts the step, unless it has been started, and waits for its end. @returns the exit code */
-export async function runStep(run: HookRun, step: PlannedStep): Promise<number> {
+export async function runStep(run: HookRun, step: PlannedStep, { hasBegun, keep }: StepMemory): Promise<number> {
   const { engine, signal } = run
   const container = engine.docker(signal).getContainer(step.name)
   const found = await container.inspect().catch(unlessGone)
+  if (!found && hasBegun) throw taskFailed('its container was removed, and it may have run already')
   if (!found || found.State.Status === 'created') {
+    await keep(false)
     if (found) await removeStep(engine, step.name)
-    await start(run, step)
+    try {
+      await create(run, step)
+      await keep(true)
+      await engine.docker().getContainer(step.name).start()
+    } catch (error) {
+      if (!isEngineError(error)) throw error
+      await keep(false)
+      // The step needs its image, the networks, and the task's container, whose volumes it shares.
+      const isLost = isEngineError(error, 404) || (await isPruned(engine, run.containerId))
+      throw isLost
+        ? preparationLost(`pre_start step ${step.number} could not run: ${errorMessage(error)}`, error)
+        : error
+    }
   }
   return (await container.wait()).StatusCode
 }
 
-/** Creates and starts the step's container. It cannot be aborted: an aborted creation could complete after the container's removal. */
-async function start({ engine, containerId }: HookRun, { name, body, laterEndpoints }: PlannedStep): Promise<void> {
+/** Creates the step's container. It cannot be aborted: an aborted creation could complete after the container's removal. */
+async function create({ engine, containerId }: HookRun, { name, body, laterEndpoints }: PlannedStep): Promise<void> {
   // The step's container has the task's addresses and hosts file, so it needs the task's host name too.
   const named = body.NetworkingConfig ? { Hostname: containerId.slice(0, HOSTNAME_LENGTH), ...body } : body
   const docker = engine.docker()
   await docker.createContainer({ ...named, name })
   for (const [network, EndpointConfig] of laterEndpoints)
     await docker.getNetwork(encodeURIComponent(network)).connect({ Container: name, EndpointConfig })
-  await docker.getContainer(name).start()
 }
 
 /** Reads the end of the step's log into `output`. Errors are ignored, because some log drivers cannot be read. */

@@ -23,6 +23,9 @@ const MEMORY_FILE_SYSTEMS: ReadonlySet<number> = new Set([0x01021994, 0x858458f6
 /** The folder of a task's project files, within the task's directory. */
 const UNPACKED = 'project'
 
+/** The file with the result of `write`. It is stored last, so it shows that the other files are complete. */
+const MOUNTS = 'mounts'
+
 const run = promisify(execFile)
 
 export class TaskFiles {
@@ -35,7 +38,8 @@ export class TaskFiles {
   }
 
   /**
-   * Writes a task's secrets, configs and project files, and removes files from an earlier attempt.
+   * Writes a task's secrets, configs and project files, and removes files from an interrupted attempt. Complete files stay as they are,
+   * because a `pre_start` step may be using them, and the progress of the hooks is among them.
    * @throws {CodedError} TASK_FAILED if the task's spec is invalid
    */
   async write(
@@ -46,6 +50,8 @@ export class TaskFiles {
     const files = filesOf(resolved, expanded)
     if (files.length === 0 && packedMounts(expanded).length === 0) return []
     await this.#mounted()
+    const written = await this.load<readonly FileMount[]>(resolved.task.id, MOUNTS)
+    if (written) return written
     const directory = join(this.#root, resolved.task.id)
     await this.remove(resolved.task.id)
     await mkdir(directory, { mode: 0o700 })
@@ -55,10 +61,12 @@ export class TaskFiles {
       await chown(path, rootUid + file.uid, rootGid + file.gid)
       await chmod(path, file.mode)
     }
-    return [
+    const mounts = [
       ...files.map(({ target }, index) => ({ source: join(directory, String(index)), target })),
       ...(await writeProjectFiles(join(directory, UNPACKED), resolved, expanded, { rootUid, rootGid })),
     ]
+    await this.store(resolved.task.id, MOUNTS, mounts)
+    return mounts
   }
 
   /**

@@ -30,6 +30,10 @@ export interface TaskView {
   readonly hasStep?: boolean
   /** true if the engine may have been asked to start the container, also by an earlier worker */
   readonly hasTriedStart?: boolean
+  /** true if the task is known never to have run, so that a missing container may be created even after the task was ready */
+  readonly mayCreate?: boolean
+  /** true if the images are there, and the container is not created before the task's turn */
+  readonly isDeferred?: boolean
   /** true while the task's program does not yet listen on the ports that the slot's previous task used */
   readonly awaitsPorts?: boolean
   /** true if a failing health check only takes the task out of load balancing, instead of stopping it */
@@ -84,8 +88,8 @@ export function nextStep(view: TaskView): Step {
 function needsSteps(view: TaskView): boolean {
   const { assigned, container, status, desired, contact } = view
   const isWanted = assigned && compareTaskStates(desired, 'complete') <= 0 && contact !== 'lost'
-  const isCreated = typeof container === 'object' && container.state === 'created'
-  return isWanted && isCreated && !isTerminal(status.state) && status.error === '' && isDue(view, 'pre_start')
+  const isAhead = typeof container === 'object' ? container.state === 'created' : view.mayCreate === true
+  return isWanted && isAhead && !isTerminal(status.state) && status.error === '' && isDue(view, 'pre_start')
 }
 
 /**
@@ -139,10 +143,10 @@ function containerStep(view: TaskView): Step {
       return report('preparing', 'preparing')
     case 'preparing':
       if (container === 'unknown') return REST
-      if (container !== 'absent') return report('ready', 'prepared')
+      if (container !== 'absent' || view.isDeferred) return report('ready', 'prepared')
       return view.dependencies === 'present' ? { kind: 'prepare' } : REST
     case 'ready':
-      return compareTaskStates(desired, 'ready') > 0 ? report('starting', 'starting') : REST
+      return whileReady(view)
     case 'starting':
       return whileStarting(view)
     case 'running':
@@ -172,10 +176,21 @@ export function failure(status: TaskStatus, error: string): Step & { kind: 'repo
   return { kind: 'report', state, message: status.message, error }
 }
 
+/** A removed container is created again at once, so that its image is back before the old task stops. */
+function whileReady(view: TaskView): Step {
+  const hasTurn = compareTaskStates(view.desired, 'ready') > 0
+  if (view.container === 'absent' && view.mayCreate) return hasTurn || !view.isDeferred ? create(view) : REST
+  return hasTurn && view.container !== 'unknown' ? report('starting', 'starting') : REST
+}
+
+function create({ dependencies, contact = 'recent' }: TaskView): Step {
+  return dependencies === 'present' && contact === 'recent' ? { kind: 'prepare' } : REST
+}
+
 function whileStarting(view: TaskView): Step {
   const { container } = view
   if (container === 'unknown') return REST
-  if (container === 'absent') return failure(view.status, DESTROYED)
+  if (container === 'absent') return view.mayCreate ? create(view) : failure(view.status, DESTROYED)
   switch (container.state) {
     case 'created':
       if (view.owner !== undefined && view.owner !== 'ready' && !view.hasStep) return REST

@@ -32,7 +32,7 @@ import { ALONE, failure, nextStep, type Step, type TaskView, UNHEALTHY } from '.
 import { type OwnerState, ownerState } from './owner-state.ts'
 import { PortWatch } from './port-watch.ts'
 import { type CauseView, secretsOf, statusCause, unhealthyCause } from './status-cause.ts'
-import type { LastKnown } from './without-engine.ts'
+import { type LastKnown, mayComplete } from './without-engine.ts'
 
 export interface TaskManagerOptions {
   readonly executor: Executor
@@ -78,6 +78,13 @@ interface Entry {
   readonly endedHooks: Set<HookPhase>
   hasStep: boolean
   hasTriedStart: boolean
+  /** true for a job that an earlier worker has left ready: that worker may have started it before it stored the next status */
+  isInDoubt: boolean
+  isDeferred: boolean
+  /** what the task was prepared from; kept until it starts, because managers withdraw the secrets of a driver once the task is ready */
+  resolved: ResolvedTask | undefined
+  /** how many steps have failed with PREPARATION_LOST */
+  losses: number
   /** true while the container's stop waits for the tasks that have joined its network namespace */
   awaitsJoiners: boolean
   container: TaskView['container']
@@ -109,6 +116,9 @@ const CONTACT_POLL_MS = 1_000
 
 /** How often `pre_stop` is retried while the engine does not answer, before the task stops without it. */
 const PRE_STOP_RETRIES = 3
+
+/** How often a task is prepared again because something that it needs was removed in the middle of a step. */
+const LOSSES_MAX = 5
 
 /** Key in `#waiting` for callers that wait until this node has no task left. */
 const ANY = ''
@@ -176,6 +186,7 @@ export class TaskManager implements ContainerWatcher {
       entry.status = task.status
     // An earlier worker may have asked for the start, and its request outlives it.
     if (returning && compareTaskStates(entry.status.state, 'starting') >= 0) entry.hasTriedStart = true
+    if (returning && entry.status.state === 'ready') entry.isInDoubt = mayComplete(task)
     this.#changed(entry)
   }
 
@@ -351,6 +362,10 @@ export class TaskManager implements ContainerWatcher {
       endedHooks: new Set(),
       hasStep: false,
       hasTriedStart: false,
+      isInDoubt: false,
+      isDeferred: false,
+      resolved: undefined,
+      losses: 0,
       awaitsJoiners: false,
       container,
       lastSeen: undefined,
@@ -376,6 +391,10 @@ export class TaskManager implements ContainerWatcher {
       before.containerId === container.containerId &&
       RANK[container.state] < RANK[before.state]
     if (!older) entry.container = container
+    if (container.state !== 'created') {
+      entry.hasTriedStart = true
+      entry.resolved = undefined
+    }
     return entry
   }
 
@@ -421,6 +440,7 @@ export class TaskManager implements ContainerWatcher {
   #step(entry: Entry): void {
     this.#heldBack.delete(entry)
     entry.awaitsJoiners = false
+    if (this.#confirmed && desiredOf(entry) === 'ready') entry.isInDoubt = false
     this.#abortNeedlessHooks(entry)
     while (!entry.performing && !entry.retry && !this.#scope.signal.aborted) {
       this.#watchPorts(entry)
@@ -527,8 +547,9 @@ export class TaskManager implements ContainerWatcher {
       status: entry.status,
       container: entry.container,
       // Prepare only after the complete assignments: a stored task may have run and been removed since, and must not run again.
-      dependencies:
-        waits && (!this.#confirmed || this.#options.resolve(entry.task!) === undefined) ? 'missing' : 'present',
+      dependencies: !this.#confirmed || (waits && !this.#resolve(entry)) ? 'missing' : 'present',
+      mayCreate: this.#mayCreate(entry),
+      isDeferred: entry.isDeferred,
       unhealthy: entry.unhealthy,
       drain: this.#options.dataPlane && hasEndpoint(entry) && !entry.drained ? 'due' : 'none',
       contact: this.#contact(entry)?.kind,
@@ -539,6 +560,16 @@ export class TaskManager implements ContainerWatcher {
       checksReadiness: checksReadiness(entry.task?.serviceLabels),
       owner: this.#ownerState(entry),
     })
+  }
+
+  /** The client of a one-off command is attached to the first container, so a second one would run unseen. */
+  #mayCreate(entry: Entry): boolean {
+    if (!entry.task || entry.task.oneOff || entry.hasTriedStart || entry.isInDoubt) return false
+    return entry.container === 'absent' && (!this.#confirmed || this.#resolve(entry) !== undefined)
+  }
+
+  #resolve({ task, resolved }: Entry): ResolvedTask | undefined {
+    return task && (this.#options.resolve(task) ?? (resolved && { ...resolved, task }))
   }
 
   #report(entry: Entry, step: Step & { kind: 'report' }): void {
@@ -607,6 +638,7 @@ export class TaskManager implements ContainerWatcher {
   #perform(entry: Entry, step: Effect): void {
     const abort = new AbortController()
     entry.performing = { ...step, abort }
+    const { hasTriedStart } = entry
     if (step.kind === 'start') entry.hasTriedStart = true
     if (step.kind === 'hooks' && step.phase === 'pre_start') entry.hasStep = true
     if ('why' in step && step.why === 'unhealthy' && entry.task && !entry.unhealthy) {
@@ -631,7 +663,8 @@ export class TaskManager implements ContainerWatcher {
         else if (container !== 'unchanged' && (entry.container !== 'unknown' || this.#listed)) this.#observe(container)
         entry.failuresInRow = 0
       } catch (error) {
-        this.#failed(entry, step, error)
+        if (errorCode(error) === 'PREPARATION_LOST') this.#lost(entry, hasTriedStart, error)
+        else this.#failed(entry, step, error)
       } finally {
         entry.performing = undefined
       }
@@ -641,17 +674,23 @@ export class TaskManager implements ContainerWatcher {
   }
 
   async #effect(entry: Entry, step: Effect, signal: AbortSignal): Promise<ObservedContainer | 'absent' | 'unchanged'> {
-    const { executor, resolve, volumes } = this.#options
+    const { executor, volumes } = this.#options
     switch (step.kind) {
       case 'prepare': {
         for (const volume of entry.task?.requiredVolumes ?? []) {
           const absence = await volumes?.absence(volume)
           if (absence) throw taskFailed(volumeGone(volume.name, absence).message)
         }
-        const complete = entry.task && resolve(entry.task)
+        entry.resolved = this.#resolve(entry)
+        if (!entry.resolved) return 'absent'
         const owner = this.#entries.get(entry.task?.joinedTaskId ?? '')
         const joinedContainerId = owner && (lastSeen(owner)?.containerId ?? owner.status.container?.ContainerID)
-        return complete ? executor.prepare({ ...complete, joinedContainerId }, signal) : 'absent'
+        const isFetched = entry.status.state !== 'preparing' || entry.losses > 0
+        const resolved = { ...entry.resolved, joinedContainerId, isFetched }
+        // A one-off command needs its container before its turn, because its client attaches to it.
+        const isAhead = desiredOf(entry) === 'ready' && !resolved.task.oneOff
+        entry.isDeferred = isAhead && (await executor.prepareWithoutContainer(resolved, signal))
+        return entry.isDeferred ? 'unchanged' : executor.prepare(resolved, signal)
       }
       case 'start': {
         if (entry.task) await volumes?.beginWriting(entry.task)
@@ -702,6 +741,14 @@ export class TaskManager implements ContainerWatcher {
     const maxMs = drainTimeMs(entry.task?.serviceLabels)
     if (maxMs > 0 && !signal.aborted)
       await dataPlane?.drained({ taskId: entry.taskId, quietMs: Math.min(QUIET_MS, maxMs), maxMs }, signal)
+  }
+
+  /** @param hadTriedStart as before the failed step, which has started nothing */
+  #lost(entry: Entry, hadTriedStart: boolean, error: unknown): void {
+    entry.hasTriedStart = hadTriedStart
+    if (entry.container !== 'unknown') entry.container = 'absent'
+    if (++entry.losses > LOSSES_MAX && !isTerminal(entry.status.state))
+      this.#report(entry, failure(entry.status, errorMessage(error)))
   }
 
   #failed(entry: Entry, step: Effect, error: unknown): void {

@@ -53,6 +53,6 @@ export function outcomeWithoutEngine(
 }
 
 /** Whether the exit code decides if the task runs again, as for a job or a migration. */
-function mayComplete({ jobIteration, spec }: Task): boolean {
+export function mayComplete({ jobIteration, spec }: Task): boolean {
   return jobIteration !== undefined || (spec.RestartPolicy?.Condition || 'any') !== 'any'
 }

@@ -244,8 +244,9 @@ export class ClusterFaults {
       trace(host, `container of ${container.taskId} turns unhealthy`)
       engine.setHealth(container.taskId, 'unhealthy')
     } else {
-      trace(host, `container of ${container.taskId} is removed by hand`)
+      trace(host, `container of ${container.taskId} is removed by hand, and so are those that have not started`)
       engine.destroy(container.taskId)
+      for (const { taskId, state } of engine.containers()) if (state === 'created') engine.destroy(taskId)
     }
   }
 

@@ -224,7 +224,7 @@ export class SimulatedEngine {
         ports,
         ...(commandHooks('pre_stop', task.serviceLabels).length > 0 && { hasPreStop: true }),
       },
-      hooks: new SimulatedHooks(task, this.#clock),
+      hooks: this.#hooks.get(task.id) ?? new SimulatedHooks(task, this.#clock),
       task,
       behaviour,
       graceMs: (task.spec.ContainerSpec?.StopGracePeriod ?? DEFAULT_GRACE_MS * 1e6) / 1e6,

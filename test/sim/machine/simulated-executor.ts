@@ -6,12 +6,14 @@ import { encodeFrame, STREAM } from '../../../src/api/logs/log-frames.ts'
 import type { LogOptions } from '../../../src/api/logs/log-options.ts'
 import type { NodeDescription } from '../../../src/api/spec.ts'
 import type { Clock } from '../../../src/lib/time/clock.ts'
+import { usesVolumePlugin } from '../../../src/worker/docker/container-body.ts'
 import {
   type ContainerWatcher,
   type Executor,
   type Listeners,
   type MissingImage,
   type ObservedContainer,
+  preparationLost,
   type ResolvedTask,
   stepAborted,
   taskFailed,
@@ -73,6 +75,15 @@ export class SimulatedExecutor implements Executor {
     return this.#engine.create(task, behaviour, this.#watcher)
   }
 
+  async prepareWithoutContainer({ task }: ResolvedTask, signal: AbortSignal): Promise<boolean> {
+    this.#check()
+    const { ContainerSpec: spec = {} } = task.spec
+    if (!usesVolumePlugin(spec)) return false
+    const missing = await this.#pull(spec.Image ?? '', this.#engine.behaviourOf(task), signal)
+    if (missing) throw taskFailed(missing.problem)
+    return true
+  }
+
   async fetchImage({ image, serviceId, taskId }: NextImage, signal: AbortSignal): Promise<MissingImage | undefined> {
     this.#check()
     const successor = aTask(`after-${taskId}`, serviceId, { spec: { ContainerSpec: { Image: image } } })
@@ -102,7 +113,7 @@ export class SimulatedExecutor implements Executor {
       throw taskFailed(`starting container failed: ${behaviour.startError}`)
     }
     const started = this.#engine.start(container.containerId)
-    if (!started) throw taskFailed('starting container failed: the container is gone')
+    if (!started) throw preparationLost('starting container failed: No such container')
     return started
   }
 

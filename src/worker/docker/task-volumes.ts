@@ -1,0 +1,38 @@
+// Asks the engine which kinds of volumes a task's container gets. The spec alone does not show that.
+
+import { posix } from 'node:path'
+import type { ContainerSpec } from '../../api/spec.ts'
+import { usesVolumePlugin } from './container-body.ts'
+import { isEngineError } from './docker-over.ts'
+import type { EngineClient } from './engine-client.ts'
+
+/** Whether a volume has another driver than `local`. An existing volume keeps its driver, also if the mount names none. */
+export async function mountsPluginVolume(
+  engine: EngineClient,
+  spec: ContainerSpec,
+  signal: AbortSignal,
+): Promise<boolean> {
+  if (usesVolumePlugin(spec)) return true
+  for (const { Type, Source } of spec.Mounts ?? []) {
+    if (Type !== 'volume' || !Source) continue
+    try {
+      if ((await engine.docker(signal).getVolume(encodeURIComponent(Source)).inspect()).Driver !== 'local') return true
+    } catch (error) {
+      if (!isEngineError(error)) throw error
+      // A plugin that does not answer may have the volume.
+      if (!isEngineError(error, 404)) return true
+    }
+  }
+  return false
+}
+
+/** Whether the container gets a volume without a name, from its spec or from its image. Another container would get an empty one. */
+export async function hasAnonymousVolume(
+  engine: EngineClient,
+  { Image = '', Mounts = [] }: ContainerSpec,
+): Promise<boolean> {
+  if (Mounts.some(({ Type, Source }) => Type === 'volume' && !Source)) return true
+  const targets = new Set(Mounts.map(({ Target = '' }) => posix.resolve('/', Target)))
+  const { Config } = await engine.docker().getImage(Image).inspect()
+  return Object.keys(Config?.Volumes ?? {}).some((path) => !targets.has(posix.resolve('/', path)))
+}
