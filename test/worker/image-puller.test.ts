@@ -26,6 +26,8 @@ interface Pulled {
 
 const pulls: Pulled[] = []
 const present = new Set<string>()
+/** the error with which the look-up of an image's digest fails */
+const lookUps = new Map<string, string>()
 const socketPath = join(t.testdir(), 'engine.sock')
 
 function answer(request: IncomingMessage, response: ServerResponse): void {
@@ -38,6 +40,8 @@ function answer(request: IncomingMessage, response: ServerResponse): void {
     })
     response.writeHead(200).flushHeaders()
     pulls.push(pull)
+  } else if (url.pathname.startsWith('/v1.41/distribution/')) {
+    response.writeHead(500).end(JSON.stringify({ message: lookUps.get(url.pathname.split('/')[3] ?? '') }))
   } else {
     const image = /^\/v1\.41\/images\/(.*)\/json$/.exec(url.pathname)?.[1] ?? ''
     response.writeHead(present.has(image) ? 200 : 404).end(JSON.stringify({ message: `No such image: ${image}` }))
@@ -230,27 +234,76 @@ t.test('only a new line is progress, and unpacking is no stall', async (t) => {
   t.same(events, [{ hasBegun: true }, PULL_TIMEOUT_MS.begun])
 })
 
-t.test("a registry's refusal is told from its failure, whatever the image is called", async (t) => {
-  const image = 'r.test/forbidden:1'
-  const url = '"https://r.test/v2/forbidden/manifests/1"'
-  for (const text of [
+t.test("only a registry's own error is a refusal, whatever the image is called", async (t) => {
+  const image = 'r.test/denied:1'
+  const url = '"https://r.test/v2/denied/manifests/1"'
+  const resolving = `failed to resolve reference "${image}"`
+  const denied = "pull access denied for r.test/denied, repository does not exist or may require 'docker login'"
+  const page = '<html>\r\n<head><title>403 Forbidden</title></head>\r\n</html>\r\n'
+  const refusals = [
     `Head ${url}: no basic auth credentials`,
+    `Head ${url}: unauthorized: incorrect username or password`,
+    `Head ${url}: denied`,
     `manifest for ${image} not found: manifest unknown: manifest unknown`,
-    `failed to resolve reference "${image}": ${image}: not found`,
-    `unexpected status from HEAD request to ${url}: 401 Unauthorized`,
-    'error parsing HTTP 403 response body: unexpected end of JSON input: ""',
-    'denied: requested access to the resource is denied',
+    `unknown: artifact ${image} not found`,
+    `${denied}: denied: requested access to the resource is denied`,
+    `${resolving}: pull access denied, repository does not exist or may require authorization: server message: insufficient_scope: authorization failed`,
     'no matching manifest for linux/arm64 in the manifest list entries',
-  ])
-    t.ok(isPullRefusal(image, text, 500), text)
-  for (const text of [
+    'no match for platform in manifest: not found',
+  ]
+  const failures = [
     `Head ${url}: dial tcp 10.0.0.1:443: connect: connection refused`,
     `Get ${url}: dial tcp: lookup r.test: no such host`,
-    `unexpected status from HEAD request to ${url}: 429 Too Many Requests`,
+    `${resolving}: unexpected status from HEAD request to ${url}: 429 Too Many Requests`,
     'received unexpected HTTP status: 503 Service Unavailable',
-  ])
-    t.notOk(isPullRefusal(image, text, 500), text)
-  t.ok(isPullRefusal(image, 'in other words', 404))
+    `error parsing HTTP 404 response body: invalid character 'p' after top-level value: "404 page not found\\n"`,
+    'error parsing HTTP 403 response body: unexpected end of JSON input: ""',
+    `error parsing HTTP 403 response body: invalid character 'a' looking for beginning of value: "access denied"`,
+    'unknown: 404 page not found\n',
+    'unknown: ',
+    `unauthorized: ${page}`,
+    'unauthorized: 401 Unauthorized\n',
+    `${denied}: denied: ${page}`,
+    `${denied}: denied: Forbidden`,
+    `${denied}: denied: `,
+  ]
+  const statuses = [
+    `${resolving}: ${image}: not found`,
+    `${resolving}: unexpected status from HEAD request to ${url}: 401 Unauthorized`,
+    `${resolving}: unexpected status from HEAD request to ${url}: 403 Forbidden`,
+  ]
+  for (const text of refusals) t.equal(isPullRefusal(image, text), true, text)
+  for (const text of failures) t.equal(isPullRefusal(image, text), false, text)
+  for (const text of statuses) t.equal(isPullRefusal(image, text), undefined, text)
+})
+
+t.test('if the engine knows only a status, a look-up shows whether a proxy has sent it', async (t) => {
+  for (const [image, lookUp, asksPeers] of [
+    ['behind:1', 'unknown: 404 page not found\n', [true]],
+    ['absent:1', 'manifest unknown: manifest unknown', []],
+  ] as const) {
+    lookUps.set(image, lookUp)
+    const { asked, result } = fetching(image)
+    await failPull(`failed to resolve reference "docker.io/library/${image}": docker.io/library/${image}: not found`)
+    await result
+    t.same(asked, asksPeers)
+  }
+})
+
+t.test('an image that was removed after its pull is pulled again, and one that is still there is not', async (t) => {
+  const fetcher = new ImageFetcher(puller, silentLog)
+  const wanted = { serviceId: 'web', image: 'pruned:1', registryAuth: '', policy: 'always' } as const
+  for (const isFetched of [false, true]) {
+    present.delete('pruned:1')
+    const result = fetcher.fetch({ ...wanted, isFetched }, undefined, never)
+    await until(() => pulls.length === 1)
+    present.add('pruned:1')
+    pulls.pop()!.response.end()
+    await result
+  }
+  await clock.advance(STALL_MS)
+  t.match(await fetcher.fetch({ ...wanted, isFetched: true }, undefined, never), { kind: 'present' })
+  t.same(pulls, [])
 })
 
 t.test('after a refused login, a task names its image and does not call it missing', async (t) => {

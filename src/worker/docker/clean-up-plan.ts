@@ -1,5 +1,5 @@
 // Decides which images and containers a clean-up may remove. An image is in use while any container is based on it, running or not, or
-// while a task of this node or a stored release names it. Stopped containers of tasks are never removed here.
+// while a task of this node, a service or a release names it. Stopped containers of tasks are never removed here.
 
 import type { CleanUpSettings } from '../../api/cluster-settings.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
@@ -24,7 +24,7 @@ export type UnusedSince = ReadonlyMap<string, number>
 export interface CleanUpState {
   readonly images: readonly EngineImage[]
   readonly containers: readonly EngineContainer[]
-  /** ids of the images that this node's tasks or the stored releases name */
+  /** ids of the images that this node's tasks, the services or the stored releases name */
   readonly taskImages: ReadonlySet<string>
   readonly unusedSince: UnusedSince
   readonly settings: CleanUpSettings

@@ -56,7 +56,7 @@ export class CleanUp {
     return { containers: this.#containers, images: this.#images }
   }
 
-  /** @param keptImages images of releases, which are never removed: a rollback needs them, and this node may have the only copy */
+  /** @param keptImages images of services and releases, which are never removed: this node may have the only copy */
   set(settings: CleanUpSettings = OFF, keptImages: readonly string[] = []): void {
     this.#keptImages = keptImages
     const { afterMs, onPressure } = this.#settings

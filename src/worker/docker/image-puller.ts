@@ -7,10 +7,10 @@ import { mayNameBuiltImage } from '../../api/images/built-image.ts'
 import { isImageId } from '../../api/images/image-id.ts'
 import { paddedLogin } from '../../api/registry-login.ts'
 import type { PullPolicy } from '../../api/service-labels.ts'
-import { CodedError } from '../../lib/errors.ts'
+import { CodedError, errorMessage } from '../../lib/errors.ts'
 import type { Clock, Timer } from '../../lib/time/clock.ts'
 import { stepAborted } from '../executor.ts'
-import { unlessGone } from './docker-over.ts'
+import { isEngineError, unlessGone } from './docker-over.ts'
 import { type EngineClient, lines } from './engine-client.ts'
 import { isPullRefusal } from './pull-refusal.ts'
 
@@ -119,8 +119,10 @@ export class ImagePuller {
 
   async #fetch(image: string, registryAuth: string, watch: PullWatch, signal: AbortSignal): Promise<void> {
     const { name, tag } = splitReference(image)
-    const failure = (message: string, cause?: CodedError): CodedError => {
-      const details = { isRefused: isPullRefusal(image, message, cause?.details.status) }
+    const failure = async (message: string, cause?: CodedError): Promise<CodedError> => {
+      const details = {
+        isRefused: isPullRefusal(image, message) ?? (await this.#isRefusedLookUp(image, registryAuth, signal)),
+      }
       return new CodedError('IMAGE_PULL_FAILED', message, { cause, details })
     }
     let body: Readable
@@ -129,19 +131,33 @@ export class ImagePuller {
         .docker(signal)
         .createImage({ base64: registryAuth }, { fromImage: name, tag })) as Readable
     } catch (error) {
-      if (error instanceof CodedError && error.code === 'ENGINE_ERROR') throw failure(error.message, error)
+      if (error instanceof CodedError && error.code === 'ENGINE_ERROR') throw await failure(error.message, error)
       throw error
     }
     try {
       for await (const line of lines(body)) {
         const failed = line.includes('"error"') ? (JSON.parse(line) as { error?: string }).error : undefined
-        if (failed) throw failure(failed)
+        if (failed) throw await failure(failed)
         watch.heard(line)
       }
     } catch (error) {
       if (signal.aborted) throw stepAborted()
       if (error instanceof CodedError) throw error
       throw new CodedError('IMAGE_PULL_FAILED', 'the pull was interrupted', { cause: error })
+    }
+  }
+
+  /** Asks for the image's digest. With either image store, the engine then reads the body of the answer, which shows who has sent it. */
+  async #isRefusedLookUp(image: string, registryAuth: string, signal: AbortSignal): Promise<boolean> {
+    try {
+      await this.#engine
+        .docker(signal)
+        .getImage(image)
+        .distribution({ authconfig: { base64: registryAuth } } as object)
+      return false
+    } catch (error) {
+      if (!isEngineError(error)) throw error
+      return isPullRefusal(image, errorMessage(error)) === true
     }
   }
 }
