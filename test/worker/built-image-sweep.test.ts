@@ -3,6 +3,7 @@
 import type { IncomingMessage } from 'node:http'
 import { Readable } from 'node:stream'
 import t from 'tap'
+import { copyName } from '../../src/api/images/copy-name.ts'
 import { CodedError } from '../../src/lib/errors.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import { BuiltImageSweep, SPARED_MS } from '../../src/worker/docker/built-image-sweep.ts'
@@ -39,6 +40,24 @@ t.test('a built image goes an hour after the last release that named it, and no 
   t.same([...names], stay)
   stop.abort()
   await running
+})
+
+t.test('with the clean-up on, workers hear the images of all services, also of those without tasks', async (t) => {
+  const world = await Dispatched.start(node('n1'))
+  const cluster = world.store.cluster()!
+  const object = { ...cluster, spec: { ...cluster.spec, Labels: { 'io.swarmctl.clean-up': '1h' } } }
+  await world.write([{ kind: 'update', object, expectedVersion: cluster.meta.version }])
+  const worker = await world.session('n1', 10)
+  const spec = (Image: string) => ({
+    Name: 'web',
+    Labels: { 'io.swarmctl.pre-start': '[{"image":"tools:1","command":["true"]}]' },
+    Mode: { Replicated: { Replicas: 0 } },
+    TaskTemplate: { ContainerSpec: { Image } },
+  })
+  await world.write([{ kind: 'create', object: aService('s', { spec: spec('app:2'), previousSpec: spec('app:1') }) }])
+  await world.clock.advance(100)
+  t.same(worker.heardOf('cluster').at(-1)?.keptImages, ['app:1', 'app:2', copyName('s', 'app:2'), 'tools:1'])
+  await world.stopLeading()
 })
 
 t.test('workers hear which built images the services need, although the clean-up is off', async (t) => {

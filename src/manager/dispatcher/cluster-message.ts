@@ -5,6 +5,8 @@ import { cleanUpOf, keptLogSettings, taskSocketOf } from '../../api/cluster-sett
 import { DEFAULT_DATA_PATH_PORT } from '../../api/defaults.ts'
 import type { ManagerAddress, ManagerMessage } from '../../api/dispatcher.ts'
 import { parseBuiltImage } from '../../api/images/built-image.ts'
+import { copyName } from '../../api/images/copy-name.ts'
+import { imagesOfSpec } from '../../api/images/images-of-spec.ts'
 import { nodeRangesOf } from '../../api/node-ranges.ts'
 import type { Node, StoreObject } from '../../api/objects.ts'
 import type { SwarmSpec } from '../../api/spec.ts'
@@ -53,7 +55,7 @@ export function concernsWorkers(event: StoreEvent): boolean {
   return settings(before?.spec) !== settings(after?.spec)
 }
 
-/** The images that workers must not clean up, because a rollback needs them. */
+/** The images that workers must not clean up, because a service or a rollback needs them. */
 export class KeptImages {
   readonly #view: StoreView
   readonly #ofReleases: (view: StoreView) => readonly string[]
@@ -82,7 +84,7 @@ export class KeptImages {
     const matters = ({ objectKind, kind, old, new: next }: StoreEvent): boolean =>
       objectKind === 'cluster' ||
       (objectKind === 'release' && kind !== 'update') ||
-      builtImagesOf(old).join() !== builtImagesOf(next).join()
+      (objectKind === 'service' && this.#listed(imagesOf(old)).join() !== this.#listed(imagesOf(next)).join())
     if (!events.some(matters)) return false
     const before = this.#names
     this.#names = this.#find()
@@ -90,17 +92,21 @@ export class KeptImages {
   }
 
   #find(): readonly string[] {
+    const images = [...this.#ofReleases(this.#view), ...this.#view.list('service').flatMap(imagesOf)]
+    return [...new Set(this.#listed(images))].sort()
+  }
+
+  #listed(images: readonly string[]): readonly string[] {
     const { afterMs, onPressure } = cleanUpOf(this.#view.cluster()?.spec)
     const isOn = afterMs !== undefined || onPressure
-    const ofReleases = this.#ofReleases(this.#view).filter((image) => isOn || parseBuiltImage(image))
-    return [...new Set([...ofReleases, ...this.#view.list('service').flatMap(builtImagesOf)])].sort()
+    return images.filter((image) => isOn || parseBuiltImage(image))
   }
 }
 
-/** A built image is in no registry, so it must be kept even if its service has no task and no release. */
-function builtImagesOf(object: StoreObject | undefined): readonly string[] {
+/** A service may have no task on a node, or none at all, and need the image there later. It may be a copy from another node. */
+function imagesOf(object: StoreObject | undefined): readonly string[] {
   if (object?.kind !== 'service') return []
-  return [object.spec, object.previousSpec, object.schedule?.runTemplate?.spec]
-    .map((spec) => spec?.TaskTemplate?.ContainerSpec?.Image ?? '')
-    .filter((image) => parseBuiltImage(image))
+  const specs = [object.spec, object.previousSpec, object.schedule?.runTemplate?.spec]
+  const own = object.spec.TaskTemplate?.ContainerSpec?.Image
+  return [...specs.flatMap((spec) => (spec ? imagesOfSpec(spec) : [])), ...(own ? [copyName(object.id, own)] : [])]
 }

@@ -1,6 +1,6 @@
 // Lists the networks, secrets, configs and images that the stored releases refer to. Clean-ups keep them, so that a rollback finds them.
 
-import { preStartSteps } from '../../api/hooks/pre-start.ts'
+import { imagesOfSpec } from '../../api/images/images-of-spec.ts'
 import type { Release, Revision } from '../../api/objects.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import { routedObjects } from '../http/route-objects.ts'
@@ -21,11 +21,7 @@ export function objectsOf(view: StoreView, specs: readonly ServiceSpec[]): Reado
 
 /** The images of all releases, with those of their hooks. */
 export function imagesOfReleases(view: StoreView): readonly string[] {
-  const images = specsOfReleases(view).flatMap(({ Labels, TaskTemplate }) => [
-    TaskTemplate?.ContainerSpec?.Image,
-    ...preStartSteps(Labels).map(({ image }) => image),
-  ])
-  return [...new Set(images.filter((image) => image !== undefined))].sort()
+  return [...new Set(specsOfReleases(view).flatMap(imagesOfSpec))].sort()
 }
 
 /**
