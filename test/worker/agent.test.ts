@@ -4,6 +4,8 @@ import t from 'tap'
 import { type Assigned, SESSION_CLOSE } from '../../src/api/dispatcher.ts'
 import type { Task } from '../../src/api/objects.ts'
 import { errorCode } from '../../src/lib/errors.ts'
+import { timedOut } from '../../src/lib/net/tls.ts'
+import { sleep } from '../../src/lib/time/clock.ts'
 import { StatusOutbox } from '../../src/worker/session/status-outbox.ts'
 import { statusOf } from '../support/objects.ts'
 import { quickOrFull } from '../support/soak.ts'
@@ -542,6 +544,30 @@ t.test('logs are streamed with credit', async (t) => {
   m1.send({ kind: 'open-stream', streamId: 'stream2', request: nowhere })
   await until(() => m1.frames.length === 2, 'the end of a stream of no task')
   t.strictSame(m1.frames[1], { kind: 'end' })
+  await stop()
+})
+
+t.test('a stream opens although the leader or a follower needs five seconds to accept it', async (t) => {
+  const { manager, startAgent, until, clock, network } = world()
+  const direct = network.dialer('worker1')
+  network.dialer = () => ({
+    dial: async (options) => {
+      if (options.path !== '/bulk') return direct.dial(options)
+      await sleep(clock, Math.min(options.timeoutMs, 5_000))
+      if (options.timeoutMs < 5_000) throw timedOut(options.address)
+      return direct.dial(options)
+    },
+  })
+  const [m1, m2] = [manager('m1'), manager('m2')]
+  const { stop } = startAgent([m1])
+  await until(() => m1.heardOf('applied').length > 0, 'a session')
+  for (const asker of [m1, m2]) {
+    const startMs = clock.nowMs()
+    const request = { kind: 'delete-logs', serviceName: 'web' } as const
+    m1.send({ kind: 'open-stream', streamId: 's', request, ...(asker === m2 && { manager: m2.address }) })
+    await until(() => asker.frames.length > 0, 'the stream to be opened')
+    t.ok(clock.nowMs() - startMs < 10_000, 'while the manager still waits')
+  }
   await stop()
 })
 

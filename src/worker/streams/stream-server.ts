@@ -6,7 +6,7 @@ import type { LogOptions } from '../../api/logs/log-options.ts'
 import { LogSearch } from '../../api/logs/log-search.ts'
 import { PROXY_SERVICE } from '../../api/routes/route.ts'
 import { encode } from '../../lib/encoding/codec.ts'
-import { CodedError } from '../../lib/errors.ts'
+import { CodedError, errorCode } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import { type Connection, type Dialer, isUnreachable } from '../../lib/net/connection.ts'
 import type { Clock } from '../../lib/time/clock.ts'
@@ -73,10 +73,13 @@ export class StreamServer {
     leader: ManagerRoute,
     signal: AbortSignal,
   ): Promise<Connection | CodedError> {
-    const dial = (route: ManagerRoute) => dialManager(this.#options.dialer, { ...route, path: '/bulk', signal })
-    if (!follower) return dial(leader)
-    const direct = await dial({ manager: follower })
-    return isUnreachable(direct) ? dial({ manager: follower, via: leader.via ?? leader.manager }) : direct
+    const dial = (route: ManagerRoute, isBusy: boolean) =>
+      dialManager(this.#options.dialer, { ...route, path: '/bulk', isBusy, signal })
+    // The last attempt gets the long timeout. All attempts together fit into the time for which a manager waits.
+    if (!follower) return dial(leader, true)
+    const direct = await dial({ manager: follower }, false)
+    if (isUnreachable(direct)) return dial({ manager: follower, via: leader.via ?? leader.manager }, true)
+    return errorCode(direct) === 'CONNECTION_TIMEOUT' ? dial({ manager: follower }, true) : direct
   }
 }
 

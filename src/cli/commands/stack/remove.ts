@@ -99,7 +99,8 @@ async function removeVolumes(context: Context, client: ApiClient, stack: string)
       continue
     }
     for (const { Node, Name, Error: problem } of left) {
-      context.stderr.write(`Failed to remove volume ${Name} on ${Node}: ${problem}\n`)
+      const what = Name === '' ? 'list the volumes' : `remove volume ${Name}`
+      context.stderr.write(`Failed to ${what} on ${Node}: ${problem}\n`)
     }
     return left.length === 0
   }

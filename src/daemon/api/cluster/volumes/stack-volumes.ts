@@ -7,7 +7,7 @@ import { forgetVolume } from '../../../../manager/control/volumes/volume-mainten
 import type { StoreView } from '../../../../manager/store/types.ts'
 import { removalObstacle, unlistedObstacle } from '../../../../manager/volumes/stack-data.ts'
 import { nodeName } from '../../../../manager/volumes/volume-texts.ts'
-import { isEngineError, unlessRefused } from '../../../../worker/docker/docker-over.ts'
+import { unlessRefused } from '../../../../worker/docker/docker-over.ts'
 import { Engine } from '../../../engine/engine.ts'
 import { asList, asObject, asText } from '../../../engine/engine-json.ts'
 import type { StreamAccess, VolumeAccess } from '../../cluster-access.ts'
@@ -20,8 +20,8 @@ import { maintenanceOf } from './volume-routes.ts'
 type Server = ServerContext<StreamAccess & VolumeAccess>
 
 /**
- * The result for one volume on one node. `Error` says why the volume was not removed. If the node's volumes could not be listed, `Name` is
- * empty.
+ * The result for one volume on one node. `Error` says why the volume was not removed. If the node's volumes could not be listed and the
+ * store knows none there, `Name` is empty.
  */
 interface RemovedVolume {
   readonly Node: string
@@ -47,7 +47,7 @@ async function removeAll(server: Server, call: Call, state: ManagerState): Promi
   for (const volume of view.list('volume').filter(({ spec }) => spec.Labels[STACK_LABEL] === call.id)) {
     const { id, nodeId, spec } = volume
     const known = outcomes.get(nodeId) ?? []
-    if (known.some(({ Name }) => Name === '' || Name === spec.Name)) continue
+    if (known.some(({ Name }) => Name === spec.Name)) continue
     const obstacle = unlistedObstacle(view, call.id, volume, before.get(id))
     if (!obstacle && !outcomes.has(nodeId)) continue
     outcomes.set(nodeId, [
@@ -85,12 +85,15 @@ async function removeOn(server: Server, view: StoreView, node: Node, stack: stri
         await docker.getVolume(encodeURIComponent(Name)).remove()
         removed.push({ Node, Name })
       } catch (error) {
-        if (!isEngineError(error)) throw error
         removed.push({ Node, Name, Error: errorMessage(error) })
       }
     }
     return removed
   } catch (error) {
-    return [{ Node, Name: '', Error: errorMessage(error) }]
+    const stored = view
+      .list('volume')
+      .filter(({ nodeId, spec }) => nodeId === node.id && spec.Labels[STACK_LABEL] === stack)
+    const names = stored.length > 0 ? stored.map(({ spec }) => spec.Name) : ['']
+    return names.map((Name) => ({ Node, Name, Error: errorMessage(error) }))
   }
 }
