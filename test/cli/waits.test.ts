@@ -279,6 +279,23 @@ t.test('a scale to 0 does not wait for a task that a later scale has started', a
   t.match(await swarmctl('service scale web=0', { answers, doneAtMs: MINUTE_MS }), { code: 0, minutes: 1 })
 })
 
+t.test('a scale to 0 fails after Ctrl-C, because its tasks may still run', async (t) => {
+  const answers = (_step: number, isDone: boolean) => {
+    // Calls only the command's listener: a real signal would end the test too.
+    if (isDone)
+      for (const listener of process.listeners('SIGINT').filter((one) => !others.includes(one))) listener('SIGINT')
+    return {
+      ...NODES,
+      'GET /services/web': SCALED_TO_ZERO,
+      'POST /services/web/update': {},
+      'GET /tasks': [STOPPING_TASK],
+    }
+  }
+  const others = process.listeners('SIGINT')
+  for (const line of ['service scale web=0', 'service update --replicas 0 web'])
+    t.match(await swarmctl(line, { answers, doneAtMs: MINUTE_MS }), { code: 130, stderr: /tasks of web may still run/ })
+})
+
 t.test('a request ends if a daemon that runs never answers it', async (t) => {
   const stderr = /runs, but has not answered GET \/v1\.\d+\/containers\/json for 30m0s/
   t.match(await swarmctl('ps', {}), { code: 1, minutes: 30, stderr })

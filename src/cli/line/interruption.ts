@@ -1,3 +1,6 @@
+/** The exit code that shells report for a program that SIGINT has ended. */
+export const INTERRUPTED_EXIT_CODE = 130
+
 /** Handles Ctrl-C for one command. Ctrl-C ends the program as usual, unless the command has called `signal`: then it aborts that signal. */
 export class Interruption {
   #controller: AbortController | undefined

@@ -134,30 +134,32 @@ async function scale(context: Context, flags: Flags, operands: readonly string[]
   })
   const client = await context.client()
   const errors: string[] = []
-  const scaled: string[] = []
+  const scaled: { readonly ref: string; readonly isScaledToZero: boolean }[] = []
+  let exitCode = 1
   for (const { ref, count } of pairs) {
     try {
       const replicas = scaleCount(count)
       const service = await client.json<ServiceJson>('GET', servicePath(ref))
       await postUpdate(context, client, service, scaledSpec(service.Spec, replicas), {})
       context.stdout.write(`${ref} scaled to ${replicas}\n`)
-      scaled.push(ref)
+      scaled.push({ ref, isScaledToZero: replicas === 0 })
     } catch (error) {
       if (!(error instanceof CliError)) throw error
       errors.push(`${ref}: ${error.message}`)
     }
   }
   if (!flags.on('detach')) {
-    for (const ref of scaled) {
+    for (const { ref, isScaledToZero } of scaled) {
       try {
-        await waitForService(context, ref, { quiet: false })
+        await waitForService(context, ref, { quiet: false, isScaledToZero })
       } catch (error) {
         if (!(error instanceof CliError)) throw error
         errors.push(`${ref}: ${error.message}`)
+        exitCode = Math.max(exitCode, error.exitCode)
       }
     }
   }
-  if (errors.length > 0) throw new CliError(errors.join('\n'))
+  if (errors.length > 0) throw new CliError(errors.join('\n'), exitCode)
 }
 
 function scaleCount(text: string): number {

@@ -9,6 +9,7 @@ import type { Context } from '../../command.ts'
 import type { ApiClient } from '../../docker/client.ts'
 import { RetryingReader } from '../../docker/retrying-reader.ts'
 import { CliError } from '../../line/cli-error.ts'
+import { INTERRUPTED_EXIT_CODE } from '../../line/interruption.ts'
 import { PROGRAM } from '../../line/program.ts'
 import { ProgressDisplay } from '../../output/progress-display.ts'
 import { explainedFailure } from '../last-lines.ts'
@@ -23,12 +24,15 @@ const REPEATED_LENGTH = 16
 
 export interface WaitOptions extends WatchOptions {
   readonly quiet: boolean
+  /** Set if the caller knows that the service has no replicas; otherwise the first answer of the daemon shows it. */
+  readonly isScaledToZero?: boolean
 }
 
 /**
  * Returns when the service has converged or the user presses Ctrl-C.
  * @throws {CliError} if the update or rollback is paused, if tasks fail again and again, if no node fits, or if the managers have rolled
- * back the update. (docker exits with 0 after such a rollback, which hides the failure from scripts.)
+ * back the update. (docker exits with 0 after such a rollback, which hides the failure from scripts.) Also after Ctrl-C in a
+ * scale to 0, because the user's next command may rely on the tasks having stopped.
  */
 export async function waitForService(context: Context, serviceId: string, options: WaitOptions): Promise<void> {
   const display = options.quiet ? undefined : new ProgressDisplay(context.stdout)
@@ -40,6 +44,7 @@ export async function waitForService(context: Context, serviceId: string, option
   let outdated: readonly TaskJson[] | undefined
   let shownRollback = ''
   let isVerifying = false
+  let awaitsStop = options.isScaledToZero === true
   for (;;) {
     const reading = await reader.read(async () => {
       const service = await client.json<ServiceJson>('GET', `/services/${encodeURIComponent(serviceId)}`)
@@ -52,6 +57,7 @@ export async function waitForService(context: Context, serviceId: string, option
     })
     if (reading) {
       const { service } = reading
+      awaitsStop = isScaledToZero(service)
       sinceIndex ??= service.Version?.Index ?? 0
       const { lines, stage, isRollingBack } = watch.look(reading, reader.nowMs())
       const message = service.UpdateStatus?.Message ?? ''
@@ -65,7 +71,7 @@ export async function waitForService(context: Context, serviceId: string, option
         throw await explainedFailure(context, said, [{ id: service.ID, name: service.Spec.Name ?? '', sinceIndex }])
       }
       if (stage.kind === 'converged') {
-        if (isScaledToZero(service) && !(await waitUntilStopped(context, service, display))) break
+        if (awaitsStop && !(await waitUntilStopped(context, service, display))) break
         for (const warning of new Set(reading.tasks.flatMap(({ Status }) => Status.Warning ?? [])))
           context.stderr.write(`Warning: ${printable(warning)}\n`)
         if (service.JobStatus) display?.message(jobOutcome(service.JobStatus))
@@ -89,6 +95,11 @@ export async function waitForService(context: Context, serviceId: string, option
     await sleep(context.clock, POLL_MS, interrupted)
     if (interrupted.aborted) break
   }
+  if (awaitsStop)
+    throw new CliError(
+      `Interrupted: tasks of ${serviceId} may still run. They stop in the background.`,
+      INTERRUPTED_EXIT_CODE,
+    )
   if (isVerifying) return
   display?.message('Operation continuing in background.')
   display?.message(`Use \`${PROGRAM} service ps ${serviceId}\` to check progress.`)

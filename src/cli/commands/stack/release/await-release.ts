@@ -9,6 +9,7 @@ import { printable } from '../../../../lib/text/escape-units.ts'
 import { shortMessage } from '../../../../lib/text/short-message.ts'
 import type { Context } from '../../../command.ts'
 import { CliError } from '../../../line/cli-error.ts'
+import { INTERRUPTED_EXIT_CODE } from '../../../line/interruption.ts'
 import { PROGRAM } from '../../../line/program.ts'
 import { lastLines } from '../../last-lines.ts'
 import { plannedFilters, stackServices } from '../stack-objects.ts'
@@ -16,9 +17,6 @@ import { backgroundText, lateLines, waitForServices } from '../wait.ts'
 import type { ReleaseFlags } from './release-flags.ts'
 import type { ReleaseWatch, Watched } from './release-watch.ts'
 import { isLate, isLive, type StackReleases, titleOf } from './stack-releases.ts'
-
-/** The exit code that shells report for a program that SIGINT has ended. */
-const INTERRUPTED_EXIT_CODE = 130
 
 export interface Awaiting extends ReleaseFlags {
   readonly releases: StackReleases
