@@ -2,8 +2,8 @@
 
 import { execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
-import type { IncomingMessage } from 'node:http'
+import { existsSync, mkdirSync, readdirSync, readFileSync, statSync } from 'node:fs'
+import { createServer as createHttpServer, type IncomingMessage } from 'node:http'
 import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
@@ -484,6 +484,76 @@ t.test('an option that the engine does not support, or an invalid spec, fails th
     { attachments: [{ networkId: 'n', addresses: ['10.0.1.2/24'], aliases: [] }] },
   )
   t.match(await failure(executor.prepare(makeResolvedTask(onOverlay), never)), /this node has no data plane/)
+})
+
+soakTest("with a plugin's volume only the image is prepared, also if the mount names no driver", async (t) => {
+  const verbs: string[] = []
+  const plugin = createHttpServer((request, response) => {
+    verbs.push(request.url?.split('.').pop() ?? '')
+    let body = ''
+    request.on('data', (chunk) => (body += chunk))
+    request.on('end', () => {
+      const found = body.includes('"rows"')
+        ? { Volume: { Name: 'rows' } }
+        : body.includes('"Name"') && { Err: 'no such volume' }
+      response.end(JSON.stringify({ Implements: ['VolumeDriver'], Capabilities: { Scope: 'global' }, ...found }))
+    })
+  })
+  const folder = join(engine.proc, '../run/docker/plugins')
+  mkdirSync(folder, { recursive: true })
+  await once(plugin.listen(join(folder, 'disk.sock')), 'listening')
+  plugin.unref()
+  await engine.docker('volume', 'create', '-d', 'disk', 'rows')
+  const defers = (Source: string, Image = BOX_IMAGE) => {
+    const task = taskOf(shell(STEADY, { Image, Mounts: [{ Type: 'volume', Source, Target: '/bin' }] }))
+    return executor.prepareWithoutContainer(makeResolvedTask(task), never)
+  }
+  t.equal(await defers('rows'), true)
+  t.equal(await defers('new'), false)
+  t.match(await failure(defers('rows', 'localhost:1/nowhere:7')), 'No such image')
+  t.notOk(verbs.includes('Mount'))
+  await engine.docker('volume', 'rm', 'rows')
+})
+
+soakTest('a pre_start step runs once, whichever container is removed', async (t) => {
+  const Secrets = [{ SecretID: 'key', SecretName: 'key', File: { Name: 'key' } }]
+  const begun = async (Source: string | undefined) => {
+    const script = 'echo ran >> /data/log; until [ -e /data/go ]; do sleep 0.1; done'
+    const steps = [{ command: ['/bin/sh', '-c', script], per_replica: true }]
+    const spec = shell(STEADY, { Secrets, Mounts: [{ Type: 'volume', ...(Source && { Source }), Target: '/data' }] })
+    const task = taskOf(spec, {}, { serviceLabels: { 'io.swarmctl.pre-start': JSON.stringify(steps) } })
+    const resolved = { ...makeResolvedTask(task, { secrets: [makeSecret('key', 'x')] }), isFetched: true }
+    const created = await executor.prepare(resolved, never)
+    const ended = new AbortController()
+    const running = failure(executor.runHooks(created, 'pre_start', ended.signal))
+    const step = `web.1.${task.id}.pre-start-1`
+    while ((await engine.docker('exec', step, 'cat', '/data/log').catch(() => '')) === '') await delay(50)
+    ended.abort()
+    await running
+    await engine.docker('container', 'prune', '-f')
+    return { resolved, step }
+  }
+
+  const kept = await begun('steps')
+  const second = await executor.prepare(kept.resolved, never)
+  await engine.docker('exec', '-d', kept.step, 'sh', '-c', 'echo > /data/go')
+  await executor.runHooks(second, 'pre_start', never)
+  await engine.docker('rm', second.containerId)
+  const third = await executor.prepare(kept.resolved, never)
+  await executor.runHooks(third, 'pre_start', never)
+  await executor.start(third)
+  t.equal((await engine.docker('exec', third.containerId, 'cat', '/data/log', '/run/secrets/key')).trim(), 'ran\nx')
+  await executor.remove(third, never)
+
+  const lost = await begun('lost-steps')
+  await engine.docker('rm', '-f', lost.step)
+  const next = await executor.prepare(lost.resolved, never)
+  t.match(await failure(executor.runHooks(next, 'pre_start', never)), 'it may have run already')
+  await executor.remove(next, never)
+
+  const anonymous = await begun(undefined)
+  t.match(await failure(executor.prepare(anonymous.resolved, never)), 'the anonymous volumes that pre_start has filled')
+  await engine.docker('rm', '-fv', anonymous.step)
 })
 
 soakTest('a container whose creation was interrupted is created again, or removed if nobody needs it', async (t) => {
