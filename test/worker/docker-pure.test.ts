@@ -227,3 +227,15 @@ t.test('all options of a mount reach the engine', async (t) => {
   })
   t.match(body.HostConfig, { Mounts })
 })
+
+t.test('a container that is pruned before its start does not look like a job that has completed', async (t) => {
+  const removing = (StartedAt: string) =>
+    observed({
+      Id: 'c',
+      State: { Status: 'removing', Pid: 0, ExitCode: 0, Error: '', StartedAt },
+      Config: { Labels: {}, Tty: false },
+      NetworkSettings: {},
+    }).state
+  t.equal(removing('0001-01-01T00:00:00Z'), 'created')
+  t.equal(removing('2026-01-01T00:00:00Z'), 'exited')
+})

@@ -88,13 +88,16 @@ t.test('a container that may have run is never created again', async (t) => {
 })
 
 t.test('a pre_start step runs on, and only once, if the container is removed meanwhile', async (t) => {
-  const steps = JSON.stringify([{ command: ['sh', '-c', 'sleep 5'], per_replica: true }])
+  const step = { command: ['sh', '-c', 'sleep 5'], per_replica: true }
+  const steps = JSON.stringify([step, step])
   const serviceLabels = { [SERVICE.preStart.label]: steps }
-  const { engine, until, reach, moments } = prepared({ serviceLabels, desiredState: 'running' })
+  const { engine, clock, until, reach, moments } = prepared({ serviceLabels, desiredState: 'running' })
   await until(() => moments.length > 0, 'the step')
   engine.destroy('a')
+  await clock.advance(2_000)
+  t.same(engine.containers(), [], 'the worker does not stop waiting for the step')
   await reach('running')
-  t.same(moments, ['pre_start 1', 'start'])
+  t.same(moments, ['pre_start 1', 'pre_start 2', 'start'])
 })
 
 t.test("with a plugin's volume, a task is ready with its image, and gets its container at its turn", async (t) => {

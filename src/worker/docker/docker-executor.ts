@@ -385,8 +385,9 @@ export class DockerExecutor implements Executor {
         await this.#engine.docker().getNetwork(encodeURIComponent(name)).connect(body)
       }
     } catch (error) {
+      const isLost = isEngineError(error, 404) || (isEngineError(error) && (await isPruned(this.#engine, containerId)))
       await this.#discard(containerId)
-      throw isEngineError(error, 404) || isEngineError(error, 409) ? preparationLost(errorMessage(error), error) : error
+      throw isLost ? preparationLost(errorMessage(error), error) : error
     }
   }
 

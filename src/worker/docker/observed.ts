@@ -85,21 +85,17 @@ export function isIncomplete({ Config, State, NetworkSettings }: InspectedContai
   return State.Status === 'created' && Object.keys(NetworkSettings.Networks ?? {}).length < wanted
 }
 
-function stateOf({ Status, StartedAt }: InspectedContainer['State']): ObservedContainer['state'] {
-  switch (Status) {
-    case 'created':
-      return 'created'
-    case 'running':
-    case 'paused':
-    case 'restarting':
-      return 'running'
-    case 'removing':
-    case 'dead':
-      // Otherwise a job whose container is being pruned would count as complete, with the exit code 0.
-      return StartedAt?.startsWith('0001-') ? 'created' : 'exited'
-    default:
-      return 'exited'
-  }
+/** A container that is being removed shows only in its start time whether it has run. Its exit code is 0 even if it has not. */
+export function neverStarted({
+  Status,
+  StartedAt = '',
+}: Pick<InspectedContainer['State'], 'Status' | 'StartedAt'>): boolean {
+  return Status === 'created' || (['removing', 'dead'].includes(Status) && StartedAt.startsWith('0001-'))
+}
+
+function stateOf(state: InspectedContainer['State']): ObservedContainer['state'] {
+  if (neverStarted(state)) return 'created'
+  return ['running', 'paused', 'restarting'].includes(state.Status) ? 'running' : 'exited'
 }
 
 function healthOf({ State, Config }: InspectedContainer): ObservedContainer['health'] {

@@ -8,6 +8,7 @@ import type { EngineClient } from './engine-client.ts'
 import type { HookRun } from './hook-exec.ts'
 import { type PlannedStep, STEP_NODE_LABEL } from './hook-plan.ts'
 import { isPruned } from './is-pruned.ts'
+import { neverStarted } from './observed.ts'
 
 export interface StepContainer {
   readonly containerId: string
@@ -30,34 +31,35 @@ export async function runStep(run: HookRun, step: PlannedStep, { hasBegun, keep 
   const container = engine.docker(signal).getContainer(step.name)
   const found = await container.inspect().catch(unlessGone)
   if (!found && hasBegun) throw taskFailed('its container was removed, and it may have run already')
-  if (!found || found.State.Status === 'created') {
+  if (!found || neverStarted(found.State)) {
     await keep(false)
     if (found) await removeStep(engine, step.name)
-    try {
-      await create(run, step)
-      await keep(true)
-      await engine.docker().getContainer(step.name).start()
-    } catch (error) {
-      if (!isEngineError(error)) throw error
-      await keep(false)
-      // The step needs its image, the networks, and the task's container, whose volumes it shares.
-      const isLost = isEngineError(error, 404) || (await isPruned(engine, run.containerId))
-      throw isLost
-        ? preparationLost(`pre_start step ${step.number} could not run: ${errorMessage(error)}`, error)
-        : error
-    }
+    await start(run, step, keep)
   }
   return (await container.wait()).StatusCode
 }
 
-/** Creates the step's container. It cannot be aborted: an aborted creation could complete after the container's removal. */
-async function create({ engine, containerId }: HookRun, { name, body, laterEndpoints }: PlannedStep): Promise<void> {
+/** Creates and starts the step's container. It cannot be aborted: an aborted creation could complete after the container's removal. */
+async function start({ engine, containerId }: HookRun, step: PlannedStep, keep: StepMemory['keep']): Promise<void> {
+  const { number, name, body, laterEndpoints } = step
   // The step's container has the task's addresses and hosts file, so it needs the task's host name too.
   const named = body.NetworkingConfig ? { Hostname: containerId.slice(0, HOSTNAME_LENGTH), ...body } : body
   const docker = engine.docker()
-  await docker.createContainer({ ...named, name })
-  for (const [network, EndpointConfig] of laterEndpoints)
-    await docker.getNetwork(encodeURIComponent(network)).connect({ Container: name, EndpointConfig })
+  // Until it is created, the step needs the task's container, whose volumes it shares.
+  let needed = containerId
+  try {
+    await docker.createContainer({ ...named, name })
+    needed = name
+    for (const [network, EndpointConfig] of laterEndpoints)
+      await docker.getNetwork(encodeURIComponent(network)).connect({ Container: name, EndpointConfig })
+    await keep(true)
+    await docker.getContainer(name).start()
+  } catch (error) {
+    if (!isEngineError(error)) throw error
+    await keep(false)
+    if (!isEngineError(error, 404) && !(await isPruned(engine, needed))) throw error
+    throw preparationLost(`pre_start step ${number} could not run: ${errorMessage(error)}`, error)
+  }
 }
 
 /** Reads the end of the step's log into `output`. Errors are ignored, because some log drivers cannot be read. */

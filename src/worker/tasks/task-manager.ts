@@ -525,6 +525,8 @@ export class TaskManager implements ContainerWatcher {
     const { performing } = entry
     if (performing?.kind !== 'hooks' || entry.container === 'unknown') return
     const step = this.#decide(entry)
+    // Keep waiting for a `pre_start` step if the task's container was removed, or the next prune could take the step's exit code.
+    if (step.kind === 'prepare') return
     if (step.kind !== 'hooks' || step.phase !== performing.phase) performing.abort.abort()
   }
 

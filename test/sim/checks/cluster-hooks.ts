@@ -28,6 +28,7 @@ export class HookWatch {
   readonly #cluster: SimulatedCluster
   /** Tasks that may stop without `pre_stop`: the fenced ones, and those that managers have given up. */
   readonly #excused = new Set<string>()
+  readonly #begunSteps = new Set<string>()
 
   constructor(cluster: SimulatedCluster) {
     this.#cluster = cluster
@@ -54,6 +55,11 @@ export class HookWatch {
     const hooks = engine.hooksOf(taskId)!
     if (moment === 'start' && hooks.outcome('pre_start') !== 'succeeded')
       throw new ClusterViolation('pre_start before the container', taskId)
+    if (moment.startsWith('pre_start')) {
+      const step = `${taskId} ${moment}`
+      if (this.#begunSteps.has(step)) throw new ClusterViolation('a pre_start step runs once', step)
+      this.#begunSteps.add(step)
+    }
     if (moment === 'signal' && hooks.outcome('pre_stop') === 'open' && !this.#excused.has(taskId))
       throw new ClusterViolation('pre_stop before the signal', taskId)
     // A task must have left the load balancer for its pre_stop as for its signal.

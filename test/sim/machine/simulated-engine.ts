@@ -7,7 +7,13 @@ import type { NodeDescription, PortConfig } from '../../../src/api/spec.ts'
 import { CodedError } from '../../../src/lib/errors.ts'
 import { type Clock, formatTime, type Timer } from '../../../src/lib/time/clock.ts'
 import { ENDED_BY_ENGINE } from '../../../src/worker/docker/engine-exits.ts'
-import type { ContainerWatcher, EngineLoss, Listeners, ObservedContainer } from '../../../src/worker/executor.ts'
+import {
+  type ContainerWatcher,
+  type EngineLoss,
+  type Listeners,
+  type ObservedContainer,
+  preparationLost,
+} from '../../../src/worker/executor.ts'
 import { SimulatedHooks } from './simulated-hooks.ts'
 
 /** The script of a container. By default, each step succeeds after a short time, and the container runs until it is stopped. */
@@ -285,6 +291,7 @@ export class SimulatedEngine {
   async runHooks(taskId: string, phase: HookPhase, signal: AbortSignal): Promise<void> {
     const begin = (number: number): boolean => {
       if (!this.#up) throw engineDown()
+      if (phase === 'pre_start' && !this.#ofTask(taskId)) throw preparationLost('No such container')
       const isPossible = this.#ofTask(taskId)?.view.state === (phase === 'pre_start' ? 'created' : 'running')
       if (isPossible) this.onMoment(taskId, `${phase} ${number}`)
       return isPossible

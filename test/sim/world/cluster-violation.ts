@@ -74,6 +74,7 @@ export type ClusterProperty =
   | 'the audit log is bounded'
   | 'an access changes only on request'
   | 'pre_start before the container'
+  | 'a pre_start step runs once'
   | 'a damaged worker starts no forgotten task'
   | 'no traffic before post_start'
   | 'pre_stop before the signal'
