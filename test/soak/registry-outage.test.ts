@@ -140,8 +140,9 @@ test("no peer stands in for a refusal, or sends another service's image", async 
   await service('update', '-d', '--constraint-rm', 'node.role==manager', 'owner')
   for (const host of [n2, n3]) t.notMatch(await rejection('owner', host), NO_HOLDER, 'the leader is not asked')
   await service('update', '-d', '--constraint-add', 'node.role==manager', 'owner')
-  const ownersTasks = () => cluster.swarmctl(n1, 'service', 'ps', '-f', 'desired-state=ready', '-q', 'owner')
-  await cluster.waitFor('the owner tries no worker any more', async () => (await ownersTasks()) === '', WAIT_MS)
+  const wanted = ['-f', 'desired-state=ready', '-f', 'desired-state=running']
+  const ownersNodes = () => cluster.swarmctl(n1, 'service', 'ps', ...wanted, '--format', '{{.Node}}', 'owner')
+  await cluster.waitFor('the owner tries no worker any more', async () => (await ownersNodes()) === 'n1\n', WAIT_MS)
 
   await registry.stop()
   t.teardown(() => registry.serve())

@@ -23,6 +23,7 @@ import { backoffText } from '../tasks/restart-backoff.ts'
 import { isUnderWay } from '../tasks/update-run.ts'
 import { trustOf } from '../trust/trusted-roots.ts'
 import { encodedOnce, withField } from './encoding.ts'
+import { shownDesiredState } from './shown-desired-state.ts'
 
 function version(index: number): { readonly Index?: number } {
   return index === 0 ? {} : { Index: index }
@@ -148,7 +149,7 @@ export function taskJson(stored: Task): TaskJson {
       }),
       PortStatus: status.ports.length === 0 ? {} : { Ports: status.ports },
     },
-    DesiredState: stored.desiredState,
+    DesiredState: shownDesiredState(stored),
     ...(stored.genericResources.length === 0 ? {} : { GenericResources: stored.genericResources }),
     ...(stored.jobIteration === undefined ? {} : { JobIteration: version(stored.jobIteration) }),
     ...(stored.failures ? { Failures: stored.failures } : {}),

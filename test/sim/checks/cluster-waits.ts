@@ -3,9 +3,11 @@
 import { ServiceWatch } from '../../../src/api/convergence/service-watch.ts'
 import type { NodeJson } from '../../../src/api/docker-json.ts'
 import type { Service } from '../../../src/api/objects.ts'
+import { listTasks } from '../../../src/manager/control/services/tasks.ts'
 import { serviceJson, taskJson } from '../../../src/manager/render/render.ts'
 import { isUpToDate } from '../../../src/manager/specs/up-to-date.ts'
 import type { StoreView } from '../../../src/manager/store/types.ts'
+import { isRunning, isStarting, slotKey } from '../../../src/manager/tasks/slots.ts'
 import type { SimulatedCluster } from '../cluster/simulated-cluster.ts'
 import { ClusterViolation } from '../world/cluster-violation.ts'
 import type { Client } from './cluster-client.ts'
@@ -45,6 +47,7 @@ export class Waits {
   look(view: StoreView): void {
     for (const [id, watch] of this.#watches) {
       const service = view.get('service', id)
+      if (service) checkListedTasks(service, view)
       const exit = service && this.#exitOf(watch, service, view)
       if (exit || !service) this.#watches.delete(id)
       if (!exit) continue
@@ -71,5 +74,16 @@ export class Waits {
     const { stage } = watch.look(reading, this.#cluster.clock.nowMs())
     if (stage.kind === 'failed') return { code: 1, reason: stage.reason }
     return stage.kind === 'converged' ? { code: 0, reason: '' } : undefined
+  }
+}
+
+/** Other clients wait, or route, by the tasks with the desired state `running`. @throws {ClusterViolation} */
+function checkListedTasks({ id }: Service, view: StoreView): void {
+  const listed = listTasks(view, new Map(Object.entries({ service: [id], 'desired-state': ['running'] })))
+  const tasks = view.tasksOfService(id)
+  for (const successor of tasks.filter((task) => task.followsPredecessor && isStarting(task))) {
+    const old = tasks.find((task) => slotKey(task) === slotKey(successor) && isRunning(task))
+    if (old && !(listed.includes(old) && listed.includes(successor)))
+      throw new ClusterViolation('a task that serves is listed with its successor', `${old.id}, ${successor.id}`)
   }
 }

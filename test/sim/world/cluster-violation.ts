@@ -27,6 +27,7 @@ export type ClusterProperty =
   | 'nothing is withheld while no other replica serves'
   | 'a version that never listens replaces no further replica'
   | 'exit code 0 is true'
+  | 'a task that serves is listed with its successor'
   | 'a good change succeeds'
   | 'a service returns after its dependency'
   | 'a rejected task reaches a node that can run it'

@@ -6,6 +6,7 @@ import { TASK_STATES } from '../../../api/spec.ts'
 import { refusal } from '../../../api/validation/refusal.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
 import { storedObject, wholeView } from '../../rbac/scoped-view.ts'
+import { shownDesiredState } from '../../render/shown-desired-state.ts'
 import { isUpToDate } from '../../specs/up-to-date.ts'
 import { find } from '../../store/lookup.ts'
 import type { StoreView } from '../../store/types.ts'
@@ -30,7 +31,7 @@ export function listTasks(view: StoreView, filters: Filters): readonly Task[] {
       !isAttachment(task) &&
       (services === undefined || services.includes(task.serviceId)) &&
       (nodes === undefined || nodes.includes(task.nodeId)) &&
-      (states === undefined || states.includes(task.desiredState)) &&
+      (states === undefined || states.includes(shownDesiredState(task))) &&
       beginsWithOne(filters, 'id', task.id) &&
       (!filters.has('name') || beginsWithOne(filters, 'name', taskName(task))) &&
       hasLabels(filters, 'label', task.serviceLabels) &&
