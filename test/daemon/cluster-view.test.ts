@@ -8,6 +8,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t from 'tap'
 import { ApiServer } from '../../src/daemon/api/api-server.ts'
+import { taskToReach } from '../../src/daemon/api/cluster/services/forward-routes.ts'
 import type { ClusterAccess } from '../../src/daemon/api/cluster-access.ts'
 import { ClusterEngines } from '../../src/daemon/api/view/cluster-engines.ts'
 import { taskContainer } from '../../src/daemon/api/view/cluster-view.ts'
@@ -79,6 +80,28 @@ t.test('a slot or a service means its live task, not one on a lost node or one t
   t.same(found(), ['first', 'first'])
   add('second', NODE_ID, 'running')
   t.same(found(), ['second', 'second'], 'the newer task of a start-first update')
+})
+
+t.test('exec, cp and port-forward reach a task that is still starting, but prefer one that runs', async (t) => {
+  const { cluster, socket } = await serveApi(t)
+  await ask(socket, 'POST', '/swarm/init', { body: { ListenAddr: '127.0.0.1:2377' } })
+  const service = aService('web', { spec: { Name: 'web' } })
+  cluster.apply([{ kind: 'create', object: service }])
+  const add = (id: string, slot: number, state: 'ready' | 'starting' | 'running'): void => {
+    const status = statusOf(state, { container: { ContainerID: id } })
+    cluster.apply([{ kind: 'create', object: aTask(id, 'web', { serviceName: 'web', slot, nodeId: NODE_ID, status }) }])
+  }
+  const entered = (name: string) => taskContainer(cluster.store, name)?.containerId
+  const forwarded = () => taskToReach(cluster.store, service).id
+  add('created', 1, 'ready')
+  t.throws(() => entered('web.1'), { message: 'no task of web.1 is running' })
+  t.throws(forwarded, { code: 'UNAVAILABLE' })
+  add('unhealthy', 1, 'starting')
+  t.same([entered('web.1'), entered('web'), forwarded()], ['unhealthy', 'unhealthy', 'unhealthy'])
+  add('serving', 2, 'running')
+  t.same([entered('web.1'), entered('web'), forwarded()], ['unhealthy', 'serving', 'serving'])
+  add('successor', 2, 'starting')
+  t.equal(entered('web.2'), 'serving')
 })
 
 const OTHER = 'node0000000000000000other'

@@ -254,7 +254,7 @@ function decoded(text: string): string {
 
 /**
  * Finds a task's container by the container's id or a prefix of it, by the task's id or name (`web.1`), or by the service's name if only
- * one of the service's tasks is running.
+ * one of the service's tasks is running. A task that is still starting counts only if none runs.
  * @returns undefined if no task or service matches
  * @throws {CodedError} AMBIGUOUS if several tasks match; NO_SUCH_OBJECT if the task has no container, or no task of the service is running
  */
@@ -287,15 +287,15 @@ export function findTask(view: StoreView, reference: string): Task | undefined {
     view.byName('service', serviceName) ?? view.byName('service', reference) ?? view.get('service', reference)
   if (!service) return undefined
   // Tasks on nodes that are down are left out, because their state stays `running` until the node returns.
-  const running = view
+  const reachable = view
     .tasksOfService(service.id)
-    .filter((task) => task.status.state === 'running' && (slot === undefined || task.slot === Number(slot)))
-    .filter((task) => !isDown(view.get('node', task.nodeId)))
-  if (running.length === 0) {
-    throw new CodedError('NO_SUCH_OBJECT', `no task of ${reference} is running`)
-  }
+    .filter((task) => (slot === undefined || task.slot === Number(slot)) && !isDown(view.get('node', task.nodeId)))
+  const started = ['running', 'starting']
+    .map((state) => reachable.filter(({ status }) => status.state === state))
+    .find((found) => found.length > 0)
+  if (!started) throw new CodedError('NO_SUCH_OBJECT', `no task of ${reference} is running`)
   // One slot can have several running tasks: while an old task stops, and during a start-first update. The newest one is chosen.
-  const live = running.some(isLive) ? running.filter(isLive) : running
+  const live = started.some(isLive) ? started.filter(isLive) : started
   const latest = slotsOf(live, live[0]?.slot === 0).flatMap(({ tasks }) => newest(tasks) ?? [])
   return only(latest, reference)
 }

@@ -10,7 +10,7 @@ import { wholeView } from '../../../../manager/rbac/scoped-view.ts'
 import { find } from '../../../../manager/store/lookup.ts'
 import type { StoreView } from '../../../../manager/store/types.ts'
 import { slotOf } from '../../../../manager/tasks/mount-settings.ts'
-import { isDown, isRunning } from '../../../../manager/tasks/slots.ts'
+import { isDown, isLive } from '../../../../manager/tasks/slots.ts'
 import { spliced } from '../../../../worker/streams/node-stream.ts'
 import type { StreamAccess } from '../../cluster-access.ts'
 import { ContainerPorts } from '../../engine/container-ports.ts'
@@ -59,12 +59,17 @@ export function forwardRoutes(server: ServerContext<StreamAccess>): readonly Rou
   ]
 }
 
-/** Prefers a ready task, and then the lowest slot, so that the connections of one session normally reach the same task. */
-function taskToReach(view: StoreView, { id, spec }: Service): Task {
+/**
+ * Prefers a task that runs to one that is still starting, then a ready one, and then the lowest slot, so that the connections of one session
+ * normally reach the same task.
+ */
+export function taskToReach(view: StoreView, { id, spec }: Service): Task {
+  const rankOf = ({ status }: Task): number => (status.state === 'starting' ? 2 : Number(status.isNotReady ?? false))
   const [task] = view
     .tasksOfService(id)
-    .filter((one) => isRunning(one) && !isDown(view.get('node', one.nodeId)))
-    .sort((a, b) => Number(a.status.isNotReady ?? false) - Number(b.status.isNotReady ?? false) || a.slot - b.slot)
+    .filter(({ status }) => status.state === 'running' || status.state === 'starting')
+    .filter((one) => isLive(one) && !isDown(view.get('node', one.nodeId)))
+    .sort((a, b) => rankOf(a) - rankOf(b) || a.slot - b.slot)
   if (task) return task
   throw new CodedError('UNAVAILABLE', `no task of ${spec.Name} is running: \`swarmctl why ${spec.Name}\` says why`)
 }
