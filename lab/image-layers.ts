@@ -8,7 +8,17 @@ import { projectRoot } from './layout.ts'
 import { machineNode } from './product-node.ts'
 import { must } from './run.ts'
 
-export type LayerName = 'busybox' | 'node' | 'hello' | 'voting' | 'redis' | 'postgres' | 'caddy' | 'echo' | 'nginx'
+export type LayerName =
+  | 'busybox'
+  | 'node'
+  | 'hello'
+  | 'voting'
+  | 'redis'
+  | 'postgres'
+  | 'caddy'
+  | 'echo'
+  | 'nginx'
+  | 'etcd'
 
 /** A file in an image: a copy, a text, a symbolic link or a folder. `path` has no leading slash. */
 export type Entry =
@@ -30,6 +40,8 @@ export const layers: Readonly<Record<LayerName, () => Promise<readonly Entry[]>>
     folder('var/lib/nginx', 0o755),
     folder('run', 0o755),
   ],
+  etcd: async () =>
+    programs((['etcd', 'etcdctl'] as const).map((name) => ({ path: `usr/local/bin/${name}`, from: findServer(name) }))),
   voting: async () => {
     const source = join(projectRoot, 'compose-examples/voting-app/src')
     const files = readdirSync(source).toSorted()

@@ -24,10 +24,20 @@ export async function findBusybox(): Promise<string> {
   return busybox
 }
 
+/** The flag with which scripts/deps.sh fetches each program. */
+const FETCHED_BY = {
+  caddy: '--tests',
+  'docker-registry': '--tests',
+  pebble: '--tests',
+  nginx: '--soak',
+  etcd: '--soak',
+  etcdctl: '--soak',
+} as const
+
 /** A server that scripts/deps.sh has fetched, or else the installed one. `CADDY=FILE` tries another version of Caddy. */
-export function findServer(name: 'caddy' | 'docker-registry' | 'nginx' | 'pebble'): string {
+export function findServer(name: keyof typeof FETCHED_BY): string {
   const file = process.env[name.toUpperCase().replace('-', '_')] ?? fromConda(name) ?? fromDebian(name)
-  if (!file) throw new Error(`there is no ${name}: run "scripts/deps.sh ${name === 'nginx' ? '--soak' : '--tests'}"`)
+  if (!file) throw new Error(`there is no ${name}: run "scripts/deps.sh ${FETCHED_BY[name]}"`)
   return file
 }
 

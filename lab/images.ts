@@ -15,6 +15,8 @@
  * The set `https`: `caddy:lab` with this machine's Caddy, and `echo:1`, which describes each request.
  *
  * The set `compose`: `busybox`, `postgres:15-alpine`, and `nginx:alpine` with Debian's nginx.
+ *
+ * The set `etcd`: `etcd:1` and `etcd:2`, both with Debian's etcd and etcdctl.
  */
 import { createHash } from 'node:crypto'
 import {
@@ -35,7 +37,7 @@ import { type Entry, type LayerName, layers } from './image-layers.ts'
 import { projectRoot } from './layout.ts'
 import { must } from './run.ts'
 
-export type ImageSet = 'base' | 'voting-app' | 'https' | 'compose'
+export type ImageSet = 'base' | 'voting-app' | 'https' | 'compose' | 'etcd'
 
 interface Image {
   readonly tags: readonly string[]
@@ -122,11 +124,20 @@ const NGINX: Image = {
   stopSignal: 'SIGQUIT',
 }
 
+const ETCD: readonly Image[] = ['1', '2'].map((version) => ({
+  tags: [`etcd:${version}`],
+  layers: ['busybox', 'etcd'],
+  command: ['etcd'],
+  env: versionEnv(version),
+  port: 2379,
+}))
+
 const SETS: Readonly<Record<ImageSet, readonly Image[]>> = {
   base: BASE,
   'voting-app': [...BASE, ...VOTING_APP],
   https: HTTPS,
   compose: [BUSYBOX, POSTGRES, NGINX],
+  etcd: ETCD,
 }
 
 export const isImageSet = (word: string): word is ImageSet => word in SETS

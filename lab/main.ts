@@ -25,7 +25,7 @@ usage: node build/lab/main.js COMMAND [options]
   pause | resume HOST [swarmd|engine]  SIGSTOP, SIGCONT
   cut HOST [HOST]          pull a host's cable, or part two hosts (--one-way: only first to second)
   heal [HOST [HOST]]       undo a cut; without a host, all of them
-  images [SET]             build images and load them into every engine: base, voting-app, https or compose
+  images [SET]             build images and load them into every engine: base, voting-app, https, compose or etcd
 
 options, before or after the command, but before HOST where arguments follow it:
   --name NAME              names the lab; default "${DEFAULT_LAB_NAME}"

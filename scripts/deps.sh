@@ -138,6 +138,8 @@ lab_programs() {
     from_conda seaweedfs 4.18 "the tests with an S3 server are skipped"
     have rclone || need_unpacked rclone rclone # an append-only store
     have nginx || need_unpacked nginx nginx
+    have etcd || need_unpacked etcd etcd-server
+    have etcdctl || need_unpacked etcdctl etcd-client
   fi
   if [ "${1-}" = --bench ]; then
     need dnsperf dnsperf
