@@ -2,14 +2,15 @@
 
 import { readFileSync } from 'node:fs'
 import t from 'tap'
-import { DIFFERENCES, differingLines, unexplained } from './differences.ts'
+import { DIFFERENCES, differingLines, PEER_DIFFERENCES, unexplained } from './differences.ts'
 import { readRecording } from './recording.ts'
 
 t.test('each difference has a row with a reason in docs/reference/compatibility.md', async (t) => {
   const [, section = ''] =
     /## Inside a container\n(.*?)\n## /s.exec(readFileSync('docs/reference/compatibility.md', 'utf8')) ?? []
   const rows = section.split('\n').map((line) => line.split('|').map((cell) => cell.trim()))
-  for (const { title } of DIFFERENCES) t.ok(rows.find(([, first]) => first === title)?.[4], title)
+  for (const { title } of [...DIFFERENCES, ...PEER_DIFFERENCES])
+    t.ok(rows.find(([, first]) => first === title)?.[4], title)
 })
 
 t.test('a known fact with a wrong value is not explained', async (t) => {

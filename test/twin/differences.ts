@@ -82,6 +82,14 @@ export const DIFFERENCES: readonly Difference[] = [
   },
 ]
 
+/** For the programs of peers.ts. */
+export const PEER_DIFFERENCES: readonly Difference[] = [
+  {
+    title: 'the host name of a task that is not healthy yet',
+    lines: [pattern`checked: after a reboot of all hosts | gives up | serves`],
+  },
+]
+
 /** The facts in which both sides differ, as lines `SUBJECT: FACT | DOCKER | OURS`. */
 export function differingLines(docker: Facts, ours: Facts): readonly string[] {
   return Object.keys({ ...docker, ...ours })
@@ -93,6 +101,6 @@ export function explains({ lines }: Difference, line: string): boolean {
   return lines.some((one) => one.test(line))
 }
 
-export function unexplained(lines: readonly string[]): readonly string[] {
-  return lines.filter((line) => !DIFFERENCES.some((difference) => explains(difference, line)))
+export function unexplained(lines: readonly string[], known: readonly Difference[] = DIFFERENCES): readonly string[] {
+  return lines.filter((line) => !known.some((difference) => explains(difference, line)))
 }
