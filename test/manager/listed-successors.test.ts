@@ -75,6 +75,20 @@ t.test('while its node pulls, the successor is listed beside the tasks that serv
   t.equal(routedTo(c).length, REPLICAS)
 })
 
+t.test('an update that waits for a node does not look converged', async (t) => {
+  for (const [name, over] of Object.entries(CASES)) {
+    const c = await start(t, over)
+    const Resources = { Reservations: { NanoCPUs: 5e9 } }
+    await c.update('web', (spec) => ({ ...spec, TaskTemplate: { ...spec.TaskTemplate, Resources } }))
+    await c.clock.advance(60_000)
+    t.same([looksConverged(c), routedTo(c).length], [false, REPLICAS], name)
+    t.match(c.service('web').updateStatus?.Message, /^update waits: no suitable node/)
+    await c.rollBack('web')
+    await c.untilUpdate('web', 'rollback_completed')
+    t.same([looksConverged(c), routedTo(c).length], [true, REPLICAS])
+  }
+})
+
 t.test('the progress of a waiting command is the same as with the stored desired states', async (t) => {
   for (const act of [(c: SmallCluster) => c.force('web'), (c: SmallCluster) => c.setAvailability('n1', 'drain')]) {
     const c = await start(t)

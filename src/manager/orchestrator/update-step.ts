@@ -302,8 +302,13 @@ export class UpdateStep {
     const plan = this.#plan
     const followsPredecessor = plan.preparesFirst && !plan.startsFirst && slot.standing.some(isRunning)
     const taken = followsPredecessor ? this.#preparing : this.#places
-    if (taken >= this.#settings.parallelism || plan.isFull || this.#mustStay(slot.standing)) return
-    if (followsPredecessor) this.#preparing++
+    if (taken >= this.#settings.parallelism || plan.isFull) return
+    // The first slot without a place gets its successor all the same, which stays pending: a client that reads only the task list would
+    // otherwise take the old tasks for the end of the update.
+    const showsLack = followsPredecessor && !this.#lack
+    if (this.#mustStay(slot.standing)) {
+      if (!showsLack) return
+    } else if (followsPredecessor) this.#preparing++
     else this.#places++
     this.#unsettled++
     // Old tasks that do not run are stopped at once. Otherwise each failed attempt would leave another task.
