@@ -11,7 +11,7 @@ export async function releasedBuild(test: { teardown(handler: () => void): void 
   // below the project, whose node_modules the sources import
   const folder = mkdtempSync(join(projectRoot, '.build/older-'))
   test.teardown(() => rmSync(folder, { recursive: true, force: true }))
-  const build = 'git archive "$2" src scripts package.json | tar -x -C "$1"; cd "$1"; node scripts/bundle.mjs'
+  const build = 'git archive "$2" | tar -x -C "$1"; cd "$1"; node scripts/bundle.mjs'
   await must(['bash', '-euo', 'pipefail', '-c', build, 'bash', folder, commit], { cwd: projectRoot })
   return join(folder, 'dist')
 }
