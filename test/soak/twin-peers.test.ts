@@ -24,12 +24,11 @@ async function observeOn(to: Target): Promise<Facts> {
 }
 
 const ours = await observeOn('swarmd')
+const lines = differingLines(await observeOn('engine'), ours)
 
-await t.test('each program serves after each step', async (t) => {
+t.test('each program serves after each step', async (t) => {
   for (const [fact, outcome] of Object.entries(ours)) t.equal(outcome, 'serves', fact)
 })
-
-const lines = differingLines(await observeOn('engine'), ours)
 
 t.test("each difference from Docker's Swarm is documented, and still exists", async (t) => {
   t.same(unexplained(lines, PEER_DIFFERENCES), [])

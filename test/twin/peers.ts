@@ -8,12 +8,12 @@ import type { Facts } from './observe.ts'
 
 const WAIT_MS = 600_000
 const GAVE_UP = 3
-/** A program may give up once or twice because a host is slow, and still come back by its restart policy. */
+/** A program may give up and still come back by its restart policy: after a reboot, Docker's nodes can need a minute to share their names. */
 const ATTEMPTS = 3
 
 const PAGE = 'mkdir -p /w; echo $V >/w/index.html'
 const SERVE = 'exec httpd -f -p 80 -h /w'
-const awaiting = (fact: string): string => `timeout 20 sh -c 'until ${fact}; do sleep 1; done' || exit ${GAVE_UP}`
+const awaiting = (fact: string): string => `timeout 50 sh -c 'until ${fact}; do sleep 1; done' || exit ${GAVE_UP}`
 
 interface PeerService {
   readonly name: string
@@ -50,7 +50,7 @@ const PROGRAMS: Readonly<Record<string, readonly PeerService[]>> = {
       flags: [
         ...['--replicas=2', '--hostname=checked-{{.Task.Slot}}', '--env=SLOT={{.Task.Slot}}'],
         '--health-cmd=[ $V = 0 ] || timeout 2 wget -qO- http://checked-$((3-SLOT))/',
-        ...['--health-interval=2s', '--health-retries=20'],
+        ...['--health-interval=2s', '--health-retries=10'],
       ],
       script: `${PAGE}; ${SERVE}`,
     },
