@@ -85,13 +85,15 @@ export interface OverlayEndpoint {
   readonly serving: boolean
   /** true: the task is starting and not yet `serving`; undefined in records from older managers */
   readonly starting?: boolean
+  /** true: the task is `starting` only because it does not listen yet; on Docker it would be serving */
+  readonly awaitsPorts?: boolean
   /** true: the task is `starting`, and its health check connects to a name of its own service */
   readonly checksOwnName?: boolean
   /** true: the container's node is down, so other nodes close their connections to the container. undefined: the node is up. */
   readonly lost?: boolean
   /**
-   * true: swarmd has stopped on the container's node, which may be shutting down, or that node is silent. New connections then prefer other
-   * containers; see `balancedOver`.
+   * true: swarmd has stopped on the container's node, which may be shutting down, that node is silent, or the container has not opened its
+   * public port. New connections then prefer other containers; see `balancedOver`.
    */
   readonly leaving?: boolean
   /** Why this node suspects that the container is unreachable. Set by each node, never by a manager; see `leastSuspected`. */

@@ -6,7 +6,7 @@ import type { EndpointSpec } from './spec.ts'
 
 /** How long a new task without a health check may take to listen on the same ports as the replicas that serve. */
 export const LISTEN_MAX_MS = 60_000
-/** A task that has lacked its public port for this long says so. Most programs open it sooner. */
+/** An update says that it waits for a task that has lacked its public port for this long. Most programs open it sooner. */
 export const CLOSED_NOTICE_MS = 10_000
 /** How long an update waits for a new task to open a public port, unless the service has a progress deadline. */
 export const CLOSED_MAX_MS = 10 * 60_000
@@ -40,20 +40,28 @@ export function isClosed({ publicPorts, status }: Pick<Task, 'publicPorts' | 'st
   return closedPorts(publicPorts, status).length > 0
 }
 
+/** Whether the task should listen on a public port, and has not shown yet that it does. */
+export function mayBeClosed(task: Pick<Task, 'publicPorts' | 'status'>): boolean {
+  const { state, listeningPorts } = task.status
+  return listeningPorts ? isClosed(task) : task.publicPorts !== undefined && state !== 'running'
+}
+
 /** Formats a list of ports: "port 80", "ports 80, 443". */
 export function portsText(ports: readonly number[]): string {
   return `${ports.length === 1 ? 'port' : 'ports'} ${ports.join(', ')}`
 }
 
-/** Says that a task lacks these ports, and where it listens instead. */
-export function notListeningText(ports: readonly number[], { listeningPorts = [] }: Ports): string {
+function notListeningText(ports: readonly number[], { listeningPorts = [] }: Ports): string {
   const instead = listeningPorts.length > 0 ? `only on ${portsText(listeningPorts)}` : 'or only on its loopback address'
   return `does not listen on ${portsText(ports)}, ${instead}`
 }
 
+/** Says which public ports the task lacks, and where it listens instead: "does not listen on port 80, only on port 81". */
+export function closedText({ publicPorts, status }: Pick<Task, 'publicPorts' | 'status'>): string {
+  return notListeningText(closedPorts(publicPorts, { listeningPorts: [], ...status }), status)
+}
+
 /** The warning about a task that has not opened its expected ports in time; '' for any other task. */
-export function listenWarning({ publicPorts, status }: Pick<Task, 'publicPorts' | 'status'>): string {
-  const { state, missedPorts } = status
-  const ports = (state === 'starting' ? closedPorts(publicPorts, status) : missedPorts) ?? []
-  return ports.length > 0 ? `the task ${notListeningText(ports, status)}` : ''
+export function listenWarning(status: TaskStatus): string {
+  return status.missedPorts ? `the task ${notListeningText(status.missedPorts, status)}` : ''
 }

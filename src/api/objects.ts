@@ -295,8 +295,8 @@ export interface UpdateProgress {
   readonly waitsSince?: string
   /** What the update has been waiting for since `waitsSince`. Older leaders do not set it, and wait only for a node. */
   readonly waitsFor?: 'node' | 'image' | 'new-task' | 'port'
-  /** with `port`: the id of the task that has not opened it */
-  readonly waitsForTask?: string
+  /** with `port`: the key of the slot whose new task has not opened it */
+  readonly waitsForSlot?: string
 }
 
 export interface ContainerStatus {
@@ -337,10 +337,10 @@ export interface TaskStatus {
   readonly isNotReady?: true
   /**
    * The TCP ports on which the program accepts connections from outside its container. They are reported from the state `running` on, or
-   * earlier if the task waits only for a public port, and stay in the status when the task ends. undefined for jobs, and from older workers.
+   * earlier if the task waits only for its ports, and stay in the status when the task ends. undefined for jobs, and from older workers.
    */
   readonly listeningPorts?: readonly number[]
-  /** the awaited or public ports on which a running task was still not listening after LISTEN_MAX_MS */
+  /** the awaited or public ports on which the task was still not listening after LISTEN_MAX_MS */
   readonly missedPorts?: readonly number[]
   /** whether the node has the image of the task's successor; read it with `nextImageOn` */
   readonly nextImage?: NextImageReport
@@ -353,6 +353,8 @@ export interface PublicPorts {
   readonly orExposed?: true
   /** The task starts beside its predecessor, so a program that listens nowhere may be waiting for that one's lock. */
   readonly mayAwaitLock?: true
+  /** Only some replicas of the old version listened, so it suffices that any replica does. */
+  readonly mayStandBy?: true
 }
 
 export interface Attachment {
@@ -374,7 +376,7 @@ export interface Task extends Base {
   readonly spec: TaskSpec
   /** the service's `specVersion` when the task was created, or with `hasKeptVersion` that of the task before it */
   readonly specVersion: number
-  /** The task was created during a paused update, with the spec, labels and ports of the task before it. */
+  /** The task was created during a paused or held update, with the spec, labels and ports of the task before it. */
   readonly hasKeptVersion?: true
   readonly serviceId: string
   /**

@@ -2,19 +2,23 @@
 
 import { Readable } from 'node:stream'
 import t from 'tap'
+import { balancedOver } from '../../src/api/data-plane.ts'
 import { LEVELS } from '../../src/api/feature-levels.ts'
+import { isClosed } from '../../src/api/listening.ts'
 import type { Task } from '../../src/api/objects.ts'
 import { SERVICE } from '../../src/api/settings/services.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
 import { atOnce } from '../../src/lib/async/slices.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import { formatTime, sleep } from '../../src/lib/time/clock.ts'
+import { updateService } from '../../src/manager/control/services/services.ts'
 import { whyTraffic } from '../../src/manager/control/why/why-service.ts'
+import { deriveRecord } from '../../src/manager/dispatcher/data-plane-records.ts'
 import { clusterStatus } from '../../src/manager/problems/find-problems.ts'
 import { AnswerWatch } from '../../src/manager/releases/answer-watch.ts'
 import { answerTallies, errorGate } from '../../src/manager/releases/error-gate.ts'
 import { taskJson } from '../../src/manager/render/render.ts'
-import { isStarting } from '../../src/manager/tasks/slots.ts'
+import { isLive, isStarting } from '../../src/manager/tasks/slots.ts'
 import { aNetwork } from '../support/objects.ts'
 import { problemsOf } from './support/problem-watch.ts'
 import { ReleasedStack, shopService } from './support/released-stack.ts'
@@ -180,6 +184,103 @@ t.test(
     t.same(atOnce(clusterStatus(cluster.store, facts)).Services, { Whole: 0, Total: 1 })
   },
 )
+
+/** Two replicas, and an update that waits for a version that listens on another port. */
+async function heldShop(test: Teardown, Order: 'stop-first' | 'start-first'): Promise<ReleasedStack> {
+  const shop = await startShop(test)
+  for (const number of [1, 2, 3]) await shop.cluster.changeNode(`n${number}`, () => ({ number }))
+  await shop.deploy(web('v1:listens-80', { ...PUBLISHED, UpdateConfig: { Parallelism: 1, Order } }))
+  await shop.cluster.setImage(shop.service('web').id, 'v2:listens-8080')
+  await shop.pass(MINUTE_MS)
+  return shop
+}
+
+/** The images of the tasks to which the published port leads. */
+function reached({ cluster: { store } }: ReleasedStack): readonly string[] {
+  const records = store.list('task').map(({ id }) => deriveRecord(store, { kind: 'end-point', id: `${id}/ingress` }))
+  const endpoints = records.flatMap((record) => (record?.kind === 'end-point' ? record.endpoint : []))
+  return [...new Set(balancedOver(endpoints, false).map(({ taskId }) => imageOf(store.get('task', taskId)!)))]
+}
+
+const listening = (shop: ReleasedStack): readonly Task[] =>
+  running(shop).filter((task) => imageOf(task) === 'v1:listens-80')
+
+t.test(
+  'while an update waits for a port, the old version outlasts a crash, a drain and the end of all tasks',
+  async (t) => {
+    for (const order of ['stop-first', 'start-first'] as const) {
+      const shop = await heldShop(t, order)
+      const { cluster } = shop
+      const { id } = shop.service('web')
+      const { length } = listening(shop)
+      const faults = {
+        crash: () => cluster.kill(listening(shop).at(-1)!),
+        drain: () => cluster.setAvailability(listening(shop).at(-1)!.nodeId, 'drain'),
+        reboot: async () => {
+          const started = cluster.tasks(id).filter(({ status }) => ['starting', 'running'].includes(status.state))
+          const status = { state: 'failed', error: 'task: non-zero exit (255)', cause: { EndedByNode: true } } as const
+          await cluster.write(
+            started.map((task) => ({ kind: 'task-status', taskId: task.id, status: { ...task.status, ...status } })),
+          )
+        },
+      }
+      for (const [name, fault] of Object.entries(faults)) {
+        await fault()
+        await shop.pass(MINUTE_MS)
+        t.equal(listening(shop).length, length, `${order}: ${name}`)
+        t.same(reached(shop), ['v1:listens-80'])
+      }
+      t.equal(
+        cluster.tasks(id).filter((task) => isLive(task) && isClosed(task)).length,
+        1,
+        'the new version is tried again',
+      )
+      await cluster.until(() => shop.service('web').updateStatus?.State === 'paused', 'the failure', 11 * MINUTE_MS)
+      t.equal(listening(shop).length, length)
+    }
+  },
+)
+
+t.test('scaling down pauses an update that waits for a port, and the old task serves on', async (t) => {
+  const shop = await heldShop(t, 'stop-first')
+  const [old] = listening(shop)
+  const { id, meta, spec } = shop.service('web')
+  const scaled = { ...spec, Mode: { Replicated: { Replicas: 1 } } }
+  const request = {
+    service: id,
+    version: meta.version,
+    spec: scaled,
+    rollback: '',
+    registryAuth: '',
+    registryAuthFrom: '',
+  }
+  await shop.request((context) => updateService(context, request))
+  await shop.pass(MINUTE_MS)
+  t.same(
+    running(shop).map((task) => task.id),
+    [old!.id],
+  )
+  t.match(shop.service('web').updateStatus, { State: 'paused', Message: /scaled down/ })
+})
+
+t.test('an update that a change interrupts is not complete before its last task runs', async (t) => {
+  const shop = await startShop(t)
+  const { cluster } = shop
+  await shop.deploy(web('v1', { Mode: { Replicated: { Replicas: 1 } } }))
+  const { id } = shop.service('web')
+  await cluster.setImage(id, 'v2:start-30000')
+  await shop.pass(2_000)
+  await cluster.changeService(id, () => ({ specVersion: 0 }))
+  await cluster.untilUpdate(id, 'completed')
+  t.same(running(shop).map(imageOf), ['v2:start-30000'])
+})
+
+t.test('a port that the spec no longer publishes is not awaited', async (t) => {
+  const shop = await startShop(t)
+  await shop.deploy(web('v1:listens-80', PUBLISHED))
+  await shop.deploy(web('v2:listens-0'))
+  t.same(awaited(shop), [[], []])
+})
 
 t.test('the failure action continue, and a cluster with an older manager, wait for no published port', async (t) => {
   for (const isOld of [false, true]) {

@@ -635,3 +635,16 @@ t.test('a name that means one member resolves to a starting task, unless a servi
     'clients keep a virtual address',
   )
 })
+
+t.test('a task that only waits for its ports is listed for its own service, and for no other client', async (t) => {
+  const late = { taskId: 't2', slot: 2, addresses: ['10.0.1.12'], serving: false, starting: true }
+  const world = new World(service({}), endpoint({}), endpoint({ ...late, awaitsPorts: true }))
+  const seenBy = (serviceId: string) => {
+    world.scope = { ...world.scope, serviceId }
+    return [world.ask('tasks.web'), world.ask('web')].map(String)
+  }
+  t.same(seenBy('s1'), ['10.0.1.11,10.0.1.12', '10.0.1.11,10.0.1.12'])
+  t.same(seenBy('s2'), ['10.0.1.11', '10.0.1.11'])
+  world.set(endpoint(late))
+  t.same(seenBy('s1'), ['10.0.1.11', '10.0.1.11'], 'one whose health check has not passed is not')
+})

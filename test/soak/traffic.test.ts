@@ -131,6 +131,28 @@ t.test('a healthy version that listens only on loopback fails its update, and th
   await web.swarmctl('service', 'rm', 'deaf')
 })
 
+t.test('replicas that listen only when they see each other in tasks.NAME get through an update', async (t) => {
+  const flags = ['-q', '--no-resolve-image', '--init', '--label=io.swarmctl.update.progress-deadline=90s', '-p=8092:80']
+  const meet = 'until [ $(nslookup -type=a tasks.pair. | grep -c "^Address: 10") = 2 ]; do sleep 1; done'
+  const server = ['busybox', 'sh', '-c', `${meet}; echo v$V >/tmp/index.html; exec httpd -f -h /tmp`]
+  const answer = async () => (await lab.client(['curl', '-s', '-m', '2', `http://${one.address}:8092/?[1-6]`])).stdout
+  await web.swarmctl('network', 'create', '-d', 'overlay', 'pair')
+  await web.swarmctl(
+    'service',
+    'create',
+    ...flags,
+    '--network=pair',
+    '--replicas=2',
+    '-e=V=1',
+    '--name=pair',
+    ...server,
+  )
+  await web.waitFor('both answer', async () => (await answer()).match(/v1/g)?.length === 6)
+  await web.swarmctl('service', 'update', '-q', '--no-resolve-image', '--env-add=V=2', 'pair')
+  t.equal((await answer()).match(/v2/g)?.length, 6)
+  await web.swarmctl('service', 'rm', 'pair')
+})
+
 t.test('a task whose readiness check fails leaves its published port, and returns', async (t) => {
   const check = ['--health-cmd=test ! -e /tmp/sick', '--health-interval=1s', '--health-retries=1']
   const flags = ['-q', '--no-resolve-image', '--init', '--label=io.swarmctl.health-check=readiness', '-p=8090:80']

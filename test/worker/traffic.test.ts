@@ -142,12 +142,24 @@ t.test('the wait ends when the leader says that no other replica serves', async 
 
 t.test('a task that lacks its public port says so, and runs only when it listens', async (t) => {
   const { clock, status, stop } = worker(successor(PUBLIC), { listensAfterMs: 300_000 })
-  await clock.advance(9_000)
-  t.match(status(), { state: 'starting', listeningPorts: undefined })
-  await clock.advance(290_000)
-  t.same([status().state, status().listeningPorts], ['starting', []])
+  await clock.advance(1_000)
+  t.same([status().state, status().listeningPorts, status().missedPorts], ['starting', [], undefined])
+  await clock.advance(298_000)
+  t.same([status().state, status().missedPorts], ['starting', [80]])
   await clock.advance(3_500)
   t.match(status(), { state: 'running', listeningPorts: [80], missedPorts: undefined })
+  await stop()
+})
+
+t.test('a starting task tells its ports only when its health check has passed', async (t) => {
+  const { clock, status, stop } = worker(successor(PUBLIC), {
+    ports: [],
+    health: [{ afterMs: 90_000, verdict: 'healthy' }],
+  })
+  await clock.advance(89_000)
+  t.match(status(), { state: 'starting', listeningPorts: undefined, missedPorts: undefined })
+  await clock.advance(4_000)
+  t.same([status().state, status().listeningPorts], ['starting', []])
   await stop()
 })
 
@@ -167,7 +179,6 @@ t.test('how long a task waits for ports that it does not open', (t) => {
     const listeners = { ports: ports.filter((port) => port !== LOOPBACK), isOnLoopback: ports.includes(LOOPBACK) }
     for (let ms = 0; ms < 1e6; ms += 1_000) {
       const wait = listenWait(task, { health: 'none', ...container } as ObservedContainer, listeners, ms)
-      if (wait.kind === 'closed') return 'closed'
       if (wait.kind === 'over') return `${ms / 1e3} s${wait.missed.map((port) => `, missed ${port}`).join('')}`
     }
     return 'waits'
@@ -180,18 +191,17 @@ t.test('how long a task waits for ports that it does not open', (t) => {
   const serviceLabels = { [SERVICE.progressDeadline.label]: '20s' }
   t.equal(outcome(successor({ serviceLabels }), []), '10 s, missed 80', 'half of the progress deadline')
 
-  t.equal(outcome(successor(PUBLIC), []), 'closed')
-  t.equal(outcome(successor(PUBLIC), [LOOPBACK], { health: 'healthy' }), 'closed', 'a check of localhost passes')
-  t.equal(outcome(successor(PUBLIC), [], { health: 'starting' }), 'waits', 'a long start period is no failure')
+  t.equal(outcome(successor(PUBLIC), []), 'waits')
+  t.equal(outcome(successor(PUBLIC), [LOOPBACK], { health: 'healthy' }), 'waits', 'a check of localhost passes')
   t.equal(outcome(successor({ publicPorts: { ports: [80, 443] } }), [443]), '60 s, missed 80', 'one of them suffices')
   const unnamed = successor({ publicPorts: { ports: [80], orExposed: true } })
   t.equal(outcome(unnamed, [8080], { exposedPorts: [8080] }), '60 s, missed 80', 'the route follows the image')
-  t.equal(outcome(successor(PUBLIC), [8080], { exposedPorts: [8080] }), 'closed', 'a named port does not')
+  t.equal(outcome(successor(PUBLIC), [8080], { exposedPorts: [8080] }), 'waits', 'a named port does not')
   const beside = successor({ publicPorts: { ports: [80], mayAwaitLock: true } })
   t.equal(outcome(beside, []), '60 s, missed 80', 'it may wait for the lock of its predecessor')
   t.equal(outcome(beside, [], { health: 'healthy' }), '0 s')
-  t.equal(outcome(beside, [LOOPBACK]), 'closed')
-  t.equal(outcome(beside, [8080]), 'closed')
+  t.equal(outcome(beside, [LOOPBACK]), 'waits')
+  t.equal(outcome(beside, [8080]), 'waits')
   t.end()
 })
 

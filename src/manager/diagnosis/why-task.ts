@@ -1,7 +1,7 @@
 // `swarmctl why` for a task: its state, what it waits for, what happens after its end, and the history of its slot.
 
 import { failureHint } from '../../api/convergence/slot-condition.ts'
-import { isClosed, listenWarning } from '../../api/listening.ts'
+import { closedText, isClosed } from '../../api/listening.ts'
 import type { Service, Task } from '../../api/objects.ts'
 import { compareTaskStates } from '../../api/spec.ts'
 import type { WhyJson, WhyWaitJson } from '../../api/why.ts'
@@ -93,7 +93,7 @@ export function taskObstacles(view: StoreView, task: Task): readonly string[] {
     ]
   const before = compareTaskStates(state, 'running') < 0 && compareTaskStates(state, 'assigned') >= 0
   if (before && task.desiredState === 'ready') return [waitText(view, task)]
-  if (state === 'starting' && isClosed(task)) return [`${listenWarning(task)}, so it gets no traffic`]
+  if (state === 'starting' && isClosed(task)) return [`it ${closedText(task)}, so it gets no traffic`]
   if (state === 'starting' && (task.status.cause || task.spec.ContainerSpec?.Healthcheck?.Test?.length)) {
     return ['it counts as running when its health check succeeds']
   }

@@ -10,6 +10,7 @@ import type {
   PublishedPort,
 } from '../../api/data-plane.ts'
 import { DEFAULT_DATA_PATH_PORT } from '../../api/defaults.ts'
+import { isClosed } from '../../api/listening.ts'
 import { isBypassed } from '../../api/missing-node.ts'
 import { isNodeLocal } from '../../api/node-local-network.ts'
 import { MTU_OPTION } from '../../api/object-checks.ts'
@@ -30,6 +31,11 @@ type RecordView = Pick<StoreView, 'get' | 'cluster'>
 /** Whether the task is not ready yet. Other tasks must still be able to reach it, because it may need them to become ready. */
 function isStarting(task: Task): boolean {
   return (compareTaskStates(task.status.state, 'running') < 0 || task.status.isNotReady === true) && !isToStop(task)
+}
+
+/** A worker reports the ports of a starting task only if nothing else keeps it from running. */
+function awaitsPorts(task: Task): boolean {
+  return task.status.state === 'starting' && task.status.listeningPorts !== undefined && !isToStop(task)
 }
 
 function checksOwnName(task: Task, node: Node, network: Network): boolean {
@@ -128,8 +134,9 @@ function endpointRecord(view: RecordView, taskId: string, networkId: string): Da
     serving: isServing(task) && !lost && !isStoppedAttachment(task),
     ...(isStarting(task) &&
       !lost && { starting: true, ...(checksOwnName(task, node, network) && { checksOwnName: true }) }),
+    ...(awaitsPorts(task) && !lost && { awaitsPorts: true }),
     encrypted: network.spec.Ingress === true && onEncrypted,
-    ...(isBypassed(node) && { leaving: true }),
+    ...((isBypassed(node) || (isServing(task) && isClosed(task))) && { leaving: true }),
     ...(network.spec.Ingress && targetsOf(task)),
     ...(network.spec.Ingress && task.httpRole && { httpRole: task.httpRole }),
   }

@@ -4,7 +4,7 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import { hasFeature } from '../../api/feature-levels.ts'
-import { closedPorts, isClosed, targetPorts } from '../../api/listening.ts'
+import { closedPorts, isClosed, mayBeClosed, targetPorts } from '../../api/listening.ts'
 import type { PublicPorts, Service, Task, TaskOrigin } from '../../api/objects.ts'
 import type { EndpointSpec, Labels } from '../../api/spec.ts'
 import { specsEqual } from '../../api/spec-equality.ts'
@@ -55,8 +55,9 @@ export class AwaitedPorts {
     const predecessor = this.#view.get('task', predecessorId)
     const wouldClose = hasOldOpen && (areAllOpen || open.some(({ id }) => id === predecessorId))
     // A restart must not make a version look good that has never opened its port.
-    const isRepeated = predecessor !== undefined && isClosed(predecessor) && !this.#isOld(predecessor)
-    const publicPorts = wouldClose || isRepeated ? this.#required() : undefined
+    const isRepeated = predecessor !== undefined && mayBeClosed(predecessor) && !this.#isOld(predecessor)
+    const mayStandBy = isRepeated ? predecessor.publicPorts?.mayStandBy === true : !areAllOpen
+    const publicPorts = wouldClose || isRepeated ? this.#required(mayStandBy) : undefined
     return { awaitedPorts: common, ...(publicPorts && { publicPorts }) }
   }
 
@@ -67,18 +68,21 @@ export class AwaitedPorts {
     if (!waits) return undefined
     const { common, open } = this.#survey()
     const awaited = awaitedPorts.filter((port) => common.includes(port))
-    const isStandby = awaited.length === 0 && open.length > 0
+    const mayStandBy = publicPorts?.mayStandBy === true
+    const isStandby = mayStandBy && open.length > 0
     // The user may have corrected the port of a route, which replaces no task.
-    const required = !publicPorts || isStandby ? undefined : this.#isOld(task) ? publicPorts : this.#required()
+    const required =
+      !publicPorts || isStandby ? undefined : this.#isOld(task) ? publicPorts : this.#required(mayStandBy)
     const isSame = awaited.length === awaitedPorts.length && isDeepStrictEqual(required, publicPorts)
     return isSame ? undefined : { awaitedPorts: awaited, ...(required && { publicPorts: required }) }
   }
 
-  #required(): PublicPorts | undefined {
+  #required(mayStandBy: boolean): PublicPorts | undefined {
     const named = this.#namedNow()
     const goesOn = currentUpdateSettings(this.#service).failureAction === 'continue'
     if (named.ports.length === 0 || goesOn || !hasFeature(this.#view.cluster(), 'publicPorts')) return undefined
-    return startsFirst(this.#view, this.#service) ? { ...named, mayAwaitLock: true } : named
+    const mayAwaitLock = startsFirst(this.#view, this.#service)
+    return { ...named, ...(mayAwaitLock && { mayAwaitLock }), ...(mayStandBy && { mayStandBy }) }
   }
 
   #survey(): Survey {
@@ -114,14 +118,14 @@ export class AwaitedPorts {
     return this.#dirty.has(task, this.#view.get('node', task.nodeId))
   }
 
-  /** The ports of the model. If the new spec publishes or routes another port in place of one of them, the new port is expected. */
+  /** The ports of the model. If the new spec no longer publishes or routes one of them, its new ports are expected instead. */
   #followingSpec(model: Task): readonly number[] {
     // A worker of 0.3.0 reports no ports.
     const ports = model.status.listeningPorts ?? targetPorts(model.endpoint?.spec)
     const [before, now] = [this.#versionOf(model).named.ports, this.#namedNow().ports]
     const added = now.filter((port) => !before.includes(port))
     const kept = ports.filter((port) => now.includes(port) || !before.includes(port))
-    return added.length > 0 && kept.length < ports.length ? [...new Set([...kept, ...added])] : ports
+    return kept.length < ports.length ? [...new Set([...kept, ...added])] : ports
   }
 
   #versionOf({ spec, specVersion, endpoint, serviceLabels }: Task) {

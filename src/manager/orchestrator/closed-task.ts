@@ -1,30 +1,44 @@
 // Finds a new task that listens on none of its published or routed ports, although the version before it did. Its update waits for it.
 
 import { oldestFirst } from '../../api/convergence/slot-task.ts'
-import { CLOSED_NOTICE_MS, isClosed } from '../../api/listening.ts'
+import { CLOSED_NOTICE_MS, isClosed, mayBeClosed } from '../../api/listening.ts'
 import type { Task } from '../../api/objects.ts'
 import { parseTime } from '../../lib/time/clock.ts'
 import { endOfWait } from '../loop/waits.ts'
-import { hasEnded, isDown, isLive, isRunning, type StandingSlot } from '../tasks/slots.ts'
+import { isLive, isRunning, newest, type StandingSlot, slotKey } from '../tasks/slots.ts'
 import { progressOf } from '../tasks/update-run.ts'
 import type { ServicePlan } from './service-plan.ts'
 
-/** The oldest such task; undefined if there is none. */
-export function closedTask(plan: ServicePlan, slots: readonly StandingSlot[]): Task | undefined {
-  const holds = (task: Task): boolean => {
-    // Its worker has let it run, because it may be waiting for the end of its predecessor.
-    if (isRunning(task) && task.publicPorts?.mayAwaitLock) return false
-    return isLive(task) && !hasEnded(task) && !plan.isDirty(task) && !isDown(plan.node(task.nodeId))
-  }
-  return slots.flatMap(({ standing }) => standing.filter(isClosed).filter(holds)).sort(oldestFirst)[0]
+export interface ClosedTask {
+  readonly task: Task
+  /** Whether it has taken so long that the update says so. */
+  readonly isLate: boolean
 }
 
 /**
- * Whether the update should say that it waits for the task. A starting task reports its ports only when it is late, but the only replica
- * runs at once. If the time has not come, the plan schedules another pass for it.
+ * The oldest such task. One that is still starting counts only when it is late, because until then the parallelism limits the update. If
+ * that time is ahead, the plan schedules another pass for it.
  */
-export function isWorthNotice(plan: ServicePlan, task: Task): boolean {
-  if (!isRunning(task) || progressOf(plan.service)?.waitsForTask === task.id) return true
+export function closedTask(plan: ServicePlan, slots: readonly StandingSlot[]): ClosedTask | undefined {
+  const isNew = (task: Task): boolean => !plan.isDirty(task)
+  // A worker lets such a task run if it may be waiting for the end of its predecessor.
+  const holds = (task: Task): boolean =>
+    isNew(task) && mayBeClosed(task) && !(isRunning(task) && task.publicPorts?.mayAwaitLock)
+  // The wait for a slot goes on through restarts of its tasks, until a new one there has passed.
+  const key = progressOf(plan.service)?.waitsForSlot
+  const ofSlot = slots.find(({ tasks }) => tasks.some((task) => slotKey(task) === key))?.tasks ?? []
+  const last = newest(ofSlot.filter(isNew))
+  const awaited = last && holds(last) ? last : undefined
+  const closed = slots
+    .flatMap(({ standing }) => standing.filter(isClosed))
+    .filter((task) => isLive(task) && holds(task))
+    .sort(oldestFirst)
+  const late = awaited ?? closed.find((task) => isLate(plan, task))
+  const task = late ?? closed.find(isRunning)
+  return task && { task, isLate: task === late }
+}
+
+function isLate(plan: ServicePlan, task: Task): boolean {
   const atMs = endOfWait(parseTime(task.settledAt ?? task.meta.updatedAt), CLOSED_NOTICE_MS, plan.nowMs)
   if (atMs > plan.nowMs) plan.requeueAt(atMs)
   return atMs <= plan.nowMs

@@ -79,7 +79,10 @@ export function superviseSlot(plan: ServicePlan, slot: Slot): boolean {
  * @returns whether any task is stopped
  */
 function dismissNewVersion(plan: ServicePlan, { live }: Slot): boolean {
-  if (live.length < 2 || !live.some((task) => (serves(task) || hasEnded(task)) && plan.keepsVersion(task))) return false
+  // An update that only waits may go on, and needs its new tasks then.
+  const isAtStake = (task: Task): boolean =>
+    hasEnded(task) || (serves(task) && (isPaused(plan.service.updateStatus?.State) || plan.hasLostNode(task)))
+  if (live.length < 2 || !live.some((task) => isAtStake(task) && plan.keepsVersion(task))) return false
   const unwanted = live.filter((task) => !isRunning(task) && !task.hasKeptVersion && !plan.isDirty(task))
   for (const task of unwanted) plan.add(...dismiss(plan, task))
   return unwanted.length > 0
@@ -209,6 +212,7 @@ function backoffAfter(
  */
 function inherited(plan: ServicePlan, task: Task, changesNode: boolean): { readonly updateId?: string } {
   if (plan.isDirty(task)) {
+    if (plan.keepsVersion(task)) return {}
     const run = runOf(plan.service)
     return run.kind === 'running' && run.id !== undefined ? { updateId: run.id } : {}
   }

@@ -22,7 +22,7 @@ import { shouldRestart } from '../tasks/restart-policy.ts'
 import { isJob } from '../tasks/service-settings.ts'
 import { hasEnded, isDown, isInvalidNode, isLive, isRunning } from '../tasks/slots.ts'
 import { DirtyTasks } from '../tasks/task-dirty.ts'
-import { isPaused, startsFirst } from '../tasks/update-run.ts'
+import { isPaused, startsFirst, waitsForPort } from '../tasks/update-run.ts'
 import { AwaitedPorts, type ExpectedPorts } from './awaited-ports.ts'
 import { asOfTask, isRepeatable } from './kept-version.ts'
 import { type NewTask, newTask } from './new-task.ts'
@@ -175,10 +175,11 @@ export class ServicePlan {
     return isToBeRepeated(this.#view, this.service, task)
   }
 
-  /** Whether the task is outdated, but its successor gets the same version, because the update is paused (kept-version.ts). */
+  /** Whether the task is outdated, but its successor gets the same version, because the new one looks broken (kept-version.ts). */
   keepsVersion(task: Task): boolean {
     const { service } = this
-    if (!isPaused(service.updateStatus?.State) || !hasFeature(this.#cluster, 'safeUpdates')) return false
+    const looksBroken = isPaused(service.updateStatus?.State) || waitsForPort(service)
+    if (!looksBroken || !hasFeature(this.#cluster, 'safeUpdates')) return false
     // A copy that differs only in the placement stays a copy, even if it has landed on a node that meets the new constraints.
     const isOld = task.hasKeptVersion ? this.#dirty.has(task, undefined) : this.isDirty(task)
     return isOld && isRepeatable(this.#view, service, task)

@@ -5,7 +5,7 @@
 import { isEndedByNode } from '../../api/convergence/failure-series.ts'
 import { slotCondition } from '../../api/convergence/slot-condition.ts'
 import { hasExited, isBeforeTurn, serves } from '../../api/convergence/slot-task.ts'
-import { listenWarning } from '../../api/listening.ts'
+import { closedText, isClosed } from '../../api/listening.ts'
 import type { Task, UpdateProgress } from '../../api/objects.ts'
 import { progressDeadlineMs } from '../../api/service-labels.ts'
 import { compareTaskStates } from '../../api/spec.ts'
@@ -39,8 +39,8 @@ export function evaluateUpdate(plan: ServicePlan, tasks: readonly Task[]): 'go' 
   const withinMs = progressDeadlineMs(service.spec.Labels)
   const overdue = tasks.find((task) => isMadeBy(before, task) && isOverdue(plan, task, withinMs))
   if (overdue && withinMs !== undefined) {
-    const warning = listenWarning(overdue)
-    const cause = `as task ${overdue.id} did not run within ${withinMs / 1000}s${warning && `: ${warning}`}`
+    const lack = isClosed(overdue) ? `: it ${closedText(overdue)}` : ''
+    const cause = `as task ${overdue.id} did not run within ${withinMs / 1000}s${lack}`
     actOnFailure(plan, cause, { ...before, failedTaskIds: [...before.failedTaskIds, overdue.id] })
     return 'stop'
   }

@@ -3,7 +3,7 @@
 
 import { FAILURES_IN_A_LOOP } from '../../api/convergence/failure-series.ts'
 import { isBeforeTurn, serves } from '../../api/convergence/slot-task.ts'
-import { closedPorts, notListeningText } from '../../api/listening.ts'
+import { closedText } from '../../api/listening.ts'
 import type { Task, UpdateProgress } from '../../api/objects.ts'
 import { progressDeadlineMs } from '../../api/service-labels.ts'
 import { compareTaskStates } from '../../api/spec.ts'
@@ -21,9 +21,10 @@ import {
   mayRun,
   newest,
   type StandingSlot,
+  slotKey,
 } from '../tasks/slots.ts'
 import { isPaused, progressOf } from '../tasks/update-run.ts'
-import { closedTask, isWorthNotice } from './closed-task.ts'
+import { type ClosedTask, closedTask } from './closed-task.ts'
 import { awaitsTurn, dismiss, handOver, hasNoNode, preparationOf } from './handover.ts'
 import { isMovingIn } from './rebalance-run.ts'
 import type { ServicePlan } from './service-plan.ts'
@@ -32,7 +33,7 @@ import { hasFailed, holdingTask, isOverdue } from './update-failures.ts'
 export interface Obstacle {
   readonly kind: NonNullable<UpdateProgress['waitsFor']>
   readonly text: string
-  readonly taskId?: string
+  readonly slot?: string
 }
 
 /** Retry interval for an update that waits for resources. It polls, because almost any change in the cluster can free some. */
@@ -48,7 +49,7 @@ export class UpdateStep {
   readonly #runId: string
   readonly #progressDeadlineMs: number | undefined
   /** A new task that has not opened a public port, if there is one. */
-  readonly #closed: Task | undefined
+  readonly #closed: ClosedTask | undefined
   /** That task, or a new task that is down. As long as there is one, the update stops no task that serves. */
   readonly #holder: Task | undefined
   readonly #startable: StandingSlot[] = []
@@ -70,7 +71,7 @@ export class UpdateStep {
     this.#runId = progressOf(service)?.id ?? `v${service.specVersion}`
     this.#progressDeadlineMs = progressDeadlineMs(service.spec.Labels)
     this.#closed = closedTask(plan, slots)
-    this.#holder = this.#closed ?? holdingTask(plan, slots)
+    this.#holder = this.#closed?.task ?? holdingTask(plan, slots)
     for (const slot of slots) this.#look(slot)
   }
 
@@ -82,9 +83,9 @@ export class UpdateStep {
   /** Why the update waits; undefined if it does not, or if other slots still make progress. */
   get obstacle(): Obstacle | undefined {
     const closed = this.#closed
-    if (closed && isWorthNotice(this.#plan, closed)) {
-      const lack = notListeningText(closedPorts(closed.publicPorts, closed.status), closed.status)
-      return { kind: 'port', text: `the new task of ${this.#slotName(closed)} ${lack}`, taskId: closed.id }
+    if (closed?.isLate) {
+      const { task } = closed
+      return { kind: 'port', text: `the new task of ${this.#slotName(task)} ${closedText(task)}`, slot: slotKey(task) }
     }
     if (this.#places > 0 || closed) return undefined
     if (this.#holder) return { kind: 'new-task', text: `the new task of ${this.#slotName(this.#holder)} is down` }
@@ -104,7 +105,8 @@ export class UpdateStep {
     this.tidy()
     const { parallelism } = this.#settings
     const isServed = ({ standing }: StandingSlot): boolean => standing.some(serves)
-    const idle = this.#startable.filter((slot) => !isServed(slot))
+    const keepsVersion = (task: Task): boolean => task.hasKeptVersion === true && this.#plan.keepsVersion(task)
+    const idle = this.#startable.filter((slot) => !isServed(slot) && !slot.standing.some(keepsVersion))
     const unplaced = new Set(idle.filter(({ standing }) => standing.some(hasNoNode)))
     for (const slot of idle) if (!unplaced.has(slot)) this.#startInTurn(slot)
     for (const { old, successor } of this.#prepared) {
@@ -114,8 +116,10 @@ export class UpdateStep {
       this.#preparing = Math.max(0, this.#preparing - 1)
       this.#plan.add(...handOver(this.#plan, old, successor))
     }
-    if (!this.#holder && this.#lack?.kind !== 'image')
-      for (const slot of this.#startable.filter(isServed)) this.#startInTurn(slot)
+    // The slot for which the update waits needs a new task again if its old version had to be restarted.
+    const mayGoOn = ({ tasks }: StandingSlot): boolean => !this.#holder || tasks.includes(this.#holder)
+    if (this.#lack?.kind !== 'image')
+      for (const slot of this.#startable.filter(isServed).filter(mayGoOn)) this.#startInTurn(slot)
     for (const slot of unplaced) if (this.#places + this.#preparing < parallelism) this.#startInTurn(slot)
   }
 
@@ -137,13 +141,16 @@ export class UpdateStep {
     const made = newest(slot.tasks.filter((task) => task.origin?.updateId === this.#runId))
     const settled = made ? this.#follow(slot, made) : []
     // A slot also counts against the parallelism if a drain or an earlier update has stopped its old task and the successor is still
-    // starting, because the slot is down meanwhile.
+    // starting, because the slot is down meanwhile. The update is not complete until then.
     const isTakingOver = (task: Task): boolean =>
       (task.turnAt !== undefined || task.origin?.kind === 'update') &&
       !isBeforeTurn(task) &&
       isStarting(task) &&
       !hasNoNode(task)
-    if (clean.some((task) => task !== made && isTakingOver(task))) this.#places++
+    if (clean.some((task) => task !== made && isTakingOver(task))) {
+      this.#places++
+      if (this.#settings.failureAction !== 'continue') this.#unsettled++
+    }
     // A pass writes each task only once, so a task whose `settledAt` is written now can be stopped only in the next pass.
     const unrecorded = settled.length > 0 ? made : undefined
     this.#changes.push([...settled, ...this.#replaced(slot, dirty, clean, unrecorded)])

@@ -51,7 +51,7 @@ export function stepUpdate(plan: ServicePlan, slots: readonly StandingSlot[], wa
 function showWait(plan: ServicePlan, progress: UpdateProgress, obstacle: Obstacle | undefined): void {
   const { service, nowMs } = plan
   const what = isRollingBack(service) ? 'rollback' : 'update'
-  const { waitsSince, waitsFor, waitsForTask, ...going } = progress
+  const { waitsSince, waitsFor, waitsForSlot, ...going } = progress
   const show = (Message: string, updateProgress: UpdateProgress): void =>
     plan.updateService({ updateStatus: { ...service.updateStatus, Message }, updateProgress })
   if (obstacle === undefined) {
@@ -62,14 +62,14 @@ function showWait(plan: ServicePlan, progress: UpdateProgress, obstacle: Obstacl
   const lacksNode = obstacle.kind === 'node'
   // The status message says "waits" only if no node fits, and "holds" otherwise, because older clients give up when they read "waits".
   const message = lacksNode ? updateWaitText(what, obstacle.text) : `${what} holds: ${obstacle.text}`
-  // Each task gets the whole time to open its port.
-  const isSameWait = waitsFor === undefined || (waitsFor === obstacle.kind && waitsForTask === obstacle.taskId)
+  // Each slot gets the whole time to open its port.
+  const isSameWait = waitsFor === undefined || (waitsFor === obstacle.kind && waitsForSlot === obstacle.slot)
   const since = isSameWait ? waitsSince : undefined
   if (since !== undefined && withinMs !== undefined && endOfWatch(parseTime(since), withinMs, plan) <= nowMs) {
     actOnFailure(plan, `after ${withinMs / 1000}s ${lacksNode ? 'with' : 'as'} ${obstacle.text}`, going)
   } else if (since === undefined || service.updateStatus?.Message !== message) {
     const wait = { waitsSince: since ?? formatTime(nowMs), waitsFor: obstacle.kind }
-    show(message, { ...going, ...wait, ...(obstacle.taskId && { waitsForTask: obstacle.taskId }), lastSlotDoneAt: '' })
+    show(message, { ...going, ...wait, ...(obstacle.slot && { waitsForSlot: obstacle.slot }), lastSlotDoneAt: '' })
   } else if (withinMs !== undefined) plan.requeueAt(endOfWatch(parseTime(since), withinMs, plan))
 }
 

@@ -123,7 +123,7 @@ function notListening({ service, closedPort }: ReplicaCount): Finding | undefine
     Kind: 'service-stuck',
     Severity: isEverywhere ? 'critical' : 'warning',
     Summary: `${Name} has ${isEverywhere ? 'no task that listens' : 'a task that does not listen'} on its published port`,
-    Cause: listenWarning(task),
+    Cause: listenWarning(task.status),
     Advice: `Correct the program or the port${rollback ? ', or roll the service back' : ''}.`,
     Command: (isEverywhere && rollback) || command('why', '--type', 'service', Name),
     Since: task.meta.updatedAt,

@@ -56,7 +56,7 @@ export function gatedStep(step: ReleaseStep, observation: GateObservation): Rele
   if (tally?.isCurrent === false && !hasFailed) return { ...bare, state: 'applied' }
   const silent = view.tasksOfService(service.id).find((task) => isRunning(task) && task.status.missedPorts)
   const warnings = [
-    ...(silent ? [listenWarning(silent)] : []),
+    ...(silent ? [listenWarning(silent.status)] : []),
     ...(errors?.kind === 'not-judged' ? [errors.reason] : []),
     ...(allowed !== undefined && !tally ? ['5xx answers not judged: the release had failed before'] : []),
   ]

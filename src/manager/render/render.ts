@@ -117,7 +117,7 @@ function withError(task: Task): { readonly Err?: string } {
   const waits = task.status.error === '' && task.desiredState === 'ready'
   const error = waits
     ? backoffText(undefined, task)
-    : task.status.error || listenWarning(task) || (task.volumeNotice ?? '')
+    : task.status.error || listenWarning(task.status) || (task.volumeNotice ?? '')
   return error === '' ? {} : { Err: error }
 }
 
@@ -139,7 +139,7 @@ export function taskJson(stored: Task): TaskJson {
       ...(status.cause && { Cause: status.cause }),
       ...(status.state === 'pending' && status.wait && { Wait: status.wait }),
       ...(status.state === 'running' && status.isNotReady && { NotReady: true as const }),
-      ...(status.missedPorts && { Warning: listenWarning(stored) }),
+      ...(status.missedPorts && { Warning: listenWarning(status) }),
       ...(status.container && {
         ContainerStatus: {
           ContainerID: status.container.ContainerID ?? '',

@@ -10,6 +10,8 @@ import { parseTime } from '../../lib/time/clock.ts'
 import { isSameVersion } from '../rbac/update-of.ts'
 import type { StoreView } from '../store/types.ts'
 import { RECOVERED_AFTER_MS } from '../tasks/restart-backoff.ts'
+import { replicas } from '../tasks/service-settings.ts'
+import { waitsForPort } from '../tasks/update-run.ts'
 import { isUpToDate } from './up-to-date.ts'
 
 /**
@@ -18,9 +20,15 @@ import { isUpToDate } from './up-to-date.ts'
  */
 export function keepingOpenUpdate(view: StoreView, current: Service, next: Service, wallMs: number): Service {
   const kept = isReadByRelease(view, current, next) ? next : keepingWayBack(view, current, next, wallMs)
+  if (!isScale(current, next) || !hasOldServing(view, current) || !hasFeature(view.cluster(), 'safeUpdates'))
+    return kept
   const { updateStatus } = current
-  const staysPaused = updateStatus?.State === 'paused' && isScale(current, next) && hasOldServing(view, current)
-  return staysPaused && hasFeature(view.cluster(), 'safeUpdates') ? { ...kept, updateStatus } : kept
+  if (updateStatus?.State === 'paused') return { ...kept, updateStatus }
+  // Scaling down removes the task for which the update waits, so the update would go on to one that serves.
+  if (updateStatus?.State !== 'updating' || !waitsForPort(current) || replicas(next.spec) > replicas(current.spec))
+    return kept
+  const Message = 'update paused as the service was scaled down while a new task did not listen on its port'
+  return { ...kept, updateStatus: { ...updateStatus, State: 'paused', Message } }
 }
 
 /** Returns `next` with the previous spec of `current` and its login, if the update from that spec to the current one has not succeeded. */
@@ -72,7 +80,7 @@ function isReadByRelease(view: StoreView, current: Service, next: Service): bool
 
 /** Whether only the number of replicas changes. Scaling to 0 does not count, because it leaves no working task to protect. */
 function isScale({ spec: before }: Service, { spec }: Service): boolean {
-  const replicas = spec.Mode?.Replicated?.Replicas ?? 0
-  const hasChanged = replicas > 0 && replicas !== before.Mode?.Replicated?.Replicas
+  const count = spec.Mode?.Replicated?.Replicas ?? 0
+  const hasChanged = count > 0 && count !== before.Mode?.Replicated?.Replicas
   return hasChanged && specsEqual({ ...before, Mode: {} }, { ...spec, Mode: {} })
 }

@@ -18,6 +18,11 @@ export function isPaused(state: UpdateState | undefined): boolean {
   return state === 'paused' || state === 'rollback_paused'
 }
 
+/** Whether the update waits for a new task to open a published or routed port. */
+export function waitsForPort(service: Service): boolean {
+  return isUnderWay(service.updateStatus?.State) && progressOf(service)?.waitsFor === 'port'
+}
+
 /** Returns the progress of the current update or rollback; undefined before the updater's first pass. */
 export function progressOf(service: Service): UpdateProgress | undefined {
   const progress = service.updateProgress

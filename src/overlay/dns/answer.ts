@@ -27,6 +27,8 @@ export interface NameScope {
   readonly links: readonly Link[]
   /** Name of the container's stack; empty if the container is not a task of a stack. */
   readonly stack: string
+  /** Id of the container's service; undefined if it is no task. */
+  readonly serviceId?: string | undefined
   /** Id of the container's task while it is not ready; otherwise undefined. */
   readonly startingTaskId?: string | undefined
 }
@@ -76,7 +78,7 @@ function find(names: Names, scope: NameScope, name: string): Found {
 
 function findOn({ cluster, engine }: Names, scope: Omit<NameScope, 'links'>, name: string): Found {
   const itself = scope.startingTaskId && cluster.findItself(scope.startingTaskId, scope.networkIds, name, scope.stack)
-  const found = itself || cluster.find(scope.networkIds, name, scope.stack)
+  const found = itself || cluster.find(scope.networkIds, name, scope.stack, scope.serviceId)
   if (found.kind === 'addresses' && found.addresses.length > 0) return found
   const local = engine.find(scope.engineNetworkIds, name)
   return local ? { kind: 'addresses', addresses: named(local, 0) } : found

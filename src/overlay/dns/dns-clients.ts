@@ -15,7 +15,7 @@ import type { Link, NameScope, OwnAnswer } from './answer.ts'
 /** What the name server knows of the engine's containers. */
 export type EngineView = Pick<EngineContainers, 'names' | 'settling'>
 
-/** A container as the name server sees it. Containers with the same networks and name servers share one object. */
+/** A container as the name server sees it. Containers with the same service, networks and name servers share one object. */
 export interface DnsClient extends NameScope {
   /** True for a task that is only on cluster networks: the cluster's records describe it, and the engine is not asked. */
   readonly isKnownByRecords: boolean
@@ -88,7 +88,7 @@ export class DnsClients {
   }
 }
 
-type LocalTask = Pick<NameScope, 'stack' | 'startingTaskId'>
+type LocalTask = Pick<NameScope, 'stack' | 'serviceId' | 'startingTaskId'>
 
 /** The tasks on this node, by their addresses. */
 function localTasks({ self, endpoints, services }: DesiredState): ReadonlyMap<string, LocalTask> {
@@ -97,7 +97,7 @@ function localTasks({ self, endpoints, services }: DesiredState): ReadonlyMap<st
     if (nodeNumber !== self?.number || serviceId === '') continue
     const stack = services.get(`${serviceId}/${networkId}`)?.stack ?? ''
     for (const address of addresses)
-      tasks.set(plainAddress(address), { stack, startingTaskId: starting ? taskId : undefined })
+      tasks.set(plainAddress(address), { stack, serviceId, startingTaskId: starting ? taskId : undefined })
   }
   return tasks
 }

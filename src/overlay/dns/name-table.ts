@@ -108,21 +108,24 @@ export class NameTable {
    * @param networkIds networks of the client; if several of them have the name, the first one is used
    * @param name in the notation of Query.name
    * @param stack the client's stack; the short names of its services take precedence over equal names outside the stack
+   * @param serviceId the client's service
    */
-  find(networkIds: readonly string[], name: string, stack = ''): Found {
+  find(networkIds: readonly string[], name: string, stack = '', serviceId = ''): Found {
     if (name.endsWith(BACKEND_SUFFIX)) return this.#backends(name.slice(0, -BACKEND_SUFFIX.length))
     const zones = networkIds.flatMap((id) => this.#zones.get(id) ?? [])
-    const own = zones.map((zone) => findAmong((short) => ofStack(zone, short, stack), name)).reduce(better, UNKNOWN)
+    const own = zones
+      .map((zone) => findAmong((short) => ofStack(zone, short, stack), name, serviceId))
+      .reduce(better, UNKNOWN)
     if (own.kind !== 'unknown') return own
     let best: Found = UNKNOWN
     for (const zone of zones) {
-      best = better(best, findIn(zone, name))
+      best = better(best, findIn(zone, name, serviceId))
       if (best.kind === 'addresses' && best.addresses.length > 0) return best
     }
     if (best.kind !== 'unknown') return best
     for (const zone of zones) {
       if (zone.suffix !== '' && name.endsWith(zone.suffix)) {
-        best = better(best, findIn(zone, name.slice(0, -zone.suffix.length)))
+        best = better(best, findIn(zone, name.slice(0, -zone.suffix.length), serviceId))
       }
     }
     return best
@@ -278,8 +281,8 @@ export class NameTable {
   }
 }
 
-function findIn(zone: Zone, name: string): Found {
-  const found = findAmong((each) => zone.services.get(each), name)
+function findIn(zone: Zone, name: string, askerId: string): Found {
+  const found = findAmong((each) => zone.services.get(each), name, askerId)
   const hosts = found.kind === 'addresses' && found.addresses.length > 0 ? undefined : zone.hosts.get(name)
   return hosts ? member([...hosts]) : found
 }
@@ -292,13 +295,26 @@ function ofStack(zone: Zone, short: string, stack: string): Iterable<ServiceNode
   return own.length > 0 ? own : undefined
 }
 
-/** Resolves the names `SERVICE`, `tasks.SERVICE`, `all.tasks.SERVICE` and `SLOT.SERVICE`. */
-function findAmong(servicesOf: (name: string) => Iterable<ServiceNode> | undefined, name: string): Found {
+/**
+ * Resolves the names `SERVICE`, `tasks.SERVICE`, `all.tasks.SERVICE` and `SLOT.SERVICE`.
+ * @param askerId the client's service
+ */
+function findAmong(
+  servicesOf: (name: string) => Iterable<ServiceNode> | undefined,
+  name: string,
+  askerId: string,
+): Found {
+  // Replicas see each other before they listen, as on Docker, because they may listen only when they have met.
+  const peers = (nodes: readonly EndpointNode[]): readonly NamedAddress[] =>
+    nodes.flatMap(({ record, addresses }) => (record.awaitsPorts && record.serviceId === askerId ? addresses : []))
   const services = [...(servicesOf(name) ?? [])]
   if (services.length > 0) {
     // Several services can share an alias. Services without a virtual address contribute the addresses of their tasks.
     const direct = services.filter(({ virtual }) => virtual.length === 0)
-    const others = serving(direct.flatMap(balanced)).addresses
+    const others = [
+      ...serving(direct.flatMap(balanced)).addresses,
+      ...peers(direct.flatMap(({ tasks }) => [...tasks.values()])),
+    ]
     return { kind: 'addresses', addresses: [...services.flatMap(({ virtual }) => virtual), ...others] }
   }
   const tasksAfter = (prefix: string) => {
@@ -306,7 +322,7 @@ function findAmong(servicesOf: (name: string) => Iterable<ServiceNode> | undefin
     return found && [...found].flatMap(({ tasks }) => [...tasks.values()])
   }
   const tasks = tasksAfter(TASKS)
-  if (tasks) return serving(tasks)
+  if (tasks) return { kind: 'addresses', addresses: [...serving(tasks).addresses, ...peers(tasks)] }
   const all = tasksAfter(ALL_TASKS)?.filter(({ record }) => record.serving || record.starting)
   if (all) return { kind: 'addresses', addresses: all.flatMap(({ addresses }) => addresses) }
   const slot = SLOT.exec(name)?.[1]

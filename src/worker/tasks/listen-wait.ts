@@ -8,8 +8,6 @@ import type { Listeners, ObservedContainer } from '../executor.ts'
 
 export type ListenWait =
   | { readonly kind: 'waits' }
-  /** The task lacks only a public port, and waits for it without a limit. The leader ends its update. */
-  | { readonly kind: 'closed' }
   /** The wait is over. `missed` are the awaited ports on which the program does not listen; the user is warned about them. */
   | { readonly kind: 'over'; readonly missed: readonly number[] }
 
@@ -23,8 +21,9 @@ export function listenWait(task: Task, container: ObservedContainer, listeners: 
   const { health, exposedPorts = [] } = container
   if (awaited.length === 0) return OVER
   if (closedPorts(publicPorts, { listeningPorts: ports, exposedPorts }).length > 0) {
-    if (health !== 'none' && health !== 'healthy') return WAITS
-    if (!publicPorts?.mayAwaitLock || ports.length > 0 || isOnLoopback) return { kind: 'closed' }
+    // This wait has no limit, because the leader ends the update.
+    const mayAwaitLock = publicPorts?.mayAwaitLock && ports.length === 0 && !isOnLoopback
+    if (!mayAwaitLock || !passesCheck(container)) return WAITS
   }
   if (health !== 'none') return OVER
 
@@ -35,4 +34,8 @@ export function listenWait(task: Task, container: ObservedContainer, listeners: 
   const maxMs = Math.min(LISTEN_MAX_MS, (progressDeadlineMs(task.serviceLabels) ?? Infinity) / 2)
   if (missing.length > 0 && ageMs < maxMs) return WAITS
   return { kind: 'over', missed: missing.filter((port) => !isRandom(port)) }
+}
+
+export function passesCheck({ health }: ObservedContainer): boolean {
+  return health === 'none' || health === 'healthy'
 }

@@ -2,11 +2,11 @@
 // its ports, then less often as the task ages. Reading the ports is costly, so it is skipped if nothing seems changed.
 
 import { LIMITS } from '../../api/limits.ts'
-import { CLOSED_NOTICE_MS, closedPorts, LISTEN_MAX_MS, mayBeRandom } from '../../api/listening.ts'
+import { closedPorts, LISTEN_MAX_MS, mayBeRandom } from '../../api/listening.ts'
 import type { Task, TaskStatus } from '../../api/objects.ts'
 import type { Clock, Timer } from '../../lib/time/clock.ts'
 import type { Executor, Listeners, ObservedContainer } from '../executor.ts'
-import { type ListenWait, listenWait } from './listen-wait.ts'
+import { type ListenWait, listenWait, passesCheck } from './listen-wait.ts'
 
 export interface PortWatchOptions {
   readonly task: Task
@@ -29,6 +29,8 @@ const PACE = {
  * replace one listener by another.
  */
 const SETUP_MS = 60_000
+/** A program that listens within this time causes no report before the one that it runs. */
+const QUICK_START_MS = 300
 const NOWHERE: Listeners = { ports: [], isOnLoopback: false }
 
 export class PortWatch {
@@ -38,9 +40,7 @@ export class PortWatch {
   #sinceMs: number
   #ports: readonly number[] | undefined
   #wait: ListenWait
-  /** since when the task has lacked nothing but a public port */
-  #closedSinceMs: number | undefined
-  #isOverdue = false
+  #waitsOnlyForPorts = false
   #missed: readonly number[]
   #lastLook: { readonly atMs: number; readonly sockets: number | undefined } | undefined
   #timer: Timer | undefined
@@ -64,9 +64,9 @@ export class PortWatch {
     return this.#wait.kind !== 'over'
   }
 
-  /** Whether the task has waited so long for a public port that the leader should know its ports. */
-  get isOverdue(): boolean {
-    return this.#isOverdue
+  /** Whether nothing else has kept the task from running. Its ports are then reported early, so that its peers can find it. */
+  get waitsOnlyForPorts(): boolean {
+    return this.#waitsOnlyForPorts
   }
 
   /** Call this when the task or its container may have changed: the leader revises the expected ports, and the health changes. */
@@ -143,17 +143,17 @@ export class PortWatch {
     const { clock, onChange } = this.#options
     const nowMs = clock.nowMs()
     const ageMs = nowMs - this.#sinceMs
-    const news = (): string => JSON.stringify([this.facts, this.isWaiting, this.#isOverdue])
+    const news = (): string => JSON.stringify([this.facts, this.isWaiting, this.#waitsOnlyForPorts])
     const before = news()
     const lacked = this.#lacked
     const ports = listeners?.ports.slice(0, LIMITS.listeningPorts)
     if (ports && isNews(ports, this.#ports, lacked)) this.#ports = ports
     if (this.isWaiting) {
       this.#wait = listenWait(this.#task, this.#container, listeners ?? NOWHERE, ageMs)
-      this.#closedSinceMs = this.#wait.kind === 'closed' ? (this.#closedSinceMs ?? nowMs) : undefined
-      this.#isOverdue ||= nowMs - (this.#closedSinceMs ?? nowMs) >= CLOSED_NOTICE_MS
+      this.#waitsOnlyForPorts ||= ageMs >= QUICK_START_MS && passesCheck(this.#container)
       if (this.#wait.kind === 'over') this.#missed = this.#wait.missed
-    } else if (ageMs >= LISTEN_MAX_MS && this.#missed.length === 0) this.#missed = this.#lacked
+    }
+    if (ageMs >= LISTEN_MAX_MS && this.#missed.length === 0 && passesCheck(this.#container)) this.#missed = this.#lacked
     const expected = [...(this.#task.awaitedPorts ?? []), ...this.#lacked]
     this.#missed = this.#missed.filter((port) => expected.includes(port) && !this.#ports?.includes(port))
     this.#lookLater()

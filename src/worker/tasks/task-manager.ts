@@ -613,14 +613,14 @@ export class TaskManager implements ContainerWatcher {
   #facts(entry: Entry, { state, error }: Pick<TaskStatus, 'state' | 'error'>): Facts {
     const isNotReady = state === 'running' && failsReadiness(entry)
     const cause = statusCause(state, { ...this.#causeView(entry), isFenced: error === ALONE, isNotReady })
-    const tellsPorts = state === 'running' || (state === 'starting' && entry.ports?.isOverdue)
+    const tellsPorts = state === 'running' || (state === 'starting' && entry.ports?.waitsOnlyForPorts)
     const watch = tellsPorts && this.#leaderKeepsPorts ? entry.ports : undefined
     const { listeningPorts, missedPorts } = watch?.facts ?? entry.status
     return {
       ...(cause && { cause }),
       ...(isNotReady && { isNotReady }),
       ...(listeningPorts && { listeningPorts }),
-      ...(missedPorts && state === 'running' && { missedPorts }),
+      ...(missedPorts && !isTerminal(state) && { missedPorts }),
     }
   }
 
@@ -628,7 +628,12 @@ export class TaskManager implements ContainerWatcher {
   #reportNews(entry: Entry): void {
     const { task, status, container } = entry
     if (!task || !entry.assigned || this.#isHeld || typeof container !== 'object') return
-    if (status.state !== 'running' && !container.failedCheck && !container.outOfMemory && !entry.ports?.isOverdue)
+    if (
+      status.state !== 'running' &&
+      !container.failedCheck &&
+      !container.outOfMemory &&
+      !entry.ports?.waitsOnlyForPorts
+    )
       return
     const { cause: _cause, isNotReady: _ready, listeningPorts: _ports, missedPorts: _missed, ...rest } = status
     const next = { ...rest, ...this.#facts(entry, status) }

@@ -3,7 +3,7 @@
 
 import { setMaxListeners } from 'node:events'
 import type { BackupState } from '../../../src/api/backup-archive.ts'
-import { CLOSED_NOTICE_MS, closedPorts } from '../../../src/api/listening.ts'
+import { closedPorts } from '../../../src/api/listening.ts'
 import type { Cluster, Node, Service, Task, TaskStatus } from '../../../src/api/objects.ts'
 import type { TaskCause } from '../../../src/api/observe/task-cause.ts'
 import { compareTaskStates, isTerminal, type ServiceSpec, type TaskState } from '../../../src/api/spec.ts'
@@ -318,7 +318,7 @@ export class SmallCluster {
     if (compareTaskStates(task.status.state, 'assigned') < 0) return
     if (this.#stalled.has(task.nodeId)) return
     if (lacksPublicPort(task)) {
-      if (!task.status.listeningPorts) this.clock.setTimer(CLOSED_NOTICE_MS, () => this.#tellPorts(task.id))
+      if (!task.status.listeningPorts) this.clock.setTimer(300, () => this.#tellPorts(task.id))
       return
     }
     const isRejected = this.rejecting.has(task.nodeId) && task.status.state === 'preparing'
@@ -375,7 +375,7 @@ function lacksPublicPort(task: Task): boolean {
   const { listens } = behaviourOf(imageOf(task))
   if (listens === undefined || task.status.state !== 'starting' || task.desiredState !== 'running') return false
   const listeners = { ports: listens > 0 ? [listens] : [], isOnLoopback: false }
-  return listenWait(task, { health: 'none' } as ObservedContainer, listeners, 0).kind === 'closed'
+  return listenWait(task, { health: 'none' } as ObservedContainer, listeners, Infinity).kind === 'waits'
 }
 
 interface Step {

@@ -2,7 +2,7 @@
 // events.
 
 import { failureHint, taskWait } from '../../../api/convergence/slot-condition.ts'
-import { listenWarning, portsText } from '../../../api/listening.ts'
+import { closedText, isClosed, listenWarning, portsText } from '../../../api/listening.ts'
 import type { Service, Task } from '../../../api/objects.ts'
 import { causeLine } from '../../../api/observe/task-cause.ts'
 import type { WhyJson, WhyWaitJson } from '../../../api/why.ts'
@@ -207,7 +207,7 @@ export function whyTraffic(view: StoreView, tasks: readonly Task[]): readonly st
 function trafficText(task: Task): string {
   const { status, awaitedPorts = [] } = task
   const { state, isNotReady, cause } = status
-  const warning = listenWarning(task)
+  const warning = isClosed(task) ? `the task ${closedText(task)}` : listenWarning(status)
   if (isNotReady)
     return `not ready, and gets no traffic: ${causeLine(cause, 'with-output') || 'its health check fails'}`
   if (warning !== '')
