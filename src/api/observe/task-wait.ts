@@ -12,7 +12,7 @@ export type TaskWait =
 
 export interface AwaitedService {
   readonly Name: string
-  readonly Until: DependencyCondition | 'created'
+  readonly Until: DependencyCondition | 'created' | 'stopped'
 }
 
 export const UNTIL_WORDS: Readonly<Record<AwaitedService['Until'], string>> = {
@@ -20,6 +20,7 @@ export const UNTIL_WORDS: Readonly<Record<AwaitedService['Until'], string>> = {
   started: 'to start',
   healthy: 'to be healthy',
   completed: 'to complete',
+  stopped: 'to stop',
 }
 
 /** The text for a task that waits for services: "waiting for service a to start, service b to be healthy". */

@@ -13,6 +13,7 @@ import { waitsFor } from '../placement/dependencies.ts'
 import { passes, refusalOf } from '../placement/filters.ts'
 import { keepsRoom, mayKeepRoom } from '../placement/kept-room.ts'
 import { hostPortsOf, NodeInfo, type Room } from '../placement/node-info.ts'
+import { removedWriterWait } from '../placement/removed-writers.ts'
 import { slotKey, slotRoom, startsAfterOthers } from '../placement/slot-room.ts'
 import { isScoped, storedObject, wholeView } from '../rbac/scoped-view.ts'
 import type { StoreView } from '../store/types.ts'
@@ -37,6 +38,7 @@ export function placementOf(view: StoreView, waiting: readonly Task[], map: Clus
   // While the service waits for the services that it depends on, its tasks need no node yet, so there is no placement to explain.
   const whole = wholeView(view)
   if (!task || waitsFor(whole, whole.get('service', task.serviceId))) return undefined
+  if (removedWriterWait(whole, [storedObject(view, task)])) return undefined
   const filters = filtersWithVolumes(whole, storedObject(view, task))
   const nodes = task.nodeId ? waiting.flatMap(({ nodeId }) => map.get(nodeId) ?? []) : [...map.nodes()]
   const counts = new Map<string, number>()

@@ -77,14 +77,10 @@ function nodesOfPredecessors(view: StoreView, task: Task): readonly string[] {
   const isOfRemoved = ({ slots, spec }: Volume): boolean =>
     slots.some(({ service, slot }) => slot === task.slot && !view.byName('service', service)) &&
     writesTo(task, spec.Name)
-  // A network file system has no record. On the old task's node, the worker starts the new one only after its end.
-  const isStopping = (other: Task): boolean =>
-    other.slot === task.slot &&
-    !view.get('service', other.serviceId) &&
-    mayRun(other) &&
-    writtenPaths(other).some((path) => writesTo(task, path))
-  const stopping = task.slot === 1 ? view.list('task').filter(isStopping) : []
-  return [...view.list('volume').filter(isOfRemoved), ...stopping].map(({ nodeId }) => nodeId)
+  return view
+    .list('volume')
+    .filter(isOfRemoved)
+    .map(({ nodeId }) => nodeId)
 }
 
 function homeFor(view: StoreView, given: Task): Home | undefined {

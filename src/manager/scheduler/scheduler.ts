@@ -40,6 +40,7 @@ import type { NodeInfo } from '../placement/node-info.ts'
 import type { Shortlist } from '../placement/node-ranking.ts'
 import { placeTasks, replacedTasks, spreadLabels, spreadOver } from '../placement/placement.ts'
 import { nodesToRetry, rejectionsOf } from '../placement/rejections.ts'
+import { removedWriterWait } from '../placement/removed-writers.ts'
 import { sharedBindPreferences, sharedPaths } from '../placement/shared-binds.ts'
 import { startsAfterOthers, tasksInSlotOf } from '../placement/slot-room.ts'
 import { type Change, type StoreEvent, type StoreView, type Transaction, updateTo } from '../store/types.ts'
@@ -134,7 +135,10 @@ export class Scheduler implements Controller {
     const service = view.get('service', serviceId)
     // The tasks of a removed service get no node, because they are about to be removed too.
     const waiting = service ? view.tasksOfService(serviceId).filter(isWaiting) : []
-    const dependency = waiting.length > 0 ? waitsFor(view, service) : undefined
+    const writer = removedWriterWait(view, waiting)
+    // That wait also ends when the writer's node goes down, or its task is deleted.
+    if (writer) for (const ids of [this.#unplaced, this.#needRoom]) ids.add(serviceId)
+    const dependency = writer ?? (waiting.length > 0 ? waitsFor(view, service) : undefined)
     const awaited = dependency?.services ?? waiting.flatMap((task) => networkOwnerName(task.serviceLabels) ?? [])
     if (awaited.length > 0) this.#dependent.set(serviceId, awaited)
     for (const name of awaited) this.#awaited.add(name, serviceId)
@@ -190,7 +194,8 @@ export class Scheduler implements Controller {
       bindSources(task).length === 0
     if (!this.#hasReadStore || tasks.length === 0 || tasks.length < changes.length || !tasks.every(isPlain))
       return transactions
-    if (view.tasksOfService(service.id).some(isWaiting) || waitsFor(view, service)) return transactions
+    if (view.tasksOfService(service.id).some(isWaiting) || waitsFor(view, service) || removedWriterWait(view, tasks))
+      return transactions
     const pass = new Pass(this.#map, this.#volumes, view, context, () => false)
     pass.place(tasks.slice(0, MAX_TASKS_PER_PASS))
     this.#creating.set(service.id, pass.proposed)

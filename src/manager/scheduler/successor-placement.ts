@@ -38,6 +38,7 @@ function fitsIfPredecessorsStop(view: StoreView, successor: Task, volumes: Volum
     task.desiredState === 'ready' &&
     task.status.state === 'pending' &&
     task.status.error !== '' &&
+    task.status.wait?.For !== 'services' &&
     predecessorsOf(view, task).length > 0
   if (!isStuck(successor)) return false
   let stuck: readonly Task[] = view.list('service').flatMap(({ id }) => view.tasksOfService(id).filter(isStuck))

@@ -67,7 +67,9 @@ export function isToBeRepeated(view: StoreView, service: Service, task: Task): b
  */
 export function awaitsFirstRun(view: StoreView, { id, spec }: Service): boolean {
   const waitsForIt = ({ status: { state, wait } }: Task): boolean =>
-    state === 'pending' && wait?.For === 'services' && wait.Services.some(({ Name }) => Name === spec.Name)
+    state === 'pending' &&
+    wait?.For === 'services' &&
+    wait.Services.some(({ Name, Until }) => Name === spec.Name && Until !== 'stopped')
   if (view.tasksOfService(id).some(({ status }) => status.state === 'complete')) return false
   return view.list('service').some((other) => view.tasksOfService(other.id).some(waitsForIt))
 }
