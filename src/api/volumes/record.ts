@@ -51,6 +51,8 @@ export interface VolumeRecord {
   readonly usedAt: string
   /** the volume's size; -1 if unknown */
   readonly sizeBytes: number
+  /** Set if the volume was empty at its last survey, but had a writer, so that it may have data by now. */
+  readonly mayBeFilled?: boolean | undefined
   readonly copies: readonly VolumeCopy[]
   /** outdated volumes of this name on other nodes, which still have to be renamed */
   readonly leftBehind: readonly LeftVolume[]

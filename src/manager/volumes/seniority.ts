@@ -8,7 +8,7 @@ import { compareText } from '../../lib/text/compare-text.ts'
 import type { StoreView } from '../store/types.ts'
 import { followsBindData, writesTo } from '../tasks/bind-data.ts'
 import { slotOf } from '../tasks/mount-settings.ts'
-import { isInService, usersOf } from './volume-users.ts'
+import { admits, hasContents, isInService, isLeft, mayHaveContents, usersOf } from './volume-users.ts'
 
 /**
  * Sorts the oldest claim first, and claims without `since` last. Only an older swarmd creates claims without it. They belong to removed
@@ -61,26 +61,32 @@ export function seniorityOfNew(view: StoreView, task: Task, since: string): stri
 
 /**
  * The volume of this name that the slot inherits from a removed service: the first slot gets the data of the most senior slot, and so on.
- * If several removed services claim volumes of this name, the one with the newest claim counts.
+ * If several removed services claim volumes of this name, one with data that the slot can reach counts, and else the newest claim.
  */
-export function leftTo(
-  view: StoreView,
-  { slot, serviceName }: SlotSpec,
-  { name, isPerSlot }: DataMount,
-): Volume | undefined {
+export function leftTo(view: StoreView, heir: SlotSpec, { name, isPerSlot }: DataMount): Volume | undefined {
+  const { slot, serviceName } = heir
   const claims = view
     .volumesNamed(name)
     .flatMap(({ slots }) => slots.filter(({ service }) => !view.byName('service', service)))
   const newestFirst = claims.sort(bySeniority).reverse()
-  for (const former of new Set(newestFirst.map(({ service }) => service))) {
+  const offers = [...new Set(newestFirst.map(({ service }) => service))].flatMap((former) => {
     const all = view.volumesOfService(former).flatMap(({ slots }) => slots.filter(({ service }) => service === former))
     const order = [...new Set(all.sort(bySeniority).map((claim) => claim.slot))]
     const own = isPerSlot ? slot : order[Math.max(slot, 1) - 1]
-    if (own === undefined) continue
+    if (own === undefined) return []
     const volume = view.volumesOfSlot(former, own).find(({ spec }) => spec.Name === name)
     const count = (of: string): number => volume?.slots.filter(({ service }) => service === of).length ?? 0
     // Do not let more replicas share a volume than shared it before.
-    return count(serviceName) < count(former) ? volume : undefined
-  }
-  return undefined
+    return [count(serviceName) < count(former) ? volume : undefined]
+  })
+  return offers.find((volume) => volume && hasContents(volume) && admits(view, heir, volume)) ?? offers[0]
+}
+
+/** The other volumes of this name that may have data, and that removed services have left which never had this one. */
+export function leftByOthers(view: StoreView, { spec, slots }: Volume): readonly Volume[] {
+  const isOfOthers = (other: Volume): boolean =>
+    other.slots.length > 0 && !other.slots.some(({ service }) => slots.some((claim) => claim.service === service))
+  return view
+    .volumesNamed(spec.Name)
+    .filter((other) => isOfOthers(other) && isLeft(view, other) && mayHaveContents(other))
 }

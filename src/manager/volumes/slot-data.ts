@@ -6,18 +6,21 @@ import type { Lineage } from '../../api/volumes/lineage.ts'
 import type { VolumeSlot } from '../../api/volumes/record.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import type { StoreView } from '../store/types.ts'
-import { nodeMeetsExpressions } from '../tasks/constraint.ts'
 import { mountSettings } from '../tasks/mount-settings.ts'
 import { isOfGlobalService, replicas } from '../tasks/service-settings.ts'
 import { isLive } from '../tasks/slots.ts'
 import { isContested } from './lines.ts'
-import { bySeniority, leftTo } from './seniority.ts'
+import { bySeniority, leftByOthers, leftTo } from './seniority.ts'
 import {
+  admits,
+  hasContents,
   hasLastingSlot,
   isFilled,
   isInService,
+  isLeft,
   isSlotOf,
   lineageOf,
+  mayHaveContents,
   stays,
   tasksMounting,
   volumeOfSlot,
@@ -86,19 +89,26 @@ function forWriter(view: StoreView, task: Task, mount: DataMount, namesakes: rea
     !isAbandoned(view, volume)
   const own = written.find(isOwn)
   if (own) return found([own])
-  // Whichever volume the task gets instead of the one that its slot inherits, its notice must name that one.
-  const left = leftTo(view, task, mount)
+  const free = unclaimed.filter((volume) => admits(view, task, volume) && !isOfOtherReplica(view, task, volume))
+  const inherited = leftTo(view, task, mount)
+  const isEmpty = inherited?.presence === 'present' && !mayHaveContents(inherited)
+  const left = isFirst && isEmpty && free.some(hasContents) ? undefined : inherited
   const known = claimedByOthers(view, task, mount, namesakes, { isFirst, left }) ?? written[0]
-  if (known) return { kind: 'found', volumes: [known], passedOver: left === known ? undefined : left }
+  if (known) {
+    const others = known === left ? leftByOthers(view, known) : []
+    const rivals = others.filter((volume) => admits(view, task, volume))
+    if (rivals.length > 0 && isLeft(view, known) && admits(view, task, known) && awaitsChoice(view, task, mount))
+      return { kind: 'ambiguous', volumes: [known, ...rivals] }
+    // Whichever volume the task gets instead of the one that its slot inherits, its notice must name that one.
+    return { kind: 'found', volumes: [known], passedOver: left === known ? others.find(hasContents) : left }
+  }
   // After a restore, the slot's data may have no record of its own. It then appears only as the `replacement` in the record of a missing
   // volume of the same name.
   const hasWritten = (volume: Volume): boolean =>
     hasWriter(view, volume, task) || namesWriter(view, volume.replacement, task)
   const removedFrom = nodeOfRemoval(view, mount)
   if (!isFirst) return { kind: 'none', preferredNodeId: removedFrom, passedOver: left ?? namesakes.find(hasWritten) }
-  const [best, ...rest] = unclaimed.filter(
-    (volume) => admits(view, task, volume) && !isOfOtherReplica(view, task, volume),
-  )
+  const [best, ...rest] = free
   if (!best) {
     const passedOver = namesakes.find((volume) => holdsData(view, volume))
     return { kind: 'none', preferredNodeId: removedFrom ?? nodeOfOtherUser(view, task, mount), passedOver }
@@ -107,10 +117,15 @@ function forWriter(view: StoreView, task: Task, mount: DataMount, namesakes: rea
     const passedOver = namesakes.find((volume) => volume.slots.length > 0 && !admits(view, task, volume))
     return { kind: 'found', volumes: [best], passedOver: lineageOf(best)?.writers.length ? passedOver : undefined }
   }
-  const service = view.get('service', task.serviceId)
-  if (service && hasLastingSlot(view, task) && (mount.isPerSlot || task.standsFor || replicas(service.spec) === 1))
-    return { kind: 'ambiguous', volumes: [best, ...rest] }
+  if (awaitsChoice(view, task, mount)) return { kind: 'ambiguous', volumes: [best, ...rest] }
   return { kind: 'none', preferredNodeId: best.nodeId, passedOver: rest[0] }
+}
+
+/** Whether the task waits for the user if several nodes have data. Several replicas do not, because each may be meant to have its own. */
+function awaitsChoice(view: StoreView, task: Task, { isPerSlot }: DataMount): boolean {
+  const service = view.get('service', task.serviceId)
+  if (!service || !hasLastingSlot(view, task)) return false
+  return isPerSlot || task.standsFor !== undefined || replicas(service.spec) === 1
 }
 
 /**
@@ -134,11 +149,13 @@ function claimedByOthers(
   const sharedBefore = admitted.find((volume) => mayShare && isOf(volume, task) && hasWriter(view, volume, task))
   const isOfOtherService = ({ slots }: Volume): boolean =>
     slots.some(({ service }) => service !== task.serviceName && view.byName('service', service))
-  const [joined] = isFirst ? admitted.filter(isOfOtherService).sort(byClaims) : []
+  const joinable = isFirst ? admitted.filter(isOfOtherService).sort(byClaims) : []
+  const joined = joinable.find(hasContents) ?? joinable[0]
   const isSuccessor =
     left && !isOfOtherService(left) && (isFirst || (admitted.includes(left) && (mayShare || !isOf(left, task))))
   // A slot that has left data elsewhere had only borrowed the other replica's volume.
   if (left && !isSuccessor) return joined
+  if (left && joined?.sizeBytes === 0 && mayHaveContents(left) && admitted.includes(left)) return left
   return joined ?? left ?? sharedBefore
 }
 
@@ -186,11 +203,6 @@ function found(volumes: readonly [Volume, ...Volume[]]): SlotData {
 function isLowest(view: StoreView, task: Task): boolean {
   for (let slot = 1; slot < task.slot; slot++) if (isFilled(view, task.serviceId, slot)) return false
   return true
-}
-
-function admits(view: StoreView, task: Task, { nodeId }: Volume): boolean {
-  const node = view.get('node', nodeId)
-  return !node || nodeMeetsExpressions(node, task.spec.Placement?.Constraints)
 }
 
 function isOf({ slots }: Volume, task: Task): boolean {

@@ -25,6 +25,7 @@ import {
   isLost,
   lineageOf,
   settingsOf,
+  tasksMounting,
   trackedMounts,
   usersOf,
   type VolumeUser,
@@ -251,6 +252,7 @@ function repaired(
     storage: found.storage,
     stamp: found.stamp || stamp,
     sizeBytes: isResized ? found.sizeBytes : volume.sizeBytes,
+    mayBeFilled: (found.isEmpty && tasksMounting(view, nodeId, [found.name], 'writing').length > 0) || undefined,
     usedAt: endings.reduce((latest, time) => (time > latest ? time : latest), volume.usedAt),
   } satisfies Partial<VolumeRecord>
   const { lineage } = found

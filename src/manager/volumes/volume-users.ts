@@ -11,6 +11,7 @@ import { firstLineage, type Lineage } from '../../api/volumes/lineage.ts'
 import type { VolumeCopy, VolumeSlot } from '../../api/volumes/record.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import type { StoreView } from '../store/types.ts'
+import { nodeMeetsExpressions } from '../tasks/constraint.ts'
 import { labelsOf, mountSettings, slotOf } from '../tasks/mount-settings.ts'
 import { serviceKind } from '../tasks/service-settings.ts'
 import { isDown, isLive, mayRun } from '../tasks/slots.ts'
@@ -137,7 +138,7 @@ function partnersOf(view: StoreView, volume: Volume): readonly Volume[] {
 }
 
 /** Whether the volume is of a kind that swarmd can move, and no existing service has a claim on it. */
-function isLeft(view: StoreView, { slots, storage }: Volume): boolean {
+export function isLeft(view: StoreView, { slots, storage }: Volume): boolean {
   return storage === 'plain' && !slots.some(({ service }) => view.byName('service', service))
 }
 
@@ -198,6 +199,21 @@ export function lineageOf(volume: Volume): Lineage | undefined {
   if (lineage?.stamp === stamp) return lineage
   if (!derived.has(volume)) derived.set(volume, firstLineage(spec.Labels[KEPT_LABEL] ?? spec.Name, stamp))
   return derived.get(volume)
+}
+
+/** Whether the volume was not empty at its last survey. */
+export function hasContents({ presence, sizeBytes }: Volume): boolean {
+  return presence !== 'expected' && sizeBytes !== 0
+}
+
+export function mayHaveContents(volume: Volume): boolean {
+  return hasContents(volume) || volume.mayBeFilled === true
+}
+
+/** Whether the slot's constraints allow the volume's node. */
+export function admits(view: StoreView, { spec }: SlotSpec, { nodeId }: Volume): boolean {
+  const node = view.get('node', nodeId)
+  return !node || nodeMeetsExpressions(node, spec.Placement?.Constraints)
 }
 
 export function isKept({ spec }: Volume): boolean {

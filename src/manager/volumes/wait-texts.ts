@@ -87,6 +87,9 @@ export function unheardText(view: StoreView, nodeId: string, name: string): stri
 }
 
 export function ambiguityText(view: StoreView, volumes: readonly [Volume, ...Volume[]]): string {
+  const unknown = volumes.find((volume) => volume.mayBeFilled && !isLost(view, volume))
+  if (unknown)
+    return `waiting for the writer of ${volumeReference(view, unknown)} to end, to see whether it leaves data`
   return `waiting for a choice: ${volumes.length} nodes have data under the name ${volumes[0].spec.Name}; ${choiceText(view, volumes)}`
 }
 

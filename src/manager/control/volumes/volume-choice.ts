@@ -12,8 +12,9 @@ import { formatTime } from '../../../lib/time/clock.ts'
 import type { StoreView } from '../../store/types.ts'
 import { historyOf } from '../../volumes/history.ts'
 import { relativesOf } from '../../volumes/lines.ts'
+import { leftByOthers } from '../../volumes/seniority.ts'
 import { nodeName, volumeReference, withoutNodeText } from '../../volumes/volume-texts.ts'
-import { groupOf, isKept, lineageOf, tasksMounting } from '../../volumes/volume-users.ts'
+import { groupOf, isKept, isLeft, lineageOf, tasksMounting } from '../../volumes/volume-users.ts'
 import { type MaintenanceContext, surveyAll } from './volume-maintenance.ts'
 import { beingRestored, findVolume, matchingVolumes } from './volumes.ts'
 
@@ -109,6 +110,7 @@ function losersTo(view: StoreView, volume: Volume, name: string): readonly Volum
     [...new Set([...losers, ...losers.flatMap((loser) => relativesOf(view, loser).map(({ other }) => other))])].filter(
       (other) => other !== volume,
     )
+  if (volume.slots.length > 0 && isLeft(view, volume)) return withLater([...related, ...leftByOthers(view, volume)])
   if ([volume, ...related].some(({ slots }) => slots.length > 0)) return withLater(related)
   const claimed = others.filter(({ slots }) => slots.length > 0)
   const isIdle = ({ nodeId }: Volume): boolean => tasksMounting(view, nodeId, [name]).length === 0
