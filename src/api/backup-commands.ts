@@ -25,6 +25,8 @@ export interface VolumeToStore {
   readonly identity: VolumeIdentity
   /** the volume's copy hook; empty: none */
   readonly hook: string
+  /** The volume's last snapshot without a mark. Files that have not changed since are not read again. */
+  readonly parentId?: string | undefined
 }
 
 export type BackupCommand =
@@ -42,11 +44,13 @@ export type BackupCommand =
   | ({ readonly kind: 'probe-repository' } & InRepository)
   /** Sends the snapshots of all clusters as bytes: a ListedSnapshot in each line of JSON. */
   | ({ readonly kind: 'list-snapshots' } & InRepository)
-  /** Reads the volumes at one moment, resumes their containers, and stores a snapshot of each. Answers with StoredVolumes. */
+  /** Stores a snapshot of each volume, all from one moment. Answers with StoredVolumes. */
   | ({
       readonly kind: 'store-volumes'
       readonly volumes: readonly VolumeToStore[]
       readonly maxPauseMs: number
+      /** Lets the answer have a FailedVolume. Without it, as a leader of 0.4.0 needs it, the command fails if a volume does. */
+      readonly takesFailures?: boolean
     } & Storing)
   /**
    * Stores the tunnel's bytes as the file `name`, and the texts of `beside` as further files. They pass the node's disk, so they must be
@@ -115,8 +119,15 @@ export interface StoredSnapshot {
   readonly addedBytes: number
 }
 
+export interface FailedVolume {
+  /** text for users */
+  readonly failure: string
+  /** the id of the snapshot that was kept with the mark `inconsistent` */
+  readonly markedId?: string | undefined
+}
+
 export interface StoredVolumes {
   readonly pauseMs: number
   /** in the order of the command's volumes */
-  readonly snapshots: readonly StoredSnapshot[]
+  readonly snapshots: readonly (StoredSnapshot | FailedVolume)[]
 }

@@ -181,6 +181,7 @@ export class ClusterNode {
       runDirectory: join(options.execRoot, 'backups'),
       clock,
       random,
+      log,
     })
     this.usage = new UsageMonitor({
       meter: new KernelMeter(),

@@ -31,7 +31,12 @@ export interface VolumeSubject extends VolumeIdentity {
   readonly sizeBytes: number
   /** whether the volume has no file, apart from folders */
   readonly isEmpty: boolean
+  /** A marked snapshot is restored only by its id, and never counts as the volume's last one. */
+  readonly mark?: SnapshotMark | undefined
 }
+
+/** `inconsistent`: the volume was written while it was read. `replaced`: a restore has deleted this data, for lack of room. */
+export type SnapshotMark = 'inconsistent' | 'replaced'
 
 export interface StateSubject {
   readonly kind: 'state'
@@ -58,6 +63,8 @@ export type Snapshot<Subject extends SnapshotSubject = SnapshotSubject> = Snapsh
 /** The first tag of every snapshot. Its number is the format of the tags, and of the files in the snapshot. */
 export const FORMAT_TAG = 'swarmctl=1'
 export const SNAPSHOT_ID = /^[0-9a-f]{64}$/
+/** The kind of a marked snapshot in its tags. 0.4.0 ignores a kind that it does not know, but would overlook a further tag. */
+const MARKED_KIND = 'marked-volume'
 const LABEL_PREFIX = 'label:'
 const MAX_TAGS = 2_000
 const MAX_TAGS_LENGTH = 256 * 1024
@@ -69,10 +76,8 @@ const COUNT = /^\d{1,15}$/
 
 export function tagsOf(origin: SnapshotOrigin, subject: SnapshotSubject): readonly string[] {
   const { clusterId, writer, runId, number } = origin
-  const fields = [
-    ...Object.entries({ kind: subject.kind, cluster: clusterId, writer, run: runId, number }),
-    ...fieldsOf(subject),
-  ]
+  const kind = subject.kind === 'volume' && subject.mark ? MARKED_KIND : subject.kind
+  const fields = [...Object.entries({ kind, cluster: clusterId, writer, run: runId, number }), ...fieldsOf(subject)]
   const labels = Object.entries(subject.kind === 'volume' ? subject.labels : {})
   return [
     FORMAT_TAG,
@@ -86,7 +91,7 @@ function fieldsOf(subject: SnapshotSubject): readonly (readonly [string, string 
     case 'volume': {
       const { name, line, stack, service, slot, node, sizeBytes, isEmpty } = subject
       const own = { name, line, stack, service, slot: slot || '', node, size: sizeBytes, empty: isEmpty ? 'true' : '' }
-      return Object.entries(own)
+      return Object.entries({ ...own, mark: subject.mark ?? '' })
     }
     case 'state':
       return subject.uses.map((id) => ['uses', id])
@@ -134,9 +139,10 @@ function subjectOf(fields: Fields): SnapshotSubject | undefined {
   if (kind === 'state') return { kind, uses: fields.all('uses', /^[0-9a-f]{8}$/) }
   if (kind === 'image')
     return { kind, name: fields.one('name', IMAGE_NAME), imageId: fields.one('image', /^(sha256:)?[\w-]{1,128}$/) }
-  if (kind !== 'volume') return undefined
+  if (kind !== 'volume' && kind !== MARKED_KIND) return undefined
   return {
-    kind,
+    kind: 'volume',
+    ...(kind === MARKED_KIND && { mark: fields.one('mark', /^(inconsistent|replaced)$/) as SnapshotMark }),
     name: fields.one('name', VOLUME_NAME),
     line: fields.one('line', ID),
     stack: fields.one('stack', OPTIONAL_NAME),

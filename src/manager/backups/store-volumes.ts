@@ -1,6 +1,6 @@
 // Has a node store a group of volumes, and writes the results into the volumes' records.
 
-import type { VolumeToStore } from '../../api/backup-commands.ts'
+import type { FailedVolume, VolumeToStore } from '../../api/backup-commands.ts'
 import type { VolumeBackup } from '../../api/backups/records.ts'
 import type { Volume } from '../../api/objects.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
@@ -18,6 +18,8 @@ import { labelsInEffect } from './coverage.ts'
 import { accessOf, backupOf, originOf, repositoryOf } from './repository.ts'
 import type { StepContext } from './run-steps.ts'
 
+const FAILURE_LOG = 'could not back up volumes'
+
 export async function storeVolumes(context: StepContext, group: VolumeGroup): Promise<void> {
   const { view, proposer, commands, repository, run, clock, log, signal } = context
   // A transaction that changes nothing proves that this manager still leads, and that the records are current.
@@ -29,24 +31,44 @@ export async function storeVolumes(context: StepContext, group: VolumeGroup): Pr
     nowMs: clock.wallMs(),
     volumes: group.map((volume) => toStore(view, volume)),
     maxPauseMs: Math.max(...settings.map(({ maxPauseMs }) => maxPauseMs)),
+    takesFailures: true,
   })
   await record(context, group, (volume, at) => {
-    const { snapshotId, timeMs, sizeBytes, addedBytes } = snapshots[at]!
+    const result = snapshots[at]!
+    if ('failure' in result) return failed(context, volume, failureText(view, volume, result))
+    const { snapshotId, timeMs, sizeBytes, addedBytes } = result
     const last = backupOf(view, volume)?.stored
     const isEmptied = sizeBytes === 0 && last !== undefined && (last.sizeBytes > 0 || last.isEmptied)
     const stored = { runId: run.id, snapshotId, takenAt: formatTime(timeMs), index, sizeBytes, addedBytes, pauseMs }
     return { stored: { ...stored, ...(isEmptied && { isEmptied }) } }
   })
-  log.info({ volumes: group.map(({ spec }) => spec.Name), nodeId: group[0].nodeId, pauseMs }, 'volumes backed up')
+  const { nodeId } = group[0]
+  const volumes = group.flatMap(({ spec }, at) => ('failure' in snapshots[at]! ? [] : spec.Name))
+  if (volumes.length > 0) log.info({ volumes, nodeId, pauseMs }, 'volumes backed up')
+  for (const [at, one] of snapshots.entries())
+    if ('failure' in one) log.warn({ volumes: [group[at]!.spec.Name], nodeId, err: one.failure }, FAILURE_LOG)
 }
 
-/** Records that the run gives these volumes up. Each keeps its last good snapshot. */
+/** Records that the run gives these volumes up. */
 export async function failVolumes(context: StepContext, group: VolumeGroup, message: string): Promise<void> {
-  const { view, run, clock, log } = context
-  const failure = { runId: run.id, message, at: formatTime(clock.wallMs()) }
-  await record(context, group, (volume) => ({ ...backupOf(view, volume), failure }))
+  await record(context, group, (volume) => failed(context, volume, message))
   const volumes = group.map(({ spec }) => spec.Name)
-  log.warn({ volumes, nodeId: group[0].nodeId, err: message }, 'could not back up volumes')
+  context.log.warn({ volumes, nodeId: group[0].nodeId, err: message }, FAILURE_LOG)
+}
+
+/** The volume keeps its last good snapshot. */
+function failed(
+  { view, run, clock }: StepContext,
+  volume: Volume,
+  message: string,
+): Omit<VolumeBackup, 'repositoryId'> {
+  return { ...backupOf(view, volume), failure: { runId: run.id, message, at: formatTime(clock.wallMs()) } }
+}
+
+function failureText(view: StoreView, { nodeId }: Volume, { failure, markedId }: FailedVolume): string {
+  return markedId
+    ? `its snapshot ${markedId.slice(0, 8)} is marked as inconsistent, because ${failure}`
+    : `node ${nodeName(view, nodeId)} could not store it: ${failure}`
 }
 
 function toStore(view: StoreView, volume: Volume): VolumeToStore {
@@ -67,6 +89,7 @@ function toStore(view: StoreView, volume: Volume): VolumeToStore {
       labels: spec.Labels,
     },
     hook: labels.map((one) => copySettings(one).hook).find(Boolean) ?? '',
+    parentId: backupOf(view, volume)?.stored?.snapshotId,
   }
 }
 

@@ -5,6 +5,7 @@ import type {
   AnonymousVolume,
   BackupCommand,
   BackupCommandOf,
+  FailedVolume,
   OpenedRepository,
   StoredSnapshot,
   StoredVolumes,
@@ -18,6 +19,7 @@ import type { NodeCommands } from './node-commands.ts'
 const MAX_LIST_BYTES = 128 * 1024 * 1024
 const MAX_LOCKS = 100_000
 const MAX_PATH_LENGTH = 255
+const MAX_FAILURE_LENGTH = 1_000
 
 type Fields<K extends BackupCommand['kind']> = Omit<BackupCommandOf<K>, 'kind'>
 
@@ -65,7 +67,7 @@ export class BackupCommands {
   async storeVolumes(fields: Fields<'store-volumes'>): Promise<StoredVolumes> {
     const { pauseMs, snapshots } = ((await this.#call({ kind: 'store-volumes', ...fields })) ?? {}) as StoredVolumes
     if (!isCount(pauseMs) || !Array.isArray(snapshots) || snapshots.length !== fields.volumes.length) throw malformed()
-    return { pauseMs, snapshots: snapshots.map(parseStored) }
+    return { pauseMs, snapshots: snapshots.map((one) => parseFailed(one) ?? parseStored(one)) }
   }
 
   storeFiles(fields: Fields<'store-files'>, bytes: Uint8Array): Promise<StoredSnapshot> {
@@ -119,6 +121,13 @@ function parseStored(value: unknown): StoredSnapshot {
   const { snapshotId, timeMs, sizeBytes, addedBytes } = (value ?? {}) as StoredSnapshot
   if (!isId(snapshotId) || ![timeMs, sizeBytes, addedBytes].every(isCount)) throw malformed()
   return { snapshotId, timeMs, sizeBytes, addedBytes }
+}
+
+function parseFailed(value: unknown): FailedVolume | undefined {
+  const { failure, markedId } = (value ?? {}) as Partial<FailedVolume>
+  if (failure === undefined) return undefined
+  if (typeof failure !== 'string' || (markedId !== undefined && !isId(markedId))) throw malformed()
+  return { failure: printable(failure).slice(0, MAX_FAILURE_LENGTH), markedId }
 }
 
 function parseLine(line: string): unknown {

@@ -1,8 +1,8 @@
 // Stores a node's volumes and images with the real restic, and brings volumes back.
 
 import { createWriteStream } from 'node:fs'
-import { lstat, writeFile } from 'node:fs/promises'
-import { join } from 'node:path'
+import { lstat, mkdir, writeFile } from 'node:fs/promises'
+import { dirname, join } from 'node:path'
 import type { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import {
@@ -12,43 +12,53 @@ import {
   type StoredSnapshot,
   type StoredVolumes,
   VOLUME_FOLDER,
+  type VolumeToStore,
 } from '../../api/backup-commands.ts'
 import { repositoryError } from '../../api/backups/repository-errors.ts'
-import { parseSnapshot, type SnapshotSubject, tagsOf } from '../../api/backups/snapshot-tags.ts'
+import { parseSnapshot, type SnapshotSubject, tagsOf, type VolumeSubject } from '../../api/backups/snapshot-tags.ts'
 import type { Progress } from '../../api/volumes/commands.ts'
 import { CodedError } from '../../lib/errors.ts'
+import type { Log } from '../../lib/log.ts'
 import { type Clock, formatTime } from '../../lib/time/clock.ts'
-import { digHoles, measureTree, orIfAbsent } from '../volumes/directories.ts'
+import { digHoles, orIfAbsent } from '../volumes/directories.ts'
 import type { EngineVolumes } from '../volumes/engine-volumes.ts'
 import type { NodeBackups } from './node-backups.ts'
-import { type NewSnapshot, ResticRepository, type ResticRepositoryOptions } from './restic-repository.ts'
+import { type NewSnapshot, ResticRepository, type ResticRepositoryOptions, type Saved } from './restic-repository.ts'
+import { type Copier, type Reading, storeTogether, type Tree, type TreeSnapshot } from './store-together.ts'
 
 export interface ResticBackupsOptions extends Omit<ResticRepositoryOptions, 'cacheDirectory'> {
   readonly volumes: Pick<
     EngineVolumes,
-    'atOneMoment' | 'anonymous' | 'trimLocalCopies' | 'fillCopy' | 'withFolder' | 'ownFolder'
+    'localCopies' | 'hook' | 'directoryOf' | 'anonymous' | 'fillCopy' | 'withFolder' | 'ownFolder'
   >
   /** `docker save`; the stream fails if it is cut off */
   readonly saveImage: (name: string) => Promise<Readable>
+  readonly log: Log
 }
 
 type Storing = BackupCommandOf<'store-volumes' | 'store-files' | 'store-image'>
 
+type VolumeTree = Tree & Pick<VolumeToStore, 'source'>
+
 /** The hosts under which `restic snapshots` lists what is no volume. No volume can have such a name. */
 const STATE_HOST = '@state'
 const IMAGE_HOST = '@images'
+/** Keeps `restic restore latest --host VOLUME` from taking the snapshot of a volume that was being written. */
+const BUSY_HOST_SUFFIX = '@inconsistent'
 const FILE_NAME = /^\w[\w.-]{0,99}$/
 
 export class ResticBackups extends ResticRepository implements NodeBackups {
   readonly #volumes: ResticBackupsOptions['volumes']
   readonly #saveImage: ResticBackupsOptions['saveImage']
   readonly #clock: Clock
+  readonly #log: Log
 
   constructor(options: ResticBackupsOptions) {
     super({ ...options, cacheDirectory: () => options.volumes.ownFolder('restic-cache') })
     this.#volumes = options.volumes
     this.#saveImage = options.saveImage
     this.#clock = options.clock
+    this.#log = options.log
   }
 
   async storeVolumes(command: BackupCommandOf<'store-volumes'>, signal: AbortSignal): Promise<StoredVolumes> {
@@ -57,21 +67,29 @@ export class ResticBackups extends ResticRepository implements NodeBackups {
     // Nothing is paused for a backup that cannot work.
     const problem = await this.problem()
     if (problem) throw repositoryError('RESTIC_MISSING', problem)
-    return this.#volumes.atOneMoment({ volumes, maxPauseMs }, signal, async ({ directories, pauseMs, stillMs }) => {
-      const timeMs = command.nowMs + Math.ceil(stillMs - startMs)
-      const snapshots: StoredSnapshot[] = []
-      for (const [at, { identity }] of volumes.entries()) {
-        const directory = directories[at]!
-        const { sizeBytes, files } = await measureTree(join(directory, VOLUME_FOLDER), signal)
-        const subject = { ...identity, kind: 'volume', sizeBytes, isEmpty: files === 0 } as const
-        const source = { directory, names: [VOLUME_FOLDER] }
-        snapshots.push({
-          ...(await this.#store(command, subject, { host: identity.name, timeMs, source }, signal)),
-          sizeBytes,
-        })
-      }
-      return { pauseMs, snapshots }
-    })
+    const trees = volumes.map(
+      (volume): VolumeTree => ({
+        source: volume.source,
+        prepare: async () => {
+          const { source, hook } = volume
+          if (hook) await this.#volumes.hook({ kind: 'hook', name: source.name, command: hook }, signal)
+        },
+        directory: () => this.#volumes.directoryOf(volume.source),
+        save: (reading) => this.#saveTree(command, volume, reading, command.nowMs + reading.stillMs - startMs, signal),
+      }),
+    )
+    const copies = await this.#volumes.localCopies()
+    const copier: Copier<VolumeTree> = {
+      hasRoomFor: ({ source }, diskBytes) => copies.hasRoomFor(source.name, diskBytes),
+      during: (some, work) => copies.during({ volumes: some.map(({ source }) => source), maxPauseMs }, signal, work),
+      drop: ({ source }) => copies.drop(source.name),
+    }
+    const stored = await storeTogether(trees, { copier, clock: this.#clock, signal })
+    const failed = stored.snapshots.find((one) => 'failure' in one)
+    if (failed && !command.takesFailures) throw repositoryError('SNAPSHOT_INCOMPLETE', failed.failure)
+    const times = { pauseMs: stored.pauseMs, tookMs: Math.round(this.#clock.nowMs() - startMs) }
+    this.#log.info({ volumes: volumes.map(({ source }) => source.name), ...times }, 'volumes read and stored')
+    return stored
   }
 
   anonymousVolumes(signal: AbortSignal): Promise<readonly AnonymousVolume[]> {
@@ -139,8 +157,49 @@ export class ResticBackups extends ResticRepository implements NodeBackups {
     )
   }
 
-  trimLocalCopies({ keep }: BackupCommandOf<'trim-local-copies'>): Promise<void> {
-    return this.#volumes.trimLocalCopies(keep)
+  async trimLocalCopies({ keep }: BackupCommandOf<'trim-local-copies'>): Promise<void> {
+    await (await this.#volumes.localCopies()).trim(keep)
+  }
+
+  /** Stores any folder as VOLUME_FOLDER. */
+  async #saveTree(
+    command: Storing,
+    { identity, parentId = '' }: Pick<VolumeToStore, 'identity' | 'parentId'>,
+    { directory, size: { sizeBytes, files }, kind }: Reading,
+    timeMs: number,
+    signal: AbortSignal,
+  ): Promise<TreeSnapshot> {
+    const subjectOf = (isMarked: boolean): VolumeSubject => ({
+      ...{ ...identity, kind: 'volume', sizeBytes, isEmpty: files === 0 },
+      mark: isMarked ? 'inconsistent' : undefined,
+    })
+    const isMarked = kind === 'unproven' || kind === 'busy'
+    const snapshot = {
+      host: kind === 'busy' ? `${identity.name}${BUSY_HOST_SUFFIX}` : identity.name,
+      source:
+        kind === 'copy' ? { directory: dirname(directory), names: [VOLUME_FOLDER] } : await this.#inPlace(directory),
+      // restic's own choice could be a snapshot that has missed a write through mmap, and has the file's present times all the same.
+      parentId: kind === 'quiet' || kind === 'unproven' ? parentId : undefined,
+      allowsGaps: isMarked,
+      timeMs,
+    }
+    const saved = await this.#store(command, subjectOf(isMarked), snapshot, signal)
+    const withId = (snapshotId: string): TreeSnapshot => ({
+      ...{ ...saved, snapshotId, sizeBytes },
+      withMark: async (isWanted) => {
+        const changed = { tags: tagsOf(command.origin, subjectOf(isWanted)), timeMs: saved.timeMs }
+        return withId(await this.retag(command.repository, snapshotId, changed, signal))
+      },
+    })
+    return withId(saved.snapshotId)
+  }
+
+  /** restic stores a folder under its own name, so it gets to see the tree under another one. */
+  async #inPlace(from: string): Promise<NewSnapshot['source']> {
+    const directory = await this.#volumes.ownFolder('in-place')
+    const at = join(directory, VOLUME_FOLDER)
+    await mkdir(at, { recursive: true, mode: 0o700 })
+    return { directory, names: [VOLUME_FOLDER], mount: { from, at } }
   }
 
   async #store(
@@ -148,7 +207,7 @@ export class ResticBackups extends ResticRepository implements NodeBackups {
     subject: SnapshotSubject,
     snapshot: Omit<NewSnapshot, 'tags'>,
     signal: AbortSignal,
-  ): Promise<StoredSnapshot> {
+  ): Promise<StoredSnapshot & Saved> {
     const timeMs = Math.ceil(snapshot.timeMs)
     const tags = tagsOf(origin, subject)
     if (!parseSnapshot({ id: '0'.repeat(64), time: formatTime(timeMs), tags }))

@@ -12,6 +12,10 @@ export interface ResticRun {
   readonly args: readonly string[]
   readonly env: Readonly<Record<string, string>>
   readonly cwd?: string | undefined
+  /** restic alone sees the folder `from` at the empty folder `at` */
+  readonly mount?: { readonly from: string; readonly at: string } | undefined
+  /** lets `restic backup` go on after a file that it cannot read */
+  readonly allowsGaps?: boolean | undefined
   /** restic sees its end only if it is complete */
   readonly input?: Readable | undefined
   /** gets the standard output, and stays open; otherwise `onLine` gets it */
@@ -42,7 +46,11 @@ export async function runRestic(run: ResticRun, clock: Clock, signal: AbortSigna
   // The end of swarmd closes the pipe. restic must then not go on, or it would store the truncated input as a snapshot.
   const launcher = ['--pdeathsig', input ? 'KILL' : 'INT', 'nice', '-n', '10', 'ionice', '-t', '-c', '2', '-n', '7']
   const env = { PATH: process.env.PATH, LC_ALL: 'C', TZ: 'UTC', ...MEMORY, ...run.env }
-  const child = spawn('setpriv', [...launcher, 'restic', ...run.args], { env, cwd: run.cwd, detached: true })
+  const child = spawn('setpriv', [...launcher, ...mounting(run), 'restic', ...run.args], {
+    env,
+    cwd: run.cwd,
+    detached: true,
+  })
   const ended = new AbortController()
   const complaints: string[] = []
   let stoppedFor: ResticEnd['stoppedFor']
@@ -62,7 +70,7 @@ export async function runRestic(run: ResticRun, clock: Clock, signal: AbortSigna
     complaints.splice(1, complaints.length - MAX_COMPLAINTS)
     if (run.isOver?.(line)) child.kill('SIGKILL')
     else if (isHopeless(line, run.timeoutMs)) giveUp('retries')
-    else if (run.args[0] === 'backup' && reportedError(line) !== undefined) giveUp('unreadable')
+    else if (run.args[0] === 'backup' && !run.allowsGaps && reportedError(line) !== undefined) giveUp('unreadable')
   }
   for (const stream of child.stdio) stream?.on('error', () => {}) // the exit code tells of the failure
   createInterface({ input: child.stderr }).on('line', complain)
@@ -90,6 +98,12 @@ export async function runRestic(run: ResticRun, clock: Clock, signal: AbortSigna
   signal.throwIfAborted()
   if (thrown) throw thrown.error
   return { code, complaints, stoppedFor }
+}
+
+/** The mount ends with restic. As a slave, its namespace does not keep alive what the engine unmounts meanwhile. */
+function mounting({ mount }: ResticRun): readonly string[] {
+  const script = 'mount --no-mtab --rbind -o ro -- "$1" "$2" && shift 2 && exec "$@"'
+  return mount ? ['unshare', '--mount', '--propagation=slave', 'sh', '-c', script, 'sh', mount.from, mount.at] : []
 }
 
 async function interrupt(child: ChildProcessWithoutNullStreams, clock: Clock, ended: AbortSignal): Promise<void> {

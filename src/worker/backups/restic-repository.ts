@@ -12,7 +12,7 @@ import { FORMAT_TAG, type ListedSnapshot, SNAPSHOT_ID } from '../../api/backups/
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import { compareNatural } from '../../lib/go-text/natural-order.ts'
 import type { Random } from '../../lib/random.ts'
-import { type Clock, formatTime } from '../../lib/time/clock.ts'
+import { type Clock, formatTime, parseTime } from '../../lib/time/clock.ts'
 import { namesIn, removeTree } from '../volumes/directories.ts'
 import { type ResticAccess, withAccess } from './restic-access.ts'
 import { causeIn, keepsLock, type ResticEnd, repositoryFailure, resticFailure } from './restic-failure.ts'
@@ -34,9 +34,13 @@ export interface NewSnapshot {
   readonly host: string
   readonly tags: readonly string[]
   readonly timeMs: number
+  /** Names the snapshot whose unchanged files restic need not read; empty: none. By default it is the last with the same host and path. */
+  readonly parentId?: string | undefined
+  /** keeps a snapshot that lacks a file */
+  readonly allowsGaps?: boolean | undefined
   /** files and folders in a directory, or the content of one file */
   readonly source:
-    | { readonly directory: string; readonly names: readonly string[] }
+    | { readonly directory: string; readonly names: readonly string[]; readonly mount?: ResticRun['mount'] }
     | { readonly input: Readable; readonly name: string }
 }
 
@@ -44,6 +48,8 @@ export interface Saved {
   readonly snapshotId: string
   readonly sizeBytes: number
   readonly addedBytes: number
+  /** why the snapshot lacks a file */
+  readonly gap?: CodedError
 }
 
 type Call = Omit<ResticRun, 'env' | 'timeoutMs'> & { readonly isQuick?: boolean }
@@ -107,10 +113,10 @@ export class ResticRepository {
     return this.#with(repository, signal, (given) => this.#snapshots(repository, given, ['--tag', FORMAT_TAG], signal))
   }
 
-  /** Succeeds only for a complete snapshot. */
+  /** Succeeds only for a complete snapshot, unless it `allowsGaps`. */
   async save(repository: KnownRepository, snapshot: NewSnapshot, signal: AbortSignal): Promise<Saved> {
     requireWritable(repository)
-    const { host, tags, timeMs, source } = snapshot
+    const { host, tags, timeMs, source, parentId, allowsGaps } = snapshot
     const time = formatTime(timeMs).slice(0, 23).replace('T', ' ')
     const flags = [
       'backup',
@@ -119,11 +125,12 @@ export class ResticRepository {
       `--host=${host}`,
       `--time=${time}`,
       ...tags.map((tag) => `--tag=${tag}`),
+      ...(parentId === undefined ? [] : [parentId ? `--parent=${requireIds([parentId])[0]}` : '--force']),
     ]
     const what =
       'input' in source
         ? { args: [...flags, '--stdin', `--stdin-filename=${source.name}`], input: source.input }
-        : { args: [...flags, '--', ...source.names], cwd: source.directory }
+        : { args: [...flags, '--', ...source.names], cwd: source.directory, mount: source.mount, allowsGaps }
     return this.#with(repository, signal, async (given) => {
       let summary: Summary | undefined
       const onLine = (line: string): void => {
@@ -132,13 +139,36 @@ export class ResticRepository {
       // restic 0.14 would try for a minute to remove its lock from a store that keeps locks.
       const end = await this.#run(given, { ...what, onLine, isOver: (line) => !!summary && keepsLock(line) }, signal)
       const isWhole = end.code !== 3 && end.stoppedFor !== 'unreadable'
-      if (summary?.snapshot_id && isWhole) {
+      if (summary?.snapshot_id && (isWhole || allowsGaps)) {
         const snapshotId = await this.#wholeId(repository, given, summary.snapshot_id, signal)
-        return { snapshotId, sizeBytes: summary.total_bytes_processed, addedBytes: summary.data_added }
+        const gap = !isWhole && { gap: resticFailure(end, repository) }
+        return { snapshotId, sizeBytes: summary.total_bytes_processed, addedBytes: summary.data_added, ...gap }
       }
       // restic is stopped at the first file that it cannot read, but may have been faster.
       if (summary?.snapshot_id) await this.#forget(repository, given, [summary.snapshot_id], signal).catch(() => {})
       throw await this.#failure(end, repository)
+    })
+  }
+
+  /**
+   * Gives a snapshot other tags, and returns its new id. An append-only store keeps the old snapshot too. This takes no lock, because
+   * restic's would be exclusive, and other nodes are storing. The leader prunes only after all have ended.
+   */
+  async retag(
+    repository: KnownRepository,
+    snapshotId: string,
+    { tags, timeMs }: Pick<NewSnapshot, 'tags' | 'timeMs'>,
+    signal: AbortSignal,
+  ): Promise<string> {
+    requireWritable(repository)
+    const args = ['tag', '--no-lock', `--set=${tags.join(',')}`, ...requireIds([snapshotId])]
+    return this.#with(repository, signal, async (given) => {
+      const end = await this.#run(given, { args }, signal)
+      // restic 0.14 neither names the new snapshot, nor says by its exit code whether there is one.
+      const listed = await this.#snapshots(repository, given, [`--tag=${tags.join(',')}`], signal)
+      const changed = listed.find(({ time }) => parseTime(time) === timeMs)
+      if (!changed) throw await this.#failure(end, repository)
+      return changed.id
     })
   }
 

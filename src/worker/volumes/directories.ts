@@ -69,13 +69,19 @@ export interface TreeSize {
   readonly diskBytes: number
 }
 
-export async function measureTree(directory: string, signal: AbortSignal): Promise<TreeSize> {
-  const args = [`${directory}/`, '-ignore_readdir_race', '-printf', '%y %s %b %n\\n']
+/** @param onEntry gets a text for each file and folder, which any write to it changes, and its ctime */
+export async function measureTree(
+  directory: string,
+  signal: AbortSignal,
+  onEntry?: (entry: string, changedMs: number) => void,
+): Promise<TreeSize> {
+  const args = [`${directory}/`, '-ignore_readdir_race', '-printf', '%y %s %b %n %i %C@\\n']
   // find ends with 1 if a directory disappears while it is read.
   const { child, ended } = startProgram('find', args, { signal, tolerated: [1] })
   const size = { files: 0, sizeBytes: 0, diskBytes: 0 }
   createInterface({ input: child.stdout }).on('line', (line) => {
-    const [type, bytes, blocks, links] = line.split(' ')
+    const [type, bytes, blocks, links, inode, changed] = line.split(' ')
+    onEntry?.(`${inode} ${bytes} ${changed}\n`, 1000 * Number(changed))
     if (type !== 'd') size.files++
     if (type === 'f') size.sizeBytes += Number(bytes)
     size.diskBytes += (512 * Number(blocks)) / (type === 'd' ? 1 : Number(links) || 1)

@@ -25,7 +25,7 @@ import { ChangedFiles, markTime } from './changed-files.ts'
 import { CopyStore, type FilledCopy } from './copy-store.ts'
 import { namesIn, removeTree, syncDisk, withDiskReserve } from './directories.ts'
 import { KeyedMutex } from './keyed-mutex.ts'
-import { LocalCopies, type LocalCopiesOptions, type Moment, type MomentRequest } from './local-copies.ts'
+import { LocalCopies, type LocalCopiesOptions } from './local-copies.ts'
 import { type Absence, lineageAfter, type NodeVolumes, type Receiver, type Sender } from './node-volumes.ts'
 import { PauseGate } from './pause-gate.ts'
 import { guardPause, type PauseGuard, resumeListed } from './pause-guard.ts'
@@ -271,27 +271,27 @@ export class EngineVolumes implements NodeVolumes {
   ): Promise<void> {
     const { hook, maxPauseMs } = settings
     const isWritten = await this.#containers.isWritten(source.name)
+    if (hook) await this.hook({ kind: 'hook', name: source.name, command: hook }, signal)
     if (!isWritten || (await this.#disk()).hasReflinks) {
-      if (hook) await this.hook({ kind: 'hook', name: source.name, command: hook }, signal)
       const volumes = [{ ...source, id: this.#options.random.id() }]
       const write = ([files]: readonly string[]): Promise<void> => writeArchive(files!, output, signal)
       await this.#holdHere(volumes, isWritten ? maxPauseMs : 0, write, signal)
       return
     }
     await this.#withScratch((scratch) =>
-      this.#localCopiesIn(scratch, false).during({ volumes: [{ source, hook }], maxPauseMs }, signal, (moment) =>
-        writeArchive(join(moment.directories[0]!, 'data'), output, signal),
+      this.#localCopiesIn(scratch, false).during({ volumes: [source], maxPauseMs }, signal, (moment) =>
+        writeArchive(moment.directories[0]!, output, signal),
       ),
     )
   }
 
-  /** See `LocalCopies.during`. */
-  async atOneMoment<T>(request: MomentRequest, signal: AbortSignal, work: (moment: Moment) => Promise<T>): Promise<T> {
-    return (await this.#disk()).localCopies.during(request, signal, work)
+  async localCopies(): Promise<LocalCopies> {
+    return (await this.#disk()).localCopies
   }
 
-  async trimLocalCopies(keep: readonly string[]): Promise<void> {
-    await (await this.#disk()).localCopies.trim(keep)
+  /** @throws {CodedError} VOLUME_MISSING; CONFLICT if the volume is no plain directory */
+  directoryOf(volume: RequiredVolume): Promise<string> {
+    return this.#catalog.directoryOf(volume)
   }
 
   /**
@@ -401,7 +401,6 @@ export class EngineVolumes implements NodeVolumes {
 
   #localCopiesIn(root: string, hasReflinks: boolean): LocalCopies {
     const source: LocalCopiesOptions['source'] = {
-      hook: (command, signal) => this.hook(command, signal),
       send: (command, receiver, signal) => this.send(command, receiver, signal),
       hold: (volumes, maxPauseMs, whileHeld, signal) => this.#holdHere(volumes, maxPauseMs, whileHeld, signal),
       directoryOf: (volume) => this.#catalog.directoryOf(volume),

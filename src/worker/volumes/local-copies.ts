@@ -1,6 +1,6 @@
-// Reads volumes at one moment into copies on their own node, so that whoever then reads these copies cannot prolong a pause. A copy stays
-// for the next time: only changes are copied then, and its unchanged files keep their inodes, by which restic skips them. The leader does
-// not know these copies, and no volume is recovered from them.
+// Reads busy volumes at one moment into copies on their own node, so that whoever then reads these copies cannot prolong a pause. If the
+// disk has plenty of room, a copy stays for the next time: only changes are copied then, and its unchanged files keep their inodes, by
+// which restic skips them. The leader does not know these copies, and no volume is recovered from them.
 
 import { createHash } from 'node:crypto'
 import { existsSync } from 'node:fs'
@@ -12,7 +12,6 @@ import type { RequiredVolume } from '../../api/volumes/record.ts'
 import { Scope, unlessAborted } from '../../lib/async/scope.ts'
 import { CodedError, errorCode } from '../../lib/errors.ts'
 import { bytesSize } from '../../lib/go-text/units.ts'
-import type { Log } from '../../lib/log.ts'
 import { duplexPair } from '../../lib/net/duplex-pair.ts'
 import { BufferCollector } from '../../lib/process/buffer-collector.ts'
 import type { Random } from '../../lib/random.ts'
@@ -25,7 +24,7 @@ import type { NodeVolumes, Sender } from './node-volumes.ts'
 export interface LocalCopiesOptions {
   readonly root: string
   readonly hasReflinks: boolean
-  readonly source: Pick<NodeVolumes, 'hook' | 'send'> & {
+  readonly source: Pick<NodeVolumes, 'send'> & {
     directoryOf(volume: RequiredVolume): Promise<string>
     /** As the command `hold`, but leaves the lineages alone. `whileHeld` gets the folders with the unchanging files. */
     hold(
@@ -37,16 +36,15 @@ export interface LocalCopiesOptions {
   }
   readonly clock: Clock
   readonly random: Random
-  readonly log: Log
 }
 
 export interface MomentRequest {
-  readonly volumes: readonly { readonly source: RequiredVolume; readonly hook: string }[]
+  readonly volumes: readonly RequiredVolume[]
   readonly maxPauseMs: number
 }
 
 export interface Moment {
-  /** for each volume, the directory whose folder `data` has its files */
+  /** for each volume, the folder with its files, which is named `data` */
   readonly directories: readonly string[]
   readonly pauseMs: number
   /** the monotonic time of the moment */
@@ -58,6 +56,8 @@ const LONG_PASS_MS = 5_000
 const MAX_LIVE_PASSES = 3
 /** Local copies go when less of the disk is free than this share, and than these bytes. */
 const SHORT = { share: 0.15, maxBytes: 20 * 1024 ** 3 }
+/** They also go unless the free space is this many times their size, so that they never take what a service is about to need. */
+const FREE_PER_KEPT = 4
 
 export class LocalCopies {
   readonly #options: LocalCopiesOptions
@@ -65,43 +65,45 @@ export class LocalCopies {
   readonly #mutex = new KeyedMutex()
   /** the ids of the copies that each call of `during` uses or waits for */
   readonly #wanted = new Set<readonly string[]>()
+  /** the disk space of the copies that were used since swarmd has started, by id */
+  readonly #sizes = new Map<string, number>()
 
   constructor(options: LocalCopiesOptions) {
     this.#options = options
     this.#store = new CopyStore(options.root, options.clock, options.random)
   }
 
-  /** Runs the hooks, reads the volumes, and calls `work` after all containers have resumed. */
+  /** Reads the volumes, and calls `work` after all containers have resumed. */
   async during<T>(request: MomentRequest, signal: AbortSignal, work: (moment: Moment) => Promise<T>): Promise<T> {
-    const { clock, log } = this.#options
     // The ids differ from those of the records, so that a transfer to another node never takes this hold for its own.
-    const volumes = request.volumes.map(({ source }) => ({ ...source, id: idOf(source.name) }))
+    const volumes = request.volumes.map((source) => ({ ...source, id: idOf(source.name) }))
     const ids = volumes.map(({ id }) => id)
-    const directories = ids.map((id) => dirname(this.#store.filesOf(id, 'incoming')))
+    const directories = ids.map((id) => this.#store.filesOf(id, 'incoming'))
     this.#wanted.add(ids)
     try {
-      return await this.#mutex.run(ids, async () => {
-        const startMs = clock.nowMs()
-        const moment = await this.#read(volumes, request, signal)
-        const copyMs = Math.round(clock.nowMs() - startMs)
-        const result = await work({ ...moment, directories })
-        const times = { copyMs, pauseMs: moment.pauseMs, storeMs: Math.round(clock.nowMs() - startMs) - copyMs }
-        log.info({ volumes: volumes.map(({ name }) => name), ...times }, 'volumes read and stored')
-        return result
-      })
+      return await this.#mutex.run(ids, async () =>
+        work({ ...(await this.#read(volumes, request.maxPauseMs, signal)), directories }),
+      )
     } finally {
       this.#wanted.delete(ids)
       await this.trim()
     }
   }
 
-  /** Deletes the idle copies of volumes that are not in `keep`, and all of them if the disk is short. */
+  /** Whether `during` could copy a volume of this size now. */
+  async hasRoomFor(name: string, diskBytes: number): Promise<boolean> {
+    return this.#options.hasReflinks || this.#isReusable(idOf(name)) || diskBytes <= (await this.#roomBytes())
+  }
+
+  /** Deletes the idle copies of volumes that are not in `keep`, and others while the disk is short. */
   async trim(keep?: readonly string[]): Promise<void> {
     const { root } = this.#options
     const kept = keep && new Set(keep.map(idOf))
     for (const id of await namesIn(root)) {
       const { bavail, blocks, bsize } = await statfs(root)
-      const isShort = bavail * bsize < Math.min(blocks * bsize * SHORT.share, SHORT.maxBytes)
+      const keptBytes = [...this.#sizes.values()].reduce((sum, bytes) => sum + bytes, 0)
+      const leastBytes = Math.min(blocks * bsize * SHORT.share, SHORT.maxBytes)
+      const isShort = bavail * bsize < Math.max(leastBytes, FREE_PER_KEPT * keptBytes)
       if (isShort || !this.#isReusable(id) || kept?.has(id) === false) await this.#drop(id)
     }
   }
@@ -126,28 +128,25 @@ export class LocalCopies {
     await removeTree(discarded)
     if (existsSync(join(path, 'incoming'))) await rename(join(path, 'incoming'), discarded)
     await removeTree(path)
+    this.#sizes.delete(id)
   }
 
   async #read(
     volumes: readonly SourceVolume[],
-    request: MomentRequest,
+    maxPauseMs: number,
     signal: AbortSignal,
   ): Promise<Omit<Moment, 'directories'>> {
-    const { source, hasReflinks, clock } = this.#options
-    const { maxPauseMs } = request
+    const { hasReflinks, clock } = this.#options
     const lack = await this.#makeRoom(volumes, signal)
     if (lack && !hasReflinks) throw lack
-    for (const {
-      source: { name },
-      hook,
-    } of request.volumes)
-      if (hook) await source.hook({ kind: 'hook', name, command: hook }, signal)
     if (lack) return this.#clone(volumes, maxPauseMs, signal)
+    // A first copy takes longer than an update, so more has changed meanwhile.
+    const leastPasses = volumes.every(({ id }) => this.#isReusable(id)) ? 1 : 2
     try {
-      for (let pass = 0; pass < MAX_LIVE_PASSES; pass++) {
+      for (let pass = 1; pass <= MAX_LIVE_PASSES; pass++) {
         const startMs = clock.nowMs()
         for (const volume of volumes) await this.#copy([volume], undefined, signal)
-        if (clock.nowMs() - startMs < LONG_PASS_MS) break
+        if (pass >= leastPasses && clock.nowMs() - startMs < LONG_PASS_MS) break
       }
       return await this.#copy(volumes, maxPauseMs, signal)
     } catch (error) {
@@ -160,20 +159,28 @@ export class LocalCopies {
   async #makeRoom(volumes: readonly SourceVolume[], signal: AbortSignal): Promise<CodedError | undefined> {
     const { root, source } = this.#options
     let neededBytes = 0
+    const sizes = new Map<string, number>()
     for (const volume of volumes) {
-      const directory = await source.directoryOf(volume)
-      if (!this.#isReusable(volume.id)) neededBytes += (await measureTree(directory, signal)).diskBytes
+      const { diskBytes } = await measureTree(await source.directoryOf(volume), signal)
+      const keptBytes = this.#isReusable(volume.id) ? (this.#sizes.get(volume.id) ?? diskBytes) : 0
+      neededBytes += Math.max(0, diskBytes - keptBytes)
+      sizes.set(volume.id, diskBytes)
     }
+    for (const id of await namesIn(root)) if (neededBytes > (await this.#roomBytes())) await this.#drop(id)
+    const leftBytes = await this.#roomBytes()
+    if (neededBytes > leftBytes) {
+      const lack = `needs ${bytesSize(neededBytes)}, but ${root} has room for ${bytesSize(leftBytes)}`
+      return new CodedError('VOLUME_DISK_FULL', `a local copy ${lack}: free some space`)
+    }
+    for (const [id, diskBytes] of sizes) this.#sizes.set(id, diskBytes)
+    return undefined
+  }
+
+  async #roomBytes(): Promise<number> {
+    const { root } = this.#options
     await mkdir(root, { recursive: true, mode: 0o700 })
-    const roomBytes = async (): Promise<number> => {
-      const space = await statfs(root)
-      return Math.max(0, space.bavail * space.bsize - reserveBytes(space))
-    }
-    for (const id of await namesIn(root)) if (neededBytes > (await roomBytes())) await this.#drop(id)
-    const leftBytes = await roomBytes()
-    if (neededBytes <= leftBytes) return undefined
-    const sizes = `needs ${bytesSize(neededBytes)} for a local copy, and ${root} has room for ${bytesSize(leftBytes)}`
-    return new CodedError('VOLUME_DISK_FULL', `the backup ${sizes}: free some space`)
+    const space = await statfs(root)
+    return Math.max(0, space.bavail * space.bsize - reserveBytes(space))
   }
 
   /** Takes reflink clones, which need no room. Their inodes are new each time, so restic has to read all files. */
