@@ -10,6 +10,7 @@ import { markAllOutdated, markOutdated, type ReceiveOptions, receiveTree } from 
 import type { CopyDigests } from './copy-digests.ts'
 import { BLOCK_BYTES, type Block, isZero, readBlocks, readFully } from './digests.ts'
 import { type FrameKind, Frames, frameOf, malformed } from './frames.ts'
+import { restoreAttributes, saveAttributes } from './kept-attributes.ts'
 import { openInside, pathBelow } from './open-inside.ts'
 import {
   Checksum,
@@ -205,23 +206,27 @@ async function makeFile(directory: string, path: string): Promise<FileHandle> {
   return open(pathBelow(directory, path), exists ? 'r+' : 'wx+', 0o600)
 }
 
-/** Arguments of `cp` to save and restore a file's attributes, since a write changes its time and removes its capabilities. */
-const COPY_ATTRIBUTES = ['--attributes-only', '--preserve=mode,ownership,timestamps,xattr', '--']
 const ZERO_PAGE = Buffer.alloc(PAGE_BYTES)
+
+/** The path of a patched file, and the one at which its attributes are kept meanwhile. */
+interface Attributes {
+  readonly path: Buffer
+  readonly keptAt: string
+}
 
 /** One large file of an unfinished copy, while its patch arrives. The file is changed in place, and its zeros take no space. */
 class PatchedFile {
   readonly file: FileHandle
   readonly #sizeBytes: number
-  readonly #attributesFile: string | undefined
+  readonly #attributes: Attributes | undefined
   readonly #signal: AbortSignal
   #isWritten = false
   #hasNewZeros = false
 
-  constructor(file: FileHandle, sizeBytes: number, attributesFile: string | undefined, signal: AbortSignal) {
+  constructor(file: FileHandle, sizeBytes: number, attributes: Attributes | undefined, signal: AbortSignal) {
     this.file = file
     this.#sizeBytes = sizeBytes
-    this.#attributesFile = attributesFile
+    this.#attributes = attributes
     this.#signal = signal
   }
 
@@ -238,14 +243,13 @@ class PatchedFile {
   ): Promise<PatchedFile> {
     const file = await openInside(directory, path, constants.O_RDWR)
     if (!file) throw malformed('a patch for something other than a file')
-    return new PatchedFile(file, sizeBytes, attributesFile, signal)
+    const attributes = attributesFile ? { path: pathBelow(directory, path), keptAt: attributesFile } : undefined
+    return new PatchedFile(file, sizeBytes, attributes, signal)
   }
 
   async write({ position, pages }: Run): Promise<void> {
-    if (!this.#isWritten && this.#attributesFile) {
-      await rm(this.#attributesFile, { force: true })
-      await this.#run('cp', [...COPY_ATTRIBUTES, FILE_ARGUMENT, this.#attributesFile])
-    }
+    if (!this.#isWritten && this.#attributes)
+      await saveAttributes(this.#attributes.path, this.#attributes.keptAt, this.#signal)
     this.#isWritten = true
     const old = Buffer.allocUnsafe(pages.includes(undefined) ? pages.length * PAGE_BYTES : 0)
     await readFully(this.file, old, position)
@@ -264,15 +268,14 @@ class PatchedFile {
 
   async finish(): Promise<void> {
     if (this.#hasNewZeros) {
-      await this.#run('fallocate', ['--dig-holes', FILE_ARGUMENT]).catch((error: unknown) => {
+      const options = { file: this.file, signal: this.#signal }
+      await runProgram('fallocate', ['--dig-holes', FILE_ARGUMENT], options).catch((error: unknown) => {
         // If `fallocate` is missing or the file system has no holes, the zeros simply keep taking up space.
         if (errorCode(error) !== 'PROGRAM_FAILED' && errorCode(error) !== 'PROGRAM_MISSING') throw error
       })
     }
-    if (this.#isWritten && this.#attributesFile) {
-      await this.#run('cp', [...COPY_ATTRIBUTES, this.#attributesFile, FILE_ARGUMENT])
-      await rm(this.#attributesFile)
-    }
+    if (this.#isWritten && this.#attributes)
+      await restoreAttributes(this.#attributes.path, this.#attributes.keptAt, this.#signal)
   }
 
   async #writeBefore(end: number, pages: readonly Buffer[]): Promise<void> {
@@ -280,9 +283,5 @@ class PatchedFile {
     const data = Buffer.concat(pages).subarray(0, Math.max(0, this.#sizeBytes - start))
     for (let at = 0; at < data.length; )
       at += (await this.file.write(data, at, data.length - at, start + at)).bytesWritten
-  }
-
-  #run(name: string, args: readonly string[]): Promise<string> {
-    return runProgram(name, args, { file: this.file, signal: this.#signal })
   }
 }
