@@ -5,6 +5,7 @@ import type { KnownRepository, RepositoryAccess } from './backups/repository-acc
 import type { ImageSubject, SnapshotOrigin, StateSubject, VolumeIdentity } from './backups/snapshot-tags.ts'
 import type { SourceVolume } from './volumes/commands.ts'
 import type { Lineage } from './volumes/lineage.ts'
+import type { RequiredVolume } from './volumes/record.ts'
 
 /** The folder in which a snapshot has a volume's files, and the file in which it has an image. */
 export const VOLUME_FOLDER = 'data'
@@ -51,6 +52,8 @@ export type BackupCommand =
       readonly maxPauseMs: number
       /** Lets the answer have a FailedVolume. Without it, as a leader of 0.4.0 needs it, the command fails if a volume does. */
       readonly takesFailures?: boolean
+      /** gives the snapshots the mark `replaced` */
+      readonly isReplaced?: boolean
     } & Storing)
   /**
    * Stores the tunnel's bytes as the file `name`, and the texts of `beside` as further files. They pass the node's disk, so they must be
@@ -69,7 +72,7 @@ export type BackupCommand =
   /**
    * Makes a snapshot the complete copy `generation` of the volume with the record `id`, which `install` can use. Without `lineage`, the
    * installed volume counts as having none of the writes that it replaces. Does nothing if that copy has this snapshot already, and never
-   * touches another generation. Sends `progress` notes, whose percentage refers to `sizeBytes`.
+   * touches another generation. Sends `progress` notes, whose percentage refers to `sizeBytes`. Answers with a Download.
    */
   | ({
       readonly kind: 'download-volume'
@@ -78,6 +81,10 @@ export type BackupCommand =
       readonly id: string
       readonly generation: number
       readonly lineage?: Lineage | undefined
+      /** If the snapshot fits only in place of this volume's data, the node just proves that it can read the snapshot. */
+      readonly mayReplace?: RequiredVolume | undefined
+      /** The node first deletes this volume's data, if it still has it. */
+      readonly deletes?: RequiredVolume | undefined
     } & InRepository)
   /** Removes snapshots, but not their data. Succeeds only if all are gone. */
   | ({ readonly kind: 'forget-snapshots'; readonly ids: readonly string[] } & InRepository)
@@ -117,6 +124,11 @@ export interface StoredSnapshot {
   readonly sizeBytes: number
   /** the data that the repository did not have yet, before compression */
   readonly addedBytes: number
+}
+
+export interface Download {
+  /** Nothing was downloaded, because the data of `mayReplace` has to go first. */
+  readonly needsRoom: boolean
 }
 
 export interface FailedVolume {

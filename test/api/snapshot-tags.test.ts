@@ -12,6 +12,8 @@ const VOLUME: SnapshotSubject = {
 t.test('each kind of snapshot is read back as it was written', async (t) => {
   const subjects: readonly SnapshotSubject[] = [
     VOLUME,
+    { ...VOLUME, mark: 'replaced' },
+    { ...VOLUME, mark: 'inconsistent', withdraws: 'c'.repeat(64) },
     { kind: 'state', uses: ['0123abcd', 'ffffffff'] },
     { kind: 'image', name: 'swarmctl.local/shop/web:1', imageId: `sha256:${'b'.repeat(64)}` },
   ]
@@ -23,6 +25,11 @@ t.test('each kind of snapshot is read back as it was written', async (t) => {
   }
 })
 
+t.test('a marked snapshot has a kind that 0.4.0 does not list', async (t) => {
+  const kinds = tagsOf(ORIGIN, { ...VOLUME, mark: 'inconsistent' }).filter((tag) => tag.startsWith('kind='))
+  t.same(kinds, ['kind=marked-volume'])
+})
+
 t.test('a snapshot of another program or format, or with invalid tags, is not ours', async (t) => {
   const tags = tagsOf(ORIGIN, VOLUME)
   const replacing = (tag: string) => ({ tags: [...tags.filter((one) => one.split('=')[0] !== tag.split('=')[0]), tag] })
@@ -30,6 +37,7 @@ t.test('a snapshot of another program or format, or with invalid tags, is not ou
     ...[
       'swarmctl=2',
       'kind=other',
+      'kind=marked-volume',
       'name=../etc',
       'name=',
       'number=-1',

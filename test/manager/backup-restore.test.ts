@@ -96,6 +96,36 @@ t.test('the service runs during the download, starts on the snapshot, and `volum
   t.match(await r.restore({ Name: 'shop', At: between }), { State: 'begun' })
 })
 
+t.test('a marked snapshot is restored only by its id, also under the id that it had before the mark', async (t) => {
+  const { r } = await start(t)
+  const [withdraws] = await r.backUp('unproven')
+  const [marked] = await r.backUp('torn', () => ({ mark: 'inconsistent', withdraws }))
+  await r.restore({ Name: 'shop' })
+  t.equal(r.marks('n1', 'shop_data'), 'a@n1 b@n1')
+  t.match(await r.restore({ Name: 'shop_data', Snapshot: marked! }), { Notes: [/is inconsistent/] })
+  t.match(r.marks('n1', 'shop_data'), /torn@n1$/)
+})
+
+t.test('without room for both, the data goes only after the repository has it, and a new leader goes on', async (t) => {
+  const { r, c } = await start(t)
+  r.large.add('shop_data')
+  r.before = (_, { kind }) => {
+    if (kind === 'store-volumes') throw new CodedError('REPOSITORY_FULL', 'the store is full')
+  }
+  await r.restore({ Name: 'shop' })
+  t.match(data(r).problem?.message, 'the store is full')
+  t.same([await places(c, 'shop_db'), r.marks('n1', 'shop_data')], ['n1', 'a@n1 b@n1 late@n1'])
+  r.before = () => undefined
+  await r.begin({ Name: 'shop' })
+  await c.until(() => !r.disk('n1').volumes.has('shop_data'), 'the deletion')
+  t.same(c.running('shop_db'), [])
+  r.elect()
+  await r.settle()
+  t.same([await places(c, 'shop_db'), r.marks('n1', 'shop_data')], ['n1', 'a@n1 b@n1'])
+  await r.restore({ Name: 'shop_data', Snapshot: data(r).restored!.replacedId! })
+  t.equal(r.marks('n1', 'shop_data'), 'a@n1 b@n1 late@n1')
+})
+
 t.test('a time never selects a later snapshot, and bad requests change nothing', async (t) => {
   const { r, c, first, second } = await start(t)
   const chosen = async (more: object) =>

@@ -155,6 +155,21 @@ t.test('a failure stops no other volume, and only the failed ones are retried, a
   t.equal(requireRepository(cluster.store).succeededAt, run().endedAt)
 })
 
+t.test('a marked snapshot fails the run and its own volume, which keeps its last snapshot', async (t) => {
+  const { shop, cluster, nodes, backUp, shown } = await start(t)
+  await shop.deploy([shopService('db', 'ok', mounting(DATA, { ...DATA, Source: 'logs', Target: '/logs' }))])
+  await report(cluster, 'n1', {}, { name: 'logs', stamp: 's2' })
+  await backUp()
+  const { stored } = record(cluster, 'n1').backup!
+  nodes.inconsistent.add('data')
+  t.match(await backUp(), { hasFailed: true })
+  t.same(shown(), [
+    'n1/data failed its snapshot ffffffff is marked as inconsistent, because it was written',
+    'n1/logs stored',
+  ])
+  t.same(record(cluster, 'n1').backup?.stored, stored)
+})
+
 t.test('a store that does not work pauses no container', async (t) => {
   const { nodes, backUp, addVolume } = await start(t)
   await addVolume('n1', 'data')

@@ -207,3 +207,24 @@ t.test('pruning keeps its promises in seeded histories, and still prunes', async
   )
   t.ok(results.filter(({ left }) => left < 250).length >= 0.8 * results.length, 'of about 670 snapshots')
 })
+
+t.test(
+  'marked snapshots displace no other; inconsistent ones go once there is a good one, replaced data stays',
+  async (t) => {
+    const repository = new Repository('days=3')
+    const runsOf = (mark: VolumeSubject['mark']): readonly number[] =>
+      repository.snapshots.flatMap((one) => (one.kind === 'volume' && one.mark === mark ? one.number : []))
+    repository.daily(1, [volume('data', { mark: 'replaced' })])
+    repository.daily(3, [volume('data'), STATE])
+    repository.daily(10, [volume('data', { mark: 'inconsistent' }), STATE])
+    t.same(
+      [runsOf(undefined), runsOf('inconsistent')],
+      [
+        [2, 3, 4],
+        [11, 12, 13, 14],
+      ],
+    )
+    repository.daily(4, [volume('data'), STATE])
+    t.same([runsOf('inconsistent'), runsOf('replaced')], [[], [1]])
+  },
+)

@@ -2,6 +2,7 @@
 // Its log has a volume of its own, so the data is valid only if both volumes come from one moment.
 
 import { spawn } from 'node:child_process'
+import { once } from 'node:events'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -70,23 +71,32 @@ const hasTable = async (): Promise<boolean> => (await sql("select to_regclass('r
 
 /** Returns the rows that were acknowledged before the backup began. */
 async function backUpUnderLoad(): Promise<readonly number[]> {
-  await sql('create extension amcheck; create table rows (id int primary key, filler text)')
+  await dropTable()
+  await sql('create extension if not exists amcheck; create table rows (id int primary key, filler text)')
   const program = [process.execPath, `${import.meta.dirname}/transactions-program.js`, n1.address]
   const [command = '', ...args] = cluster.lab.clientArgv(program)
   const writer = spawn(command, args, { stdio: ['pipe', 'pipe', 'inherit'] })
+  const ended = once(writer, 'close')
   const acknowledged: number[] = []
   createInterface({ input: writer.stdout }).on('line', (line) => acknowledged.push(Number.parseInt(line, 10)))
   try {
     await lab.until('100 rows are written', async () => acknowledged.length >= 100)
     const before = [...acknowledged]
-    await lab.swarmctl('backup run')
+    // The rows alone would change only the log. Checkpoints write the tables too, and recycle the log.
+    const churn = async (): Promise<void> => {
+      while (!writer.stdin.writableEnded) {
+        await sql('update rows set filler = repeat(md5(random()::text), 30) where random() < 0.5; checkpoint')
+      }
+    }
+    await Promise.all([lab.swarmctl('backup run').finally(() => writer.stdin.end()), churn()])
     return before
   } finally {
     writer.stdin.end()
+    await ended
   }
 }
 
-const promised = await backUpUnderLoad()
+let promised = await backUpUnderLoad()
 
 async function checkRows(t: Test): Promise<void> {
   const rows = new Set((await sql('select id from rows')).split('\n').map(Number))
@@ -182,6 +192,15 @@ for (const phase of PHASES) {
   })
 }
 
+t.test('each of ten backups under load comes back whole', LONG, async (t) => {
+  for (let round = 1; round <= 10; round++) {
+    promised = await backUpUnderLoad()
+    await dropTable()
+    await lab.swarmctl('backup restore shop')
+    await checkRows(t)
+  }
+})
+
 t.test('a lost node’s database waits for a suitable node, and its old data never returns', LONG, async (t) => {
   await dropTable()
   lab.manager = n1
@@ -201,10 +220,8 @@ t.test('a lost node’s database waits for a suitable node, and its old data nev
 t.test('a deployer restores his removed stack, also beside it, and sees nothing else', LONG, async (t) => {
   await lab.swarmctl('user create ann --role deployer --stack shop')
   await lab.swarmctl('user create bob --role deployer --stack blog')
-  t.same((await lab.swarmctl('--as ann backup ls --format {{.Name}}')).trim().split('\n').sort(), [
-    'shop_data',
-    'shop_wal',
-  ])
+  const listed = (await lab.swarmctl('--as ann backup ls --format {{.Name}}')).trim().split('\n')
+  t.same([...new Set(listed)].sort(), ['shop_data', 'shop_wal'])
   t.equal(await lab.swarmctl('--as bob backup ls --quiet'), '')
   t.match(await lab.refusal('--as bob backup restore shop_data --to blog_data'), 'no snapshot belongs to')
   t.match(await lab.refusal('--as ann backup restore shop_data --to blog_data'), 'does not begin with shop_')

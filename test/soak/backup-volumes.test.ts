@@ -26,9 +26,9 @@ const localCopies = async (host: LabHost): Promise<number> =>
   Number(await shell(host, `ls ${host.paths.engineData}/swarmd-volumes/1/backups | wc -l`))
 const isStoring = async (): Promise<boolean> => (await n2.exec(['pgrep', '--exact', 'restic'])).code === 0
 
-async function createOnN2(name: string, mounts: readonly string[], script: string): Promise<void> {
+async function createOn(host: LabHost, name: string, mounts: readonly string[], script: string): Promise<void> {
   const flags = mounts.flatMap((mount) => ['--mount', mount])
-  const create = `service create --quiet --name ${name} --no-resolve-image -l io.swarmctl.pull-policy=never --init --constraint node.hostname==n2`
+  const create = `service create --quiet --name ${name} --no-resolve-image -l io.swarmctl.pull-policy=never --init --constraint node.hostname==${host.name}`
   await lab.swarmctl(create, ...flags, 'busybox', 'sh', '-c', script)
 }
 
@@ -77,7 +77,6 @@ t.test('owners, modes, times, attributes, hard links and holes come back', LONG,
     await lab.swarmctl(`backup restore ${name}`)
     t.equal(await describe(host, name), before, (await shell(host, 'restic version')).trim())
     await lab.swarmctl('volume rm --force', name, (await lab.volume(new RegExp(`^${name}\\.`))).Name)
-    await lab.until('the local copy goes with its volume', async () => (await localCopies(host)) === 0)
   }
   if (NEW_RESTIC) await shell(n3, 'umount --lazy $(which restic)')
 })
@@ -87,7 +86,7 @@ t.test("a backup has a task's volumes from one moment, after their hook, also be
   const writes = places.map((place) => `printf %8d $i | dd bs=8 conv=notrunc of=${place} 2>/dev/null`).join('; ')
   const script = `head -c 32000000 /dev/urandom >/one/large; i=0; while i=$((i + 1)); do ${writes}; done`
   const hooked = 'src=one,dst=/one,volume-label=io.swarmctl.copy-hook=touch /one/hooked'
-  await createOnN2('counter', [hooked, 'src=two,dst=/two'], script)
+  await createOn(n2, 'counter', [hooked, 'src=two,dst=/two'], script)
   await lab.until('it counts', async () => (await shell(n2, `ls ${volumeDirectory(n2, 'one')}`)).includes('small'))
   for (const others of [[], ['volume copy one n3']]) {
     await Promise.all(['backup run', ...others].map((line) => lab.swarmctl(line)))
@@ -98,11 +97,12 @@ t.test("a backup has a task's volumes from one moment, after their hook, also be
     t.ok(isOneMoment && counts[0]! > 0, `${counts}`)
   }
   await remove('counter', 'one', 'two')
+  await lab.until('the local copies go with their volumes', async () => (await localCopies(n2)) === 0)
 })
 
 t.test('an exec waits for a pause, and no failure leaves the container paused', LONG, async (t) => {
   const mount = (maxPause: string): string => `src=busy,dst=/data,volume-label=io.swarmctl.copy-max-pause=${maxPause}`
-  await createOnN2('busy', [mount('5m')], 'while :; do echo >>/data/big; usleep 100000; done')
+  await createOn(n2, 'busy', [mount('5m')], 'while :; do echo >>/data/big; usleep 100000; done')
   // rsync compares a file that has two names, so the pause is long.
   await shell(n2, `cd ${volumeDirectory(n2, 'busy')}; head -c 300M /dev/zero | tr '\\0' x >>big; ln big second`)
   const task = await lab.runningOn('busy', n2)
@@ -152,22 +152,23 @@ t.test('a node without restic says what to install', LONG, async (t) => {
   await lab.swarmctl('volume rm lone')
 })
 
-t.test('a volume that is larger than the free space needs reflinks', LONG, async (t) => {
+t.test('a busy volume that is larger than the free space needs reflinks', LONG, async (t) => {
   const fill = async (): Promise<void> => {
-    await n3.docker(['volume', 'create', 'large'])
+    await createOn(n3, 'large', ['src=large,dst=/data'], 'while usleep 100000; do echo >>/data/file; done')
     const large = `${volumeDirectory(n3, 'large')}/file`
-    await shell(n3, `yes | head -c 200M >${large}`)
+    await shell(n3, `yes | head -c 200M >>${large}`)
     await lab.until('the cluster knows it', async () => (await lab.swarmctl('volume ls')).includes('large'))
   }
   const own = `${n3.paths.engineData}/swarmd-volumes/1/backups`
-  await shell(n3, `mount -t tmpfs -o size=100M tmpfs ${own}`)
+  await shell(n3, `mkdir -p ${own}; mount -t tmpfs -o size=100M tmpfs ${own}`)
   await fill()
   t.match(
     (await n1.swarmctl(['backup', 'run'])).stdout,
-    /needs 200.*MiB for a local copy, and .* has room for 95MiB: free some/,
+    /marked as inconsistent, .* a local copy needs 200.*MiB, but .* has room for 95MiB: free some/,
   )
-  await lab.swarmctl('volume rm large')
+  await remove('large', 'large')
   await useXfs(n3)
+  await cluster.lab.loadImages()
   await lab.until('n3 is back', () => lab.swarmctl('volume check'))
   await fill()
   await shell(
@@ -178,9 +179,9 @@ t.test('a volume that is larger than the free space needs reflinks', LONG, async
   t.equal(
     await shell(
       n3,
-      `cmp ${await restored('large')}/file ${volumeDirectory(n3, 'large')}/file; rm ${n3.paths.engineData}/ballast`,
+      `cmp -n 200M ${await restored('large')}/file ${volumeDirectory(n3, 'large')}/file; rm ${n3.paths.engineData}/ballast`,
     ),
     '',
   )
-  await lab.swarmctl('volume rm large')
+  await remove('large', 'large')
 })

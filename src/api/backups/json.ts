@@ -2,7 +2,7 @@
 
 import type { StepName } from './records.ts'
 import type { RepositoryAccess } from './repository-access.ts'
-import type { SnapshotSubject } from './snapshot-tags.ts'
+import type { SnapshotMark, SnapshotSubject } from './snapshot-tags.ts'
 import type { StateKeys } from './state-keys.ts'
 
 export interface RepositoryRequest {
@@ -80,4 +80,6 @@ export interface SnapshotJson {
   readonly Stack?: string
   readonly Node?: string
   readonly SizeBytes?: number
+  /** Set if the snapshot is restored only by its id. */
+  readonly Mark?: SnapshotMark
 }

@@ -61,6 +61,8 @@ export interface VolumeJson {
     readonly KeptAs?: string
     /** where the restore has left the replaced data, even if no node reports it now; absent if there was none */
     readonly Replaced?: { readonly Node: string; readonly Name: string }
+    /** the snapshot with the replaced data, if the node had no room to keep it */
+    readonly ReplacedSnapshot?: string
   }
   readonly Transfer?: TransferJson
   /** set while a task that will use the volume again is not running yet */

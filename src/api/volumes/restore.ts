@@ -20,6 +20,10 @@ export interface VolumeRestore {
   readonly reached?: 'downloaded' | 'stopped' | undefined
   /** whether the target had data under the volume's name when the tasks had stopped */
   readonly replacesData?: boolean | undefined
+  /** Set if the target has no room for both. It then downloads the snapshot only in the phase `installing`, after deleting the data. */
+  readonly isInPlace?: boolean | undefined
+  /** with `isInPlace`: the marked snapshot that has the volume's data from after its tasks had stopped */
+  readonly replacedId?: string | undefined
   /** how often the download has failed; it is repeated only if the volume has no data to run on */
   readonly failures?: number | undefined
   /** Set if the snapshot only stands in for lost data. The restore is cancelled if that data, which is newer, is found on a node. */
@@ -27,7 +31,7 @@ export interface VolumeRestore {
 }
 
 /** The volume's last completed restore. */
-export interface VolumeRestored extends Pick<VolumeRestore, 'id' | 'snapshotId' | 'takenAt'> {
+export interface VolumeRestored extends Pick<VolumeRestore, 'id' | 'snapshotId' | 'takenAt' | 'replacedId'> {
   readonly at: string
   /** the stamp of the restored data; the record has another one once that data was moved or replaced */
   readonly stamp: string

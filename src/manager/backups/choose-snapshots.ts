@@ -12,6 +12,7 @@ import type { StoreView } from '../store/types.ts'
 import { nodeName, toSecond, volumeReference } from '../volumes/volume-texts.ts'
 import { isKept } from '../volumes/volume-users.ts'
 import { coverageOf } from './coverage.ts'
+import { markNotes, restorable } from './marked-snapshots.ts'
 import { type Match, matchSnapshots, stacksOf, type VolumeSnapshot } from './match-snapshots.ts'
 
 const MAX_NAMED = 5
@@ -39,7 +40,9 @@ export interface Choice {
  */
 export function chooseSnapshots(view: StoreView, snapshots: readonly VolumeSnapshot[], wanted: Wanted): Choice {
   const { name, isBeside } = wanted
-  const runs = [...groupBy(snapshots, ({ runId }) => runId).values()].map((run) => matchSnapshots(view, run)).reverse()
+  const runs = [...groupBy(restorable(snapshots, wanted.idPrefix), ({ runId }) => runId).values()]
+    .map((run) => matchSnapshots(view, run))
+    .reverse()
   const ofVolume = (match: Match): boolean => !wanted.isStack && isOfVolume(view, match, name)
   const ofStack = (match: Match): boolean => isOfStack(view, match, name)
   const [isVolume, isStack] = [ofVolume, ofStack].map((test) => runs.some((run) => run.some(test)))
@@ -60,6 +63,7 @@ export function chooseSnapshots(view: StoreView, snapshots: readonly VolumeSnaps
   const earlier = wanted.idPrefix === '' ? own.slice(at + 1).flat() : []
   const notes = [
     ...ofRun,
+    ...chosen.flatMap(({ snapshot }) => markNotes(snapshot)),
     ...chosen.flatMap((match) => otherDataNote(view, match, earlier)),
     ...named.filter((match) => !chosen.includes(match)).map(discardedNote),
   ]

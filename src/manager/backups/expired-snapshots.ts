@@ -42,6 +42,8 @@ export function expiredSnapshots(snapshots: readonly Snapshot[], retention: Rete
   // No run has given a higher number yet, so such a snapshot must not push others out.
   const newestFirst = snapshots
     .filter(({ number }) => number <= runNumber)
+    // Like a kept volume, the data that a restore has replaced stays until a user removes it.
+    .filter((one) => one.kind !== 'volume' || one.mark !== 'replaced')
     .sort((a, b) => b.number - a.number || b.timeMs - a.timeMs)
   const states = newestFirst.filter((one) => one.kind === 'state')
   if (states[0]?.number !== runNumber) return []
@@ -50,7 +52,12 @@ export function expiredSnapshots(snapshots: readonly Snapshot[], retention: Rete
   const keptStates = [...history(states, length), ...states.filter(isProtected)]
   const used = new Set(keptStates.flatMap(({ uses }) => uses))
   const volumes = newestFirst.filter((one) => one.kind === 'volume')
-  const kept = new Set<Snapshot>([...keptStates, ...keptVolumes(volumes, keptStates, retention)])
+  const sound = volumes.filter(({ mark }) => !mark)
+  const kept = new Set<Snapshot>([
+    ...keptStates,
+    ...keptVolumes(sound, keptStates, retention),
+    ...keptMarked(volumes, length),
+  ])
   return newestFirst
     .filter((one) => !kept.has(one) && !isProtected(one) && !used.has(one.id.slice(0, USED_DIGITS)))
     .reverse()
@@ -72,6 +79,17 @@ function keptVolumes(
     if (length === 'all') return own
     const lastOfEachName = [...groupBy(own, ({ name }) => name).values()].map(([last]) => last!.number)
     return [...history(own, length), ...inRuns(own, [...lastOfEachName, ...atOrBefore(own, stateRuns)])]
+  })
+}
+
+/** Inconsistent snapshots have a history of their own, until the volume has a consistent one again. */
+function keptMarked(newestFirst: readonly Snapshot<VolumeSubject>[], length: HistoryLength): readonly Snapshot[] {
+  return [...groupBy(newestFirst, ({ line }) => line).values()].flatMap((own) => {
+    const soundRun = own.find(({ mark }) => !mark)?.number ?? -1
+    return history(
+      own.filter(({ number }) => number > soundRun),
+      length,
+    )
   })
 }
 

@@ -32,7 +32,11 @@ export function accessOf({ access, recovery }: Repository): KnownRepository {
   return recovery?.isRehearsal ? { ...access, isReadOnly: true } : access
 }
 
-export function originOf(view: StoreView, { recovery }: Repository, { id, number }: BackupRun): SnapshotOrigin {
+export function originOf(
+  view: StoreView,
+  { recovery }: Repository,
+  { id, number }: Pick<BackupRun, 'id' | 'number'>,
+): SnapshotOrigin {
   const clusterId = view.cluster()?.id ?? ''
   return { clusterId, writer: writerOf(recovery, clusterId), runId: id, number }
 }

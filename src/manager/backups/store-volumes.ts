@@ -71,7 +71,7 @@ function failureText(view: StoreView, { nodeId }: Volume, { failure, markedId }:
     : `node ${nodeName(view, nodeId)} could not store it: ${failure}`
 }
 
-function toStore(view: StoreView, volume: Volume): VolumeToStore {
+export function toStore(view: StoreView, volume: Volume): VolumeToStore {
   const { id, spec, stamp, nodeId, slots, guest } = volume
   const lineage = lineageOf(volume)
   const claim = slots.toSorted(bySeniority)[0]

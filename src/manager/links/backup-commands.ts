@@ -5,6 +5,7 @@ import type {
   AnonymousVolume,
   BackupCommand,
   BackupCommandOf,
+  Download,
   FailedVolume,
   OpenedRepository,
   StoredSnapshot,
@@ -81,9 +82,10 @@ export class BackupCommands {
     return parseStored(await this.#call({ kind: 'store-image', ...fields }))
   }
 
-  download(fields: Fields<'download-volume'>, onProgress: (progress: Progress) => void): Promise<void> {
+  download(fields: Fields<'download-volume'>, onProgress: (progress: Progress) => void): Promise<Download> {
     return this.#commands.during(this.#nodeId, { kind: 'download-volume', ...fields }, this.#signal, async (open) => {
-      await open.expect('done', onProgress)
+      const { result } = await open.expect('done', onProgress)
+      return { needsRoom: fields.mayReplace !== undefined && (result as Download | undefined)?.needsRoom === true }
     })
   }
 

@@ -1,11 +1,12 @@
 // Executes the steps of a restore that send commands to nodes, and stores their results.
 
+import type { BackupCommandOf, Download } from '../../api/backup-commands.ts'
 import { REPOSITORY_ID } from '../../api/backups/records.ts'
 import type { Inventory } from '../../api/volumes/commands.ts'
 import type { TransferJson } from '../../api/volumes/json.ts'
 import { type Lineage, parseLineage } from '../../api/volumes/lineage.ts'
 import type { VolumeMove } from '../../api/volumes/record.ts'
-import { DOWNLOAD_GENERATION, downloadId } from '../../api/volumes/restore.ts'
+import { DOWNLOAD_GENERATION, downloadId, type VolumeRestore } from '../../api/volumes/restore.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import { formatTime } from '../../lib/time/clock.ts'
 import { BackupCommands } from '../links/backup-commands.ts'
@@ -13,6 +14,7 @@ import { proposeCurrent } from '../store/propose-current.ts'
 import type { Transaction } from '../store/types.ts'
 import { updated } from './binding.ts'
 import { historyOf } from './history.ts'
+import { dataOf, replaceable, storeReplaced } from './restore-in-place.ts'
 import { completeRestore, failRestore, isRestoring, type Restoring, replacedName } from './restores.ts'
 import type { Surveyor, VolumeLoopOptions } from './surveyor.ts'
 import { nodeName } from './volume-texts.ts'
@@ -37,22 +39,31 @@ const NODE_FAULTS: ReadonlySet<string> = new Set(['VOLUME_DISK_FULL', 'RESTIC_MI
 
 /** @param generation higher than that of every existing copy of the volumes */
 export async function runRestoreJob(job: RestoreJob, generation: number, context: RestoreContext): Promise<void> {
-  const reach = (reached: 'downloaded' | 'stopped', inventory?: Inventory): Promise<void> =>
+  /** what the step has found out, by the id of the volume */
+  const found = new Map<string, Partial<VolumeRestore>>()
+  const reach = (reached: 'downloaded' | 'stopped'): Promise<void> =>
     store(job, context, (current) =>
-      current.map((volume) => {
-        const replacesData = inventory?.volumes.some(({ name, isEmpty }) => name === volume.spec.Name && !isEmpty)
-        return updated(volume, { restore: { ...volume.restore, reached, replacesData }, problem: undefined })
-      }),
+      current.map((volume) =>
+        updated(volume, { restore: { ...volume.restore, ...found.get(volume.id), reached }, problem: undefined }),
+      ),
     )
   switch (job.step) {
     case 'download':
       await surveyTarget(job, context)
-      for (const volume of job.volumes) await download(volume, context)
+      for (const volume of job.volumes) {
+        const { needsRoom } = await download(volume, { mayReplace: replaceable(context.view, volume) }, context)
+        found.set(volume.id, { isInPlace: needsRoom || undefined, replacesData: undefined, replacedId: undefined })
+      }
       return reach('downloaded')
     case 'check': {
       const inventory = await surveyTarget(job, context)
       await check(job, context)
-      return reach('stopped', inventory)
+      for (const volume of job.volumes) {
+        const hasData = inventory.volumes.some(({ name, isEmpty }) => name === volume.spec.Name && !isEmpty)
+        const replacedId = hasData && volume.restore.isInPlace ? await storeReplaced(volume, context) : undefined
+        found.set(volume.id, { replacesData: hasData && !replacedId, replacedId })
+      }
+      return reach('stopped')
     }
     case 'install':
       return install(job, generation, context)
@@ -96,14 +107,18 @@ async function surveyTarget({ nodeId, volumes }: RestoreJob, { surveyor, signal 
 }
 
 /** Returns at once if the node has the download already. */
-function download({ id, restore }: Restoring, context: RestoreContext): Promise<void> {
+function download(
+  { id, restore }: Restoring,
+  room: Pick<BackupCommandOf<'download-volume'>, 'mayReplace' | 'deletes'>,
+  context: RestoreContext,
+): Promise<Download> {
   const { view, commands, clock, onProgress, signal } = context
   const { snapshotId, sizeBytes = 0, toNodeId } = restore
   const repository = view.get('repository', REPOSITORY_ID)?.access
   if (!repository) throw new CodedError('REPOSITORY_MISSING', 'the cluster has no repository any more')
   const startMs = clock.nowMs()
   return new BackupCommands(commands, toNodeId, signal).download(
-    { repository, snapshotId, sizeBytes, id: downloadId(id, restore), generation: DOWNLOAD_GENERATION },
+    { repository, snapshotId, sizeBytes, id: downloadId(id, restore), generation: DOWNLOAD_GENERATION, ...room },
     ({ bytes, percent }) => onProgress({ Bytes: bytes, Percent: percent, ElapsedMs: clock.nowMs() - startMs }),
   )
 }
@@ -130,7 +145,7 @@ async function install(job: RestoreJob, generation: number, context: RestoreCont
   for (const volume of job.volumes) {
     const lineage = await installOne(volume, stamp, context).catch(async (error: unknown) => {
       if (errorCode(error) !== 'COPY_MISSING') throw error
-      await download(volume, context)
+      await download(volume, volume.restore.replacedId ? { deletes: dataOf(volume) } : {}, context)
       return installOne(volume, stamp, context)
     })
     lineages.set(volume.id, lineage)

@@ -85,9 +85,11 @@ export function restoreText(view: StoreView, volume: Restoring): string {
   }
   if (isDown(view.get('node', restore.toNodeId))) return `${node} is down`
   if (!restore.reached) return `${node} downloads it`
-  if (isInstalling(volume)) return `${node} switches to it`
+  if (isInstalling(volume))
+    return `${node} ${restore.isInPlace ? 'downloads it in place of the data' : 'switches to it'}`
   const job = jobUsing(view, volume)
   if (job) return `${job.serviceName} must finish first`
   if (!move) return 'other volumes are not ready yet'
-  return tasksToStop(view, volume).length > 0 ? 'its tasks are stopping' : `${node} is about to switch to it`
+  if (tasksToStop(view, volume).length > 0) return 'its tasks are stopping'
+  return `${node} ${restore.isInPlace ? 'has no room for both, and backs up the present data' : 'is about to switch to it'}`
 }

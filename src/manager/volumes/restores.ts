@@ -103,7 +103,7 @@ export function completeRestore(
   { nowMs, random }: ReconcileContext,
 ): Transaction {
   const { nodeId, restore, leftBehind } = volume
-  const { id, snapshotId, takenAt, toNodeId } = restore
+  const { id, snapshotId, takenAt, toNodeId, replacedId } = restore
   const { stamp, lineage, generation } = installed
   const keptAs = replacedName(volume)
   const hasMoved = toNodeId !== nodeId
@@ -127,7 +127,17 @@ export function completeRestore(
     problem: undefined,
     recovery: undefined,
     restore: undefined,
-    restored: { id, snapshotId, takenAt, at: formatTime(nowMs), stamp, keptAs, keptOn, generation },
+    restored: {
+      id,
+      snapshotId,
+      takenAt,
+      at: formatTime(nowMs),
+      stamp,
+      keptAs,
+      keptOn,
+      generation,
+      ...(replacedId && { replacedId }),
+    },
   })
   return [change, ...(hasMoved ? uncovered(view, volume, random) : [])]
 }

@@ -6,6 +6,7 @@ import type {
   AnonymousVolume,
   BackupCommand,
   BackupCommandOf,
+  Download,
   OpenedRepository,
   StoredSnapshot,
   StoredVolumes,
@@ -29,7 +30,7 @@ export interface NodeBackups {
     command: BackupCommandOf<'download-volume'>,
     onProgress: (progress: Progress) => void,
     signal: AbortSignal,
-  ): Promise<void>
+  ): Promise<Download>
   forget(command: BackupCommandOf<'forget-snapshots'>, signal: AbortSignal): Promise<void>
   prune(command: BackupCommandOf<'prune-repository'>, signal: AbortSignal): Promise<void>
   check(command: BackupCommandOf<'check-repository'>, signal: AbortSignal): Promise<void>

@@ -3,11 +3,12 @@
 import { createWriteStream } from 'node:fs'
 import { lstat, mkdir, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
-import type { Readable } from 'node:stream'
+import { type Readable, Writable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import {
   type AnonymousVolume,
   type BackupCommandOf,
+  type Download,
   IMAGE_FILE,
   type StoredSnapshot,
   type StoredVolumes,
@@ -20,6 +21,7 @@ import type { Progress } from '../../api/volumes/commands.ts'
 import { CodedError } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import { type Clock, formatTime } from '../../lib/time/clock.ts'
+import { type PartsCopy, viewOf } from '../volumes/busy-parts.ts'
 import { digHoles, orIfAbsent } from '../volumes/directories.ts'
 import type { EngineVolumes } from '../volumes/engine-volumes.ts'
 import type { NodeBackups } from './node-backups.ts'
@@ -29,7 +31,16 @@ import { type Copier, type Reading, storeTogether, type Tree, type TreeSnapshot 
 export interface ResticBackupsOptions extends Omit<ResticRepositoryOptions, 'cacheDirectory'> {
   readonly volumes: Pick<
     EngineVolumes,
-    'localCopies' | 'hook' | 'directoryOf' | 'anonymous' | 'fillCopy' | 'withFolder' | 'ownFolder'
+    | 'localCopies'
+    | 'hook'
+    | 'directoryOf'
+    | 'fitsOnlyInPlaceOf'
+    | 'deleteData'
+    | 'withPartsCopied'
+    | 'anonymous'
+    | 'fillCopy'
+    | 'withFolder'
+    | 'ownFolder'
   >
   /** `docker save`; the stream fails if it is cut off */
   readonly saveImage: (name: string) => Promise<Readable>
@@ -43,8 +54,7 @@ type VolumeTree = Tree & Pick<VolumeToStore, 'source'>
 /** The hosts under which `restic snapshots` lists what is no volume. No volume can have such a name. */
 const STATE_HOST = '@state'
 const IMAGE_HOST = '@images'
-/** Keeps `restic restore latest --host VOLUME` from taking the snapshot of a volume that was being written. */
-const BUSY_HOST_SUFFIX = '@inconsistent'
+const PROGRESS_STEP_BYTES = 4 * 1024 * 1024
 const FILE_NAME = /^\w[\w.-]{0,99}$/
 
 export class ResticBackups extends ResticRepository implements NodeBackups {
@@ -82,6 +92,8 @@ export class ResticBackups extends ResticRepository implements NodeBackups {
     const copier: Copier<VolumeTree> = {
       hasRoomFor: ({ source }, diskBytes) => copies.hasRoomFor(source.name, diskBytes),
       during: (some, work) => copies.during({ volumes: some.map(({ source }) => source), maxPauseMs }, signal, work),
+      duringParts: (some, parts, work) =>
+        this.#volumes.withPartsCopied({ volumes: some.map(({ source }) => source), maxPauseMs }, parts, signal, work),
       drop: ({ source }) => copies.drop(source.name),
     }
     const stored = await storeTogether(trees, { copier, clock: this.#clock, signal })
@@ -128,33 +140,37 @@ export class ResticBackups extends ResticRepository implements NodeBackups {
     }
   }
 
-  download(
+  async download(
     command: BackupCommandOf<'download-volume'>,
     onProgress: (progress: Progress) => void,
     signal: AbortSignal,
-  ): Promise<void> {
-    const { id, generation, snapshotId, lineage, sizeBytes } = command
+  ): Promise<Download> {
+    const { id, generation, snapshotId, lineage, sizeBytes, mayReplace, deletes } = command
     const onWritten = (bytes: number): void =>
       onProgress({
         bytes: Math.min(bytes, sizeBytes),
         percent: Math.min(99, Math.floor((100 * bytes) / (sizeBytes || 1))),
       })
-    return this.#volumes.fillCopy(
-      { id, generation, origin: snapshotId, lineage },
-      signal,
-      async (directory, sparing) => {
-        const hasHoles = await this.restore(command, directory, onWritten, sparing)
-        const files = join(directory, VOLUME_FOLDER)
-        // A symbolic link in a forged snapshot would make a folder of this machine the volume.
-        if (!(await orIfAbsent(lstat(files), undefined))?.isDirectory())
-          throw repositoryError(
-            'SNAPSHOT_MISSING',
-            `the snapshot ${snapshotId.slice(0, 8)} has no volume: choose another one`,
-          )
-        if (!hasHoles) await digHoles(files, sparing)
-        return files
-      },
-    )
+    const copy = { id, generation, origin: snapshotId, lineage }
+    if (mayReplace && (await this.#volumes.fitsOnlyInPlaceOf(mayReplace, copy, sizeBytes, signal))) {
+      const file = { kind: 'fetch-file', repository: command.repository, snapshotId, name: VOLUME_FOLDER } as const
+      await this.fetchFile(file, counting(onWritten), signal)
+      return { needsRoom: true }
+    }
+    if (deletes) await this.#volumes.deleteData(deletes)
+    await this.#volumes.fillCopy(copy, signal, async (directory, sparing) => {
+      const hasHoles = await this.restore(command, directory, onWritten, sparing)
+      const files = join(directory, VOLUME_FOLDER)
+      // A symbolic link in a forged snapshot would make a folder of this machine the volume.
+      if (!(await orIfAbsent(lstat(files), undefined))?.isDirectory())
+        throw repositoryError(
+          'SNAPSHOT_MISSING',
+          `the snapshot ${snapshotId.slice(0, 8)} has no volume: choose another one`,
+        )
+      if (!hasHoles) await digHoles(files, sparing)
+      return files
+    })
+    return { needsRoom: false }
   }
 
   async trimLocalCopies({ keep }: BackupCommandOf<'trim-local-copies'>): Promise<void> {
@@ -163,21 +179,26 @@ export class ResticBackups extends ResticRepository implements NodeBackups {
 
   /** Stores any folder as VOLUME_FOLDER. */
   async #saveTree(
-    command: Storing,
+    command: Storing & { readonly isReplaced?: boolean },
     { identity, parentId = '' }: Pick<VolumeToStore, 'identity' | 'parentId'>,
-    { directory, size: { sizeBytes, files }, kind }: Reading,
+    { directory, size: { sizeBytes, files }, kind, partsCopy }: Reading,
     timeMs: number,
     signal: AbortSignal,
   ): Promise<TreeSnapshot> {
+    const wantedMark = command.isReplaced ? 'replaced' : undefined
+    const lastingMark = kind === 'busy' ? 'inconsistent' : wantedMark
     const subjectOf = (isMarked: boolean): VolumeSubject => ({
       ...{ ...identity, kind: 'volume', sizeBytes, isEmpty: files === 0 },
-      mark: isMarked ? 'inconsistent' : undefined,
+      mark: isMarked ? 'inconsistent' : wantedMark,
     })
     const isMarked = kind === 'unproven' || kind === 'busy'
     const snapshot = {
-      host: kind === 'busy' ? `${identity.name}${BUSY_HOST_SUFFIX}` : identity.name,
+      // `restic restore latest --host VOLUME` must not take a marked snapshot.
+      host: lastingMark ? `${identity.name}@${lastingMark}` : identity.name,
       source:
-        kind === 'copy' ? { directory: dirname(directory), names: [VOLUME_FOLDER] } : await this.#inPlace(directory),
+        kind === 'copy'
+          ? { directory: dirname(directory), names: [VOLUME_FOLDER] }
+          : await this.#inPlace(directory, partsCopy),
       // restic's own choice could be a snapshot that has missed a write through mmap, and has the file's present times all the same.
       parentId: kind === 'quiet' || kind === 'unproven' ? parentId : undefined,
       allowsGaps: isMarked,
@@ -187,7 +208,8 @@ export class ResticBackups extends ResticRepository implements NodeBackups {
     const withId = (snapshotId: string): TreeSnapshot => ({
       ...{ ...saved, snapshotId, sizeBytes },
       withMark: async (isWanted) => {
-        const changed = { tags: tagsOf(command.origin, subjectOf(isWanted)), timeMs: saved.timeMs }
+        const subject = { ...subjectOf(isWanted), ...(isWanted && { withdraws: snapshotId }) }
+        const changed = { tags: tagsOf(command.origin, subject), timeMs: saved.timeMs }
         return withId(await this.retag(command.repository, snapshotId, changed, signal))
       },
     })
@@ -195,11 +217,11 @@ export class ResticBackups extends ResticRepository implements NodeBackups {
   }
 
   /** restic stores a folder under its own name, so it gets to see the tree under another one. */
-  async #inPlace(from: string): Promise<NewSnapshot['source']> {
+  async #inPlace(from: string, copy: PartsCopy | undefined): Promise<NewSnapshot['source']> {
     const directory = await this.#volumes.ownFolder('in-place')
     const at = join(directory, VOLUME_FOLDER)
     await mkdir(at, { recursive: true, mode: 0o700 })
-    return { directory, names: [VOLUME_FOLDER], mount: { from, at } }
+    return { directory, names: [VOLUME_FOLDER], view: viewOf(from, at, copy) }
   }
 
   async #store(
@@ -217,4 +239,19 @@ export class ResticBackups extends ResticRepository implements NodeBackups {
       )
     return { ...(await this.save(repository, { ...snapshot, timeMs, tags }, signal)), timeMs }
   }
+}
+
+/** A stream that discards its bytes, and reports how many it has got. */
+function counting(onBytes: (bytes: number) => void): Writable {
+  let [bytes, reportedBytes] = [0, 0]
+  return new Writable({
+    write: (chunk: Buffer, _encoding, done) => {
+      bytes += chunk.length
+      if (bytes - reportedBytes >= PROGRESS_STEP_BYTES) {
+        reportedBytes = bytes
+        onBytes(bytes)
+      }
+      done()
+    },
+  })
 }

@@ -6,14 +6,15 @@ import { createInterface } from 'node:readline'
 import { finished, type Readable, type Writable } from 'node:stream'
 import { realClock } from '../../lib/time/awake-clock.ts'
 import { type Clock, sleep } from '../../lib/time/clock.ts'
+import { type View, viewArguments } from '../volumes/mounted-view.ts'
 import { isHopeless, type ResticEnd, reportedError, unwrapped } from './restic-failure.ts'
 
 export interface ResticRun {
   readonly args: readonly string[]
   readonly env: Readonly<Record<string, string>>
   readonly cwd?: string | undefined
-  /** restic alone sees the folder `from` at the empty folder `at` */
-  readonly mount?: { readonly from: string; readonly at: string } | undefined
+  /** mounts that restic alone sees */
+  readonly view?: View | undefined
   /** lets `restic backup` go on after a file that it cannot read */
   readonly allowsGaps?: boolean | undefined
   /** restic sees its end only if it is complete */
@@ -46,7 +47,8 @@ export async function runRestic(run: ResticRun, clock: Clock, signal: AbortSigna
   // The end of swarmd closes the pipe. restic must then not go on, or it would store the truncated input as a snapshot.
   const launcher = ['--pdeathsig', input ? 'KILL' : 'INT', 'nice', '-n', '10', 'ionice', '-t', '-c', '2', '-n', '7']
   const env = { PATH: process.env.PATH, LC_ALL: 'C', TZ: 'UTC', ...MEMORY, ...run.env }
-  const child = spawn('setpriv', [...launcher, ...mounting(run), 'restic', ...run.args], {
+  const view = run.view ? ['unshare', ...viewArguments(run.view)] : []
+  const child = spawn('setpriv', [...launcher, ...view, 'restic', ...run.args], {
     env,
     cwd: run.cwd,
     detached: true,
@@ -98,12 +100,6 @@ export async function runRestic(run: ResticRun, clock: Clock, signal: AbortSigna
   signal.throwIfAborted()
   if (thrown) throw thrown.error
   return { code, complaints, stoppedFor }
-}
-
-/** The mount ends with restic. As a slave, its namespace does not keep alive what the engine unmounts meanwhile. */
-function mounting({ mount }: ResticRun): readonly string[] {
-  const script = 'mount --no-mtab --rbind -o ro -- "$1" "$2" && shift 2 && exec "$@"'
-  return mount ? ['unshare', '--mount', '--propagation=slave', 'sh', '-c', script, 'sh', mount.from, mount.at] : []
 }
 
 async function interrupt(child: ChildProcessWithoutNullStreams, clock: Clock, ended: AbortSignal): Promise<void> {

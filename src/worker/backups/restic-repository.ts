@@ -40,7 +40,7 @@ export interface NewSnapshot {
   readonly allowsGaps?: boolean | undefined
   /** files and folders in a directory, or the content of one file */
   readonly source:
-    | { readonly directory: string; readonly names: readonly string[]; readonly mount?: ResticRun['mount'] }
+    | { readonly directory: string; readonly names: readonly string[]; readonly view?: ResticRun['view'] }
     | { readonly input: Readable; readonly name: string }
 }
 
@@ -130,7 +130,7 @@ export class ResticRepository {
     const what =
       'input' in source
         ? { args: [...flags, '--stdin', `--stdin-filename=${source.name}`], input: source.input }
-        : { args: [...flags, '--', ...source.names], cwd: source.directory, mount: source.mount, allowsGaps }
+        : { args: [...flags, '--', ...source.names], cwd: source.directory, view: source.view, allowsGaps }
     return this.#with(repository, signal, async (given) => {
       let summary: Summary | undefined
       const onLine = (line: string): void => {

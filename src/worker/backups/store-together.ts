@@ -1,10 +1,11 @@
 // Stores directory trees as they were at one moment. A quiet tree is read in place, and a look afterwards proves that it has not changed.
-// A busy one is copied while its writers are paused, and the quiet ones stand still from before that pause until they are read. A tree
-// for which neither works gets a marked snapshot.
+// Of a busy one, the busy parts or all files are copied while its writers are paused. What is not copied must stand still from before that
+// pause until it is read. A tree for which none of this works gets a marked snapshot.
 
 import type { FailedVolume, StoredSnapshot, StoredVolumes } from '../../api/backup-commands.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Clock } from '../../lib/time/clock.ts'
+import { type BusyParts, findBusyParts, isRestAsSeen, type PartsCopy } from '../volumes/busy-parts.ts'
 import { measureTree, type TreeSize } from '../volumes/directories.ts'
 import type { Moment } from '../volumes/local-copies.ts'
 import { isAsSeen, lookAtTree, type TreeLook } from '../volumes/tree-look.ts'
@@ -20,6 +21,8 @@ export interface Reading {
    * proved it. `busy`: the tree is being written, and the snapshot stays marked.
    */
   readonly kind: 'copy' | 'quiet' | 'unproven' | 'busy'
+  /** what has to be read in place of the tree's busy parts */
+  readonly partsCopy?: PartsCopy | undefined
 }
 
 export interface TreeSnapshot extends StoredSnapshot {
@@ -41,6 +44,8 @@ export interface Copier<T extends Tree> {
   hasRoomFor(tree: T, diskBytes: number): Promise<boolean>
   /** Copies the trees at one moment, and calls `work` after their writers have resumed. */
   during(trees: readonly T[], work: (moment: Moment) => Promise<void>): Promise<void>
+  /** The same for a part of each tree. */
+  duringParts(trees: readonly T[], parts: readonly BusyParts[], work: (moment: Moment) => Promise<void>): Promise<void>
   /** Deletes the copy that an earlier backup has left. */
   drop(tree: T): Promise<void>
 }
@@ -71,7 +76,10 @@ const COPY_FAULTS: ReadonlySet<string> = new Set([
   'PROGRAM_FAILED',
   'PROGRAM_MISSING',
 ])
-const NO_ROOM = 'the disk has no room for a local copy'
+/** A copy of a whole tree compares all files during the pause. With more than these, that takes longer than a copy of the busy parts. */
+const MANY_FILES = 10_000
+/** All files of such a tree count as busy parts, so that no later write can spoil the moment of its companions. */
+const SMALL = { files: 500, diskBytes: 16 * 1024 ** 2 }
 
 export function storeTogether<T extends Tree>(
   trees: readonly T[],
@@ -83,14 +91,25 @@ export function storeTogether<T extends Tree>(
 interface Seen {
   readonly directory: string
   readonly look: TreeLook
+  readonly canCopy: boolean
+}
+
+interface Disturbance {
+  /** the marked snapshot of the read that was in vain */
+  readonly snapshot: StoredSnapshot | undefined
+  readonly sinceMs: number
+  /** whether its busy parts were copied for that read, so that only a copy of all files is left to try */
+  readonly hadParts: boolean
 }
 
 class Group<T extends Tree> {
   readonly #options: TogetherOptions<T>
   readonly #stored = new Map<T, StoredSnapshot>()
   readonly #failed = new Map<T, FailedVolume>()
-  /** the trees that were written while they were read in place, with their marked snapshots */
-  readonly #disturbed = new Map<T, StoredSnapshot | undefined>()
+  /** the trees that were written while they were read in place */
+  readonly #disturbed = new Map<T, Disturbance>()
+  /** whether that has happened in the present attempt */
+  #isInVain = false
   /** the longest pause */
   #pauseMs = 0
 
@@ -99,40 +118,74 @@ class Group<T extends Tree> {
   }
 
   async store(trees: readonly T[]): Promise<StoredVolumes> {
-    const open = (): readonly T[] => trees.filter((tree) => !this.#failed.has(tree))
     for (const tree of trees) await this.#alone(tree, () => tree.prepare())
-    // Each further attempt has one more tree among the busy ones.
-    for (let known = -1; known < this.#disturbed.size; ) {
-      known = this.#disturbed.size
-      await this.#attempt(open())
-    }
+    // This ends, because a tree is disturbed at most twice.
+    do {
+      this.#isInVain = false
+      await this.#attempt(trees.filter((tree) => !this.#failed.has(tree)))
+    } while (this.#isInVain)
     const snapshots = trees.map((tree) => this.#failed.get(tree) ?? plain(this.#stored.get(tree)!))
     return { pauseMs: this.#pauseMs, snapshots }
   }
 
   async #attempt(trees: readonly T[]): Promise<void> {
-    const { clock, signal } = this.#options
     const seen = new Map<T, Seen>()
-    const look = async (tree: T): Promise<void> => {
-      const directory = await tree.directory()
-      seen.set(tree, { directory, look: await lookAtTree(directory, clock, signal) })
-    }
-    for (const tree of trees) await this.#alone(tree, () => look(tree))
+    for (const tree of trees) await this.#alone(tree, async () => void seen.set(tree, await this.#see(tree)))
     const sizeOf = (tree: T): number => seen.get(tree)!.look.diskBytes
     const isBusy = (tree: T): boolean => this.#disturbed.has(tree) || seen.get(tree)!.look.state === undefined
     const busy = [...seen.keys()].filter(isBusy).sort((a, b) => sizeOf(a) - sizeOf(b))
-    const quiet = [...seen].filter(([tree]) => !isBusy(tree))
-    const obstacles = await this.#withCopies(busy, async (copied, { directories, stillMs }) => {
-      const known = this.#disturbed.size
-      for (const [tree, one] of quiet) {
-        await this.#alone(tree, () => this.#storeQuiet(tree, one, stillMs))
-        if (this.#disturbed.size > known) return
-      }
-      for (const [at, tree] of copied.entries())
-        await this.#alone(tree, () => this.#storeCopy(tree, directories[at]!, stillMs))
-    })
+    const quiet = [...seen.keys()].filter((tree) => !isBusy(tree))
+    const storeAll = async (
+      stillMs: number,
+      store: (tree: T, at: number) => Promise<void>,
+      copied: readonly T[],
+    ): Promise<void> => {
+      for (const tree of quiet)
+        if (!this.#isInVain) await this.#alone(tree, () => this.#storeInPlace(tree, seen.get(tree)!, stillMs))
+      for (const [at, tree] of copied.entries()) if (!this.#isInVain) await this.#alone(tree, () => store(tree, at))
+    }
+    const parts = await this.#busyParts(busy, seen)
+    if (parts) {
+      const failure = await this.#copying(
+        (work) => this.#options.copier!.duringParts(busy, parts, work),
+        ({ directories, stillMs }) => {
+          const copyAt = (at: number): PartsCopy => ({ parts: parts[at]!, directory: directories[at]! })
+          return storeAll(stillMs, (tree, at) => this.#storeInPlace(tree, seen.get(tree)!, stillMs, copyAt(at)), busy)
+        },
+      )
+      if (!failure) return
+    }
+    const obstacles = await this.#withCopies(busy, (copied, { directories, stillMs }) =>
+      storeAll(stillMs, (tree, at) => this.#storeCopy(tree, directories[at]!, stillMs), copied),
+    )
     for (const [tree, obstacle] of obstacles)
       await this.#alone(tree, () => this.#storeBusy(tree, seen.get(tree)!.look, obstacle))
+  }
+
+  async #see(tree: T): Promise<Seen> {
+    const { copier, clock, signal } = this.#options
+    const directory = await tree.directory()
+    const look = await lookAtTree(directory, clock, signal)
+    return { directory, look, canCopy: (await copier?.hasRoomFor(tree, look.diskBytes)) ?? false }
+  }
+
+  /** The busy parts of each tree; undefined if whole copies are as good, or one tree needs that. All must share one pause. */
+  async #busyParts(busy: readonly T[], seen: ReadonlyMap<T, Seen>): Promise<readonly BusyParts[] | undefined> {
+    const { copier, signal } = this.#options
+    const isWorthIt = busy
+      .map((tree) => seen.get(tree)!)
+      .some(({ canCopy, look }) => !canCopy || look.files > MANY_FILES)
+    if (!copier || !isWorthIt || busy.some((tree) => this.#disturbed.get(tree)?.hadParts)) return undefined
+    const all: BusyParts[] = []
+    for (const tree of busy) {
+      const { directory, look } = seen.get(tree)!
+      const isSmall = look.files <= SMALL.files && look.diskBytes <= SMALL.diskBytes
+      const { sinceMs } = this.#disturbed.get(tree) ?? look
+      const parts = await findBusyParts(directory, isSmall ? 0 : sinceMs, signal)
+      if (!parts) return undefined
+      all.push(parts)
+    }
+    return all
   }
 
   /**
@@ -146,50 +199,72 @@ class Group<T extends Tree> {
     const { copier, clock } = this.#options
     const obstacles = new Map<T, string>(copier ? [] : busy.map((tree) => [tree, '']))
     const rest = copier ? [...busy] : []
-    while (copier && rest.length > 0) {
-      let isCopied = false
-      try {
-        await copier.during(rest, (moment) => {
-          isCopied = true
-          this.#pauseMs = Math.max(this.#pauseMs, moment.pauseMs)
-          return work(rest, moment)
-        })
-        return obstacles
-      } catch (error) {
-        const code = errorCode(error) ?? ''
-        if (isCopied || !COPY_FAULTS.has(code)) throw error
-        // The smaller trees may fit without the largest. After any other failure, a second try could pause the writers in vain.
-        for (const tree of rest.splice(code === 'VOLUME_DISK_FULL' ? -1 : 0)) obstacles.set(tree, errorMessage(error))
-      }
+    while (rest.length > 0) {
+      const failure = await this.#copying(
+        (own) => copier!.during(rest, own),
+        (moment) => work(rest, moment),
+      )
+      if (!failure) return obstacles
+      // The smaller trees may fit without the largest. After any other failure, a second try could pause the writers in vain.
+      for (const tree of rest.splice(failure.code === 'VOLUME_DISK_FULL' ? -1 : 0)) obstacles.set(tree, failure.message)
     }
     await work([], { directories: [], pauseMs: 0, stillMs: clock.nowMs() })
     return obstacles
+  }
+
+  /** Has `copy` call `work`. Returns why it could make no copy; undefined if it has. */
+  async #copying(
+    copy: (work: (moment: Moment) => Promise<void>) => Promise<void>,
+    work: (moment: Moment) => Promise<void>,
+  ): Promise<{ readonly code: string; readonly message: string } | undefined> {
+    let isCopied = false
+    try {
+      await copy((moment) => {
+        isCopied = true
+        this.#pauseMs = Math.max(this.#pauseMs, moment.pauseMs)
+        return work(moment)
+      })
+      return undefined
+    } catch (error) {
+      const code = errorCode(error) ?? ''
+      if (isCopied || !COPY_FAULTS.has(code)) throw error
+      return { code, message: errorMessage(error) }
+    }
   }
 
   /**
    * A snapshot gets its tags before anything is proved, and to change them takes a second start of restic. So the mark is left out at first
    * only if a snapshot from a copy can follow, which takes this one's place even in a store that refuses to delete it.
    */
-  async #storeQuiet(tree: T, { directory, look }: Seen, stillMs: number): Promise<void> {
+  async #storeInPlace(
+    tree: T,
+    { directory, look, canCopy }: Seen,
+    stillMs: number,
+    partsCopy?: PartsCopy,
+  ): Promise<void> {
     const { copier, clock, signal } = this.#options
-    const canCopy = (await copier?.hasRoomFor(tree, look.diskBytes)) ?? false
     let snapshot: TreeSnapshot | undefined
-    let gap: unknown
+    let fault: unknown
     try {
-      snapshot = await tree.save({ directory, size: look, stillMs, kind: canCopy ? 'quiet' : 'unproven' })
-      gap = snapshot.gap
+      snapshot = await tree.save({ directory, size: look, stillMs, partsCopy, kind: canCopy ? 'quiet' : 'unproven' })
+      fault = snapshot.gap
     } catch (error) {
-      // A file that is deleted during the read is unreadable to restic.
-      if (errorCode(error) !== 'SNAPSHOT_INCOMPLETE') throw error
-      gap = error
+      // The cause may be a file that was deleted meanwhile.
+      if (!TREE_FAULTS.has(errorCode(error) ?? '')) throw error
+      fault = error
     }
-    if (await isAsSeen(directory, look, clock, signal)) {
-      if (!snapshot || gap) throw gap
+    if (
+      await (partsCopy ? isRestAsSeen(directory, partsCopy.parts, signal) : isAsSeen(directory, look, clock, signal))
+    ) {
+      if (!snapshot || fault) throw fault
       this.#stored.set(tree, canCopy ? snapshot : await snapshot.withMark(false))
       await copier?.drop(tree)
-    } else if (snapshot && !canCopy) this.#failed.set(tree, inconsistent(snapshot, copier ? NO_ROOM : ''))
+      return
+    }
     // If the mark cannot be set, the snapshot from a copy is all the more needed.
-    else this.#disturbed.set(tree, await snapshot?.withMark(true).catch(() => undefined))
+    if (canCopy) snapshot = await snapshot?.withMark(true).catch(() => undefined)
+    this.#disturbed.set(tree, { snapshot, sinceMs: look.sinceMs, hadParts: partsCopy !== undefined })
+    this.#isInVain = true
   }
 
   async #storeCopy(tree: T, directory: string, stillMs: number): Promise<void> {
@@ -200,7 +275,8 @@ class Group<T extends Tree> {
   async #storeBusy(tree: T, size: TreeSize, obstacle: string): Promise<void> {
     const directory = await tree.directory()
     const stillMs = this.#options.clock.nowMs()
-    const snapshot = this.#disturbed.get(tree) ?? (await tree.save({ directory, size, stillMs, kind: 'busy' }))
+    const snapshot =
+      this.#disturbed.get(tree)?.snapshot ?? (await tree.save({ directory, size, stillMs, kind: 'busy' }))
     this.#failed.set(tree, inconsistent(snapshot, obstacle))
   }
 

@@ -105,12 +105,18 @@ export function reserveBytes({ blocks, bsize }: StatsFs): number {
   return Math.min(blocks * bsize * RESERVE.share, RESERVE.maxBytes)
 }
 
+/** What a restore must leave free. On a disk that is nearly full, that is half of the rest, so that a small volume still comes back. */
+export function restoreReserveBytes(space: StatsFs, freeBytes = space.bavail * space.bsize): number {
+  return Math.min(reserveBytes(space), freeBytes / 2)
+}
+
 /** Runs `write`, and aborts it when the disk of `path` is nearly full. @throws {CodedError} VOLUME_DISK_FULL */
 export async function withDiskReserve(
   path: string,
   clock: Clock,
   signal: AbortSignal,
   write: (signal: AbortSignal) => Promise<void>,
+  leftBytes: (space: StatsFs) => number = reserveBytes,
 ): Promise<void> {
   const stop = new AbortController()
   const space = await statfs(path)
@@ -121,7 +127,7 @@ export async function withDiskReserve(
   )
   const watch = async (): Promise<void> => {
     while (!stop.signal.aborted) {
-      if ((await statfs(path)).bavail * bsize < reserveBytes(space)) throw full
+      if ((await statfs(path)).bavail * bsize < leftBytes(space)) throw full
       await sleep(clock, SPACE_CHECK_MS, stop.signal)
     }
   }

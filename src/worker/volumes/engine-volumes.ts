@@ -1,7 +1,7 @@
 // The volumes of a real Docker Engine. Copies lie in the engine's data directory, so that a copy becomes a volume by a rename.
 
 import { constants, existsSync } from 'node:fs'
-import { copyFile, mkdir, rm, stat, statfs, writeFile } from 'node:fs/promises'
+import { copyFile, mkdir, rename, rm, stat, statfs, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Readable, Writable } from 'node:stream'
 import type { AnonymousVolume } from '../../api/backup-commands.ts'
@@ -21,11 +21,20 @@ import type { EngineClient } from '../docker/engine-client.ts'
 import { readArchive, writeArchive } from './archive.ts'
 import { BLOCKS_FORMAT } from './blocks/frames.ts'
 import { sendFiles } from './blocks/send-files.ts'
+import { type BusyParts, copyParts, prepareCopy } from './busy-parts.ts'
 import { ChangedFiles, markTime } from './changed-files.ts'
 import { CopyStore, type FilledCopy } from './copy-store.ts'
-import { namesIn, removeTree, syncDisk, withDiskReserve } from './directories.ts'
+import {
+  measureTree,
+  namesIn,
+  removeTree,
+  reserveBytes,
+  restoreReserveBytes,
+  syncDisk,
+  withDiskReserve,
+} from './directories.ts'
 import { KeyedMutex } from './keyed-mutex.ts'
-import { LocalCopies, type LocalCopiesOptions } from './local-copies.ts'
+import { LocalCopies, type LocalCopiesOptions, type Moment, type MomentRequest } from './local-copies.ts'
 import { type Absence, lineageAfter, type NodeVolumes, type Receiver, type Sender } from './node-volumes.ts'
 import { PauseGate } from './pause-gate.ts'
 import { guardPause, type PauseGuard, resumeListed } from './pause-guard.ts'
@@ -285,6 +294,40 @@ export class EngineVolumes implements NodeVolumes {
     )
   }
 
+  /** As `LocalCopies.during`, but copies only these parts of each volume, and keeps nothing. */
+  withPartsCopied(
+    { volumes, maxPauseMs }: MomentRequest,
+    parts: readonly BusyParts[],
+    signal: AbortSignal,
+    work: (moment: Moment) => Promise<void>,
+  ): Promise<void> {
+    const { clock } = this.#options
+    const names = volumes.map(({ name }) => name)
+    return this.#withScratch(async (scratch) => {
+      const space = await statfs(scratch)
+      if (parts.reduce((sum, one) => sum + one.diskBytes, reserveBytes(space)) > space.bavail * space.bsize)
+        throw new CodedError('VOLUME_DISK_FULL', `not enough disk space in ${scratch}`)
+      const sources = await Promise.all(volumes.map((volume) => this.directoryOf(volume)))
+      const copies = parts.map((one, at) => ({ parts: one, directory: join(scratch, String(at)) }))
+      for (const copy of copies) await prepareCopy(copy)
+      const moment = { directories: copies.map(({ directory }) => directory), pauseMs: 0, stillMs: 0 }
+      await withDiskReserve(scratch, clock, signal, async (sparing) => {
+        const copy = async (paused: AbortSignal): Promise<void> => {
+          moment.stillMs = clock.nowMs()
+          for (const [at, one] of copies.entries())
+            await copyParts(sources[at]!, one, AbortSignal.any([paused, sparing]))
+        }
+        const pause = (): Promise<number> =>
+          this.pauseGate.pause(names, () => this.#whileStill(volumes, maxPauseMs, copy))
+        moment.pauseMs = await this.#mutex.run(
+          names.map((name) => `hold/${name}`),
+          pause,
+        )
+      })
+      await work(moment)
+    })
+  }
+
   async localCopies(): Promise<LocalCopies> {
     return (await this.#disk()).localCopies
   }
@@ -305,12 +348,43 @@ export class EngineVolumes implements NodeVolumes {
   ): Promise<void> {
     return this.#withCopies(copy.id, async (copies) => {
       if (await copies.has(copy)) return
-      await this.#withScratch((scratch, disk) =>
-        withDiskReserve(disk.scratch, this.#options.clock, signal, async (sparing) =>
-          copies.adopt(copy, await fill(scratch, sparing)),
-        ),
-      )
+      await this.#withScratch((scratch, disk) => {
+        const write = async (sparing: AbortSignal): Promise<void> => copies.adopt(copy, await fill(scratch, sparing))
+        return withDiskReserve(disk.scratch, this.#options.clock, signal, write, restoreReserveBytes)
+      })
     })
+  }
+
+  /** Whether a new copy of this size has room only after the volume's data is deleted. Local copies make room first. */
+  async fitsOnlyInPlaceOf(
+    volume: RequiredVolume,
+    copy: FilledCopy,
+    sizeBytes: number,
+    signal: AbortSignal,
+  ): Promise<boolean> {
+    const { scratch, localCopies } = await this.#disk()
+    const fits = async (freedBytes: number): Promise<boolean> => {
+      const space = await statfs(scratch)
+      const freeBytes = space.bavail * space.bsize + freedBytes
+      return sizeBytes <= freeBytes - restoreReserveBytes(space, freeBytes)
+    }
+    if ((await fits(0)) || (await this.#withCopies(copy.id, (copies) => copies.has(copy)))) return false
+    await localCopies.trim([])
+    if ((await fits(0)) || (await this.absence(volume))) return false
+    const directory = await this.directoryOf(volume)
+    if ((await stat(directory)).dev !== (await stat(scratch)).dev) return false
+    return fits((await measureTree(directory, signal)).diskBytes)
+  }
+
+  /** Deletes the volume's folder, if the node has that data. The volume then counts as missing, so no task starts on it. */
+  deleteData(volume: RequiredVolume): Promise<void> {
+    return this.#withScratch((scratch) =>
+      this.#mutex.run([`hold/${volume.name}`, 'catalog'], async () => {
+        if (await this.absence(volume)) return
+        await this.#containers.requireUnwritten([volume.name])
+        await rename(await this.directoryOf(volume), join(scratch, 'data'))
+      }),
+    ).then(async () => syncDisk((await this.#disk()).scratch)) // some file systems free the space only then
   }
 
   anonymous(signal: AbortSignal): Promise<readonly AnonymousVolume[]> {
@@ -420,7 +494,7 @@ export class EngineVolumes implements NodeVolumes {
   }
 
   async #whileStill(
-    volumes: readonly SourceVolume[],
+    volumes: readonly RequiredVolume[],
     maxPauseMs: number,
     work: (signal: AbortSignal) => Promise<unknown>,
   ): Promise<number> {

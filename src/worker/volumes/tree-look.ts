@@ -9,23 +9,30 @@ import { measureTree, type TreeSize } from './directories.ts'
 export interface TreeLook extends TreeSize {
   /** Identifies the tree's state. undefined if the tree is being written, so that no later look could prove anything. */
   readonly state: string | undefined
+  /** the wall time from which on every write has changed a ctime */
+  readonly sinceMs: number
 }
 
-/** A tree counts as quiet this long after its last change. That exceeds the tick of file times, which is 1 s on some file systems. */
-const QUIET_MS = 2_000
-const LOOK_EVERY_MS = 250
+/** A tree counts as quiet this long after its last change. A large one is watched for longer, because more is lost if its read is in vain. */
+const QUIET_MS = { least: 1_000, perGib: 1_000, most: 60_000 }
+/** Some file systems keep times in whole seconds, so a further write may not change them. */
+const COARSE_TICK_MS = 1_000
+const LOOKS_WHILE_WAITING = 8
 
 /** Looks at a tree. If it has just changed, this waits until it has been quiet for a moment, or changes again. */
 export async function lookAtTree(directory: string, clock: Clock, signal: AbortSignal): Promise<TreeLook> {
   let first: string | undefined
+  let sinceMs: number | undefined
   for (;;) {
     // A write through mmap changes a file's ctime only if the page was clean, so the flush comes before each look.
-    const sinceMs = (await markTime(directory, clock)) - QUIET_MS
+    const flushedMs = await markTime(directory, clock)
+    sinceMs ??= flushedMs
     const { state, lastChangeMs, ...size } = await walk(directory, clock, signal)
-    if (lastChangeMs < sinceMs) return { ...size, state }
+    const quietMs = Math.min(Math.max(QUIET_MS.least, (QUIET_MS.perGib * size.diskBytes) / 1024 ** 3), QUIET_MS.most)
+    if (latestWriteMs(lastChangeMs) + quietMs < flushedMs) return { ...size, state, sinceMs }
     first ??= state
-    if (state !== first) return { ...size, state: undefined }
-    await sleep(realClock(clock), LOOK_EVERY_MS, signal)
+    if (state !== first) return { ...size, state: undefined, sinceMs }
+    await sleep(realClock(clock), quietMs / LOOKS_WHILE_WAITING, signal)
     signal.throwIfAborted()
   }
 }
@@ -33,6 +40,11 @@ export async function lookAtTree(directory: string, clock: Clock, signal: AbortS
 /** Whether no file or folder of the tree has changed since the look. */
 export async function isAsSeen(directory: string, look: TreeLook, clock: Clock, signal: AbortSignal): Promise<boolean> {
   return look.state !== undefined && (await walk(directory, clock, signal)).state === look.state
+}
+
+/** The latest time at which a file with this ctime may have been written. */
+export function latestWriteMs(changedMs: number): number {
+  return changedMs % COARSE_TICK_MS === 0 ? changedMs + COARSE_TICK_MS : changedMs
 }
 
 async function walk(
@@ -45,7 +57,7 @@ async function walk(
   const size = await measureTree(directory, signal, (entry, changedMs) => {
     hash.update(entry)
     // A time in the future is from before the clock was set back. A write would change it.
-    if (changedMs > lastChangeMs && changedMs <= clock.wallMs() + QUIET_MS) lastChangeMs = changedMs
+    if (changedMs > lastChangeMs && changedMs <= clock.wallMs() + COARSE_TICK_MS) lastChangeMs = changedMs
   })
   return { ...size, state: hash.digest('hex'), lastChangeMs }
 }

@@ -3,7 +3,7 @@
 import { createHash } from 'node:crypto'
 import { PassThrough } from 'node:stream'
 import type { Test } from 'tap'
-import type { BackupCommandOf } from '../../../src/api/backup-commands.ts'
+import type { BackupCommandOf, Download, StoredVolumes } from '../../../src/api/backup-commands.ts'
 import { REPOSITORY_ID } from '../../../src/api/backups/records.ts'
 import type { RestoreJson, RestoreRequest } from '../../../src/api/backups/restore-json.ts'
 import { type ListedSnapshot, tagsOf, type VolumeSubject } from '../../../src/api/backups/snapshot-tags.ts'
@@ -48,6 +48,8 @@ export class RestoreCluster extends NodeCommands {
   readonly c: SmallCluster
   /** runs before each command, which fails if this throws */
   before: (nodeId: string, command: NodeCommand) => unknown = () => undefined
+  /** the names of the volumes whose snapshot has no room beside their data */
+  readonly large = new Set<string>()
   readonly #machines = new Map<string, Machine>()
   readonly #snapshots: (ListedSnapshot & { readonly writes: readonly Write[] })[] = []
   #runs = 0
@@ -215,29 +217,52 @@ export class RestoreCluster extends NodeCommands {
     const result =
       command.kind === 'download-volume'
         ? await this.#download(nodeId, command, signal)
-        : command.kind !== 'list-snapshots' &&
-          (await applyVolumeCommand(
-            this.disk(nodeId),
-            command as VolumeCommand,
-            tunnel as unknown as Tunnel,
-            tunnel,
-            signal,
-          ))
+        : command.kind === 'store-volumes'
+          ? this.#storeReplaced(nodeId, command)
+          : command.kind !== 'list-snapshots' &&
+            (await applyVolumeCommand(
+              this.disk(nodeId),
+              command as VolumeCommand,
+              tunnel as unknown as Tunnel,
+              tunnel,
+              signal,
+            ))
     return talk({ tunnel, expect: async () => ({ kind: 'done', result }) } as unknown as OpenCommand)
+  }
+
+  #storeReplaced(
+    nodeId: string,
+    { volumes, origin, nowMs, isReplaced }: BackupCommandOf<'store-volumes'>,
+  ): StoredVolumes {
+    const { identity } = volumes[0]!
+    const mark = isReplaced ? 'replaced' : undefined
+    const tags = tagsOf(origin, { ...identity, kind: 'volume', sizeBytes: 1, isEmpty: false, mark })
+    const id = createHash('sha256').update(String(this.#snapshots.length)).digest('hex')
+    this.#snapshots.push({
+      id,
+      time: formatTime(nowMs),
+      tags,
+      writes: [...this.disk(nodeId).volumes.get(identity.name)!.writes],
+    })
+    return { pauseMs: 0, snapshots: [{ snapshotId: id, timeMs: Math.round(nowMs), sizeBytes: 1, addedBytes: 1 }] }
   }
 
   async #download(
     nodeId: string,
-    { id, generation, snapshotId }: BackupCommandOf<'download-volume'>,
+    { id, generation, snapshotId, mayReplace, deletes }: BackupCommandOf<'download-volume'>,
     signal: AbortSignal,
-  ): Promise<void> {
+  ): Promise<Download | undefined> {
     const disk = this.disk(nodeId)
-    if ((await disk.list(LIST)).copies.some((one) => one.id === id && one.generations.includes(generation))) return
+    if (mayReplace && this.large.has(mayReplace.name)) return { needsRoom: true }
+    if (deletes) disk.volumes.delete(deletes.name)
+    if ((await disk.list(LIST)).copies.some((one) => one.id === id && one.generations.includes(generation)))
+      return undefined
     await sleep(this.c.clock, DOWNLOAD_MS, signal)
     const bytes = new PassThrough().end(JSON.stringify(this.#snapshots.find((one) => one.id === snapshotId)?.writes))
     const sender = { bytes, changesSince: async () => ({ paths: undefined, untilMs: 0 }), onProgress: () => {} }
     await disk.receive({ kind: 'receive', volume: { id, name: '', stamp: '' }, keep: 0, isLive: false }, sender, signal)
     await disk.seal({ kind: 'seal', id, generation })
+    return { needsRoom: false }
   }
 
   #volumes(): readonly Volume[] {

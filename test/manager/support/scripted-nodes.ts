@@ -2,7 +2,7 @@
 
 import { createHash } from 'node:crypto'
 import { PassThrough } from 'node:stream'
-import type { StoredSnapshot } from '../../../src/api/backup-commands.ts'
+import type { FailedVolume, StoredSnapshot } from '../../../src/api/backup-commands.ts'
 import { type ListedSnapshot, tagsOf } from '../../../src/api/backups/snapshot-tags.ts'
 import type { NodeCommand } from '../../../src/api/node-command.ts'
 import { unlessAborted } from '../../../src/lib/async/scope.ts'
@@ -14,6 +14,8 @@ const idOf = (text: string): string => createHash('sha256').update(text).digest(
 export class ScriptedNodes extends NodeCommands {
   readonly sent: { readonly nodeId: string; readonly command: NodeCommand }[] = []
   readonly snapshots: ListedSnapshot[] = []
+  /** the names of the volumes that get a marked snapshot */
+  readonly inconsistent = new Set<string>()
   /** runs before each command, which fails if this throws */
   before: (nodeId: string, command: NodeCommand) => unknown = () => undefined
 
@@ -49,8 +51,9 @@ export class ScriptedNodes extends NodeCommands {
     }
     if (command.kind === 'list-anonymous-volumes') return []
     if (command.kind !== 'store-volumes') return undefined
-    const snapshots = command.volumes.map(({ identity }): StoredSnapshot => {
+    const snapshots = command.volumes.map(({ identity }): StoredSnapshot | FailedVolume => {
       const snapshotId = idOf(String(this.snapshots.length))
+      if (this.inconsistent.has(identity.name)) return { failure: 'it was written', markedId: 'f'.repeat(64) }
       const tags = tagsOf(command.origin, { ...identity, kind: 'volume', sizeBytes: 2048, isEmpty: false })
       this.snapshots.push({ id: snapshotId, time: formatTime(command.nowMs), tags })
       return { snapshotId, timeMs: command.nowMs, sizeBytes: 2048, addedBytes: 512 }

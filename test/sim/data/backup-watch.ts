@@ -1,6 +1,7 @@
 // What backups promise. A restored volume has exactly the data of the snapshot that was asked for, the volumes of one task are of one
 // moment, and after `backup recover` no task starts without its stored data. Pruning takes no snapshot that is foreign, recent, the last of
-// its volume, in use, or part of a state that stays, and no live lock is removed.
+// its volume, in use, or part of a state that stays, and no live lock is removed. A marked snapshot is never a volume's last one,
+// and is never restored, since the operator names none.
 
 import { parseSnapshot, type Snapshot } from '../../../src/api/backups/snapshot-tags.ts'
 import { dataMounts } from '../../../src/api/data-mounts.ts'
@@ -51,8 +52,11 @@ export class BackupWatch {
     }
   }
 
+  /** Those without a mark. */
   snapshots(): readonly Snapshot[] {
-    return [...this.#cluster.repository.snapshots.values()].flatMap((listed) => parseSnapshot(listed) ?? [])
+    return [...this.#cluster.repository.snapshots.values()]
+      .flatMap((listed) => parseSnapshot(listed) ?? [])
+      .filter((one) => !isMarked(one))
   }
 
   /** Notes the restores that the state has. */
@@ -64,6 +68,9 @@ export class BackupWatch {
     const { repository, clock } = this.#cluster
     const listed = repository.snapshots.get(volume.restore?.snapshotId ?? '')
     const snapshot = parseSnapshot(listed)
+    const last = parseSnapshot(repository.snapshots.get(volume.backup?.stored?.snapshotId ?? ''))
+    if (isMarked(snapshot) || isMarked(last)) throw broken(`${volume.spec.Name} relies on a marked snapshot`)
+    if (volume.backup?.failure?.message.includes('is marked')) this.#cluster.mark('backups: a snapshot is marked')
     if (!volume.restore || !snapshot) return
     const id = downloadId(volume.id, volume.restore)
     const { sinceMs = clock.nowMs() } = this.#downloads.get(id) ?? {}
@@ -121,6 +128,7 @@ export class BackupWatch {
     const view = cluster.leader()?.manager?.store
     if (!snapshot || snapshot.clusterId !== (view?.cluster()?.id ?? snapshot.clusterId))
       throw broken('a snapshot of another program or cluster is removed')
+    if (isMarked(snapshot)) return
     const { id, kind, number, timeMs } = snapshot
     const own = this.snapshots().filter(({ clusterId }) => clusterId === snapshot.clusterId)
     const isOfVolume = (other: Snapshot): boolean =>
@@ -142,6 +150,10 @@ export class BackupWatch {
     if (reason) throw broken(`the ${kind} snapshot of run ${number} is removed, and ${reason}`)
     cluster.mark('backups: a snapshot expires')
   }
+}
+
+function isMarked(snapshot: Snapshot | undefined): boolean {
+  return snapshot?.kind === 'volume' && snapshot.mark !== undefined
 }
 
 function broken(detail: string): ClusterViolation {

@@ -5,9 +5,12 @@ import { serialize } from 'node:v8'
 import type {
   AnonymousVolume,
   BackupCommandOf,
+  Download,
+  FailedVolume,
   OpenedRepository,
   StoredSnapshot,
   StoredVolumes,
+  VolumeToStore,
 } from '../../../src/api/backup-commands.ts'
 import type { KnownRepository } from '../../../src/api/backups/repository-access.ts'
 import { repositoryError } from '../../../src/api/backups/repository-errors.ts'
@@ -79,15 +82,26 @@ export class SimulatedBackups implements NodeBackups {
   }
 
   async storeVolumes(command: BackupCommandOf<'store-volumes'>, signal: AbortSignal): Promise<StoredVolumes> {
-    const sources = command.volumes.map(({ source }) => source)
-    const contents = await this.#options.volumes.read(sources, command.maxPauseMs, signal)
-    const snapshots: StoredSnapshot[] = []
-    for (const [at, { identity }] of command.volumes.entries()) {
-      const writes = contents[at]!
-      const subject = { kind: 'volume', ...identity, sizeBytes: writes.length, isEmpty: writes.length === 0 } as const
-      snapshots.push(
-        await this.#locked(command.repository, false, signal, () => this.#add(command, subject, { writes })),
+    const { volumes } = this.#options
+    const isTorn = ({ source: { name } }: VolumeToStore): boolean =>
+      command.takesFailures === true && volumes.tooLarge.has(name) && volumes.writersOf(name).length > 0
+    const whole = command.volumes.filter((one) => !isTorn(one))
+    const contents = await volumes.read(
+      whole.map(({ source }) => source),
+      command.maxPauseMs,
+      signal,
+    )
+    const snapshots: (StoredSnapshot | FailedVolume)[] = []
+    for (const volume of command.volumes) {
+      const { identity } = volume
+      const read = contents[whole.indexOf(volume)]
+      const writes = read ?? [...(volumes.volumes.get(identity.name)?.writes ?? [])]
+      const size = { sizeBytes: writes.length, isEmpty: writes.length === 0 }
+      const subject = { kind: 'volume', ...identity, ...size, mark: read ? undefined : 'inconsistent' } as const
+      const stored = await this.#locked(command.repository, false, signal, () =>
+        this.#add(command, subject, { writes }),
       )
+      snapshots.push(read ? stored : { failure: 'it was written while it was read', markedId: stored.snapshotId })
     }
     return { pauseMs: 1, snapshots }
   }
@@ -117,11 +131,12 @@ export class SimulatedBackups implements NodeBackups {
     { repository, snapshotId, id, generation, lineage }: BackupCommandOf<'download-volume'>,
     _onProgress: (progress: Progress) => void,
     signal: AbortSignal,
-  ): Promise<void> {
+  ): Promise<Download> {
     const { volumes } = this.#options
-    if (volumes.hasCopy(id, generation)) return
+    if (volumes.hasCopy(id, generation)) return { needsRoom: false }
     await this.#reach(repository, signal)
     volumes.addCopy(id, generation, this.#repository.content(snapshotId).writes ?? [], lineage)
+    return { needsRoom: false }
   }
 
   forget({ repository, ids }: BackupCommandOf<'forget-snapshots'>, signal: AbortSignal): Promise<void> {

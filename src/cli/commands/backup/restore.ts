@@ -61,8 +61,10 @@ async function restore(context: Context, flags: Flags, [Name = '']: readonly str
   }
 }
 
-function keptText({ Node, Restored }: VolumeJson): string {
-  const { KeptAs, Replaced } = Restored ?? {}
+function keptText({ Node, Name, Restored }: VolumeJson): string {
+  const { KeptAs, Replaced, ReplacedSnapshot } = Restored ?? {}
+  if (ReplacedSnapshot)
+    return ` The disk had no room for its former data, so that is in the repository: \`${PROGRAM} backup restore ${Node}/${Name} --at ${ReplacedSnapshot.slice(0, 8)}\` goes back to it.`
   if (!KeptAs && Replaced && Replaced.Node !== Node)
     return ` If node ${Replaced.Node} returns, it keeps the former data as ${Replaced.Name}.`
   const kept = KeptAs ?? (Replaced && `${Replaced.Node}/${Replaced.Name}`)

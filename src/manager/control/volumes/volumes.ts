@@ -258,6 +258,7 @@ function restoredJson(view: StoreView, volume: Volume, restored: VolumeRestored)
     At: at,
     ...(own && { KeptAs: volumeReference(view, own) }),
     ...(keptOn && { Replaced: { Node: nodeName(view, keptOn), Name: keptAs } }),
+    ...(restored.replacedId && { ReplacedSnapshot: restored.replacedId }),
   }
 }
 
