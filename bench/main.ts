@@ -3,7 +3,7 @@
  * each on this machine, measured in turns. Options (make bench ARGS="…"):
  *   --only NAME   standing, idle, command, writes (cold: only its first part), secrets, deploy, update, image, requests, failover,
  *                 loss, power, overlay, dump, start, spread, tables, dns, routes, placement or scale; may be repeated;
- *                 endurance (ten minutes of full load), stack and churn run only if they are named
+ *                 endurance (ten minutes of full load), stack, churn and backups run only if they are named
  *   --runs N      number of runs of each measure (default 5)
  *   --quick       a first impression in about five minutes
  *   --no-docker   without the comparison
@@ -18,6 +18,7 @@ import { parseArgs } from 'node:util'
 import { contained } from '../lab/contained.ts'
 import { Lab } from '../lab/lab.ts'
 import { trustRegistry } from '../test/e2e/support/registry.ts'
+import { backups } from './backups.ts'
 import { BenchCluster } from './bench-cluster.ts'
 import { churn } from './churn.ts'
 import { coldWrites } from './cold-writes.ts'
@@ -58,7 +59,7 @@ const MEASURES: readonly Measure[] = [
   ...[standing, idle, command, coldWrites, writes, secrets, deploy],
   ...[update, newImage, lostRequests, failover, loss, power],
   ...[overlay, dump, start, spreading, tables, dns, routes, placement, scale],
-  ...[endurance, stack, churn],
+  ...[endurance, stack, churn, backups],
 ]
 
 /** Time limits of the whole bench. A measure in progress may take longer than its share. */
