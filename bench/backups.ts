@@ -2,8 +2,8 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import type { Lab } from '../lab/lab.ts'
 import type { LabHost } from '../lab/lab-host.ts'
-import { Cluster } from '../test/e2e/support/cluster.ts'
-import { shell, VolumeLab, volumeDirectory } from '../test/e2e/support/volume-lab.ts'
+import { shell, volumeDirectory } from '../test/e2e/support/volume-lab.ts'
+import { BenchCluster, until } from './bench-cluster.ts'
 import { type Bench, type Figure, type Measure, rounds, sampleOf, Values } from './measure.ts'
 import { inNewLab } from './new-lab.ts'
 
@@ -16,19 +16,15 @@ const SLOW = { timeoutMs: 600_000 }
 
 class Node {
   readonly host: LabHost
-  readonly #cluster: Cluster
-  readonly #lab: VolumeLab
 
-  constructor(cluster: Cluster) {
-    this.#cluster = cluster
-    this.#lab = new VolumeLab(cluster)
-    this.host = cluster.manager()
+  constructor(host: LabHost) {
+    this.host = host
   }
 
   async init(): Promise<void> {
     const { dir } = this.host.paths
     writeFileSync(`${dir}/key`, 'a password for the bench\n')
-    await this.#lab.swarmctl(`backup init ${dir}/ours --password-file ${dir}/key`)
+    await this.#swarmctl(`backup init ${dir}/ours --password-file ${dir}/key`)
     await this.restic('init')
   }
 
@@ -43,25 +39,30 @@ class Node {
   async withVolume<T>(fill: string, work: (folder: string) => Promise<T>): Promise<T> {
     const flags = '--no-resolve-image -l io.swarmctl.pull-policy=never --init --mount src=data,dst=/data'
     const script = 'while usleep 100000; do [ -e /data/busy ] && echo >>/data/log; done'
-    await this.#lab.swarmctl(`service create --quiet --name backed ${flags} busybox sh -c`, script)
+    await this.#swarmctl(`service create --quiet --name backed ${flags} busybox sh -c`, script)
     const folder = volumeDirectory(this.host, 'data')
     await this.#run(`cd ${folder}; ${fill}; sync -f .`)
     await this.backUp()
     const result = await work(folder)
-    await this.#cluster.reset('backed')
+    await this.#swarmctl('service rm backed')
     await this.#run(`find ${folder} -mindepth 1 -delete`)
-    await this.#lab.swarmctl('volume rm data')
+    await until('the volume is removed', () => this.#swarmctl('volume rm data'), 500)
     return result
   }
 
   /** Returns the node's own times. A whole run also lists the repository, stores the state and prunes. */
   async backUp(): Promise<{ readonly tookMs: number; readonly pauseMs: number }> {
-    const { code, stdout } = await this.host.swarmctl(['backup', 'run'], SLOW)
-    if (code !== 0) throw new Error(`the backup has failed: ${stdout}`)
+    await this.#swarmctl('backup run')
     const lines = readFileSync(this.host.paths.swarmdLog, 'utf8').split('\n')
     const line = lines.findLast((one) => one.includes('volumes read and stored')) ?? ''
     const field = (name: string): number => Number(new RegExp(`${name}\\D+(\\d+)`).exec(line)?.[1])
     return { tookMs: field('tookMs'), pauseMs: field('pauseMs') }
+  }
+
+  async #swarmctl(line: string, ...more: readonly string[]): Promise<string> {
+    const { code, stdout, stderr } = await this.host.swarmctl([...line.split(' '), ...more], SLOW)
+    if (code !== 0) throw new Error(`swarmctl ${line}: ${stdout}${stderr}`)
+    return stdout
   }
 
   async #run(script: string): Promise<string> {
@@ -112,7 +113,8 @@ function manyFiles(bench: Bench, node: Node): Promise<readonly Figure[]> {
 function run(bench: Bench): Promise<readonly Figure[]> {
   const measure = async (lab: Lab): Promise<readonly Figure[]> => {
     await lab.loadImages()
-    const node = new Node(await Cluster.form(lab))
+    await BenchCluster.form(lab, 'swarmd')
+    const node = new Node(lab.hosts[0]!)
     await node.init()
     return [await onePercent(bench, node, MIB), await onePercent(bench, node, 1), ...(await manyFiles(bench, node))]
   }
