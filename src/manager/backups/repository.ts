@@ -32,11 +32,7 @@ export function accessOf({ access, recovery }: Repository): KnownRepository {
   return recovery?.isRehearsal ? { ...access, isReadOnly: true } : access
 }
 
-export function originOf(
-  view: StoreView,
-  { recovery }: Repository,
-  { id, number }: Pick<BackupRun, 'id' | 'number'>,
-): SnapshotOrigin {
+export function originOf(view: StoreView, { recovery }: Repository, { id, number }: BackupRun): SnapshotOrigin {
   const clusterId = view.cluster()?.id ?? ''
   return { clusterId, writer: writerOf(recovery, clusterId), runId: id, number }
 }

@@ -3,7 +3,6 @@
 import type { FailedVolume, VolumeToStore } from '../../api/backup-commands.ts'
 import type { VolumeBackup } from '../../api/backups/records.ts'
 import type { Volume } from '../../api/objects.ts'
-import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { copySettings } from '../../api/volumes/labels.ts'
 import { formatTime } from '../../lib/time/clock.ts'
 import { BackupCommands } from '../links/backup-commands.ts'
@@ -11,9 +10,9 @@ import { proposeCurrent } from '../store/propose-current.ts'
 import { type StoreView, updateTo } from '../store/types.ts'
 import { unchanged } from '../store/unchanged.ts'
 import { updated } from '../volumes/binding.ts'
-import { bySeniority } from '../volumes/seniority.ts'
 import { nodeName } from '../volumes/volume-texts.ts'
-import { lineageOf, type VolumeGroup } from '../volumes/volume-users.ts'
+import { volumeToStore } from '../volumes/volume-to-store.ts'
+import type { VolumeGroup } from '../volumes/volume-users.ts'
 import { labelsInEffect } from './coverage.ts'
 import { accessOf, backupOf, originOf, repositoryOf } from './repository.ts'
 import type { StepContext } from './run-steps.ts'
@@ -29,7 +28,7 @@ export async function storeVolumes(context: StepContext, group: VolumeGroup): Pr
     repository: accessOf(repository),
     origin: originOf(view, repository, run),
     nowMs: clock.wallMs(),
-    volumes: group.map((volume) => toStore(view, volume)),
+    volumes: group.map((volume) => toStore(context, volume)),
     maxPauseMs: Math.max(...settings.map(({ maxPauseMs }) => maxPauseMs)),
     takesFailures: true,
   })
@@ -71,26 +70,9 @@ function failureText(view: StoreView, { nodeId }: Volume, { failure, markedId }:
     : `node ${nodeName(view, nodeId)} could not store it: ${failure}`
 }
 
-export function toStore(view: StoreView, volume: Volume): VolumeToStore {
-  const { id, spec, stamp, nodeId, slots, guest } = volume
-  const lineage = lineageOf(volume)
-  const claim = slots.toSorted(bySeniority)[0]
-  const labels = labelsInEffect(view, volume)
-  const reached = lineage && { branch: lineage.branch, state: lineage.state, past: lineage.past }
-  return {
-    source: { id, name: spec.Name, stamp, ...(reached && { reached }) },
-    identity: {
-      name: spec.Name,
-      line: lineage?.line ?? id,
-      stack: (claim ?? guest)?.stack ?? spec.Labels[STACK_LABEL] ?? '',
-      service: (claim ?? guest)?.service ?? '',
-      slot: claim?.slot ?? 0,
-      node: nodeName(view, nodeId),
-      labels: spec.Labels,
-    },
-    hook: labels.map((one) => copySettings(one).hook).find(Boolean) ?? '',
-    parentId: backupOf(view, volume)?.stored?.snapshotId,
-  }
+function toStore({ view, repository }: StepContext, volume: Volume): VolumeToStore {
+  const hooks = labelsInEffect(view, volume).map((labels) => copySettings(labels).hook)
+  return { ...volumeToStore(view, volume, repository.access.id), hook: hooks.find(Boolean) ?? '' }
 }
 
 /** A volume that was moved or replaced meanwhile gets no result, so the run takes it again. */
