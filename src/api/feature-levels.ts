@@ -97,6 +97,8 @@ export const LEVELS = {
   publicPorts: 13,
   /** An older leader would not finish a restore that deletes the volume's data to make room. */
   backupsInPlace: 13,
+  /** An older leader would store no bind mount, and ignore which cluster or single volume a restore asks for. */
+  bindBackups: 13,
 } as const
 export type Feature = keyof typeof LEVELS
 

@@ -511,3 +511,64 @@ t.test('a deployer lists and restores his own stack’s data, and nothing else',
     ['a@n3', { [STACK_LABEL]: 'shop', own: 'x' }],
   )
 })
+
+t.test('an admin lists and restores the snapshots of another cluster, and only when he names it', async (t) => {
+  const r = await RestoreCluster.start(t)
+  await r.c.create('shop_db', service([DATA], '', 2))
+  const [first] = await r.backUp('prod', ({ nodeId }) => ({ node: `p${nodeId}`, line: `of-${nodeId}` }), 'production')
+  r.mark('staging')
+  const clusters = async (rights?: Rights, withOthers = true) =>
+    (await r.request((context) => snapshotsJson(context, 'shop', withOthers), rights)).map(({ Cluster }) => Cluster)
+  t.same(
+    [await clusters(), await clusters(undefined, false), await clusters(ANN)],
+    [['production', 'production'], [], []],
+  )
+  const offer = /--cluster production +# last backup \S+; hosts pn1.* pn2; stack shop$/
+  await t.rejects(r.begin({ Name: 'shop' }), offer)
+  await t.rejects(r.begin({ Name: 'shop', Cluster: 'other' }), offer)
+  await t.rejects(r.begin({ Name: 'shop' }, ANN), { message: /backup ls`$/ })
+  await t.rejects(r.begin({ Name: 'shop', Cluster: 'production' }, ANN), { code: 'FORBIDDEN' })
+  const [own] = await r.backUp('own')
+  const chosen = async (request: object) =>
+    (await r.begin({ Name: 'shop', DryRun: true, ...request })).Volumes.map(({ Snapshot }) => Snapshot)
+  t.ok((await chosen({})).includes(own!))
+  t.ok((await chosen({ Cluster: 'production' })).includes(first!))
+  t.equal((await chosen({ Name: 'pn2/shop_data', Cluster: 'production' })).length, 1)
+  await r.restore({ Name: 'shop', Cluster: 'production' })
+  t.same([r.marks('n1', 'shop_data'), r.marks('n2', 'shop_data')], ['prod@n1', 'prod@n2'])
+  t.equal(r.marks('n1', data(r).restored!.keptAs), 'prod@n1 staging@n1 own@n1')
+})
+
+t.test('a volume comes back alone if the user says so, and never with more than he has agreed to', async (t) => {
+  const { r, second } = await start(t, service([DATA, mount('shop_wal')], 'node.id==n1'))
+  t.same((await r.begin({ Name: 'shop_wal', DryRun: true })).Unnamed, ['n1/shop_data'])
+  t.same((await r.begin({ Name: 'shop', DryRun: true })).Unnamed, [])
+  await t.rejects(r.begin({ Name: 'shop_wal', Agreed: second.slice(1) }), /other snapshots than you have agreed to/)
+  const { Unnamed, Notes } = await r.restore({ Name: 'shop_wal', Only: true })
+  t.same([Unnamed, r.marks('n1', 'shop_wal'), r.marks('n1', 'shop_data')], [[], 'a@n1 b@n1', 'a@n1 b@n1 late@n1'])
+  t.match(Notes, [/^WARNING: n1\/shop_data was read at the same moment, and stays/])
+})
+
+t.test('a deployer gets the same refusal whether or not another stack has a volume of that name', async (t) => {
+  const { r, c } = await start(t, service([DATA], 'node.id==n1'))
+  await c.create('blog_db', service([mount('blog_data', {}, 'blog')], 'node.id==n1', 1, { [STACK_LABEL]: 'blog' }))
+  await r.backUp('c')
+  const requests = (name: string) => [
+    { Name: name },
+    { Name: `n1/${name}`, Only: true },
+    { Name: 'shop_data', To: name },
+    { Name: 'shop_data', To: name, DryRun: true },
+  ]
+  const answers = async (name: string) => {
+    const texts: string[] = []
+    for (const request of requests(name)) texts.push(await r.begin(request, ANN).then(() => 'accepted', String))
+    return texts.join('\n').replaceAll(name, 'NAME')
+  }
+  t.equal(await answers('blog_data'), await answers('blog_none'))
+  t.notMatch(await answers('blog_none'), 'accepted')
+  r.before = (_, { kind }) => kind === 'download-volume' && new Promise(() => {})
+  await r.begin({ Name: 'shop' })
+  const refused = await r.request((context) => stopRestore(context, { Name: 'shop' }), ANN).catch(String)
+  t.match(refused, 'Only an admin may stop it')
+  t.notMatch(refused, 'blog')
+})

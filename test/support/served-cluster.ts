@@ -24,6 +24,8 @@ export interface RunOptions {
   readonly stdin?: string
   readonly environment?: Environment
   readonly isTTY?: boolean
+  /** whether the input is a terminal too */
+  readonly isTyped?: boolean
   /** is called with all output so far, whenever the command sleeps; the command goes on when it has resolved */
   readonly meanwhile?: (stdout: string) => Promise<unknown> | undefined
 }
@@ -103,7 +105,7 @@ export class ServedCluster {
       },
     }
     const environment = { HOME: this.folder, DOCKER_HOST: `unix://${this.socket}`, ...options.environment }
-    const stdin = Readable.from([Buffer.from(options.stdin ?? '')])
+    const stdin = Object.assign(Readable.from([Buffer.from(options.stdin ?? '')]), { isTTY: options.isTyped ?? false })
     const stdout = Object.assign(output('stdout'), { isTTY: options.isTTY ?? false })
     const exitCode = await run(words, environment, { stdin, stdout, stderr: output('stderr'), clock })
     await virtual.settle()

@@ -76,6 +76,8 @@ export interface SnapshotJson {
   /** the number of its run */
   readonly Run: number
   readonly TakenAt: string
+  /** the id of the cluster that has written it, if that is another one */
+  readonly Cluster?: string
   /** These are set only for a volume. */
   readonly Stack?: string
   readonly Node?: string

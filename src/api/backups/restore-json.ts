@@ -11,6 +11,12 @@ export interface RestoreRequest {
   readonly Snapshot?: string
   /** the name of a new volume that gets the data */
   readonly To?: string
+  /** For admins: the id of the other cluster whose snapshots are taken. */
+  readonly Cluster?: string
+  /** Leaves the volumes as they are that were read at the same moment as the named ones. */
+  readonly Only?: boolean
+  /** The ids of the snapshots that the user has agreed to. The request is refused if it would take any other. */
+  readonly Agreed?: readonly string[]
   /** Restores volumes again that were just restored from the same snapshots. */
   readonly Force?: boolean
   readonly DryRun?: boolean
@@ -20,6 +26,8 @@ export interface RestoreJson {
   /** `begun`, or `planned` in a dry run. `running` and `done` say that an earlier request has asked for the same. */
   readonly State: 'planned' | 'begun' | 'running' | 'done'
   readonly Volumes: readonly RestoredVolumeJson[]
+  /** the names of those `Volumes` that the request has not named; absent before 0.5.0 */
+  readonly Unnamed?: readonly string[]
   /** what the user may not expect, such as a volume that is left as it is */
   readonly Notes: readonly string[]
 }

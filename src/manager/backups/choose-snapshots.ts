@@ -27,19 +27,31 @@ export interface Wanted {
   readonly idPrefix: string
   /** The data goes into a new volume, so no other volume comes back with it. */
   readonly isBeside: boolean
+  /** The volumes that were read at the same moment stay as they are. */
+  readonly isAlone: boolean
+  /** the id of the other cluster that has written the snapshots; empty if they are the cluster's own */
+  readonly cluster: string
 }
 
 export interface Choice {
   readonly matches: readonly Match[]
+  /** those of `matches` that come back only because they were read together with a named one */
+  readonly unnamed: readonly Match[]
   readonly notes: readonly string[]
 }
 
 /**
  * @param snapshots the oldest first
+ * @param isKnown whether the caller may learn of a volume. No text names another one, unless the request or a snapshot has that name.
  * @throws {CodedError} NO_SUCH_OBJECT, AMBIGUOUS, CONFLICT, INVALID_PARAMETER
  */
-export function chooseSnapshots(view: StoreView, snapshots: readonly VolumeSnapshot[], wanted: Wanted): Choice {
-  const { name, isBeside } = wanted
+export function chooseSnapshots(
+  view: StoreView,
+  snapshots: readonly VolumeSnapshot[],
+  wanted: Wanted,
+  isKnown: (volume: Volume) => boolean,
+): Choice {
+  const { name, isBeside, isAlone } = wanted
   const runs = [...groupBy(restorable(snapshots, wanted.idPrefix), ({ runId }) => runId).values()]
     .map((run) => matchSnapshots(view, run))
     .reverse()
@@ -49,7 +61,7 @@ export function chooseSnapshots(view: StoreView, snapshots: readonly VolumeSnaps
   if (!isVolume && !isStack)
     throw new CodedError(
       'NO_SUCH_OBJECT',
-      `no snapshot belongs to a ${wanted.isStack ? 'stack' : 'stack or volume'} named ${name}: see \`swarmctl backup ls\``,
+      `no snapshot belongs to a ${wanted.isStack ? 'stack' : 'stack or volume'} named ${name}: see \`${commandOf('ls', wanted)}\``,
     )
   if (isVolume && isStack)
     throw new CodedError('AMBIGUOUS', `${name} is a stack and a volume: use --stack, or write NODE/${name}`)
@@ -65,26 +77,34 @@ export function chooseSnapshots(view: StoreView, snapshots: readonly VolumeSnaps
     ...ofRun,
     ...chosen.flatMap(({ snapshot }) => markNotes(snapshot)),
     ...chosen.flatMap((match) => otherDataNote(view, match, earlier)),
-    ...named.filter((match) => !chosen.includes(match)).map(discardedNote),
+    ...named.filter((match) => !chosen.includes(match)).map((match) => discardedNote(match, wanted)),
   ]
-  if (isBeside) return { matches: [onlyOne(view, chosen, name)], notes }
-  const together = runs[at]!.filter((match) => chosen.includes(match) || isNeeded(match)).filter(({ snapshot }) =>
+  if (isBeside) return { matches: [onlyOne(view, chosen, name)], unnamed: [], notes }
+  const ofMoment = runs[at]!.filter((match) => chosen.includes(match) || isNeeded(match)).filter(({ snapshot }) =>
     chosen.some((one) => one.snapshot.timeMs === snapshot.timeMs && one.snapshot.node === snapshot.node),
   )
+  const together = isAlone ? chosen : ofMoment
+  const spared = ofMoment.filter((match) => !together.includes(match) && match.volume)
   const homeless = together.filter((match) => isHomeless(view, match))
   const matches = together.filter((match) => !homeless.includes(match))
-  if (!chosen.some((match) => matches.includes(match))) throw new CodedError('CONFLICT', homelessText(chosen[0]!))
+  if (!chosen.some((match) => matches.includes(match)))
+    throw new CodedError('CONFLICT', homelessText(chosen[0]!, wanted))
   const added = matches.filter((match) => !chosen.includes(match))
   const isWhole = isStack || wanted.idPrefix === ''
-  const left = isWhole
-    ? unmatched(view, matches, (own[at + 1] ?? []).filter(isNeeded), isStack ? ofStack : ofVolume)
-    : []
+  const isWanted = (match: Match): boolean =>
+    (isStack ? ofStack : ofVolume)(match) && (!match.volume || isKnown(match.volume))
+  const left = isWhole ? unmatched(view, matches, (own[at + 1] ?? []).filter(isNeeded), isWanted) : []
   return {
     matches: matches.toSorted((a, b) => compareText(labelOf(view, a), labelOf(view, b))),
+    unnamed: added,
     notes: [
       ...notes,
       ...added.map((match) => `${labelOf(view, match)} was read at the same moment, and comes back too.`),
-      ...homeless.map((match) => `One snapshot is left out, because ${homelessText(match)}.`),
+      ...spared.map(
+        (match) =>
+          `WARNING: ${labelOf(view, match)} was read at the same moment, and stays as it is: their data may not fit together.`,
+      ),
+      ...homeless.map((match) => `One snapshot is left out, because ${homelessText(match, wanted)}.`),
       ...left.map((label) => `${label} has no snapshot in this run, and is not restored.`),
     ],
   }
@@ -100,8 +120,11 @@ export function isNamed(view: StoreView, { spec, nodeId }: Volume, name: string)
 }
 
 function isOfVolume(view: StoreView, { snapshot, volume }: Match, name: string): boolean {
-  if (volume) return isNamed(view, volume, name)
-  return name === snapshot.name || name === `${snapshot.node}/${snapshot.name}`
+  const isAsListed = name === snapshot.name || name === `${snapshot.node}/${snapshot.name}`
+  // The host in a snapshot may be one of another cluster, or a removed one.
+  return volume
+    ? isNamed(view, volume, name) || (isAsListed && view.nodesNamed(snapshot.node).length === 0)
+    : isAsListed
 }
 
 function isOfStack(view: StoreView, { snapshot, volume }: Match, name: string): boolean {
@@ -112,8 +135,9 @@ function isOfStack(view: StoreView, { snapshot, volume }: Match, name: string): 
 function chooseRun(
   view: StoreView,
   runs: readonly (readonly Match[])[],
-  { name, untilMs, idPrefix, isBeside }: Wanted,
+  wanted: Wanted,
 ): { readonly at: number; readonly notes: readonly string[] } {
+  const { name, untilMs, idPrefix, isBeside } = wanted
   if (idPrefix !== '') {
     const found = runs.flatMap((run, at) =>
       run.filter(({ snapshot }) => snapshot.id.startsWith(idPrefix)).map(() => at),
@@ -121,7 +145,10 @@ function chooseRun(
     if (found.length > 1)
       throw new CodedError('AMBIGUOUS', `several snapshots begin with ${idPrefix}: give more digits`)
     if (found[0] !== undefined) return { at: found[0], notes: [] }
-    throw new CodedError('NO_SUCH_OBJECT', `${name} has no snapshot ${idPrefix}: see \`swarmctl backup ls ${name}\``)
+    throw new CodedError(
+      'NO_SUCH_OBJECT',
+      `${name} has no snapshot ${idPrefix}: see \`${commandOf('ls', wanted)} ${name}\``,
+    )
   }
   const early = runs.flatMap((run, at) =>
     run.length > 0 && run.every(({ snapshot }) => snapshot.timeMs <= untilMs) ? [at] : [],
@@ -201,8 +228,8 @@ function isDiscarded(view: StoreView, { snapshot: { name, stack, service }, volu
   return view.list('service').some(({ spec }) => spec.Labels?.[STACK_LABEL] === stack)
 }
 
-function discardedNote({ snapshot: { name } }: Match): string {
-  return `${name} was removed, and no service uses it: \`swarmctl backup restore ${name}\` brings it back.`
+function discardedNote({ snapshot: { name } }: Match, wanted: Wanted): string {
+  return `${name} was removed, and no service uses it: \`${commandOf('restore', wanted)} ${name}\` brings it back.`
 }
 
 /** Whether the snapshot's volume is gone, and other data has its name now. */
@@ -210,8 +237,12 @@ function isHomeless(view: StoreView, { snapshot, volume }: Match): boolean {
   return !volume && view.volumesNamed(snapshot.name).length > 0
 }
 
-function homelessText({ snapshot: { id, name, node } }: Match): string {
-  return `the volume ${name} of node ${node} is gone, and other data has its name: \`swarmctl backup restore ${name} --at ${id.slice(0, 8)} --to NAME\` restores it beside that`
+function homelessText({ snapshot: { id, name, node } }: Match, wanted: Wanted): string {
+  return `the volume ${name} of node ${node} is gone, and other data has its name: \`${commandOf('restore', wanted)} ${name} --at ${id.slice(0, 8)} --to NAME\` restores it beside that`
+}
+
+function commandOf(verb: 'ls' | 'restore', { cluster }: Wanted): string {
+  return `swarmctl backup ${verb}${cluster && ` --cluster ${cluster}`}`
 }
 
 function onlyOne(view: StoreView, matches: readonly Match[], name: string): Match {

@@ -1,4 +1,4 @@
-// Lists the cluster's own snapshots. A repository may also hold those of other clusters and programs.
+// Lists the snapshots in the repository, and tells the cluster's own from those of other clusters.
 
 import { isOwnSnapshot } from '../../api/backups/recovery.ts'
 import type { Snapshot } from '../../api/backups/snapshot-tags.ts'
@@ -21,19 +21,22 @@ export async function listSnapshots(context: ListContext, repository: Repository
   return (await listWithRelatives(context, repository)).own
 }
 
-/** `ofRelatives` are the snapshots of clusters with the same id: the original of a recovered cluster, or one recovered from this one. */
+/**
+ * `ofOthers` are the snapshots of all other clusters. `ofRelatives` are those among them with the same id: of the original of a recovered
+ * cluster, or of one recovered from this one.
+ */
 export async function listWithRelatives(
   context: ListContext,
   repository: Repository,
-): Promise<{ readonly own: readonly Snapshot[]; readonly ofRelatives: readonly Snapshot[] }> {
+): Promise<Readonly<Record<'own' | 'ofRelatives' | 'ofOthers', readonly Snapshot[]>>> {
   const { view, commands, signal } = context
   const listed = await onRepositoryNode(context, (nodeId) =>
     new BackupCommands(commands, nodeId, signal).list({ repository: accessOf(repository) }),
   )
   const clusterId = view.cluster()?.id ?? ''
-  const all = listed
-    .filter((snapshot) => snapshot.clusterId === clusterId)
-    .sort((a, b) => a.number - b.number || a.timeMs - b.timeMs || compareText(a.id, b.id))
-  const isOwn = (snapshot: Snapshot): boolean => isOwnSnapshot(snapshot, repository.recovery, clusterId)
-  return { own: all.filter(isOwn), ofRelatives: all.filter((snapshot) => !isOwn(snapshot)) }
+  const all = listed.toSorted((a, b) => a.number - b.number || a.timeMs - b.timeMs || compareText(a.id, b.id))
+  const isOwn = (snapshot: Snapshot): boolean =>
+    snapshot.clusterId === clusterId && isOwnSnapshot(snapshot, repository.recovery, clusterId)
+  const ofOthers = all.filter((snapshot) => !isOwn(snapshot))
+  return { own: all.filter(isOwn), ofRelatives: ofOthers.filter((one) => one.clusterId === clusterId), ofOthers }
 }

@@ -148,11 +148,11 @@ export class RestoreCluster extends NodeCommands {
   async backUp(
     text: string,
     amend: (volume: Volume) => Partial<VolumeSubject> | false = () => ({}),
+    clusterId = this.c.store.cluster()!.id,
   ): Promise<readonly string[]> {
-    const { store, clock } = this.c
+    const { clock } = this.c
     await clock.advance(60_000)
     this.mark(text)
-    const { id: clusterId } = store.cluster()!
     const origin = { clusterId, writer: clusterId, runId: `run${++this.#runs}`, number: this.#runs }
     const ids = this.#volumes().flatMap((volume) => {
       const [{ spec, nodeId: node, slots, guest }, amended] = [volume, amend(volume)]

@@ -1,23 +1,35 @@
 // `swarmctl backup ls` lists the snapshots in the repository.
 
 import type { SnapshotJson } from '../../../api/backups/json.ts'
+import { otherClustersText } from '../../../api/backups/other-clusters.ts'
 import { bytesSize, humanDuration } from '../../../lib/go-text/units.ts'
 import { parseTime } from '../../../lib/time/clock.ts'
 import type { Command, Context } from '../../command.ts'
+import { CliError } from '../../line/cli-error.ts'
 import { type Flags, formatFlag, quietFlag } from '../../line/flags.ts'
 import { printListing, row } from '../../output/listing.ts'
 import { askBackups } from './ask-backups.ts'
+import { clusterFlag, clusterOf } from './cluster-flag.ts'
 
 /** as restic shows an id */
 const ID_LENGTH = 8
 
 async function list(context: Context, flags: Flags, [name = '']: readonly string[]): Promise<void> {
-  const snapshots = await askBackups<readonly SnapshotJson[]>(context, 'GET', 'snapshots', { query: { name } })
+  const cluster = clusterOf(flags)
+  const isForScript = flags.on('quiet') || flags.changed('format')
+  const query = { name, ...((cluster || !isForScript) && { others: 'true' }) }
+  const all = await askBackups<readonly SnapshotJson[]>(context, 'GET', 'snapshots', { query })
+  const snapshots = all.filter(({ Cluster = '' }) => Cluster === cluster)
+  const others = otherClustersText(all)
+  if (cluster && snapshots.length === 0) {
+    const lack = `no other cluster with the id ${cluster} has snapshots${name && ` of ${name}`} here`
+    throw new CliError(`${lack}\n${others || 'Only admins see other clusters, and only from swarmd 0.5.0 on.'}`)
+  }
   const nowMs = context.clock.wallMs()
   printListing(context, {
     format: flags.text('format'),
     quiet: flags.on('quiet'),
-    table: '{{.ID}}\t{{.Kind}}\t{{.Name}}\t{{.Node}}\t{{.Size}}\t{{.TakenAt}}\t{{.Age}}',
+    table: `{{.ID}}\t{{.Kind}}\t{{.Name}}\t${cluster && '{{.Stack}}\t'}{{.Node}}\t{{.Size}}\t{{.TakenAt}}\t{{.Age}}`,
     headers: {
       ...{ ID: 'ID', Kind: 'KIND', Name: 'NAME', Stack: 'STACK', Node: 'NODE' },
       ...{ Size: 'SIZE', Run: 'RUN', TakenAt: 'TAKEN AT', Age: 'AGE' },
@@ -33,6 +45,7 @@ async function list(context: Context, flags: Flags, [name = '']: readonly string
   })
   if (name !== '' && snapshots.length === 0)
     context.stderr.write(`No snapshot belongs to a stack or volume named ${JSON.stringify(name)}.\n`)
+  if (others && !cluster) context.stderr.write(`${others}\n`)
 }
 
 export const listCommand: Command = {
@@ -40,8 +53,9 @@ export const listCommand: Command = {
   aliases: ['list'],
   usage: '[OPTIONS] [STACK|VOLUME]',
   summary: 'List the snapshots in the repository, the newest last',
-  examples: '  swarmctl backup ls\n  swarmctl backup ls shop_data',
-  flags: [formatFlag, quietFlag('Only display IDs')],
+  examples:
+    '  swarmctl backup ls\n  swarmctl backup ls shop_data\n  swarmctl backup ls --cluster ol7k0iydacr4g3zdkebgnp53l',
+  flags: [clusterFlag, formatFlag, quietFlag('Only display IDs')],
   operands: { min: 0, max: 1 },
   completeOperand: 'stack',
   run: list,

@@ -17,8 +17,10 @@ import { CliError } from '../../line/cli-error.ts'
 import { type Flags, noWaitFlag, switchType, textType } from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'
 import { ProgressDisplay } from '../../output/progress-display.ts'
+import { confirm } from '../../prompts.ts'
 import { transferText } from '../volume/transfers.ts'
 import { askBackups } from './ask-backups.ts'
+import { clusterFlag, clusterOf } from './cluster-flag.ts'
 import { parseMoment } from './parse-moment.ts'
 
 const POLL_MS = 300
@@ -34,20 +36,16 @@ async function restore(context: Context, flags: Flags, [Name = '']: readonly str
   const [at, To] = [flags.text('at'), flags.text('to')]
   if (flags.changed('to') && !To) throw new CliError('--to needs the name of a new volume')
   const moment = flags.changed('at') ? parseMoment(at, clock.wallMs(), localZone(environment.TZ)) : {}
+  const Cluster = clusterOf(flags)
   const body: RestoreRequest = {
     ...named,
     ...moment,
     ...(To && { To }),
+    ...(Cluster && { Cluster }),
+    ...(flags.on('only') && { Only: true }),
     Force: flags.on('force'),
-    DryRun: flags.on('dry-run'),
   }
-  const { State, Volumes, Notes } = await askBackups<RestoreJson>(context, 'POST', 'restores/create', { body })
-  for (const { Name: volume, Snapshot, TakenAt, SizeBytes } of Volumes) {
-    const age = humanDuration(clock.wallMs() - parseTime(TakenAt)).toLowerCase()
-    const time = `${TakenAt.slice(0, 19)}Z (${age} ago)`
-    stdout.write(`${volume} gets the snapshot ${Snapshot.slice(0, 8)} of ${time}, ${bytesSize(SizeBytes)}.\n`)
-  }
-  for (const note of Notes) stdout.write(`${note}\n`)
+  const { State, Volumes } = await begin(context, flags, body)
   if (State === 'done') {
     stdout.write(`That restore is done already, so nothing was changed.${To ? '' : ' --force repeats it.'}\n`)
     return
@@ -59,6 +57,38 @@ async function restore(context: Context, flags: Flags, [Name = '']: readonly str
     const late = volume.Starting ? ` Its tasks have not started yet: see \`${PROGRAM} status\`.` : ''
     stdout.write(`${volume.Name} is restored on node ${volume.Node}.${keptText(volume)}${late}\n`)
   }
+}
+
+/** Shows the plan before anything changes, and asks at a terminal if it sets back more than was named. */
+async function begin(context: Context, flags: Flags, request: RestoreRequest): Promise<RestoreJson> {
+  const { stdin, stdout, clock } = context
+  const send = (more: RestoreRequest): Promise<RestoreJson> =>
+    askBackups<RestoreJson>(context, 'POST', 'restores/create', { body: { ...request, ...more } })
+  const plan = await send({ DryRun: true })
+  if (!plan.Unnamed && (request.Cluster || request.Only))
+    throw new CliError('the managers know neither --cluster nor --only: upgrade swarmd on every manager first')
+  const nowMs = clock.wallMs()
+  const shown = linesOf(plan, nowMs)
+  for (const line of shown) stdout.write(`${line}\n`)
+  if (plan.State !== 'planned') return plan
+  const unnamed = plan.Unnamed?.join(', ')
+  if (unnamed) stdout.write(`This also sets back ${unnamed}; --only restores ${request.Name} alone.\n`)
+  if (flags.on('dry-run')) return plan
+  const asks = unnamed && stdin.isTTY && stdout.isTTY && !flags.on('yes')
+  if (asks && !(await confirm(context, `Restore all ${plan.Volumes.length} volumes? [y/N] `)))
+    throw new CliError('Nothing was restored.')
+  const begun = await send(asks ? { Agreed: plan.Volumes.map(({ Snapshot }) => Snapshot) } : {})
+  // A run may have ended since the plan.
+  for (const line of linesOf(begun, nowMs)) if (!shown.includes(line)) stdout.write(`${line}\n`)
+  return begun
+}
+
+function linesOf({ Volumes, Notes }: RestoreJson, nowMs: number): readonly string[] {
+  const lines = Volumes.map(({ Name, Snapshot, TakenAt, SizeBytes }) => {
+    const time = `${TakenAt.slice(0, 19)}Z (${humanDuration(nowMs - parseTime(TakenAt)).toLowerCase()} ago)`
+    return `${Name} gets the snapshot ${Snapshot.slice(0, 8)} of ${time}, ${bytesSize(SizeBytes)}.`
+  })
+  return [...lines, ...Notes]
 }
 
 function keptText({ Node, Name, Restored }: VolumeJson): string {
@@ -73,7 +103,7 @@ function keptText({ Node, Name, Restored }: VolumeJson): string {
 }
 
 async function stop(context: Context, flags: Flags, body: RestoreRequest): Promise<void> {
-  const other = ['at', 'to', 'force', 'dry-run'].find((name) => flags.changed(name))
+  const other = ['at', 'to', 'cluster', 'only', 'force', 'dry-run'].find((name) => flags.changed(name))
   if (other) throw new CliError(`--stop takes only the name of a volume or stack, and no --${other}`)
   const { Stopped } = await askBackups<RestoreStopJson>(context, 'POST', 'restores/stop', { body })
   context.stdout.write(
@@ -151,7 +181,10 @@ export const restoreCommand: Command = {
   ${PROGRAM} backup restore shop --at '2026-03-01 14:30'
 
   # Look at old data without touching a service
-  ${PROGRAM} backup restore shop_data --at yesterday --to shop_yesterday`,
+  ${PROGRAM} backup restore shop_data --at yesterday --to shop_yesterday
+
+  # Take the data of another cluster that writes to the same repository
+  ${PROGRAM} backup restore shop --cluster ol7k0iydacr4g3zdkebgnp53l`,
   flags: [
     {
       name: 'at',
@@ -159,6 +192,7 @@ export const restoreCommand: Command = {
       help: 'Take the last backup up to this time or age, or the snapshot with this ID',
       shownDefault: 'latest',
     },
+    clusterFlag,
     noWaitFlag('the restore'),
     { name: 'dry-run', type: switchType, help: 'Only show which snapshots would be taken' },
     {
@@ -166,9 +200,11 @@ export const restoreCommand: Command = {
       type: switchType,
       help: 'Restore again what was restored from the same snapshot within the last hour',
     },
+    { name: 'only', type: switchType, help: 'Leave out the volumes that were read together with the named one' },
     { name: 'stack', type: switchType, help: 'Restore the stack, if a volume has the same name' },
     { name: 'stop', type: switchType, help: 'Stop the restore that is under way' },
     { name: 'to', type: textType, help: 'Restore into a new volume of this name' },
+    { name: 'yes', short: 'y', type: switchType, help: 'Do not ask before more volumes are set back than were named' },
   ],
   operands: { min: 1, max: 1 },
   completeOperand: 'stack',

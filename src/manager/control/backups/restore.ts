@@ -1,7 +1,10 @@
 // Begins and stops restores. A request only writes the volumes' records; manager/volumes/restore-step.ts does the rest.
 
+import { otherClustersText } from '../../../api/backups/other-clusters.ts'
 import type { RestoreJson, RestoreRequest, RestoreStopJson } from '../../../api/backups/restore-json.ts'
+import type { Snapshot } from '../../../api/backups/snapshot-tags.ts'
 import { isVolumeName } from '../../../api/data-mounts.ts'
+import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
 import type { Volume } from '../../../api/objects.ts'
 import { ADMIN, type Rights } from '../../../api/rbac/rights.ts'
 import type { Labels } from '../../../api/spec.ts'
@@ -9,17 +12,20 @@ import { STACK_LABEL } from '../../../api/stack-plan.ts'
 import { refusal } from '../../../api/validation/refusal.ts'
 import { KEPT_LABEL } from '../../../api/volumes/labels.ts'
 import type { VolumeRestore } from '../../../api/volumes/restore.ts'
-import { CodedError } from '../../../lib/errors.ts'
+import { CodedError, errorCode, errorMessage } from '../../../lib/errors.ts'
 import { formatTime, parseTime } from '../../../lib/time/clock.ts'
 import { chooseSnapshots, isNamed, labelOf, type Wanted } from '../../backups/choose-snapshots.ts'
-import { listSnapshots } from '../../backups/list-snapshots.ts'
+import { listWithRelatives } from '../../backups/list-snapshots.ts'
 import { type Match, stacksOf, type VolumeSnapshot } from '../../backups/match-snapshots.ts'
 import { migratedSince } from '../../backups/migrated-since.ts'
 import { requireRepository } from '../../backups/repository.ts'
 import { ageMs } from '../../loop/waits.ts'
 import { settingViolations } from '../../rbac/rules/label-rules.ts'
+import { nameViolations, OUTSIDE_STACKS } from '../../rbac/rules/stack-names.ts'
+import { forbidden, scopeOf } from '../../rbac/rules/violation.ts'
 import { isVisible } from '../../rbac/scope.ts'
-import { checkInWhole, redactedAnswer, wholeView } from '../../rbac/scoped-view.ts'
+import { redactedAnswer, wholeView } from '../../rbac/scoped-view.ts'
+import { redactNames } from '../../rbac/shown-texts.ts'
 import { proposeCurrent } from '../../store/propose-current.ts'
 import type { Change, StoreView } from '../../store/types.ts'
 import { isGlobal } from '../../tasks/service-settings.ts'
@@ -34,6 +40,7 @@ import type { ControlContext } from '../context.ts'
 import { type MaintenanceContext, surveyAll } from '../volumes/volume-maintenance.ts'
 import { beingRestored } from '../volumes/volumes.ts'
 import { mayReadSnapshot } from './snapshot-rights.ts'
+import { otherSnapshotsJson } from './snapshots.ts'
 
 /** One transaction changes all volumes of a restore. */
 const MAX_VOLUMES = 100
@@ -45,6 +52,7 @@ interface Plan {
   readonly state: RestoreJson['State']
   /** each with the volume that gets the snapshot; `volume` is undefined if it has to be created */
   readonly matches: readonly Match[]
+  readonly unnamed: readonly Match[]
   readonly changes: readonly Change[]
   readonly notes: readonly string[]
 }
@@ -54,7 +62,12 @@ export async function restoreVolumes(context: MaintenanceContext, request: Resto
   const { clock, objectId, rights = ADMIN } = context
   const view = wholeView(context.view)
   const asked = wantedBy(request, clock.wallMs())
-  const listed = await listSnapshots({ ...context, view }, requireRepository(view))
+  if (request.Cluster || request.Only)
+    requireLevel(view.cluster(), LEVELS.bindBackups, `a restore with ${request.Only ? '--only' : '--cluster'}`)
+  if (request.Cluster && rights.role !== 'admin')
+    throw new CodedError('FORBIDDEN', "only an admin may restore another cluster's snapshots")
+  const { own, ofOthers } = await listWithRelatives({ ...context, view }, requireRepository(view))
+  const listed = asked.cluster ? ofCluster(view, ofOthers, asked.cluster) : own
   // The id of a state stands for the end of its run.
   const state = listed.find(
     (one) =>
@@ -67,8 +80,15 @@ export async function restoreVolumes(context: MaintenanceContext, request: Resto
   const snapshots = listed
     .filter((snapshot) => snapshot.kind === 'volume')
     .filter(({ number }) => number <= (state?.number ?? Infinity))
-  const planNow = (): Plan =>
-    checkInWhole(context.view, () => planRestore({ ...context, view }, snapshots, wanted, request))
+  const planNow = (): Plan => {
+    try {
+      return planRestore({ ...context, view }, snapshots, wanted, request)
+    } catch (error) {
+      if (errorCode(error) !== 'NO_SUCH_OBJECT' || asked.cluster || rights.role !== 'admin') throw error
+      const others = otherClustersText(otherSnapshotsJson(view, ofOthers, asked.name))
+      throw others ? new CodedError('NO_SUCH_OBJECT', `${errorMessage(error)}\n${others}`) : error
+    }
+  }
   let plan = planNow()
   if (!request.DryRun) {
     // A node may have a volume of the name that has no record yet.
@@ -92,7 +112,19 @@ export async function restoreVolumes(context: MaintenanceContext, request: Resto
     }
   })
   const State = request.DryRun && plan.state === 'begun' ? 'planned' : plan.state
-  return { State, Volumes, Notes: redactedAnswer(context.view, plan.notes) }
+  const Unnamed = plan.unnamed.map((match) => labelOf(view, match))
+  return { State, Volumes, Unnamed, Notes: redactedAnswer(context.view, plan.notes) }
+}
+
+/** @throws {CodedError} NO_SUCH_OBJECT */
+function ofCluster(view: StoreView, ofOthers: readonly Snapshot[], id: string): readonly Snapshot[] {
+  const found = ofOthers.filter(({ writer }) => writer === id)
+  if (found.length > 0) return found
+  const others = otherClustersText(otherSnapshotsJson(view, ofOthers, ''))
+  throw new CodedError(
+    'NO_SUCH_OBJECT',
+    `no other cluster with the id ${id} has snapshots here${others && `\n${others}`}`,
+  )
 }
 
 /** Stops the restores of a volume or stack, with all volumes that belong to them. @throws {CodedError} CONFLICT, FORBIDDEN */
@@ -121,6 +153,8 @@ export async function stopRestore(
         .filter(({ move }) => switching.some((one) => one.move?.id === move?.id)),
       ...named.flatMap((volume) => restoredWith(whole, volume)),
     ])
+    if ([...volumes].some(({ id }) => !view.get('volume', id)))
+      throw sharedRefusal(`the restore of ${Name} includes`, 'stop it')
     Stopped = [...new Set([...volumes].map(({ spec }) => spec.Name))].sort()
     if (volumes.size > MAX_VOLUMES)
       throw refusal(`${Name} has more than ${MAX_VOLUMES} volumes that are being restored: name each volume`)
@@ -131,7 +165,9 @@ export async function stopRestore(
   return { Stopped }
 }
 
-function wantedBy({ Name = '', IsStack = false, At, AgoMs, Snapshot, To }: RestoreRequest, nowMs: number): Wanted {
+function wantedBy(request: RestoreRequest, nowMs: number): Wanted {
+  const { Name = '', IsStack = false, At, AgoMs, Snapshot, To, Cluster = '', Only = false } = request
+  if (!/^[\w-]{0,255}$/.test(Cluster)) throw refusal('that is not the id of a cluster: see `swarmctl backup ls`')
   if (Name === '' || Name.length > MAX_NAME_LENGTH)
     throw refusal(`name a volume or stack, with at most ${MAX_NAME_LENGTH} characters`)
   if ([At, AgoMs, Snapshot].filter(Boolean).length > 1) throw refusal('give only one of At, AgoMs and Snapshot')
@@ -150,25 +186,37 @@ function wantedBy({ Name = '', IsStack = false, At, AgoMs, Snapshot, To }: Resto
     untilMs: At || AgoMs ? untilMs : Infinity,
     idPrefix: Snapshot ?? '',
     isBeside: Boolean(To),
+    isAlone: Only,
+    cluster: Cluster,
   }
 }
 
-/** @param context its view is the whole store */
+/**
+ * Its errors are not redacted afterwards: a name that the caller has typed would come back hidden just if another stack has it.
+ * @param context its view is the whole store
+ */
 function planRestore(
   context: ControlContext,
   all: readonly VolumeSnapshot[],
   wanted: Wanted,
-  { To = '', Force }: RestoreRequest,
+  { To = '', Force, Agreed }: RestoreRequest,
 ): Plan {
   const { view, clock, objectId, rights = ADMIN } = context
   const readable = all.filter((snapshot) => mayReadSnapshot(rights, snapshot))
-  const choice = chooseSnapshots(view, readable, wanted)
+  const choice = chooseSnapshots(view, readable, wanted, (volume) => isVisible(view, rights, volume))
+  const { unnamed } = choice
+  if (Agreed && choice.matches.some(({ snapshot }) => !Agreed.includes(snapshot.id)))
+    throw new CodedError(
+      'CONFLICT',
+      'the restore would now take other snapshots than you have agreed to: repeat the command',
+    )
   const notes = [...choice.notes, ...(To ? [] : new Set(choice.matches.flatMap((match) => migrationNote(view, match))))]
   if (choice.matches.length > MAX_VOLUMES)
     throw refusal(
       `${wanted.name} has ${choice.matches.length} volumes, and a restore takes ${MAX_VOLUMES}: name each volume`,
     )
-  if (!To) requireOwn(view, rights, all, choice.matches)
+  if (To) requireOwnName(view, rights, choice.matches[0]!.snapshot, To)
+  else requireOwn(view, rights, all, choice.matches)
   const matches = To
     ? choice.matches.map(({ snapshot }) => ({ snapshot, volume: besideVolume(view, snapshot, To) }))
     : choice.matches
@@ -180,9 +228,9 @@ function planRestore(
     const isRecent = ageMs(parseTime(restored.at), clock.wallMs()) < REPEATED_WITHIN_MS
     return !Force && isRecent && restored.stamp === volume.stamp && !isLost(view, volume)
   }
-  if (matches.every(isDone)) return { state: 'done', matches, changes: [], notes }
+  if (matches.every(isDone)) return { state: 'done', matches, unnamed, changes: [], notes }
   if (matches.some(isRunning) && matches.every((match) => isRunning(match) || isDone(match)))
-    return { state: 'running', matches: matches.filter(isRunning), changes: [], notes }
+    return { state: 'running', matches: matches.filter(isRunning), unnamed, changes: [], notes }
   const changes = matches.map(({ snapshot, volume }, at): Change => {
     const restore: VolumeRestore = {
       id: objectId,
@@ -193,11 +241,11 @@ function planRestore(
       toNodeId: volume && !isLost(view, volume) ? volume.nodeId : '',
     }
     if (!volume) return { kind: 'create', object: absentVolume(context, choice.matches[at]!, restore, To) }
-    const obstacle = obstacleOf(view, volume)
+    const obstacle = redactNames(view, rights, obstacleOf(view, volume))
     if (obstacle) throw new CodedError('CONFLICT', `cannot restore ${volumeReference(view, volume)}: ${obstacle}`)
     return updated(volume, { restore, problem: undefined })
   })
-  return { state: 'begun', matches, changes, notes }
+  return { state: 'begun', matches, unnamed, changes, notes }
 }
 
 /** Warns that the data is older than a migration, which the stack's services may rely on. */
@@ -219,12 +267,20 @@ function requireOwn(view: StoreView, rights: Rights, all: readonly VolumeSnapsho
       (volume && !isVisible(view, rights, volume)) ||
       hidden.some((other) => other.runId === runId && other.timeMs === timeMs && other.node === node),
   )
-  if (!foreign) return
-  throw new CodedError(
-    'FORBIDDEN',
-    `volume ${foreign.snapshot.name} is shared with data from outside its stack (rule foreign-volume). Only an admin may restore it; --to restores it beside that`,
-    { details: { rule: 'foreign-volume' } },
-  )
+  if (foreign)
+    throw sharedRefusal(`volume ${foreign.snapshot.name} is shared with`, 'restore it; --to restores it beside that')
+}
+
+function sharedRefusal(subject: string, action: string): CodedError {
+  const message = `${subject} data from outside its stack (rule foreign-volume). Only an admin may ${action}`
+  return new CodedError('FORBIDDEN', message, { details: { rule: 'foreign-volume' } })
+}
+
+/** Comes before the check whether the name is in use, which would tell a deployer the names of other stacks' volumes. */
+function requireOwnName(view: StoreView, rights: Rights, { stack }: VolumeSnapshot, Name: string): void {
+  if (rights.role === 'admin') return
+  const [violation] = stack ? nameViolations({ Name }, scopeOf(view, stack)) : [OUTSIDE_STACKS]
+  if (violation) throw forbidden({ kind: 'volume', spec: { Name } }, violation)
 }
 
 /** The volume that an earlier request has made of this snapshot; undefined if the name is free. @throws {CodedError} CONFLICT */

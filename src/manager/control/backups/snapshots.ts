@@ -1,11 +1,11 @@
-// Lists the cluster's snapshots for `swarmctl backup ls`.
+// Lists the snapshots for `swarmctl backup ls`.
 
 import type { SnapshotJson } from '../../../api/backups/json.ts'
 import type { Snapshot } from '../../../api/backups/snapshot-tags.ts'
 import { ADMIN } from '../../../api/rbac/rights.ts'
 import { formatTime } from '../../../lib/time/clock.ts'
 import { isNamed } from '../../backups/choose-snapshots.ts'
-import { listSnapshots } from '../../backups/list-snapshots.ts'
+import { listWithRelatives } from '../../backups/list-snapshots.ts'
 import { requireRepository } from '../../backups/repository.ts'
 import { wholeView } from '../../rbac/scoped-view.ts'
 import type { StoreView } from '../../store/types.ts'
@@ -13,16 +13,31 @@ import { lineageOf } from '../../volumes/volume-users.ts'
 import type { MaintenanceContext } from '../volumes/volume-maintenance.ts'
 import { mayReadSnapshot } from './snapshot-rights.ts'
 
-/** The oldest comes first. @param name a stack, a volume or `node/volume`; empty: all snapshots */
-export async function snapshotsJson(context: MaintenanceContext, name: string): Promise<readonly SnapshotJson[]> {
+/**
+ * The oldest comes first.
+ * @param name a stack, a volume or `node/volume`; empty: all snapshots
+ * @param withOthers adds the snapshots of other clusters for an admin. A stack of another cluster is not a deployer's, whatever its name.
+ */
+export async function snapshotsJson(
+  context: MaintenanceContext,
+  name: string,
+  withOthers = false,
+): Promise<readonly SnapshotJson[]> {
+  const { rights = ADMIN } = context
   const view = wholeView(context.view)
-  const listed = await listSnapshots({ ...context, view }, requireRepository(view))
-  const all = listed.filter((snapshot) => mayReadSnapshot(context.rights ?? ADMIN, snapshot))
-  return (name === '' ? all : named(view, all, name)).map(snapshotJson)
+  const { own, ofOthers } = await listWithRelatives({ ...context, view }, requireRepository(view))
+  const readable = own.filter((snapshot) => mayReadSnapshot(rights, snapshot))
+  const others = withOthers && rights.role === 'admin' ? otherSnapshotsJson(view, ofOthers, name) : []
+  return [...named(view, readable, name).map(snapshotJson), ...others]
+}
+
+export function otherSnapshotsJson(view: StoreView, all: readonly Snapshot[], name: string): readonly SnapshotJson[] {
+  return named(view, all, name).map((snapshot) => ({ ...snapshotJson(snapshot), Cluster: snapshot.writer }))
 }
 
 /** A volume's history includes the snapshots from before it was renamed. */
 function named(view: StoreView, all: readonly Snapshot[], name: string): readonly Snapshot[] {
+  if (name === '') return all
   const volumes = all.filter((snapshot) => snapshot.kind === 'volume')
   const present = view.list('volume').filter((volume) => name.includes('/') && isNamed(view, volume, name))
   const lines = new Set([

@@ -5,7 +5,7 @@ import { requestRun, runsJson } from '../../../../manager/control/backups/runs.t
 import { removeRepository, setRepository } from '../../../../manager/control/backups/set-repository.ts'
 import { snapshotsJson } from '../../../../manager/control/backups/snapshots.ts'
 import type { VolumeAccess } from '../../cluster-access.ts'
-import { decodeJson, parameter, sendJson } from '../../http/call.ts'
+import { decodeJson, flagParameter, parameter, sendJson } from '../../http/call.ts'
 import { leaderRoute, type Route } from '../../http/router.ts'
 import { controlOf, type ServerContext } from '../../server-context.ts'
 import { maintenanceOf } from '../volumes/volume-routes.ts'
@@ -33,8 +33,9 @@ export function repositoryRoutes(server: ServerContext<VolumeAccess>): readonly 
     leaderRoute('GET', '/swarmd/backups/runs', FOR_ADMINS, async (call, { view }) =>
       sendJson(call, 200, runsJson(view)),
     ),
-    leaderRoute('GET', '/swarmd/backups/snapshots', { action: 'deploy', object: 'backup' }, async (call, state) =>
-      sendJson(call, 200, await snapshotsJson(maintenanceOf(server, state, call), parameter(call, 'name'))),
-    ),
+    leaderRoute('GET', '/swarmd/backups/snapshots', { action: 'deploy', object: 'backup' }, async (call, state) => {
+      const context = maintenanceOf(server, state, call)
+      sendJson(call, 200, await snapshotsJson(context, parameter(call, 'name'), flagParameter(call, 'others')))
+    }),
   ]
 }

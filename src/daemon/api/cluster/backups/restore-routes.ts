@@ -1,7 +1,7 @@
 // `/swarmd/backups/restores`: begins and stops restores. `/swarmd/volumes` shows their progress.
 
 import type { RestoreRequest } from '../../../../api/backups/restore-json.ts'
-import { flag, object, taskCount, text } from '../../../../api/validation/decode.ts'
+import { flag, object, taskCount, text, texts } from '../../../../api/validation/decode.ts'
 import { restoreVolumes, stopRestore } from '../../../../manager/control/backups/restore.ts'
 import type { VolumeAccess } from '../../cluster-access.ts'
 import { decodeJson, sendJson } from '../../http/call.ts'
@@ -18,6 +18,9 @@ const requestDecoder = object<RestoreRequest>({
   AgoMs: taskCount,
   Snapshot: text,
   To: text,
+  Cluster: text,
+  Only: flag,
+  Agreed: texts,
   Force: flag,
   DryRun: flag,
 })

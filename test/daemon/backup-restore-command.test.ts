@@ -1,0 +1,79 @@
+// What `swarmctl backup restore` and `ls` say and ask, before the API of one manager. The restores themselves are in manager/backup-restore.
+
+import t, { type Test } from 'tap'
+import { REPOSITORY_ID } from '../../src/api/backups/records.ts'
+import { tagsOf } from '../../src/api/backups/snapshot-tags.ts'
+import { formatTime } from '../../src/lib/time/clock.ts'
+import { newVolume, updated } from '../../src/manager/volumes/binding.ts'
+import { ScriptedNodes } from '../manager/support/scripted-nodes.ts'
+import { UNSTORED } from '../support/objects.ts'
+import { ServedCluster } from '../support/served-cluster.ts'
+
+const served = await ServedCluster.start(t)
+const { cluster, access } = served
+const { store, clock } = cluster
+const nodes = new ScriptedNodes(clock)
+const loops = { ...access.volumeLoops(), commands: nodes }
+access.volumeLoops = () => loops
+
+await cluster.changeNode('n1', () => ({
+  role: 'manager',
+  description: { Hostname: 'n1', VolumeProblem: '', ResticProblem: '' },
+}))
+const repository = {
+  access: { address: '/srv/backups', password: 'p', environment: {}, id: 'r' },
+  keys: { recipient: '', sealedIdentity: '' },
+  servedUntilMs: 0,
+  succeededAt: '',
+}
+await cluster.write([
+  { kind: 'create', object: { kind: 'repository', id: REPOSITORY_ID, meta: UNSTORED, ...repository } },
+])
+const time = formatTime(clock.wallMs())
+for (const name of ['data', 'wal']) {
+  const fields = { nodeId: 'n1', storage: 'plain', presence: 'present', stamp: name } as const
+  await cluster.write([{ kind: 'create', object: newVolume(name, { spec: { Name: name, Labels: {} }, ...fields }) }])
+  for (const [clusterId, node] of Object.entries({ [store.cluster()!.id]: 'n1', production: 'p1' })) {
+    const identity = { name, line: name, stack: '', service: '', slot: 0, node, labels: {} }
+    const origin = { clusterId, writer: clusterId, runId: clusterId, number: 1 }
+    const tags = tagsOf(origin, { ...identity, kind: 'volume', sizeBytes: 1, isEmpty: false })
+    nodes.snapshots.push({ id: String(nodes.snapshots.length).repeat(64), time, tags })
+  }
+}
+
+/** Runs the command, checks which volumes get which snapshots, and ends their restores. */
+async function restore(t: Test, line: string, typed: string | undefined, expected: string) {
+  const terminal = typed === undefined ? {} : { stdin: typed, isTTY: true, isTyped: true }
+  const ran = await served.swarmctl(['backup', 'restore', '--detach', ...line.split(' ')], terminal)
+  const begun = store.list('volume').filter((volume) => volume.restore)
+  t.equal(
+    begun
+      .map((volume) => `${volume.id}:${volume.restore?.snapshotId[0]}`)
+      .sort()
+      .join(' '),
+    expected,
+    line,
+  )
+  for (const volume of begun) await cluster.write([updated(volume, { restore: undefined })])
+  return ran
+}
+
+t.test('a restore of more than was named says so, and asks only at a terminal', async (t) => {
+  const question = /This also sets back n1\/wal; --only restores data alone.\nRestore all 2 volumes\? \[y\/N\] $/
+  t.match(await restore(t, 'data', 'n\n', ''), { exitCode: 1, stdout: question, stderr: 'Nothing was restored' })
+  t.match(await restore(t, 'data', 'y\n', 'data:0 wal:2'), { exitCode: 0, stdout: question })
+  t.match(await restore(t, 'data', undefined, 'data:0 wal:2'), { exitCode: 0, stdout: /data alone.\n$/ })
+  await restore(t, 'data --yes', '', 'data:0 wal:2')
+  await restore(t, 'data --only', '', 'data:0')
+  t.equal((await restore(t, 'data --dry-run', '', '')).exitCode, 0)
+})
+
+t.test('ls offers another cluster, and --cluster lists and restores its snapshots', async (t) => {
+  const ls = (...words: string[]) => served.swarmctl(['backup', 'ls', ...words])
+  t.match((await ls()).stderr, /--cluster production +# last backup \S+; host p1; volumes data.* wal\n$/)
+  t.has(await ls('-q'), { stdout: '00000000\n22222222\n', stderr: '' })
+  t.match((await ls('--cluster', 'production', 'wal')).stdout, /STACK +NODE.*\n33333333 +volume +wal +p1 .*\n$/)
+  t.match(await ls('--cluster', 'other'), { exitCode: 1, stderr: '--cluster production' })
+  await restore(t, 'wal --only --cluster production', undefined, 'wal:3')
+  t.match(await restore(t, 'wal --cluster=', undefined, ''), { exitCode: 1, stderr: 'needs the ID' })
+})
