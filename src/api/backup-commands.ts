@@ -85,6 +85,8 @@ export type BackupCommand =
       readonly mayReplace?: RequiredVolume | undefined
       /** The node first deletes this volume's data, if it still has it. */
       readonly deletes?: RequiredVolume | undefined
+      /** the source of the bind mount that gets the data; the download then lies beside it */
+      readonly folder?: string | undefined
     } & InRepository)
   /** Removes snapshots, but not their data. Succeeds only if all are gone. */
   | ({ readonly kind: 'forget-snapshots'; readonly ids: readonly string[] } & InRepository)

@@ -35,7 +35,7 @@ export function isSystemPath(path: string): boolean {
 }
 
 /** Whether `path` is `directory` or lies in it. Both are paths of `bindSources`. */
-function isWithin(path: string, directory: string): boolean {
+export function isWithin(path: string, directory: string): boolean {
   return path === directory || path.startsWith(`${directory}/`)
 }
 

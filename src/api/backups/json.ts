@@ -20,6 +20,8 @@ export interface RepositoryJson {
   readonly NextRunAt?: string
   /** the nodes that cannot use the repository */
   readonly Problems: readonly NodeProblemJson[]
+  /** the data that no run can store; absent before 0.5.0 */
+  readonly LeftOut?: readonly RunVolumeJson[]
 }
 
 export interface NodeProblemJson {

@@ -71,7 +71,8 @@ const LABEL_PREFIX = 'label:'
 const MAX_TAGS = 2_000
 const MAX_TAGS_LENGTH = 256 * 1024
 const ID = /^[\w-]{1,255}$/
-const VOLUME_NAME = /^[a-zA-Z0-9][\w.-]{0,254}$/
+/** 0.4.0 knows no path of a bind mount here, and so ignores such a snapshot. */
+const VOLUME_NAME = /^([a-zA-Z0-9][\w.-]{0,254}|\/[^\p{C}]{1,254})$/u
 const OPTIONAL_NAME = /^[^\p{C}]{0,255}$/u
 const IMAGE_NAME = /^\w[\w.:/@[\]-]{0,511}$/
 const COUNT = /^\d{1,15}$/

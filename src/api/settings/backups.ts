@@ -14,6 +14,18 @@ const HISTORY = formatOf(
   parseHistoryLength,
 )
 
+const MAX_BIND_PATHS = 32
+
+const BINDS = formatOf(
+  `true, false, or up to ${MAX_BIND_PATHS} absolute paths of the node with commas`,
+  ['true', 'false', '/srv/shop,/var/uploads'],
+  (text): boolean | readonly string[] | undefined => {
+    if (text === 'true' || text === 'false') return text === 'true'
+    const paths = text.split(',').map((path) => path.trim())
+    return paths.length <= MAX_BIND_PATHS && paths.every((path) => /^\/.{1,255}$/.test(path)) ? paths : undefined
+  },
+)
+
 export const BACKUPS = {
   schedule: row({
     label: 'io.swarmctl.backups.schedule',
@@ -38,6 +50,16 @@ export const BACKUPS = {
     format: HISTORY,
     unset: "the cluster's io.swarmctl.backups.history",
     role: 'deployer',
+  }),
+  binds: row({
+    label: 'io.swarmctl.backup.binds',
+    scopes: ['service'],
+    help: 'whether the backups include the folders that the service writes through bind mounts, or those within these paths',
+    format: BINDS,
+    byDefault: 'false',
+    level: LEVELS.bindBackups,
+    // A backup pauses all containers that write to the folder, and a recovery replaces it.
+    role: 'admin',
   }),
   includesVolume: row({
     label: 'io.swarmctl.backup',

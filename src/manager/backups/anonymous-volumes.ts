@@ -20,7 +20,10 @@ const ANSWER_WITHIN_MS = 60_000
 const MAX_LISTED = 500
 
 /** A node that does not answer keeps the entries of the last run. */
-export async function findAnonymousData(context: StepContext): Promise<readonly AnonymousData[]> {
+export async function findAnonymousData(
+  context: Pick<StepContext, 'view' | 'commands' | 'repository' | 'clock' | 'signal'> &
+    Partial<Pick<StepContext, 'log'>>,
+): Promise<readonly AnonymousData[]> {
   const { view, commands, repository, clock, log, signal } = context
   const found = new Map<string, AnonymousData>()
   const add = (one: AnonymousData): unknown => found.set(`${one.serviceId} ${one.path} ${one.nodeId}`, one)
@@ -40,7 +43,7 @@ export async function findAnonymousData(context: StepContext): Promise<readonly 
       }
     } catch (error) {
       signal.throwIfAborted()
-      log.warn({ nodeId, reason: errorMessage(error) }, 'could not ask a node for its anonymous volumes')
+      log?.warn({ nodeId, reason: errorMessage(error) }, 'could not ask a node for its anonymous volumes')
       for (const one of repository.anonymous ?? []) if (one.nodeId === nodeId) add(one)
     }
   })

@@ -5,18 +5,18 @@ import type { Volume } from '../../api/objects.ts'
 import { BACKUPS } from '../../api/settings/backups.ts'
 import { settingValue } from '../../api/settings/setting.ts'
 import type { Labels } from '../../api/spec.ts'
+import { isFolder, isStorableFolder } from '../../api/stored-folders.ts'
 import type { StoreView } from '../store/types.ts'
 import { labelsOf, slotOf } from '../tasks/mount-settings.ts'
+import { foldersContaining, isForeignFolder } from '../tasks/stored-folders.ts'
 import { isKept, tasksMounting } from '../volumes/volume-users.ts'
 
 export type Coverage =
   | { readonly kind: 'due' }
-  /** It has opted out, is kept data, or has never existed. */
+  /** It has opted out, is kept data, lies in a folder that is stored, or has never existed. */
   | { readonly kind: 'ignored' }
   /** swarmd cannot read it at one moment. */
   | { readonly kind: 'uncovered'; readonly reason: string }
-
-export const IS_BIND = 'it is a bind mount'
 
 export function coverageOf(view: StoreView, volume: Volume): Coverage {
   const { spec, storage, presence, slots } = volume
@@ -24,12 +24,25 @@ export function coverageOf(view: StoreView, volume: Volume): Coverage {
   // A volume that was removed after its service is no loss.
   const isRemoved = presence === 'missing' && !slots.some(({ service }) => view.byName('service', service))
   if (!isWanted || isKept(volume) || isRemoved) return { kind: 'ignored' }
-  // Nodes report no folders, so the record of a bind mount stays `expected`.
   if (storage === 'plain') return { kind: presence === 'expected' ? 'ignored' : 'due' }
-  if (spec.Name.startsWith('/')) return { kind: 'uncovered', reason: IS_BIND }
+  if (isFolder(spec.Name)) return coverageOfFolder(view, volume)
   const reason =
     storage === 'shared' ? 'it is on shared or temporary storage' : 'it has a driver or a device of its own'
   return { kind: 'uncovered', reason }
+}
+
+/** Nodes report no folders, so the record of a bind mount stays `expected`. */
+function coverageOfFolder(view: StoreView, volume: Volume): Coverage {
+  const { nodeId, spec } = volume
+  const stored = foldersContaining(view, nodeId, spec.Name)
+  if (stored.length > 0) return { kind: stored.some(({ id }) => id === volume.id) ? 'due' : 'ignored' }
+  return { kind: 'uncovered', reason: bindReason(view, nodeId, spec.Name) }
+}
+
+export function bindReason(view: StoreView, nodeId: string, name: string): string {
+  if (isForeignFolder(view.get('node', nodeId), name))
+    return 'it is a bind mount of shared storage, a socket or a device'
+  return isStorableFolder(name) ? 'it is a bind mount' : 'it is a bind mount of a path that no restore could replace'
 }
 
 /** The volume's labels according to each service or task that mounts it, or else its own. */

@@ -27,7 +27,7 @@ export function matchSnapshots(view: StoreView, run: readonly VolumeSnapshot[]):
     const found = new Map<VolumeSnapshot, Volume>()
     // After a volume was removed and created again, its data has another line.
     const rules: readonly ((snapshot: VolumeSnapshot, volume: Volume) => boolean)[] = [
-      ({ line, id }, volume) => line === lineageOf(volume)?.line || volume.restore?.snapshotId === id,
+      ({ line, id }, volume) => line === (lineageOf(volume)?.line ?? volume.id) || volume.restore?.snapshotId === id,
       (snapshot, volume) =>
         isOfStack(view, snapshot, volume) &&
         volume.slots.some(({ service, slot }) => service === snapshot.service && slot === snapshot.slot),

@@ -1,10 +1,11 @@
 // What `backup recover` makes of a service and its tasks: it starts as if it were new, unless that would repeat work, begin on an empty
 // folder, or let a rehearsal write to the original's storage.
 
-import { bindSources, overlaps } from '../../api/bind-sources.ts'
+import { bindSources, isWithin, overlaps } from '../../api/bind-sources.ts'
 import { isInMemory, storageOf } from '../../api/data-mounts.ts'
-import type { Service, Task } from '../../api/objects.ts'
+import type { Service, Task, Volume } from '../../api/objects.ts'
 import type { MountSpec } from '../../api/spec.ts'
+import { pathOfFolder } from '../../api/stored-folders.ts'
 import { labelledToStay } from '../../api/volumes/labels.ts'
 import type { StoreView } from '../store/types.ts'
 import { followsBindData } from '../tasks/bind-data.ts'
@@ -13,6 +14,8 @@ import { slotOf } from '../tasks/mount-settings.ts'
 import { shouldRestart } from '../tasks/restart-policy.ts'
 import { isGlobal, isJob } from '../tasks/service-settings.ts'
 import { hasEnded, isLive, newest, slotsOf } from '../tasks/slots.ts'
+import { foldersContaining, isStoredFolder } from '../tasks/stored-folders.ts'
+import { backupOf } from './repository.ts'
 
 export interface RecoveredService {
   /** the service and the tasks that it keeps; empty if it is dropped */
@@ -59,7 +62,8 @@ function holdReason(view: StoreView, service: Service, isRehearsal: boolean): st
   if (!followsBindData(view, service)) return undefined
   const paths = view
     .volumesOfService(service.spec.Name ?? '')
-    .flatMap(({ spec }) => (spec.Name.startsWith('/') ? spec.Name : []))
+    .filter((volume) => volume.spec.Name.startsWith('/') && !isBackedUp(view, volume, service))
+    .map(({ spec }) => spec.Name)
   const used = writtenFolders(service).filter((path) => paths.some((other) => overlaps(path, other)))
   const isTemplate = bindSources(slotOf(service, 1)).some((source) => source.isTemplate)
   const lost = [...new Set(isTemplate ? paths : used)]
@@ -72,9 +76,19 @@ function holdReason(view: StoreView, service: Service, isRehearsal: boolean): st
 function folderNotices(view: StoreView, service: Service): readonly string[] {
   const { Name, Labels } = service.spec
   const waits = !isGlobal(service.spec) && labelledToStay(true, {}, Labels, view.cluster()?.spec.Labels) === true
-  const paths = writtenFolders(service)
+  const stored = view.list('volume').filter((volume) => isStoredFolder(view, volume) && backupOf(view, volume)?.stored)
+  const paths = writtenFolders(service).filter(
+    (path) => !stored.some(({ spec }) => isWithin(path, pathOfFolder(spec.Name))),
+  )
   if (waits || paths.length === 0) return []
   return [`${Name} writes to ${paths.join(', ')}, which is in no backup. It will start with what a node has there.`]
+}
+
+/** Whether the recovery brings the folder back, and the service waits for that. */
+function isBackedUp(view: StoreView, { nodeId, spec }: Volume, service: Service): boolean {
+  const isUsed = ({ slots, guest }: Volume): boolean =>
+    [...slots, guest].some((user) => user?.service === service.spec.Name)
+  return foldersContaining(view, nodeId, spec.Name).some((folder) => isUsed(folder) && backupOf(view, folder)?.stored)
 }
 
 function writtenFolders(service: Service): readonly string[] {

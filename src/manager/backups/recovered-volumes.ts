@@ -30,7 +30,6 @@ export function recoveredVolume(view: StoreView, stored: Volume, sources: Volume
   const { spec, nodeId, storage, presence } = stored
   const volume = withoutOtherNodes(stored)
   if (isKept(stored) || storage === 'shared') return { volume: undefined, notices: [] }
-  if (spec.Name.startsWith('/')) return { volume, notices: directoryNotices(view, stored) }
   const coverage = coverageOf(view, stored)
   const last = coverage.kind === 'due' ? backupOf(view, stored)?.stored : undefined
   const wanted = last ?? stored.restore
@@ -48,6 +47,7 @@ export function recoveredVolume(view: StoreView, stored: Volume, sources: Volume
     const notices = migration ? [`${what} may be older than the last migration of ${migration}: check the data.`] : []
     return { volume: withRestore(volume, restore), notices: [...notices, ...newerNotices(snapshot, sources)] }
   }
+  if (spec.Name.startsWith('/')) return { volume, notices: directoryNotices(view, stored) }
   const hasRun = tasksMounting(view, nodeId, [spec.Name]).some(({ status }) => status.container !== undefined)
   if (presence === 'expected' && !hasRun && !wanted) return { volume: undefined, notices: [] }
   const reason = wanted

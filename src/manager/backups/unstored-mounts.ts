@@ -1,5 +1,6 @@
 // Finds the data that tasks write outside the volumes that have a record, so that a run and `status` can say that it has no backup.
 
+import type { AnonymousData } from '../../api/backups/records.ts'
 import { bindSources, isSystemPath } from '../../api/bind-sources.ts'
 import { dataMounts, isInMemory, type SlotSpec, storageOf } from '../../api/data-mounts.ts'
 import type { Service } from '../../api/objects.ts'
@@ -11,6 +12,7 @@ import type { StoreView } from '../store/types.ts'
 import { slotOf } from '../tasks/mount-settings.ts'
 import { isJob } from '../tasks/service-settings.ts'
 import { mayRun } from '../tasks/slots.ts'
+import { foldersContaining } from '../tasks/stored-folders.ts'
 import { isUnnamed } from './anonymous-volumes.ts'
 import { repositoryOf } from './repository.ts'
 
@@ -22,8 +24,14 @@ export interface UnstoredMount {
   readonly name: string
 }
 
-/** The mounts of the services in the view. One that several tasks have appears several times. */
-export function unstoredMounts(view: StoreView): readonly UnstoredMount[] {
+/**
+ * The mounts of the services in the view. One that several tasks have appears several times.
+ * @param found the anonymous volumes with data; by default those of the last run
+ */
+export function unstoredMounts(
+  view: StoreView,
+  found: readonly AnonymousData[] = repositoryOf(wholeView(view))?.anonymous ?? [],
+): readonly UnstoredMount[] {
   const ofSpecs = view.list('service').flatMap((service) => {
     if (!service.spec.TaskTemplate?.ContainerSpec?.Mounts?.length) return []
     // A job is seldom running at the moment of a backup.
@@ -31,10 +39,12 @@ export function unstoredMounts(view: StoreView): readonly UnstoredMount[] {
     return view.tasksOfService(service.id).flatMap((task) => {
       const { nodeId, slot } = task
       if (!nodeId || !(mayRun(task) || runsBriefly)) return []
-      return writtenBy(mayRun(task) ? task : slotOf(service, slot)).map((mount) => ({ ...mount, service, nodeId }))
+      return writtenBy(mayRun(task) ? task : slotOf(service, slot))
+        .filter(({ kind, name }) => kind !== 'bind' || foldersContaining(wholeView(view), nodeId, name).length === 0)
+        .map((mount) => ({ ...mount, service, nodeId }))
     })
   })
-  const anonymous = (repositoryOf(wholeView(view))?.anonymous ?? []).flatMap(({ serviceId, nodeId, path }) => {
+  const anonymous = found.flatMap(({ serviceId, nodeId, path }) => {
     const service = view.get('service', serviceId)
     if (!service || !isUnnamed(service.spec, path)) return []
     return { kind: 'anonymous' as const, service, nodeId, name: `${service.spec.Name}:${path}` }

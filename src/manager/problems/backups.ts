@@ -144,7 +144,8 @@ export function backupHints(view: StoreView, stacks: readonly string[] | undefin
   const isAsked = (stack: string): boolean => stacks?.includes(stack) ?? true
   const volumes = view
     .list('volume')
-    .filter((volume) => !volume.spec.Name.startsWith('/') && !volume.restore && isAsked(stackOf(volume)))
+    .filter((volume) => !volume.spec.Name.startsWith('/') || coverageOf(whole, volume).kind === 'due')
+    .filter((volume) => !volume.restore && isAsked(stackOf(volume)))
   const named = (kind: Coverage['kind'], test: (backup: VolumeBackup | undefined) => boolean): readonly string[] =>
     volumes
       .filter((volume) => test(backupOf(whole, volume)) && coverageOf(whole, volume).kind === kind)
@@ -195,7 +196,7 @@ export function backupHints(view: StoreView, stacks: readonly string[] | undefin
       mounted('bind'),
       'bind mount',
       'no backup',
-      'Move the data into a volume, or back it up in another way. A read-only mount gets no hint.',
+      `An admin can include a local folder with the service's label ${BACKUPS.binds.label}=true. A read-only mount gets no hint.`,
     ),
   ]
 }

@@ -3,13 +3,17 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import { bindSources } from '../../api/bind-sources.ts'
+import { dataMounts } from '../../api/data-mounts.ts'
 import { standInOf } from '../../api/hooks/step-job.ts'
 import type { Node, Service, Task, Volume } from '../../api/objects.ts'
+import { BACKUPS } from '../../api/settings/backups.ts'
+import { settingValue } from '../../api/settings/setting.ts'
 import type { TaskSpec } from '../../api/spec.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
+import { pathOfFolder } from '../../api/stored-folders.ts'
 import type { VolumeSlot } from '../../api/volumes/record.ts'
 import { formatTime, parseTime } from '../../lib/time/clock.ts'
-import { type Controller, type Decision, NOTHING, type ReconcileContext } from '../loop/controller.ts'
+import type { Controller, Decision, ReconcileContext } from '../loop/controller.ts'
 import { endOfWait } from '../loop/waits.ts'
 import type { Change, StoreEvent, StoreView, Transaction } from '../store/types.ts'
 import {
@@ -22,8 +26,11 @@ import {
   writtenPaths,
 } from '../tasks/bind-data.ts'
 import { nodeMeetsExpressions } from '../tasks/constraint.ts'
-import { isDown } from '../tasks/slots.ts'
+import { isGlobal } from '../tasks/service-settings.ts'
+import { isDown, isRunning } from '../tasks/slots.ts'
+import { isForeignFolder, isStoredFolder, storedFolders } from '../tasks/stored-folders.ts'
 import { newVolume, updated } from './binding.ts'
+import { volumeOfSlot } from './volume-users.ts'
 
 /** How long a replica waits for a node that is down, which is enough for a reboot. */
 const BIND_WAIT_MS = 5 * 60_000
@@ -57,15 +64,17 @@ export class BindKeeper implements Controller {
       for (const task of view.tasksOfService(serviceId)) claimForReplica(view, edits, task)
       return { transactions: edits.transactions() }
     }
-    if (!followsBindData(view, service)) return NOTHING
+    if (service) recordStoredFolders(view, edits, service)
+    if (!followsBindData(view, service)) return { transactions: edits.transactions() }
     const name = service.spec.Name ?? ''
     let requeueAtMs = Infinity
     for (const volume of view.volumesOfService(name).filter(({ spec }) => spec.Name.startsWith('/'))) {
       const node = view.get('node', volume.nodeId)
-      const state = node?.description.BindSources?.[volume.spec.Name]
+      const state = node?.description.BindSources?.[pathOfFolder(volume.spec.Name)]
       const dueMs = node && isDown(node) ? endOfWait(parseTime(node.downSince), BIND_WAIT_MS, context.nowMs) : Infinity
       for (const claim of volume.slots.filter((one) => one.service === name)) {
         if (state === 'network' || state === 'special') edits.forget(volume, claim)
+        else if (isTied(view, volume, claim)) continue
         else if (dueMs <= context.nowMs) edits.leave(volume, claim)
         else if (dueMs < requeueAtMs) requeueAtMs = dueMs
       }
@@ -95,8 +104,29 @@ function mayRollBack(view: StoreView, { updateStatus, previousSpec }: Service, t
 function follow(view: StoreView, edits: Edits, task: Task): void {
   const slot = { service: task.serviceName, slot: task.slot }
   for (const volume of claimedDirectories(view, task))
-    if (volume.nodeId !== task.nodeId) edits.leave(volume, slot, contentsFound(view, volume, task))
-  for (const path of localPaths(view, task)) edits.claim(task, path)
+    if (volume.nodeId !== task.nodeId && !isTied(view, volume, slot))
+      edits.leave(volume, slot, contentsFound(view, volume, task))
+  const stored = storedFolders(view.get('service', task.serviceId), task.slot)
+  for (const path of localPaths(view, task)) if (!stored.includes(path)) edits.claim(task, path)
+}
+
+/** A replica never leaves a folder that is backed up. It waits for it as for a volume. */
+function isTied(view: StoreView, { spec }: Volume, { service, slot }: Slot): boolean {
+  return storedFolders(view.byName('service', service), slot).includes(spec.Name)
+}
+
+/** The scheduler records nothing for a global service, and a path may turn from a network file system into a local one. */
+function recordStoredFolders(view: StoreView, edits: Edits, service: Service): void {
+  if (settingValue(BACKUPS.binds, service.spec.Labels) === false) return
+  for (const task of view.tasksOfService(service.id).filter(isRunning)) {
+    const node = view.get('node', task.nodeId)
+    const mounted = dataMounts(task).map(({ name }) => name)
+    for (const name of storedFolders(service, task.slot)) {
+      if (isDown(node) || isForeignFolder(node, name) || !mounted.includes(name)) continue
+      if (isGlobal(service.spec)) edits.visit(task, name)
+      else if (!volumeOfSlot(view, task, name)) edits.claim(task, name)
+    }
+  }
 }
 
 /** The digest of the directory, if the task's node has the same contents. */
@@ -140,9 +170,7 @@ class Edits {
 
   claim({ nodeId, serviceId, serviceName: service, serviceLabels, slot }: Task, path: string): void {
     const since = formatTime(this.#context.nowMs)
-    const volume =
-      this.#at(nodeId, path) ??
-      newVolume(this.#context.random.id(), { spec: { Name: path, Labels: {} }, nodeId, storage: 'fixed' })
+    const volume = this.#atOrNew(nodeId, path)
     const claim = { service, serviceId, slot, stack: serviceLabels[STACK_LABEL] ?? '', since }
     if (volume.slots.some((one) => isSame(one, claim) && one.serviceId === serviceId)) return
     const slots = [
@@ -150,6 +178,13 @@ class Edits {
       { ...claim, since: volume.slots.find((one) => isSame(one, claim))?.since ?? since },
     ]
     this.#put({ ...volume, slots, usedAt: since, ...(volume.leftBy && { leftBy: without(volume.leftBy, claim) }) })
+  }
+
+  /** Keeps a guest that has the folder stored as well, or two such services would replace each other without end. */
+  visit({ nodeId, serviceName: service, serviceLabels }: Task, path: string): void {
+    const volume = this.#atOrNew(nodeId, path)
+    if (!isStoredFolder(this.#view, volume))
+      this.#put({ ...volume, guest: { service, stack: serviceLabels[STACK_LABEL] ?? '' } })
   }
 
   leave({ nodeId, spec }: Volume, slot: Slot, contents?: string): void {
@@ -175,6 +210,13 @@ class Edits {
 
   #at(nodeId: string, path: string): Volume | undefined {
     return this.#records.get(`${nodeId}/${path}`) ?? this.#view.volumeAt(nodeId, path)
+  }
+
+  #atOrNew(nodeId: string, path: string): Volume {
+    return (
+      this.#at(nodeId, path) ??
+      newVolume(this.#context.random.id(), { spec: { Name: path, Labels: {} }, nodeId, storage: 'fixed' })
+    )
   }
 
   #put(volume: Volume): void {

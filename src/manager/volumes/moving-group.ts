@@ -7,6 +7,7 @@ import { nodeInfoOf } from '../placement/cluster-map.ts'
 import type { StoreView } from '../store/types.ts'
 import { isJob } from '../tasks/service-settings.ts'
 import { isLive } from '../tasks/slots.ts'
+import { withFolders } from '../tasks/stored-folders.ts'
 import { admitsAll, hasRoomForAll } from './companion-nodes.ts'
 import { companionsOf } from './companions.ts'
 import { neededVolumes, taskOfSlot } from './needed-volumes.ts'
@@ -46,11 +47,19 @@ export function movingGroup(view: StoreView, group: VolumeGroup): MovingGroup {
   return { volumes: sorted, tasks: [...tasks.values()] }
 }
 
-/** Whether the node meets the constraints of all the tasks, and has room for those that are live. */
-export function suitsAll(view: StoreView, tasks: readonly Task[], nodeId: string): boolean {
+/**
+ * Whether the node meets the constraints of all the tasks, and has room for those that are live.
+ * @param restored what restores bring to the node, which may be the sources of the tasks' bind mounts
+ */
+export function suitsAll(
+  view: StoreView,
+  tasks: readonly Task[],
+  nodeId: string,
+  restored: readonly Volume[] = [],
+): boolean {
   const node = view.get('node', nodeId)
   if (!node || !tasks[0]) return node !== undefined
-  const info = nodeInfoOf(node, view)
+  const info = nodeInfoOf(withFolders(node, restored), view)
   const distinct = [...new Map(tasks.map((task) => [keyOf(task), task])).values()]
   return admitsAll(tasks[0], distinct)(info) && hasRoomForAll(view, distinct.filter(isLive))(info)
 }

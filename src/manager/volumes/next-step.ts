@@ -10,6 +10,7 @@ import type { StoreView, Transaction } from '../store/types.ts'
 import { isRunningMigration } from '../tasks/migrations.ts'
 import { isOfGlobalService } from '../tasks/service-settings.ts'
 import { isDown, isLive } from '../tasks/slots.ts'
+import { isStoredFolder } from '../tasks/stored-folders.ts'
 import { removed, updated } from './binding.ts'
 import { uncovered } from './found-data.ts'
 import { type Gathering, nextGathering } from './gathering.ts'
@@ -303,7 +304,10 @@ function withoutRemovedNodes(view: StoreView, volume: Volume, { random }: Reconc
     (!exists(volume) && volume.awaits !== 'node') ||
     // A missing volume with a claim keeps its record while a node has not reported since a restore, because that node may have a copy.
     (volume.presence === 'missing' && (volume.slots.length === 0 || unheardNodes(view).length === 0)) ||
-    (volume.spec.Name.startsWith('/') && volume.slots.length === 0 && !volume.leftBy?.length)
+    (volume.spec.Name.startsWith('/') &&
+      volume.slots.length === 0 &&
+      !volume.leftBy?.length &&
+      !isStoredFolder(view, volume))
   const isClaimed =
     usersOf(view, volume).length > 0 || isImported(volume) || isRestoring(volume) || awaitsService(view, volume)
   if (hasNoData && copies.length + leftBehind.length === 0 && !isClaimed)

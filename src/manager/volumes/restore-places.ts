@@ -8,6 +8,7 @@ import { compareText } from '../../lib/text/compare-text.ts'
 import type { StoreView } from '../store/types.ts'
 import { isOfGlobalService } from '../tasks/service-settings.ts'
 import { isDown, isLive } from '../tasks/slots.ts'
+import { folderObstacle } from '../tasks/stored-folders.ts'
 import { movingGroup, suitsAll } from './moving-group.ts'
 import { neededVolumes } from './needed-volumes.ts'
 import { isRestoring, type Restoring } from './restores.ts'
@@ -86,8 +87,9 @@ export function placeRestore(view: StoreView, volume: Restoring): RestorePlace {
   }))
   const able = options.filter(({ obstacle }) => !obstacle)
   // If each companion has a node, but they have none in common, no node that joins is awaited. The writers then must not wait for the others.
-  const isApart = (): boolean => moving.tasks.every((task) => options.some(({ id }) => suitsAll(view, [task], id)))
-  const best = able.find(({ id }) => suitsAll(view, moving.tasks, id)) ?? (isApart() ? able[0] : undefined)
+  const isApart = (): boolean =>
+    moving.tasks.every((task) => options.some(({ id }) => suitsAll(view, [task], id, pending)))
+  const best = able.find(({ id }) => suitsAll(view, moving.tasks, id, pending)) ?? (isApart() ? able[0] : undefined)
   if (best) return { kind: 'node', nodeId: best.id, volumes }
   const services = [...new Set(moving.tasks.map(({ serviceName }) => serviceName))].sort(compareText).join(', ')
   const refusals = options
@@ -141,6 +143,8 @@ function obstacleOn(
 /** A restore replaces only its own volume, so another node must have nothing under the name. */
 function nameObstacle(view: StoreView, volume: Volume, nodeId: string): string {
   const { id, spec, leftBehind, guest, slots } = volume
+  const ofFolder = folderObstacle(view.get('node', nodeId), spec.Name)
+  if (ofFolder) return ofFolder
   const others = view.volumesNamed(spec.Name).filter((other) => other.id !== id)
   if (
     leftBehind.some((left) => left.nodeId === nodeId) ||

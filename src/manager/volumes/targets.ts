@@ -3,6 +3,7 @@
 import { dataMounts } from '../../api/data-mounts.ts'
 import { isEncrypted } from '../../api/object-facts.ts'
 import type { Node, Task, Volume } from '../../api/objects.ts'
+import { isFolder } from '../../api/stored-folders.ts'
 import { VOLUMES_LABEL } from '../../api/volumes/labels.ts'
 import type { VolumeSlot } from '../../api/volumes/record.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
@@ -12,6 +13,7 @@ import { filtersFor, refusalOf, withHome } from '../placement/filters.ts'
 import type { StoreView } from '../store/types.ts'
 import { isOfGlobalService } from '../tasks/service-settings.ts'
 import { isDown, isLive, newest } from '../tasks/slots.ts'
+import { withFolders } from '../tasks/stored-folders.ts'
 import { isUnheard, nodesInDoubt } from './history.ts'
 import { isContested } from './lines.ts'
 import { bySeniority } from './seniority.ts'
@@ -47,8 +49,8 @@ export function cutPeers(view: StoreView, nodeId: string): readonly string[] {
   return [...ids].flatMap((id) => (view.get('node', id)?.status.state === 'ready' ? nodeName(view, id) : [])).sort()
 }
 
-/** Why the volumes cannot be copied from their node; empty if they can. */
-export function sourceObstacle(view: StoreView, group: VolumeGroup): string {
+/** Why the volumes cannot be copied from their node; empty if they can. A backup can also read the folder of a bind mount. */
+export function sourceObstacle(view: StoreView, group: VolumeGroup, purpose: 'copy' | 'backup' = 'copy'): string {
   const [{ nodeId }] = group
   const obstacle = nodeObstacle(view.get('node', nodeId))
   if (obstacle) return `node ${nodeName(view, nodeId)} cannot send it: ${obstacle}`
@@ -56,7 +58,8 @@ export function sourceObstacle(view: StoreView, group: VolumeGroup): string {
     return `its tasks use ${group.length} volumes together, and the limit is ${MAX_GROUP_SIZE}`
   for (const { spec, storage, presence, restore } of group) {
     if (restore) return `${spec.Name} is being restored`
-    if (storage !== 'plain') return `${spec.Name} is not a volume of the driver local without options`
+    if (storage !== 'plain' && !(purpose === 'backup' && isFolder(spec.Name)))
+      return `${spec.Name} is not a volume of the driver local without options`
     if (presence === 'missing') return `${spec.Name} is missing on its node`
   }
   const contested = group.find((volume) => isContested(view, volume))
@@ -97,7 +100,7 @@ export function targetObstacle(view: StoreView, group: VolumeGroup, nodeId: stri
 /** Why the tasks that use the volumes cannot all run on the node; empty if they can. */
 export function tasksObstacle(view: StoreView, volumes: readonly Volume[], node: Node, hasData: boolean): string {
   const nodeId = node.id
-  const info = nodeInfoOf({ ...node, status: { ...node.status, state: 'ready' } }, view)
+  const info = nodeInfoOf({ ...withFolders(node, volumes), status: { ...node.status, state: 'ready' } }, view)
   for (const task of futureTasks(view, volumes)) {
     const filters = filtersFor(task, (id) => isEncrypted(view.get('network', id)))
     const refusal = refusalOf(

@@ -1,6 +1,7 @@
 // A task goes only to a node that has the data that it needs (volumes/slot-data.ts). It waits while that data is unreachable, possibly
 // outdated, or still being written by a stopping task. A slot without data can go anywhere.
 
+import { bindSources } from '../../api/bind-sources.ts'
 import { type DataMount, dataMounts } from '../../api/data-mounts.ts'
 import { releaseSteps } from '../../api/hooks/pre-start.ts'
 import { asItsReplica } from '../../api/hooks/step-job.ts'
@@ -13,12 +14,22 @@ import type { StoreView } from '../store/types.ts'
 import { mountSettings } from '../tasks/mount-settings.ts'
 import { isOfGlobalService } from '../tasks/service-settings.ts'
 import { isLive, mayRun } from '../tasks/slots.ts'
+import { usesFolder } from '../tasks/stored-folders.ts'
 import { nodesInDoubt, unheardNodes } from './history.ts'
 import { contestedVolumes, isContested } from './lines.ts'
 import { isRestoring, type Restoring } from './restores.ts'
 import { lendersTo, type SlotData, slotData } from './slot-data.ts'
 import { nodeName } from './volume-texts.ts'
-import { closedNodes, hasLastingSlot, isInTransit, isLost, stays, trackedMounts, volumeOfSlot } from './volume-users.ts'
+import {
+  closedNodes,
+  hasLastingSlot,
+  isInTransit,
+  isLost,
+  isSlotOf,
+  stays,
+  trackedMounts,
+  volumeOfSlot,
+} from './volume-users.ts'
 import { ambiguityText, restoreWaitText, unheardText } from './wait-texts.ts'
 
 interface Tie {
@@ -33,8 +44,9 @@ interface Tie {
 export function volumeFilter(view: StoreView, given: Task, others: readonly Filter[]): VolumeFilter | undefined {
   const task = asItsReplica(given)
   const mounts = trackedMounts(view, task)
-  if (mounts.length === 0) return undefined
-  const closed = new Set(mounts.flatMap(({ name }) => closedFor(view, name)))
+  const folders = restoredFolders(view, task)
+  if (mounts.length + folders.length === 0) return undefined
+  const closed = new Set([...mounts.flatMap(({ name }) => closedFor(view, name)), ...folders.flatMap(closedNodes)])
   const ties: Tie[] = []
   let [preferredNodeId, waitText]: (string | undefined)[] = []
   // A task that already has a node is not tied to its data here, because the orchestrator or the rebalancer has chosen that node.
@@ -51,7 +63,8 @@ export function volumeFilter(view: StoreView, given: Task, others: readonly Filt
     else if (releaseSteps(task.serviceLabels).length > 0)
       preferredNodeId ??= volumeOfSlot(view, task, mount.name)?.nodeId
   }
-  const awaited = ties.length === 0 ? awaitedRestore(view, task, mounts) : undefined
+  const awaited =
+    ties.length === 0 ? (awaitedRestore(view, task, mounts) ?? awaitedFolder(view, task, folders)) : undefined
   if (awaited) waitText ??= restoreWaitText(view, awaited)
   ties.sort(
     (a, b) => a.nodeIds.length - b.nodeIds.length || Number(isLost(view, b.volume)) - Number(isLost(view, a.volume)),
@@ -103,6 +116,26 @@ function awaitedRestore(view: StoreView, task: Task, mounts: readonly DataMount[
     .filter(({ name }) => !volumeOfSlot(view, task, name))
     .flatMap(({ name }) => view.volumesNamed(name).filter(isRestoring))
     .find(isAwaited)
+}
+
+/** The folders that are being restored and that the task uses, whether its own service has them backed up or not. */
+function restoredFolders(view: StoreView, task: Task): readonly Restoring[] {
+  if (!task.spec.ContainerSpec?.Mounts?.length || bindSources(task).length === 0) return []
+  return view
+    .list('volume')
+    .filter(isRestoring)
+    .filter(({ spec }) => usesFolder(task, spec.Name))
+}
+
+/** A replica that has shared the folder would otherwise begin another one, and take the place of the restored one. */
+function awaitedFolder(view: StoreView, task: Task, folders: readonly Restoring[]): Restoring | undefined {
+  const isTracked = (name: string): boolean => trackedMounts(view, task).some((mount) => mount.name === name)
+  return folders.find(
+    (folder) =>
+      !isTracked(folder.spec.Name) &&
+      (folder.move || isLost(view, folder)) &&
+      folder.slots.some((claim) => isSlotOf(task, claim)),
+  )
 }
 
 function closedFor(view: StoreView, name: string): readonly string[] {

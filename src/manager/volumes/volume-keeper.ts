@@ -12,6 +12,7 @@ import { sleep } from '../../lib/time/clock.ts'
 import { type Controller, type Decision, NOTHING, type ReconcileContext } from '../loop/controller.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
 import { hasEnded, isDown } from '../tasks/slots.ts'
+import { usesFolder } from '../tasks/stored-folders.ts'
 import { waitsForVolume } from './gathering.ts'
 import { type JobContext, runJob, storeFailure } from './jobs.ts'
 import { relativesOf } from './lines.ts'
@@ -128,6 +129,11 @@ export class VolumeKeeper implements Controller {
         old?.kind === 'task' && old.status.state !== object.status.state && object.status.state === 'running'
       const isScaledAway =
         old?.kind === 'task' && old.desiredState !== object.desiredState && object.desiredState === 'remove'
+      // The restore of a folder also waits for the tasks that bind it under another path.
+      if (this.#hasRestores && (!next || hasEnded(object)))
+        yield* idsOf(
+          view.volumesOfNode(object.nodeId).filter(({ move, spec }) => move && usesFolder(object, spec.Name)),
+        )
       for (const { name, writes } of dataMounts(object)) {
         const namesakes = view.volumesNamed(name)
         if (!next || hasEnded(object)) yield* idsOf(namesakes).filter((id) => this.#watched.has(id))

@@ -14,6 +14,7 @@ import type { StoreView } from '../store/types.ts'
 import { labelsOf, mountSettings, slotOf } from '../tasks/mount-settings.ts'
 import { serviceKind } from '../tasks/service-settings.ts'
 import { isDown, isLive, mayRun } from '../tasks/slots.ts'
+import { storesMount, usesFolder } from '../tasks/stored-folders.ts'
 
 export interface VolumeUser {
   readonly service: Service
@@ -37,8 +38,8 @@ export function hasVolumeRecords(view: StoreView): boolean {
 }
 
 /**
- * The mounts for which the cluster keeps volume records. A bind mount has one only if a label says `stay`, which ties tasks to its data. A
- * named volume always has one, so that `stay` takes effect as soon as it is set.
+ * The mounts for which the cluster keeps volume records. A bind mount has one only if a label says `stay` or has it backed up, which ties
+ * tasks to its data. A named volume always has one, so that `stay` takes effect as soon as it is set.
  */
 export function trackedMounts(view: StoreView, slot: SlotSpec): readonly DataMount[] {
   if (!slot.spec.ContainerSpec?.Mounts?.length || !hasVolumeRecords(view)) return []
@@ -51,6 +52,8 @@ export function stays(view: StoreView, serviceId: string, mount: DataMount, volu
   const service = view.get('service', serviceId)
   // A `pre_start` step or a one-off command is always tied to its data: on an empty volume, it would succeed without doing its work.
   if (standInOf(service) && !mount.isBind) return true
+  // A replica that left its folder would begin a second history, and a restore could not tell which one it needs.
+  if (storesMount(service, mount)) return true
   // Whatever its labels say, a service starts on the data that was restored for it.
   if (volume?.restore || (volume?.restored && volume.usedAt <= volume.restored.at)) return true
   return (
@@ -162,6 +165,12 @@ export function tasksMounting(
   const counts = ({ name, writes }: Pick<DataMount, 'name' | 'writes'>): boolean =>
     names.includes(name) && (writes || how === 'any')
   return view.tasksOfNode(nodeId).filter((task) => mayRun(task) && mountedNames(task).some(counts))
+}
+
+/** As `tasksMounting`, but for a folder also the tasks that bind a part of it, or write to a parent. */
+export function tasksUsing(view: StoreView, nodeId: string, name: string): readonly Task[] {
+  if (!name.startsWith('/')) return tasksMounting(view, nodeId, [name])
+  return view.tasksOfNode(nodeId).filter((task) => mayRun(task) && usesFolder(task, name))
 }
 
 /** The names under which the task's mounts may have records. That of a directory may differ from the mount's source. */

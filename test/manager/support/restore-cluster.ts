@@ -26,6 +26,7 @@ import { authorizeChange } from '../../../src/manager/rbac/authorize-change.ts'
 import { visibleView } from '../../../src/manager/rbac/scoped-view.ts'
 import type { Transaction } from '../../../src/manager/store/types.ts'
 import { hasEnded } from '../../../src/manager/tasks/slots.ts'
+import { isStoredFolder } from '../../../src/manager/tasks/stored-folders.ts'
 import { Surveyor } from '../../../src/manager/volumes/surveyor.ts'
 import { VolumeKeeper } from '../../../src/manager/volumes/volume-keeper.ts'
 import { isKept, lineageOf } from '../../../src/manager/volumes/volume-users.ts'
@@ -158,7 +159,13 @@ export class RestoreCluster extends NodeCommands {
       const [{ spec, nodeId: node, slots, guest }, amended] = [volume, amend(volume)]
       if (!amended) return []
       const { service = '', stack = '' } = slots[0] ?? guest ?? {}
-      const identity = { name: spec.Name, line: lineageOf(volume)!.line, stack, service, slot: slots[0]?.slot ?? 0 }
+      const identity = {
+        name: spec.Name,
+        line: lineageOf(volume)?.line ?? volume.id,
+        stack,
+        service,
+        slot: slots[0]?.slot ?? 0,
+      }
       const subject = { ...identity, node, labels: spec.Labels, sizeBytes: 1, isEmpty: false, ...amended }
       const id = createHash('sha256').update(String(this.#snapshots.length)).digest('hex')
       const writes = [...this.disk(node).volumes.get(spec.Name)!.writes]
@@ -266,7 +273,10 @@ export class RestoreCluster extends NodeCommands {
   }
 
   #volumes(): readonly Volume[] {
-    return this.c.store.list('volume').filter((volume) => !isKept(volume) && volume.presence === 'present')
+    const { store } = this.c
+    return store
+      .list('volume')
+      .filter((volume) => !isKept(volume) && (volume.presence === 'present' || isStoredFolder(store, volume)))
   }
 
   #machine(nodeId: string): Machine {

@@ -6,6 +6,7 @@ import type {
   RestoreRequest,
   RestoreStopJson,
 } from '../../../api/backups/restore-json.ts'
+import { isFolder } from '../../../api/stored-folders.ts'
 import type { VolumeJson } from '../../../api/volumes/json.ts'
 import { bytesSize, humanDuration } from '../../../lib/go-text/units.ts'
 import { parseTime, sleep } from '../../../lib/time/clock.ts'
@@ -95,6 +96,8 @@ function keptText({ Node, Name, Restored }: VolumeJson): string {
   const { KeptAs, Replaced, ReplacedSnapshot } = Restored ?? {}
   if (ReplacedSnapshot)
     return ` The disk had no room for its former data, so that is in the repository: \`${PROGRAM} backup restore ${Node}/${Name} --at ${ReplacedSnapshot.slice(0, 8)}\` goes back to it.`
+  if (Replaced && isFolder(Name))
+    return ` Its former contents are kept in ${Replaced.Name}: to go back, scale its services to 0, and exchange the two folders.`
   if (!KeptAs && Replaced && Replaced.Node !== Node)
     return ` If node ${Replaced.Node} returns, it keeps the former data as ${Replaced.Name}.`
   const kept = KeptAs ?? (Replaced && `${Replaced.Node}/${Replaced.Name}`)
@@ -126,7 +129,11 @@ async function follow(
   const interrupted = context.interrupted()
   const noProgress = new NoProgressTimer()
   const goesOn = `The cluster keeps trying; \`${stopCommand}\` ends that.`
-  const query = { filters: JSON.stringify({ name: wanted.map(({ Name }) => Name.slice(Name.indexOf('/') + 1)) }) }
+  const query = {
+    filters: JSON.stringify({
+      name: wanted.map(({ Name }) => (isFolder(Name) ? Name : Name.slice(Name.indexOf('/') + 1))),
+    }),
+  }
   let doneMs: number | undefined
   for (; !interrupted.aborted; await sleep(clock, POLL_MS, interrupted)) {
     const listed = await reader.read(() => client.json<readonly VolumeJson[]>('GET', '/swarmd/volumes', { query }))
@@ -148,8 +155,8 @@ async function follow(
 }
 
 /** The replaced data gets its record a moment after the restore, and `volume use` needs that. */
-function isSettling({ Node, Starting, Restored }: VolumeJson): boolean {
-  return Boolean(Starting) || (Restored?.Replaced?.Node === Node && !Restored.KeptAs)
+function isSettling({ Name, Node, Starting, Restored }: VolumeJson): boolean {
+  return Boolean(Starting) || (!isFolder(Name) && Restored?.Replaced?.Node === Node && !Restored.KeptAs)
 }
 
 function requireNoFailure(wanted: readonly RestoredVolumeJson[], listed: readonly VolumeJson[], goesOn: string): void {

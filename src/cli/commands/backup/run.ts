@@ -10,6 +10,7 @@ import { CliError } from '../../line/cli-error.ts'
 import { type Flags, noWaitFlag } from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'
 import { askBackups } from './ask-backups.ts'
+import { bindAdvice, nameOf } from './left-out-text.ts'
 
 const POLL_MS = 250
 const NAMED = 5
@@ -22,6 +23,7 @@ async function run(context: Context, flags: Flags): Promise<void> {
   if (flags.on('detach')) return void context.stdout.write('The backup runs in the background.\n')
   const ended = await follow(context, ID)
   if (ended.Error) throw new CliError(`nothing was backed up: ${ended.Error}`)
+  context.stdout.write(bindAdvice(ended.Volumes))
   if (!ended.Failed) {
     context.stdout.write(`${summaryOf(ended)}\n`)
     if (ended.Loss) throw new CliError(`earlier snapshots are lost: see "${PROGRAM} status"`)
@@ -31,18 +33,26 @@ async function run(context: Context, flags: Flags): Promise<void> {
     ...ended.Volumes.flatMap((volume) => (volume.State === 'failed' ? nameOf(volume) : [])),
     ...ended.Steps.flatMap(({ Name, Failed }) => (Failed ? Name : [])),
   ]
-  throw new CliError(`the backup has failed for ${failed.join(', ') || 'a volume'}; the cluster will try again`)
+  throw new CliError(
+    `the backup has failed for ${failed.join(', ') || 'a volume'}; the cluster will try again${gapsOf(ended)
+      .map((gap) => `; ${gap}`)
+      .join('')}`,
+  )
 }
 
 /** Only a run that has left nothing out, and has found data in each volume, is called complete. */
-function summaryOf({ Volumes }: RunJson): string {
+function summaryOf(ended: RunJson): string {
+  const gaps = gapsOf(ended)
+  return gaps.length > 0 ? `The backup has ended, but ${gaps.join('; ')}.` : 'The backup is complete.'
+}
+
+function gapsOf({ Volumes }: RunJson): readonly string[] {
   const skipped = Volumes.filter(({ State }) => State === 'skipped').map(nameOf)
   const empty = Volumes.filter(({ Snapshot }) => Snapshot?.SizeBytes === 0).map(nameOf)
-  const gaps = [
+  return [
     ...(skipped.length > 0 ? [`it leaves out ${someOf(skipped, NAMED)}`] : []),
     ...(empty.length > 0 ? [`it has found no data in ${someOf(empty, NAMED)}`] : []),
   ]
-  return gaps.length > 0 ? `The backup has ended, but ${gaps.join('; ')}.` : 'The backup is complete.'
 }
 
 /** Prints each line when it is new. Lines are never overwritten, because a terminal's width would cut the reasons. */
@@ -79,10 +89,6 @@ function linesOf({ Loss, Volumes, Steps }: RunJson): readonly string[] {
     }),
     ...Steps.flatMap(({ Name, Failed, Message }) => (Message ? `${Name}: ${Failed ? 'FAILED: ' : ''}${Message}` : [])),
   ]
-}
-
-function nameOf({ Node, Name }: RunVolumeJson): string {
-  return Name.startsWith('/') ? `${Node}:${Name}` : `${Node}/${Name}`
 }
 
 function volumeText({ State, Reason, Snapshot }: RunVolumeJson): string | undefined {

@@ -7,8 +7,10 @@ import { isVolumeName } from '../../../api/data-mounts.ts'
 import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
 import type { Volume } from '../../../api/objects.ts'
 import { ADMIN, type Rights } from '../../../api/rbac/rights.ts'
+import { BACKUPS } from '../../../api/settings/backups.ts'
 import type { Labels } from '../../../api/spec.ts'
 import { STACK_LABEL } from '../../../api/stack-plan.ts'
+import { isFolder } from '../../../api/stored-folders.ts'
 import { refusal } from '../../../api/validation/refusal.ts'
 import { KEPT_LABEL } from '../../../api/volumes/labels.ts'
 import type { VolumeRestore } from '../../../api/volumes/restore.ts'
@@ -30,6 +32,7 @@ import { proposeCurrent } from '../../store/propose-current.ts'
 import type { Change, StoreView } from '../../store/types.ts'
 import { isGlobal } from '../../tasks/service-settings.ts'
 import { isDown } from '../../tasks/slots.ts'
+import { folderObstacle, isStoredFolder, storedFolders } from '../../tasks/stored-folders.ts'
 import { newVolume, updated } from '../../volumes/binding.ts'
 import { isContested } from '../../volumes/lines.ts'
 import { downloadObstacle } from '../../volumes/restore-places.ts'
@@ -216,7 +219,10 @@ function planRestore(
       `${wanted.name} has ${choice.matches.length} volumes, and a restore takes ${MAX_VOLUMES}: name each volume`,
     )
   if (To) requireOwnName(view, rights, choice.matches[0]!.snapshot, To)
-  else requireOwn(view, rights, all, choice.matches)
+  else {
+    requireOwn(view, rights, all, choice.matches)
+    for (const match of choice.matches) if (isFolder(match.snapshot.name)) requireStoredFolder(view, rights, match)
+  }
   const matches = To
     ? choice.matches.map(({ snapshot }) => ({ snapshot, volume: besideVolume(view, snapshot, To) }))
     : choice.matches
@@ -271,6 +277,23 @@ function requireOwn(view: StoreView, rights: Rights, all: readonly VolumeSnapsho
     throw sharedRefusal(`volume ${foreign.snapshot.name} is shared with`, 'restore it; --to restores it beside that')
 }
 
+/** Any node can write a snapshot with any path, so only a service's label makes a folder the target of a restore. */
+function requireStoredFolder(view: StoreView, rights: Rights, { snapshot, volume }: Match): void {
+  const { name, service, slot } = snapshot
+  if (rights.role !== 'admin')
+    throw new CodedError(
+      'FORBIDDEN',
+      `only an admin may restore the folder ${name} of a node (rule bind-mount): --to restores it into a volume, and --only restores a volume without it`,
+      { details: { rule: 'bind-mount' } },
+    )
+  if (volume ? isStoredFolder(view, volume) : storedFolders(view.byName('service', service), slot).includes(name))
+    return
+  throw new CodedError(
+    'CONFLICT',
+    `no service has the folder ${name} backed up now: deploy one that writes to it with the label ${BACKUPS.binds.label}, or restore it into a volume with --to`,
+  )
+}
+
 function sharedRefusal(subject: string, action: string): CodedError {
   const message = `${subject} data from outside its stack (rule foreign-volume). Only an admin may ${action}`
   return new CodedError('FORBIDDEN', message, { details: { rule: 'foreign-volume' } })
@@ -298,18 +321,20 @@ function isCancelled({ restore, presence }: Volume): boolean {
 
 /** Why the volume cannot be restored now; empty if it can. */
 function obstacleOf(view: StoreView, volume: Volume): string {
-  const { nodeId, storage, move, restore } = volume
+  const { nodeId, spec, storage, move, restore } = volume
   if (restore) return beingRestored(volume)
   if (move) return 'it is being moved: wait, or end that with `swarmctl volume move --stop`'
-  if (storage !== 'plain') return 'it has a driver or options now: restore it with --to'
+  if (storage !== 'plain' && !isFolder(spec.Name)) return 'it has a driver or options now: restore it with --to'
   if (isContested(view, volume))
     return 'other data may be newer: see `swarmctl volume check`, and choose with `swarmctl volume use` first'
-  const obstacle = isLost(view, volume) ? '' : downloadObstacle(view, nodeId)
+  const obstacle = isLost(view, volume)
+    ? ''
+    : downloadObstacle(view, nodeId) || folderObstacle(view.get('node', nodeId), spec.Name)
   return obstacle && `node ${nodeName(view, nodeId)} cannot download it: ${obstacle}`
 }
 
 /**
- * The record of a volume that no node has. It is always a plain volume: a snapshot brings no driver options.
+ * The record of a volume that no node has. It is a plain volume or a folder: a snapshot brings no driver options.
  * @param beside the name that `--to` gives; empty for the volume's own name
  */
 function absentVolume(
@@ -331,7 +356,7 @@ function absentVolume(
     spec: { Name: beside || name, Labels },
     nodeId: `lost-${id.slice(0, 8)}`,
     awaits: 'copies',
-    storage: 'plain',
+    storage: isFolder(beside || name) ? 'fixed' : 'plain',
     presence: 'missing',
     ...(!beside && isOfStack && (slot > 0 ? { slots: [claim] } : isGuest && { guest: { service, stack } })),
     restore: { ...restore, preferredNodeId },

@@ -4,9 +4,8 @@ import type { RunJson, RunsJson, RunVolumeJson } from '../../../api/backups/json
 import { type BackupRun, STEP_NAMES } from '../../../api/backups/records.ts'
 import type { Volume } from '../../../api/objects.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
-import { IS_BIND } from '../../backups/coverage.ts'
+import { unrecorded } from '../../backups/left-out.ts'
 import { backupOf, changeRepository, refuseRehearsal, requireRepository } from '../../backups/repository.ts'
-import { type UnstoredMount, unstoredMounts } from '../../backups/unstored-mounts.ts'
 import { volumeTurn } from '../../backups/volume-turn.ts'
 import type { StoreView } from '../../store/types.ts'
 import { nodeName } from '../../volumes/volume-texts.ts'
@@ -52,20 +51,6 @@ function runJson(view: StoreView, run: BackupRun): RunJson {
       return step ? { Name, Failed: step.hasFailed, Message: step.message } : []
     }),
   }
-}
-
-const REASONS: Readonly<Record<UnstoredMount['kind'], string>> = {
-  bind: IS_BIND,
-  storage: 'it is on shared storage, or has a driver of its own',
-  anonymous: 'it is an anonymous volume, which ends with its task: mount a named volume at exactly this path',
-}
-
-/** Some of these mounts have a volume record, which speaks for them. */
-function unrecorded(view: StoreView): readonly RunVolumeJson[] {
-  const mounts = unstoredMounts(view).filter(({ nodeId, name }) => !view.volumeAt(nodeId, name))
-  return [...new Map(mounts.map((mount) => [`${mount.nodeId} ${mount.name}`, mount])).values()].map(
-    ({ kind, nodeId, name }) => ({ Name: name, Node: nodeName(view, nodeId), State: 'skipped', Reason: REASONS[kind] }),
-  )
 }
 
 function stateOf(view: StoreView, run: BackupRun, volume: Volume): Omit<RunVolumeJson, 'Name' | 'Node'> | undefined {

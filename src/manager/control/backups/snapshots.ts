@@ -42,7 +42,7 @@ function named(view: StoreView, all: readonly Snapshot[], name: string): readonl
   const present = view.list('volume').filter((volume) => name.includes('/') && isNamed(view, volume, name))
   const lines = new Set([
     ...volumes.flatMap((one) => (name === one.name || name === `${one.node}/${one.name}` ? one.line : [])),
-    ...present.flatMap((volume) => lineageOf(volume)?.line ?? []),
+    ...present.flatMap((volume) => lineageOf(volume)?.line ?? volume.id),
   ])
   return volumes.filter(({ stack, line }) => stack === name || lines.has(line))
 }

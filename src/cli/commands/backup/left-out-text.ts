@@ -1,0 +1,20 @@
+// What `backup init` and `backup run` say about data that is in no backup.
+
+import type { RunVolumeJson } from '../../../api/backups/json.ts'
+import { BACKUPS } from '../../../api/settings/backups.ts'
+
+/** A line for each, and then how to include a bind mount. */
+export function leftOutText(leftOut: readonly RunVolumeJson[]): string {
+  const lines = leftOut.map((one) => `WARNING: the backups leave out ${nameOf(one)}: ${one.Reason}\n`)
+  return `${lines.join('')}${bindAdvice(leftOut)}`
+}
+
+/** A line; empty if no bind mount is left out. */
+export function bindAdvice(volumes: readonly RunVolumeJson[]): string {
+  const hasBind = volumes.some(({ Name, State }) => State === 'skipped' && Name.startsWith('/'))
+  return hasBind ? `A service's label ${BACKUPS.binds.label}=true includes the local folders that it writes to.\n` : ''
+}
+
+export function nameOf({ Node, Name }: RunVolumeJson): string {
+  return Name.startsWith('/') ? `${Node}:${Name}` : `${Node}/${Name}`
+}
