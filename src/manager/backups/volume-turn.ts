@@ -3,6 +3,7 @@
 import type { BackupRun } from '../../api/backups/records.ts'
 import type { Volume } from '../../api/objects.ts'
 import type { StoreView } from '../store/types.ts'
+import { folderObstacle } from '../tasks/stored-folders.ts'
 import { nodesInDoubt } from '../volumes/history.ts'
 import { sourceObstacle } from '../volumes/targets.ts'
 import { nodeName } from '../volumes/volume-texts.ts'
@@ -42,7 +43,7 @@ export function volumeTurn(view: StoreView, run: BackupRun, volume: Volume, mayW
   const running = mayWait && migratedSince(view, volume, Infinity)
   if (running) return { kind: 'wait', reason: `the migration ${running} has not ended` }
   const group = groupOf(view, volume).filter((other) => other === volume || isReadable(view, other)) as [Volume]
-  const tooMany = sourceObstacle(view, group)
+  const tooMany = sourceObstacle(view, group, 'backup')
   return tooMany ? { kind: 'fail', reason: tooMany } : { kind: 'store', group }
 }
 
@@ -54,10 +55,11 @@ function isReadable(view: StoreView, volume: Volume): boolean {
 function obstacleOf(view: StoreView, volume: Volume): string {
   // A move may be a failover, which brings the volume of a lost node back.
   if (volume.move) return ''
-  const obstacle = resticObstacle(view.get('node', volume.nodeId))
+  const node = view.get('node', volume.nodeId)
+  const obstacle = resticObstacle(node) || folderObstacle(node, volume.spec.Name)
   if (obstacle) return `node ${nodeName(view, volume.nodeId)} cannot store it: ${obstacle}`
   const hasReports = nodesInDoubt(view, volume).every((id) => !resticObstacle(view.get('node', id)))
-  return hasReports && nodesInDoubt(view, volume).length > 0 ? '' : sourceObstacle(view, [volume])
+  return hasReports && nodesInDoubt(view, volume).length > 0 ? '' : sourceObstacle(view, [volume], 'backup')
 }
 
 /** What ends by itself, and must end first; empty if there is nothing. */
@@ -65,5 +67,5 @@ function awaitedBy(view: StoreView, volume: Volume): string {
   const { move, nodeId } = volume
   if (move) return `its move to node ${nodeName(view, move.toNodeId)} has not ended`
   if (view.get('node', nodeId)?.status.state !== 'ready') return `node ${nodeName(view, nodeId)} has not connected`
-  return nodesInDoubt(view, volume).length > 0 ? sourceObstacle(view, [volume]) : ''
+  return nodesInDoubt(view, volume).length > 0 ? sourceObstacle(view, [volume], 'backup') : ''
 }

@@ -2,7 +2,8 @@
 
 import type { BackupCommandOf, Download } from '../../api/backup-commands.ts'
 import { REPOSITORY_ID } from '../../api/backups/records.ts'
-import type { Inventory } from '../../api/volumes/commands.ts'
+import { isFolder } from '../../api/stored-folders.ts'
+import type { Inventory, SourceVolume } from '../../api/volumes/commands.ts'
 import type { TransferJson } from '../../api/volumes/json.ts'
 import { type Lineage, parseLineage } from '../../api/volumes/lineage.ts'
 import type { VolumeMove } from '../../api/volumes/record.ts'
@@ -58,8 +59,11 @@ export async function runRestoreJob(job: RestoreJob, generation: number, context
     case 'check': {
       const inventory = await surveyTarget(job, context)
       await check(job, context)
+      const folders = await checkFolders(job, context)
       for (const volume of job.volumes) {
-        const hasData = inventory.volumes.some(({ name, isEmpty }) => name === volume.spec.Name && !isEmpty)
+        const hasData =
+          folders.includes(volume.spec.Name) ||
+          inventory.volumes.some(({ name, isEmpty }) => name === volume.spec.Name && !isEmpty)
         const replacedId = hasData && volume.restore.isInPlace ? await storeReplaced(volume, context) : undefined
         found.set(volume.id, { replacesData: hasData && !replacedId, replacedId })
       }
@@ -100,7 +104,7 @@ async function surveyTarget({ nodeId, volumes }: RestoreJob, { surveyor, signal 
   const inventory = await surveyor.survey(nodeId, Number.MAX_SAFE_INTEGER, signal)
   if (!inventory) throw new CodedError('NODE_UNREACHABLE', 'the node is not connected')
   const foreign = inventory.volumes.find(
-    ({ name, storage }) => storage !== 'plain' && volumes.some(({ spec }) => spec.Name === name),
+    ({ name, storage }) => storage !== 'plain' && !isFolder(name) && volumes.some(({ spec }) => spec.Name === name),
   )
   if (foreign) throw new CodedError('CONFLICT', `its volume ${foreign.name} has a driver or options`)
   return inventory
@@ -108,7 +112,7 @@ async function surveyTarget({ nodeId, volumes }: RestoreJob, { surveyor, signal 
 
 /** Returns at once if the node has the download already. */
 function download(
-  { id, restore }: Restoring,
+  { id, spec, restore }: Restoring,
   room: Pick<BackupCommandOf<'download-volume'>, 'mayReplace' | 'deletes'>,
   context: RestoreContext,
 ): Promise<Download> {
@@ -118,20 +122,47 @@ function download(
   if (!repository) throw new CodedError('REPOSITORY_MISSING', 'the cluster has no repository any more')
   const startMs = clock.nowMs()
   return new BackupCommands(commands, toNodeId, signal).download(
-    { repository, snapshotId, sizeBytes, id: downloadId(id, restore), generation: DOWNLOAD_GENERATION, ...room },
+    {
+      repository,
+      snapshotId,
+      sizeBytes,
+      id: downloadId(id, restore),
+      generation: DOWNLOAD_GENERATION,
+      ...(isFolder(spec.Name) ? { folder: spec.Name } : room),
+    },
     ({ bytes, percent }) => onProgress({ Bytes: bytes, Percent: percent, ElapsedMs: clock.nowMs() - startMs }),
   )
 }
 
 async function check(job: RestoreJob, context: RestoreContext): Promise<void> {
-  const { view, commands, signal } = context
   const volumes = job.volumes
-    .flatMap(({ id }) => view.get('volume', id) ?? [])
-    .filter(({ nodeId, presence }) => nodeId === job.nodeId && presence === 'present')
+    .flatMap(({ id }) => context.view.get('volume', id) ?? [])
+    .filter(({ nodeId, presence, spec }) => nodeId === job.nodeId && presence === 'present' && !isFolder(spec.Name))
     .map(({ id, spec, stamp }) => ({ id, name: spec.Name, stamp }))
-  if (volumes.length === 0) return
-  // The node refuses to hold a volume without a pause while a container outside the cluster writes to it.
-  await commands.during(job.nodeId, { kind: 'hold', volumes, maxPauseMs: 0 }, signal, async ({ tunnel, expect }) => {
+  if (volumes.length > 0) await hold(job.nodeId, volumes, context)
+}
+
+/** Returns the names of the folders that exist, which no inventory tells. */
+async function checkFolders({ nodeId, volumes }: RestoreJob, context: RestoreContext): Promise<readonly string[]> {
+  const found: string[] = []
+  for (const { id, spec } of volumes.filter((volume) => isFolder(volume.spec.Name))) {
+    try {
+      await hold(nodeId, [{ id, name: spec.Name, stamp: '' }], context)
+      found.push(spec.Name)
+    } catch (error) {
+      if (errorCode(error) !== 'VOLUME_MISSING') throw error
+    }
+  }
+  return found
+}
+
+/** The node refuses to hold a volume without a pause while a container outside the cluster writes to it. */
+async function hold(
+  nodeId: string,
+  volumes: readonly SourceVolume[],
+  { commands, signal }: RestoreContext,
+): Promise<void> {
+  await commands.during(nodeId, { kind: 'hold', volumes, maxPauseMs: 0 }, signal, async ({ tunnel, expect }) => {
     await expect('held')
     tunnel.sendNote({ kind: 'release' })
     await expect('done')
@@ -161,7 +192,7 @@ async function install(job: RestoreJob, generation: number, context: RestoreCont
     ),
   )
   for (const { id, spec, restore } of job.volumes)
-    if (view.get('volume', id)?.stamp === stamp)
+    if (view.get('volume', id)?.restored?.id === restore.id)
       log.info({ volume: spec.Name, nodeId: job.nodeId, snapshotId: restore.snapshotId }, 'volume restored')
 }
 

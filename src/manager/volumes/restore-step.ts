@@ -13,7 +13,7 @@ import { updated } from './binding.ts'
 import { byUrgency, isMisplaced, isUnplaced, placeRestore } from './restore-places.ts'
 import { cancelRestore, isInstalling, isRestoring, type Restoring, resumed, unplaced } from './restores.ts'
 import { nodeName } from './volume-texts.ts'
-import { isLost, tasksMounting } from './volume-users.ts'
+import { isLost, tasksUsing } from './volume-users.ts'
 
 /** The transactions that advance all restores. Each changes other volumes. */
 export function advanceRestores(view: StoreView, context: ReconcileContext): readonly Transaction[] {
@@ -62,7 +62,7 @@ function advance(view: StoreView, members: readonly Restoring[], { nowMs, random
 /** The tasks that must end before the volume's data is replaced. Those of a node that is down cannot report their end. */
 export function tasksToStop(view: StoreView, { nodeId, restore, spec }: Restoring): readonly Task[] {
   return [...new Set([nodeId, restore.toNodeId])].flatMap((id) =>
-    isDown(view.get('node', id)) ? [] : tasksMounting(view, id, [spec.Name]),
+    isDown(view.get('node', id)) ? [] : tasksUsing(view, id, spec.Name),
   )
 }
 

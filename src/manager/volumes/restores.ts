@@ -2,6 +2,7 @@
 // tasks run on that data again.
 
 import type { Volume } from '../../api/objects.ts'
+import { isFolder, pathOfFolder } from '../../api/stored-folders.ts'
 import { keptName } from '../../api/volumes/commands.ts'
 import type { Lineage } from '../../api/volumes/lineage.ts'
 import type { VolumeProblem } from '../../api/volumes/record.ts'
@@ -42,7 +43,7 @@ export function isInstalling({ move }: Volume): boolean {
 
 /** The name under which the replaced data is kept. It has the same suffix for all volumes of a restore, which `volume use` relies on. */
 export function replacedName({ spec, restore }: Restoring): string {
-  return keptName(spec.Name, 'replaced', restore.requestedAt)
+  return keptName(isFolder(spec.Name) ? pathOfFolder(spec.Name) : spec.Name, 'replaced', restore.requestedAt)
 }
 
 /** Lets the volume's tasks run again, if the restore has stopped them. The download stays. */
@@ -104,7 +105,10 @@ export function completeRestore(
 ): Transaction {
   const { nodeId, restore, leftBehind } = volume
   const { id, snapshotId, takenAt, toNodeId, replacedId } = restore
-  const { stamp, lineage, generation } = installed
+  // Nodes report no folders, and write nothing beside them.
+  const isReported = !isFolder(volume.spec.Name)
+  const { generation } = installed
+  const { stamp, lineage } = isReported ? installed : { stamp: '', lineage: undefined }
   const keptAs = replacedName(volume)
   const hasMoved = toNodeId !== nodeId
   // An empty stamp would match whatever the node has under the name.
@@ -114,7 +118,7 @@ export function completeRestore(
   const change = updated(volume, {
     nodeId: toNodeId,
     stamp,
-    presence: 'present',
+    presence: isReported ? 'present' : 'expected',
     lineage,
     awaits: undefined,
     ...NOT_REPLACED,

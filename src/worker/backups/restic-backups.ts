@@ -39,6 +39,7 @@ export interface ResticBackupsOptions extends Omit<ResticRepositoryOptions, 'cac
     | 'withPartsCopied'
     | 'anonymous'
     | 'fillCopy'
+    | 'fillFolder'
     | 'withFolder'
     | 'ownFolder'
   >
@@ -158,7 +159,7 @@ export class ResticBackups extends ResticRepository implements NodeBackups {
       return { needsRoom: true }
     }
     if (deletes) await this.#volumes.deleteData(deletes)
-    await this.#volumes.fillCopy(copy, signal, async (directory, sparing) => {
+    const fill = async (directory: string, sparing: AbortSignal): Promise<string> => {
       const hasHoles = await this.restore(command, directory, onWritten, sparing)
       const files = join(directory, VOLUME_FOLDER)
       // A symbolic link in a forged snapshot would make a folder of this machine the volume.
@@ -169,7 +170,11 @@ export class ResticBackups extends ResticRepository implements NodeBackups {
         )
       if (!hasHoles) await digHoles(files, sparing)
       return files
-    })
+    }
+    const { folder } = command
+    await (folder
+      ? this.#volumes.fillFolder({ id, folder, sizeBytes }, signal, fill)
+      : this.#volumes.fillCopy(copy, signal, fill))
     return { needsRoom: false }
   }
 

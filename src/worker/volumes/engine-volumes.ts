@@ -8,6 +8,7 @@ import type { AnonymousVolume } from '../../api/backup-commands.ts'
 import { dataMounts } from '../../api/data-mounts.ts'
 import type { Task } from '../../api/objects.ts'
 import type { Labels } from '../../api/spec.ts'
+import { isFolder } from '../../api/stored-folders.ts'
 import { type Command, type Inventory, keptName, type SourceVolume } from '../../api/volumes/commands.ts'
 import type { CopySettings } from '../../api/volumes/labels.ts'
 import { captured, granted, type Lineage, unpacked } from '../../api/volumes/lineage.ts'
@@ -33,6 +34,7 @@ import {
   syncDisk,
   withDiskReserve,
 } from './directories.ts'
+import { HostFolders } from './host-folders.ts'
 import { KeyedMutex } from './keyed-mutex.ts'
 import { LocalCopies, type LocalCopiesOptions, type Moment, type MomentRequest } from './local-copies.ts'
 import { type Absence, lineageAfter, type NodeVolumes, type Receiver, type Sender } from './node-volumes.ts'
@@ -74,6 +76,7 @@ interface Disk {
   readonly volumes: string
   readonly copies: CopyStore
   readonly localCopies: LocalCopies
+  readonly folders: HostFolders
   /** a directory for snapshots, buffered patches and unpacked archives; it is emptied when swarmd starts */
   readonly scratch: string
   readonly hasReflinks: boolean
@@ -157,7 +160,7 @@ export class EngineVolumes implements NodeVolumes {
     const space = disk && (await statfs(disk.scratch))
     return {
       volumes,
-      copies: (await disk?.copies.list()) ?? [],
+      copies: disk ? [...(await disk.copies.list()), ...(await disk.folders.downloads())] : [],
       problem,
       rsync: this.#rsync,
       hasReflinks: disk?.hasReflinks ?? false,
@@ -182,7 +185,7 @@ export class EngineVolumes implements NodeVolumes {
       this.#withScratch(async (scratch, { hasReflinks }) => {
         const directories = await Promise.all(volumes.map((volume) => this.#catalog.directoryOf(volume)))
         const untilMs = await markTime(directories[0]!, this.#options.clock)
-        const clones = hasReflinks && maxPauseMs > 0
+        const clones = hasReflinks && maxPauseMs > 0 && !volumes.some(({ name }) => isFolder(name))
         const files = directories.map((directory, at) => (clones ? join(scratch, String(at)) : directory))
         const clone = async (paused: AbortSignal): Promise<void> => {
           for (const [at, directory] of directories.entries()) {
@@ -247,6 +250,10 @@ export class EngineVolumes implements NodeVolumes {
   install(command: Command<'install'>): Promise<Lineage | undefined> {
     const { volume, generation, labels, keepAs } = command
     return this.#withCopies(volume.id, async (copies) => {
+      if (isFolder(volume.name)) {
+        await this.#containers.requireUnwritten([volume.name])
+        return void (await (await this.#disk()).folders.install(volume.id, keepAs))
+      }
       const lineage = lineageAfter(command, await copies.lineageOf(volume.id, generation), this.#now())
       const files = copies.filesOf(volume.id, generation)
       await this.#mutex.run('catalog', () => this.#catalog.install(volume.name, lineage, files, labels, keepAs))
@@ -268,7 +275,10 @@ export class EngineVolumes implements NodeVolumes {
   }
 
   drop(command: Command<'drop'>): Promise<void> {
-    return this.#withCopies(command.id, (copies) => copies.drop(command))
+    return this.#withCopies(command.id, async (copies) => {
+      await (await this.#disk()).folders.drop(command.id)
+      await copies.drop(command)
+    })
   }
 
   /** Writes a snapshot of the volume as a tar stream. A slow reader does not lengthen the pause of containers. */
@@ -385,6 +395,11 @@ export class EngineVolumes implements NodeVolumes {
         await rename(await this.directoryOf(volume), join(scratch, 'data'))
       }),
     ).then(async () => syncDisk((await this.#disk()).scratch)) // some file systems free the space only then
+  }
+
+  /** See `HostFolders.download`. */
+  fillFolder(...given: Parameters<HostFolders['download']>): Promise<void> {
+    return this.#withCopies(given[0].id, async () => (await this.#disk()).folders.download(...given))
   }
 
   anonymous(signal: AbortSignal): Promise<readonly AnonymousVolume[]> {
@@ -568,6 +583,7 @@ async function openDisk(
   return {
     volumes,
     copies,
+    folders: new HostFolders(join(root, DIRECTORY, 'folders'), root, clock),
     localCopies: localCopiesIn(join(root, DIRECTORY, 'backups'), hasReflinks),
     scratch,
     hasReflinks,

@@ -7,6 +7,7 @@ import { existsSync } from 'node:fs'
 import { mkdir, rename, statfs } from 'node:fs/promises'
 import { hostname } from 'node:os'
 import { dirname, join } from 'node:path'
+import { isFolder } from '../../api/stored-folders.ts'
 import type { Changes, SourceVolume } from '../../api/volumes/commands.ts'
 import type { RequiredVolume } from '../../api/volumes/record.ts'
 import { Scope, unlessAborted } from '../../lib/async/scope.ts'
@@ -92,7 +93,7 @@ export class LocalCopies {
 
   /** Whether `during` could copy a volume of this size now. */
   async hasRoomFor(name: string, diskBytes: number): Promise<boolean> {
-    return this.#options.hasReflinks || this.#isReusable(idOf(name)) || diskBytes <= (await this.#roomBytes())
+    return this.#canClone(name) || this.#isReusable(idOf(name)) || diskBytes <= (await this.#roomBytes())
   }
 
   /** Deletes the idle copies of volumes that are not in `keep`, and others while the disk is short. */
@@ -110,6 +111,11 @@ export class LocalCopies {
 
   drop(name: string): Promise<void> {
     return this.#drop(idOf(name))
+  }
+
+  /** The folder of a bind mount may be on another file system. */
+  #canClone(name: string): boolean {
+    return this.#options.hasReflinks && !isFolder(name)
   }
 
   /** A clone is not, since nothing says which changes it has. */
@@ -136,9 +142,9 @@ export class LocalCopies {
     maxPauseMs: number,
     signal: AbortSignal,
   ): Promise<Omit<Moment, 'directories'>> {
-    const { hasReflinks, clock } = this.#options
+    const { clock } = this.#options
     const lack = await this.#makeRoom(volumes, signal)
-    if (lack && !hasReflinks) throw lack
+    if (lack && !volumes.every(({ name }) => this.#canClone(name))) throw lack
     if (lack) return this.#clone(volumes, maxPauseMs, signal)
     // A first copy takes longer than an update, so more has changed meanwhile.
     const leastPasses = volumes.every(({ id }) => this.#isReusable(id)) ? 1 : 2

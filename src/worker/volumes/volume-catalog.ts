@@ -9,6 +9,7 @@ import type { AnonymousVolume } from '../../api/backup-commands.ts'
 import { storageOf } from '../../api/data-mounts.ts'
 import type { RemovedVolume } from '../../api/removed-volume.ts'
 import type { Labels } from '../../api/spec.ts'
+import { isFolder } from '../../api/stored-folders.ts'
 import type { Command, FoundVolume } from '../../api/volumes/commands.ts'
 import { KEPT_LABEL } from '../../api/volumes/labels.ts'
 import { chosen, isOlder, type Lineage } from '../../api/volumes/lineage.ts'
@@ -20,6 +21,7 @@ import { TASK_ID_LABEL } from '../docker/container-body.ts'
 import { isEngineError, unlessGone } from '../docker/docker-over.ts'
 import type { EngineClient } from '../docker/engine-client.ts'
 import { isEmpty, moveTree, syncDisk } from './directories.ts'
+import { existingFolder } from './host-folders.ts'
 import { type Absence, volumeGone } from './node-volumes.ts'
 import type { VolumeContainers } from './volume-containers.ts'
 import type { MarkedVolume, VolumeMarks } from './volume-marks.ts'
@@ -123,6 +125,7 @@ export class VolumeCatalog {
 
   /** @throws {CodedError} VOLUME_MISSING; CONFLICT if the volume is no plain directory */
   async directoryOf(wanted: RequiredVolume): Promise<string> {
+    if (isFolder(wanted.name)) return existingFolder(wanted.name, dirname(await this.#options.root()))
     return plain(await this.#require(wanted)).Mountpoint
   }
 
@@ -243,8 +246,8 @@ export class VolumeCatalog {
     return !isReadable(volume) || stampsMatch(stamp, (await this.#marks.stampOf(volume.Mountpoint)) || 'none')
   }
 
-  #find(name: string): Promise<EngineVolume | undefined> {
-    return this.#volume(name).inspect().catch(unlessGone)
+  async #find(name: string): Promise<EngineVolume | undefined> {
+    return isFolder(name) ? undefined : this.#volume(name).inspect().catch(unlessGone)
   }
 
   #volume(name: string): Docker.Volume {

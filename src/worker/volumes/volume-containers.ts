@@ -1,6 +1,7 @@
 // The containers that write to a volume: finds them, runs hooks in them, and pauses them for a limited time.
 
 import { readFile, rm, writeFile } from 'node:fs/promises'
+import { isFolder } from '../../api/stored-folders.ts'
 import { COPY_MAX_PAUSE_LABEL } from '../../api/volumes/labels.ts'
 import { CodedError, errorCode } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
@@ -10,6 +11,7 @@ import { NODE_ID_LABEL, TASK_ID_LABEL } from '../docker/container-body.ts'
 import { isEngineError } from '../docker/docker-over.ts'
 import type { EngineClient } from '../docker/engine-client.ts'
 import { namesIn, textIn } from './directories.ts'
+import { folderTest } from './host-folders.ts'
 
 const HOOK_TIMEOUT_MS = 600_000
 const MAX_HOOK_OUTPUT = 300
@@ -21,7 +23,7 @@ interface Listed {
   readonly State: string
   readonly Created: number
   readonly Labels: Readonly<Record<string, string>> | null
-  readonly Mounts: readonly { readonly Name?: string | undefined; readonly RW: boolean }[]
+  readonly Mounts: readonly { readonly Name?: string | undefined; readonly Source?: string; readonly RW: boolean }[]
 }
 
 export class VolumeContainers {
@@ -205,9 +207,18 @@ export class VolumeContainers {
   }
 
   async #writers(names: readonly string[]): Promise<readonly Listed[]> {
-    return (await this.#list(names)).filter(({ Mounts }) =>
-      Mounts.some(({ Name = '', RW }) => RW && names.includes(Name)),
-    )
+    const isInFolders = await folderTest(names.filter(isFolder))
+    // The engine cannot filter by the source of a bind mount.
+    const listed: readonly Listed[] = await (names.some(isFolder)
+      ? this.#engine.docker().listContainers({ all: true })
+      : this.#list(names))
+    const writers: Listed[] = []
+    for (const container of listed) {
+      const written = container.Mounts.filter(({ RW }) => RW)
+      const sources = written.flatMap(({ Name, Source }) => (Name ? [] : (Source ?? [])))
+      if (written.some(({ Name = '' }) => names.includes(Name)) || (await isInFolders(sources))) writers.push(container)
+    }
+    return writers
   }
 
   #list(names: readonly string[]): Promise<readonly Listed[]> {

@@ -7,12 +7,19 @@ import type { Command, Context } from '../../command.ts'
 import type { Flags } from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'
 import { askBackups } from './ask-backups.ts'
+import { leftOutText } from './left-out-text.ts'
 import { REPOSITORY_FLAGS, readRepositoryFlags } from './repository-flags.ts'
 
 async function init(context: Context, flags: Flags, [address = '']: readonly string[]): Promise<void> {
   const Access = await readRepositoryFlags(context, flags, address, true)
   const body: RepositoryRequest = { Access, Keys: await newStateKeys(Access.password) }
-  const { Address, IsNew, NextRunAt, Problems } = await askBackups<RepositoryJson>(context, 'POST', 'repository', {
+  const {
+    Address,
+    IsNew,
+    NextRunAt,
+    Problems,
+    LeftOut = [],
+  } = await askBackups<RepositoryJson>(context, 'POST', 'repository', {
     body,
   })
   const next = NextRunAt ? `The next backup is at ${NextRunAt.slice(0, 19)}Z` : 'No backup is scheduled'
@@ -21,6 +28,7 @@ async function init(context: Context, flags: Flags, [address = '']: readonly str
 Keep the password and the store's credentials outside the cluster: a recovery needs them.
 ${next}; "${PROGRAM} backup run" makes one now.\n`,
   )
+  context.stderr.write(leftOutText(LeftOut))
   for (const { Node, Message } of Problems)
     context.stderr.write(`WARNING: node ${Node} cannot back up its volumes: ${Message}\n`)
   if (backendOf(Access.address) === 'folder')

@@ -18,7 +18,9 @@ import { withinTime } from '../../../lib/async/within-time.ts'
 import { CodedError, errorCode, errorMessage } from '../../../lib/errors.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
 import { formatTime } from '../../../lib/time/clock.ts'
+import { findAnonymousData } from '../../backups/anonymous-volumes.ts'
 import { eachNode } from '../../backups/each-node.ts'
+import { leftOut } from '../../backups/left-out.ts'
 import { trimLocalCopies } from '../../backups/local-copies.ts'
 import { scheduledMs } from '../../backups/next-run.ts'
 import { refuseRehearsal, repositoryOf, requireRepository } from '../../backups/repository.ts'
@@ -65,6 +67,7 @@ export async function setRepository(
     IsNew: isNew,
     ...(nextMs !== undefined && { NextRunAt: formatTime(nextMs) }),
     Problems: await probeAll(context, access),
+    LeftOut: leftOut(view, await findAnonymousData({ ...context, repository: requireRepository(view) })),
   }
 }
 

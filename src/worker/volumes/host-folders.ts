@@ -1,0 +1,180 @@
+// Finds the folder behind a bind mount that backups include, and replaces it by a snapshot. The download lies beside the folder, so the
+// switch is two renames on one file system, and the former contents stay.
+
+import { existsSync } from 'node:fs'
+import { lstat, mkdir, readFile, realpath, rename, rm, statfs } from 'node:fs/promises'
+import { basename, dirname, join } from 'node:path'
+import { type BackupCommandOf, VOLUME_FOLDER } from '../../api/backup-commands.ts'
+import { isSystemPath, isWithin, overlaps } from '../../api/bind-sources.ts'
+import { BACKUPS } from '../../api/settings/backups.ts'
+import { isStorableFolder, pathOfFolder } from '../../api/stored-folders.ts'
+import type { FoundCopies } from '../../api/volumes/commands.ts'
+import { isDownloadId } from '../../api/volumes/restore.ts'
+import { CodedError } from '../../lib/errors.ts'
+import { writeFileDurably } from '../../lib/files/durable-file.ts'
+import { bytesSize } from '../../lib/go-text/units.ts'
+import type { Clock } from '../../lib/time/clock.ts'
+import {
+  namesIn,
+  orIfAbsent,
+  removeTree,
+  restoreReserveBytes,
+  syncDisk,
+  textIn,
+  withDiskReserve,
+} from './directories.ts'
+
+export type FolderDownload = Pick<BackupCommandOf<'download-volume'>, 'id' | 'sizeBytes'> & { readonly folder: string }
+
+/** marks a complete download, also after its files have become the folder */
+const COMPLETE = 'complete'
+
+/** @throws {CodedError} VOLUME_MISSING; CONFLICT if it is no folder, or one of the system or the engine */
+export async function existingFolder(name: string, engineRoot: string): Promise<string> {
+  const path = await resolveFolder(name, engineRoot)
+  if (existsSync(path)) return path
+  throw new CodedError('VOLUME_MISSING', `the folder ${name} does not exist on this node`)
+}
+
+/** Returns a test whether one of a container's bind sources has files in common with the folders. A mount of the whole host does not count. */
+export async function folderTest(names: readonly string[]): Promise<(sources: readonly string[]) => Promise<boolean>> {
+  const folders = await Promise.all(names.map((name) => resolved(pathOfFolder(name))))
+  return async (sources) => {
+    const own = folders.length > 0 ? sources.filter((source) => !isSystemPath(source)).map(pathOfFolder) : []
+    // An ended container may have a source on a file system that is gone.
+    const paths = await Promise.all(own.map((source) => resolved(source).catch(() => source)))
+    return paths.some((path) => folders.some((folder) => overlaps(path, folder)))
+  }
+}
+
+export class HostFolders {
+  /** has a file for each download, with the path of its folder; so a download is found again wherever it lies */
+  readonly #index: string
+  readonly #engineRoot: string
+  readonly #clock: Clock
+
+  constructor(index: string, engineRoot: string, clock: Clock) {
+    this.#index = index
+    this.#engineRoot = engineRoot
+    this.#clock = clock
+  }
+
+  /** The downloads, complete or not, so that the leader drops those that no restore needs. */
+  async downloads(): Promise<readonly FoundCopies[]> {
+    return (await namesIn(this.#index)).filter(isDownloadId).map((id) => ({ id, generations: [] }))
+  }
+
+  /**
+   * Does nothing if the download is complete, and leaves nothing behind if it fails.
+   * @param fill writes VOLUME_FOLDER into an empty directory
+   * @throws {CodedError} VOLUME_DISK_FULL, CONFLICT
+   */
+  async download(
+    { id, folder, sizeBytes }: FolderDownload,
+    signal: AbortSignal,
+    fill: (directory: string, signal: AbortSignal) => Promise<unknown>,
+  ): Promise<void> {
+    if (!isDownloadId(id)) throw new CodedError('MALFORMED', 'invalid id of a download')
+    const path = await resolveFolder(folder, this.#engineRoot)
+    await requireNoMount(path)
+    const directory = besideFolder(path, id)
+    if (existsSync(join(directory, COMPLETE))) return
+    await this.drop(id)
+    await mkdir(this.#index, { recursive: true, mode: 0o700 })
+    await writeFileDurably(join(this.#index, id), path, 0o600)
+    try {
+      await mkdir(dirname(path), { recursive: true })
+      await requireRoom(dirname(path), sizeBytes)
+      await mkdir(directory, { mode: 0o700 })
+      await withDiskReserve(
+        directory,
+        this.#clock,
+        signal,
+        async (sparing) => void (await fill(directory, sparing)),
+        restoreReserveBytes,
+      )
+      await syncDisk(directory)
+      await writeFileDurably(join(directory, COMPLETE), '', 0o600)
+    } catch (error) {
+      await this.drop(id)
+      throw error
+    }
+  }
+
+  /**
+   * Makes the download the folder. It can be repeated after a crash at any point.
+   * @param keepAs the path for the former contents; they stay beside the target of a symbolic link
+   * @throws {CodedError} COPY_MISSING
+   */
+  async install(id: string, keepAs: string): Promise<void> {
+    const path = await this.#folderOf(id)
+    const directory = besideFolder(path, id)
+    if (!path || !existsSync(join(directory, COMPLETE)))
+      throw new CodedError('COPY_MISSING', 'the download is no longer on the disk')
+    const files = join(directory, VOLUME_FOLDER)
+    if (existsSync(files)) {
+      const kept = join(dirname(path), basename(keepAs))
+      for (let number = 1; existsSync(path); number++) {
+        const free = number === 1 ? kept : `${kept}-${number}`
+        if (!existsSync(free)) await rename(path, free)
+      }
+      await rename(files, path)
+    }
+    await syncDisk(directory)
+  }
+
+  async drop(id: string): Promise<void> {
+    const path = await this.#folderOf(id)
+    if (!path) return
+    // A half-deleted download must not count as complete.
+    await rm(join(besideFolder(path, id), COMPLETE), { force: true })
+    await removeTree(besideFolder(path, id))
+    await rm(join(this.#index, id))
+  }
+
+  /** Empty if there is no such download. */
+  async #folderOf(id: string): Promise<string> {
+    return isDownloadId(id) ? textIn(join(this.#index, id)) : ''
+  }
+}
+
+function besideFolder(path: string, id: string): string {
+  return join(dirname(path), `.swarmctl-${id}`)
+}
+
+/** Follows symbolic links, as the engine does for a bind mount. The folder need not exist. */
+async function resolveFolder(name: string, engineRoot: string): Promise<string> {
+  const path = await resolved(pathOfFolder(name))
+  const remedy = `list only other folders in the service's label ${BACKUPS.binds.label}`
+  if (!isStorableFolder(path) || overlaps(path, await resolved(engineRoot)))
+    throw new CodedError('CONFLICT', `${path} belongs to the system or to the engine: ${remedy}`)
+  if ((await orIfAbsent(lstat(path), undefined))?.isDirectory() === false)
+    throw new CodedError('CONFLICT', `${path} is no folder: bind its folder or make the mount read-only, or ${remedy}`)
+  return path
+}
+
+async function resolved(path: string): Promise<string> {
+  return (await orIfAbsent(realpath(path), undefined)) ?? join(await resolved(dirname(path)), basename(path))
+}
+
+/** A mount point cannot be renamed, and a mount below the folder would go with the former contents. */
+async function requireNoMount(path: string): Promise<void> {
+  const unescaped = (text: string): string =>
+    text.replace(/\\([0-7]{3})/g, (_, octal: string) => String.fromCharCode(Number.parseInt(octal, 8)))
+  const lines = (await readFile('/proc/self/mountinfo', 'utf8')).split('\n')
+  const mount = lines.map((line) => unescaped(line.split(' ')[4] ?? '')).find((point) => isWithin(point, path))
+  if (mount)
+    throw new CodedError(
+      'CONFLICT',
+      `${mount} is a mount point, so the folder cannot be replaced: restore it into a volume with --to, and copy the files`,
+    )
+}
+
+/** restic reserves the whole length of a file at once, which is faster than the watch over the disk. */
+async function requireRoom(directory: string, sizeBytes: number): Promise<void> {
+  const space = await statfs(directory)
+  const roomBytes = Math.max(0, space.bavail * space.bsize - restoreReserveBytes(space, space.bavail * space.bsize))
+  if (sizeBytes <= roomBytes) return
+  const sizes = `needs ${bytesSize(sizeBytes)} beside the present contents, and ${directory} has room for ${bytesSize(roomBytes)}`
+  throw new CodedError('VOLUME_DISK_FULL', `the snapshot ${sizes}: free some space`)
+}
