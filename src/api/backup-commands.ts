@@ -5,6 +5,7 @@ import type { KnownRepository, RepositoryAccess } from './backups/repository-acc
 import type { ImageSubject, SnapshotOrigin, StateSubject, VolumeIdentity } from './backups/snapshot-tags.ts'
 import type { SourceVolume } from './volumes/commands.ts'
 import type { Lineage } from './volumes/lineage.ts'
+import type { RequiredVolume } from './volumes/record.ts'
 
 /** The folder in which a snapshot has a volume's files, and the file in which it has an image. */
 export const VOLUME_FOLDER = 'data'
@@ -25,6 +26,8 @@ export interface VolumeToStore {
   readonly identity: VolumeIdentity
   /** the volume's copy hook; empty: none */
   readonly hook: string
+  /** The volume's last snapshot without a mark. Files that have not changed since are not read again. */
+  readonly parentId?: string | undefined
 }
 
 export type BackupCommand =
@@ -42,11 +45,15 @@ export type BackupCommand =
   | ({ readonly kind: 'probe-repository' } & InRepository)
   /** Sends the snapshots of all clusters as bytes: a ListedSnapshot in each line of JSON. */
   | ({ readonly kind: 'list-snapshots' } & InRepository)
-  /** Reads the volumes at one moment, resumes their containers, and stores a snapshot of each. Answers with StoredVolumes. */
+  /** Stores a snapshot of each volume, all from one moment. Answers with StoredVolumes. */
   | ({
       readonly kind: 'store-volumes'
       readonly volumes: readonly VolumeToStore[]
       readonly maxPauseMs: number
+      /** Lets the answer have a FailedVolume. Without it, as a leader of 0.4.0 needs it, the command fails if a volume does. */
+      readonly takesFailures?: boolean
+      /** gives the snapshots the mark `replaced` */
+      readonly isReplaced?: boolean
     } & Storing)
   /**
    * Stores the tunnel's bytes as the file `name`, and the texts of `beside` as further files. They pass the node's disk, so they must be
@@ -65,7 +72,7 @@ export type BackupCommand =
   /**
    * Makes a snapshot the complete copy `generation` of the volume with the record `id`, which `install` can use. Without `lineage`, the
    * installed volume counts as having none of the writes that it replaces. Does nothing if that copy has this snapshot already, and never
-   * touches another generation. Sends `progress` notes, whose percentage refers to `sizeBytes`.
+   * touches another generation. Sends `progress` notes, whose percentage refers to `sizeBytes`. Answers with a Download.
    */
   | ({
       readonly kind: 'download-volume'
@@ -74,6 +81,12 @@ export type BackupCommand =
       readonly id: string
       readonly generation: number
       readonly lineage?: Lineage | undefined
+      /** If the snapshot fits only in place of this volume's data, the node just proves that it can read the snapshot. */
+      readonly mayReplace?: RequiredVolume | undefined
+      /** The node first deletes this volume's data, if it still has it. */
+      readonly deletes?: RequiredVolume | undefined
+      /** the source of the bind mount that gets the data; the download then lies beside it */
+      readonly folder?: string | undefined
     } & InRepository)
   /** Removes snapshots, but not their data. Succeeds only if all are gone. */
   | ({ readonly kind: 'forget-snapshots'; readonly ids: readonly string[] } & InRepository)
@@ -115,8 +128,20 @@ export interface StoredSnapshot {
   readonly addedBytes: number
 }
 
+export interface Download {
+  /** Nothing was downloaded, because the data of `mayReplace` has to go first. */
+  readonly needsRoom: boolean
+}
+
+export interface FailedVolume {
+  /** text for users */
+  readonly failure: string
+  /** the id of the snapshot that was kept with the mark `inconsistent` */
+  readonly markedId?: string | undefined
+}
+
 export interface StoredVolumes {
   readonly pauseMs: number
   /** in the order of the command's volumes */
-  readonly snapshots: readonly StoredSnapshot[]
+  readonly snapshots: readonly (StoredSnapshot | FailedVolume)[]
 }

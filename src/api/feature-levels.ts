@@ -95,6 +95,10 @@ export const LEVELS = {
   backups: 12,
   /** An older leader would go on with an update whose new task listens on none of its published ports. */
   publicPorts: 13,
+  /** An older leader would not finish a restore that deletes the volume's data to make room. */
+  backupsInPlace: 13,
+  /** An older leader would store no bind mount, and ignore which cluster or single volume a restore asks for. */
+  bindBackups: 13,
 } as const
 export type Feature = keyof typeof LEVELS
 

@@ -2,7 +2,7 @@
 
 import type { StepName } from './records.ts'
 import type { RepositoryAccess } from './repository-access.ts'
-import type { SnapshotSubject } from './snapshot-tags.ts'
+import type { SnapshotMark, SnapshotSubject } from './snapshot-tags.ts'
 import type { StateKeys } from './state-keys.ts'
 
 export interface RepositoryRequest {
@@ -20,6 +20,8 @@ export interface RepositoryJson {
   readonly NextRunAt?: string
   /** the nodes that cannot use the repository */
   readonly Problems: readonly NodeProblemJson[]
+  /** the data that no run can store; absent before 0.5.0 */
+  readonly LeftOut?: readonly RunVolumeJson[]
 }
 
 export interface NodeProblemJson {
@@ -76,8 +78,12 @@ export interface SnapshotJson {
   /** the number of its run */
   readonly Run: number
   readonly TakenAt: string
+  /** the id of the cluster that has written it, if that is another one */
+  readonly Cluster?: string
   /** These are set only for a volume. */
   readonly Stack?: string
   readonly Node?: string
   readonly SizeBytes?: number
+  /** Set if the snapshot is restored only by its id. */
+  readonly Mark?: SnapshotMark
 }

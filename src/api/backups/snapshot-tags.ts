@@ -31,7 +31,14 @@ export interface VolumeSubject extends VolumeIdentity {
   readonly sizeBytes: number
   /** whether the volume has no file, apart from folders */
   readonly isEmpty: boolean
+  /** A marked snapshot is restored only by its id, and never counts as the volume's last one. */
+  readonly mark?: SnapshotMark | undefined
+  /** The id that this snapshot had before it was marked. An append-only store still has it under that id, without the mark. */
+  readonly withdraws?: string | undefined
 }
+
+/** `inconsistent`: the volume was written while it was read. `replaced`: a restore has deleted this data, for lack of room. */
+export type SnapshotMark = 'inconsistent' | 'replaced'
 
 export interface StateSubject {
   readonly kind: 'state'
@@ -58,21 +65,22 @@ export type Snapshot<Subject extends SnapshotSubject = SnapshotSubject> = Snapsh
 /** The first tag of every snapshot. Its number is the format of the tags, and of the files in the snapshot. */
 export const FORMAT_TAG = 'swarmctl=1'
 export const SNAPSHOT_ID = /^[0-9a-f]{64}$/
+/** The kind of a marked snapshot in its tags. 0.4.0 ignores a kind that it does not know, but would overlook a further tag. */
+const MARKED_KIND = 'marked-volume'
 const LABEL_PREFIX = 'label:'
 const MAX_TAGS = 2_000
 const MAX_TAGS_LENGTH = 256 * 1024
 const ID = /^[\w-]{1,255}$/
-const VOLUME_NAME = /^[a-zA-Z0-9][\w.-]{0,254}$/
+/** 0.4.0 knows no path of a bind mount here, and so ignores such a snapshot. */
+const VOLUME_NAME = /^([a-zA-Z0-9][\w.-]{0,254}|\/[^\p{C}]{1,254})$/u
 const OPTIONAL_NAME = /^[^\p{C}]{0,255}$/u
 const IMAGE_NAME = /^\w[\w.:/@[\]-]{0,511}$/
 const COUNT = /^\d{1,15}$/
 
 export function tagsOf(origin: SnapshotOrigin, subject: SnapshotSubject): readonly string[] {
   const { clusterId, writer, runId, number } = origin
-  const fields = [
-    ...Object.entries({ kind: subject.kind, cluster: clusterId, writer, run: runId, number }),
-    ...fieldsOf(subject),
-  ]
+  const kind = subject.kind === 'volume' && subject.mark ? MARKED_KIND : subject.kind
+  const fields = [...Object.entries({ kind, cluster: clusterId, writer, run: runId, number }), ...fieldsOf(subject)]
   const labels = Object.entries(subject.kind === 'volume' ? subject.labels : {})
   return [
     FORMAT_TAG,
@@ -86,7 +94,7 @@ function fieldsOf(subject: SnapshotSubject): readonly (readonly [string, string 
     case 'volume': {
       const { name, line, stack, service, slot, node, sizeBytes, isEmpty } = subject
       const own = { name, line, stack, service, slot: slot || '', node, size: sizeBytes, empty: isEmpty ? 'true' : '' }
-      return Object.entries(own)
+      return Object.entries({ ...own, mark: subject.mark ?? '', withdraws: subject.withdraws ?? '' })
     }
     case 'state':
       return subject.uses.map((id) => ['uses', id])
@@ -134,9 +142,10 @@ function subjectOf(fields: Fields): SnapshotSubject | undefined {
   if (kind === 'state') return { kind, uses: fields.all('uses', /^[0-9a-f]{8}$/) }
   if (kind === 'image')
     return { kind, name: fields.one('name', IMAGE_NAME), imageId: fields.one('image', /^(sha256:)?[\w-]{1,128}$/) }
-  if (kind !== 'volume') return undefined
+  if (kind !== 'volume' && kind !== MARKED_KIND) return undefined
   return {
-    kind,
+    kind: 'volume',
+    ...(kind === MARKED_KIND && markOf(fields)),
     name: fields.one('name', VOLUME_NAME),
     line: fields.one('line', ID),
     stack: fields.one('stack', OPTIONAL_NAME),
@@ -147,6 +156,11 @@ function subjectOf(fields: Fields): SnapshotSubject | undefined {
     sizeBytes: Number(fields.one('size', COUNT)),
     isEmpty: fields.one('empty', /^(true)?$/) !== '',
   }
+}
+
+function markOf(fields: Fields): Pick<VolumeSubject, 'mark' | 'withdraws'> {
+  const withdraws = fields.one('withdraws', /^([0-9a-f]{64})?$/)
+  return { mark: fields.one('mark', /^(inconsistent|replaced)$/) as SnapshotMark, ...(withdraws && { withdraws }) }
 }
 
 /** Reads tags of the form NAME=VALUE, and remembers whether all that it has read were valid. */

@@ -1,9 +1,8 @@
 // Has a node store a group of volumes, and writes the results into the volumes' records.
 
-import type { VolumeToStore } from '../../api/backup-commands.ts'
+import type { FailedVolume, VolumeToStore } from '../../api/backup-commands.ts'
 import type { VolumeBackup } from '../../api/backups/records.ts'
 import type { Volume } from '../../api/objects.ts'
-import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { copySettings } from '../../api/volumes/labels.ts'
 import { formatTime } from '../../lib/time/clock.ts'
 import { BackupCommands } from '../links/backup-commands.ts'
@@ -11,12 +10,14 @@ import { proposeCurrent } from '../store/propose-current.ts'
 import { type StoreView, updateTo } from '../store/types.ts'
 import { unchanged } from '../store/unchanged.ts'
 import { updated } from '../volumes/binding.ts'
-import { bySeniority } from '../volumes/seniority.ts'
 import { nodeName } from '../volumes/volume-texts.ts'
-import { lineageOf, type VolumeGroup } from '../volumes/volume-users.ts'
+import { volumeToStore } from '../volumes/volume-to-store.ts'
+import type { VolumeGroup } from '../volumes/volume-users.ts'
 import { labelsInEffect } from './coverage.ts'
 import { accessOf, backupOf, originOf, repositoryOf } from './repository.ts'
 import type { StepContext } from './run-steps.ts'
+
+const FAILURE_LOG = 'could not back up volumes'
 
 export async function storeVolumes(context: StepContext, group: VolumeGroup): Promise<void> {
   const { view, proposer, commands, repository, run, clock, log, signal } = context
@@ -27,47 +28,51 @@ export async function storeVolumes(context: StepContext, group: VolumeGroup): Pr
     repository: accessOf(repository),
     origin: originOf(view, repository, run),
     nowMs: clock.wallMs(),
-    volumes: group.map((volume) => toStore(view, volume)),
+    volumes: group.map((volume) => toStore(context, volume)),
     maxPauseMs: Math.max(...settings.map(({ maxPauseMs }) => maxPauseMs)),
+    takesFailures: true,
   })
   await record(context, group, (volume, at) => {
-    const { snapshotId, timeMs, sizeBytes, addedBytes } = snapshots[at]!
+    const result = snapshots[at]!
+    if ('failure' in result) return failed(context, volume, failureText(view, volume, result))
+    const { snapshotId, timeMs, sizeBytes, addedBytes } = result
     const last = backupOf(view, volume)?.stored
     const isEmptied = sizeBytes === 0 && last !== undefined && (last.sizeBytes > 0 || last.isEmptied)
     const stored = { runId: run.id, snapshotId, takenAt: formatTime(timeMs), index, sizeBytes, addedBytes, pauseMs }
     return { stored: { ...stored, ...(isEmptied && { isEmptied }) } }
   })
-  log.info({ volumes: group.map(({ spec }) => spec.Name), nodeId: group[0].nodeId, pauseMs }, 'volumes backed up')
+  const { nodeId } = group[0]
+  const volumes = group.flatMap(({ spec }, at) => ('failure' in snapshots[at]! ? [] : spec.Name))
+  if (volumes.length > 0) log.info({ volumes, nodeId, pauseMs }, 'volumes backed up')
+  for (const [at, one] of snapshots.entries())
+    if ('failure' in one) log.warn({ volumes: [group[at]!.spec.Name], nodeId, err: one.failure }, FAILURE_LOG)
 }
 
-/** Records that the run gives these volumes up. Each keeps its last good snapshot. */
+/** Records that the run gives these volumes up. */
 export async function failVolumes(context: StepContext, group: VolumeGroup, message: string): Promise<void> {
-  const { view, run, clock, log } = context
-  const failure = { runId: run.id, message, at: formatTime(clock.wallMs()) }
-  await record(context, group, (volume) => ({ ...backupOf(view, volume), failure }))
+  await record(context, group, (volume) => failed(context, volume, message))
   const volumes = group.map(({ spec }) => spec.Name)
-  log.warn({ volumes, nodeId: group[0].nodeId, err: message }, 'could not back up volumes')
+  context.log.warn({ volumes, nodeId: group[0].nodeId, err: message }, FAILURE_LOG)
 }
 
-function toStore(view: StoreView, volume: Volume): VolumeToStore {
-  const { id, spec, stamp, nodeId, slots, guest } = volume
-  const lineage = lineageOf(volume)
-  const claim = slots.toSorted(bySeniority)[0]
-  const labels = labelsInEffect(view, volume)
-  const reached = lineage && { branch: lineage.branch, state: lineage.state, past: lineage.past }
-  return {
-    source: { id, name: spec.Name, stamp, ...(reached && { reached }) },
-    identity: {
-      name: spec.Name,
-      line: lineage?.line ?? id,
-      stack: (claim ?? guest)?.stack ?? spec.Labels[STACK_LABEL] ?? '',
-      service: (claim ?? guest)?.service ?? '',
-      slot: claim?.slot ?? 0,
-      node: nodeName(view, nodeId),
-      labels: spec.Labels,
-    },
-    hook: labels.map((one) => copySettings(one).hook).find(Boolean) ?? '',
-  }
+/** The volume keeps its last good snapshot. */
+function failed(
+  { view, run, clock }: StepContext,
+  volume: Volume,
+  message: string,
+): Omit<VolumeBackup, 'repositoryId'> {
+  return { ...backupOf(view, volume), failure: { runId: run.id, message, at: formatTime(clock.wallMs()) } }
+}
+
+function failureText(view: StoreView, { nodeId }: Volume, { failure, markedId }: FailedVolume): string {
+  return markedId
+    ? `its snapshot ${markedId.slice(0, 8)} is marked as inconsistent, because ${failure}`
+    : `node ${nodeName(view, nodeId)} could not store it: ${failure}`
+}
+
+function toStore({ view, repository }: StepContext, volume: Volume): VolumeToStore {
+  const hooks = labelsInEffect(view, volume).map((labels) => copySettings(labels).hook)
+  return { ...volumeToStore(view, volume, repository.access.id), hook: hooks.find(Boolean) ?? '' }
 }
 
 /** A volume that was moved or replaced meanwhile gets no result, so the run takes it again. */

@@ -1,11 +1,13 @@
 // Executes the steps of a restore that send commands to nodes, and stores their results.
 
+import type { BackupCommandOf, Download } from '../../api/backup-commands.ts'
 import { REPOSITORY_ID } from '../../api/backups/records.ts'
-import type { Inventory } from '../../api/volumes/commands.ts'
+import { isFolder } from '../../api/stored-folders.ts'
+import type { Inventory, SourceVolume } from '../../api/volumes/commands.ts'
 import type { TransferJson } from '../../api/volumes/json.ts'
 import { type Lineage, parseLineage } from '../../api/volumes/lineage.ts'
 import type { VolumeMove } from '../../api/volumes/record.ts'
-import { DOWNLOAD_GENERATION, downloadId } from '../../api/volumes/restore.ts'
+import { DOWNLOAD_GENERATION, downloadId, type VolumeRestore } from '../../api/volumes/restore.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import { formatTime } from '../../lib/time/clock.ts'
 import { BackupCommands } from '../links/backup-commands.ts'
@@ -13,6 +15,7 @@ import { proposeCurrent } from '../store/propose-current.ts'
 import type { Transaction } from '../store/types.ts'
 import { updated } from './binding.ts'
 import { historyOf } from './history.ts'
+import { dataOf, replaceable, storeReplaced } from './restore-in-place.ts'
 import { completeRestore, failRestore, isRestoring, type Restoring, replacedName } from './restores.ts'
 import type { Surveyor, VolumeLoopOptions } from './surveyor.ts'
 import { nodeName } from './volume-texts.ts'
@@ -37,22 +40,34 @@ const NODE_FAULTS: ReadonlySet<string> = new Set(['VOLUME_DISK_FULL', 'RESTIC_MI
 
 /** @param generation higher than that of every existing copy of the volumes */
 export async function runRestoreJob(job: RestoreJob, generation: number, context: RestoreContext): Promise<void> {
-  const reach = (reached: 'downloaded' | 'stopped', inventory?: Inventory): Promise<void> =>
+  /** what the step has found out, by the id of the volume */
+  const found = new Map<string, Partial<VolumeRestore>>()
+  const reach = (reached: 'downloaded' | 'stopped'): Promise<void> =>
     store(job, context, (current) =>
-      current.map((volume) => {
-        const replacesData = inventory?.volumes.some(({ name, isEmpty }) => name === volume.spec.Name && !isEmpty)
-        return updated(volume, { restore: { ...volume.restore, reached, replacesData }, problem: undefined })
-      }),
+      current.map((volume) =>
+        updated(volume, { restore: { ...volume.restore, ...found.get(volume.id), reached }, problem: undefined }),
+      ),
     )
   switch (job.step) {
     case 'download':
       await surveyTarget(job, context)
-      for (const volume of job.volumes) await download(volume, context)
+      for (const volume of job.volumes) {
+        const { needsRoom } = await download(volume, { mayReplace: replaceable(context.view, volume) }, context)
+        found.set(volume.id, { isInPlace: needsRoom || undefined, replacesData: undefined, replacedId: undefined })
+      }
       return reach('downloaded')
     case 'check': {
       const inventory = await surveyTarget(job, context)
       await check(job, context)
-      return reach('stopped', inventory)
+      const folders = await checkFolders(job, context)
+      for (const volume of job.volumes) {
+        const hasData =
+          folders.includes(volume.spec.Name) ||
+          inventory.volumes.some(({ name, isEmpty }) => name === volume.spec.Name && !isEmpty)
+        const replacedId = hasData && volume.restore.isInPlace ? await storeReplaced(volume, context) : undefined
+        found.set(volume.id, { replacesData: hasData && !replacedId, replacedId })
+      }
+      return reach('stopped')
     }
     case 'install':
       return install(job, generation, context)
@@ -89,34 +104,65 @@ async function surveyTarget({ nodeId, volumes }: RestoreJob, { surveyor, signal 
   const inventory = await surveyor.survey(nodeId, Number.MAX_SAFE_INTEGER, signal)
   if (!inventory) throw new CodedError('NODE_UNREACHABLE', 'the node is not connected')
   const foreign = inventory.volumes.find(
-    ({ name, storage }) => storage !== 'plain' && volumes.some(({ spec }) => spec.Name === name),
+    ({ name, storage }) => storage !== 'plain' && !isFolder(name) && volumes.some(({ spec }) => spec.Name === name),
   )
   if (foreign) throw new CodedError('CONFLICT', `its volume ${foreign.name} has a driver or options`)
   return inventory
 }
 
 /** Returns at once if the node has the download already. */
-function download({ id, restore }: Restoring, context: RestoreContext): Promise<void> {
+function download(
+  { id, spec, restore }: Restoring,
+  room: Pick<BackupCommandOf<'download-volume'>, 'mayReplace' | 'deletes'>,
+  context: RestoreContext,
+): Promise<Download> {
   const { view, commands, clock, onProgress, signal } = context
   const { snapshotId, sizeBytes = 0, toNodeId } = restore
   const repository = view.get('repository', REPOSITORY_ID)?.access
   if (!repository) throw new CodedError('REPOSITORY_MISSING', 'the cluster has no repository any more')
   const startMs = clock.nowMs()
   return new BackupCommands(commands, toNodeId, signal).download(
-    { repository, snapshotId, sizeBytes, id: downloadId(id, restore), generation: DOWNLOAD_GENERATION },
+    {
+      repository,
+      snapshotId,
+      sizeBytes,
+      id: downloadId(id, restore),
+      generation: DOWNLOAD_GENERATION,
+      ...(isFolder(spec.Name) ? { folder: spec.Name } : room),
+    },
     ({ bytes, percent }) => onProgress({ Bytes: bytes, Percent: percent, ElapsedMs: clock.nowMs() - startMs }),
   )
 }
 
 async function check(job: RestoreJob, context: RestoreContext): Promise<void> {
-  const { view, commands, signal } = context
   const volumes = job.volumes
-    .flatMap(({ id }) => view.get('volume', id) ?? [])
-    .filter(({ nodeId, presence }) => nodeId === job.nodeId && presence === 'present')
+    .flatMap(({ id }) => context.view.get('volume', id) ?? [])
+    .filter(({ nodeId, presence, spec }) => nodeId === job.nodeId && presence === 'present' && !isFolder(spec.Name))
     .map(({ id, spec, stamp }) => ({ id, name: spec.Name, stamp }))
-  if (volumes.length === 0) return
-  // The node refuses to hold a volume without a pause while a container outside the cluster writes to it.
-  await commands.during(job.nodeId, { kind: 'hold', volumes, maxPauseMs: 0 }, signal, async ({ tunnel, expect }) => {
+  if (volumes.length > 0) await hold(job.nodeId, volumes, context)
+}
+
+/** Returns the names of the folders that exist, which no inventory tells. */
+async function checkFolders({ nodeId, volumes }: RestoreJob, context: RestoreContext): Promise<readonly string[]> {
+  const found: string[] = []
+  for (const { id, spec } of volumes.filter((volume) => isFolder(volume.spec.Name))) {
+    try {
+      await hold(nodeId, [{ id, name: spec.Name, stamp: '' }], context)
+      found.push(spec.Name)
+    } catch (error) {
+      if (errorCode(error) !== 'VOLUME_MISSING') throw error
+    }
+  }
+  return found
+}
+
+/** The node refuses to hold a volume without a pause while a container outside the cluster writes to it. */
+async function hold(
+  nodeId: string,
+  volumes: readonly SourceVolume[],
+  { commands, signal }: RestoreContext,
+): Promise<void> {
+  await commands.during(nodeId, { kind: 'hold', volumes, maxPauseMs: 0 }, signal, async ({ tunnel, expect }) => {
     await expect('held')
     tunnel.sendNote({ kind: 'release' })
     await expect('done')
@@ -130,7 +176,7 @@ async function install(job: RestoreJob, generation: number, context: RestoreCont
   for (const volume of job.volumes) {
     const lineage = await installOne(volume, stamp, context).catch(async (error: unknown) => {
       if (errorCode(error) !== 'COPY_MISSING') throw error
-      await download(volume, context)
+      await download(volume, volume.restore.replacedId ? { deletes: dataOf(volume) } : {}, context)
       return installOne(volume, stamp, context)
     })
     lineages.set(volume.id, lineage)
@@ -146,7 +192,7 @@ async function install(job: RestoreJob, generation: number, context: RestoreCont
     ),
   )
   for (const { id, spec, restore } of job.volumes)
-    if (view.get('volume', id)?.stamp === stamp)
+    if (view.get('volume', id)?.restored?.id === restore.id)
       log.info({ volume: spec.Name, nodeId: job.nodeId, snapshotId: restore.snapshotId }, 'volume restored')
 }
 

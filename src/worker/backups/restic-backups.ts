@@ -1,54 +1,75 @@
 // Stores a node's volumes and images with the real restic, and brings volumes back.
 
 import { createWriteStream } from 'node:fs'
-import { lstat, writeFile } from 'node:fs/promises'
-import { join } from 'node:path'
-import type { Readable } from 'node:stream'
+import { lstat, mkdir, writeFile } from 'node:fs/promises'
+import { dirname, join } from 'node:path'
+import { type Readable, Writable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import {
   type AnonymousVolume,
   type BackupCommandOf,
+  type Download,
   IMAGE_FILE,
   type StoredSnapshot,
   type StoredVolumes,
   VOLUME_FOLDER,
+  type VolumeToStore,
 } from '../../api/backup-commands.ts'
 import { repositoryError } from '../../api/backups/repository-errors.ts'
-import { parseSnapshot, type SnapshotSubject, tagsOf } from '../../api/backups/snapshot-tags.ts'
+import { parseSnapshot, type SnapshotSubject, tagsOf, type VolumeSubject } from '../../api/backups/snapshot-tags.ts'
 import type { Progress } from '../../api/volumes/commands.ts'
 import { CodedError } from '../../lib/errors.ts'
+import type { Log } from '../../lib/log.ts'
 import { type Clock, formatTime } from '../../lib/time/clock.ts'
-import { digHoles, measureTree, orIfAbsent } from '../volumes/directories.ts'
+import { type PartsCopy, viewOf } from '../volumes/busy-parts.ts'
+import { digHoles, orIfAbsent } from '../volumes/directories.ts'
 import type { EngineVolumes } from '../volumes/engine-volumes.ts'
 import type { NodeBackups } from './node-backups.ts'
-import { type NewSnapshot, ResticRepository, type ResticRepositoryOptions } from './restic-repository.ts'
+import { type NewSnapshot, ResticRepository, type ResticRepositoryOptions, type Saved } from './restic-repository.ts'
+import { type Copier, type Reading, storeTogether, type Tree, type TreeSnapshot } from './store-together.ts'
 
 export interface ResticBackupsOptions extends Omit<ResticRepositoryOptions, 'cacheDirectory'> {
   readonly volumes: Pick<
     EngineVolumes,
-    'atOneMoment' | 'anonymous' | 'trimLocalCopies' | 'fillCopy' | 'withFolder' | 'ownFolder'
+    | 'localCopies'
+    | 'hook'
+    | 'directoryOf'
+    | 'fitsOnlyInPlaceOf'
+    | 'deleteData'
+    | 'withPartsCopied'
+    | 'anonymous'
+    | 'fillCopy'
+    | 'fillFolder'
+    | 'withFolder'
+    | 'ownFolder'
   >
   /** `docker save`; the stream fails if it is cut off */
   readonly saveImage: (name: string) => Promise<Readable>
+  readonly log: Log
 }
 
 type Storing = BackupCommandOf<'store-volumes' | 'store-files' | 'store-image'>
 
+type VolumeTree = Tree & Pick<VolumeToStore, 'source'>
+
 /** The hosts under which `restic snapshots` lists what is no volume. No volume can have such a name. */
 const STATE_HOST = '@state'
 const IMAGE_HOST = '@images'
+const PROGRESS_STEP_BYTES = 4 * 1024 * 1024
 const FILE_NAME = /^\w[\w.-]{0,99}$/
 
 export class ResticBackups extends ResticRepository implements NodeBackups {
   readonly #volumes: ResticBackupsOptions['volumes']
   readonly #saveImage: ResticBackupsOptions['saveImage']
   readonly #clock: Clock
+  readonly #log: Log
 
   constructor(options: ResticBackupsOptions) {
     super({ ...options, cacheDirectory: () => options.volumes.ownFolder('restic-cache') })
     this.#volumes = options.volumes
     this.#saveImage = options.saveImage
     this.#clock = options.clock
+    this.#log = options.log
   }
 
   async storeVolumes(command: BackupCommandOf<'store-volumes'>, signal: AbortSignal): Promise<StoredVolumes> {
@@ -57,21 +78,31 @@ export class ResticBackups extends ResticRepository implements NodeBackups {
     // Nothing is paused for a backup that cannot work.
     const problem = await this.problem()
     if (problem) throw repositoryError('RESTIC_MISSING', problem)
-    return this.#volumes.atOneMoment({ volumes, maxPauseMs }, signal, async ({ directories, pauseMs, stillMs }) => {
-      const timeMs = command.nowMs + Math.ceil(stillMs - startMs)
-      const snapshots: StoredSnapshot[] = []
-      for (const [at, { identity }] of volumes.entries()) {
-        const directory = directories[at]!
-        const { sizeBytes, files } = await measureTree(join(directory, VOLUME_FOLDER), signal)
-        const subject = { ...identity, kind: 'volume', sizeBytes, isEmpty: files === 0 } as const
-        const source = { directory, names: [VOLUME_FOLDER] }
-        snapshots.push({
-          ...(await this.#store(command, subject, { host: identity.name, timeMs, source }, signal)),
-          sizeBytes,
-        })
-      }
-      return { pauseMs, snapshots }
-    })
+    const trees = volumes.map(
+      (volume): VolumeTree => ({
+        source: volume.source,
+        prepare: async () => {
+          const { source, hook } = volume
+          if (hook) await this.#volumes.hook({ kind: 'hook', name: source.name, command: hook }, signal)
+        },
+        directory: () => this.#volumes.directoryOf(volume.source),
+        save: (reading) => this.#saveTree(command, volume, reading, command.nowMs + reading.stillMs - startMs, signal),
+      }),
+    )
+    const copies = await this.#volumes.localCopies()
+    const copier: Copier<VolumeTree> = {
+      hasRoomFor: ({ source }, diskBytes) => copies.hasRoomFor(source.name, diskBytes),
+      during: (some, work) => copies.during({ volumes: some.map(({ source }) => source), maxPauseMs }, signal, work),
+      duringParts: (some, parts, work) =>
+        this.#volumes.withPartsCopied({ volumes: some.map(({ source }) => source), maxPauseMs }, parts, signal, work),
+      drop: ({ source }) => copies.drop(source.name),
+    }
+    const stored = await storeTogether(trees, { copier, clock: this.#clock, signal })
+    const failed = stored.snapshots.find((one) => 'failure' in one)
+    if (failed && !command.takesFailures) throw repositoryError('SNAPSHOT_INCOMPLETE', failed.failure)
+    const times = { pauseMs: stored.pauseMs, tookMs: Math.round(this.#clock.nowMs() - startMs) }
+    this.#log.info({ volumes: volumes.map(({ source }) => source.name), ...times }, 'volumes read and stored')
+    return stored
   }
 
   anonymousVolumes(signal: AbortSignal): Promise<readonly AnonymousVolume[]> {
@@ -110,37 +141,92 @@ export class ResticBackups extends ResticRepository implements NodeBackups {
     }
   }
 
-  download(
+  async download(
     command: BackupCommandOf<'download-volume'>,
     onProgress: (progress: Progress) => void,
     signal: AbortSignal,
-  ): Promise<void> {
-    const { id, generation, snapshotId, lineage, sizeBytes } = command
+  ): Promise<Download> {
+    const { id, generation, snapshotId, lineage, sizeBytes, mayReplace, deletes } = command
     const onWritten = (bytes: number): void =>
       onProgress({
         bytes: Math.min(bytes, sizeBytes),
         percent: Math.min(99, Math.floor((100 * bytes) / (sizeBytes || 1))),
       })
-    return this.#volumes.fillCopy(
-      { id, generation, origin: snapshotId, lineage },
-      signal,
-      async (directory, sparing) => {
-        const hasHoles = await this.restore(command, directory, onWritten, sparing)
-        const files = join(directory, VOLUME_FOLDER)
-        // A symbolic link in a forged snapshot would make a folder of this machine the volume.
-        if (!(await orIfAbsent(lstat(files), undefined))?.isDirectory())
-          throw repositoryError(
-            'SNAPSHOT_MISSING',
-            `the snapshot ${snapshotId.slice(0, 8)} has no volume: choose another one`,
-          )
-        if (!hasHoles) await digHoles(files, sparing)
-        return files
-      },
-    )
+    const copy = { id, generation, origin: snapshotId, lineage }
+    if (mayReplace && (await this.#volumes.fitsOnlyInPlaceOf(mayReplace, copy, sizeBytes, signal))) {
+      const file = { kind: 'fetch-file', repository: command.repository, snapshotId, name: VOLUME_FOLDER } as const
+      await this.fetchFile(file, counting(onWritten), signal)
+      return { needsRoom: true }
+    }
+    if (deletes) await this.#volumes.deleteData(deletes)
+    const fill = async (directory: string, sparing: AbortSignal): Promise<string> => {
+      const hasHoles = await this.restore(command, directory, onWritten, sparing)
+      const files = join(directory, VOLUME_FOLDER)
+      // A symbolic link in a forged snapshot would make a folder of this machine the volume.
+      if (!(await orIfAbsent(lstat(files), undefined))?.isDirectory())
+        throw repositoryError(
+          'SNAPSHOT_MISSING',
+          `the snapshot ${snapshotId.slice(0, 8)} has no volume: choose another one`,
+        )
+      if (!hasHoles) await digHoles(files, sparing)
+      return files
+    }
+    const { folder } = command
+    await (folder
+      ? this.#volumes.fillFolder({ id, folder, sizeBytes }, signal, fill)
+      : this.#volumes.fillCopy(copy, signal, fill))
+    return { needsRoom: false }
   }
 
-  trimLocalCopies({ keep }: BackupCommandOf<'trim-local-copies'>): Promise<void> {
-    return this.#volumes.trimLocalCopies(keep)
+  async trimLocalCopies({ keep }: BackupCommandOf<'trim-local-copies'>): Promise<void> {
+    await (await this.#volumes.localCopies()).trim(keep)
+  }
+
+  /** Stores any folder as VOLUME_FOLDER. */
+  async #saveTree(
+    command: Storing & { readonly isReplaced?: boolean },
+    { identity, parentId = '' }: Pick<VolumeToStore, 'identity' | 'parentId'>,
+    { directory, size: { sizeBytes, files }, kind, partsCopy }: Reading,
+    timeMs: number,
+    signal: AbortSignal,
+  ): Promise<TreeSnapshot> {
+    const wantedMark = command.isReplaced ? 'replaced' : undefined
+    const lastingMark = kind === 'busy' ? 'inconsistent' : wantedMark
+    const subjectOf = (isMarked: boolean): VolumeSubject => ({
+      ...{ ...identity, kind: 'volume', sizeBytes, isEmpty: files === 0 },
+      mark: isMarked ? 'inconsistent' : wantedMark,
+    })
+    const isMarked = kind === 'unproven' || kind === 'busy'
+    const snapshot = {
+      // `restic restore latest --host VOLUME` must not take a marked snapshot.
+      host: lastingMark ? `${identity.name}@${lastingMark}` : identity.name,
+      source:
+        kind === 'copy'
+          ? { directory: dirname(directory), names: [VOLUME_FOLDER] }
+          : await this.#inPlace(directory, partsCopy),
+      // restic's own choice could be a snapshot that has missed a write through mmap, and has the file's present times all the same.
+      parentId: kind === 'quiet' || kind === 'unproven' ? parentId : undefined,
+      allowsGaps: isMarked,
+      timeMs,
+    }
+    const saved = await this.#store(command, subjectOf(isMarked), snapshot, signal)
+    const withId = (snapshotId: string): TreeSnapshot => ({
+      ...{ ...saved, snapshotId, sizeBytes },
+      withMark: async (isWanted) => {
+        const subject = { ...subjectOf(isWanted), ...(isWanted && { withdraws: snapshotId }) }
+        const changed = { tags: tagsOf(command.origin, subject), timeMs: saved.timeMs }
+        return withId(await this.retag(command.repository, snapshotId, changed, signal))
+      },
+    })
+    return withId(saved.snapshotId)
+  }
+
+  /** restic stores a folder under its own name, so it gets to see the tree under another one. */
+  async #inPlace(from: string, copy: PartsCopy | undefined): Promise<NewSnapshot['source']> {
+    const directory = await this.#volumes.ownFolder('in-place')
+    const at = join(directory, VOLUME_FOLDER)
+    await mkdir(at, { recursive: true, mode: 0o700 })
+    return { directory, names: [VOLUME_FOLDER], view: viewOf(from, at, copy) }
   }
 
   async #store(
@@ -148,7 +234,7 @@ export class ResticBackups extends ResticRepository implements NodeBackups {
     subject: SnapshotSubject,
     snapshot: Omit<NewSnapshot, 'tags'>,
     signal: AbortSignal,
-  ): Promise<StoredSnapshot> {
+  ): Promise<StoredSnapshot & Saved> {
     const timeMs = Math.ceil(snapshot.timeMs)
     const tags = tagsOf(origin, subject)
     if (!parseSnapshot({ id: '0'.repeat(64), time: formatTime(timeMs), tags }))
@@ -158,4 +244,19 @@ export class ResticBackups extends ResticRepository implements NodeBackups {
       )
     return { ...(await this.save(repository, { ...snapshot, timeMs, tags }, signal)), timeMs }
   }
+}
+
+/** A stream that discards its bytes, and reports how many it has got. */
+function counting(onBytes: (bytes: number) => void): Writable {
+  let [bytes, reportedBytes] = [0, 0]
+  return new Writable({
+    write: (chunk: Buffer, _encoding, done) => {
+      bytes += chunk.length
+      if (bytes - reportedBytes >= PROGRESS_STEP_BYTES) {
+        reportedBytes = bytes
+        onBytes(bytes)
+      }
+      done()
+    },
+  })
 }

@@ -6,12 +6,17 @@ import { createInterface } from 'node:readline'
 import { finished, type Readable, type Writable } from 'node:stream'
 import { realClock } from '../../lib/time/awake-clock.ts'
 import { type Clock, sleep } from '../../lib/time/clock.ts'
+import { type View, viewArguments } from '../volumes/mounted-view.ts'
 import { isHopeless, type ResticEnd, reportedError, unwrapped } from './restic-failure.ts'
 
 export interface ResticRun {
   readonly args: readonly string[]
   readonly env: Readonly<Record<string, string>>
   readonly cwd?: string | undefined
+  /** mounts that restic alone sees */
+  readonly view?: View | undefined
+  /** lets `restic backup` go on after a file that it cannot read */
+  readonly allowsGaps?: boolean | undefined
   /** restic sees its end only if it is complete */
   readonly input?: Readable | undefined
   /** gets the standard output, and stays open; otherwise `onLine` gets it */
@@ -42,7 +47,12 @@ export async function runRestic(run: ResticRun, clock: Clock, signal: AbortSigna
   // The end of swarmd closes the pipe. restic must then not go on, or it would store the truncated input as a snapshot.
   const launcher = ['--pdeathsig', input ? 'KILL' : 'INT', 'nice', '-n', '10', 'ionice', '-t', '-c', '2', '-n', '7']
   const env = { PATH: process.env.PATH, LC_ALL: 'C', TZ: 'UTC', ...MEMORY, ...run.env }
-  const child = spawn('setpriv', [...launcher, 'restic', ...run.args], { env, cwd: run.cwd, detached: true })
+  const view = run.view ? ['unshare', ...viewArguments(run.view)] : []
+  const child = spawn('setpriv', [...launcher, ...view, 'restic', ...run.args], {
+    env,
+    cwd: run.cwd,
+    detached: true,
+  })
   const ended = new AbortController()
   const complaints: string[] = []
   let stoppedFor: ResticEnd['stoppedFor']
@@ -62,7 +72,7 @@ export async function runRestic(run: ResticRun, clock: Clock, signal: AbortSigna
     complaints.splice(1, complaints.length - MAX_COMPLAINTS)
     if (run.isOver?.(line)) child.kill('SIGKILL')
     else if (isHopeless(line, run.timeoutMs)) giveUp('retries')
-    else if (run.args[0] === 'backup' && reportedError(line) !== undefined) giveUp('unreadable')
+    else if (run.args[0] === 'backup' && !run.allowsGaps && reportedError(line) !== undefined) giveUp('unreadable')
   }
   for (const stream of child.stdio) stream?.on('error', () => {}) // the exit code tells of the failure
   createInterface({ input: child.stderr }).on('line', complain)

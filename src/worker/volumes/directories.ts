@@ -69,13 +69,19 @@ export interface TreeSize {
   readonly diskBytes: number
 }
 
-export async function measureTree(directory: string, signal: AbortSignal): Promise<TreeSize> {
-  const args = [`${directory}/`, '-ignore_readdir_race', '-printf', '%y %s %b %n\\n']
+/** @param onEntry gets a text for each file and folder, which any write to it changes, and its ctime */
+export async function measureTree(
+  directory: string,
+  signal: AbortSignal,
+  onEntry?: (entry: string, changedMs: number) => void,
+): Promise<TreeSize> {
+  const args = [`${directory}/`, '-ignore_readdir_race', '-printf', '%y %s %b %n %i %C@\\n']
   // find ends with 1 if a directory disappears while it is read.
   const { child, ended } = startProgram('find', args, { signal, tolerated: [1] })
   const size = { files: 0, sizeBytes: 0, diskBytes: 0 }
   createInterface({ input: child.stdout }).on('line', (line) => {
-    const [type, bytes, blocks, links] = line.split(' ')
+    const [type, bytes, blocks, links, inode, changed] = line.split(' ')
+    onEntry?.(`${inode} ${bytes} ${changed}\n`, 1000 * Number(changed))
     if (type !== 'd') size.files++
     if (type === 'f') size.sizeBytes += Number(bytes)
     size.diskBytes += (512 * Number(blocks)) / (type === 'd' ? 1 : Number(links) || 1)
@@ -99,12 +105,18 @@ export function reserveBytes({ blocks, bsize }: StatsFs): number {
   return Math.min(blocks * bsize * RESERVE.share, RESERVE.maxBytes)
 }
 
+/** What a restore must leave free. On a disk that is nearly full, that is half of the rest, so that a small volume still comes back. */
+export function restoreReserveBytes(space: StatsFs, freeBytes = space.bavail * space.bsize): number {
+  return Math.min(reserveBytes(space), freeBytes / 2)
+}
+
 /** Runs `write`, and aborts it when the disk of `path` is nearly full. @throws {CodedError} VOLUME_DISK_FULL */
 export async function withDiskReserve(
   path: string,
   clock: Clock,
   signal: AbortSignal,
   write: (signal: AbortSignal) => Promise<void>,
+  leftBytes: (space: StatsFs) => number = reserveBytes,
 ): Promise<void> {
   const stop = new AbortController()
   const space = await statfs(path)
@@ -115,7 +127,7 @@ export async function withDiskReserve(
   )
   const watch = async (): Promise<void> => {
     while (!stop.signal.aborted) {
-      if ((await statfs(path)).bavail * bsize < reserveBytes(space)) throw full
+      if ((await statfs(path)).bavail * bsize < leftBytes(space)) throw full
       await sleep(clock, SPACE_CHECK_MS, stop.signal)
     }
   }

@@ -1,13 +1,14 @@
 // The volumes of a real Docker Engine. Copies lie in the engine's data directory, so that a copy becomes a volume by a rename.
 
 import { constants, existsSync } from 'node:fs'
-import { copyFile, mkdir, rm, stat, statfs, writeFile } from 'node:fs/promises'
+import { copyFile, mkdir, rename, rm, stat, statfs, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Readable, Writable } from 'node:stream'
 import type { AnonymousVolume } from '../../api/backup-commands.ts'
 import { dataMounts } from '../../api/data-mounts.ts'
 import type { Task } from '../../api/objects.ts'
 import type { Labels } from '../../api/spec.ts'
+import { isFolder } from '../../api/stored-folders.ts'
 import { type Command, type Inventory, keptName, type SourceVolume } from '../../api/volumes/commands.ts'
 import type { CopySettings } from '../../api/volumes/labels.ts'
 import { captured, granted, type Lineage, unpacked } from '../../api/volumes/lineage.ts'
@@ -21,9 +22,19 @@ import type { EngineClient } from '../docker/engine-client.ts'
 import { readArchive, writeArchive } from './archive.ts'
 import { BLOCKS_FORMAT } from './blocks/frames.ts'
 import { sendFiles } from './blocks/send-files.ts'
+import { type BusyParts, copyParts, prepareCopy } from './busy-parts.ts'
 import { ChangedFiles, markTime } from './changed-files.ts'
 import { CopyStore, type FilledCopy } from './copy-store.ts'
-import { namesIn, removeTree, syncDisk, withDiskReserve } from './directories.ts'
+import {
+  measureTree,
+  namesIn,
+  removeTree,
+  reserveBytes,
+  restoreReserveBytes,
+  syncDisk,
+  withDiskReserve,
+} from './directories.ts'
+import { HostFolders } from './host-folders.ts'
 import { KeyedMutex } from './keyed-mutex.ts'
 import { LocalCopies, type LocalCopiesOptions, type Moment, type MomentRequest } from './local-copies.ts'
 import { type Absence, lineageAfter, type NodeVolumes, type Receiver, type Sender } from './node-volumes.ts'
@@ -65,6 +76,7 @@ interface Disk {
   readonly volumes: string
   readonly copies: CopyStore
   readonly localCopies: LocalCopies
+  readonly folders: HostFolders
   /** a directory for snapshots, buffered patches and unpacked archives; it is emptied when swarmd starts */
   readonly scratch: string
   readonly hasReflinks: boolean
@@ -148,7 +160,7 @@ export class EngineVolumes implements NodeVolumes {
     const space = disk && (await statfs(disk.scratch))
     return {
       volumes,
-      copies: (await disk?.copies.list()) ?? [],
+      copies: disk ? [...(await disk.copies.list()), ...(await disk.folders.downloads())] : [],
       problem,
       rsync: this.#rsync,
       hasReflinks: disk?.hasReflinks ?? false,
@@ -173,7 +185,7 @@ export class EngineVolumes implements NodeVolumes {
       this.#withScratch(async (scratch, { hasReflinks }) => {
         const directories = await Promise.all(volumes.map((volume) => this.#catalog.directoryOf(volume)))
         const untilMs = await markTime(directories[0]!, this.#options.clock)
-        const clones = hasReflinks && maxPauseMs > 0
+        const clones = hasReflinks && maxPauseMs > 0 && !volumes.some(({ name }) => isFolder(name))
         const files = directories.map((directory, at) => (clones ? join(scratch, String(at)) : directory))
         const clone = async (paused: AbortSignal): Promise<void> => {
           for (const [at, directory] of directories.entries()) {
@@ -238,6 +250,10 @@ export class EngineVolumes implements NodeVolumes {
   install(command: Command<'install'>): Promise<Lineage | undefined> {
     const { volume, generation, labels, keepAs } = command
     return this.#withCopies(volume.id, async (copies) => {
+      if (isFolder(volume.name)) {
+        await this.#containers.requireUnwritten([volume.name])
+        return void (await (await this.#disk()).folders.install(volume.id, keepAs))
+      }
       const lineage = lineageAfter(command, await copies.lineageOf(volume.id, generation), this.#now())
       const files = copies.filesOf(volume.id, generation)
       await this.#mutex.run('catalog', () => this.#catalog.install(volume.name, lineage, files, labels, keepAs))
@@ -259,7 +275,10 @@ export class EngineVolumes implements NodeVolumes {
   }
 
   drop(command: Command<'drop'>): Promise<void> {
-    return this.#withCopies(command.id, (copies) => copies.drop(command))
+    return this.#withCopies(command.id, async (copies) => {
+      await (await this.#disk()).folders.drop(command.id)
+      await copies.drop(command)
+    })
   }
 
   /** Writes a snapshot of the volume as a tar stream. A slow reader does not lengthen the pause of containers. */
@@ -271,27 +290,61 @@ export class EngineVolumes implements NodeVolumes {
   ): Promise<void> {
     const { hook, maxPauseMs } = settings
     const isWritten = await this.#containers.isWritten(source.name)
+    if (hook) await this.hook({ kind: 'hook', name: source.name, command: hook }, signal)
     if (!isWritten || (await this.#disk()).hasReflinks) {
-      if (hook) await this.hook({ kind: 'hook', name: source.name, command: hook }, signal)
       const volumes = [{ ...source, id: this.#options.random.id() }]
       const write = ([files]: readonly string[]): Promise<void> => writeArchive(files!, output, signal)
       await this.#holdHere(volumes, isWritten ? maxPauseMs : 0, write, signal)
       return
     }
     await this.#withScratch((scratch) =>
-      this.#localCopiesIn(scratch, false).during({ volumes: [{ source, hook }], maxPauseMs }, signal, (moment) =>
-        writeArchive(join(moment.directories[0]!, 'data'), output, signal),
+      this.#localCopiesIn(scratch, false).during({ volumes: [source], maxPauseMs }, signal, (moment) =>
+        writeArchive(moment.directories[0]!, output, signal),
       ),
     )
   }
 
-  /** See `LocalCopies.during`. */
-  async atOneMoment<T>(request: MomentRequest, signal: AbortSignal, work: (moment: Moment) => Promise<T>): Promise<T> {
-    return (await this.#disk()).localCopies.during(request, signal, work)
+  /** As `LocalCopies.during`, but copies only these parts of each volume, and keeps nothing. */
+  withPartsCopied(
+    { volumes, maxPauseMs }: MomentRequest,
+    parts: readonly BusyParts[],
+    signal: AbortSignal,
+    work: (moment: Moment) => Promise<void>,
+  ): Promise<void> {
+    const { clock } = this.#options
+    const names = volumes.map(({ name }) => name)
+    return this.#withScratch(async (scratch) => {
+      const space = await statfs(scratch)
+      if (parts.reduce((sum, one) => sum + one.diskBytes, reserveBytes(space)) > space.bavail * space.bsize)
+        throw new CodedError('VOLUME_DISK_FULL', `not enough disk space in ${scratch}`)
+      const sources = await Promise.all(volumes.map((volume) => this.directoryOf(volume)))
+      const copies = parts.map((one, at) => ({ parts: one, directory: join(scratch, String(at)) }))
+      for (const copy of copies) await prepareCopy(copy)
+      const moment = { directories: copies.map(({ directory }) => directory), pauseMs: 0, stillMs: 0 }
+      await withDiskReserve(scratch, clock, signal, async (sparing) => {
+        const copy = async (paused: AbortSignal): Promise<void> => {
+          moment.stillMs = clock.nowMs()
+          for (const [at, one] of copies.entries())
+            await copyParts(sources[at]!, one, AbortSignal.any([paused, sparing]))
+        }
+        const pause = (): Promise<number> =>
+          this.pauseGate.pause(names, () => this.#whileStill(volumes, maxPauseMs, copy))
+        moment.pauseMs = await this.#mutex.run(
+          names.map((name) => `hold/${name}`),
+          pause,
+        )
+      })
+      await work(moment)
+    })
   }
 
-  async trimLocalCopies(keep: readonly string[]): Promise<void> {
-    await (await this.#disk()).localCopies.trim(keep)
+  async localCopies(): Promise<LocalCopies> {
+    return (await this.#disk()).localCopies
+  }
+
+  /** @throws {CodedError} VOLUME_MISSING; CONFLICT if the volume is no plain directory */
+  directoryOf(volume: RequiredVolume): Promise<string> {
+    return this.#catalog.directoryOf(volume)
   }
 
   /**
@@ -305,12 +358,48 @@ export class EngineVolumes implements NodeVolumes {
   ): Promise<void> {
     return this.#withCopies(copy.id, async (copies) => {
       if (await copies.has(copy)) return
-      await this.#withScratch((scratch, disk) =>
-        withDiskReserve(disk.scratch, this.#options.clock, signal, async (sparing) =>
-          copies.adopt(copy, await fill(scratch, sparing)),
-        ),
-      )
+      await this.#withScratch((scratch, disk) => {
+        const write = async (sparing: AbortSignal): Promise<void> => copies.adopt(copy, await fill(scratch, sparing))
+        return withDiskReserve(disk.scratch, this.#options.clock, signal, write, restoreReserveBytes)
+      })
     })
+  }
+
+  /** Whether a new copy of this size has room only after the volume's data is deleted. Local copies make room first. */
+  async fitsOnlyInPlaceOf(
+    volume: RequiredVolume,
+    copy: FilledCopy,
+    sizeBytes: number,
+    signal: AbortSignal,
+  ): Promise<boolean> {
+    const { scratch, localCopies } = await this.#disk()
+    const fits = async (freedBytes: number): Promise<boolean> => {
+      const space = await statfs(scratch)
+      const freeBytes = space.bavail * space.bsize + freedBytes
+      return sizeBytes <= freeBytes - restoreReserveBytes(space, freeBytes)
+    }
+    if ((await fits(0)) || (await this.#withCopies(copy.id, (copies) => copies.has(copy)))) return false
+    await localCopies.trim([])
+    if ((await fits(0)) || (await this.absence(volume))) return false
+    const directory = await this.directoryOf(volume)
+    if ((await stat(directory)).dev !== (await stat(scratch)).dev) return false
+    return fits((await measureTree(directory, signal)).diskBytes)
+  }
+
+  /** Deletes the volume's folder, if the node has that data. The volume then counts as missing, so no task starts on it. */
+  deleteData(volume: RequiredVolume): Promise<void> {
+    return this.#withScratch((scratch) =>
+      this.#mutex.run([`hold/${volume.name}`, 'catalog'], async () => {
+        if (await this.absence(volume)) return
+        await this.#containers.requireUnwritten([volume.name])
+        await rename(await this.directoryOf(volume), join(scratch, 'data'))
+      }),
+    ).then(async () => syncDisk((await this.#disk()).scratch)) // some file systems free the space only then
+  }
+
+  /** See `HostFolders.download`. */
+  fillFolder(...given: Parameters<HostFolders['download']>): Promise<void> {
+    return this.#withCopies(given[0].id, async () => (await this.#disk()).folders.download(...given))
   }
 
   anonymous(signal: AbortSignal): Promise<readonly AnonymousVolume[]> {
@@ -401,7 +490,6 @@ export class EngineVolumes implements NodeVolumes {
 
   #localCopiesIn(root: string, hasReflinks: boolean): LocalCopies {
     const source: LocalCopiesOptions['source'] = {
-      hook: (command, signal) => this.hook(command, signal),
       send: (command, receiver, signal) => this.send(command, receiver, signal),
       hold: (volumes, maxPauseMs, whileHeld, signal) => this.#holdHere(volumes, maxPauseMs, whileHeld, signal),
       directoryOf: (volume) => this.#catalog.directoryOf(volume),
@@ -421,7 +509,7 @@ export class EngineVolumes implements NodeVolumes {
   }
 
   async #whileStill(
-    volumes: readonly SourceVolume[],
+    volumes: readonly RequiredVolume[],
     maxPauseMs: number,
     work: (signal: AbortSignal) => Promise<unknown>,
   ): Promise<number> {
@@ -495,6 +583,7 @@ async function openDisk(
   return {
     volumes,
     copies,
+    folders: new HostFolders(join(root, DIRECTORY, 'folders'), root, clock),
     localCopies: localCopiesIn(join(root, DIRECTORY, 'backups'), hasReflinks),
     scratch,
     hasReflinks,
