@@ -9,6 +9,8 @@ import type { Lineage } from './volumes/lineage.ts'
 /** The folder in which a snapshot has a volume's files, and the file in which it has an image. */
 export const VOLUME_FOLDER = 'data'
 export const IMAGE_FILE = 'image.tar'
+/** A partial restore adds this to the name of each file that it could not read in full. */
+export const DAMAGED_SUFFIX = '.damaged'
 
 interface InRepository {
   readonly repository: KnownRepository
@@ -30,13 +32,16 @@ export interface VolumeToStore {
 export type BackupCommand =
   /**
    * Answers with an OpenedRepository. With `creates`, the node creates the repository if the address has none. With `addedPassword`, it
-   * adds a key. Without both, it writes nothing.
+   * adds a key, which `isForUser` does not label as the nodes'. With `namesKey`, it tells which key the password opens, for which it may take
+   * a lock. Otherwise it writes nothing.
    */
   | {
       readonly kind: 'open-repository'
       readonly access: RepositoryAccess
       readonly creates?: boolean
       readonly addedPassword?: string
+      readonly isForUser?: boolean
+      readonly namesKey?: boolean
     }
   /** Fails if the node cannot use the repository. */
   | ({ readonly kind: 'probe-repository' } & InRepository)
@@ -60,7 +65,7 @@ export type BackupCommand =
     } & Storing)
   /** Stores what `docker save` gives for the image's name, as IMAGE_FILE. Answers with a StoredSnapshot. */
   | ({ readonly kind: 'store-image'; readonly subject: ImageSubject } & Storing)
-  /** Sends a file of a snapshot as bytes. They are complete only if the command succeeds. */
+  /** Sends a file of a snapshot as bytes, or for an empty name a tar of all. They are complete only if the command succeeds. */
   | ({ readonly kind: 'fetch-file'; readonly snapshotId: string; readonly name: string } & InRepository)
   /**
    * Makes a snapshot the complete copy `generation` of the volume with the record `id`, which `install` can use. Without `lineage`, the
@@ -74,12 +79,22 @@ export type BackupCommand =
       readonly id: string
       readonly generation: number
       readonly lineage?: Lineage | undefined
+      /** takes what is readable; see DAMAGED_SUFFIX */
+      readonly isPartial?: boolean
     } & InRepository)
   /** Removes snapshots, but not their data. Succeeds only if all are gone. */
   | ({ readonly kind: 'forget-snapshots'; readonly ids: readonly string[] } & InRepository)
   | ({ readonly kind: 'prune-repository' } & InRepository)
   /** Checks the structure, and reads one of `parts` parts of the data, counted from 1. Fails with REPOSITORY_DAMAGED. */
   | ({ readonly kind: 'check-repository'; readonly part: number; readonly parts: number } & InRepository)
+  /** Reads all data, and takes what is damaged out of the index, so that backups store it again. This and the next three need level 13. */
+  | ({ readonly kind: 'repair-repository' } & InRepository)
+  /** Answers with the ids of the snapshots that need data which the index lacks. */
+  | ({ readonly kind: 'list-broken-snapshots' } & InRepository)
+  /** Answers with the ids of the keys; with `before`, only of those that are older than this key. */
+  | ({ readonly kind: 'list-keys'; readonly before?: string } & InRepository)
+  /** Succeeds only if the key is gone. */
+  | ({ readonly kind: 'remove-key'; readonly id: string } & InRepository)
   /** Answers with the ids of the locks. */
   | ({ readonly kind: 'list-locks' } & InRepository)
   /** Removes the locks. Without `all`, it does so only if each one belongs to an ended process of this node. */
@@ -102,6 +117,8 @@ export interface OpenedRepository {
   readonly isNew: boolean
   /** the id of the added key */
   readonly keyId?: string | undefined
+  /** with `namesKey`: the id of the key that the password has opened */
+  readonly passwordKeyId?: string | undefined
   /** for SFTP with a key: the value for `RepositoryAccess.sshHostKeys` */
   readonly sshHostKeys?: string | undefined
 }

@@ -95,6 +95,8 @@ export const LEVELS = {
   backups: 12,
   /** An older leader would go on with an update whose new task listens on none of its published ports. */
   publicPorts: 13,
+  /** An older leader would neither repair the repository nor remove a replaced key, and an older node stores images unchecked. */
+  checkedBackups: 13,
 } as const
 export type Feature = keyof typeof LEVELS
 

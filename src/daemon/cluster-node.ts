@@ -44,7 +44,7 @@ import { UsageMonitor } from '../worker/usage/usage-monitor.ts'
 import { EngineVolumes } from '../worker/volumes/engine-volumes.ts'
 import { type AddressChange, AddressWatch, type MemberAddresses } from './address-watch.ts'
 import { boundHost, hostOf, localAddress } from './addresses.ts'
-import { saveImage } from './api/engine/image-store.ts'
+import { saveWholeImage } from './api/cluster/images/whole-archive.ts'
 import { ContainerAttachments } from './container-attachments.ts'
 import { disksOf } from './disk/disk-level.ts'
 import { unusedImagesFile, usageFile } from './disk/history-files.ts'
@@ -177,7 +177,7 @@ export class ClusterNode {
     })
     this.backups = new ResticBackups({
       volumes: this.volumes,
-      saveImage: (name) => saveImage(new Engine(engineAddress, clock), name),
+      saveImage: (name) => saveWholeImage(new Engine(engineAddress, clock), name),
       runDirectory: join(options.execRoot, 'backups'),
       clock,
       random,

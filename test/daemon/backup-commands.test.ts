@@ -104,6 +104,7 @@ t.test('untidy files give the result of clean ones, and only a manager sees the 
   t.same(nodes.sent[0]?.command, {
     kind: 'open-repository',
     creates: true,
+    namesKey: true,
     access: { address: S3, password: PASSWORD, environment },
   })
   t.same(
@@ -181,6 +182,13 @@ t.test('another repository begins without results, and a node that lacks its fol
     stderr: 'node a2 cannot back up its volumes: it does not have this folder',
   })
   t.has(repositoryOf(store), { succeededAt: '', run: undefined })
+})
+
+t.test('a repair is a run, which carries its flag', async (t) => {
+  failing('repair-repository', 'REPOSITORY_DENIED', 'the keys may only read')
+  t.match(await backup('repair --forget'), { exitCode: 1, stderr: 'the keys may only read' })
+  t.match(requireRepository(store), { run: { repair: { forgets: true } }, damage: { message: 'has not ended' } })
+  t.match(await backup('repair --detach'), { exitCode: 0, stdout: 'in the background' })
 })
 
 t.test('off removes the record and the local copies, and names a node that keeps them', async (t) => {

@@ -72,6 +72,7 @@ const states = new Map([
   [tags('d', 2, nowMs + 86_400_000), second],
 ])
 
+let damagedId = ''
 cluster.restic = () => ({
   open: async ({ addedPassword }) => ({ id: 'repository', isNew: false, ...(addedPassword && { keyId: 'added' }) }),
   probe: () => Promise.reject(repositoryError('REPOSITORY_PASSWORD', 'no key')),
@@ -79,6 +80,7 @@ cluster.restic = () => ({
     [...states.keys()].map((one) => ({ id: one.id, time: formatTime(one.timeMs), tags: tagsOf(one, one) })),
   fetchFile: async ({ snapshotId, name }, output) => {
     const [, file = image.archive] = [...states].find(([{ id }]) => id === snapshotId) ?? []
+    if (snapshotId === damagedId) throw repositoryError('REPOSITORY_DAMAGED', 'a bad pack')
     output.write(name === IDENTITY_FILE ? keys.sealedIdentity : file)
   },
 })
@@ -138,6 +140,13 @@ t.test("the newest real state is recovered, but a worker's image only on request
   t.notMatch(JSON.stringify(cluster.restored), PASSWORD)
   await cluster.leave()
   t.match(await recover('--at 22222222 --trust-workers'), { code: 1, output: 'app:1: its snapshot has another image' })
+})
+
+t.test('the recovered cluster remembers the damage that its recovery has met', async (t) => {
+  await cluster.leave()
+  damagedId = '2'.repeat(64)
+  t.match(await recover('--cluster cluster'), { code: 0, output: 'run `swarmctl backup repair`' })
+  t.match(requireRepository(cluster.store).damage, { message: 'a bad pack' })
 })
 
 t.test('the report waits until the node has told its host name', async (t) => {

@@ -3,9 +3,11 @@
 import { Readable } from 'node:stream'
 import { buffer } from 'node:stream/consumers'
 import t from 'tap'
+import { fingerprint } from '../../src/api/images/image-content.ts'
 import { planArchive, rewriteArchive } from '../../src/daemon/api/cluster/images/image-archive.ts'
 import { imageContents } from '../../src/daemon/api/cluster/images/image-contents.ts'
 import { variantFor } from '../../src/daemon/api/cluster/images/image-platform.ts'
+import { wholeArchive } from '../../src/daemon/api/cluster/images/whole-archive.ts'
 import { indexedArchive } from '../support/image-archives.ts'
 
 const { archive, id } = indexedArchive('shop:1', [
@@ -53,6 +55,15 @@ t.test('an archive of the classic store gets an index, without which containerd 
   const { manifests } = JSON.parse(plan.added.get('index.json') ?? '') as { manifests: { digest: string }[] }
   const indexed = await imageContents(rewriteArchive(stream(archive), plan), manifests[0]!.digest)
   t.strictSame(indexed, { isIndexed: true, variants: classic.variants })
+})
+
+t.test('an archive for a backup ends only if it has all layers', async (t) => {
+  const whole = indexedArchive('shop:1', [{ architecture: 'amd64', layers: ['a'.repeat(300_000)] }])
+  const wanted = fingerprint((await imageContents(stream(whole.archive), whole.id)).variants[0]!)
+  t.ok((await buffer(wholeArchive(stream(whole.archive), whole.id, wanted))).equals(whole.archive))
+  const hollow = indexedArchive('shop:1', [{ architecture: 'amd64', layers: ['a'.repeat(300_000)], isAbsent: true }])
+  await t.rejects(buffer(wholeArchive(stream(hollow.archive), hollow.id, wanted)), /without all its layers/)
+  await t.rejects(buffer(wholeArchive(stream(whole.archive.subarray(0, 700)), whole.id, wanted)), /could not export/)
 })
 
 t.test('an archive that is cut off, or lacks its layers, is refused', async (t) => {

@@ -5,6 +5,7 @@ import t, { type Test } from 'tap'
 import type { BackupCommand } from '../../src/api/backup-commands.ts'
 import { type BackupRun, REPOSITORY_ID } from '../../src/api/backups/records.ts'
 import { parseSnapshot, tagsOf } from '../../src/api/backups/snapshot-tags.ts'
+import { IDENTITY_FILE } from '../../src/api/backups/state-keys.ts'
 import type { NodeCommand } from '../../src/api/node-command.ts'
 import type { Volume } from '../../src/api/objects.ts'
 import type { StatusJson } from '../../src/api/observe/problems.ts'
@@ -12,22 +13,27 @@ import type { Labels, MountSpec, ServiceSpec } from '../../src/api/spec.ts'
 import { STACK_LABEL } from '../../src/api/stack-plan.ts'
 import type { Tunnel } from '../../src/api/tunnel.ts'
 import { atOnce } from '../../src/lib/async/slices.ts'
+import { newAgeKey } from '../../src/lib/crypto/age-file.ts'
+import { CodedError } from '../../src/lib/errors.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import type { Clock } from '../../src/lib/time/clock.ts'
 import { BackupRunner } from '../../src/manager/backups/backup-runner.ts'
 import { duePart, PARTS } from '../../src/manager/backups/read-back.ts'
 import { changeRepository, requireRepository } from '../../src/manager/backups/repository.ts'
-import { runsJson } from '../../src/manager/control/backups/runs.ts'
+import { changePassword } from '../../src/manager/control/backups/change-password.ts'
+import { requestRun, runsJson } from '../../src/manager/control/backups/runs.ts'
+import type { MaintenanceContext } from '../../src/manager/control/volumes/volume-maintenance.ts'
 import { Links } from '../../src/manager/links/links.ts'
 import { NodeCommands, type OpenCommand } from '../../src/manager/links/node-commands.ts'
 import { clusterStatus } from '../../src/manager/problems/find-problems.ts'
 import { scopedView } from '../../src/manager/rbac/scoped-view.ts'
+import { recordDamage } from '../../src/manager/store/record-damage.ts'
 import { type StoreView, updateTo } from '../../src/manager/store/types.ts'
 import { newVolume, updated } from '../../src/manager/volumes/binding.ts'
 import { applyBackupCommand } from '../../src/worker/backups/node-backups.ts'
 import { SIMULATED_STEPS, SimulatedBackups } from '../sim/machine/simulated-backups.ts'
 import { SimulatedEngine } from '../sim/machine/simulated-engine.ts'
-import { SimulatedRepository } from '../sim/machine/simulated-repository.ts'
+import { SimulatedRepository, sealedWith } from '../sim/machine/simulated-repository.ts'
 import { SimulatedVolumes } from '../sim/machine/simulated-volumes.ts'
 import { UNSTORED } from '../support/objects.ts'
 import { listed, problemsOf } from './support/problem-watch.ts'
@@ -37,6 +43,8 @@ import { random } from './support/volume-cluster.ts'
 const MINUTE_MS = 60_000
 const HOUR_MS = 60 * MINUTE_MS
 const DAY_MS = 24 * HOUR_MS
+
+const REPOSITORY = 'a'.repeat(64)
 
 /** A cluster of one node. Days pass on the wall clock alone, and only the test starts runs unless it elects a leader with a schedule. */
 class BackedUp extends NodeCommands {
@@ -59,6 +67,7 @@ class BackedUp extends NodeCommands {
   static async start(t: Test, hasRepository = true): Promise<BackedUp> {
     const made = new BackedUp(await SmallCluster.start({ nodes: 1 }))
     await made.c.changeNode('n1', ({ description }) => ({
+      role: 'manager',
       description: { ...description, VolumeProblem: '', ResticProblem: '' },
     }))
     await made.label({ 'io.swarmctl.backups.schedule': 'never', 'io.swarmctl.backups.history': 'days=5' })
@@ -69,14 +78,20 @@ class BackedUp extends NodeCommands {
 
   async init(t: Test): Promise<void> {
     const { store, log, clock: own } = this.c
-    const access = { address: '/srv/backups', password: 'p', environment: {}, id: 'r' }
+    this.repository.addKey('first')
+    const access = {
+      address: '/srv/backups',
+      password: 'p',
+      environment: {},
+      id: REPOSITORY,
+      keyId: this.repository.addKey('p'),
+    }
     const fields = { access, keys: { recipient: '', sealedIdentity: '' }, servedUntilMs: own.wallMs(), succeededAt: '' }
     const setAt = new Date(own.wallMs()).toISOString()
     await this.c.write([
       { kind: 'create', object: { kind: 'repository', id: REPOSITORY_ID, meta: UNSTORED, ...fields, setAt } },
     ])
-    this.repository.id = 'r'
-    this.repository.passwords.add('p')
+    this.repository.id = REPOSITORY
     const clock: Clock = {
       nowMs: () => own.nowMs(),
       wallMs: () => own.wallMs() + this.aheadMs,
@@ -122,6 +137,49 @@ class BackedUp extends NodeCommands {
       await this.c.until(() => this.run?.id === id && this.run.endedAt !== '', 'the end of the run', HOUR_MS)
     }
     return this.run!
+  }
+
+  async repair(forgets = false): Promise<BackupRun> {
+    return this.#ask((context) => requestRun(context, { forgets }))
+  }
+
+  async changePassword(Password: string, NewPassword: string): Promise<BackupRun> {
+    const { keys } = requireRepository(this.c.store)
+    const Keys = {
+      recipient: (await newAgeKey()).recipient,
+      sealedIdentity: sealedWith(keys.sealedIdentity === sealedWith(NewPassword) ? 'again' : NewPassword),
+    }
+    return this.#ask((context) =>
+      changePassword(context, { Password, NewPassword, Keys, Replaces: keys.sealedIdentity }),
+    )
+  }
+
+  async #ask(request: (context: MaintenanceContext) => Promise<string>): Promise<BackupRun> {
+    const { store: view, log: proposer, clock } = this.c
+    const context = {
+      view,
+      proposer,
+      clock,
+      commands: this,
+      objectId: random.id(),
+      signal: new AbortController().signal,
+    }
+    const id = await clock.wait(request(context as unknown as MaintenanceContext), MINUTE_MS, 'a request')
+    await this.c.until(() => this.run?.id === id && this.run.endedAt !== '', 'the end of the run', HOUR_MS)
+    return this.run!
+  }
+
+  /** Damages a snapshot, and reports that as a restore does. */
+  async meetDamage(id: string): Promise<void> {
+    const { store: view, log: proposer, clock } = this.c
+    this.repository.damage(id)
+    const error = new CodedError('REPOSITORY_DAMAGED', 'a pack is damaged')
+    await clock.wait(recordDamage({ view, proposer, clock }, REPOSITORY, error), MINUTE_MS, 'the record')
+  }
+
+  lastSnapshot(name: string): string {
+    const snapshots = [...this.repository.snapshots.values()].flatMap((one) => parseSnapshot(one) ?? [])
+    return snapshots.findLast((one) => (one.kind === 'state' ? 'state' : one.name) === name)!.id
   }
 
   /** Removes snapshots behind the cluster's back. */
@@ -310,6 +368,105 @@ t.test('damage is a critical problem and stops the pruning, until its part can b
   shop.repository.damagedPart = undefined
   t.match(await shop.daily(), { hasFailed: false, steps: { check: { message: /part 3 of/ } } })
   t.same(shop.problems(), [])
+})
+
+const DAMAGE = 'critical backup: a part of the backups cannot be read'
+
+t.test('after damage that a restore has met, runs store but fail and do not prune, until a repair', async (t) => {
+  const shop = await BackedUp.start(t)
+  await shop.daily(5)
+  await shop.meetDamage(shop.lastSnapshot('shop_data'))
+  t.match(await shop.daily(3), {
+    hasFailed: true,
+    steps: { prune: { message: /damaged/ }, check: { hasFailed: true } },
+  })
+  t.same([shop.problems(), shop.count('shop_data')], [[DAMAGE], 8])
+  t.match(await shop.repair(), { hasFailed: false, steps: { check: { message: 'the repository is whole' } } })
+  t.same([shop.problems(), [...shop.repository.damaged]], [[], []])
+  t.match(await shop.daily(), { hasFailed: false, steps: { prune: { message: /^removed/ } } })
+})
+
+t.test('a repair names the snapshots that it cannot mend, and removes them only on request', async (t) => {
+  const shop = await BackedUp.start(t)
+  await shop.daily()
+  const id = shop.lastSnapshot('state')
+  await shop.meetDamage(id)
+  t.match(await shop.repair(), { hasFailed: true, steps: { check: { message: `${id.slice(0, 8)} (state)` } } })
+  t.match(await shop.daily(), { hasFailed: true })
+  t.same([shop.problems(), shop.repository.snapshots.has(id)], [[DAMAGE], true])
+  t.match(await shop.repair(true), { hasFailed: false })
+  t.same([shop.problems(), shop.repository.snapshots.has(id)], [[], false])
+})
+
+t.test('a state that cannot be read back fails its run, and counts as damage', async (t) => {
+  const shop = await BackedUp.start(t)
+  shop.before = (command) => command.kind === 'fetch-file' && shop.repository.damage(command.snapshotId)
+  t.match(await shop.daily(), { steps: { state: { hasFailed: true } } })
+  shop.before = () => undefined
+  t.match(await shop.daily(), { hasFailed: true })
+  t.same(shop.problems(), [DAMAGE])
+})
+
+t.test('a run fails when restic has replaced the key of the password, and not for another key', async (t) => {
+  const shop = await BackedUp.start(t)
+  const { repository } = shop
+  await shop.daily()
+  repository.keys.delete(repository.addKey('of a colleague'))
+  t.match(await shop.daily(), { hasFailed: false })
+  repository.keys.delete(repository.keyOf('first')!)
+  repository.addKey('second')
+  t.match(await shop.daily(), { steps: { state: { hasFailed: true, message: 'swarmctl backup password' } } })
+  await shop.changePassword('first', 'second')
+  t.same([shop.run?.hasFailed, shop.problems()], [false, []])
+})
+
+t.test('a password that was changed under 0.4.0 is noticed by the first run', async (t) => {
+  const shop = await BackedUp.start(t)
+  shop.repository.keys.delete(shop.repository.keyOf('first')!)
+  shop.repository.addKey('second')
+  t.match(await shop.daily(), { steps: { state: { hasFailed: true } } })
+  t.match(await shop.daily(), { steps: { state: { hasFailed: true } } })
+})
+
+t.test('wherever a change of the password fails, the old key stays until a state has the new password', async (t) => {
+  for (let failing = 0, hasFailed = true; hasFailed; failing++) {
+    const shop = await BackedUp.start(t)
+    const { repository } = shop
+    await shop.daily()
+    let left = failing
+    shop.before = () => {
+      if (left-- === 0) throw new CodedError('RESTIC_FAILED', 'killed')
+    }
+    await shop.changePassword('first', 'second').catch(() => {})
+    hasFailed = left < 0
+    const sealed = Buffer.from(repository.content(shop.lastSnapshot('state')).files![IDENTITY_FILE]!).toString()
+    t.ok(
+      repository.keyOf(sealed === sealedWith('second') ? 'second' : 'first'),
+      `command ${failing}: a password recovers`,
+    )
+    shop.before = () => undefined
+    await shop.changePassword('first', 'second')
+    t.same([...repository.keys.values()], ['p', 'second'], 'the repeated command ends the change')
+  }
+})
+
+t.test('a second cluster with the same id is named, and stops the pruning if it passes for this one', async (t) => {
+  const shop = await BackedUp.start(t)
+  const { id: clusterId } = shop.c.store.cluster()!
+  const write = (writer: string): void => {
+    const origin = { clusterId, writer, runId: 'theirs', number: shop.run!.number + 1 }
+    shop.repository.add(tagsOf(origin, { kind: 'state', uses: [] }), shop.c.clock.wallMs() + shop.aheadMs + 1_000)
+  }
+  await shop.daily(6)
+  t.same(shop.problems(), [])
+  write(clusterId)
+  const named = { message: /WARNING: a second cluster/ }
+  t.match(await shop.daily(), { hasFailed: false, steps: { state: named, prune: { message: /second cluster/ } } })
+  t.same(shop.problems(), ['warning backup: a second cluster writes backups under the id of this one'])
+  t.notMatch(await shop.daily(), { steps: { state: named } })
+  write('recovered')
+  t.match(await shop.daily(), { steps: { state: named, prune: { message: /^removed/ } } })
+  t.same(shop.problems(7 * DAY_MS), [])
 })
 
 t.test('volumes without a backup get a hint, and are no problem', async (t) => {

@@ -481,3 +481,16 @@ t.test('a deployer lists and restores his own stack’s data, and nothing else',
     ['a@n3', { [STACK_LABEL]: 'shop', own: 'x' }],
   )
 })
+
+t.test('the cluster remembers the damage that a restore meets, and a partial restore goes on', async (t) => {
+  const { r } = await start(t)
+  r.before = (_, command) => {
+    if (command.kind === 'download-volume' && !command.isPartial)
+      throw new CodedError('REPOSITORY_DAMAGED', 'a bad pack')
+  }
+  await r.restore({ Name: 'shop_data' })
+  t.match(r.c.store.list('repository'), [{ damage: { message: 'a bad pack' } }])
+  t.match(r.c.store.volumesNamed('shop_data'), [{ problem: { message: '--partial' }, restored: undefined }])
+  await r.restore({ Name: 'shop_data', Partial: true })
+  t.ok(r.c.store.volumesNamed('shop_data')[0]?.restored)
+})

@@ -76,6 +76,13 @@ t.test(
   },
 )
 
+t.test('a notice names the last snapshot with data, if the volume comes back empty', async (t) => {
+  const empty = (id: string, number: number): Snapshot => ({ ...snapshot(id, number), sizeBytes: 0 }) as Snapshot
+  const earlier = [snapshot('older', 0), snapshot('full', 1)]
+  t.match(noticesOf(await recover(await withVolume(DATA, 'e'), [...earlier, empty('e', 2)])), /is empty, .*--at full`/)
+  t.equal(noticesOf(await recover(await withVolume(DATA, 'e'), [empty('first', 1), empty('e', 2)])), '')
+})
+
 t.test('a service whose volume is in no backup waits, and the notice says why', async (t) => {
   const cases = [
     ['it has opted out', await withVolume(labelled({ backup: 'false' }), 'outdated')],

@@ -1,7 +1,16 @@
 // The driver of restic against real stores of each kind, with Debian's restic and a recent one.
 
 import { randomBytes } from 'node:crypto'
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import {
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  truncateSync,
+  writeFileSync,
+} from 'node:fs'
 import { createServer, type IncomingMessage, request } from 'node:http'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
@@ -181,6 +190,59 @@ async function inFolder(t: Test): Promise<void> {
   await fails(t, 'REPOSITORY_DAMAGED', 'a restore of damaged data', restore(id))
 }
 
+const DAMAGES: Readonly<Record<string, (pack: string) => void>> = {
+  rotten: (pack) => writeFileSync(pack, readFileSync(pack).fill(0, 2_000_000, 2_000_010)),
+  truncated: (pack) => truncateSync(pack, 2_000_000),
+  missing: (pack) => rmSync(pack),
+}
+
+/** @param data the folder in which the store has the repository */
+async function repairs(t: Test, access: RepositoryAccess, data: string, damage: (pack: string) => void): Promise<void> {
+  const repository = await init(access)
+  const restic = driver()
+  const snapshot = snapshotOf(Buffer.from('whole'))
+  const files = join((snapshot.source as { readonly directory: string }).directory, 'data')
+  const save = async () => (await restic.save({ ...repository, isDamaged: true }, snapshot, signal)).snapshotId
+  const restored = async (snapshotId: string, isPartial: boolean): Promise<readonly string[]> => {
+    const target = folder()
+    await restic.restore({ repository, snapshotId, isPartial }, target, () => {}, signal)
+    t.equal(readFileSync(join(target, 'data/file'), 'utf8'), 'whole')
+    return readdirSync(join(target, 'data')).sort()
+  }
+  const broken = () => restic.broken({ kind: 'list-broken-snapshots', repository }, signal)
+  await save()
+  writeFileSync(join(files, 'timeout: [1]'), randomBytes(4_000_000))
+  const id = await save()
+  const packs = readdirSync(join(data, 'data'), { recursive: true }).map((name) => join(data, 'data', String(name)))
+  damage(packs.find((pack) => statSync(pack).size > 3_000_000)!)
+  await fails(t, 'REPOSITORY_DAMAGED', 'a restore', restored(id, false))
+  t.same(await restored(id, true), ['file', 'timeout: [1].damaged'])
+  await restic.repair({ kind: 'repair-repository', repository }, signal)
+  t.same(await broken(), [id])
+  t.same(await restored(id, true), ['file', 'timeout: [1].damaged'], 'also when the index lacks the data')
+  await save()
+  t.same(
+    [await broken(), await restored(id, false)],
+    [[], ['file', 'timeout: [1]']],
+    'a backup mends the earlier snapshot',
+  )
+}
+
+async function withKeys(t: Test): Promise<void> {
+  const access = { address: folder(), password: STORE_PASSWORD, environment: {} }
+  const repository = await init(access)
+  const restic = driver()
+  const keys = (before?: string) => restic.keys({ kind: 'list-keys', repository, ...(before && { before }) }, signal)
+  const command = { kind: 'open-repository', access, namesKey: true, addedPassword: 'next', isForUser: true } as const
+  const { passwordKeyId = '', keyId = '' } = await restic.open(command, signal)
+  t.same(await keys(repository.keyId), [passwordKeyId])
+  await restic.removeKey({ kind: 'remove-key', repository, id: passwordKeyId }, signal)
+  t.same((await keys()).toSorted(), [repository.keyId ?? '', keyId].sort())
+  await fails(t, 'REPOSITORY_PASSWORD', 'the old password', opening(access))
+  rmSync(join(access.address, 'keys', repository.keyId ?? ''))
+  await fails(t, 'REPOSITORY_OTHER', "without the nodes' key", listed(repository))
+}
+
 async function inS3(t: Test): Promise<void> {
   const store = await started(t, startS3Store)
   const { access } = store
@@ -188,6 +250,8 @@ async function inS3(t: Test): Promise<void> {
   await plainResticRestores(t, store)
   const environment = { ...access.environment, AWS_SECRET_ACCESS_KEY: 'another-key' }
   await fails(t, 'REPOSITORY_DENIED', 'a wrong key', opening({ ...access, environment }))
+  const revoked = { ...access.environment, AWS_ACCESS_KEY_ID: 'revoked' }
+  await fails(t, 'REPOSITORY_DENIED', 'a revoked key', listed({ ...repository, environment: revoked }))
   await fails(t, 'REPOSITORY_UNREACHABLE', 'an unknown CA', opening({ ...access, caCertificate: undefined }))
   await forgets(t, repository, id)
   const { input, saving } = await unfinished(repository, signal, 5_000)
@@ -274,6 +338,16 @@ for (const [name, path] of [
   t.test(name ?? '', { skip: !path && 'it comes from conda-forge', timeout: 1_200_000 }, async (t) => {
     process.env.PATH = path
     t.test('a folder', inFolder)
+    t.test('keys', withKeys)
+    for (const [how, damage] of Object.entries(DAMAGES))
+      t.test(`a ${how} pack`, (t) => {
+        const address = folder()
+        return repairs(t, { address, password: STORE_PASSWORD, environment: {} }, address, damage)
+      })
+    t.test('a truncated pack over SFTP', async (t) => {
+      const { access } = await started(t, startSftpStore)
+      await repairs(t, access, access.address.replace(/^sftp:\/\/[^/]*\//, ''), DAMAGES.truncated!)
+    })
     t.test('S3', { skip: WITHOUT_S3 }, inS3)
     t.test('SFTP', overSftp)
     t.test('an append-only store', appendOnly)

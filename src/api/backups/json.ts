@@ -18,8 +18,28 @@ export interface RepositoryJson {
   readonly IsNew: boolean
   /** RFC 3339; absent without a schedule */
   readonly NextRunAt?: string
+  /** Set if the repository has states of this cluster, and the password may differ from the one that opens them. */
+  readonly HasOtherPassword?: true
   /** the nodes that cannot use the repository */
   readonly Problems: readonly NodeProblemJson[]
+}
+
+/** The answer of `GET /swarmd/backups/password`. The files open only with the user's password. */
+export interface PasswordJson {
+  readonly SealedIdentity: string
+  readonly SealedPasswords?: string
+  /** whether an earlier password still opens the repository */
+  readonly HasReplacedKey: boolean
+}
+
+/** The body of `POST /swarmd/backups/password`, which answers with the `ID` of the run that completes the change. */
+export interface PasswordRequest {
+  readonly Password: string
+  readonly NewPassword: string
+  /** for the new password */
+  readonly Keys: StateKeys
+  /** the `SealedIdentity` that `Password` has opened */
+  readonly Replaces: string
 }
 
 export interface NodeProblemJson {

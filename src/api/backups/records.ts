@@ -12,11 +12,13 @@ export interface RepositoryRecord {
   /** Secret: it may appear only in commands to nodes. */
   readonly access: KnownRepository
   /** The keys for the cluster's state. The recipient is secret too, because it is enough to forge a state. */
-  readonly keys: StateKeys
+  readonly keys: RecordedKeys
   /** Wall time up to which the due times of the schedule are served. */
   readonly servedUntilMs: number
   /** the id for the run that a user has asked for, until it starts */
   readonly requestedRunId?: string | undefined
+  /** Set if that run shall repair the repository. */
+  readonly requestedRepair?: Repair | undefined
   /** the current or the last run */
   readonly run?: BackupRun | undefined
   /** when the last run without a failure ended; empty if there was none */
@@ -35,11 +37,46 @@ export interface RepositoryRecord {
   readonly failure?: RunFailure | undefined
   /** the last check of the repository that came to a result */
   readonly readBack?: ReadBack | undefined
+  /** Damage that was seen outside such a check. Only a repair ends it. */
+  readonly damage?: Damage | undefined
+  /** The last time that a run has found snapshots of a second cluster with this one's id. `backup init` clears it. */
+  readonly otherWriter?: OtherWriter | undefined
   /** Set from the removal of a snapshot until that of its data. */
   readonly hasUnusedData?: true | undefined
   readonly images?: readonly StoredImage[] | undefined
   /** Set in a cluster that `backup recover` has made. */
   readonly recovery?: Recovery | undefined
+}
+
+/** `backup init` of any version replaces this as a whole, so the ids never belong to another password than `sealedIdentity`. */
+export interface RecordedKeys extends StateKeys {
+  /**
+   * restic's keys without which the user's password may no longer open the repository. Undefined after an `init` of 0.4.0, until a run has
+   * looked; empty if none was left then.
+   */
+  readonly passwordKeyIds?: readonly string[] | undefined
+  /** restic's keys for earlier passwords. They are removed when a state opens with the present one. */
+  readonly replacedKeyIds?: readonly string[] | undefined
+}
+
+export interface Damage {
+  readonly message: string
+  readonly at: string
+  /** Set when a repair has taken the damaged packs out of the index. The damage then ends as soon as no snapshot lacks data. */
+  readonly isRemoved?: true | undefined
+}
+
+export interface OtherWriter {
+  readonly runId: string
+  readonly message: string
+  readonly at: string
+  /** whether no tag tells its snapshots from this cluster's, as one does after `backup recover` */
+  readonly passesForOwn: boolean
+}
+
+export interface Repair {
+  /** whether the snapshots that still lack data afterwards are removed */
+  readonly forgets: boolean
 }
 
 /** A path in a service's containers at which an anonymous volume has data. */
@@ -66,6 +103,10 @@ export interface BackupRun {
   readonly fromIndex: number
   /** `Cluster.history.id` at the start. A restored state holds the run that stored it, which must not continue. */
   readonly history: string
+  /** Set if the run first takes damaged data out of the repository. */
+  readonly repair?: Repair | undefined
+  /** The last run before this one that has read the repository, in the same history. Whatever came after it is another cluster's. */
+  readonly previous?: Pick<BackupRun, 'id' | 'number' | 'startedAt'> | undefined
   readonly startedAt: string
   /** empty while the run lasts */
   readonly endedAt: string

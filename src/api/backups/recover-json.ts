@@ -5,6 +5,8 @@ import type { RepositoryAccess } from './repository-access.ts'
 export interface RecoverRequest {
   /** with the user's password */
   readonly Access?: RepositoryAccess
+  /** opens the states that the password of `Access` does not */
+  readonly OldPassword?: string
   /** The state must not be newer than this (RFC 3339). */
   readonly At?: string
   /** the id of the state's snapshot, or its beginning */

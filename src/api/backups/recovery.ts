@@ -30,6 +30,8 @@ export interface StoredImage {
   readonly snapshotId: string
   /** No manager had the image, and its name does not prove its content. A recovery loads it only if the user asks for that. */
   readonly isUnverified?: true
+  /** Its node has seen all layers in the archive. Nodes before 0.5.0 do not look. */
+  readonly isWhole?: true
 }
 
 export function writerOf(recovery: Recovery | undefined, clusterId: string): string {

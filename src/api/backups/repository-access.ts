@@ -24,6 +24,8 @@ export interface KnownRepository extends RepositoryAccess {
   readonly id: string
   /** The id of the key that was added for `password`. No other repository has that key, so a node need not ask for the id. */
   readonly keyId?: string | undefined
+  /** If true, a backup reads every file, because the last snapshot may name data that is gone. */
+  readonly isDamaged?: boolean | undefined
 }
 
 export type Backend = 'folder' | 's3' | 'sftp' | 'rest'

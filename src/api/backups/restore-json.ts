@@ -14,6 +14,8 @@ export interface RestoreRequest {
   /** Restores volumes again that were just restored from the same snapshots. */
   readonly Force?: boolean
   readonly DryRun?: boolean
+  /** Takes what is readable of a damaged snapshot. */
+  readonly Partial?: boolean
 }
 
 export interface RestoreJson {

@@ -20,6 +20,8 @@ export interface VolumeRestore {
   readonly reached?: 'downloaded' | 'stopped' | undefined
   /** whether the target had data under the volume's name when the tasks had stopped */
   readonly replacesData?: boolean | undefined
+  /** whether a damaged snapshot is restored as far as it is readable */
+  readonly isPartial?: boolean | undefined
   /** how often the download has failed; it is repeated only if the volume has no data to run on */
   readonly failures?: number | undefined
   /** Set if the snapshot only stands in for lost data. The restore is cancelled if that data, which is newer, is found on a node. */

@@ -5,7 +5,7 @@ import { withVariantNames } from '../../api/images/built-image.ts'
 import type { FoundImage } from '../../api/images/commands.ts'
 import type { Node } from '../../api/objects.ts'
 import { withinTime } from '../../lib/async/within-time.ts'
-import { CodedError, errorMessage } from '../../lib/errors.ts'
+import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import { countText } from '../../lib/text/count-text.ts'
 import { someOf } from '../../lib/text/some-of.ts'
 import { BackupCommands } from '../links/backup-commands.ts'
@@ -13,6 +13,7 @@ import { nodeName } from '../volumes/volume-texts.ts'
 import { type Holder, type ImageChoice, imageChoices } from './image-choices.ts'
 import { listSnapshots } from './list-snapshots.ts'
 import { accessOf, changeRepository, originOf } from './repository.ts'
+import { knows } from './repository-nodes.ts'
 import type { StepContext } from './run-steps.ts'
 import { usedImages } from './used-images.ts'
 
@@ -31,6 +32,7 @@ export async function imagesStep(context: StepContext): Promise<string> {
   const listed = repository.images?.length ? await listSnapshots(context, repository) : []
   const ids = new Set(listed.map(({ id }) => id))
   const earlier = (repository.images ?? []).filter(({ snapshotId }) => ids.has(snapshotId))
+  const mayBeDamaged = context.run.repair !== undefined || repository.damage?.isRemoved === true
   const images: StoredImage[] = []
   const failures: string[] = []
   let added = 0
@@ -39,7 +41,7 @@ export async function imagesStep(context: StepContext): Promise<string> {
     try {
       if (choice.holders.length === 0 && !former && !(choice.isBuilt && choice.isCurrent)) continue
       if (images.length === MAX_IMAGES) throw new CodedError('RESOURCE_EXHAUSTED', `the limit is ${MAX_IMAGES} images`)
-      const known = choice.holders.length === 0 ? former : reused(choice, [...earlier, ...images])
+      const known = choice.holders.length === 0 ? former : reused(choice, [...(mayBeDamaged ? [] : earlier), ...images])
       images.push(known ?? (await store(context, choice)))
       if (!known) added++
     } catch (error) {
@@ -94,17 +96,45 @@ async function imagesOn(
 
 /** The record for an image whose content the repository has already, maybe under another name. */
 function reused({ name, isUnverified, holders }: ImageChoice, stored: readonly StoredImage[]): StoredImage | undefined {
-  const same = stored.filter(({ fingerprint }) => fingerprint === holders[0]?.image.fingerprint)
+  // An image that nobody has checked is stored again as soon as a node can do that.
+  const needsCheck = holders.some(checksImages)
+  const same = stored.filter(
+    ({ fingerprint, isWhole }) => fingerprint === holders[0]?.image.fingerprint && (isWhole || !needsCheck),
+  )
   const own = same.find((one) => one.name === name && (isUnverified || !one.isUnverified))
   const other = same.find((one) => !one.isUnverified && one.id === holders[0]?.image.id)
   return own ?? (other && { ...other, name, ...(isUnverified && { isUnverified }) })
 }
 
-async function store(context: StepContext, { name, isUnverified, holders }: ImageChoice): Promise<StoredImage> {
+function checksImages({ node }: Holder): boolean {
+  return node.description.ResticProblem === '' && knows(node, 'checkedBackups')
+}
+
+/** One engine may export the layers that another lacks. */
+async function store(context: StepContext, choice: ImageChoice): Promise<StoredImage> {
+  const { holders } = choice
+  const able = holders.filter(
+    holders.some(checksImages) ? checksImages : ({ node }) => node.description.ResticProblem === '',
+  )
+  let failure: unknown
+  for (const holder of able.length > 0 ? able : holders.slice(0, 1)) {
+    try {
+      return await storeFrom(context, choice, holder)
+    } catch (error) {
+      if (errorCode(error) !== 'IMAGE_MISSING') throw error
+      failure ??= error
+    }
+  }
+  throw failure ?? new CodedError('IMAGE_MISSING', 'no node that is up has it: deploy again with --build')
+}
+
+async function storeFrom(
+  context: StepContext,
+  { name, isUnverified }: ImageChoice,
+  holder: Holder,
+): Promise<StoredImage> {
   const { view, commands, repository, run, clock, signal } = context
-  const [first] = holders
-  if (!first) throw new CodedError('IMAGE_MISSING', 'no node that is up has it: deploy again with --build')
-  const { node, image } = holders.find((holder) => holder.node.description.ResticProblem === '') ?? first
+  const { node, image } = holder
   const problem = node.description.ResticProblem
   if (problem) throw new CodedError('RESTIC_MISSING', `node ${nodeName(view, node.id)} has it, but ${problem}`)
   const { snapshotId } = await new BackupCommands(commands, node.id, signal).storeImage({
@@ -115,5 +145,12 @@ async function store(context: StepContext, { name, isUnverified, holders }: Imag
   })
   const [after] = await imagesOn(context, node, [image.name])
   if (after?.id !== image.id) throw new CodedError('CONFLICT', 'it was replaced meanwhile: run the backup again')
-  return { name, id: image.id, fingerprint: image.fingerprint, snapshotId, ...(isUnverified && { isUnverified }) }
+  return {
+    name,
+    id: image.id,
+    fingerprint: image.fingerprint,
+    snapshotId,
+    ...(isUnverified && { isUnverified }),
+    ...(checksImages(holder) && { isWhole: true }),
+  }
 }

@@ -46,11 +46,13 @@ export function scheduledMs(view: StoreView, { servedUntilMs }: Repository, nowM
 /** The change that starts a run. */
 export function startedRun(
   view: StoreView,
-  { run: last, requestedRunId, servedUntilMs }: Repository,
+  { run: last, requestedRunId, requestedRepair, servedUntilMs }: Repository,
   cause: BackupRun['cause'],
   { nowMs, random }: ReconcileContext,
 ): Partial<RepositoryRecord> {
   const failed = cause === 'retry' ? last : undefined
+  const own = last?.history === historyOf(view) ? last : undefined
+  const previous = own?.number ? { id: own.id, number: own.number, startedAt: own.startedAt } : own?.previous
   const run: BackupRun = {
     id: requestedRunId ?? random.id(),
     number: 0,
@@ -58,10 +60,12 @@ export function startedRun(
     retries: failed ? failed.retries + 1 : 0,
     fromIndex: failed?.fromIndex ?? view.index,
     history: historyOf(view),
+    ...(previous && { previous }),
+    ...(requestedRunId && requestedRepair && { repair: requestedRepair }),
     startedAt: formatTime(nowMs),
     endedAt: '',
     hasFailed: false,
     steps: {},
   }
-  return { run, requestedRunId: undefined, servedUntilMs: failed ? servedUntilMs : nowMs }
+  return { run, requestedRunId: undefined, requestedRepair: undefined, servedUntilMs: failed ? servedUntilMs : nowMs }
 }

@@ -14,7 +14,7 @@ import type { StoreView } from '../store/types.ts'
 import { labelsInEffect } from './coverage.ts'
 import { expiredSnapshots, type Retention } from './expired-snapshots.ts'
 import { listWithRelatives } from './list-snapshots.ts'
-import { accessOf, backupOf, changeRepository, requireRepository } from './repository.ts'
+import { accessOf, backupOf, changeRepository, damageOf, requireRepository } from './repository.ts'
 import { onRepositoryNode } from './repository-nodes.ts'
 import type { StepContext } from './run-steps.ts'
 import { snapshotsInUse } from './snapshots-in-use.ts'
@@ -29,7 +29,10 @@ export async function pruneSnapshots(context: StepContext): Promise<string> {
   const { view, repository, run, clock, signal } = context
   if (run.steps.state?.hasFailed !== false) return ''
   // An older snapshot may be the only whole one.
-  if (repository.readBack?.damage) return 'put off, because the repository is damaged'
+  if (damageOf(repository)) return 'put off, because the repository is damaged'
+  // Its snapshots would push this cluster's out of the history.
+  if (repository.otherWriter?.runId === run.id && repository.otherWriter.passesForOwn)
+    return 'put off, because a second cluster writes to the repository'
   const { own, ofRelatives } = await listWithRelatives(context, repository)
   // A recovered cluster and its original share their earlier snapshots, and the other one's states may still name some.
   const shared = new Set(ofRelatives.flatMap((one) => (one.kind === 'state' ? one.uses : [])))

@@ -1,9 +1,10 @@
 // The step of a run that has restic check the repository and read a part of its data, so that all data is read in turn.
 
 import type { ReadBack } from '../../api/backups/records.ts'
-import { errorCode, errorMessage } from '../../lib/errors.ts'
+import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import { formatTime, parseTime } from '../../lib/time/clock.ts'
 import { ageMs } from '../loop/waits.ts'
+import { endDamage } from './repair.ts'
 import { accessOf, changeRepository } from './repository.ts'
 import { onRepositoryNode } from './repository-nodes.ts'
 import type { StepContext } from './run-steps.ts'
@@ -21,7 +22,10 @@ export function duePart(last: ReadBack | undefined, nowMs: number): number | und
 
 export async function readBack(context: StepContext): Promise<string> {
   const { commands, repository, clock, signal } = context
-  const last = repository.readBack
+  const { readBack: last, damage } = repository
+  if (context.run.repair || damage?.isRemoved) return endDamage(context)
+  // New snapshots may be built on the damaged data, and the part that is due need not have it.
+  if (damage) throw new CodedError('REPOSITORY_DAMAGED', damage.message)
   const part = duePart(last, clock.wallMs())
   if (part === undefined) return ''
   const at = formatTime(clock.wallMs())

@@ -24,6 +24,10 @@ export interface RecoveryOptions {
   readonly listed: readonly Snapshot[]
   /** how nodes reach the repository now, with their own password */
   readonly access: RepositoryRecord['access']
+  /** for the user's present password; default: those of the state */
+  readonly keys?: RepositoryRecord['keys']
+  /** the damage that the recovery has met in the repository */
+  readonly damage?: string | undefined
   readonly isRehearsal: boolean
   readonly wallMs: number
   readonly random: Random
@@ -36,7 +40,7 @@ const REWRITTEN: ReadonlySet<StoreObject['kind']> = new Set(['node', 'service', 
 
 export function recoveredState(stored: StoreView, options: RecoveryOptions): BackupState {
   const view = withStayingVolumes(stored)
-  const { snapshot, listed, access, isRehearsal, wallMs, random } = options
+  const { snapshot, listed, access, keys, damage, isRehearsal, wallMs, random } = options
   const repository = requireRepository(view)
   const own = listed.filter(
     (one) => one.clusterId === snapshot.clusterId && isOwnSnapshot(one, repository.recovery, snapshot.clusterId),
@@ -44,7 +48,10 @@ export function recoveredState(stored: StoreView, options: RecoveryOptions): Bac
   const snapshots = new Map(own.map((one) => [one.id, one]))
   const volumes = view.list('volume').map((volume) => recoveredVolume(view, volume, { snapshots, wallMs, random }))
   const services = view.list('service').map((service) => recoveredService(view, service, isRehearsal))
-  const notices = [...volumes, ...services].flatMap((one) => one.notices)
+  const notices = [
+    ...repositoryNotices(repository, options),
+    ...[...volumes, ...services].flatMap((one) => one.notices),
+  ]
   const more = notices.length > MAX_NOTICES ? [`${notices.length - MAX_NOTICES} more: see \`swarmctl status\`.`] : []
   const uses = usedImages(view)
   const untilMs = own.reduce(
@@ -73,6 +80,10 @@ export function recoveredState(stored: StoreView, options: RecoveryOptions): Bac
       {
         ...repository,
         access,
+        ...(keys && { keys }),
+        ...(damage && { damage: { message: damage, at: recovery.at } }),
+        otherWriter: undefined,
+        requestedRepair: undefined,
         // The state was stored in the middle of its run. The next one is due by the schedule, when the data is back.
         run: undefined,
         requestedRunId: undefined,
@@ -84,6 +95,14 @@ export function recoveredState(stored: StoreView, options: RecoveryOptions): Bac
       },
     ],
   }
+}
+
+function repositoryNotices({ otherWriter, run }: RepositoryRecord, { damage }: RecoveryOptions): readonly string[] {
+  const advice = 'If this is the wrong one, leave it, and recover with the id of another state after --at.'
+  return [
+    ...(damage ? [`The repository is damaged: run \`swarmctl backup repair\` when the volumes are back.`] : []),
+    ...(otherWriter && otherWriter.runId === run?.id ? [`Before this state, ${otherWriter.message}. ${advice}`] : []),
+  ]
 }
 
 /** A volume that still waits from an earlier recovery keeps its host name. */

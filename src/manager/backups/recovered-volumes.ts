@@ -2,6 +2,7 @@
 
 import type { Snapshot } from '../../api/backups/snapshot-tags.ts'
 import type { Volume } from '../../api/objects.ts'
+import { bytesSize } from '../../lib/go-text/units.ts'
 import type { Random } from '../../lib/random.ts'
 import { formatTime } from '../../lib/time/clock.ts'
 import type { StoreView } from '../store/types.ts'
@@ -46,7 +47,10 @@ export function recoveredVolume(view: StoreView, stored: Volume, sources: Volume
     const migration = last && migratedSince(view, stored, last.index)
     const what = `The snapshot of volume ${spec.Name} (${toSecond(restore.takenAt)})`
     const notices = migration ? [`${what} may be older than the last migration of ${migration}: check the data.`] : []
-    return { volume: withRestore(volume, restore), notices: [...notices, ...newerNotices(snapshot, sources)] }
+    return {
+      volume: withRestore(volume, restore),
+      notices: [...notices, ...emptyNotices(snapshot, sources), ...newerNotices(snapshot, sources)],
+    }
   }
   const hasRun = tasksMounting(view, nodeId, [spec.Name]).some(({ status }) => status.container !== undefined)
   if (presence === 'expected' && !hasRun && !wanted) return { volume: undefined, notices: [] }
@@ -78,6 +82,22 @@ function withoutOtherNodes(volume: Volume): Volume {
     restored: undefined,
     problem: undefined,
   }
+}
+
+/** A volume that was removed and created again has another line, but the same name and slot. */
+function emptyNotices(snapshot: Snapshot & { kind: 'volume' }, { snapshots }: VolumeSources): readonly string[] {
+  const { name, line, slot, node, number, sizeBytes } = snapshot
+  if (sizeBytes > 0) return []
+  const [earlier] = [...snapshots.values()]
+    .filter((one) => one.kind === 'volume')
+    .filter((one) => one.line === line || (one.name === name && one.slot === slot && (slot > 0 || one.node === node)))
+    .filter((one) => one.sizeBytes > 0 && one.number <= number)
+    .sort((a, b) => b.number - a.number || b.timeMs - a.timeMs)
+  if (!earlier) return []
+  const had = `that of ${toSecond(formatTime(earlier.timeMs))} has ${bytesSize(earlier.sizeBytes)}`
+  return [
+    `The last snapshot of volume ${name} is empty, but ${had}: \`swarmctl backup restore ${name} --at ${earlier.id.slice(0, 8)}\` takes it.`,
+  ]
 }
 
 function newerNotices(snapshot: Snapshot & { kind: 'volume' }, { snapshots }: VolumeSources): readonly string[] {

@@ -1,5 +1,6 @@
 // Chooses the node that runs restic for a command about the repository itself, such as a listing.
 
+import { type Feature, LEVELS } from '../../api/feature-levels.ts'
 import type { Node } from '../../api/objects.ts'
 import { CodedError, errorCode } from '../../lib/errors.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
@@ -40,19 +41,29 @@ export function resticNodes(view: StoreView): readonly Node[] {
     .sort((a, b) => rank(a) - rank(b) || compareText(a.id, b.id))
 }
 
+export function knows({ olderLevel = Infinity }: Node, feature: Feature): boolean {
+  return olderLevel >= LEVELS[feature]
+}
+
 export function noRestic(view: StoreView, who: 'node' | 'manager'): CodedError {
   const manager = view.list('node').find((node) => node.role === 'manager' && !isDown(node))
   const why = manager ? ` (${nodeName(view, manager.id)}: ${resticObstacle(manager)})` : ''
   return new CodedError('RESTIC_MISSING', `no ${who} can run restic${why}`)
 }
 
-/** Calls `work` with one node after the other, as long as the node may be the cause of a failure. @throws the first node's error then */
+/**
+ * Calls `work` with one node after the other, as long as the node may be the cause of a failure.
+ * @param feature what the node must know
+ * @throws the first node's error then
+ */
 export async function onRepositoryNode<T>(
   { view, signal }: { readonly view: StoreView; readonly signal: AbortSignal },
   work: (nodeId: string) => Promise<T>,
+  feature: Feature = 'basics',
 ): Promise<T> {
   let first: unknown
-  for (const { id } of resticNodes(view).slice(0, MAX_NODES)) {
+  const able = resticNodes(view).filter((node) => knows(node, feature))
+  for (const { id } of able.slice(0, MAX_NODES)) {
     try {
       return await work(id)
     } catch (error) {

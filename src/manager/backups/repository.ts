@@ -1,6 +1,12 @@
 // Reads and changes what the store keeps about the cluster's repository.
 
-import { type BackupRun, REPOSITORY_ID, type RepositoryRecord, type VolumeBackup } from '../../api/backups/records.ts'
+import {
+  type BackupRun,
+  type Damage,
+  REPOSITORY_ID,
+  type RepositoryRecord,
+  type VolumeBackup,
+} from '../../api/backups/records.ts'
 import { writerOf } from '../../api/backups/recovery.ts'
 import type { KnownRepository } from '../../api/backups/repository-access.ts'
 import type { SnapshotOrigin } from '../../api/backups/snapshot-tags.ts'
@@ -28,8 +34,18 @@ export function refuseRehearsal(repository: Repository | undefined): void {
 }
 
 /** What a command to a node says about the repository. */
-export function accessOf({ access, recovery }: Repository): KnownRepository {
-  return recovery?.isRehearsal ? { ...access, isReadOnly: true } : access
+export function accessOf(repository: Repository): KnownRepository {
+  const { access, recovery } = repository
+  return {
+    ...access,
+    ...(recovery?.isRehearsal && { isReadOnly: true }),
+    ...(damageOf(repository) && { isDamaged: true }),
+  }
+}
+
+/** The damage that a check or anybody else has seen, and that has not ended. */
+export function damageOf({ damage, readBack }: RepositoryRecord): Damage | undefined {
+  return damage ?? (readBack?.damage ? { message: readBack.damage, at: readBack.at } : undefined)
 }
 
 export function originOf(view: StoreView, { recovery }: Repository, { id, number }: BackupRun): SnapshotOrigin {

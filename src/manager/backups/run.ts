@@ -8,20 +8,22 @@ import {
   type StepName,
   type StepResult,
 } from '../../api/backups/records.ts'
-import type { Snapshot } from '../../api/backups/snapshot-tags.ts'
 import type { Volume } from '../../api/objects.ts'
 import { backoffMs } from '../../lib/async/backoff.ts'
 import { assert, errorCode, errorMessage } from '../../lib/errors.ts'
 import { formatTime, sleep } from '../../lib/time/clock.ts'
+import { recordDamage } from '../store/record-damage.ts'
 import type { Surveyor } from '../volumes/surveyor.ts'
 import type { VolumeKeeper } from '../volumes/volume-keeper.ts'
 import { nodeName } from '../volumes/volume-texts.ts'
 import type { VolumeGroup } from '../volumes/volume-users.ts'
 import { findAnonymousData } from './anonymous-volumes.ts'
 import { eachNode } from './each-node.ts'
-import { listSnapshots } from './list-snapshots.ts'
+import { listWithRelatives } from './list-snapshots.ts'
 import { trimLocalCopies } from './local-copies.ts'
 import { recordLostSnapshots } from './lost-snapshots.ts'
+import { recordOtherWriter } from './other-writer.ts'
+import { removeDamage } from './repair.ts'
 import { changeRepository, requireRepository } from './repository.ts'
 import type { RUN_STEPS, StepContext } from './run-steps.ts'
 import { removeStaleLocks } from './stale-locks.ts'
@@ -103,20 +105,22 @@ export class Run {
   async #begin(): Promise<void> {
     const context = this.#context()
     const { view, surveyor } = this.#options
-    let listed: readonly Snapshot[]
+    let listed: Awaited<ReturnType<typeof listWithRelatives>>
     try {
-      listed = await listSnapshots(context, context.repository)
+      listed = await listWithRelatives(context, context.repository)
       await removeStaleLocks(context)
+      if (context.run.repair) await removeDamage(context)
     } catch (error) {
       if (!(await this.#isRepeated('begin', error))) await this.#end(errorMessage(error))
       return
     }
-    await recordLostSnapshots(context, listed)
+    await recordLostSnapshots(context, listed.own)
+    await recordOtherWriter(context, listed)
     // The volumes of a stack that was deployed a moment ago are not reported yet.
     await eachNode(view.list('node'), ({ id }) => surveyor.catchUp(id, this.#signal))
     await trimLocalCopies(context)
     const anonymous = await findAnonymousData(context)
-    const number = Math.max(listed.at(-1)?.number ?? 0, context.repository.stateRun ?? 0) + 1
+    const number = Math.max(listed.own.at(-1)?.number ?? 0, context.repository.stateRun ?? 0) + 1
     await changeRepository(this.#options, () => ({ anonymous, run: { ...this.#context().run, number } }))
   }
 
@@ -189,6 +193,8 @@ export class Run {
       result = { hasFailed: false, message: (await this.#options.steps[name]?.(this.#context())) ?? '' }
     } catch (error) {
       if (await this.#isRepeated(name, error)) return
+      // The check keeps its own record, which ends when the same part can be read again.
+      if (name !== 'check') await recordDamage(this.#options, this.#context().repository.access.id, error)
       result = { hasFailed: true, message: errorMessage(error) }
       this.#options.log.warn({ step: name, err: result.message }, 'a step of a backup failed')
     }

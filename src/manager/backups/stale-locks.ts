@@ -43,7 +43,10 @@ export async function removeStaleLocks(context: StepContext): Promise<void> {
 async function lockAgesMs(context: StepContext, nodeId: string): Promise<readonly number[]> {
   const { view, commands, repository, clock, signal } = context
   const askedMs = clock.nowMs()
-  const ids = await new BackupCommands(commands, nodeId, signal).locks({ repository: accessOf(repository) })
+  const ids = await new BackupCommands(commands, nodeId, signal).ids({
+    kind: 'list-locks',
+    repository: accessOf(repository),
+  })
   const seen = new Map(ids.map((id) => [id, FIRST_SEEN.get(view)?.get(id) ?? clock.nowMs()]))
   FIRST_SEEN.set(view, seen)
   return [...seen.values()].map((seenMs) => askedMs - seenMs)

@@ -1,9 +1,12 @@
-// The step of a run that stores the cluster's state. It follows the volumes and images, so the state names their snapshots.
+// The step of a run that stores the cluster's state. It follows the volumes and images, so the state names their snapshots. It then
+// checks what a recovery needs: that the state can be read, and that one password opens both the repository and the state.
 
 import type { StateSubject } from '../../api/backups/snapshot-tags.ts'
 import { IDENTITY_FILE, STATE_FILE } from '../../api/backups/state-keys.ts'
+import { CodedError } from '../../lib/errors.ts'
 import { bytesSize } from '../../lib/go-text/units.ts'
 import { BackupCommands } from '../links/backup-commands.ts'
+import { removeReplacedKeys, requirePasswordKey } from './password-keys.ts'
 import { accessOf, backupOf, originOf } from './repository.ts'
 import { onRepositoryNode } from './repository-nodes.ts'
 import type { StepContext } from './run-steps.ts'
@@ -30,6 +33,15 @@ export async function stateStep(context: StepContext, seal: typeof sealedBackup 
     beside: { [IDENTITY_FILE]: keys.sealedIdentity },
   }
   const sealed = await seal(view, keys.recipient, clock)
-  await onRepositoryNode(context, (nodeId) => new BackupCommands(commands, nodeId, signal).storeFiles(fields, sealed))
-  return bytesSize(sealed.length)
+  await onRepositoryNode(context, async (nodeId) => {
+    const node = new BackupCommands(commands, nodeId, signal)
+    const { snapshotId } = await node.storeFiles(fields, sealed)
+    // All states share the data of IDENTITY_FILE, so restic has not written it now.
+    const readBytes = await node.readFile({ repository: fields.repository, snapshotId, name: '' })
+    if (readBytes < sealed.length) throw new CodedError('RESTIC_FAILED', 'the stored state cannot be read back')
+  })
+  await requirePasswordKey(context)
+  const { otherWriter } = repository
+  const notes = [await removeReplacedKeys(context), otherWriter?.runId === run.id ? otherWriter.message : '']
+  return [bytesSize(sealed.length), ...notes.filter(Boolean).map((note) => `WARNING: ${note}`)].join('; ')
 }

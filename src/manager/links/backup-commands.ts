@@ -16,7 +16,7 @@ import { printable } from '../../lib/text/escape-units.ts'
 import type { NodeCommands } from './node-commands.ts'
 
 const MAX_LIST_BYTES = 128 * 1024 * 1024
-const MAX_LOCKS = 100_000
+const MAX_IDS = 100_000
 const MAX_PATH_LENGTH = 255
 
 type Fields<K extends BackupCommand['kind']> = Omit<BackupCommandOf<K>, 'kind'>
@@ -35,11 +35,17 @@ export class BackupCommands {
 
   async open(fields: Fields<'open-repository'>): Promise<OpenedRepository> {
     const answer = await this.#call({ kind: 'open-repository', ...fields })
-    const { id, isNew, keyId, sshHostKeys } = (answer ?? {}) as OpenedRepository
+    const { id, isNew, keyId, passwordKeyId, sshHostKeys } = (answer ?? {}) as OpenedRepository
     const hasKey = typeof keyId === 'string' && /^[0-9a-f]{8,64}$/.test(keyId)
     if (!isId(id) || hasKey !== (fields.addedPassword !== undefined) || typeof (sshHostKeys ?? '') !== 'string')
       throw malformed()
-    return { id, isNew: isNew === true, ...(hasKey && { keyId }), ...(sshHostKeys && { sshHostKeys }) }
+    return {
+      id,
+      isNew: isNew === true,
+      ...(hasKey && { keyId }),
+      ...(isId(passwordKeyId) && { passwordKeyId }),
+      ...(sshHostKeys && { sshHostKeys }),
+    }
   }
 
   /** The snapshots of all clusters whose tags are valid. */
@@ -85,9 +91,20 @@ export class BackupCommands {
     })
   }
 
-  async locks(fields: Fields<'list-locks'>): Promise<readonly string[]> {
-    const ids = await this.#call({ kind: 'list-locks', ...fields })
-    if (!Array.isArray(ids) || ids.length > MAX_LOCKS || !ids.every(isId)) throw malformed()
+  /** Resolves if the node could read the whole file, with its size. */
+  async readFile(fields: Fields<'fetch-file'>): Promise<number> {
+    let sizeBytes = 0
+    await this.#read({ kind: 'fetch-file', ...fields }, (chunk) => {
+      sizeBytes += chunk.length
+    })
+    return sizeBytes
+  }
+
+  async ids(
+    command: BackupCommandOf<'list-locks' | 'list-keys' | 'list-broken-snapshots'>,
+  ): Promise<readonly string[]> {
+    const ids = await this.#call(command)
+    if (!Array.isArray(ids) || ids.length > MAX_IDS || !ids.every(isId)) throw malformed()
     return ids
   }
 

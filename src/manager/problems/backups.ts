@@ -11,7 +11,7 @@ import { countText } from '../../lib/text/count-text.ts'
 import { someOf } from '../../lib/text/some-of.ts'
 import { formatTime, parseTime } from '../../lib/time/clock.ts'
 import { type Coverage, coverageOf } from '../backups/coverage.ts'
-import { backupOf, repositoryOf } from '../backups/repository.ts'
+import { backupOf, damageOf, repositoryOf } from '../backups/repository.ts'
 import { type UnstoredMount, unstoredMounts } from '../backups/unstored-mounts.ts'
 import { backupTiming } from '../cron/backup-timing.ts'
 import { nextDueMs } from '../cron/due-times.ts'
@@ -75,20 +75,33 @@ function ofRepository(
   missedAt: string | undefined,
   nowMs: number,
 ): readonly ProblemJson[] {
-  const { readBack, stateStoredAt, stateRun, run, loss } = repository
-  const failure = readBack?.damage && repository.failure?.step === 'check' ? undefined : repository.failure
+  const { stateStoredAt, stateRun, run, loss, otherWriter } = repository
+  const damage = damageOf(repository)
+  const failure = damage && repository.failure?.step === 'check' ? undefined : repository.failure
   const problems: ProblemJson[] = []
-  if (readBack?.damage)
+  if (damage)
     problems.push({
       ...ofCluster(view, 'backup-damage'),
       Kind: 'backup',
       Severity: 'critical',
       Summary: 'a part of the backups cannot be read',
-      Cause: readBack.damage,
+      Cause: damage.message,
       Advice:
-        'Find the damaged files with `restic check --read-data`, and repair them as restic says; the next backup checks again.',
-      Command: command('backup', 'run'),
-      Since: readBack.at,
+        'New snapshots may need the damaged data too. A repair reads the whole repository, and stores that data again.',
+      Command: command('backup', 'repair'),
+      Since: damage.at,
+    })
+  if (otherWriter && ageMs(parseTime(otherWriter.at), nowMs) < LOSS_SHOWN_MS)
+    problems.push({
+      ...ofCluster(view, 'backup-writer'),
+      Kind: 'backup',
+      Severity: 'warning',
+      Summary: 'a second cluster writes backups under the id of this one',
+      Cause: otherWriter.message,
+      Advice:
+        'A recovery could take its state. Stop it if it is an old manager that has returned, or give it a repository of its own. This problem ends after 7 days, or when an admin runs `swarmctl backup init` again.',
+      Command: command('backup', 'ls'),
+      Since: otherWriter.at,
     })
   if (loss && ageMs(parseTime(loss.at), nowMs) < LOSS_SHOWN_MS)
     problems.push({

@@ -10,6 +10,7 @@ import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import { formatTime } from '../../lib/time/clock.ts'
 import { BackupCommands } from '../links/backup-commands.ts'
 import { proposeCurrent } from '../store/propose-current.ts'
+import { recordDamage } from '../store/record-damage.ts'
 import type { Transaction } from '../store/types.ts'
 import { updated } from './binding.ts'
 import { historyOf } from './history.ts'
@@ -96,16 +97,25 @@ async function surveyTarget({ nodeId, volumes }: RestoreJob, { surveyor, signal 
 }
 
 /** Returns at once if the node has the download already. */
-function download({ id, restore }: Restoring, context: RestoreContext): Promise<void> {
+async function download({ id, restore }: Restoring, context: RestoreContext): Promise<void> {
   const { view, commands, clock, onProgress, signal } = context
   const { snapshotId, sizeBytes = 0, toNodeId } = restore
   const repository = view.get('repository', REPOSITORY_ID)?.access
   if (!repository) throw new CodedError('REPOSITORY_MISSING', 'the cluster has no repository any more')
   const startMs = clock.nowMs()
-  return new BackupCommands(commands, toNodeId, signal).download(
-    { repository, snapshotId, sizeBytes, id: downloadId(id, restore), generation: DOWNLOAD_GENERATION },
-    ({ bytes, percent }) => onProgress({ Bytes: bytes, Percent: percent, ElapsedMs: clock.nowMs() - startMs }),
-  )
+  const fields = { repository, snapshotId, sizeBytes, id: downloadId(id, restore), generation: DOWNLOAD_GENERATION }
+  const attempt = (more: { readonly isPartial?: true }): Promise<void> =>
+    new BackupCommands(commands, toNodeId, signal).download({ ...fields, ...more }, ({ bytes, percent }) =>
+      onProgress({ Bytes: bytes, Percent: percent, ElapsedMs: clock.nowMs() - startMs }),
+    )
+  try {
+    await attempt({})
+  } catch (error) {
+    if (!(await recordDamage(context, repository.id, error))) throw error
+    if (restore.isPartial) return attempt({ isPartial: true })
+    const advice = 'A restore with --partial takes what is readable'
+    throw new CodedError('REPOSITORY_DAMAGED', `${errorMessage(error)}. ${advice}`, { cause: error })
+  }
 }
 
 async function check(job: RestoreJob, context: RestoreContext): Promise<void> {

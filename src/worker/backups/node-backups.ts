@@ -33,6 +33,10 @@ export interface NodeBackups {
   forget(command: BackupCommandOf<'forget-snapshots'>, signal: AbortSignal): Promise<void>
   prune(command: BackupCommandOf<'prune-repository'>, signal: AbortSignal): Promise<void>
   check(command: BackupCommandOf<'check-repository'>, signal: AbortSignal): Promise<void>
+  repair(command: BackupCommandOf<'repair-repository'>, signal: AbortSignal): Promise<void>
+  broken(command: BackupCommandOf<'list-broken-snapshots'>, signal: AbortSignal): Promise<readonly string[]>
+  keys(command: BackupCommandOf<'list-keys'>, signal: AbortSignal): Promise<readonly string[]>
+  removeKey(command: BackupCommandOf<'remove-key'>, signal: AbortSignal): Promise<void>
   locks(command: BackupCommandOf<'list-locks'>, signal: AbortSignal): Promise<readonly string[]>
   unlock(command: BackupCommandOf<'unlock-repository'>, signal: AbortSignal): Promise<void>
   anonymousVolumes(signal: AbortSignal): Promise<readonly AnonymousVolume[]>
@@ -63,6 +67,10 @@ const HANDLERS: Handlers = {
   'forget-snapshots': (backups, command, signal) => backups.forget(command, signal),
   'prune-repository': (backups, command, signal) => backups.prune(command, signal),
   'check-repository': (backups, command, signal) => backups.check(command, signal),
+  'repair-repository': (backups, command, signal) => backups.repair(command, signal),
+  'list-broken-snapshots': (backups, command, signal) => backups.broken(command, signal),
+  'list-keys': (backups, command, signal) => backups.keys(command, signal),
+  'remove-key': (backups, command, signal) => backups.removeKey(command, signal),
   'list-locks': (backups, command, signal) => backups.locks(command, signal),
   'unlock-repository': (backups, command, signal) => backups.unlock(command, signal),
   'list-anonymous-volumes': (backups, _, signal) => backups.anonymousVolumes(signal),

@@ -8,6 +8,8 @@ import type { Random } from '../../lib/random.ts'
 export interface ResticAccess {
   readonly args: readonly string[]
   readonly env: Readonly<Record<string, string>>
+  /** the folder for restic's cache; undefined: no cache */
+  readonly cache?: string
   /** Returns a path under which restic can read the text. */
   file(text: string): Promise<string>
   /** The known_hosts lines that ssh uses, or has written; undefined without an ssh key. */

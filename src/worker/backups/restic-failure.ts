@@ -25,8 +25,16 @@ const BY_EXIT_CODE: Readonly<Record<number, RepositoryErrorCode>> = {
 }
 
 const ABSENT = '(does not exist|no such file or directory)'
-const REFUSED = String.raw`(\(40[13]\)|40[13] (Unauthorized|Forbidden)|access ?denied|permission denied|operation not permitted|read-only file system|signature we calculated|access key id)`
+const REFUSED = String.raw`(\(40[13]\)|40[13] (Unauthorized|Forbidden)|access ?denied|permission denied|operation not permitted|read-only file system|signature we calculated|access key id|InvalidAccessKeyId|token (has expired|is expired|included in the request))`
 const UNTRUSTED = /x509:|host key verification failed/i
+
+/** Only the content of the repository causes these, whatever else went wrong. */
+const WRONG_CONTENT =
+  /ciphertext verification failed|Pack ID does not match|unexpected file size|not found in (the )?(repository|index)|^Unknown blob/
+/** A pack that ends too early. A broken connection reads the same once, but its next attempt names the network. */
+const SHORT_PACK = /^Load\(<data\/[^"]*(EOF|too short|\(416\)|range (is not|cannot be) satisf|InvalidRange)/i
+/** What `restic restore` says about a file that it cannot write in full. */
+export const IGNORED_FILE = /^ignoring error for (\/.*?): /
 
 /** The first rule that matches a line decides. */
 const BY_MESSAGE: readonly (readonly [RepositoryErrorCode, RegExp])[] = [
@@ -34,20 +42,20 @@ const BY_MESSAGE: readonly (readonly [RepositoryErrorCode, RegExp])[] = [
   ['REPOSITORY_PASSWORD', /^Fatal: wrong password or no key found/],
   ['REPOSITORY_LOCKED', /repository is already locked/],
   ['REPOSITORY_APPEND_ONLY', new RegExp(String.raw`^Remove\(<.*>\) .*: .*${REFUSED}`, 'i')],
-  ['REPOSITORY_MISSING', new RegExp(String.raw`(unable to open config file|^Stat\(<config).*${ABSENT}`)],
+  ['REPOSITORY_DAMAGED', WRONG_CONTENT],
+  // S3 says of a revoked key that it "does not exist".
   ['REPOSITORY_DENIED', new RegExp(`: .*${REFUSED}`, 'i')],
+  ['REPOSITORY_MISSING', new RegExp(String.raw`(unable to open config file|^Stat\(<config).*${ABSENT}`)],
   ['REPOSITORY_UNREACHABLE', UNTRUSTED],
   [
     'REPOSITORY_UNREACHABLE',
-    /dial tcp|connection (refused|reset|lost|closed|timed out)|broken pipe|timeout|: (unexpected )?EOF|HTTP response|ssh: |ssh command exited|sftp session/i,
+    /dial tcp|connection (refused|reset|lost|closed|timed out)|broken pipe|timeout|": (unexpected )?EOF|HTTP response(?! \(416)|ssh: |ssh command exited|sftp session/i,
   ],
   ['SNAPSHOT_MISSING', new RegExp(`no matching ID found|<snapshot/.*${ABSENT}|not found in snapshot`)],
-  [
-    'REPOSITORY_DAMAGED',
-    new RegExp(
-      `contains errors|verification failed|invalid data|does not match|not found in (the )?(repository|index)|<(data|index)/.*${ABSENT}`,
-    ),
-  ],
+  ['REPOSITORY_DAMAGED', SHORT_PACK],
+  ['REPOSITORY_DAMAGED', new RegExp(`invalid data|does not match|<(data|index)/.*${ABSENT}|^blob .* not found`)],
+  ['REPOSITORY_UNREACHABLE', /: (unexpected )?EOF/],
+  ['REPOSITORY_DAMAGED', /contains (\d+ )?errors/],
 ]
 
 const SUMMARIES: Readonly<Record<RepositoryErrorCode, (address: string) => readonly [what: string, advice: string]>> = {
@@ -69,10 +77,7 @@ const SUMMARIES: Readonly<Record<RepositoryErrorCode, (address: string) => reado
   REPOSITORY_FULL: (at) => [`${at} is full`, 'give it more space'],
   REPOSITORY_LOCKED: (at) => [`another restic has locked ${at}`, 'wait for it, or run "restic unlock" if it has ended'],
   REPOSITORY_APPEND_ONLY: (at) => [`${at} refuses to delete files`, 'prune it with credentials that may'],
-  REPOSITORY_DAMAGED: (at) => [
-    `the repository ${at} is damaged`,
-    'run "restic check --read-data", and follow its advice',
-  ],
+  REPOSITORY_DAMAGED: (at) => [`the repository ${at} is damaged`, 'run "swarmctl backup repair"'],
   SNAPSHOT_MISSING: (at) => [`the snapshot is not in ${at}`, 'choose another one from "swarmctl backup ls"'],
   SNAPSHOT_INCOMPLETE: () => ['restic could not read every file', "check the node's disk"],
   RESTIC_FAILED: (at) => [`restic has failed on ${at}`, 'try again, or run "restic check"'],
@@ -85,7 +90,9 @@ export function resticFailure(end: ResticEnd, access: RepositoryAccess): CodedEr
   // A lock that another restic has just removed causes harmless complaints.
   const complaints = end.complaints.filter((line) => line.trim() !== '' && !line.startsWith('Load(<lock/'))
   // The name of a file must not pass for a message.
-  const [said, line] = causeIn(complaints.filter((one) => !one.startsWith(UNREADABLE))) ?? []
+  const messages = complaints.filter((one) => !one.startsWith(UNREADABLE)).map((one) => one.replace(IGNORED_FILE, ': '))
+  // restic would have tried a short pack again, so silence after it is the store's.
+  const [said, line] = causeIn(messages.filter((one) => end.stoppedFor !== 'silence' || !SHORT_PACK.test(one))) ?? []
   const byStop = end.stoppedFor && (end.stoppedFor === 'unreadable' ? 'SNAPSHOT_INCOMPLETE' : 'REPOSITORY_UNREACHABLE')
   const code = said ?? byStop ?? BY_EXIT_CODE[end.code ?? -1] ?? 'RESTIC_FAILED'
   const last = complaints.find((one) => one.startsWith('Fatal: ')) ?? complaints.at(-1)
@@ -102,7 +109,7 @@ export function resticFailure(end: ResticEnd, access: RepositoryAccess): CodedEr
 export function repositoryFailure(code: RepositoryErrorCode, access: RepositoryAccess, detail = ''): CodedError {
   const [what, advice] = SUMMARIES[code](shownAddress(access.address))
   const words = withoutSecrets(detail, access)
-    .replace(/^Fatal: | returned error, retrying after [^:]*/g, '')
+    .replace(/^(Fatal)?: | returned error, retrying after [^:]*/g, '')
     .replace(/\p{Cc}+/gu, ' ')
     .trim()
     .slice(0, MAX_DETAIL_LENGTH)
@@ -118,13 +125,19 @@ export function causeIn(lines: readonly string[]): readonly [RepositoryErrorCode
   return undefined
 }
 
-/** Whether the line announces a retry that is not worth waiting for. restic 0.18 would go on for 15 minutes. */
-export function isHopeless(line: string, timeoutMs: number): boolean {
+/**
+ * Whether the line announces a retry that is not worth waiting for. restic 0.18 would go on for 15 minutes.
+ * @param passesDamage whether restic shall give a damaged file up by itself, and go on with the others
+ */
+export function isHopeless(line: string, timeoutMs: number, passesDamage = false): boolean {
   const [, minutes = '0', seconds = '0'] =
     /returned error, retrying after (?:[\d.]+ms|(?:(\d+)m)?([\d.]+)s)/.exec(line) ?? []
   // Other programs' locks come and go, and a backup works even if the store keeps its locks.
   if (!line.includes('returned error, retrying') || /^(Load|Remove)\(<lock\//.test(line)) return false
   const [code] = causeIn([line]) ?? []
+  if (passesDamage && code === 'REPOSITORY_DAMAGED') return false
+  // restic tries the other keys next, and then says that none fits.
+  if (new RegExp(`^Load\\(<key/.*${ABSENT}`).test(line) && code !== 'REPOSITORY_DENIED') return false
   const staysSo = ['REPOSITORY_FULL', 'REPOSITORY_APPEND_ONLY', 'REPOSITORY_MISSING', 'REPOSITORY_DENIED']
   // The delays grow by half or double, so those so far add up to a few times this one.
   const delayMs = 1000 * (60 * Number(minutes) + Number(seconds))

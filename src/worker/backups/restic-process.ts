@@ -21,6 +21,10 @@ export interface ResticRun {
   readonly onWritten?: ((bytes: number) => void) | undefined
   /** Whether this line of restic's standard error shows that it has nothing useful left to do. It is then killed. */
   readonly isOver?: ((line: string) => boolean) | undefined
+  /** gets each line of the standard error, of which `ResticEnd` keeps only a few */
+  readonly onComplaint?: ((line: string) => void) | undefined
+  /** Lets restic go on after a damaged file. restic 0.14 tries each for about a minute. */
+  readonly passesDamage?: boolean | undefined
   /** how long restic may make no progress */
   readonly timeoutMs: number
 }
@@ -60,8 +64,9 @@ export async function runRestic(run: ResticRun, clock: Clock, signal: AbortSigna
     if (stoppedFor) return // the rest only tells of the interruption
     complaints.push(...unwrapped(line).map((text) => text.slice(0, MAX_LINE_LENGTH)))
     complaints.splice(1, complaints.length - MAX_COMPLAINTS)
+    run.onComplaint?.(line)
     if (run.isOver?.(line)) child.kill('SIGKILL')
-    else if (isHopeless(line, run.timeoutMs)) giveUp('retries')
+    else if (isHopeless(line, run.timeoutMs, run.passesDamage)) giveUp('retries')
     else if (run.args[0] === 'backup' && reportedError(line) !== undefined) giveUp('unreadable')
   }
   for (const stream of child.stdio) stream?.on('error', () => {}) // the exit code tells of the failure

@@ -13,11 +13,16 @@ import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import { compareNatural } from '../../lib/go-text/natural-order.ts'
 import type { Random } from '../../lib/random.ts'
 import { type Clock, formatTime } from '../../lib/time/clock.ts'
-import { namesIn, removeTree } from '../volumes/directories.ts'
+import { namesIn } from '../volumes/directories.ts'
 import { type ResticAccess, withAccess } from './restic-access.ts'
+import { ResticCache } from './restic-cache.ts'
 import { causeIn, keepsLock, type ResticEnd, repositoryFailure, resticFailure } from './restic-failure.ts'
-import { type ResticRun, runRestic } from './restic-process.ts'
+import { keyOfPassword, keysBefore, removeKey } from './restic-keys.ts'
+import { runRestic } from './restic-process.ts'
+import { brokenSnapshots, removeDamagedPacks } from './restic-repair.ts'
+import type { ResticCall, ResticSession } from './restic-session.ts'
 import { ResticVersion } from './restic-version.ts'
+import { restoreReadable } from './restore-readable.ts'
 
 export interface ResticRepositoryOptions {
   /** a folder in memory, for files with secrets */
@@ -46,8 +51,6 @@ export interface Saved {
   readonly addedBytes: number
 }
 
-type Call = Omit<ResticRun, 'env' | 'timeoutMs'> & { readonly isQuick?: boolean }
-
 interface Summary {
   readonly snapshot_id: string
   readonly total_bytes_processed: number
@@ -60,13 +63,17 @@ const MAX_FORGOTTEN = 10_000
 /** restic's limit for `--read-data-subset` */
 const MAX_PARTS = 256
 const FIRST_SPARSE_VERSION = '0.15.0'
+/** A power cut can damage the cache, and restic 0.14 would then fail each time. */
+const MAY_BE_THE_CACHE: ReadonlySet<string> = new Set(['REPOSITORY_DAMAGED', 'SNAPSHOT_INCOMPLETE', 'RESTIC_FAILED'])
 
 export class ResticRepository {
   readonly #options: ResticRepositoryOptions
   readonly #version = new ResticVersion()
+  readonly #cache: ResticCache | undefined
 
   constructor(options: ResticRepositoryOptions) {
     this.#options = options
+    this.#cache = options.cacheDirectory && new ResticCache(options.cacheDirectory, options.random)
   }
 
   problem(): Promise<string> {
@@ -74,9 +81,9 @@ export class ResticRepository {
   }
 
   async open(command: BackupCommandOf<'open-repository'>, signal: AbortSignal): Promise<OpenedRepository> {
-    const { creates, addedPassword } = command
+    const { creates, addedPassword, namesKey } = command
     const access = parseAccess(command.access)
-    if (creates || addedPassword !== undefined) requireWritable(access)
+    if (creates || namesKey || addedPassword !== undefined) requireWritable(access)
     return withAccess(access, this.#options, async (given) => {
       let isNew = false
       const id = await this.#idOf(access, given, signal).catch(async (error: unknown) => {
@@ -85,15 +92,16 @@ export class ResticRepository {
         isNew = true
         return this.#idOf(access, given, signal)
       })
-      const opened = { id, isNew, sshHostKeys: await given.sshHostKeys() }
+      const passwordKeyId = namesKey ? await keyOfPassword(this.#session({ ...access, id }, given, signal)) : undefined
+      const opened = { id, isNew, passwordKeyId, sshHostKeys: await given.sshHostKeys() }
       if (addedPassword === undefined) return opened
       // `key list` would name the new key, but restic 0.14 takes a lock for it.
       const known = await this.#ids(access, given, 'keys', signal)
-      const owner = ['--user', 'swarmd', '--host', 'nodes']
+      const owner = command.isForUser ? [] : ['--user', 'swarmd', '--host', 'nodes']
       const args = ['key', 'add', ...owner, '--new-password-file', await given.file(addedPassword)]
       const end = await this.#run(given, { args, isOver: keepsLock }, signal)
       // If only the removal of the lock has failed, the next step shows whether the key was added.
-      if (end.code !== 0 && !end.complaints.some(keepsLock)) throw await this.#failure(end, access)
+      if (end.code !== 0 && !end.complaints.some(keepsLock)) throw resticFailure(end, access)
       const asNode = { ...given, env: { ...given.env, RESTIC_PASSWORD: addedPassword } }
       return { ...opened, keyId: (await this.#ids(access, asNode, 'keys', signal)).find((key) => !known.includes(key)) }
     })
@@ -117,6 +125,7 @@ export class ResticRepository {
       '--json',
       '--quiet',
       `--host=${host}`,
+      ...(repository.isDamaged ? ['--force'] : []),
       `--time=${time}`,
       ...tags.map((tag) => `--tag=${tag}`),
     ]
@@ -138,7 +147,7 @@ export class ResticRepository {
       }
       // restic is stopped at the first file that it cannot read, but may have been faster.
       if (summary?.snapshot_id) await this.#forget(repository, given, [summary.snapshot_id], signal).catch(() => {})
-      throw await this.#failure(end, repository)
+      throw resticFailure(end, repository)
     })
   }
 
@@ -146,12 +155,16 @@ export class ResticRepository {
   async fetchFile(command: BackupCommandOf<'fetch-file'>, output: Writable, signal: AbortSignal): Promise<void> {
     const { repository, snapshotId, name } = command
     const args = ['dump', '--no-lock', '--', ...requireIds([snapshotId]), `/${name}`]
-    await this.#with(repository, signal, (given) => this.#call(repository, given, { args, output }, signal))
+    await this.#alone(repository, signal, (given) => this.#call(repository, given, { args, output }, signal))
   }
 
   /** Writes a snapshot's files into `target`, and returns whether restic has left holes for their zeros. */
   async restore(
-    { repository, snapshotId }: Pick<BackupCommandOf<'download-volume'>, 'repository' | 'snapshotId'>,
+    {
+      repository,
+      snapshotId,
+      isPartial,
+    }: Pick<BackupCommandOf<'download-volume'>, 'repository' | 'snapshotId' | 'isPartial'>,
     target: string,
     onWritten: (bytes: number) => void,
     signal: AbortSignal,
@@ -164,7 +177,10 @@ export class ResticRepository {
       ...(isSparse ? ['--sparse'] : []),
       ...requireIds([snapshotId]),
     ]
-    await this.#with(repository, signal, (given) => this.#call(repository, given, { args, onWritten }, signal))
+    await this.#alone(repository, signal, async (given) => {
+      if (!isPartial) await this.#call(repository, given, { args, onWritten }, signal)
+      else await restoreReadable(this.#session(repository, given, signal), { args, onWritten }, { snapshotId, target })
+    })
     return isSparse
   }
 
@@ -178,14 +194,39 @@ export class ResticRepository {
 
   async prune({ repository }: BackupCommandOf<'prune-repository'>, signal: AbortSignal): Promise<void> {
     requireWritable(repository)
-    await this.#with(repository, signal, (given) => this.#delete(repository, given, ['prune'], signal))
+    await this.#with(repository, signal, (given) => this.#delete(repository, given, { args: ['prune'] }, signal))
   }
 
   async check({ repository, part, parts }: BackupCommandOf<'check-repository'>, signal: AbortSignal): Promise<void> {
     if (![part, parts].every(Number.isInteger) || part < 1 || part > parts || parts > MAX_PARTS)
       throw new CodedError('MALFORMED', `a check reads one of at most ${MAX_PARTS} parts`)
     const args = ['check', '--no-lock', `--read-data-subset=${part}/${parts}`]
-    await this.#with(repository, signal, (given) => this.#call(repository, given, { args }, signal))
+    await this.#alone(repository, signal, (given) => this.#call(repository, given, { args }, signal))
+  }
+
+  async repair({ repository }: BackupCommandOf<'repair-repository'>, signal: AbortSignal): Promise<void> {
+    requireWritable(repository)
+    const version = await this.#version.require()
+    await this.#alone(repository, signal, (given) =>
+      removeDamagedPacks(this.#session(repository, given, signal), version, given.cache),
+    )
+  }
+
+  broken({ repository }: BackupCommandOf<'list-broken-snapshots'>, signal: AbortSignal): Promise<readonly string[]> {
+    return this.#alone(repository, signal, (given) => brokenSnapshots(this.#session(repository, given, signal)))
+  }
+
+  keys({ repository, before }: BackupCommandOf<'list-keys'>, signal: AbortSignal): Promise<readonly string[]> {
+    return this.#with(repository, signal, (given) => {
+      const session = this.#session(repository, given, signal)
+      return before === undefined ? session.ids('keys') : keysBefore(session, before)
+    })
+  }
+
+  async removeKey({ repository, id }: BackupCommandOf<'remove-key'>, signal: AbortSignal): Promise<void> {
+    requireWritable(repository)
+    requireIds([id])
+    await this.#with(repository, signal, (given) => removeKey(this.#session(repository, given, signal), id))
   }
 
   locks({ repository }: BackupCommandOf<'list-locks'>, signal: AbortSignal): Promise<readonly string[]> {
@@ -195,7 +236,7 @@ export class ResticRepository {
   async unlock({ repository, all }: BackupCommandOf<'unlock-repository'>, signal: AbortSignal): Promise<void> {
     requireWritable(repository)
     await this.#with(repository, signal, async (given) => {
-      if (all) return this.#removing(repository, given, ['unlock', '--remove-all'], signal)
+      if (all) return this.#removing(repository, given, { args: ['unlock', '--remove-all'] }, signal)
       // restic also removes the locks that seem old, which would hit live ones if a clock is wrong.
       const ids = await this.#ids(repository, given, 'locks', signal)
       for (const id of ids) {
@@ -203,7 +244,7 @@ export class ResticRepository {
         const { hostname: host, pid } = jsonIn(lock, '{') as { readonly hostname: string; readonly pid: number }
         if (host !== hostname() || existsSync(`/proc/${Number(pid)}`)) return
       }
-      if (ids.length > 0) await this.#removing(repository, given, ['unlock'], signal)
+      if (ids.length > 0) await this.#removing(repository, given, { args: ['unlock'] }, signal)
     })
   }
 
@@ -213,7 +254,7 @@ export class ResticRepository {
     ids: readonly string[],
     signal: AbortSignal,
   ): Promise<void> {
-    await this.#delete(repository, given, ['forget', '--', ...ids], signal)
+    await this.#delete(repository, given, { args: ['forget', '--', ...ids] }, signal)
     // restic ends with 0 even if it has removed nothing.
     const left = await this.#ids(repository, given, 'snapshots', signal)
     const gone = new Set(ids)
@@ -221,32 +262,22 @@ export class ResticRepository {
   }
 
   /** Runs a command that takes an exclusive lock. If the store kept that lock, no backup would work again, so a shared one goes first. */
-  async #delete(
-    access: RepositoryAccess,
-    given: ResticAccess,
-    args: readonly string[],
-    signal: AbortSignal,
-  ): Promise<void> {
-    await this.#removing(access, given, ['cat', 'config'], signal)
-    await this.#removing(access, given, args, signal)
+  async #delete(access: RepositoryAccess, given: ResticAccess, call: ResticCall, signal: AbortSignal): Promise<void> {
+    await this.#removing(access, given, { args: ['cat', 'config'] }, signal)
+    await this.#removing(access, given, call, signal)
   }
 
   /** Runs a command, and fails if the store has refused to remove a file. */
-  async #removing(
-    access: RepositoryAccess,
-    given: ResticAccess,
-    args: readonly string[],
-    signal: AbortSignal,
-  ): Promise<void> {
-    const end = await this.#run(given, { args, isOver: keepsLock }, signal)
+  async #removing(access: RepositoryAccess, given: ResticAccess, call: ResticCall, signal: AbortSignal): Promise<void> {
+    const end = await this.#run(given, { ...call, isOver: keepsLock }, signal)
     if (end.code !== 0 || end.stoppedFor || causeIn(end.complaints)?.[0] === 'REPOSITORY_APPEND_ONLY')
-      throw await this.#failure(end, access)
+      throw resticFailure(end, access)
   }
 
   /** restic 0.14 tells only the first digits of a new snapshot's id. Its cache has the rest, which saves another start. */
   async #wholeId(repository: KnownRepository, given: ResticAccess, id: string, signal: AbortSignal): Promise<string> {
     if (SNAPSHOT_ID.test(id)) return id
-    const cache = await this.#options.cacheDirectory?.()
+    const { cache } = given
     const cached = cache ? await namesIn(join(cache, repository.id, 'snapshots', id.slice(0, 2))) : []
     const matches = (ids: readonly string[]) => ids.filter((one) => SNAPSHOT_ID.test(one) && one.startsWith(id))
     const [whole, other] = matches(
@@ -287,7 +318,30 @@ export class ResticRepository {
       throw repositoryFailure('REPOSITORY_OTHER', repository)
   }
 
-  async #with<T>(
+  #session(repository: KnownRepository, given: ResticAccess, signal: AbortSignal): ResticSession {
+    return {
+      repository,
+      run: (call) => this.#run(given, call, signal),
+      delete: (call) => this.#delete(repository, given, call, signal),
+      ids: (kind) => this.#ids(repository, given, kind, signal),
+    }
+  }
+
+  #with<T>(repository: KnownRepository, signal: AbortSignal, work: (given: ResticAccess) => Promise<T>): Promise<T> {
+    if (!this.#cache) return this.#opened(repository, signal, work)
+    return this.#cache.shared(
+      (cache) => this.#opened(repository, signal, (given) => work({ ...given, cache })),
+      (error) => MAY_BE_THE_CACHE.has(errorCode(error) ?? ''),
+    )
+  }
+
+  /** Like `#with`, but with an empty cache of its own. */
+  #alone<T>(repository: KnownRepository, signal: AbortSignal, work: (given: ResticAccess) => Promise<T>): Promise<T> {
+    if (!this.#cache) return this.#opened(repository, signal, work)
+    return this.#cache.empty((cache) => this.#opened(repository, signal, (given) => work({ ...given, cache })))
+  }
+
+  async #opened<T>(
     repository: KnownRepository,
     signal: AbortSignal,
     work: (given: ResticAccess) => Promise<T>,
@@ -330,20 +384,25 @@ export class ResticRepository {
     const skipped = end.complaints.filter((line) => /^(could not load|Ignoring)/.test(line))
     const isGone = (line: string): boolean => /^(SNAPSHOT_MISSING|REPOSITORY_DAMAGED)$/.test(causeIn([line])?.[0] ?? '')
     if (skipped.some((line) => line.startsWith('could not load snapshots') || !isGone(line)))
-      throw await this.#failure(end, access)
+      throw resticFailure(end, access)
     return Buffer.concat(chunks).toString()
   }
 
-  async #call(access: RepositoryAccess, given: ResticAccess, call: Call, signal: AbortSignal): Promise<ResticEnd> {
+  async #call(
+    access: RepositoryAccess,
+    given: ResticAccess,
+    call: ResticCall,
+    signal: AbortSignal,
+  ): Promise<ResticEnd> {
     const end = await this.#run(given, call, signal)
-    if (end.code !== 0 || end.stoppedFor) throw await this.#failure(end, access)
+    if (end.code !== 0 || end.stoppedFor) throw resticFailure(end, access)
     return end
   }
 
-  async #run(given: ResticAccess, call: Call, signal: AbortSignal): Promise<ResticEnd> {
-    const { cacheDirectory, timeouts = TIMEOUTS, clock } = this.#options
+  async #run(given: ResticAccess, call: ResticCall, signal: AbortSignal): Promise<ResticEnd> {
+    const { timeouts = TIMEOUTS, clock } = this.#options
     await this.#version.require()
-    const cache = cacheDirectory ? [`--cache-dir=${await cacheDirectory()}`, '--cleanup-cache'] : ['--no-cache']
+    const cache = given.cache ? [`--cache-dir=${given.cache}`, '--cleanup-cache'] : ['--no-cache']
     const [name = '', ...rest] = call.args
     const timeoutMs = call.isQuick ? timeouts.answerMs : timeouts.transferMs
     const end = await runRestic(
@@ -352,15 +411,6 @@ export class ResticRepository {
       signal,
     )
     return end.code === 0 ? end : { ...end, complaints: [...(await given.sshLog()), ...end.complaints] }
-  }
-
-  async #failure(end: ResticEnd, access: RepositoryAccess): Promise<CodedError> {
-    const error = resticFailure(end, access)
-    const cache = await this.#options.cacheDirectory?.()
-    // A power cut can damage the cache, and restic 0.14 would then fail each time.
-    if (cache && ['REPOSITORY_DAMAGED', 'SNAPSHOT_INCOMPLETE', 'RESTIC_FAILED'].includes(error.code))
-      await removeTree(cache).catch(() => {}) // another restic may be filling it
-    return error
   }
 }
 

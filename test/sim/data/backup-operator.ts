@@ -12,6 +12,7 @@ import { formatTime, parseTime } from '../../../src/lib/time/clock.ts'
 import { lastStates } from '../../../src/manager/backups/last-states.ts'
 import { recoveredState } from '../../../src/manager/backups/recovered-state.ts'
 import { backupOf, repositoryOf, requireRepository } from '../../../src/manager/backups/repository.ts'
+import { changePassword } from '../../../src/manager/control/backups/change-password.ts'
 import { restoreVolumes, stopRestore } from '../../../src/manager/control/backups/restore.ts'
 import { requestRun } from '../../../src/manager/control/backups/runs.ts'
 import { setRepository } from '../../../src/manager/control/backups/set-repository.ts'
@@ -19,6 +20,7 @@ import { proposeCurrent } from '../../../src/manager/store/propose-current.ts'
 import { Store } from '../../../src/manager/store/store.ts'
 import { type StoreView, updateTo } from '../../../src/manager/store/types.ts'
 import type { SimulatedCluster } from '../cluster/simulated-cluster.ts'
+import { sealedWith } from '../machine/simulated-repository.ts'
 import type { Formation } from '../users/cluster-formation.ts'
 import type { Operation } from '../users/cluster-operator.ts'
 import { BackupWatch } from './backup-watch.ts'
@@ -28,12 +30,14 @@ const DAY_MS = 24 * 3_600_000
 const FAULT_MS = 15_000
 /** how often the operator asks for the last backup again */
 const ASK_EVERY_MS = 20_000
-const ACCESS = { address: '/mnt/backups', password: 'secret', environment: {} }
+const ACCESS = { address: '/mnt/backups', environment: {} }
+const REPAIR = { forgets: false }
+const FIRST_PASSWORD = 'secret'
 /** well-formed; the simulator does not encrypt */
-const KEYS = {
+const keysFor = (password: string) => ({
   recipient: 'age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p',
-  sealedIdentity: '-----BEGIN AGE ENCRYPTED FILE-----\nAAAA\n-----END AGE ENCRYPTED FILE-----\n',
-}
+  sealedIdentity: sealedWith(password),
+})
 
 export class BackupOperator {
   readonly #cluster: SimulatedCluster
@@ -73,7 +77,10 @@ export class BackupOperator {
     else if (drawn < 0.3 || (drawn < 0.65 && this.#isCalm()))
       this.#give(this.#commands.command('backup run', '', requestRun))
     else if (drawn < 0.65) this.#restore(view)
-    else if (drawn < 0.9) this.#age()
+    else if (drawn < 0.84) this.#age()
+    else if (drawn < 0.88) this.#give(this.#changePassword())
+    else if (drawn < 0.9)
+      this.#give(this.#commands.command('backup repair', '', (context) => requestRun(context, REPAIR)))
     else this.#disturb()
   }
 
@@ -109,7 +116,7 @@ export class BackupOperator {
         volumes.isPaused && !hasCopies(view) ? `${host} pauses containers` : [],
       ),
     ]
-    const { run, failure } = repositoryOf(view) ?? {}
+    const { run, failure, damage, keys } = repositoryOf(view) ?? {}
     const failures = view
       .list('volume')
       .flatMap((volume) => (volume.presence === 'present' && backupOf(view, volume)?.failure?.message) || [])
@@ -117,16 +124,34 @@ export class BackupOperator {
     if (isSettled && run?.endedAt !== '' && clock.nowMs() - this.#askedMs > ASK_EVERY_MS) {
       this.#askedMs = clock.nowMs()
       const ask = this.#commands.command('backup run', '', async (context) =>
-        this.#lastRuns.add(await requestRun(context)),
+        this.#lastRuns.add(await requestRun(context, damage && REPAIR)),
       )
-      this.#give(repositoryOf(view) ? ask : this.#init())
+      // A restored state may be from before a change of the password.
+      const hasKey = keys && (keys.passwordKeyIds ?? []).every((id) => this.#cluster.repository.keys.has(id))
+      this.#give(hasKey ? ask : this.#init())
     }
     return [...open, `no backup has succeeded: ${[failure?.message, ...failures].join(', ')} ${JSON.stringify(run)}`]
   }
 
+  /** The user's newest password that the repository knows. */
+  #password(): string {
+    return (
+      [...this.#cluster.repository.keys.values()].findLast((one) => one.startsWith(FIRST_PASSWORD)) ?? FIRST_PASSWORD
+    )
+  }
+
+  #changePassword(): Operation {
+    const [Password, NewPassword] = [this.#password(), `${FIRST_PASSWORD}${this.#random.id()}`]
+    return this.#commands.command('backup password', '', (context) => {
+      const Replaces = requireRepository(context.view).keys.sealedIdentity
+      return changePassword(context, { Password, NewPassword, Keys: keysFor(NewPassword), Replaces })
+    })
+  }
+
   #init(): Operation {
     return this.#commands.command('backup init', '', async (context) => {
-      await setRepository(context, { Access: ACCESS, Keys: KEYS })
+      const password = this.#password()
+      await setRepository(context, { Access: { ...ACCESS, password }, Keys: keysFor(password) })
       await proposeCurrent(context, (view) => {
         const cluster = view.cluster()!
         const Labels = { ...cluster.spec.Labels, [BACKUPS.history.label]: 'days=2' }

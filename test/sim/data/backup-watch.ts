@@ -1,14 +1,16 @@
 // What backups promise. A restored volume has exactly the data of the snapshot that was asked for, the volumes of one task are of one
 // moment, and after `backup recover` no task starts without its stored data. Pruning takes no snapshot that is foreign, recent, the last of
-// its volume, in use, or part of a state that stays, and no live lock is removed.
+// its volume, in use, or part of a state that stays, and no live lock is removed. A key goes only when another one opens a state.
 
 import { parseSnapshot, type Snapshot } from '../../../src/api/backups/snapshot-tags.ts'
+import { IDENTITY_FILE } from '../../../src/api/backups/state-keys.ts'
 import { dataMounts } from '../../../src/api/data-mounts.ts'
 import type { Task, Volume } from '../../../src/api/objects.ts'
 import { downloadId } from '../../../src/api/volumes/restore.ts'
 import type { StoreEvent, StoreView } from '../../../src/manager/store/types.ts'
 import type { SimMachine } from '../cluster/cluster-machine.ts'
 import type { SimulatedCluster } from '../cluster/simulated-cluster.ts'
+import { type Content, sealedWith } from '../machine/simulated-repository.ts'
 import { ClusterViolation } from '../world/cluster-violation.ts'
 import type { DataChecker } from './data-checker.ts'
 import { type Contents, contains, contentsAt } from './data-contents.ts'
@@ -36,6 +38,14 @@ export class BackupWatch {
     const { repository, machines, observers } = cluster
     observers.add((event, view) => this.#observe(event, view))
     repository.onForget = (listed) => cluster.guard(() => this.#forgets(parseSnapshot(listed)))
+    repository.onRemoveKey = (id) => {
+      const sealed = new Set(
+        [...repository.keys].flatMap(([other, password]) => (other === id ? [] : sealedWith(password))),
+      )
+      const opens = ({ files }: Content): boolean => sealed.has(Buffer.from(files?.[IDENTITY_FILE] ?? []).toString())
+      if (![...repository.snapshots.values()].some(opens)) cluster.fail(broken('no password recovers the cluster'))
+      cluster.mark('backups: a replaced key is removed')
+    }
     repository.onUnlock = ({ host, isAlive }) => {
       if (isAlive) cluster.fail(broken(`the live lock of ${host} is removed`))
       cluster.mark('backups: a stale lock is removed')

@@ -61,12 +61,12 @@ export class SimulatedBackups implements NodeBackups {
     await this.#work(signal)
     const isNew = repository.id === undefined
     if (isNew && !creates) throw repositoryError('REPOSITORY_MISSING', 'there is no repository at this address')
-    if (isNew) repository.passwords.add(access.password)
+    if (isNew) repository.addKey(access.password)
     repository.id ??= repository.newId()
-    if (!repository.passwords.has(access.password)) throw repositoryError('REPOSITORY_PASSWORD', 'wrong password')
-    if (addedPassword === undefined) return { id: repository.id, isNew }
-    repository.passwords.add(addedPassword)
-    return { id: repository.id, isNew, keyId: repository.newId() }
+    const passwordKeyId = repository.keyOf(access.password)
+    if (!passwordKeyId) throw repositoryError('REPOSITORY_PASSWORD', 'wrong password')
+    const opened = { id: repository.id, isNew, ...(command.namesKey && { passwordKeyId }) }
+    return addedPassword === undefined ? opened : { ...opened, keyId: repository.addKey(addedPassword) }
   }
 
   probe({ repository }: BackupCommandOf<'probe-repository'>, signal: AbortSignal): Promise<void> {
@@ -110,18 +110,19 @@ export class SimulatedBackups implements NodeBackups {
 
   async fetchFile(command: BackupCommandOf<'fetch-file'>, output: Writable, signal: AbortSignal): Promise<void> {
     await this.#reach(command.repository, signal)
-    output.write(this.#repository.content(command.snapshotId).files?.[command.name] ?? '')
+    const { files = {} } = this.#repository.content(command.snapshotId)
+    output.write(command.name === '' ? Buffer.concat(Object.values(files)) : (files[command.name] ?? ''))
   }
 
   async download(
-    { repository, snapshotId, id, generation, lineage }: BackupCommandOf<'download-volume'>,
+    { repository, snapshotId, id, generation, lineage, isPartial }: BackupCommandOf<'download-volume'>,
     _onProgress: (progress: Progress) => void,
     signal: AbortSignal,
   ): Promise<void> {
     const { volumes } = this.#options
     if (volumes.hasCopy(id, generation)) return
     await this.#reach(repository, signal)
-    volumes.addCopy(id, generation, this.#repository.content(snapshotId).writes ?? [], lineage)
+    volumes.addCopy(id, generation, this.#repository.content(snapshotId, isPartial).writes ?? [], lineage)
   }
 
   forget({ repository, ids }: BackupCommandOf<'forget-snapshots'>, signal: AbortSignal): Promise<void> {
@@ -138,6 +139,35 @@ export class SimulatedBackups implements NodeBackups {
   async check({ repository, part }: BackupCommandOf<'check-repository'>, signal: AbortSignal): Promise<void> {
     await this.#reach(repository, signal)
     if (this.#repository.damagedPart === part) throw repositoryError('REPOSITORY_DAMAGED', 'a pack is damaged')
+  }
+
+  repair({ repository }: BackupCommandOf<'repair-repository'>, signal: AbortSignal): Promise<void> {
+    return this.#locked(repository, true, signal, () => {
+      this.#repository.isDamageIndexed = false
+      this.#repository.damagedPart = undefined
+    })
+  }
+
+  async broken(
+    { repository }: BackupCommandOf<'list-broken-snapshots'>,
+    signal: AbortSignal,
+  ): Promise<readonly string[]> {
+    await this.#reach(repository, signal)
+    return this.#repository.isDamageIndexed ? [] : [...this.#repository.damaged]
+  }
+
+  async keys({ repository, before }: BackupCommandOf<'list-keys'>, signal: AbortSignal): Promise<readonly string[]> {
+    await this.#reach(repository, signal)
+    const ids = [...this.#repository.keys.keys()]
+    return before === undefined ? ids : ids.slice(0, ids.indexOf(before))
+  }
+
+  removeKey({ repository, id }: BackupCommandOf<'remove-key'>, signal: AbortSignal): Promise<void> {
+    return this.#locked(repository, true, signal, () => {
+      if (this.#repository.isAppendOnly) throw repositoryError('REPOSITORY_APPEND_ONLY', 'the store keeps its files')
+      this.#repository.onRemoveKey(id)
+      this.#repository.keys.delete(id)
+    })
   }
 
   async locks({ repository }: BackupCommandOf<'list-locks'>, signal: AbortSignal): Promise<readonly string[]> {
@@ -189,7 +219,7 @@ export class SimulatedBackups implements NodeBackups {
 
   async #reach({ id, password }: KnownRepository, signal: AbortSignal): Promise<void> {
     await this.#work(signal)
-    if (id !== this.#repository.id || !this.#repository.passwords.has(password))
+    if (id !== this.#repository.id || !this.#repository.keyOf(password))
       throw repositoryError('REPOSITORY_OTHER', 'the address leads to another repository')
   }
 

@@ -1,6 +1,7 @@
 // A restic repository that all machines share, with its locks and the faults of its store. SimulatedBackups is restic on one machine.
 
 import { createHash } from 'node:crypto'
+import { isDeepStrictEqual } from 'node:util'
 import { repositoryError } from '../../../src/api/backups/repository-errors.ts'
 import type { ListedSnapshot } from '../../../src/api/backups/snapshot-tags.ts'
 import { formatTime } from '../../../src/lib/time/clock.ts'
@@ -19,10 +20,19 @@ export interface Lock {
   isAlive: boolean
 }
 
+/** A well-formed `sealedIdentity` that tells its password; the simulator does not encrypt. */
+export function sealedWith(password: string): string {
+  return `-----BEGIN AGE ENCRYPTED FILE-----\n${btoa(password)}\n-----END AGE ENCRYPTED FILE-----\n`
+}
+
 export class SimulatedRepository {
   /** undefined until a command creates the repository */
   id: string | undefined
-  readonly passwords = new Set<string>()
+  /** the password of each key, by its id; the oldest first */
+  readonly keys = new Map<string, string>()
+  /** Snapshots with damaged data. Until a repair, a new snapshot with the same content shares that data. */
+  readonly damaged = new Set<string>()
+  isDamageIndexed = true
   readonly snapshots = new Map<string, ListedSnapshot & Content>()
   readonly locks = new Map<string, Lock>()
   fault: 'down' | 'full' | 'slow' | undefined
@@ -33,6 +43,7 @@ export class SimulatedRepository {
   hasUnusedData = false
   /** called before a snapshot or a lock is removed */
   onForget: (snapshot: ListedSnapshot) => void = () => {}
+  onRemoveKey: (id: string) => void = () => {}
   onUnlock: (lock: Lock) => void = () => {}
   #ids = 0
 
@@ -42,14 +53,35 @@ export class SimulatedRepository {
       .digest('hex')
   }
 
+  addKey(password: string): string {
+    const id = this.newId()
+    this.keys.set(id, password)
+    return id
+  }
+
+  keyOf(password: string): string | undefined {
+    return [...this.keys].find(([, one]) => one === password)?.[0]
+  }
+
+  damage(id: string): void {
+    this.damaged.add(id)
+    this.isDamageIndexed = true
+  }
+
   add(tags: readonly string[], timeMs: number, content: Content = {}): string {
     if (this.fault === 'full') throw repositoryError('REPOSITORY_FULL', 'the store is full')
     const id = this.newId()
+    for (const other of [...this.damaged]) {
+      if (!content.writes || !isDeepStrictEqual(this.snapshots.get(other)?.writes, content.writes)) continue
+      if (this.isDamageIndexed) this.damaged.add(id)
+      else this.damaged.delete(other)
+    }
     this.snapshots.set(id, { id, time: formatTime(timeMs), tags, ...content })
     return id
   }
 
-  content(id: string): Content {
+  content(id: string, isPartial = false): Content {
+    if (this.damaged.has(id) && !isPartial) throw repositoryError('REPOSITORY_DAMAGED', 'a pack is damaged')
     const snapshot = this.snapshots.get(id)
     if (!snapshot) throw repositoryError('SNAPSHOT_MISSING', 'the repository has no such snapshot')
     return snapshot
@@ -69,6 +101,7 @@ export class SimulatedRepository {
     for (const snapshot of ids.flatMap((id) => this.snapshots.get(id) ?? [])) {
       this.onForget(snapshot)
       this.snapshots.delete(snapshot.id)
+      this.damaged.delete(snapshot.id)
       this.hasUnusedData = true
     }
   }

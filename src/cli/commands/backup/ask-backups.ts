@@ -9,7 +9,8 @@ export async function askBackups<T>(
   method: string,
   path: string,
   options?: RequestOptions,
+  lack = 'has no backups to a repository',
 ): Promise<T> {
   const client = await context.client()
-  return withUpgradeAdvice('has no backups to a repository', client.json<T>(method, `/swarmd/backups/${path}`, options))
+  return withUpgradeAdvice(lack, client.json<T>(method, `/swarmd/backups/${path}`, options))
 }

@@ -12,15 +12,24 @@ import { REPOSITORY_FLAGS, readRepositoryFlags } from './repository-flags.ts'
 async function init(context: Context, flags: Flags, [address = '']: readonly string[]): Promise<void> {
   const Access = await readRepositoryFlags(context, flags, address, true)
   const body: RepositoryRequest = { Access, Keys: await newStateKeys(Access.password) }
-  const { Address, IsNew, NextRunAt, Problems } = await askBackups<RepositoryJson>(context, 'POST', 'repository', {
-    body,
-  })
+  const { Address, IsNew, NextRunAt, HasOtherPassword, Problems } = await askBackups<RepositoryJson>(
+    context,
+    'POST',
+    'repository',
+    {
+      body,
+    },
+  )
   const next = NextRunAt ? `The next backup is at ${NextRunAt.slice(0, 19)}Z` : 'No backup is scheduled'
   context.stdout.write(
     `${IsNew ? 'Created the' : 'Opened the existing'} repository ${Address}.
 Keep the password and the store's credentials outside the cluster: a recovery needs them.
 ${next}; "${PROGRAM} backup run" makes one now.\n`,
   )
+  if (HasOtherPassword)
+    context.stderr.write(
+      `WARNING: if this is a new password, keep the old one: "${PROGRAM} backup recover" needs it as --old-password-file for the states so far\n`,
+    )
   for (const { Node, Message } of Problems)
     context.stderr.write(`WARNING: node ${Node} cannot back up its volumes: ${Message}\n`)
   if (backendOf(Access.address) === 'folder')

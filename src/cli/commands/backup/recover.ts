@@ -15,7 +15,7 @@ import { PROGRAM } from '../../line/program.ts'
 import { warnOfRestoredUsers, withUpgradeAdvice } from '../rbac-shared.ts'
 import { availability, joinFlags, listenAddress, printJoinCommands, printUnlockKey } from '../swarm/commands.ts'
 import { parseMoment } from './parse-moment.ts'
-import { REPOSITORY_FLAGS, readRepositoryFlags } from './repository-flags.ts'
+import { passwordOf, REPOSITORY_FLAGS, readRepositoryFlags } from './repository-flags.ts'
 
 const MAX_NAMED_VOLUMES = 10
 
@@ -30,7 +30,13 @@ async function recover(context: Context, flags: Flags, [address = '']: readonly 
     DataPathAddr: flags.text('data-path-addr'),
     Availability: availability(flags),
   }
-  const body: RecoverRequest = { ...options, Access: await readRepositoryFlags(context, flags, address) }
+  const body: RecoverRequest = {
+    ...options,
+    Access: await readRepositoryFlags(context, flags, address),
+    ...(flags.changed('old-password-file') && {
+      OldPassword: await passwordOf(context, flags, 'old-password-file', ''),
+    }),
+  }
   const client = await context.client()
   context.stdout.write('Reading the repository. This may take some minutes.\n')
   const recovered = await follow(context, client, body)
@@ -109,6 +115,11 @@ export const recoverCommand: Command = {
       complete: [],
     },
     { name: 'cluster', type: textType, help: 'Recover this cluster, if the repository has several', complete: [] },
+    {
+      name: 'old-password-file',
+      type: textType,
+      help: 'Also try the password in this file on the state, if restic has changed it',
+    },
     { name: 'rehearsal', type: switchType, help: 'Try the recovery beside the living cluster, without acting for it' },
     { name: 'trust-workers', type: switchType, help: 'Also load the images that only a worker had' },
   ],

@@ -41,12 +41,25 @@ export async function readRepositoryFlags(
     }
     // All other mistakes are found before the user types a password.
     parseAccess({ ...rest, password: '-' })
-    const password = flags.changed('password-file')
-      ? readPassword(flags.text('password-file'))
-      : await askPassword(context, confirms)
+    const password = await passwordOf(context, flags, 'password-file', "The repository's password", confirms)
     return parseAccess({ ...rest, password })
   } catch (error) {
     throw error instanceof ValueError || error instanceof CodedError ? new CliError(error.message) : error
+  }
+}
+
+/** The password in the file that the flag names. Without the flag, it asks. @throws {CliError} */
+export async function passwordOf(
+  context: Context,
+  flags: Flags,
+  flag: string,
+  prompt: string,
+  confirms = false,
+): Promise<string> {
+  try {
+    return flags.changed(flag) ? readPassword(flags.text(flag)) : await askPassword(context, flag, prompt, confirms)
+  } catch (error) {
+    throw error instanceof ValueError ? new CliError(error.message) : error
   }
 }
 
@@ -59,10 +72,10 @@ function readPassword(path: string): string {
   return password
 }
 
-async function askPassword(context: Context, confirms: boolean): Promise<string> {
+async function askPassword(context: Context, flag: string, question: string, confirms: boolean): Promise<string> {
   const ask = (prompt: string): Promise<string> => hiddenLine({ ...context, stdout: context.stderr }, prompt)
-  const password = await ask("The repository's password: ")
-  if (password === '') throw new CliError('no password was given: name a file that has it with --password-file')
+  const password = await ask(`${question}: `)
+  if (password === '') throw new CliError(`no password was given: name a file that has it with --${flag}`)
   if (confirms && context.stdin.isTTY && password !== (await ask('Once more: ')))
     throw new CliError('the passwords differ')
   return password

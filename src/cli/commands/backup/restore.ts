@@ -1,5 +1,6 @@
 // `swarmctl backup restore` asks the managers to restore volumes, and shows the progress. The restore goes on without the client.
 
+import { DAMAGED_SUFFIX } from '../../../api/backup-commands.ts'
 import type {
   RestoredVolumeJson,
   RestoreJson,
@@ -38,6 +39,7 @@ async function restore(context: Context, flags: Flags, [Name = '']: readonly str
     ...named,
     ...moment,
     ...(To && { To }),
+    ...(flags.on('partial') && { Partial: true }),
     Force: flags.on('force'),
     DryRun: flags.on('dry-run'),
   }
@@ -59,6 +61,7 @@ async function restore(context: Context, flags: Flags, [Name = '']: readonly str
     const late = volume.Starting ? ` Its tasks have not started yet: see \`${PROGRAM} status\`.` : ''
     stdout.write(`${volume.Name} is restored on node ${volume.Node}.${keptText(volume)}${late}\n`)
   }
+  if (flags.on('partial')) stdout.write(`Each file that could not be read in full ends with "${DAMAGED_SUFFIX}".\n`)
 }
 
 function keptText({ Node, Restored }: VolumeJson): string {
@@ -164,6 +167,7 @@ export const restoreCommand: Command = {
       type: switchType,
       help: 'Restore again what was restored from the same snapshot within the last hour',
     },
+    { name: 'partial', type: switchType, help: 'Take what is readable of a damaged snapshot' },
     { name: 'stack', type: switchType, help: 'Restore the stack, if a volume has the same name' },
     { name: 'stop', type: switchType, help: 'Stop the restore that is under way' },
     { name: 'to', type: textType, help: 'Restore into a new volume of this name' },

@@ -20,7 +20,12 @@ const OUTAGE_MS = 60_000
 async function run(context: Context, flags: Flags): Promise<void> {
   const { ID } = await askBackups<{ readonly ID: string }>(context, 'POST', 'runs/create')
   if (flags.on('detach')) return void context.stdout.write('The backup runs in the background.\n')
-  const ended = await follow(context, ID)
+  await awaitRun(context, ID)
+}
+
+/** Prints the run's progress. @throws {CliError} if it fails */
+export async function awaitRun(context: Context, id: string): Promise<void> {
+  const ended = await follow(context, id)
   if (ended.Error) throw new CliError(`nothing was backed up: ${ended.Error}`)
   if (!ended.Failed) {
     context.stdout.write(`${summaryOf(ended)}\n`)

@@ -158,7 +158,7 @@ function planRestore(
   context: ControlContext,
   all: readonly VolumeSnapshot[],
   wanted: Wanted,
-  { To = '', Force }: RestoreRequest,
+  { To = '', Force, Partial }: RestoreRequest,
 ): Plan {
   const { view, clock, objectId, rights = ADMIN } = context
   const readable = all.filter((snapshot) => mayReadSnapshot(rights, snapshot))
@@ -190,6 +190,7 @@ function planRestore(
       takenAt: formatTime(snapshot.timeMs),
       requestedAt: formatTime(clock.wallMs()),
       sizeBytes: snapshot.sizeBytes,
+      ...(Partial && { isPartial: true }),
       toNodeId: volume && !isLost(view, volume) ? volume.nodeId : '',
     }
     if (!volume) return { kind: 'create', object: absentVolume(context, choice.matches[at]!, restore, To) }

@@ -1,7 +1,8 @@
 // Asks for a run, and shows how far the current one is.
 
 import type { RunJson, RunsJson, RunVolumeJson } from '../../../api/backups/json.ts'
-import { type BackupRun, STEP_NAMES } from '../../../api/backups/records.ts'
+import { type BackupRun, type Repair, STEP_NAMES } from '../../../api/backups/records.ts'
+import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
 import type { Volume } from '../../../api/objects.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
 import { IS_BIND } from '../../backups/coverage.ts'
@@ -16,12 +17,13 @@ import type { ControlContext } from '../context.ts'
  * Returns the id of a run that reads every volume after this request. So it follows a run that is under way, and all requests until its
  * start share it.
  */
-export async function requestRun(context: ControlContext): Promise<string> {
+export async function requestRun(context: ControlContext, repair?: Repair): Promise<string> {
   refuseRehearsal(requireRepository(context.view))
+  if (repair) requireLevel(context.view.cluster(), LEVELS.checkedBackups, 'a repair of the repository')
   let id = context.objectId
   await changeRepository(context, ({ requestedRunId }) => {
     id = requestedRunId ?? context.objectId
-    return requestedRunId ? undefined : { requestedRunId: id }
+    return requestedRunId && !repair ? undefined : { requestedRunId: id, requestedRepair: repair }
   })
   return id
 }

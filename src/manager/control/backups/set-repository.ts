@@ -40,13 +40,27 @@ export async function setRepository(
   const { view, clock } = context
   const { isReadOnly: _, ...given } = parseAccess(request.Access)
   if (!isStateKeys(request.Keys)) throw refusal("the keys for the cluster's state are missing or invalid")
-  const keys = { recipient: request.Keys.recipient, sealedIdentity: request.Keys.sealedIdentity }
+  const { recipient, sealedIdentity } = request.Keys
   requireLevel(view.cluster(), LEVELS.backups, 'a repository for backups')
   refuseRehearsal(repositoryOf(view))
-  const { access, isNew } = await open(context, given)
+  const { access, isNew, passwordKeyId } = await open(context, given)
+  const keys = { recipient, sealedIdentity, ...(passwordKeyId && { passwordKeyIds: [passwordKeyId] }) }
+  const before = repositoryOf(view)
+  const hasOtherPassword =
+    before?.access.id === access.id &&
+    before.stateRun !== undefined &&
+    passwordKeyId !== undefined &&
+    before.keys.passwordKeyIds?.includes(passwordKeyId) === false
   await proposeCurrent(context, () => {
     const current = repositoryOf(view)
-    if (current?.access.id === access.id) return [updateTo({ ...current, access, keys, loss: undefined })]
+    if (current?.access.id === access.id) {
+      const { sealedPasswords, replacedKeyIds = [] } = current.keys
+      const kept = {
+        sealedPasswords,
+        replacedKeyIds: replacedKeyIds.filter((id) => passwordKeyId && id !== passwordKeyId),
+      }
+      return [updateTo({ ...current, access, keys: { ...keys, ...kept }, loss: undefined, otherWriter: undefined })]
+    }
     const now = formatTime(clock.wallMs())
     const object: Repository = {
       ...{
@@ -63,6 +77,7 @@ export async function setRepository(
     ID: access.id,
     Address: shownAddress(access.address),
     IsNew: isNew,
+    ...(hasOtherPassword && { HasOtherPassword: true }),
     ...(nextMs !== undefined && { NextRunAt: formatTime(nextMs) }),
     Problems: await probeAll(context, access),
   }
@@ -87,22 +102,22 @@ export async function removeRepository(context: MaintenanceContext): Promise<rea
 async function open(
   context: MaintenanceContext,
   given: RepositoryAccess,
-): Promise<{ readonly access: KnownRepository; readonly isNew: boolean }> {
+): Promise<{ readonly access: KnownRepository; readonly isNew: boolean; readonly passwordKeyId: string | undefined }> {
   const { view, commands, random, signal } = context
   // The user's password opens the cluster's state, so no worker may see it.
   const manager = resticNodes(view).find(({ role }) => role === 'manager')
   if (!manager) throw noRestic(view, 'manager')
   const node = new BackupCommands(commands, manager.id, signal)
   try {
-    const { id, isNew, sshHostKeys } = await node.open({ access: given, creates: true })
+    const { id, isNew, passwordKeyId, sshHostKeys } = await node.open({ access: given, creates: true, namesKey: true })
     const pinned = { ...given, ...(sshHostKeys && { sshHostKeys }) }
     const old = repositoryOf(view)?.access
     // restic tries only 20 keys, so new credentials must not add one each time.
     const kept = old?.id === id ? { ...pinned, id, password: old.password, keyId: old.keyId } : undefined
-    if (kept && !(await probe(context, manager.id, kept))) return { access: kept, isNew }
+    if (kept && !(await probe(context, manager.id, kept))) return { access: kept, isNew, passwordKeyId }
     const password = Buffer.from(random.bytes(PASSWORD_BYTES)).toString('hex')
     const added = await node.open({ access: pinned, addedPassword: password })
-    return { access: { ...pinned, id: added.id, password, keyId: added.keyId }, isNew }
+    return { access: { ...pinned, id: added.id, password, keyId: added.keyId }, isNew, passwordKeyId }
   } catch (error) {
     const message = `node ${nodeName(view, manager.id)} cannot use the repository: ${errorMessage(error)}`
     throw new CodedError(errorCode(error) ?? 'UNKNOWN', message, { cause: error })

@@ -11,8 +11,11 @@ import { type Call, decodeJson } from '../../http/call.ts'
 import { nodeRoute, type Route } from '../../http/router.ts'
 import { type RecoverOptions, recover } from './recover.ts'
 
-const requestDecoder = object<Omit<RecoverRequest, 'Access'> & { readonly Access?: unknown }>({
+const requestDecoder = object<
+  Omit<RecoverRequest, 'Access' | 'OldPassword'> & { readonly Access?: unknown; readonly OldPassword?: unknown }
+>({
   Access: (value) => value,
+  OldPassword: (value) => value,
   At: text,
   Snapshot: text,
   Cluster: text,
@@ -56,6 +59,10 @@ function requested(call: Call): Omit<RecoverOptions, 'server' | 'state' | 'say' 
   const { isReadOnly: _, ...access } = parseAccess(request.Access)
   return {
     access: { ...access, ...(Rehearsal && { isReadOnly: true }) },
+    oldPassword:
+      request.OldPassword === undefined
+        ? undefined
+        : parseAccess({ ...access, password: request.OldPassword }).password,
     node: {
       listenAddress: request.ListenAddr ?? '0.0.0.0:2377',
       advertiseAddress: request.AdvertiseAddr ?? '',

@@ -3,10 +3,12 @@
 
 import { PassThrough, type Readable } from 'node:stream'
 import { IMAGE_FILE } from '../../../../api/backup-commands.ts'
+import type { RecordedKeys } from '../../../../api/backups/records.ts'
 import type { RecoveredJson, RecoverLine } from '../../../../api/backups/recover-json.ts'
 import type { StoredImage } from '../../../../api/backups/recovery.ts'
 import type { KnownRepository, RepositoryAccess } from '../../../../api/backups/repository-access.ts'
 import { parseSnapshot } from '../../../../api/backups/snapshot-tags.ts'
+import { earlierPasswords, newStateKeys } from '../../../../api/backups/state-keys.ts'
 import { poll } from '../../../../lib/async/poll.ts'
 import { CodedError, errorCode, errorMessage } from '../../../../lib/errors.ts'
 import { someOf } from '../../../../lib/text/some-of.ts'
@@ -25,13 +27,14 @@ import { type ClusterState, isFree, LOCKED, requireManager } from '../../node-st
 import type { ServerContext } from '../../server-context.ts'
 import { loadStoredImage } from '../images/stored-image.ts'
 import { refuseEnginesSwarm } from '../swarm/swarm-routes.ts'
-import { newestState, type WantedState } from './stored-states.ts'
+import { newestState, type OpenedState, type WantedState } from './stored-states.ts'
 
 export interface RecoverOptions {
   readonly server: ServerContext<MembershipAccess & ResticAccess>
   readonly state: () => ClusterState
   /** with the user's password */
   readonly access: RepositoryAccess
+  readonly oldPassword: string | undefined
   readonly node: Omit<RestoreRequest, 'backup' | 'awaitNodesMs'>
   readonly wanted: WantedState
   readonly isRehearsal: boolean
@@ -58,7 +61,7 @@ export async function recover(options: RecoverOptions): Promise<RecoveredJson> {
   if (earlier && requireRepository(earlier).access.id !== id) throw inCluster()
   const before = earlier ? undefined : await server.engine.docker(signal).listVolumes().catch(unlessRefused)
   const failedImages = earlier
-    ? await loadImages(options, repository, await lackingImages(options, earlier))
+    ? await loadImages(options, repository, await lackingImages(options, earlier), () => {})
     : await createCluster(options, repository)
   const { view, nodeId } = requireManager(state())
   // Which volumes and services fit this node depends on its host name, which its worker reports a moment after the start.
@@ -117,14 +120,19 @@ function inCluster(): CodedError {
 
 /** Returns a text for each image that it could not load. */
 async function createCluster(options: RecoverOptions, repository: KnownRepository): Promise<readonly string[]> {
-  const { server, node, isRehearsal, say, signal } = options
+  const { server, node, oldPassword, isRehearsal, say, signal } = options
   const { cluster, events, clock, random } = server
   const restic = cluster.restic()
   const listed = (await restic.list({ kind: 'list-snapshots', repository }, signal)).flatMap(
     (one) => parseSnapshot(one) ?? [],
   )
   const warn = (Warning: string): void => say({ Warning })
-  const { snapshot, view } = await newestState({ restic, repository, warn, signal }, listed, options.wanted)
+  let damage: string | undefined
+  const onDamage = (error: unknown): void => {
+    damage ??= errorMessage(error)
+  }
+  const opened = await newestState({ restic, repository, oldPassword, warn, onDamage, signal }, listed, options.wanted)
+  const { snapshot, view } = opened
   const stored = requireRepository(view)
   if (stored.access.id !== repository.id) {
     throw new CodedError(
@@ -133,13 +141,44 @@ async function createCluster(options: RecoverOptions, repository: KnownRepositor
     )
   }
   say({ Progress: `Read the state of ${toSecond(formatTime(snapshot.timeMs))}.` })
-  const failedImages = await loadImages(options, repository, stored.images ?? [])
+  const failedImages = await loadImages(options, repository, stored.images ?? [], onDamage)
   const access = await accessForNodes(options, repository, stored.access)
-  const backup = recoveredState(view, { snapshot, listed, access, isRehearsal, wallMs: clock.wallMs(), random })
+  const keys = isRehearsal ? stored.keys : await keysForPassword(options, repository, opened)
+  const backup = recoveredState(view, {
+    snapshot,
+    listed,
+    access,
+    keys,
+    damage,
+    isRehearsal,
+    wallMs: clock.wallMs(),
+    random,
+  })
   signal.throwIfAborted()
   await cluster.restore({ ...node, backup, awaitNodesMs: 0 })
   events.refresh()
   return failedImages
+}
+
+/** Later states must open with the password that opens the repository now, also if an earlier one has opened this state. */
+async function keysForPassword(
+  { server, signal }: RecoverOptions,
+  access: KnownRepository,
+  { view, password }: OpenedState,
+): Promise<RecordedKeys> {
+  const stored = requireRepository(view).keys
+  // A lock or a store that takes no writes must not prevent a recovery. The first run then looks for the key.
+  const opened = await server.cluster
+    .restic()
+    .open({ kind: 'open-repository', access, namesKey: true }, signal)
+    .catch(() => undefined)
+  const keyId = opened?.passwordKeyId
+  if (password === access.password) {
+    const replacedKeyIds = stored.replacedKeyIds?.filter((id) => keyId && id !== keyId)
+    return { ...stored, replacedKeyIds, ...(keyId && { passwordKeyIds: [keyId] }) }
+  }
+  const keys = await newStateKeys(access.password, [password, ...(await earlierPasswords(stored, password))])
+  return { ...keys, ...(keyId && { passwordKeyIds: [keyId] }) }
 }
 
 /** The address and credentials that the user has given now, with the nodes' own key. */
@@ -179,6 +218,7 @@ async function loadImages(
   { server, trustsWorkers, say, signal }: RecoverOptions,
   repository: KnownRepository,
   images: readonly StoredImage[],
+  onDamage: (error: unknown) => void,
 ): Promise<readonly string[]> {
   const failures: string[] = []
   for (const image of images) {
@@ -207,6 +247,7 @@ async function loadImages(
       say({ Progress: `Loaded the image ${name}.` })
     } catch (error) {
       if (signal.aborted || INTERRUPTIONS.has(errorCode(error) ?? '')) throw error
+      if (errorCode(error) === 'REPOSITORY_DAMAGED') onDamage(error)
       failures.push(`${name}: ${errorMessage(error)}. Repeat the command, or build or load the image again.`)
     } finally {
       ended.abort()

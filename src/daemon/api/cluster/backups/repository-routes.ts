@@ -1,6 +1,8 @@
 // `/swarmd/backups`: the repository for the cluster's backups, its runs and its snapshots.
 
-import { object } from '../../../../api/validation/decode.ts'
+import type { PasswordRequest } from '../../../../api/backups/json.ts'
+import { flag, object } from '../../../../api/validation/decode.ts'
+import { changePassword, passwordJson } from '../../../../manager/control/backups/change-password.ts'
 import { requestRun, runsJson } from '../../../../manager/control/backups/runs.ts'
 import { removeRepository, setRepository } from '../../../../manager/control/backups/set-repository.ts'
 import { snapshotsJson } from '../../../../manager/control/backups/snapshots.ts'
@@ -18,6 +20,15 @@ const repositoryDecoder = object<{ readonly Access?: unknown; readonly Keys?: un
   Keys: (value) => value,
 })
 
+const passwordDecoder = object<Readonly<Partial<Record<keyof PasswordRequest, unknown>>>>({
+  Password: (value) => value,
+  NewPassword: (value) => value,
+  Keys: (value) => value,
+  Replaces: (value) => value,
+})
+
+const repairDecoder = object<{ readonly Forget?: boolean }>({ Forget: flag })
+
 export function repositoryRoutes(server: ServerContext<VolumeAccess>): readonly Route[] {
   return [
     leaderRoute('POST', '/swarmd/backups/repository', FOR_ADMINS, async (call, state) => {
@@ -27,6 +38,17 @@ export function repositoryRoutes(server: ServerContext<VolumeAccess>): readonly 
     leaderRoute('DELETE', '/swarmd/backups/repository', FOR_ADMINS, async (call, state) =>
       sendJson(call, 200, await removeRepository(maintenanceOf(server, state, call))),
     ),
+    leaderRoute('GET', '/swarmd/backups/password', { ...FOR_ADMINS, recorded: true }, async (call, { view }) =>
+      sendJson(call, 200, passwordJson(view)),
+    ),
+    leaderRoute('POST', '/swarmd/backups/password', FOR_ADMINS, async (call, state) => {
+      const request = decodeJson(call, passwordDecoder)
+      sendJson(call, 201, { ID: await changePassword(maintenanceOf(server, state, call), request) })
+    }),
+    leaderRoute('POST', '/swarmd/backups/repair', FOR_ADMINS, async (call, state) => {
+      const forgets = decodeJson(call, repairDecoder).Forget === true
+      sendJson(call, 201, { ID: await requestRun(controlOf(server, state, call), { forgets }) })
+    }),
     leaderRoute('POST', '/swarmd/backups/runs/create', FOR_ADMINS, async (call, state) =>
       sendJson(call, 201, { ID: await requestRun(controlOf(server, state, call)) }),
     ),

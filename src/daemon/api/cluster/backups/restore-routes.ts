@@ -18,6 +18,7 @@ const requestDecoder = object<RestoreRequest>({
   AgoMs: taskCount,
   Snapshot: text,
   To: text,
+  Partial: flag,
   Force: flag,
   DryRun: flag,
 })

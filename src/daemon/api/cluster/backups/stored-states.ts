@@ -6,6 +6,7 @@ import { MAX_BACKUP_BYTES, readBackup } from '../../../../api/backup-archive.ts'
 import type { KnownRepository } from '../../../../api/backups/repository-access.ts'
 import type { Snapshot } from '../../../../api/backups/snapshot-tags.ts'
 import {
+  earlierPasswords,
   IDENTITY_FILE,
   MAX_SEALED_IDENTITY_BYTES,
   openStateIdentity,
@@ -14,7 +15,7 @@ import {
 import { CodedError, errorCode, errorMessage } from '../../../../lib/errors.ts'
 import { formatTime, parseTime } from '../../../../lib/time/clock.ts'
 import { lastStates, type StateSnapshot } from '../../../../manager/backups/last-states.ts'
-import { originOf, repositoryOf } from '../../../../manager/backups/repository.ts'
+import { originOf, repositoryOf, requireRepository } from '../../../../manager/backups/repository.ts'
 import { Store } from '../../../../manager/store/store.ts'
 import type { StoreView } from '../../../../manager/store/types.ts'
 import { toSecond } from '../../../../manager/volumes/volume-texts.ts'
@@ -24,7 +25,11 @@ export interface StateSource {
   readonly restic: Pick<NodeBackups, 'fetchFile'>
   /** with the user's password */
   readonly repository: KnownRepository
+  /** a password from before a change that the cluster did not know of */
+  readonly oldPassword: string | undefined
   readonly warn: (text: string) => void
+  /** gets each error that shows damage in the repository */
+  readonly onDamage: (error: unknown) => void
   readonly signal: AbortSignal
 }
 
@@ -39,11 +44,21 @@ export interface WantedState {
 export interface OpenedState {
   readonly snapshot: StateSnapshot
   readonly view: StoreView
+  /** the password that has opened it */
+  readonly password: string
+}
+
+/** The password that has opened an IDENTITY_FILE, and the private key in it. */
+interface Identity {
+  readonly password: string
+  readonly key: string
 }
 
 /** Each attempt may cost a second, and a stolen worker can store any number of snapshots. */
 const MAX_ATTEMPTS = 50
 const MAX_NAMED = 10
+/** how many states are asked for the earlier passwords */
+const MAX_LATER_STATES = 5
 /** A snapshot's time is that of its state, plus the time that its node needed to receive it. */
 const MAX_DELAY_MS = 3_600_000
 /** These errors are about one snapshot. After any other, an earlier state must not be taken in its place. */
@@ -72,7 +87,8 @@ export async function newestState(
   )
   if (left.size === 0) throw noState(all, wanted)
   const confirmed = new Set<StateSnapshot>()
-  const identities = new Map<string, Promise<string>>()
+  const states = listed.filter((one) => one.kind === 'state')
+  const identityOf = identities(source, states)
   let opened: OpenedState | undefined
   for (let attempt = 0; attempt < MAX_ATTEMPTS && left.size > 0; attempt++) {
     const last = lastStates([...left])
@@ -81,10 +97,11 @@ export async function newestState(
     if (confirmed.has(snapshot) && last.length > 1) throw severalClusters(last)
     if (opened?.snapshot === snapshot) return opened
     try {
-      opened = { snapshot, view: await openState(source, snapshot, identities) }
+      opened = await openState(source, snapshot, identityOf)
       confirmed.add(snapshot)
     } catch (error) {
       if (!UNUSABLE.has(errorCode(error) ?? '')) throw error
+      if (errorCode(error) === 'REPOSITORY_DAMAGED') source.onDamage(error)
       source.warn(
         `skipped the state of ${timeOf(snapshot)} (snapshot ${snapshot.id.slice(0, 8)}): ${errorMessage(error)}`,
       )
@@ -93,27 +110,86 @@ export async function newestState(
   }
   throw new CodedError(
     'NOT_FOUND',
-    `no usable state was found among the newest ${MAX_ATTEMPTS}: give the password that "backup init" got, or an earlier time with --at`,
+    `no usable state was found among the newest ${MAX_ATTEMPTS}: if restic has changed the password, add the one that "backup init" got with --old-password-file; or give an earlier time with --at`,
   )
+}
+
+/**
+ * Returns a function that opens a state's IDENTITY_FILE. `backup password` has left the earlier passwords in each later state. They count
+ * only for states before that one, so that a password which has leaked cannot make a state the newest.
+ */
+function identities(
+  source: StateSource,
+  states: readonly StateSnapshot[],
+): (snapshot: StateSnapshot) => Promise<Identity> {
+  const tried = new Map<string, Promise<string>>()
+  const openWith = async (
+    snapshot: StateSnapshot,
+    passwords: readonly string[],
+    sealed?: string,
+  ): Promise<Identity> => {
+    const text = sealed ?? (await identityFile(source, snapshot))
+    let failure: unknown
+    for (const password of passwords) {
+      const attempt = tried.get(`${password}\n${text}`) ?? openStateIdentity(text, password)
+      tried.set(`${password}\n${text}`, attempt)
+      try {
+        return { password, key: await attempt }
+      } catch (error) {
+        if (errorCode(error) !== 'AGE_FILE_CLOSED') throw error
+        failure = error
+      }
+    }
+    throw failure
+  }
+  const given = [source.repository.password, ...(source.oldPassword === undefined ? [] : [source.oldPassword])]
+  const lists = new Map<StateSnapshot, Promise<readonly string[] | undefined>>()
+  const listIn = async (snapshot: StateSnapshot): Promise<readonly string[] | undefined> => {
+    try {
+      const { view, password } = await openState(source, snapshot, (one) => openWith(one, given))
+      return await earlierPasswords(requireRepository(view).keys, password)
+    } catch (error) {
+      if (!UNUSABLE.has(errorCode(error) ?? '')) throw error
+      return undefined
+    }
+  }
+  const earlierThan = async ({ clusterId, number }: StateSnapshot): Promise<readonly string[]> => {
+    const later = states.filter((one) => one.clusterId === clusterId && one.number > number)
+    for (const one of later.sort((a, b) => b.number - a.number).slice(0, MAX_LATER_STATES)) {
+      if (!lists.has(one)) lists.set(one, listIn(one))
+      const list = await lists.get(one)
+      if (list) return list
+    }
+    return []
+  }
+  return async (snapshot) => {
+    const sealed = await identityFile(source, snapshot)
+    return openWith(snapshot, given, sealed).catch(async (error: unknown) => {
+      if (errorCode(error) !== 'AGE_FILE_CLOSED') throw error
+      return openWith(snapshot, [...given, ...(await earlierThan(snapshot))], sealed)
+    })
+  }
+}
+
+async function identityFile(source: StateSource, snapshot: StateSnapshot): Promise<string> {
+  return (await fetched(source, snapshot, IDENTITY_FILE, MAX_SEALED_IDENTITY_BYTES)).toString()
 }
 
 async function openState(
   source: StateSource,
   snapshot: StateSnapshot,
-  identities: Map<string, Promise<string>>,
-): Promise<StoreView> {
+  identityOf: (snapshot: StateSnapshot) => Promise<Identity>,
+): Promise<OpenedState> {
   const { openAgeFile } = await import('../../../../lib/crypto/age-file.ts')
-  const sealed = (await fetched(source, snapshot, IDENTITY_FILE, MAX_SEALED_IDENTITY_BYTES)).toString()
-  const identity = identities.get(sealed) ?? openStateIdentity(sealed, source.repository.password)
-  identities.set(sealed, identity)
-  const key = await identity
+  const { key, password } = await identityOf(snapshot)
   const backup = await readBackup(await openAgeFile(await fetched(source, snapshot, STATE_FILE, MAX_BACKUP_BYTES), key))
   const store = new Store()
   store.restore(backup.index, backup.objects)
   const record = repositoryOf(store)
   const origin = record?.run && originOf(store, record, record.run)
   const isOwn = (['clusterId', 'writer', 'runId', 'number'] as const).every((key) => origin?.[key] === snapshot[key])
-  if (isOwn && Math.abs(snapshot.timeMs - parseTime(backup.manifest.createdAt)) <= MAX_DELAY_MS) return store
+  if (isOwn && Math.abs(snapshot.timeMs - parseTime(backup.manifest.createdAt)) <= MAX_DELAY_MS)
+    return { snapshot, view: store, password }
   throw new CodedError('BACKUP_DAMAGED', 'its tags are those of another state')
 }
 

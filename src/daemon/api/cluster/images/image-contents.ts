@@ -45,6 +45,11 @@ export async function imageContents(archive: Readable, id: string): Promise<Imag
   return contentsOf(await listFiles(archive), id)
 }
 
+/** Like `imageContents`, but without an error if the archive has no complete image. */
+export async function wholeVariants(archive: Readable, id: string): Promise<readonly ImageVariant[]> {
+  return foundIn(await listFiles(archive), id).variants
+}
+
 /** Serializes an archive's listing for `listedContents`, so that the archive itself need not be sent to another node. */
 export async function listingText(archive: Readable): Promise<string> {
   const { sizes, links, documents } = await listFiles(archive)
@@ -66,7 +71,7 @@ export function listedContents(text: string, id: string): ImageContents {
   )
 }
 
-function contentsOf(listing: Listing, id: string): ImageContents {
+function foundIn(listing: Listing, id: string): ImageContents {
   const isIndexed = digestsIn(asObject(listing.documents.get('index.json')).manifests).includes(id)
   const { Config, Layers } = asObject(asList(listing.documents.get('manifest.json'))[0])
   const variants = isIndexed
@@ -74,7 +79,12 @@ function contentsOf(listing: Listing, id: string): ImageContents {
         variantOf(listing, blobPath(asText(asObject(config).digest)), digestsIn(layers).map(blobPath)),
       )
     : variantOf(listing, asText(Config), asList(Layers).map(asText))
-  if (variants.length > 0) return { isIndexed, variants }
+  return { isIndexed, variants }
+}
+
+function contentsOf(listing: Listing, id: string): ImageContents {
+  const contents = foundIn(listing, id)
+  if (contents.variants.length > 0) return contents
   // An export can lack layer files: containerd does not download a layer that it has already unpacked from a differently compressed file.
   throw new CodedError(
     'UNKNOWN',

@@ -1,0 +1,78 @@
+// The two halves of `backup repair`. Before a run stores, the damaged packs leave restic's index, so that the run stores their data again.
+// After it, the damage ends if no snapshot lacks data.
+
+import type { Snapshot } from '../../api/backups/snapshot-tags.ts'
+import { CodedError } from '../../lib/errors.ts'
+import { countText } from '../../lib/text/count-text.ts'
+import { someOf } from '../../lib/text/some-of.ts'
+import { formatTime } from '../../lib/time/clock.ts'
+import { BackupCommands } from '../links/backup-commands.ts'
+import { listSnapshots } from './list-snapshots.ts'
+import { accessOf, changeRepository, damageOf } from './repository.ts'
+import { onRepositoryNode } from './repository-nodes.ts'
+import type { StepContext } from './run-steps.ts'
+import { snapshotsInUse } from './snapshots-in-use.ts'
+
+const NAMED = 10
+const IDS_AT_ONCE = 1_000
+
+export async function removeDamage(context: StepContext): Promise<void> {
+  const { commands, clock, signal } = context
+  const repository = accessOf(context.repository)
+  const begun = { message: 'a repair has not ended', at: formatTime(clock.wallMs()) }
+  // The record comes first, because an interrupted repair may leave snapshots without their data.
+  await changeRepository(context, (current) => ({ damage: { ...(damageOf(current) ?? begun), isRemoved: undefined } }))
+  const command = { kind: 'repair-repository', repository } as const
+  await onRepositoryNode(context, (nodeId) => commands.call(nodeId, command, signal), 'checkedBackups')
+  await changeRepository(context, ({ damage = begun }) =>
+    signal.aborted ? undefined : { damage: { ...damage, isRemoved: true } },
+  )
+}
+
+/** @throws {CodedError} REPOSITORY_DAMAGED while a snapshot lacks data */
+export async function endDamage(context: StepContext): Promise<string> {
+  const { view, commands, run, signal } = context
+  const repository = accessOf(context.repository)
+  const broken = await onRepositoryNode(
+    context,
+    (nodeId) => new BackupCommands(commands, nodeId, signal).ids({ kind: 'list-broken-snapshots', repository }),
+    'checkedBackups',
+  )
+  const own = new Map(
+    (broken.length > 0 ? await listSnapshots(context, context.repository) : []).map((one) => [one.id, one]),
+  )
+  // After a failure, a broken snapshot may be all that is left of a volume.
+  const forgets = run.repair?.forgets === true && !run.hasFailed
+  const forgotten = forgets ? broken.filter((id) => own.has(id) && !snapshotsInUse(view).includes(id)) : []
+  for (let from = 0; from < forgotten.length; from += IDS_AT_ONCE) {
+    const command = { kind: 'forget-snapshots', repository, ids: forgotten.slice(from, from + IDS_AT_ONCE) } as const
+    await onRepositoryNode(context, (nodeId) => commands.call(nodeId, command, signal))
+  }
+  const left = broken.filter((id) => !forgotten.includes(id))
+  const names = (ids: readonly string[]): string =>
+    someOf(
+      ids.map((id) => nameOf(id, own.get(id))),
+      NAMED,
+    )
+  if (left.length > 0) {
+    const advice = left.some((id) => own.has(id))
+      ? '"swarmctl backup restore --partial" takes what is readable, and after a run without other failures "swarmctl backup repair --forget" removes them'
+      : 'remove them with "restic forget", or else their files in snapshots/'
+    const message = `the damaged data of ${countText(left.length, 'snapshot')} could not be stored again: ${names(left)}. ${advice}`
+    await changeRepository(context, ({ damage }) => damage && { damage: { ...damage, message } })
+    throw new CodedError('REPOSITORY_DAMAGED', message)
+  }
+  await changeRepository(context, ({ readBack, damage }) =>
+    // A restore may have met other damage meanwhile. During a repair it meets the known one.
+    signal.aborted || !(run.repair || damage?.isRemoved)
+      ? undefined
+      : { damage: undefined, readBack: readBack && { ...readBack, damage: undefined } },
+  )
+  const removed = forgotten.length > 0 ? `removed ${names(forgotten)}; ` : ''
+  return `${removed}the repository is whole`
+}
+
+function nameOf(id: string, snapshot: Snapshot | undefined): string {
+  const what = !snapshot ? "not this cluster's, or unreadable" : snapshot.kind === 'state' ? 'state' : snapshot.name
+  return `${id.slice(0, 8)} (${what})`
+}

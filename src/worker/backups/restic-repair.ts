@@ -1,0 +1,116 @@
+// Takes damaged packs out of a repository's index. restic never stores data that its index lists, so only then can a backup mend the damage.
+
+import { mkdir, rename } from 'node:fs/promises'
+import { join } from 'node:path'
+import { backendOf, shownAddress } from '../../api/backups/repository-access.ts'
+import { repositoryError } from '../../api/backups/repository-errors.ts'
+import type { CodedError } from '../../lib/errors.ts'
+import { compareNatural } from '../../lib/go-text/natural-order.ts'
+import { someOf } from '../../lib/text/some-of.ts'
+import { causeIn } from './restic-failure.ts'
+import { damageIn, type ResticSession } from './restic-session.ts'
+
+/** The first version whose `repair packs` needs no feature flag. */
+const FIRST_SALVAGING_VERSION = '0.17.0'
+const DAMAGED_PACK =
+  /^(?:Pack ID does not match, want ([0-9a-f]{64})|pack ([0-9a-f]{64})(?: contains \d+ errors|: unexpected file size))/
+const IDS_AT_ONCE = 1_000
+const NAMED_PACKS = 6
+
+/**
+ * Reads all data. It can be repeated after any interruption.
+ * @param scratch a folder for the copies that restic makes of the packs that it removes
+ */
+export async function removeDamagedPacks(
+  session: ResticSession,
+  version: string,
+  scratch: string | undefined,
+): Promise<void> {
+  const salvages = compareNatural(version, FIRST_SALVAGING_VERSION) >= 0
+  const rebuildIndex = (): Promise<void> => session.delete({ args: ['rebuild-index'], passesDamage: true })
+  // This drops missing and truncated packs, each of which an old restic would try to read for a minute.
+  if (!salvages && (await checkStructure(session))) await rebuildIndex()
+  let found = await readAll(session)
+  if (found.damage && !found.hasReadData) {
+    // A damaged index ends the check early.
+    await rebuildIndex()
+    found = await readAll(session)
+  }
+  if (!found.damage) return
+  if (!found.hasReadData) throw found.damage
+  // Somebody may have removed the packs already, with credentials that may delete.
+  if (found.packs.length === 0 && !found.lacksPacks) return
+  if (!salvages) await setAside(session, found.packs)
+  for (let from = 0; salvages && from < found.packs.length; from += IDS_AT_ONCE)
+    await session.delete({ args: ['repair', 'packs', ...found.packs.slice(from, from + IDS_AT_ONCE)], cwd: scratch })
+  await rebuildIndex()
+}
+
+/**
+ * The ids of the snapshots, of any program, that need data which the index lacks.
+ * @throws {CodedError} REPOSITORY_DAMAGED if the repository has damage that no snapshot explains
+ */
+export async function brokenSnapshots(session: ResticSession): Promise<readonly string[]> {
+  const damage = await checkStructure(session)
+  if (!damage) return []
+  const broken = await brokenAmong(session, await session.ids('snapshots'))
+  if (broken.length === 0) throw damage
+  return broken
+}
+
+/** `check` names trees, not snapshots. `stats` fails at the first missing data, so halving finds the snapshots. */
+async function brokenAmong(session: ResticSession, ids: readonly string[]): Promise<readonly string[]> {
+  if (ids.length === 0) return []
+  if (ids.length <= IDS_AT_ONCE) {
+    const end = await session.run({ args: ['stats', '--no-lock', '--mode=raw-data', ...ids] })
+    // restic only warns of a snapshot whose own file is damaged.
+    if (!damageIn(session, end) && causeIn(end.complaints)?.[0] !== 'REPOSITORY_DAMAGED') return []
+    if (ids.length === 1) return ids
+  }
+  const half = Math.ceil(ids.length / 2)
+  return [...(await brokenAmong(session, ids.slice(0, half))), ...(await brokenAmong(session, ids.slice(half)))]
+}
+
+async function checkStructure(session: ResticSession): Promise<CodedError | undefined> {
+  return damageIn(session, await session.run({ args: ['check', '--no-lock'] }))
+}
+
+async function readAll(session: ResticSession) {
+  const packs = new Set<string>()
+  let hasBegun = false
+  let lacksPacks = false
+  const end = await session.run({
+    args: ['check', '--no-lock', '--read-data'],
+    passesDamage: true,
+    onLine: (line) => {
+      hasBegun ||= line === 'read all data'
+    },
+    onComplaint: (line) => {
+      const [, old, id = old] = DAMAGED_PACK.exec(line) ?? []
+      if (id) packs.add(id)
+      lacksPacks ||= /^pack [0-9a-f]+: does not exist/.test(line)
+    },
+  })
+  return {
+    damage: damageIn(session, end),
+    hasReadData: hasBegun && !end.stoppedFor,
+    lacksPacks,
+    packs: [...packs].sort(),
+  }
+}
+
+/** An old restic cannot remove a single pack. The files stay in the repository's folder, because most of their content may be whole. */
+async function setAside({ repository: { address } }: ResticSession, packs: readonly string[]): Promise<void> {
+  if (packs.length === 0) return
+  const pathOf = (id: string): string => `data/${id.slice(0, 2)}/${id}`
+  if (backendOf(address) !== 'folder') {
+    const advice = `install restic ${FIRST_SALVAGING_VERSION} or later on the managers, or move these files out of the store, and repair again`
+    throw repositoryError(
+      'REPOSITORY_DAMAGED',
+      `this restic cannot remove damaged files from ${shownAddress(address)}: ${advice}: ${someOf(packs.map(pathOf), NAMED_PACKS)}`,
+    )
+  }
+  const folder = address.replace(/^local:/, '')
+  await mkdir(join(folder, 'damaged'), { recursive: true, mode: 0o700 })
+  for (const id of packs) await rename(join(folder, pathOf(id)), join(folder, 'damaged', id))
+}

@@ -1,0 +1,25 @@
+// What the longer procedures on a repository need from ResticRepository.
+
+import type { KnownRepository } from '../../api/backups/repository-access.ts'
+import type { CodedError } from '../../lib/errors.ts'
+import { type ResticEnd, resticFailure } from './restic-failure.ts'
+import type { ResticRun } from './restic-process.ts'
+
+export type ResticCall = Omit<ResticRun, 'env' | 'timeoutMs'> & { readonly isQuick?: boolean }
+
+export interface ResticSession {
+  readonly repository: KnownRepository
+  /** Resolves also if restic fails. */
+  run(call: ResticCall): Promise<ResticEnd>
+  /** Runs a command that takes an exclusive lock and deletes files. */
+  delete(call: ResticCall): Promise<void>
+  ids(kind: 'keys' | 'snapshots'): Promise<readonly string[]>
+}
+
+/** The damage that has made restic fail; undefined if it has succeeded. @throws {CodedError} every other failure */
+export function damageIn({ repository }: ResticSession, end: ResticEnd): CodedError | undefined {
+  if (end.code === 0 && !end.stoppedFor) return undefined
+  const error = resticFailure(end, repository)
+  if (error.code === 'REPOSITORY_DAMAGED') return error
+  throw error
+}
