@@ -186,9 +186,9 @@ t.test('another repository begins without results, and a node that lacks its fol
 
 t.test('a repair is a run, which carries its flag', async (t) => {
   failing('repair-repository', 'REPOSITORY_DENIED', 'the keys may only read')
+  t.match(await backup('repair --detach'), { exitCode: 0, stdout: 'in the background' })
   t.match(await backup('repair --forget'), { exitCode: 1, stderr: 'the keys may only read' })
   t.match(requireRepository(store), { run: { repair: { forgets: true } }, damage: { message: 'has not ended' } })
-  t.match(await backup('repair --detach'), { exitCode: 0, stdout: 'in the background' })
 })
 
 t.test('off removes the record and the local copies, and names a node that keeps them', async (t) => {

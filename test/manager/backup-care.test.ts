@@ -469,6 +469,21 @@ t.test('a second cluster with the same id is named, and stops the pruning if it 
   t.same(shop.problems(7 * DAY_MS), [])
 })
 
+t.test('the first run of a restored cluster names what was written since the restore, and not before it', async (t) => {
+  for (const isLater of [false, true]) {
+    const shop = await BackedUp.start(t)
+    const { c, repository } = shop
+    await shop.daily()
+    const { id } = c.store.cluster()!
+    await c.write([updateTo({ ...c.store.cluster()!, history: { id: 'restored', nodeIds: [] } })])
+    await c.clock.advance(MINUTE_MS)
+    const tags = tagsOf({ clusterId: id, writer: id, runId: 'theirs', number: 2 }, { kind: 'state', uses: [] })
+    repository.add(tags, c.clock.wallMs() + shop.aheadMs - (isLater ? 0 : HOUR_MS))
+    await shop.daily()
+    t.equal(shop.problems().length, Number(isLater))
+  }
+})
+
 t.test('volumes without a backup get a hint, and are no problem', async (t) => {
   const shop = await BackedUp.start(t, false)
   const hints = (...given: Parameters<BackedUp['status']>) => shop.status(...given).Hints?.map(({ Summary }) => Summary)

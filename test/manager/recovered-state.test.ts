@@ -83,6 +83,12 @@ t.test('a notice names the last snapshot with data, if the volume comes back emp
   t.equal(noticesOf(await recover(await withVolume(DATA, 'e'), [empty('first', 1), empty('e', 2)])), '')
 })
 
+t.test('a notice names a state of a second cluster, which the recovered one has passed over', async (t) => {
+  const theirs = { ...STATE, id: 'theirs', number: 1 }
+  t.match(noticesOf(await recover(await original({ stateRun: 0 }), [theirs])), 'has stored the state theirs')
+  t.equal(noticesOf(await recover(await original({ stateRun: 1 }), [theirs])), '')
+})
+
 t.test('a service whose volume is in no backup waits, and the notice says why', async (t) => {
   const cases = [
     ['it has opted out', await withVolume(labelled({ backup: 'false' }), 'outdated')],

@@ -84,7 +84,7 @@ t.test('backups bring data back and prune no more than they may, through all fau
     t.equal(report(result), 'converged', `backups:${seed}`)
     for (const mark of Object.keys(result.marks)) seen.add(mark)
   }
-  const rare = quickOrFull([], ['a snapshot expires', 'a stale lock is removed'])
+  const rare = quickOrFull([], ['a snapshot expires', 'a stale lock is removed', 'a replaced key is removed'])
   for (const mark of ['a volume is restored', 'a volume is recovered', ...rare])
     t.ok(seen.has(`backups: ${mark}`), `the seeds have reached: ${mark}`)
 })

@@ -41,6 +41,9 @@ function key(password: string): string {
   return join(folder, password)
 }
 
+const resticChanges = (repository: string, from: string, to: string) =>
+  must(['restic', '--no-cache', '-r', repository, '-p', key(from), 'key', 'passwd', '--new-password-file', key(to)])
+
 const own = join(folder, 'own')
 const files = volumeDirectory(n1, 'files')
 
@@ -75,6 +78,9 @@ t.test(
     t.match(await recover(own, `--password-file ${key('second')} --at ${state}`), { code: 0 })
     t.match(await swarmctl('backup run'), { code: 0 })
     t.match(await recover(own, `--password-file ${key('second')}`), { code: 0, stderr: /^$/ })
+    await resticChanges(own, 'second', 'third')
+    t.match(await change('second', 'third'), { code: 0, stdout: 'The password is changed' })
+    t.match(await recover(own, `--password-file ${key('third')} --at ${state}`), { code: 0 })
   },
 )
 
@@ -86,18 +92,7 @@ t.test(
     await must(['tar', '-xzf', STORED, '-C', folder])
     t.match(await recover(repository, `--password-file ${key('kept')}`), { code: 0, stdout: 'Loaded the image' })
     await holds('shop_dir-data', 'kept.txt', 'the kept data')
-    await must([
-      'restic',
-      '--no-cache',
-      '-r',
-      repository,
-      '-p',
-      key('kept'),
-      'key',
-      'passwd',
-      '--new-password-file',
-      key('new'),
-    ])
+    await resticChanges(repository, 'kept', 'new')
     t.match(await swarmctl('backup run'), { code: 1, stdout: /state: FAILED: .*backup password/ })
     t.match(await recover(repository, `--password-file ${key('new')} --old-password-file ${key('kept')}`), { code: 0 })
   },

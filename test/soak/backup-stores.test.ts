@@ -196,8 +196,29 @@ const DAMAGES: Readonly<Record<string, (pack: string) => void>> = {
   missing: (pack) => rmSync(pack),
 }
 
-/** @param data the folder in which the store has the repository */
-async function repairs(t: Test, access: RepositoryAccess, data: string, damage: (pack: string) => void): Promise<void> {
+function largePack(repository: string): string {
+  const data = join(repository, 'data')
+  const packs = readdirSync(data, { recursive: true }).map((name) => join(data, String(name)))
+  return packs.find((pack) => statSync(pack).size > 3_000_000)!
+}
+
+/** SeaweedFS also serves its buckets as files, without a login. */
+async function rotInS3(): Promise<void> {
+  const curl = (path: string, ...flags: readonly string[]) =>
+    must(['curl', '-sSf', '--noproxy', '*', ...flags, `http://127.0.0.1:8888${path}`])
+  const entries = async (path: string): Promise<readonly { FullPath: string; FileSize: number }[]> =>
+    JSON.parse(await curl(`${path}/`, '-H', 'Accept: application/json')).Entries ?? []
+  for (const { FullPath } of await entries('/buckets/shop/data')) {
+    const pack = (await entries(FullPath)).find(({ FileSize }) => FileSize > 3_000_000)
+    if (!pack) continue
+    const file = join(folder(), 'pack')
+    await curl(pack.FullPath, '-o', file)
+    DAMAGES.rotten!(file)
+    await curl(pack.FullPath, '-T', file)
+  }
+}
+
+async function repairs(t: Test, access: RepositoryAccess, damage: () => Promise<void>): Promise<void> {
   const repository = await init(access)
   const restic = driver()
   const snapshot = snapshotOf(Buffer.from('whole'))
@@ -213,8 +234,7 @@ async function repairs(t: Test, access: RepositoryAccess, data: string, damage: 
   await save()
   writeFileSync(join(files, 'timeout: [1]'), randomBytes(4_000_000))
   const id = await save()
-  const packs = readdirSync(join(data, 'data'), { recursive: true }).map((name) => join(data, 'data', String(name)))
-  damage(packs.find((pack) => statSync(pack).size > 3_000_000)!)
+  await damage()
   await fails(t, 'REPOSITORY_DAMAGED', 'a restore', restored(id, false))
   t.same(await restored(id, true), ['file', 'timeout: [1].damaged'])
   await restic.repair({ kind: 'repair-repository', repository }, signal)
@@ -342,11 +362,16 @@ for (const [name, path] of [
     for (const [how, damage] of Object.entries(DAMAGES))
       t.test(`a ${how} pack`, (t) => {
         const address = folder()
-        return repairs(t, { address, password: STORE_PASSWORD, environment: {} }, address, damage)
+        return repairs(t, { address, password: STORE_PASSWORD, environment: {} }, async () =>
+          damage(largePack(address)),
+        )
       })
-    t.test('a truncated pack over SFTP', async (t) => {
+    t.test('a rotten pack over SFTP', async (t) => {
       const { access } = await started(t, startSftpStore)
-      await repairs(t, access, access.address.replace(/^sftp:\/\/[^/]*\//, ''), DAMAGES.truncated!)
+      await repairs(t, access, async () => DAMAGES.rotten!(largePack(access.address.replace(/^sftp:\/\/[^/]*\//, ''))))
+    })
+    t.test('a rotten pack in S3', { skip: WITHOUT_S3 }, async (t) => {
+      await repairs(t, (await started(t, startS3Store)).access, rotInS3)
     })
     t.test('S3', { skip: WITHOUT_S3 }, inS3)
     t.test('SFTP', overSftp)

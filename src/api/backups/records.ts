@@ -41,6 +41,8 @@ export interface RepositoryRecord {
   readonly damage?: Damage | undefined
   /** The last time that a run has found snapshots of a second cluster with this one's id. `backup init` clears it. */
   readonly otherWriter?: OtherWriter | undefined
+  /** When a leader has first seen this `Cluster.history.id`. Until its first run, every later snapshot is another cluster's. */
+  readonly historyBegan?: { readonly id: string; readonly at: string } | undefined
   /** Set from the removal of a snapshot until that of its data. */
   readonly hasUnusedData?: true | undefined
   readonly images?: readonly StoredImage[] | undefined

@@ -7,7 +7,7 @@ import type { BackupRun } from '../../api/backups/records.ts'
 import type { Repository } from '../../api/objects.ts'
 import { Scope, untilAborted } from '../../lib/async/scope.ts'
 import { errorMessage } from '../../lib/errors.ts'
-import { sleep } from '../../lib/time/clock.ts'
+import { formatTime, sleep } from '../../lib/time/clock.ts'
 import type { LoopOptions } from '../loop/loop-options.ts'
 import type { StoreEvent } from '../store/types.ts'
 import { historyOf } from '../volumes/history.ts'
@@ -55,6 +55,9 @@ export class BackupRunner {
   async #awaitRun(repository: Repository | undefined, signal: AbortSignal): Promise<void> {
     const { view, clock, random, log } = this.#options
     const nowMs = clock.wallMs()
+    const id = historyOf(view)
+    if (repository && id !== (repository.historyBegan?.id ?? ''))
+      return changeRepository(this.#options, () => ({ historyBegan: { id, at: formatTime(nowMs) } }))
     const next = repository && nextRun(view, repository, nowMs)
     if (!next) return untilAborted(signal)
     if (next.atMs > nowMs) return sleep(clock, Math.min(next.atMs - nowMs, LONGEST_SLEEP_MS), signal)

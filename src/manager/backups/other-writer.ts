@@ -17,11 +17,13 @@ export async function recordOtherWriter(
 ): Promise<void> {
   const { repository, run, clock, log, signal } = context
   const { previous } = run
-  // A run that has stored nothing in time shares its number with the next one, but it has no state.
-  const isUnknown = ({ number, runId, kind }: Snapshot): boolean =>
-    previous !== undefined &&
-    runId !== previous.id &&
-    (number > previous.number || (number === previous.number && kind === 'state'))
+  const began = repository.historyBegan
+  const isUnknown = ({ number, runId, kind, timeMs }: Snapshot): boolean => {
+    // A restored cluster does not know the runs between its state and the restore.
+    if (!previous) return began?.id === run.history && timeMs > parseTime(began.at)
+    // A run that has stored nothing in time shares its number with the next one, but it has no state.
+    return runId !== previous.id && (number > previous.number || (number === previous.number && kind === 'state'))
+  }
   const since = previous?.startedAt ?? repository.recovery?.at ?? repository.setAt
   const isNew = ({ timeMs }: Snapshot): boolean => since !== undefined && timeMs > parseTime(since)
   const found = [...own.filter(isUnknown), ...ofRelatives.filter(isNew)].sort((a, b) => a.timeMs - b.timeMs)

@@ -8,7 +8,7 @@ import type { Snapshot } from '../../api/backups/snapshot-tags.ts'
 import { allObjects } from '../../api/kinds/kinds.ts'
 import type { StoreObject } from '../../api/objects.ts'
 import type { Random } from '../../lib/random.ts'
-import { formatTime } from '../../lib/time/clock.ts'
+import { formatTime, parseTime } from '../../lib/time/clock.ts'
 import { Store } from '../store/store.ts'
 import type { StoreView } from '../store/types.ts'
 import { nodeName } from '../volumes/volume-texts.ts'
@@ -35,6 +35,7 @@ export interface RecoveryOptions {
 
 /** The notices are stored with the repository's record, which each run rewrites. */
 const MAX_NOTICES = 100
+const OTHER_WRITER_COUNTS_MS = 7 * 24 * 3_600_000
 /** Kinds that are not taken over as they are. No node is, so the certificate of an old machine that returns is refused. */
 const REWRITTEN: ReadonlySet<StoreObject['kind']> = new Set(['node', 'service', 'task', 'volume', 'repository'])
 
@@ -97,12 +98,34 @@ export function recoveredState(stored: StoreView, options: RecoveryOptions): Bac
   }
 }
 
-function repositoryNotices({ otherWriter, run }: RepositoryRecord, { damage }: RecoveryOptions): readonly string[] {
-  const advice = 'If this is the wrong one, leave it, and recover with the id of another state after --at.'
+function repositoryNotices(repository: RepositoryRecord, options: RecoveryOptions): readonly string[] {
+  const other = otherWriterOf(repository, options)
+  const advice = 'If this is the wrong one of the two, leave it, and recover with the id of another state after --at.'
   return [
-    ...(damage ? [`The repository is damaged: run \`swarmctl backup repair\` when the volumes are back.`] : []),
-    ...(otherWriter && otherWriter.runId === run?.id ? [`Before this state, ${otherWriter.message}. ${advice}`] : []),
+    ...(options.damage ? ['The repository is damaged: run `swarmctl backup repair` when the volumes are back.'] : []),
+    ...(other ? [`Before this state, ${other}. ${advice}`] : []),
   ]
+}
+
+/** A cluster of 0.4.0 does not notice a second one, but its state shows that it does not know the state before it. */
+function otherWriterOf(
+  { otherWriter, stateRun, failure }: RepositoryRecord,
+  { snapshot, listed }: RecoveryOptions,
+): string | undefined {
+  if (otherWriter && snapshot.timeMs - parseTime(otherWriter.at) < OTHER_WRITER_COUNTS_MS) return otherWriter.message
+  // A run that has failed may have stored a state without counting it.
+  if (stateRun === undefined || failure) return undefined
+  const [unknown] = listed
+    .filter(
+      ({ kind, clusterId, writer }) =>
+        kind === 'state' && clusterId === snapshot.clusterId && writer === snapshot.writer,
+    )
+    .filter(({ number }) => number > stateRun && number < snapshot.number)
+    .sort((a, b) => b.number - a.number)
+  return (
+    unknown &&
+    `a cluster with the same id has stored the state ${unknown.id.slice(0, 8)}, which this one does not continue`
+  )
 }
 
 /** A volume that still waits from an earlier recovery keeps its host name. */

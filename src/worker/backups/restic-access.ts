@@ -2,7 +2,7 @@
 
 import { type FileHandle, mkdir, open, readFile, rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { backendOf, type RepositoryAccess, sftpLogin } from '../../api/backups/repository-access.ts'
+import { backendOf, type RepositoryAccess, type SftpLogin, sftpLogin } from '../../api/backups/repository-access.ts'
 import type { Random } from '../../lib/random.ts'
 
 export interface ResticAccess {
@@ -10,6 +10,8 @@ export interface ResticAccess {
   readonly env: Readonly<Record<string, string>>
   /** the folder for restic's cache; undefined: no cache */
   readonly cache?: string
+  /** the options with which ssh logs in to an SFTP store; none for other stores */
+  readonly sshOptions: readonly string[]
   /** Returns a path under which restic can read the text. */
   file(text: string): Promise<string>
   /** The known_hosts lines that ssh uses, or has written; undefined without an ssh key. */
@@ -55,24 +57,32 @@ export async function withAccess<T>(
   try {
     const { caCertificate, sshKey, sshHostKeys = '' } = access
     const keys = sshKey === undefined ? undefined : { own: await file(sshKey), hosts: await file(sshHostKeys) }
-    const log = sftpLogin(access.address) ? await file('') : ''
-    const args = [...(caCertificate ? ['--cacert', await file(caCertificate)] : []), ...sftpArgs(access, keys, log)]
+    const login = sftpLogin(access.address)
+    const log = login ? await file('') : ''
+    const sshOptions = login ? sshOptionsOf(access, login, keys) : []
+    const sftp = login ? ['--option', `sftp.command=ssh -E ${log} ${sshOptions.join(' ')} ${login.host} -s sftp`] : []
+    const args = [...(caCertificate ? ['--cacert', await file(caCertificate)] : []), ...sftp]
     const env = { ...access.environment, RESTIC_REPOSITORY: addressWithLogin(access), RESTIC_PASSWORD: access.password }
     const sshLog = async (): Promise<readonly string[]> =>
       log ? (await readFile(log, 'utf8')).split('\n').slice(-MAX_LOG_LINES) : []
-    return await work({ args, env, file, sshLog, sshHostKeys: async () => keys && readFile(keys.hosts, 'utf8') })
+    return await work({
+      args,
+      env,
+      sshOptions,
+      file,
+      sshLog,
+      sshHostKeys: async () => keys && readFile(keys.hosts, 'utf8'),
+    })
   } finally {
     for (const handle of handles) await handle.close()
   }
 }
 
-function sftpArgs(
-  { address, sshHostKeys }: RepositoryAccess,
+function sshOptionsOf(
+  { sshHostKeys }: RepositoryAccess,
+  login: SftpLogin,
   keys: { readonly own: string; readonly hosts: string } | undefined,
-  log: string,
 ): readonly string[] {
-  const login = sftpLogin(address)
-  if (!login) return []
   const checking = `StrictHostKeyChecking=${sshHostKeys ? 'yes' : 'accept-new'}`
   const options = [
     ...SSH_OPTIONS,
@@ -80,10 +90,7 @@ function sftpArgs(
     ...(login.user ? [`User=${login.user}`] : []),
     ...(login.port ? [`Port=${login.port}`] : []),
   ]
-  return [
-    '--option',
-    `sftp.command=ssh -E ${log} ${options.map((option) => `-o ${option}`).join(' ')} ${login.host} -s sftp`,
-  ]
+  return options.flatMap((option) => ['-o', option])
 }
 
 /** restic 0.14 takes the login of a REST server only from the address. */

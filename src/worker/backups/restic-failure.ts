@@ -34,7 +34,7 @@ const WRONG_CONTENT =
 /** A pack that ends too early. A broken connection reads the same once, but its next attempt names the network. */
 const SHORT_PACK = /^Load\(<data\/[^"]*(EOF|too short|\(416\)|range (is not|cannot be) satisf|InvalidRange)/i
 /** What `restic restore` says about a file that it cannot write in full. */
-export const IGNORED_FILE = /^ignoring error for (\/.*?): /
+export const IGNORED_FILE = /^ignoring error for \/.*: /
 
 /** The first rule that matches a line decides. */
 const BY_MESSAGE: readonly (readonly [RepositoryErrorCode, RegExp])[] = [

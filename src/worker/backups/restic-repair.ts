@@ -1,10 +1,7 @@
 // Takes damaged packs out of a repository's index. restic never stores data that its index lists, so only then can a backup mend the damage.
 
-import { mkdir, rename } from 'node:fs/promises'
-import { join } from 'node:path'
-import { backendOf, shownAddress } from '../../api/backups/repository-access.ts'
 import { repositoryError } from '../../api/backups/repository-errors.ts'
-import type { CodedError } from '../../lib/errors.ts'
+import { type CodedError, errorMessage } from '../../lib/errors.ts'
 import { compareNatural } from '../../lib/go-text/natural-order.ts'
 import { someOf } from '../../lib/text/some-of.ts'
 import { causeIn } from './restic-failure.ts'
@@ -99,18 +96,19 @@ async function readAll(session: ResticSession) {
   }
 }
 
-/** An old restic cannot remove a single pack. The files stay in the repository's folder, because most of their content may be whole. */
-async function setAside({ repository: { address } }: ResticSession, packs: readonly string[]): Promise<void> {
-  if (packs.length === 0) return
+async function setAside(session: ResticSession, packs: readonly string[]): Promise<void> {
   const pathOf = (id: string): string => `data/${id.slice(0, 2)}/${id}`
-  if (backendOf(address) !== 'folder') {
-    const advice = `install restic ${FIRST_SALVAGING_VERSION} or later on the managers, or move these files out of the store, and repair again`
-    throw repositoryError(
-      'REPOSITORY_DAMAGED',
-      `this restic cannot remove damaged files from ${shownAddress(address)}: ${advice}: ${someOf(packs.map(pathOf), NAMED_PACKS)}`,
-    )
+  for (const [at, id] of packs.entries()) {
+    try {
+      // Most of the file may be whole, so it stays in the store.
+      await session.move(pathOf(id), `damaged/${id}`)
+    } catch (error) {
+      const advice = `install restic ${FIRST_SALVAGING_VERSION} or later on the managers, or move these files out of the store, and repair again`
+      const files = someOf(packs.slice(at).map(pathOf), NAMED_PACKS)
+      throw repositoryError(
+        'REPOSITORY_DAMAGED',
+        `cannot move a damaged pack (${errorMessage(error)}): ${advice}: ${files}`,
+      )
+    }
   }
-  const folder = address.replace(/^local:/, '')
-  await mkdir(join(folder, 'damaged'), { recursive: true, mode: 0o700 })
-  for (const id of packs) await rename(join(folder, pathOf(id)), join(folder, 'damaged', id))
 }

@@ -14,6 +14,7 @@ import { compareNatural } from '../../lib/go-text/natural-order.ts'
 import type { Random } from '../../lib/random.ts'
 import { type Clock, formatTime } from '../../lib/time/clock.ts'
 import { namesIn } from '../volumes/directories.ts'
+import { moveStoredFile } from './move-stored-file.ts'
 import { type ResticAccess, withAccess } from './restic-access.ts'
 import { ResticCache } from './restic-cache.ts'
 import { causeIn, keepsLock, type ResticEnd, repositoryFailure, resticFailure } from './restic-failure.ts'
@@ -323,6 +324,7 @@ export class ResticRepository {
       repository,
       run: (call) => this.#run(given, call, signal),
       delete: (call) => this.#delete(repository, given, call, signal),
+      move: (from, to) => moveStoredFile(repository, { from, to }, { ...given, clock: this.#options.clock, signal }),
       ids: (kind) => this.#ids(repository, given, kind, signal),
     }
   }

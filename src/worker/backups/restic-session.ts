@@ -13,6 +13,8 @@ export interface ResticSession {
   run(call: ResticCall): Promise<ResticEnd>
   /** Runs a command that takes an exclusive lock and deletes files. */
   delete(call: ResticCall): Promise<void>
+  /** Moves a file within the repository's folder, without restic. */
+  move(from: string, to: string): Promise<void>
   ids(kind: 'keys' | 'snapshots'): Promise<readonly string[]>
 }
 

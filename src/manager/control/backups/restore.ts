@@ -172,7 +172,8 @@ function planRestore(
   const matches = To
     ? choice.matches.map(({ snapshot }) => ({ snapshot, volume: besideVolume(view, snapshot, To) }))
     : choice.matches
-  const isRunning = ({ snapshot, volume }: Match): boolean => volume?.restore?.snapshotId === snapshot.id
+  const isRunning = ({ snapshot, volume }: Match): boolean =>
+    volume?.restore?.snapshotId === snapshot.id && (!Partial || volume.restore.isPartial === true)
   const isDone = ({ snapshot, volume }: Match): boolean => {
     const restored = volume?.restored
     if (!volume || restored?.snapshotId !== snapshot.id || volume.restore) return false
