@@ -12,6 +12,8 @@ import { damageIn, type ResticCall, type ResticSession } from './restic-session.
 /** Blobs and paths must fit into a command line. */
 const MAX_LOST = 5_000
 const MAX_NAME_BYTES = 255
+/** how restic's reasons begin for a file that it has not created */
+const CAUSE = /^(StreamPack$|ReadFull\(|[Ll]chown( \/|$)|UtimesNano$)/
 
 /** @param restore the call that restores the whole snapshot into `target` */
 export async function restoreReadable(
@@ -70,7 +72,8 @@ async function pathIn(root: string, line: string): Promise<string> {
     const path = parts.slice(0, count).join(': ')
     if (await lstat(join(root, path)).catch(() => undefined)) return path
   }
-  return parts[0] ?? ''
+  const causeAt = parts.findIndex((part) => CAUSE.test(part))
+  return parts.slice(0, Math.max(1, causeAt)).join(': ')
 }
 
 async function markDamaged(root: string, path: string): Promise<void> {
