@@ -99,6 +99,8 @@ export const LEVELS = {
   backupsInPlace: 13,
   /** An older leader would store no bind mount, and ignore which cluster or single volume a restore asks for. */
   bindBackups: 13,
+  /** An older leader would neither repair the repository nor remove a replaced key, and an older node stores images unchecked. */
+  checkedBackups: 13,
 } as const
 export type Feature = keyof typeof LEVELS
 

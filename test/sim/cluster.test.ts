@@ -84,7 +84,10 @@ t.test('backups bring data back and prune no more than they may, through all fau
     t.equal(report(result), 'converged', `backups:${seed}`)
     for (const mark of Object.keys(result.marks)) seen.add(mark)
   }
-  const rare = quickOrFull([], ['a snapshot expires', 'a stale lock is removed', 'a snapshot is marked'])
+  const rare = quickOrFull(
+    [],
+    ['a snapshot expires', 'a stale lock is removed', 'a snapshot is marked', 'a replaced key is removed'],
+  )
   for (const mark of ['a volume is restored', 'a volume is recovered', ...rare])
     t.ok(seen.has(`backups: ${mark}`), `the seeds have reached: ${mark}`)
 })

@@ -8,7 +8,7 @@ import type { Snapshot } from '../../api/backups/snapshot-tags.ts'
 import { allObjects } from '../../api/kinds/kinds.ts'
 import type { StoreObject } from '../../api/objects.ts'
 import type { Random } from '../../lib/random.ts'
-import { formatTime } from '../../lib/time/clock.ts'
+import { formatTime, parseTime } from '../../lib/time/clock.ts'
 import { Store } from '../store/store.ts'
 import type { StoreView } from '../store/types.ts'
 import { nodeName } from '../volumes/volume-texts.ts'
@@ -24,6 +24,10 @@ export interface RecoveryOptions {
   readonly listed: readonly Snapshot[]
   /** how nodes reach the repository now, with their own password */
   readonly access: RepositoryRecord['access']
+  /** for the user's present password; default: those of the state */
+  readonly keys?: RepositoryRecord['keys']
+  /** the damage that the recovery has met in the repository */
+  readonly damage?: string | undefined
   readonly isRehearsal: boolean
   readonly wallMs: number
   readonly random: Random
@@ -31,12 +35,13 @@ export interface RecoveryOptions {
 
 /** The notices are stored with the repository's record, which each run rewrites. */
 const MAX_NOTICES = 100
+const OTHER_WRITER_COUNTS_MS = 7 * 24 * 3_600_000
 /** Kinds that are not taken over as they are. No node is, so the certificate of an old machine that returns is refused. */
 const REWRITTEN: ReadonlySet<StoreObject['kind']> = new Set(['node', 'service', 'task', 'volume', 'repository'])
 
 export function recoveredState(stored: StoreView, options: RecoveryOptions): BackupState {
   const view = withStayingVolumes(stored)
-  const { snapshot, listed, access, isRehearsal, wallMs, random } = options
+  const { snapshot, listed, access, keys, damage, isRehearsal, wallMs, random } = options
   const repository = requireRepository(view)
   const own = listed.filter(
     (one) => one.clusterId === snapshot.clusterId && isOwnSnapshot(one, repository.recovery, snapshot.clusterId),
@@ -44,7 +49,10 @@ export function recoveredState(stored: StoreView, options: RecoveryOptions): Bac
   const snapshots = new Map(own.map((one) => [one.id, one]))
   const volumes = view.list('volume').map((volume) => recoveredVolume(view, volume, { snapshots, wallMs, random }))
   const services = view.list('service').map((service) => recoveredService(view, service, isRehearsal))
-  const notices = [...volumes, ...services].flatMap((one) => one.notices)
+  const notices = [
+    ...repositoryNotices(repository, options),
+    ...[...volumes, ...services].flatMap((one) => one.notices),
+  ]
   const more = notices.length > MAX_NOTICES ? [`${notices.length - MAX_NOTICES} more: see \`swarmctl status\`.`] : []
   const uses = usedImages(view)
   const untilMs = own.reduce(
@@ -73,6 +81,10 @@ export function recoveredState(stored: StoreView, options: RecoveryOptions): Bac
       {
         ...repository,
         access,
+        ...(keys && { keys }),
+        ...(damage && { damage: { message: damage, at: recovery.at } }),
+        otherWriter: undefined,
+        requestedRepair: undefined,
         // The state was stored in the middle of its run. The next one is due by the schedule, when the data is back.
         run: undefined,
         requestedRunId: undefined,
@@ -84,6 +96,36 @@ export function recoveredState(stored: StoreView, options: RecoveryOptions): Bac
       },
     ],
   }
+}
+
+function repositoryNotices(repository: RepositoryRecord, options: RecoveryOptions): readonly string[] {
+  const other = otherWriterOf(repository, options)
+  const advice = 'If this is the wrong one of the two, leave it, and recover with the id of another state after --at.'
+  return [
+    ...(options.damage ? ['The repository is damaged: run `swarmctl backup repair` when the volumes are back.'] : []),
+    ...(other ? [`Before this state, ${other}. ${advice}`] : []),
+  ]
+}
+
+/** A cluster of 0.4.0 does not notice a second one, but its state shows that it does not know the state before it. */
+function otherWriterOf(
+  { otherWriter, stateRun, failure }: RepositoryRecord,
+  { snapshot, listed }: RecoveryOptions,
+): string | undefined {
+  if (otherWriter && snapshot.timeMs - parseTime(otherWriter.at) < OTHER_WRITER_COUNTS_MS) return otherWriter.message
+  // A run that has failed may have stored a state without counting it.
+  if (stateRun === undefined || failure) return undefined
+  const [unknown] = listed
+    .filter(
+      ({ kind, clusterId, writer }) =>
+        kind === 'state' && clusterId === snapshot.clusterId && writer === snapshot.writer,
+    )
+    .filter(({ number }) => number > stateRun && number < snapshot.number)
+    .sort((a, b) => b.number - a.number)
+  return (
+    unknown &&
+    `a cluster with the same id has stored the state ${unknown.id.slice(0, 8)}, which this one does not continue`
+  )
 }
 
 /** A volume that still waits from an earlier recovery keeps its host name. */

@@ -12,6 +12,7 @@ import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import { formatTime } from '../../lib/time/clock.ts'
 import { BackupCommands } from '../links/backup-commands.ts'
 import { proposeCurrent } from '../store/propose-current.ts'
+import { recordDamage } from '../store/record-damage.ts'
 import type { Transaction } from '../store/types.ts'
 import { updated } from './binding.ts'
 import { historyOf } from './history.ts'
@@ -111,7 +112,7 @@ async function surveyTarget({ nodeId, volumes }: RestoreJob, { surveyor, signal 
 }
 
 /** Returns at once if the node has the download already. */
-function download(
+async function download(
   { id, spec, restore }: Restoring,
   room: Pick<BackupCommandOf<'download-volume'>, 'mayReplace' | 'deletes'>,
   context: RestoreContext,
@@ -121,17 +122,26 @@ function download(
   const repository = view.get('repository', REPOSITORY_ID)?.access
   if (!repository) throw new CodedError('REPOSITORY_MISSING', 'the cluster has no repository any more')
   const startMs = clock.nowMs()
-  return new BackupCommands(commands, toNodeId, signal).download(
-    {
-      repository,
-      snapshotId,
-      sizeBytes,
-      id: downloadId(id, restore),
-      generation: DOWNLOAD_GENERATION,
-      ...(isFolder(spec.Name) ? { folder: spec.Name } : room),
-    },
-    ({ bytes, percent }) => onProgress({ Bytes: bytes, Percent: percent, ElapsedMs: clock.nowMs() - startMs }),
-  )
+  const fields = {
+    repository,
+    snapshotId,
+    sizeBytes,
+    id: downloadId(id, restore),
+    generation: DOWNLOAD_GENERATION,
+    ...(isFolder(spec.Name) ? { folder: spec.Name } : room),
+  }
+  const attempt = (more: { readonly isPartial?: true }): Promise<Download> =>
+    new BackupCommands(commands, toNodeId, signal).download({ ...fields, ...more }, ({ bytes, percent }) =>
+      onProgress({ Bytes: bytes, Percent: percent, ElapsedMs: clock.nowMs() - startMs }),
+    )
+  try {
+    return await attempt({})
+  } catch (error) {
+    if (!(await recordDamage(context, repository.id, error))) throw error
+    if (restore.isPartial) return attempt({ isPartial: true })
+    const advice = 'A restore with --partial takes what is readable'
+    throw new CodedError('REPOSITORY_DAMAGED', `${errorMessage(error)}. ${advice}`, { cause: error })
+  }
 }
 
 async function check(job: RestoreJob, context: RestoreContext): Promise<void> {

@@ -1,5 +1,6 @@
 // `swarmctl backup restore` asks the managers to restore volumes, and shows the progress. The restore goes on without the client.
 
+import { DAMAGED_SUFFIX } from '../../../api/backup-commands.ts'
 import type {
   RestoredVolumeJson,
   RestoreJson,
@@ -44,6 +45,7 @@ async function restore(context: Context, flags: Flags, [Name = '']: readonly str
     ...(To && { To }),
     ...(Cluster && { Cluster }),
     ...(flags.on('only') && { Only: true }),
+    ...(flags.on('partial') && { Partial: true }),
     Force: flags.on('force'),
   }
   const { State, Volumes } = await begin(context, flags, body)
@@ -58,6 +60,7 @@ async function restore(context: Context, flags: Flags, [Name = '']: readonly str
     const late = volume.Starting ? ` Its tasks have not started yet: see \`${PROGRAM} status\`.` : ''
     stdout.write(`${volume.Name} is restored on node ${volume.Node}.${keptText(volume)}${late}\n`)
   }
+  if (flags.on('partial')) stdout.write(`Each file that could not be read in full ends with "${DAMAGED_SUFFIX}".\n`)
 }
 
 /** Shows the plan before anything changes, and asks at a terminal if it sets back more than was named. */
@@ -208,6 +211,7 @@ export const restoreCommand: Command = {
       help: 'Restore again what was restored from the same snapshot within the last hour',
     },
     { name: 'only', type: switchType, help: 'Leave out the volumes that were read together with the named one' },
+    { name: 'partial', type: switchType, help: 'Take what is readable of a damaged snapshot' },
     { name: 'stack', type: switchType, help: 'Restore the stack, if a volume has the same name' },
     { name: 'stop', type: switchType, help: 'Stop the restore that is under way' },
     { name: 'to', type: textType, help: 'Restore into a new volume of this name' },

@@ -202,7 +202,7 @@ function planRestore(
   context: ControlContext,
   all: readonly VolumeSnapshot[],
   wanted: Wanted,
-  { To = '', Force, Agreed }: RestoreRequest,
+  { To = '', Force, Agreed, Partial }: RestoreRequest,
 ): Plan {
   const { view, clock, objectId, rights = ADMIN } = context
   const readable = all.filter((snapshot) => mayReadSnapshot(rights, snapshot))
@@ -226,7 +226,8 @@ function planRestore(
   const matches = To
     ? choice.matches.map(({ snapshot }) => ({ snapshot, volume: besideVolume(view, snapshot, To) }))
     : choice.matches
-  const isRunning = ({ snapshot, volume }: Match): boolean => volume?.restore?.snapshotId === snapshot.id
+  const isRunning = ({ snapshot, volume }: Match): boolean =>
+    volume?.restore?.snapshotId === snapshot.id && (!Partial || volume.restore.isPartial === true)
   const isDone = ({ snapshot, volume }: Match): boolean => {
     const restored = volume?.restored
     if (!volume || restored?.snapshotId !== snapshot.id || volume.restore) return false
@@ -244,6 +245,7 @@ function planRestore(
       takenAt: formatTime(snapshot.timeMs),
       requestedAt: formatTime(clock.wallMs()),
       sizeBytes: snapshot.sizeBytes,
+      ...(Partial && { isPartial: true }),
       toNodeId: volume && !isLost(view, volume) ? volume.nodeId : '',
     }
     if (!volume) return { kind: 'create', object: absentVolume(context, choice.matches[at]!, restore, To) }

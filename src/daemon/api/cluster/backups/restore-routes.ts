@@ -21,6 +21,7 @@ const requestDecoder = object<RestoreRequest>({
   Cluster: text,
   Only: flag,
   Agreed: texts,
+  Partial: flag,
   Force: flag,
   DryRun: flag,
 })
