@@ -161,13 +161,20 @@ t.test('a marked snapshot fails the run and its own volume, which keeps its last
   await report(cluster, 'n1', {}, { name: 'logs', stamp: 's2' })
   await backUp()
   const { stored } = record(cluster, 'n1').backup!
+  const logs = () => cluster.store.volumeAt('n1', 'logs')?.backup
+  const ofMoment = logs()?.stored
   nodes.inconsistent.add('data')
+  await backUp()
   t.match(await backUp(), { hasFailed: true })
   t.same(shown(), [
     'n1/data failed its snapshot ffffffff is marked as inconsistent, because it was written',
     'n1/logs stored',
   ])
   t.same(record(cluster, 'n1').backup?.stored, stored)
+  t.same(logs()?.matching, ofMoment, 'the other one keeps the snapshot that fits it')
+  nodes.inconsistent.clear()
+  await backUp()
+  t.equal(logs()?.matching, undefined)
 })
 
 t.test('a store that does not work pauses no container', async (t) => {

@@ -76,6 +76,19 @@ t.test(
   },
 )
 
+t.test(
+  'a volume comes back as it was at the last snapshot of another volume of its task, which has failed since',
+  async (t) => {
+    const before = await withVolume(DATA, 'last')
+    const backup = record(before).backup!
+    const matching = { ...backup.stored!, snapshotId: 'matching' }
+    await before.write([updateTo({ ...record(before), backup: { ...backup, matching } })])
+    const c = await recover(before, [snapshot('matching', 1), snapshot('last')])
+    t.equal(record(c).restore?.snapshotId, 'matching')
+    t.match(noticesOf(c), 'swarmctl backup restore data --only --at last')
+  },
+)
+
 t.test('a notice names the last snapshot with data, if the volume comes back empty', async (t) => {
   const empty = (id: string, number: number): Snapshot => ({ ...snapshot(id, number), sizeBytes: 0 }) as Snapshot
   const earlier = [snapshot('older', 0), snapshot('full', 1)]

@@ -145,6 +145,8 @@ export interface VolumeBackup {
   /** restic's id of the repository */
   readonly repositoryId: string
   readonly stored?: StoredVolume | undefined
+  /** While another volume of its task fails: its own snapshot of the moment of that volume's last one. A recovery takes this. */
+  readonly matching?: StoredVolume | undefined
   /** Set instead of `stored` if the repository no longer has that snapshot. */
   readonly isLost?: true | undefined
   /** Set if the last attempt has failed. */

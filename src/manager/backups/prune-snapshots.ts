@@ -14,7 +14,7 @@ import type { StoreView } from '../store/types.ts'
 import { labelsInEffect } from './coverage.ts'
 import { expiredSnapshots, type Retention } from './expired-snapshots.ts'
 import { listWithRelatives } from './list-snapshots.ts'
-import { accessOf, backupOf, changeRepository, damageOf, requireRepository } from './repository.ts'
+import { accessOf, backupOf, changeRepository, damageOf, requireRepository, snapshotsOf } from './repository.ts'
 import { onRepositoryNode } from './repository-nodes.ts'
 import type { StepContext } from './run-steps.ts'
 import { snapshotsInUse } from './snapshots-in-use.ts'
@@ -85,7 +85,7 @@ function retentionOf(view: StoreView, runNumber: number): Retention {
     const given = [labels, ...present.flatMap((volume) => labelsInEffect(view, volume))]
     return longest([length, ...given.flatMap((one) => settingValue(BACKUPS.volumeHistory, one) ?? [])])
   }
-  const stored = volumes.flatMap((volume) => backupOf(view, volume)?.stored ?? [])
+  const stored = volumes.flatMap((volume) => snapshotsOf(view, volume))
   const known = [...stored, ...(requireRepository(view).images ?? [])].map(({ snapshotId }) => snapshotId)
   return { runNumber, length, lengthOf, needed: new Set([...known, ...snapshotsInUse(view)]) }
 }

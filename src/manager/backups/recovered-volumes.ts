@@ -11,7 +11,7 @@ import { nodeName, toSecond } from '../volumes/volume-texts.ts'
 import { isKept, tasksMounting, usersOf } from '../volumes/volume-users.ts'
 import { coverageOf } from './coverage.ts'
 import { migratedSince } from './migrated-since.ts'
-import { backupOf } from './repository.ts'
+import { snapshotsOf } from './repository.ts'
 
 export interface RecoveredVolume {
   /** undefined if the record is dropped */
@@ -32,7 +32,8 @@ export function recoveredVolume(view: StoreView, stored: Volume, sources: Volume
   const volume = withoutOtherNodes(stored)
   if (isKept(stored) || storage === 'shared') return { volume: undefined, notices: [] }
   const coverage = coverageOf(view, stored)
-  const last = coverage.kind === 'due' ? backupOf(view, stored)?.stored : undefined
+  const named = coverage.kind === 'due' ? snapshotsOf(view, stored) : []
+  const last = named.find(({ snapshotId }) => sources.snapshots.has(snapshotId)) ?? named[0]
   const wanted = last ?? stored.restore
   const snapshot = wanted && sources.snapshots.get(wanted.snapshotId)
   if (snapshot?.kind === 'volume') {
@@ -48,7 +49,13 @@ export function recoveredVolume(view: StoreView, stored: Volume, sources: Volume
     const notices = migration ? [`${what} may be older than the last migration of ${migration}: check the data.`] : []
     return {
       volume: withRestore(volume, restore),
-      notices: [...notices, ...emptyNotices(snapshot, sources), ...newerNotices(snapshot, sources)],
+      notices: [
+        ...notices,
+        ...emptyNotices(snapshot, sources),
+        ...(last === named.at(-1)
+          ? newerNotices(snapshot, sources)
+          : [matchingNotice(what, spec.Name, named.at(-1)!.snapshotId)]),
+      ],
     }
   }
   if (spec.Name.startsWith('/')) return { volume, notices: directoryNotices(view, stored) }
@@ -109,6 +116,10 @@ function newerNotices(snapshot: Snapshot & { kind: 'volume' }, { snapshots }: Vo
   return [
     `Volume ${name} has a newer snapshot, from a run that stored no state: \`swarmctl backup restore ${name}\` takes it.`,
   ]
+}
+
+function matchingNotice(what: string, name: string, newerId: string): string {
+  return `${what} is not its last one, but fits another volume of its task, whose later backups have failed: \`swarmctl backup restore ${name} --only --at ${newerId.slice(0, 8)}\` takes the last one.`
 }
 
 function directoryNotices(view: StoreView, volume: Volume): readonly string[] {

@@ -5,6 +5,7 @@ import {
   type Damage,
   REPOSITORY_ID,
   type RepositoryRecord,
+  type StoredVolume,
   type VolumeBackup,
 } from '../../api/backups/records.ts'
 import { writerOf } from '../../api/backups/recovery.ts'
@@ -68,4 +69,10 @@ export async function changeRepository(
 /** The volume's last results, unless they are about an earlier repository. */
 export function backupOf(view: StoreView, { backup }: Volume): VolumeBackup | undefined {
   return backup?.repositoryId === repositoryOf(view)?.access.id ? backup : undefined
+}
+
+/** The snapshots that the volume's record names, the one for a recovery first. */
+export function snapshotsOf(view: StoreView, volume: Volume): readonly StoredVolume[] {
+  const { matching, stored } = backupOf(view, volume) ?? {}
+  return [matching, stored].filter((one) => one !== undefined)
 }

@@ -7,7 +7,7 @@ import { CodedError } from '../../lib/errors.ts'
 import { bytesSize } from '../../lib/go-text/units.ts'
 import { BackupCommands } from '../links/backup-commands.ts'
 import { removeReplacedKeys, requirePasswordKey } from './password-keys.ts'
-import { accessOf, backupOf, originOf } from './repository.ts'
+import { accessOf, originOf, snapshotsOf } from './repository.ts'
 import { onRepositoryNode } from './repository-nodes.ts'
 import type { StepContext } from './run-steps.ts'
 import { sealedBackup } from './sealed-backup.ts'
@@ -20,7 +20,7 @@ export async function stateStep(context: StepContext, seal: typeof sealedBackup 
   const { keys, images = [] } = repository
   const earlier = view
     .list('volume')
-    .flatMap((volume) => backupOf(view, volume)?.stored ?? [])
+    .flatMap((volume) => snapshotsOf(view, volume))
     .filter(({ runId }) => runId !== run.id)
   const uses = new Set([...images, ...earlier].map(({ snapshotId }) => snapshotId.slice(0, 8)))
   const subject: StateSubject = { kind: 'state', uses: [...uses].slice(0, MAX_USES) }

@@ -14,7 +14,7 @@ import { nodeName } from '../volumes/volume-texts.ts'
 import { volumeToStore } from '../volumes/volume-to-store.ts'
 import type { VolumeGroup } from '../volumes/volume-users.ts'
 import { labelsInEffect } from './coverage.ts'
-import { accessOf, backupOf, originOf, repositoryOf } from './repository.ts'
+import { accessOf, backupOf, originOf, repositoryOf, snapshotsOf } from './repository.ts'
 import type { StepContext } from './run-steps.ts'
 
 const FAILURE_LOG = 'could not back up volumes'
@@ -32,6 +32,9 @@ export async function storeVolumes(context: StepContext, group: VolumeGroup): Pr
     maxPauseMs: Math.max(...settings.map(({ maxPauseMs }) => maxPauseMs)),
     takesFailures: true,
   })
+  const lastCommonRun = group
+    .filter((_, at) => 'failure' in snapshots[at]!)
+    .flatMap((volume) => snapshotsOf(view, volume))[0]?.runId
   await record(context, group, (volume, at) => {
     const result = snapshots[at]!
     if ('failure' in result) return failed(context, volume, failureText(view, volume, result))
@@ -39,7 +42,8 @@ export async function storeVolumes(context: StepContext, group: VolumeGroup): Pr
     const last = backupOf(view, volume)?.stored
     const isEmptied = sizeBytes === 0 && last !== undefined && (last.sizeBytes > 0 || last.isEmptied)
     const stored = { runId: run.id, snapshotId, takenAt: formatTime(timeMs), index, sizeBytes, addedBytes, pauseMs }
-    return { stored: { ...stored, ...(isEmptied && { isEmptied }) } }
+    const matching = snapshotsOf(view, volume).find(({ runId }) => runId === lastCommonRun)
+    return { stored: { ...stored, ...(isEmptied && { isEmptied }) }, ...(matching && { matching }) }
   })
   const { nodeId } = group[0]
   const volumes = group.flatMap(({ spec }, at) => ('failure' in snapshots[at]! ? [] : spec.Name))
