@@ -209,6 +209,29 @@ t.test('a slot keeps its claim while it borrows, and when its node goes', async 
   t.match(await retired(false), /keeps its claim: w2 is retired/)
 })
 
+t.test(
+  'a slot whose single-writer volume went to another replica keeps the one that it got with a notice',
+  async (t) => {
+    const notice = { volumeNotice: 'runs without the data of w2/data, on a volume of its own node' }
+    const displaced = ({ heir = 'w2', told = notice as Partial<Task>, last = 'w3', writers = '1' }) =>
+      verdict(
+        async (play) => {
+          await play.ran('w2')
+          await play.ran(heir as Host, { slot: 2 })
+          await play.ran('w3', told)
+          await play.run(last as Host)
+        },
+        { [WRITERS_LABEL]: writers },
+      )
+    t.equal(await displaced({}), 'allowed')
+    t.match(await displaced({ last: 'w2' }), /another data on w2/)
+    t.match(await displaced({ told: {} }), /an empty data on w3/)
+    t.match(await displaced({ told: { volumeNotice: 'runs without its own data' } }), /another data on w3/)
+    t.match(await displaced({ heir: 'm1' }), /another data on w3/)
+    t.match(await displaced({ writers: '' }), /another data on w3/)
+  },
+)
+
 t.test('after a restore, only data on a node of the cluster counts', async (t) => {
   const restored = (action: (play: Play) => void) =>
     verdict(async (play) => {

@@ -10,6 +10,7 @@ import type { SimulatedCluster } from '../cluster/simulated-cluster.ts'
 import { ClusterViolation } from '../world/cluster-violation.ts'
 import { allDisks, type Contents, commonLength, contains, contentsAt, isSameLine } from './data-contents.ts'
 import type { Assignment } from './data-task-times.ts'
+import { WRITERS_LABEL } from './data-writers.ts'
 
 export interface Place {
   readonly name: string
@@ -161,6 +162,10 @@ export class Claims {
     if (task.volumeNotice === undefined || mount.isPerSlot) throw violation(start, claim)
     // A replica that a rebalancing moves without the volume that it shares does not return to it.
     if (task.origin?.kind === 'move') return this.#adopt(start, undefined, { kind: 'fine' })
+    if (this.#isDisplaced(start, claim)) {
+      this.#cluster.mark('start after the data of a slot went to another replica')
+      return this.#adopt(start, undefined, { kind: 'fine' })
+    }
     this.#cluster.mark('start on the volume of another replica')
     this.#set({ ...claim, standIn: found, since: { ...claim.since, atMs: assignment.atMs } })
     return { kind: 'fine' }
@@ -197,6 +202,20 @@ export class Claims {
     return this.named(mount.name)
       .filter((other) => isLeft(other) && other.writes && contains(found, other.writes))
       .find((other) => task.slot > 1 || beganMs(other) < beganMs(own) + START_TAKES_MS)
+  }
+
+  /**
+   * Whether the task says that it lacks data which another replica has taken over as its one writer, as after `volume use` or a renaming.
+   * Rule 4 forbids the slot to return there.
+   */
+  #isDisplaced({ task, mount }: Start, { writes = [], since }: Claim): boolean {
+    const isHeir = (other: Claim): boolean =>
+      other.service === task.serviceName && other.since.atMs > since.atMs && contains(other.writes ?? [], writes)
+    return (
+      mount.labels[WRITERS_LABEL] === '1' &&
+      task.volumeNotice?.startsWith('runs without the data of') === true &&
+      this.named(mount.name).some(isHeir)
+    )
   }
 
   /** Slots that have shared a disk share its successor too, if it has one. */
