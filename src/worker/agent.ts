@@ -371,7 +371,6 @@ export class Agent {
       statuses: this.#statuses,
       writer: this.#writer,
       contact: this.#contact,
-      clock,
       log,
       sendsRecords: () => this.#managerKnowsDataPlane,
       onComplete: () => {

@@ -7,6 +7,7 @@ import type { Network, Node, Service, Task } from '../../src/api/objects.ts'
 import type { PortConfig, TaskState } from '../../src/api/spec.ts'
 import { decode, encode } from '../../src/lib/encoding/codec.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
+import { formatTime } from '../../src/lib/time/clock.ts'
 import { networkDetails } from '../../src/manager/control/networks/network-details.ts'
 import { listTasks } from '../../src/manager/control/services/tasks.ts'
 import { AssignmentSet } from '../../src/manager/dispatcher/assignment-set.ts'
@@ -754,6 +755,26 @@ t.test("a starting task's record says whether its health check connects to its o
     own,
   )
 })
+
+t.test(
+  'a plain container stays stopped if its worker reports the attachment late, whatever the clocks say',
+  async (t) => {
+    const d = await Dispatched.start(numbered(1))
+    const status = { ...statusOf('assigned'), timestamp: formatTime(d.clock.wallMs() + 60_000) }
+    const spec = { NetworkAttachmentSpec: { ContainerID: 'probe' } }
+    await d.write(
+      creation(overlay('front', '10.0.1.0/24'), attached('place', 'n1', { front: ['10.0.1.2/24'] }, { spec, status })),
+    )
+    const worker = await d.session('n1')
+    const request = { network: 'front', containerName: 'probe', aliases: [], addresses: [], renames: 'place' }
+    worker.say({ kind: 'attach', requestId: 'r', request: { ...request, isStopped: true } })
+    await d.clock.advance(100)
+    worker.status(1, { taskId: 'place', status: { ...status, state: 'running', message: 'attached' } })
+    await d.clock.advance(100)
+    t.equal(worker.heardOf('status-ack').length, 1)
+    t.match(deriveRecord(d.store, { kind: 'end-point', id: 'place/front' }), { endpoint: { serving: false } })
+  },
+)
 
 t.test('a plain container can be attached to an attachable network and detached again', async (t) => {
   const cluster = await SmallCluster.start({ nodes: 2 })

@@ -423,6 +423,11 @@ t.test(
     m1.send({ kind: 'attachment', requestId: m1.heardOf('attach')[0]!.requestId, answer })
     t.match(await clock.wait(asked, 1_000), { attachmentId: 'place', addresses: ['10.0.1.2/24'] })
     await until(() => m1.state('place') === 'running', 'the report')
+    t.equal(
+      m1.heardOf('status')[0]?.updates[0]?.status.timestamp,
+      task.status.timestamp,
+      'the report is never newer than a record that the container has stopped',
+    )
     t.same(engine.containers(), [], 'there is nothing to run')
     t.same(
       agent.attachments().map(({ id }) => id),

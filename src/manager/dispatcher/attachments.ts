@@ -9,7 +9,7 @@ import type { Network, Task } from '../../api/objects.ts'
 import { compareTaskStates } from '../../api/spec.ts'
 import { CodedError, errorCode } from '../../lib/errors.ts'
 import { containsAddress, parseAddress, parseCidr } from '../../lib/ip/cidr.ts'
-import { formatTime } from '../../lib/time/clock.ts'
+import { formatTime, parseTime } from '../../lib/time/clock.ts'
 import type { LoopOptions } from '../loop/loop-options.ts'
 import { statusAfter } from '../loop/task-status.ts'
 import { find } from '../store/lookup.ts'
@@ -160,7 +160,9 @@ function newNames(task: Task, { containerName, aliases }: AttachmentRequest): re
 function newStatus(task: Task, { isStopped = false }: AttachmentRequest, nowMs: number): readonly Change[] {
   if (isStopped === isStoppedAttachment(task)) return []
   const next = { state: 'running', message: ATTACHMENT_MESSAGES[isStopped ? 'stopped' : 'runs'] } as const
-  return [{ kind: 'task-status', taskId: task.id, status: statusAfter(task, next, nowMs) }]
+  // The worker's report may still be under way. It has the time of the assignment, and this status must be newer.
+  const atMs = Math.max(nowMs, parseTime(task.status.timestamp) + 1)
+  return [{ kind: 'task-status', taskId: task.id, status: statusAfter(task, next, atMs) }]
 }
 
 /** @throws {CodedError} NO_SUCH_OBJECT, AMBIGUOUS, PERMISSION_DENIED, INVALID_PARAMETER */

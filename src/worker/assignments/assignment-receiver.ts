@@ -6,7 +6,7 @@ import type { Task, TaskStatus } from '../../api/objects.ts'
 import { type Holdings, statusDigest } from '../../api/resumption.ts'
 import { compareTaskStates } from '../../api/spec.ts'
 import type { Log } from '../../lib/log.ts'
-import { type Clock, formatTime, parseTime } from '../../lib/time/clock.ts'
+import { parseTime } from '../../lib/time/clock.ts'
 import type { DataPlaneLink } from '../network/data-plane-link.ts'
 import type { LeaderContact } from '../session/leader-contact.ts'
 import type { Session } from '../session/session.ts'
@@ -23,7 +23,6 @@ export interface AssignmentReceiverOptions {
   readonly statuses: StatusSender
   readonly writer: StorageWriter
   readonly contact: LeaderContact
-  readonly clock: Clock
   readonly log: Log
   /** Whether the session's manager sends data plane records. An older manager sends none. */
   readonly sendsRecords: () => boolean
@@ -96,14 +95,9 @@ export class AssignmentReceiver {
 
   /** Reports the attachment of a plain container (`docker run --network`) as running at once: there is no container to start. */
   #reportAttached({ id, status, desiredState }: Task): void {
-    const { statuses, clock } = this.#options
     if (compareTaskStates(status.state, 'running') >= 0 || compareTaskStates(desiredState, 'running') > 0) return
-    statuses.add(id, {
-      ...status,
-      state: 'running',
-      message: ATTACHMENT_MESSAGES.runs,
-      timestamp: formatTime(clock.wallMs()),
-    })
+    // The report keeps the time of the assignment. With a later time, it could replace the leader's record that the container has stopped.
+    this.#options.statuses.add(id, { ...status, state: 'running', message: ATTACHMENT_MESSAGES.runs })
   }
 
   /** Resends each status that is newer than the one the leader has. A new leader may lack statuses that the previous one acknowledged. */
