@@ -60,7 +60,7 @@ t.test('a large file that is being written keeps its attributes', { timeout: 1_2
   const describe = (host: LabHost): Promise<string> =>
     shell(
       host,
-      `cd ${volumeDirectory(host, 'data')}; find . -printf '%p %y %U:%G %m %n\\n' | sort; getfattr -d -m - . table; tail -c 4M table | cksum`,
+      `cd ${volumeDirectory(host, 'data')}; find . -printf '%p %y %U:%G %m %n\\n' | sort; getfattr -d -m '^(user|system)' . table; tail -c 4M table | cksum`,
     )
   const before = await describe(n1)
   for (const host of [n2, n1]) {

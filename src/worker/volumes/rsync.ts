@@ -24,6 +24,12 @@ const FLAGS =
     ' ',
   )
 
+/**
+ * XFS shows a file's ACL a second time as an attribute, and rsync would delete the ACL with that one if the source lacks it. Any rule for
+ * attributes replaces rsync's own for `system.*`.
+ */
+const ACL_ATTRIBUTES = ['--filter=-x system.*', '--filter=-x trusted.SGI_ACL_*']
+
 /** rsync's "remote shell", which only connects rsync to descriptor 3. */
 const SHELL = `sh -c 'exec 4<&0; cat <&4 >&3 2>/dev/null & exec cat <&3' sh`
 
@@ -87,6 +93,7 @@ export async function receiveTree(
 ): Promise<void> {
   const args = [
     ...FLAGS,
+    ...ACL_ATTRIBUTES,
     ...(comparesAll ? ['--ignore-times'] : []),
     ...(skipped.length > 0 ? ['--from0', '--filter=merge -'] : []),
     `--rsh=${SHELL}`,
