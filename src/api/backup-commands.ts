@@ -98,8 +98,11 @@ export type BackupCommand =
   /** Removes snapshots, but not their data. Succeeds only if all are gone. */
   | ({ readonly kind: 'forget-snapshots'; readonly ids: readonly string[] } & InRepository)
   | ({ readonly kind: 'prune-repository' } & InRepository)
-  /** Checks the structure, and reads one of `parts` parts of the data, counted from 1. Fails with REPOSITORY_DAMAGED. */
-  | ({ readonly kind: 'check-repository'; readonly part: number; readonly parts: number } & InRepository)
+  /**
+   * Checks the structure, and reads one of `parts` parts of the data, counted from 1. Without `part`, which needs level 13, it reads no
+   * data. Fails with REPOSITORY_DAMAGED.
+   */
+  | ({ readonly kind: 'check-repository'; readonly part?: number | undefined; readonly parts: number } & InRepository)
   /** Reads all data, and takes what is damaged out of the index, so that backups store it again. This and the next three need level 13. */
   | ({ readonly kind: 'repair-repository' } & InRepository)
   /** Answers with the ids of the snapshots that need data which the index lacks. */

@@ -139,6 +139,10 @@ class BackedUp extends NodeCommands {
     return this.run!
   }
 
+  runNow(): Promise<BackupRun> {
+    return this.#ask((context) => requestRun(context))
+  }
+
   async repair(forgets = false): Promise<BackupRun> {
     return this.#ask((context) => requestRun(context, { forgets }))
   }
@@ -396,6 +400,19 @@ t.test('a repair names the snapshots that it cannot mend, and removes them only 
   t.same([shop.problems(), shop.repository.snapshots.has(id)], [[DAMAGE], true])
   t.match(await shop.repair(true), { hasFailed: false })
   t.same([shop.problems(), shop.repository.snapshots.has(id)], [[], false])
+})
+
+t.test('a run fails for a missing pack, also when no part of the data is due', async (t) => {
+  const shop = await BackedUp.start(t)
+  await shop.daily()
+  const { readBack } = requireRepository(shop.c.store)
+  t.match(await shop.runNow(), { hasFailed: false })
+  t.same(requireRepository(shop.c.store).readBack, readBack, 'the next part is not put off')
+  shop.repository.lacksPack = true
+  t.match(await shop.runNow(), { hasFailed: true, steps: { check: { message: 'a pack is missing' } } })
+  t.same(shop.problems(), [DAMAGE])
+  t.match(await shop.repair(), { hasFailed: false })
+  t.same(shop.problems(), [])
 })
 
 t.test('a state that cannot be read back fails its run, and counts as damage', async (t) => {

@@ -248,6 +248,21 @@ async function repairs(t: Test, access: RepositoryAccess, damage: () => Promise<
   )
 }
 
+async function checksPacks(t: Test): Promise<void> {
+  const repository = await init({ address: folder(), password: STORE_PASSWORD, environment: {} })
+  const restic = driver()
+  await restic.save(repository, snapshotOf(randomBytes(4_000_000)), signal)
+  const check = () => restic.check({ kind: 'check-repository', repository, parts: 1 }, signal)
+  const pack = largePack(repository.address)
+  const whole = readFileSync(pack)
+  for (const how of ['truncated', 'missing']) {
+    await check()
+    DAMAGES[how]!(pack)
+    await t.rejects(check(), { code: 'REPOSITORY_DAMAGED', message: /\(pack \w+: / }, how)
+    writeFileSync(pack, whole)
+  }
+}
+
 async function withKeys(t: Test): Promise<void> {
   const access = { address: folder(), password: STORE_PASSWORD, environment: {} }
   const repository = await init(access)
@@ -359,6 +374,7 @@ for (const [name, path] of [
     process.env.PATH = path
     t.test('a folder', inFolder)
     t.test('keys', withKeys)
+    t.test('a check without data', checksPacks)
     for (const [how, damage] of Object.entries(DAMAGES))
       t.test(`a ${how} pack`, (t) => {
         const address = folder()

@@ -1,6 +1,8 @@
-// The step of a run that has restic check the repository and read a part of its data, so that all data is read in turn.
+// The step of a run that has restic check the repository. Each run checks that no pack is missing or has the wrong size, because new
+// snapshots use old packs unseen. About once a day it also reads a part of the data, so that all data is read in turn.
 
 import type { ReadBack } from '../../api/backups/records.ts'
+import { hasFeature } from '../../api/feature-levels.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import { formatTime, parseTime } from '../../lib/time/clock.ts'
 import { ageMs } from '../loop/waits.ts'
@@ -21,22 +23,24 @@ export function duePart(last: ReadBack | undefined, nowMs: number): number | und
 }
 
 export async function readBack(context: StepContext): Promise<string> {
-  const { commands, repository, clock, signal } = context
+  const { view, commands, repository, clock, signal } = context
   const { readBack: last, damage } = repository
   if (context.run.repair || damage?.isRemoved) return endDamage(context)
   // New snapshots may be built on the damaged data, and the part that is due need not have it.
   if (damage) throw new CodedError('REPOSITORY_DAMAGED', damage.message)
   const part = duePart(last, clock.wallMs())
-  if (part === undefined) return ''
+  const feature = part === undefined ? 'checkedBackups' : 'basics'
+  if (part === undefined && !hasFeature(view.cluster(), feature)) return ''
   const at = formatTime(clock.wallMs())
   const command = { kind: 'check-repository', repository: accessOf(repository), part, parts: PARTS } as const
   try {
-    await onRepositoryNode(context, (nodeId) => commands.call(nodeId, command, signal))
+    await onRepositoryNode(context, (nodeId) => commands.call(nodeId, command, signal), feature)
   } catch (error) {
-    const found = { part, at: last?.damage ? last.at : at, damage: errorMessage(error) }
+    const found = { part: part ?? last?.part ?? 1, at: last?.damage ? last.at : at, damage: errorMessage(error) }
     if (errorCode(error) === 'REPOSITORY_DAMAGED') await changeRepository(context, () => ({ readBack: found }))
     throw error
   }
+  if (part === undefined) return ''
   await changeRepository(context, () => ({ readBack: { part, at } }))
   return `read part ${part} of ${PARTS} without an error`
 }

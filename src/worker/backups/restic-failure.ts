@@ -53,7 +53,10 @@ const BY_MESSAGE: readonly (readonly [RepositoryErrorCode, RegExp])[] = [
   ],
   ['SNAPSHOT_MISSING', new RegExp(`no matching ID found|<snapshot/.*${ABSENT}|not found in snapshot`)],
   ['REPOSITORY_DAMAGED', SHORT_PACK],
-  ['REPOSITORY_DAMAGED', new RegExp(`invalid data|does not match|<(data|index)/.*${ABSENT}|^blob .* not found`)],
+  [
+    'REPOSITORY_DAMAGED',
+    new RegExp(`invalid data|does not match|<(data|index)/.*${ABSENT}|^blob .* not found|^pack \\w+: ${ABSENT}`),
+  ],
   ['REPOSITORY_UNREACHABLE', /: (unexpected )?EOF/],
   ['REPOSITORY_DAMAGED', /contains (\d+ )?errors/],
 ]

@@ -229,6 +229,7 @@ export class ResticRepository {
   }
 
   async check({ repository, part, parts }: BackupCommandOf<'check-repository'>, signal: AbortSignal): Promise<void> {
+    if (part === undefined) return this.#checkStructure(repository, signal)
     if (![part, parts].every(Number.isInteger) || part < 1 || part > parts || parts > MAX_PARTS)
       throw new CodedError('MALFORMED', `a check reads one of at most ${MAX_PARTS} parts`)
     const args = ['check', '--no-lock', `--read-data-subset=${part}/${parts}`]
@@ -276,6 +277,16 @@ export class ResticRepository {
         if (host !== hostname() || existsSync(`/proc/${Number(pid)}`)) return
       }
       if (ids.length > 0) await this.#removing(repository, given, { args: ['unlock'] }, signal)
+    })
+  }
+
+  /** restic asks the store for the names and sizes of the packs also when it has a cache. */
+  async #checkStructure(repository: KnownRepository, signal: AbortSignal): Promise<void> {
+    const check = (given: ResticAccess): Promise<ResticEnd> =>
+      this.#call(repository, given, { args: ['check', '--no-lock', '--with-cache'] }, signal)
+    await this.#with(repository, signal, check).catch((error: unknown) => {
+      if (!MAY_BE_THE_CACHE.has(errorCode(error) ?? '')) throw error
+      return this.#alone(repository, signal, check)
     })
   }
 

@@ -153,13 +153,16 @@ export class SimulatedBackups implements NodeBackups {
 
   async check({ repository, part }: BackupCommandOf<'check-repository'>, signal: AbortSignal): Promise<void> {
     await this.#reach(repository, signal)
-    if (this.#repository.damagedPart === part) throw repositoryError('REPOSITORY_DAMAGED', 'a pack is damaged')
+    if (this.#repository.lacksPack) throw repositoryError('REPOSITORY_DAMAGED', 'a pack is missing')
+    if (part !== undefined && this.#repository.damagedPart === part)
+      throw repositoryError('REPOSITORY_DAMAGED', 'a pack is damaged')
   }
 
   repair({ repository }: BackupCommandOf<'repair-repository'>, signal: AbortSignal): Promise<void> {
     return this.#locked(repository, true, signal, () => {
       this.#repository.isDamageIndexed = false
       this.#repository.damagedPart = undefined
+      this.#repository.lacksPack = false
     })
   }
 

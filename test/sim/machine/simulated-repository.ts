@@ -39,6 +39,8 @@ export class SimulatedRepository {
   isAppendOnly = false
   /** the part of the data in which a check finds damage */
   damagedPart: number | undefined
+  /** whether the index names a pack that is missing, which every check finds */
+  lacksPack = false
   /** whether snapshots were forgotten since the last prune */
   hasUnusedData = false
   /** called before a snapshot or a lock is removed */
