@@ -16,6 +16,7 @@ import { formatTime, SystemClock } from '../../src/lib/time/clock.ts'
 import { lastStates, type StateSnapshot } from '../../src/manager/backups/last-states.ts'
 import { requireRepository } from '../../src/manager/backups/repository.ts'
 import { updateTo } from '../../src/manager/store/types.ts'
+import { resticFailure } from '../../src/worker/backups/restic-failure.ts'
 import { indexedArchive } from '../support/image-archives.ts'
 import { aCluster, aService } from '../support/objects.ts'
 import { serveApi } from '../support/served-api.ts'
@@ -73,12 +74,15 @@ const states = new Map([
 ])
 
 let damagedId = ''
+/** what restic says at each read */
+let complaint = ''
 cluster.restic = () => ({
   open: async ({ addedPassword }) => ({ id: 'repository', isNew: false, ...(addedPassword && { keyId: 'added' }) }),
   probe: () => Promise.reject(repositoryError('REPOSITORY_PASSWORD', 'no key')),
   list: async () =>
     [...states.keys()].map((one) => ({ id: one.id, time: formatTime(one.timeMs), tags: tagsOf(one, one) })),
-  fetchFile: async ({ snapshotId, name }, output) => {
+  fetchFile: async ({ repository, snapshotId, name }, output) => {
+    if (complaint) throw resticFailure({ code: 1, complaints: [complaint] }, repository)
     const [, file = image.archive] = [...states].find(([{ id }]) => id === snapshotId) ?? []
     if (snapshotId === damagedId) throw repositoryError('REPOSITORY_DAMAGED', 'a bad pack')
     output.write(name === IDENTITY_FILE ? keys.sealedIdentity : file)
@@ -111,6 +115,24 @@ t.test('the user chooses among the clusters that have really written', async (t)
   t.same(output.match(/(?<=--cluster )\w+/g), ['cluster', 'twin'])
   t.same(output.match(/(?<=skipped the state of \S+ \(snapshot )\w/g)?.sort(), ['a', 'b', 'c', 'd'])
   t.equal(cluster.restored, undefined)
+})
+
+t.test('a damaged index ends the recovery at once, and all advice works without a cluster', async (t) => {
+  t.teardown(() => {
+    complaint = ''
+  })
+  for (complaint of [
+    'Fatal: load <index/07426a1495>: invalid data returned',
+    'LoadRaw(<index/07426a1495>): invalid data returned',
+  ]) {
+    const { code, output } = await recover('--at now')
+    t.match({ code, output }, { code: 1, output: /<index\/07426a1495>.*restic repair index.*restic rebuild-index/ })
+    t.notMatch(output, /skipped|backup repair|password/)
+  }
+  complaint = 'Fatal: id 07426a14 not found in repository'
+  const { output } = await recover('--at now')
+  t.match(output, /skipped the state.*no usable state.*restic repair index/s)
+  t.notMatch(output, /backup repair|password/)
 })
 
 t.test('a rehearsal adds no key, and a time or id without a state is refused', async (t) => {

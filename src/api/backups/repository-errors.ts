@@ -31,3 +31,17 @@ export type RepositoryErrorCode = keyof typeof REPOSITORY_STATUS
 export function repositoryError(code: RepositoryErrorCode, message: string): CodedError {
   return new CodedError(code, message)
 }
+
+/** Damage as restic has reported it on this machine. Other nodes get only the code and the message. */
+export class RepositoryDamage extends CodedError {
+  /** the message without its advice, which needs a cluster */
+  readonly finding: string
+  /** restic reads no snapshot's data while one file of the index is damaged. */
+  readonly isInIndex: boolean
+
+  constructor(finding: string, advice: string, isInIndex: boolean) {
+    super('REPOSITORY_DAMAGED', `${finding}: ${advice}`)
+    this.finding = finding
+    this.isInIndex = isInIndex
+  }
+}

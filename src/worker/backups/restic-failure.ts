@@ -2,7 +2,7 @@
 // this is the one place that reads its messages.
 
 import { type RepositoryAccess, shownAddress } from '../../api/backups/repository-access.ts'
-import { type RepositoryErrorCode, repositoryError } from '../../api/backups/repository-errors.ts'
+import { RepositoryDamage, type RepositoryErrorCode, repositoryError } from '../../api/backups/repository-errors.ts'
 import type { CodedError } from '../../lib/errors.ts'
 
 export interface ResticEnd {
@@ -116,7 +116,9 @@ export function repositoryFailure(code: RepositoryErrorCode, access: RepositoryA
     .replace(/\p{Cc}+/gu, ' ')
     .trim()
     .slice(0, MAX_DETAIL_LENGTH)
-  return repositoryError(code, `${what}${words && ` (${words})`}: ${advice}`)
+  const finding = `${what}${words && ` (${words})`}`
+  if (code === 'REPOSITORY_DAMAGED') return new RepositoryDamage(finding, advice, detail.includes('<index/'))
+  return repositoryError(code, `${finding}: ${advice}`)
 }
 
 /** The cause that these lines of restic's standard error name, and the line that names it. */

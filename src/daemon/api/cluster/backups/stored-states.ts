@@ -4,6 +4,7 @@
 import { Writable } from 'node:stream'
 import { MAX_BACKUP_BYTES, readBackup } from '../../../../api/backup-archive.ts'
 import type { KnownRepository } from '../../../../api/backups/repository-access.ts'
+import { RepositoryDamage } from '../../../../api/backups/repository-errors.ts'
 import type { Snapshot } from '../../../../api/backups/snapshot-tags.ts'
 import {
   earlierPasswords,
@@ -61,6 +62,9 @@ const MAX_NAMED = 10
 const MAX_LATER_STATES = 5
 /** A snapshot's time is that of its state, plus the time that its node needed to receive it. */
 const MAX_DELAY_MS = 3_600_000
+/** `backup repair` needs a cluster, which this machine does not have yet. */
+const REBUILD_INDEX =
+  'run "restic repair index" on the repository ("restic rebuild-index" before restic 0.16), and repeat this command'
 /** These errors are about one snapshot. After any other, an earlier state must not be taken in its place. */
 const UNUSABLE: ReadonlySet<string> = new Set([
   'AGE_FILE_CLOSED',
@@ -72,7 +76,7 @@ const UNUSABLE: ReadonlySet<string> = new Set([
 
 /**
  * Returns the newest usable state.
- * @throws {CodedError} NOT_FOUND, CONFLICT if the user must choose a cluster, BACKUP_NEWER, the errors of restic
+ * @throws {CodedError} NOT_FOUND, CONFLICT if the user must choose a cluster, BACKUP_NEWER, REPOSITORY_DAMAGED for the index, the errors of restic
  */
 export async function newestState(
   source: StateSource,
@@ -90,6 +94,7 @@ export async function newestState(
   const states = listed.filter((one) => one.kind === 'state')
   const identityOf = identities(source, states)
   let opened: OpenedState | undefined
+  const causes = new Set<string | undefined>()
   for (let attempt = 0; attempt < MAX_ATTEMPTS && left.size > 0; attempt++) {
     const last = lastStates([...left])
     // Only the last state that was opened is kept, because each may be large.
@@ -101,16 +106,25 @@ export async function newestState(
       confirmed.add(snapshot)
     } catch (error) {
       if (!UNUSABLE.has(errorCode(error) ?? '')) throw error
+      if (error instanceof RepositoryDamage && error.isInIndex)
+        throw new CodedError(error.code, `${error.finding}, and no state can be read with this index: ${REBUILD_INDEX}`)
       if (errorCode(error) === 'REPOSITORY_DAMAGED') source.onDamage(error)
-      source.warn(
-        `skipped the state of ${timeOf(snapshot)} (snapshot ${snapshot.id.slice(0, 8)}): ${errorMessage(error)}`,
-      )
+      causes.add(errorCode(error))
+      const why = error instanceof RepositoryDamage ? error.finding : errorMessage(error)
+      source.warn(`skipped the state of ${timeOf(snapshot)} (snapshot ${snapshot.id.slice(0, 8)}): ${why}`)
       left.delete(snapshot)
     }
   }
+  const advice = [
+    ...(causes.has('REPOSITORY_DAMAGED') ? [`if files of the index are lost, ${REBUILD_INDEX}`] : []),
+    ...(causes.has('AGE_FILE_CLOSED')
+      ? ['if restic has changed the password, add the one that "backup init" got with --old-password-file']
+      : []),
+    'give an earlier time with --at, or use another copy of the repository',
+  ]
   throw new CodedError(
     'NOT_FOUND',
-    `no usable state was found among the newest ${MAX_ATTEMPTS}: if restic has changed the password, add the one that "backup init" got with --old-password-file; or give an earlier time with --at`,
+    `no usable state was found among the newest ${MAX_ATTEMPTS}: ${advice.join('; or ')}`,
   )
 }
 
