@@ -7,7 +7,7 @@ import { type BackupRun, REPOSITORY_ID } from '../../src/api/backups/records.ts'
 import { parseSnapshot, tagsOf } from '../../src/api/backups/snapshot-tags.ts'
 import { IDENTITY_FILE } from '../../src/api/backups/state-keys.ts'
 import type { NodeCommand } from '../../src/api/node-command.ts'
-import type { Volume } from '../../src/api/objects.ts'
+import type { Repository, Volume } from '../../src/api/objects.ts'
 import type { StatusJson } from '../../src/api/observe/problems.ts'
 import type { Labels, MountSpec, ServiceSpec } from '../../src/api/spec.ts'
 import { STACK_LABEL } from '../../src/api/stack-plan.ts'
@@ -175,10 +175,14 @@ class BackedUp extends NodeCommands {
 
   /** Damages a snapshot, and reports that as a restore does. */
   async meetDamage(id: string): Promise<void> {
-    const { store: view, log: proposer, clock } = this.c
     this.repository.damage(id)
+    await this.reportDamage(requireRepository(this.c.store))
+  }
+
+  async reportDamage(before: Repository): Promise<void> {
+    const { store: view, log: proposer, clock } = this.c
     const error = new CodedError('REPOSITORY_DAMAGED', 'a pack is damaged')
-    await clock.wait(recordDamage({ view, proposer, clock }, REPOSITORY, error), MINUTE_MS, 'the record')
+    await clock.wait(recordDamage({ view, proposer, clock }, before, error), MINUTE_MS, 'the record')
   }
 
   lastSnapshot(name: string): string {
@@ -413,6 +417,19 @@ t.test('a run fails for a missing pack, also when no part of the data is due', a
   t.same(shop.problems(), [DAMAGE])
   t.match(await shop.repair(), { hasFailed: false })
   t.same(shop.problems(), [])
+})
+
+t.test('a read that began before the end of a repair does not raise the damage again', async (t) => {
+  const shop = await BackedUp.start(t)
+  await shop.daily()
+  await shop.meetDamage(shop.lastSnapshot('shop_data'))
+  const records = [requireRepository(shop.c.store)]
+  shop.before = ({ kind }) => kind === 'store-volumes' && records.push(requireRepository(shop.c.store))
+  await shop.repair()
+  for (const before of records) await shop.reportDamage(before)
+  t.same([records.length, shop.problems()], [2, []])
+  await shop.reportDamage(requireRepository(shop.c.store))
+  t.same(shop.problems(), [DAMAGE])
 })
 
 t.test('a state that cannot be read back fails its run, and counts as damage', async (t) => {

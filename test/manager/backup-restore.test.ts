@@ -585,3 +585,16 @@ t.test('the cluster remembers the damage that a restore meets, and a partial res
   await r.restore({ Name: 'shop_data', Partial: true })
   t.ok(r.c.store.volumesNamed('shop_data')[0]?.restored)
 })
+
+t.test('a download that a repair has overtaken is repeated, and its damage does not count', async (t) => {
+  const { r, c } = await start(t)
+  r.before = async (_, { kind }) => {
+    const repository = c.store.list('repository')[0]!
+    if (kind !== 'download-volume' || repository.repairCount) return
+    await c.log.propose([updateTo({ ...repository, repairCount: 1 })])
+    throw new CodedError('REPOSITORY_DAMAGED', 'a bad pack')
+  }
+  await r.restore({ Name: 'shop_data' })
+  t.equal(c.store.list('repository')[0]?.damage, undefined)
+  t.ok(c.store.volumesNamed('shop_data')[0]?.restored)
+})

@@ -39,6 +39,8 @@ export interface RepositoryRecord {
   readonly readBack?: ReadBack | undefined
   /** Damage that was seen outside such a check. Only a repair ends it. */
   readonly damage?: Damage | undefined
+  /** Grows when a repair has removed damaged packs, and when it has ended. What an earlier read has met may be gone then. */
+  readonly repairCount?: number | undefined
   /** The last time that a run has found snapshots of a second cluster with this one's id. `backup init` clears it. */
   readonly otherWriter?: OtherWriter | undefined
   /** When a leader has first seen this `Cluster.history.id`. Until its first run, every later snapshot is another cluster's. */

@@ -24,8 +24,8 @@ export async function removeDamage(context: StepContext): Promise<void> {
   await changeRepository(context, (current) => ({ damage: { ...(damageOf(current) ?? begun), isRemoved: undefined } }))
   const command = { kind: 'repair-repository', repository } as const
   await onRepositoryNode(context, (nodeId) => commands.call(nodeId, command, signal), 'checkedBackups')
-  await changeRepository(context, ({ damage = begun }) =>
-    signal.aborted ? undefined : { damage: { ...damage, isRemoved: true } },
+  await changeRepository(context, ({ damage = begun, repairCount = 0 }) =>
+    signal.aborted ? undefined : { damage: { ...damage, isRemoved: true }, repairCount: repairCount + 1 },
   )
 }
 
@@ -62,11 +62,11 @@ export async function endDamage(context: StepContext): Promise<string> {
     await changeRepository(context, ({ damage }) => damage && { damage: { ...damage, message } })
     throw new CodedError('REPOSITORY_DAMAGED', message)
   }
-  await changeRepository(context, ({ readBack, damage }) =>
+  await changeRepository(context, ({ readBack, damage, repairCount = 0 }) =>
     // A restore may have met other damage meanwhile. During a repair it meets the known one.
     signal.aborted || !(run.repair || damage?.isRemoved)
       ? undefined
-      : { damage: undefined, readBack: readBack && { ...readBack, damage: undefined } },
+      : { damage: undefined, readBack: readBack && { ...readBack, damage: undefined }, repairCount: repairCount + 1 },
   )
   const removed = forgotten.length > 0 ? `removed ${names(forgotten)}; ` : ''
   return `${removed}the repository is whole`

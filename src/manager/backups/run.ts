@@ -194,7 +194,7 @@ export class Run {
     } catch (error) {
       if (await this.#isRepeated(name, error)) return
       // The check keeps its own record, which ends when the same part can be read again.
-      if (name !== 'check') await recordDamage(this.#options, this.#context().repository.access.id, error)
+      if (name !== 'check') await recordDamage(this.#options, this.#context().repository, error)
       result = { hasFailed: true, message: errorMessage(error) }
       this.#options.log.warn({ step: name, err: result.message }, 'a step of a backup failed')
     }

@@ -12,7 +12,7 @@ import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import { formatTime } from '../../lib/time/clock.ts'
 import { BackupCommands } from '../links/backup-commands.ts'
 import { proposeCurrent } from '../store/propose-current.ts'
-import { recordDamage } from '../store/record-damage.ts'
+import { isRepairedSince, recordDamage } from '../store/record-damage.ts'
 import type { Transaction } from '../store/types.ts'
 import { updated } from './binding.ts'
 import { historyOf } from './history.ts'
@@ -113,17 +113,18 @@ async function surveyTarget({ nodeId, volumes }: RestoreJob, { surveyor, signal 
 
 /** Returns at once if the node has the download already. */
 async function download(
-  { id, spec, restore }: Restoring,
+  volume: Restoring,
   room: Pick<BackupCommandOf<'download-volume'>, 'mayReplace' | 'deletes'>,
   context: RestoreContext,
 ): Promise<Download> {
   const { view, commands, clock, onProgress, signal } = context
+  const { id, spec, restore } = volume
   const { snapshotId, sizeBytes = 0, toNodeId } = restore
-  const repository = view.get('repository', REPOSITORY_ID)?.access
+  const repository = view.get('repository', REPOSITORY_ID)
   if (!repository) throw new CodedError('REPOSITORY_MISSING', 'the cluster has no repository any more')
   const startMs = clock.nowMs()
   const fields = {
-    repository,
+    repository: repository.access,
     snapshotId,
     sizeBytes,
     id: downloadId(id, restore),
@@ -137,7 +138,8 @@ async function download(
   try {
     return await attempt({})
   } catch (error) {
-    if (!(await recordDamage(context, repository.id, error))) throw error
+    if (!(await recordDamage(context, repository, error))) throw error
+    if (isRepairedSince(view, repository)) return download(volume, room, context)
     if (restore.isPartial) return attempt({ isPartial: true })
     const advice = 'A restore with --partial takes what is readable'
     throw new CodedError('REPOSITORY_DAMAGED', `${errorMessage(error)}. ${advice}`, { cause: error })
