@@ -432,6 +432,20 @@ t.test('a read that began before the end of a repair does not raise the damage a
   t.same(shop.problems(), [DAMAGE])
 })
 
+t.test('a repair names the restore that keeps it from removing a snapshot', async (t) => {
+  const shop = await BackedUp.start(t)
+  await shop.addVolume('probe')
+  await shop.daily()
+  const snapshotId = shop.lastSnapshot('state')
+  await shop.meetDamage(snapshotId)
+  await shop.changeVolume('probe', { restore: { id: 'r', snapshotId, takenAt: '', requestedAt: '', toNodeId: '' } })
+  const { message } = (await shop.repair(true)).steps.check!
+  t.match(message, '"swarmctl backup restore --stop probe"')
+  t.notMatch(message, /--forget|--partial/)
+  await shop.changeVolume('probe', { restore: undefined })
+  t.match(await shop.repair(true), { hasFailed: false })
+})
+
 t.test('a state that cannot be read back fails its run, and counts as damage', async (t) => {
   const shop = await BackedUp.start(t)
   shop.before = (command) => command.kind === 'fetch-file' && shop.repository.damage(command.snapshotId)

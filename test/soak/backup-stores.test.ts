@@ -263,6 +263,15 @@ async function checksPacks(t: Test): Promise<void> {
   }
 }
 
+async function withRottenSnapshot(t: Test): Promise<void> {
+  const repository = await init({ address: folder(), password: STORE_PASSWORD, environment: {} })
+  const { snapshotId } = await driver().save(repository, snapshotOf(Buffer.from('whole')), signal)
+  const file = join(repository.address, 'snapshots', snapshotId)
+  writeFileSync(file, readFileSync(file).fill(0, 50, 60))
+  const restoring = driver().restore({ repository, snapshotId, isPartial: true }, folder(), () => {}, signal)
+  await t.rejects(restoring, { code: 'REPOSITORY_DAMAGED', message: /nothing of this snapshot is readable.*--forget/ })
+}
+
 async function withKeys(t: Test): Promise<void> {
   const access = { address: folder(), password: STORE_PASSWORD, environment: {} }
   const repository = await init(access)
@@ -374,6 +383,7 @@ for (const [name, path] of [
     process.env.PATH = path
     t.test('a folder', inFolder)
     t.test('keys', withKeys)
+    t.test('a rotten snapshot', withRottenSnapshot)
     t.test('a check without data', checksPacks)
     for (const [how, damage] of Object.entries(DAMAGES))
       t.test(`a ${how} pack`, (t) => {

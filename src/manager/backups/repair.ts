@@ -7,6 +7,7 @@ import { countText } from '../../lib/text/count-text.ts'
 import { someOf } from '../../lib/text/some-of.ts'
 import { formatTime } from '../../lib/time/clock.ts'
 import { BackupCommands } from '../links/backup-commands.ts'
+import type { StoreView } from '../store/types.ts'
 import { listSnapshots } from './list-snapshots.ts'
 import { accessOf, changeRepository, damageOf } from './repository.ts'
 import { onRepositoryNode } from './repository-nodes.ts'
@@ -56,9 +57,15 @@ export async function endDamage(context: StepContext): Promise<string> {
     )
   if (left.length > 0) {
     const advice = left.some((id) => own.has(id))
-      ? '"swarmctl backup restore --partial" takes what is readable, and after a run without other failures "swarmctl backup repair --forget" removes them'
+      ? '"swarmctl backup restore --partial" takes what is readable, if anything is, and after a run without other failures "swarmctl backup repair --forget" removes them'
       : 'remove them with "restic forget", or else their files in snapshots/'
-    const message = `the damaged data of ${countText(left.length, 'snapshot')} could not be stored again: ${names(left)}. ${advice}`
+    const restores = restoresOf(view, left)
+    const isBlocked = forgets && left.every((id) => snapshotsInUse(view).includes(id))
+    const message = [
+      `the damaged data of ${countText(left.length, 'snapshot')} could not be stored again: ${names(left)}`,
+      ...(isBlocked ? [] : [advice]),
+      ...(restores ? [`A snapshot is not removed while a restore needs it: run ${restores} first`] : []),
+    ].join('. ')
     await changeRepository(context, ({ damage }) => damage && { damage: { ...damage, message } })
     throw new CodedError('REPOSITORY_DAMAGED', message)
   }
@@ -70,6 +77,13 @@ export async function endDamage(context: StepContext): Promise<string> {
   )
   const removed = forgotten.length > 0 ? `removed ${names(forgotten)}; ` : ''
   return `${removed}the repository is whole`
+}
+
+/** The commands that end the restores of these snapshots; empty if there is none. */
+function restoresOf(view: StoreView, ids: readonly string[]): string {
+  const volumes = view.list('volume').filter(({ restore }) => restore && ids.includes(restore.snapshotId))
+  const commands = new Set(volumes.map(({ spec }) => `"swarmctl backup restore --stop ${spec.Name}"`))
+  return commands.size > 0 ? someOf([...commands], NAMED) : ''
 }
 
 function nameOf(id: string, snapshot: Snapshot | undefined): string {

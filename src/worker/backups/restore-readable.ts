@@ -4,7 +4,7 @@
 import { lstat, realpath, rename, writeFile } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { DAMAGED_SUFFIX } from '../../api/backup-commands.ts'
-import { repositoryError } from '../../api/backups/repository-errors.ts'
+import { RepositoryDamage, repositoryError } from '../../api/backups/repository-errors.ts'
 import { orIfAbsent } from '../volumes/directories.ts'
 import { IGNORED_FILE } from './restic-failure.ts'
 import { damageIn, type ResticCall, type ResticSession } from './restic-session.ts'
@@ -37,12 +37,20 @@ export async function restoreReadable(
   if (lost.length > 0) end = await attempt(lost)
   const damage = damageIn(session, end)
   if (damage && (end.stoppedFor || !end.complaints.some((line) => /^Fatal: There were \d+ errors/.test(line))))
-    throw damage
+    throw damage instanceof RepositoryDamage && !damage.isInIndex && !end.stoppedFor ? unreadable(damage) : damage
   const root = await realpath(target)
   const paths = new Set(lost)
   for (const line of ignored) paths.add(await pathIn(root, line))
   // The files in a folder come before the folder.
   for (const path of [...paths].sort().reverse()) await markDamaged(root, path)
+}
+
+/** A repair advises a partial restore, so this must not advise a plain repair in turn. */
+function unreadable({ finding }: RepositoryDamage): Error {
+  return repositoryError(
+    'REPOSITORY_DAMAGED',
+    `${finding}, and nothing of this snapshot is readable: end this restore with --stop if it still waits, and choose another snapshot. "swarmctl backup repair --forget" then removes this one`,
+  )
 }
 
 async function filesWithoutData(session: ResticSession, snapshotId: string): Promise<readonly string[]> {
