@@ -107,8 +107,8 @@ export type BackupCommand =
   | ({ readonly kind: 'repair-repository' } & InRepository)
   /** Answers with the ids of the snapshots that need data which the index lacks. */
   | ({ readonly kind: 'list-broken-snapshots' } & InRepository)
-  /** Answers with the ids of the keys; with `before`, only of those that are older than this key. */
-  | ({ readonly kind: 'list-keys'; readonly before?: string } & InRepository)
+  /** Answers with the ids of the keys; with `before`, only of those that are older than this key; with `ofUsers`, of those that are not for nodes. */
+  | ({ readonly kind: 'list-keys'; readonly before?: string; readonly ofUsers?: boolean } & InRepository)
   /** Succeeds only if the key is gone. */
   | ({ readonly kind: 'remove-key'; readonly id: string } & InRepository)
   /** Answers with the ids of the locks. */

@@ -54,6 +54,8 @@ class BackedUp extends NodeCommands {
   readonly sent: NodeCommand[] = []
   before: (command: NodeCommand) => unknown = () => undefined
   aheadMs = 0
+  /** what the last change of the password has named */
+  otherKeyIds: readonly string[] = []
   readonly restic: SimulatedBackups
 
   constructor(c: SmallCluster) {
@@ -153,9 +155,11 @@ class BackedUp extends NodeCommands {
       recipient: (await newAgeKey()).recipient,
       sealedIdentity: sealedWith(keys.sealedIdentity === sealedWith(NewPassword) ? 'again' : NewPassword),
     }
-    return this.#ask((context) =>
-      changePassword(context, { Password, NewPassword, Keys, Replaces: keys.sealedIdentity }),
-    )
+    return this.#ask(async (context) => {
+      const changed = await changePassword(context, { Password, NewPassword, Keys, Replaces: keys.sealedIdentity })
+      this.otherKeyIds = changed.OtherKeyIDs
+      return changed.ID
+    })
   }
 
   async #ask(request: (context: MaintenanceContext) => Promise<string>): Promise<BackupRun> {
@@ -466,6 +470,17 @@ t.test('a run fails when restic has replaced the key of the password, and not fo
   t.match(await shop.daily(), { steps: { state: { hasFailed: true, message: 'swarmctl backup password' } } })
   await shop.changePassword('first', 'second')
   t.same([shop.run?.hasFailed, shop.problems()], [false, []])
+})
+
+t.test('a change of the password names the keys of other passwords', async (t) => {
+  const shop = await BackedUp.start(t)
+  const { repository } = shop
+  await shop.changePassword('first', 'second')
+  t.same(shop.otherKeyIds, [])
+  repository.keys.delete(repository.keyOf('second')!)
+  const id = repository.addKey('from restic')
+  await shop.changePassword('second', 'third')
+  t.same(shop.otherKeyIds, [id])
 })
 
 t.test('a password that was changed under 0.4.0 is noticed by the first run', async (t) => {

@@ -280,6 +280,8 @@ async function withKeys(t: Test): Promise<void> {
   const command = { kind: 'open-repository', access, namesKey: true, addedPassword: 'next', isForUser: true } as const
   const { passwordKeyId = '', keyId = '' } = await restic.open(command, signal)
   t.same(await keys(repository.keyId), [passwordKeyId])
+  const ofUsers = await restic.keys({ kind: 'list-keys', repository, ofUsers: true }, signal)
+  t.same(ofUsers.toSorted(), [passwordKeyId, keyId].sort())
   await restic.removeKey({ kind: 'remove-key', repository, id: passwordKeyId }, signal)
   t.same((await keys()).toSorted(), [repository.keyId ?? '', keyId].sort())
   await fails(t, 'REPOSITORY_PASSWORD', 'the old password', opening(access))

@@ -34,7 +34,14 @@ export interface PasswordJson {
   readonly HasReplacedKey: boolean
 }
 
-/** The body of `POST /swarmd/backups/password`, which answers with the `ID` of the run that completes the change. */
+export interface PasswordChangeJson {
+  /** of the run that completes the change */
+  readonly ID: string
+  /** the keys that stay, apart from the new password's and the nodes' */
+  readonly OtherKeyIDs: readonly string[]
+}
+
+/** The body of `POST /swarmd/backups/password`, which answers with a PasswordChangeJson. */
 export interface PasswordRequest {
   readonly Password: string
   readonly NewPassword: string

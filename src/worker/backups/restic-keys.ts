@@ -4,6 +4,15 @@ import { parseTime } from '../../lib/time/clock.ts'
 import { keepsLock, repositoryFailure, resticFailure } from './restic-failure.ts'
 import type { ResticSession } from './restic-session.ts'
 
+interface ListedKey {
+  /** only the first digits */
+  readonly id: string
+  readonly current: boolean
+  readonly userName: string
+  readonly hostName: string
+}
+
+export const NODES_OWNER = { userName: 'swarmd', hostName: 'nodes' } as const
 /** restic tries no more keys for a password. */
 const MAX_KEYS = 20
 
@@ -11,15 +20,28 @@ const MAX_KEYS = 20
 export async function keyOfPassword(session: ResticSession): Promise<string> {
   const ids = await session.ids('keys')
   if (ids.length === 1) return ids[0]!
-  let listed: readonly { readonly id: string; readonly current: boolean }[] | undefined
-  const onLine = (line: string): void => {
-    if (line.startsWith('[')) listed = JSON.parse(line) as typeof listed
-  }
-  // restic 0.14 takes a lock for this, and tells only the first digits.
-  const end = await session.run({ args: ['key', 'list', '--no-lock', '--json'], onLine, isOver: keepsLock })
-  const current = listed?.find((key) => key.current)
+  const current = (await listKeys(session)).find((key) => key.current)
   const id = current && ids.find((one) => one.startsWith(current.id))
   if (id) return id
+  throw repositoryFailure('RESTIC_FAILED', session.repository, 'it does not name the key of the password')
+}
+
+/** The ids of the keys that no cluster has added for its nodes. */
+export async function keysOfUsers(session: ResticSession): Promise<readonly string[]> {
+  const ofNodes = (await listKeys(session)).filter(
+    ({ userName, hostName }) => userName === NODES_OWNER.userName && hostName === NODES_OWNER.hostName,
+  )
+  return (await session.ids('keys')).filter((id) => !ofNodes.some((key) => id.startsWith(key.id)))
+}
+
+async function listKeys(session: ResticSession): Promise<readonly ListedKey[]> {
+  let listed: readonly ListedKey[] | undefined
+  const onLine = (line: string): void => {
+    if (line.startsWith('[')) listed = JSON.parse(line) as readonly ListedKey[]
+  }
+  // restic 0.14 takes a lock for this.
+  const end = await session.run({ args: ['key', 'list', '--no-lock', '--json'], onLine, isOver: keepsLock })
+  if (listed) return listed
   throw resticFailure(end, session.repository)
 }
 

@@ -18,7 +18,7 @@ import { moveStoredFile } from './move-stored-file.ts'
 import { type ResticAccess, withAccess } from './restic-access.ts'
 import { ResticCache } from './restic-cache.ts'
 import { causeIn, keepsLock, type ResticEnd, repositoryFailure, resticFailure } from './restic-failure.ts'
-import { keyOfPassword, keysBefore, removeKey } from './restic-keys.ts'
+import { keyOfPassword, keysBefore, keysOfUsers, NODES_OWNER, removeKey } from './restic-keys.ts'
 import { type ResticRun, runRestic } from './restic-process.ts'
 import { brokenSnapshots, removeDamagedPacks } from './restic-repair.ts'
 import type { ResticCall, ResticSession } from './restic-session.ts'
@@ -104,7 +104,7 @@ export class ResticRepository {
       if (addedPassword === undefined) return opened
       // `key list` would name the new key, but restic 0.14 takes a lock for it.
       const known = await this.#ids(access, given, 'keys', signal)
-      const owner = command.isForUser ? [] : ['--user', 'swarmd', '--host', 'nodes']
+      const owner = command.isForUser ? [] : ['--user', NODES_OWNER.userName, '--host', NODES_OWNER.hostName]
       const args = ['key', 'add', ...owner, '--new-password-file', await given.file(addedPassword)]
       const end = await this.#run(given, { args, isOver: keepsLock }, signal)
       // If only the removal of the lock has failed, the next step shows whether the key was added.
@@ -248,9 +248,10 @@ export class ResticRepository {
     return this.#alone(repository, signal, (given) => brokenSnapshots(this.#session(repository, given, signal)))
   }
 
-  keys({ repository, before }: BackupCommandOf<'list-keys'>, signal: AbortSignal): Promise<readonly string[]> {
+  keys({ repository, before, ofUsers }: BackupCommandOf<'list-keys'>, signal: AbortSignal): Promise<readonly string[]> {
     return this.#with(repository, signal, (given) => {
       const session = this.#session(repository, given, signal)
+      if (ofUsers) return keysOfUsers(session)
       return before === undefined ? session.ids('keys') : keysBefore(session, before)
     })
   }

@@ -174,9 +174,13 @@ export class SimulatedBackups implements NodeBackups {
     return this.#repository.isDamageIndexed ? [] : [...this.#repository.damaged]
   }
 
-  async keys({ repository, before }: BackupCommandOf<'list-keys'>, signal: AbortSignal): Promise<readonly string[]> {
+  async keys(
+    { repository, before, ofUsers }: BackupCommandOf<'list-keys'>,
+    signal: AbortSignal,
+  ): Promise<readonly string[]> {
     await this.#reach(repository, signal)
     const ids = [...this.#repository.keys.keys()]
+    if (ofUsers) return ids.filter((id) => this.#repository.keys.get(id) !== repository.password)
     return before === undefined ? ids : ids.slice(0, ids.indexOf(before))
   }
 

@@ -1,7 +1,7 @@
 // `swarmctl backup password` changes the password of the repository and of the states in it. The slow work with passwords is done here, so
 // that it does not block the leader.
 
-import type { PasswordJson, PasswordRequest } from '../../../api/backups/json.ts'
+import type { PasswordChangeJson, PasswordJson, PasswordRequest } from '../../../api/backups/json.ts'
 import { earlierPasswords, newStateKeys, openStateIdentity } from '../../../api/backups/state-keys.ts'
 import { errorCode } from '../../../lib/errors.ts'
 import type { Command, Context } from '../../command.ts'
@@ -22,9 +22,16 @@ async function password(context: Context, flags: Flags): Promise<void> {
   const earlier = await earlierPasswords({ sealedPasswords: present.SealedPasswords }, opening)
   const Keys = await newStateKeys(NewPassword, [Password, ...earlier])
   const body: PasswordRequest = { Password, NewPassword, Keys, Replaces: present.SealedIdentity }
-  const { ID } = await askBackups<{ readonly ID: string }>(context, 'POST', 'password', { body })
+  const { ID, OtherKeyIDs } = await askBackups<PasswordChangeJson>(context, 'POST', 'password', { body })
   context.stdout.write('A backup now stores a state for the new password. Keep the old one until it has succeeded.\n')
-  await awaitRun(context, ID)
+  try {
+    await awaitRun(context, ID)
+  } finally {
+    for (const id of OtherKeyIDs.map((one) => one.slice(0, 8)))
+      context.stderr.write(
+        `WARNING: the other key ${id} still opens the repository: if nobody needs its password, run "restic key remove ${id}"\n`,
+      )
+  }
   if ((await read()).HasReplacedKey)
     throw new CliError(
       'the new password works, but the old one still opens the repository; each backup tries to remove it',

@@ -2,7 +2,7 @@
 // states, and asks for a run. That run stores a state, and only then removes the old key. So after an interruption at any point, one of the
 // two passwords recovers the cluster, and the command can be repeated.
 
-import type { PasswordJson, PasswordRequest } from '../../../api/backups/json.ts'
+import type { PasswordChangeJson, PasswordJson, PasswordRequest } from '../../../api/backups/json.ts'
 import { parseAccess } from '../../../api/backups/repository-access.ts'
 import { isStateKeys } from '../../../api/backups/state-keys.ts'
 import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
@@ -23,11 +23,10 @@ export function passwordJson(view: StoreView): PasswordJson {
   }
 }
 
-/** Returns the id of the run that completes the change. */
 export async function changePassword(
   context: MaintenanceContext,
   { Password, NewPassword, Keys, Replaces }: Readonly<Partial<Record<keyof PasswordRequest, unknown>>>,
-): Promise<string> {
+): Promise<PasswordChangeJson> {
   const { view, commands, signal } = context
   const repository = requireRepository(view)
   const { access } = repository
@@ -55,6 +54,8 @@ export async function changePassword(
     (await keyOf(next)) ??
     (await node.open({ access: parseAccess(access), addedPassword: next.password, isForUser: true })).keyId ??
     ''
+  const known = [keyId, oldKeyId, ...(repository.keys.replacedKeyIds ?? [])]
+  const ofUsers = await node.ids({ kind: 'list-keys', repository: access, ofUsers: true })
   const { recipient, sealedIdentity, sealedPasswords } = Keys
   let id = context.objectId
   await changeRepository(context, ({ keys, run, requestedRunId }) => {
@@ -74,5 +75,5 @@ export async function changePassword(
       requestedRunId: id,
     }
   })
-  return id
+  return { ID: id, OtherKeyIDs: ofUsers.filter((one) => !known.includes(one)) }
 }

@@ -43,7 +43,7 @@ export function repositoryRoutes(server: ServerContext<VolumeAccess>): readonly 
     ),
     leaderRoute('POST', '/swarmd/backups/password', FOR_ADMINS, async (call, state) => {
       const request = decodeJson(call, passwordDecoder)
-      sendJson(call, 201, { ID: await changePassword(maintenanceOf(server, state, call), request) })
+      sendJson(call, 201, await changePassword(maintenanceOf(server, state, call), request))
     }),
     leaderRoute('POST', '/swarmd/backups/repair', FOR_ADMINS, async (call, state) => {
       const forgets = decodeJson(call, repairDecoder).Forget === true
