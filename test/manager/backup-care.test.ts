@@ -393,7 +393,10 @@ t.test('after damage that a restore has met, runs store but fail and do not prun
     steps: { prune: { message: /damaged/ }, check: { hasFailed: true } },
   })
   t.same([shop.problems(), shop.count('shop_data')], [[DAMAGE], 8])
-  t.match(await shop.repair(), { hasFailed: false, steps: { check: { message: 'the repository is whole' } } })
+  t.match(await shop.repair(), {
+    hasFailed: false,
+    steps: { check: { message: 'the repository is whole' }, prune: { message: /^removed/ } },
+  })
   t.same([shop.problems(), [...shop.repository.damaged]], [[], []])
   t.match(await shop.daily(), { hasFailed: false, steps: { prune: { message: /^removed/ } } })
 })
@@ -448,6 +451,14 @@ t.test('a repair names the restore that keeps it from removing a snapshot', asyn
   t.notMatch(message, /--forget|--partial/)
   await shop.changeVolume('probe', { restore: undefined })
   t.match(await shop.repair(true), { hasFailed: false })
+})
+
+t.test('the run that finds damage removes no snapshot', async (t) => {
+  const shop = await BackedUp.start(t)
+  await shop.daily(5)
+  shop.repository.lacksPack = true
+  t.match(await shop.daily(), { hasFailed: true, steps: { prune: { message: /damaged/ } } })
+  t.equal(shop.count('shop_data'), 6)
 })
 
 t.test('a state that cannot be read back fails its run, and counts as damage', async (t) => {

@@ -90,8 +90,8 @@ export interface AnonymousData {
   readonly path: string
 }
 
-/** What a run does after the volumes, in this order. */
-export const STEP_NAMES = ['images', 'state', 'prune', 'check'] as const
+/** What a run does after the volumes, in this order. The check tells whether it is safe to prune. */
+export const STEP_NAMES = ['images', 'state', 'check', 'prune'] as const
 export type StepName = (typeof STEP_NAMES)[number]
 
 /** One backup of everything. The results of its volumes stand in their own records (VolumeBackup). */

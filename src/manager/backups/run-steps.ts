@@ -27,6 +27,6 @@ export type RunStep = (context: StepContext) => Promise<string>
 export const RUN_STEPS: { readonly [Name in StepName]?: RunStep } = {
   images: imagesStep,
   state: stateStep,
-  prune: pruneSnapshots,
   check: readBack,
+  prune: pruneSnapshots,
 }

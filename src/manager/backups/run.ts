@@ -224,7 +224,7 @@ export class Run {
 
 function failureOf({ steps }: BackupRun, error: string | undefined, at: string): RunFailure | undefined {
   if (error !== undefined) return { step: 'begin', message: error, at }
-  const step = (['state', 'images', 'prune', 'check'] as const).find((name) => steps[name]?.hasFailed)
+  const step = (['state', 'images', 'check', 'prune'] as const).find((name) => steps[name]?.hasFailed)
   return step && { step, message: steps[step]?.message ?? '', at }
 }
 
