@@ -22,7 +22,7 @@ const SHORT: Partial<ClusterProfile> = { managers: 3, workers: 3, calmMs: 8_000,
 const FIXED_SEEDS = variants([4, 119, 134])
 const NEW_SEEDS = 2
 const DATA_SEEDS = [2, 3, ...quickOrFull([], [4, 27, 57, 1024, 1110, 10262, 21256, 30524, 30808, 34565, 41404])]
-const BACKUP_SEEDS = quickOrFull([46], [2, 3, 4, 5, 10, 22, 46])
+const BACKUP_SEEDS = quickOrFull([46], [2, 3, 4, 5, 10, 12, 22, 46])
 const RBAC_SEEDS = quickOrFull([1], [1, 2, 3, 4, 5, 6, 7, 8])
 const RELEASE_SEEDS = Array.from({ length: quickOrFull(1, 30) }, (_, at) => at + 4)
 
