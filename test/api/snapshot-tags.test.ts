@@ -13,7 +13,7 @@ t.test('each kind of snapshot is read back as it was written', async (t) => {
   const subjects: readonly SnapshotSubject[] = [
     VOLUME,
     { ...VOLUME, mark: 'replaced' },
-    { ...VOLUME, mark: 'inconsistent', withdraws: 'c'.repeat(64) },
+    { ...VOLUME, mark: 'inconsistent' },
     { kind: 'state', uses: ['0123abcd', 'ffffffff'] },
     { kind: 'image', name: 'swarmctl.local/shop/web:1', imageId: `sha256:${'b'.repeat(64)}` },
   ]

@@ -96,10 +96,15 @@ t.test('the service runs during the download, starts on the snapshot, and `volum
   t.match(await r.restore({ Name: 'shop', At: between }), { State: 'begun' })
 })
 
-t.test('a marked snapshot is restored only by its id, also under the id that it had before the mark', async (t) => {
-  const { r } = await start(t)
-  const [withdraws] = await r.backUp('unproven')
-  const [marked] = await r.backUp('torn', () => ({ mark: 'inconsistent', withdraws }))
+t.test('a marked snapshot is restored only by its id, and is not listed beside its proved version', async (t) => {
+  const { r, first, second } = await start(t)
+  r.keepMarkedTwin()
+  const [marked] = await r.backUp('torn', () => ({ mark: 'inconsistent' }))
+  const listed = await r.request((context) => snapshotsJson(context, ''))
+  t.same(
+    listed.map(({ ID }) => ID),
+    [...first, ...second, marked],
+  )
   await r.restore({ Name: 'shop' })
   t.equal(r.marks('n1', 'shop_data'), 'a@n1 b@n1')
   t.match(await r.restore({ Name: 'shop_data', Snapshot: marked! }), { Notes: [/is inconsistent/] })

@@ -34,9 +34,13 @@ function start(t: Test, roomFor: readonly string[]) {
   const clock = new LaterClock()
   const kept: Kept[] = []
   const pauses: string[] = []
+  const repository = { isLocked: false }
   const snapshotOf = (one: Kept): TreeSnapshot => ({
     ...{ snapshotId: String(kept.indexOf(one)), timeMs: one.stillMs, sizeBytes: 1, addedBytes: 1 },
-    withMark: async (isMarked) => snapshotOf(Object.assign(one, { isMarked })),
+    unmark: async () => {
+      if (repository.isLocked) throw new CodedError('REPOSITORY_LOCKED', 'locked')
+      return snapshotOf(Object.assign(one, { isMarked: false }))
+    },
   })
   const folder = (name: string, text = 'old'): Folder => {
     const path = join(root, name)
@@ -67,7 +71,7 @@ function start(t: Test, roomFor: readonly string[]) {
   const store = (...trees: readonly Folder[]) =>
     storeTogether(trees, { copier, clock, signal: new AbortController().signal })
   const shown = (): readonly string[] => kept.map((one) => `${one.name} ${one.text}${one.isMarked ? ' marked' : ''}`)
-  return { folder, store, shown, pauses, copier }
+  return { folder, store, shown, pauses, copier, repository }
 }
 
 /** The time is set back, as by a program that restores it. The size changes, because the ctime may still be in the same tick. */
@@ -81,6 +85,26 @@ t.test('quiet trees are stored at one moment without a pause, with room for a co
   const { pauseMs, snapshots } = await store(folder('a'), folder('b'))
   t.same([shown(), pauses, pauseMs], [['a old', 'b old'], [], 0])
   t.equal(new Set(snapshots.map((one) => 'timeMs' in one && one.timeMs)).size, 1)
+})
+
+t.test('a node that is lost before its proof leaves a marked snapshot, with room for a copy or without', async (t) => {
+  for (const roomFor of [['db'], []]) {
+    const { folder, store, shown } = start(t, roomFor)
+    const db = folder('db')
+    db.onRead = () => {
+      throw new Error('the node is lost')
+    }
+    await t.rejects(store(db), /is lost/)
+    t.same(shown(), ['db old marked'])
+  }
+})
+
+t.test('if a lock keeps the mark on, the tree is copied, or else the command is to be repeated', async (t) => {
+  const { folder, store, shown, pauses, repository } = start(t, ['small'])
+  repository.isLocked = true
+  t.match((await store(folder('small'))).snapshots, [{ snapshotId: '1' }])
+  await t.rejects(store(folder('large')), { code: 'REPOSITORY_LOCKED' })
+  t.same([shown(), pauses], [['small old marked', 'small old', 'large old marked'], ['small']])
 })
 
 t.test('a tree that changes during the read is marked and copied, and its quiet companion is not copied', async (t) => {

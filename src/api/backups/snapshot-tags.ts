@@ -33,8 +33,6 @@ export interface VolumeSubject extends VolumeIdentity {
   readonly isEmpty: boolean
   /** A marked snapshot is restored only by its id, and never counts as the volume's last one. */
   readonly mark?: SnapshotMark | undefined
-  /** The id that this snapshot had before it was marked. An append-only store still has it under that id, without the mark. */
-  readonly withdraws?: string | undefined
 }
 
 /** `inconsistent`: the volume was written while it was read. `replaced`: a restore has deleted this data, for lack of room. */
@@ -94,7 +92,7 @@ function fieldsOf(subject: SnapshotSubject): readonly (readonly [string, string 
     case 'volume': {
       const { name, line, stack, service, slot, node, sizeBytes, isEmpty } = subject
       const own = { name, line, stack, service, slot: slot || '', node, size: sizeBytes, empty: isEmpty ? 'true' : '' }
-      return Object.entries({ ...own, mark: subject.mark ?? '', withdraws: subject.withdraws ?? '' })
+      return Object.entries({ ...own, mark: subject.mark ?? '' })
     }
     case 'state':
       return subject.uses.map((id) => ['uses', id])
@@ -145,7 +143,7 @@ function subjectOf(fields: Fields): SnapshotSubject | undefined {
   if (kind !== 'volume' && kind !== MARKED_KIND) return undefined
   return {
     kind: 'volume',
-    ...(kind === MARKED_KIND && markOf(fields)),
+    ...(kind === MARKED_KIND && { mark: fields.one('mark', /^(inconsistent|replaced)$/) as SnapshotMark }),
     name: fields.one('name', VOLUME_NAME),
     line: fields.one('line', ID),
     stack: fields.one('stack', OPTIONAL_NAME),
@@ -156,11 +154,6 @@ function subjectOf(fields: Fields): SnapshotSubject | undefined {
     sizeBytes: Number(fields.one('size', COUNT)),
     isEmpty: fields.one('empty', /^(true)?$/) !== '',
   }
-}
-
-function markOf(fields: Fields): Pick<VolumeSubject, 'mark' | 'withdraws'> {
-  const withdraws = fields.one('withdraws', /^([0-9a-f]{64})?$/)
-  return { mark: fields.one('mark', /^(inconsistent|replaced)$/) as SnapshotMark, ...(withdraws && { withdraws }) }
 }
 
 /** Reads tags of the form NAME=VALUE, and remembers whether all that it has read were valid. */

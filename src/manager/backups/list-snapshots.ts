@@ -7,6 +7,7 @@ import { compareText } from '../../lib/text/compare-text.ts'
 import { BackupCommands } from '../links/backup-commands.ts'
 import type { NodeCommands } from '../links/node-commands.ts'
 import type { StoreView } from '../store/types.ts'
+import { withoutMarkedTwins } from './marked-snapshots.ts'
 import { accessOf } from './repository.ts'
 import { onRepositoryNode } from './repository-nodes.ts'
 
@@ -34,7 +35,9 @@ export async function listWithRelatives(
     new BackupCommands(commands, nodeId, signal).list({ repository: accessOf(repository) }),
   )
   const clusterId = view.cluster()?.id ?? ''
-  const all = listed.toSorted((a, b) => a.number - b.number || a.timeMs - b.timeMs || compareText(a.id, b.id))
+  const all = withoutMarkedTwins(listed).toSorted(
+    (a, b) => a.number - b.number || a.timeMs - b.timeMs || compareText(a.id, b.id),
+  )
   const isOwn = (snapshot: Snapshot): boolean =>
     snapshot.clusterId === clusterId && isOwnSnapshot(snapshot, repository.recovery, clusterId)
   const ofOthers = all.filter((snapshot) => !isOwn(snapshot))

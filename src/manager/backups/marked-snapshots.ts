@@ -7,9 +7,16 @@ type VolumeSnapshot = Snapshot<VolumeSubject>
 /** The snapshots from which a restore chooses. A marked one shares its moment with no other, so it comes alone. */
 export function restorable(snapshots: readonly VolumeSnapshot[], idPrefix: string): readonly VolumeSnapshot[] {
   const named = snapshots.filter(({ id }) => idPrefix !== '' && id.startsWith(idPrefix))
-  const withdrawn = new Set(snapshots.map(({ withdraws }) => withdraws))
-  const isSound = ({ id, mark }: VolumeSnapshot): boolean => !mark && !withdrawn.has(id)
-  return named.every(isSound) ? snapshots.filter(isSound) : named
+  return named.some(({ mark }) => mark) ? named : snapshots.filter(({ mark }) => !mark)
+}
+
+/** An append-only store keeps the marked version of a snapshot that its node has proved. That says nothing while the proved one is there. */
+export function withoutMarkedTwins(snapshots: readonly Snapshot[]): readonly Snapshot[] {
+  const isUnproven = (one: Snapshot): boolean => one.kind === 'volume' && one.mark === 'inconsistent'
+  const readOf = (one: Snapshot): string =>
+    one.kind === 'volume' ? [one.writer, one.runId, one.timeMs, one.line, one.node, one.name].join('\n') : one.id
+  const proved = new Set(snapshots.filter((one) => !isUnproven(one)).map(readOf))
+  return snapshots.filter((one) => !isUnproven(one) || !proved.has(readOf(one)))
 }
 
 export function markNotes({ id, mark }: VolumeSnapshot): readonly string[] {

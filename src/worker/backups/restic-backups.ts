@@ -196,7 +196,7 @@ export class ResticBackups extends ResticRepository implements NodeBackups {
       ...{ ...identity, kind: 'volume', sizeBytes, isEmpty: files === 0 },
       mark: isMarked ? 'inconsistent' : wantedMark,
     })
-    const isMarked = kind === 'unproven' || kind === 'busy'
+    const isMarked = kind !== 'copy'
     const snapshot = {
       // `restic restore latest --host VOLUME` must not take a marked snapshot.
       host: lastingMark ? `${identity.name}@${lastingMark}` : identity.name,
@@ -205,20 +205,19 @@ export class ResticBackups extends ResticRepository implements NodeBackups {
           ? { directory: dirname(directory), names: [VOLUME_FOLDER] }
           : await this.#inPlace(directory, partsCopy),
       // restic's own choice could be a snapshot that has missed a write through mmap, and has the file's present times all the same.
-      parentId: kind === 'quiet' || kind === 'unproven' ? parentId : undefined,
+      parentId: kind === 'unproven' ? parentId : undefined,
       allowsGaps: isMarked,
       timeMs,
     }
-    const saved = await this.#store(command, subjectOf(isMarked), snapshot, signal)
-    const withId = (snapshotId: string): TreeSnapshot => ({
-      ...{ ...saved, snapshotId, sizeBytes },
-      withMark: async (isWanted) => {
-        const subject = { ...subjectOf(isWanted), ...(isWanted && { withdraws: snapshotId }) }
-        const changed = { tags: tagsOf(command.origin, subject), timeMs: saved.timeMs }
-        return withId(await this.retag(command.repository, snapshotId, changed, signal))
-      },
-    })
-    return withId(saved.snapshotId)
+    const saved = { ...(await this.#store(command, subjectOf(isMarked), snapshot, signal)), sizeBytes }
+    const proved = { tags: tagsOf(command.origin, subjectOf(false)), timeMs: saved.timeMs }
+    return {
+      ...saved,
+      unmark: async () => ({
+        ...saved,
+        snapshotId: await this.retag(command.repository, saved.snapshotId, proved, signal),
+      }),
+    }
   }
 
   /** restic stores a folder under its own name, so it gets to see the tree under another one. */

@@ -161,8 +161,8 @@ export class ResticRepository {
   }
 
   /**
-   * Gives a snapshot other tags, and returns its new id. An append-only store keeps the old snapshot too. This takes no lock, because
-   * restic's would be exclusive, and other nodes are storing. The leader prunes only after all have ended.
+   * Gives a snapshot other tags, and returns its new id. An append-only store keeps the old snapshot too. restic's lock for this is
+   * exclusive, and other nodes are storing, so it is told to take none. From 0.17 on, it takes it all the same.
    */
   async retag(
     repository: KnownRepository,
@@ -171,10 +171,16 @@ export class ResticRepository {
     signal: AbortSignal,
   ): Promise<string> {
     requireWritable(repository)
-    const args = ['tag', '--no-lock', `--set=${tags.join(',')}`, ...requireIds([snapshotId])]
+    const args = ['tag', '--json', '--no-lock', `--set=${tags.join(',')}`, ...requireIds([snapshotId])]
     return this.#with(repository, signal, async (given) => {
-      const end = await this.#run(given, { args }, signal)
-      // restic 0.14 neither names the new snapshot, nor says by its exit code whether there is one.
+      const known = new Set([snapshotId, ...(await cachedSnapshots(repository, given))])
+      let output = ''
+      const end = await this.#run(given, { args, onLine: (line) => void (output += line) }, signal)
+      const [, named] = /"new_snapshot_id":"([0-9a-f]{64})"/.exec(output) ?? []
+      if (named) return named
+      // An older restic neither names the new snapshot, nor says by its exit code whether there is one. Its cache saves another start.
+      const [added, other] = (await cachedSnapshots(repository, given)).filter((id) => !known.has(id))
+      if (added && !other && output.includes('modified tags on 1 snapshot')) return added
       const listed = await this.#snapshots(repository, given, [`--tag=${tags.join(',')}`], signal)
       const changed = listed.find(({ time }) => parseTime(time) === timeMs)
       if (!changed) throw resticFailure(end, repository)
@@ -456,6 +462,13 @@ export class ResticRepository {
     )
     return end.code === 0 ? end : { ...end, complaints: [...(await given.sshLog()), ...end.complaints] }
   }
+}
+
+async function cachedSnapshots({ id }: KnownRepository, { cache }: ResticAccess): Promise<readonly string[]> {
+  if (!cache) return []
+  const folder = join(cache, id, 'snapshots')
+  const names = await Promise.all((await namesIn(folder)).map((prefix) => namesIn(join(folder, prefix))))
+  return names.flat().filter((name) => SNAPSHOT_ID.test(name))
 }
 
 function requireWritable({ isReadOnly }: RepositoryAccess): void {

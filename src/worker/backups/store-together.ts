@@ -17,10 +17,10 @@ export interface Reading {
   /** the monotonic time of the moment */
   readonly stillMs: number
   /**
-   * `copy`: the folder is a local copy. `quiet`: it is the tree itself. `unproven`: the same, but the snapshot is marked until a look has
-   * proved it. `busy`: the tree is being written, and the snapshot stays marked.
+   * `copy`: the folder is a local copy. `unproven`: it is the tree itself, and the snapshot is marked until a look has proved it. `busy`: the
+   * tree is being written, and the snapshot stays marked.
    */
-  readonly kind: 'copy' | 'quiet' | 'unproven' | 'busy'
+  readonly kind: 'copy' | 'unproven' | 'busy'
   /** what has to be read in place of the tree's busy parts */
   readonly partsCopy?: PartsCopy | undefined
 }
@@ -28,8 +28,8 @@ export interface Reading {
 export interface TreeSnapshot extends StoredSnapshot {
   /** why the snapshot lacks a file; only a marked one can */
   readonly gap?: Error | undefined
-  /** Replaces the snapshot by one with or without the mark. */
-  withMark(isMarked: boolean): Promise<TreeSnapshot>
+  /** Replaces the snapshot by one without the mark. @throws {CodedError} REPOSITORY_LOCKED */
+  unmark(): Promise<StoredSnapshot>
 }
 
 export interface Tree {
@@ -76,6 +76,7 @@ const COPY_FAULTS: ReadonlySet<string> = new Set([
   'PROGRAM_FAILED',
   'PROGRAM_MISSING',
 ])
+const WRITTEN = 'it was written while it was read'
 /** A copy of a whole tree compares all files during the pause. With more than these, that takes longer than a copy of the busy parts. */
 const MANY_FILES = 10_000
 /** All files of such a tree count as busy parts, so that no later write can spoil the moment of its companions. */
@@ -98,15 +99,17 @@ interface Disturbance {
   /** the marked snapshot of the read that was in vain */
   readonly snapshot: StoredSnapshot | undefined
   readonly sinceMs: number
-  /** whether its busy parts were copied for that read, so that only a copy of all files is left to try */
-  readonly hadParts: boolean
+  /** whether only a copy of all files is left to try */
+  readonly needsWholeCopy: boolean
+  /** text for users */
+  readonly cause: string
 }
 
 class Group<T extends Tree> {
   readonly #options: TogetherOptions<T>
   readonly #stored = new Map<T, StoredSnapshot>()
   readonly #failed = new Map<T, FailedVolume>()
-  /** the trees that were written while they were read in place */
+  /** the trees that were read in place in vain */
   readonly #disturbed = new Map<T, Disturbance>()
   /** whether that has happened in the present attempt */
   #isInVain = false
@@ -175,7 +178,7 @@ class Group<T extends Tree> {
     const isWorthIt = busy
       .map((tree) => seen.get(tree)!)
       .some(({ canCopy, look }) => !canCopy || look.files > MANY_FILES)
-    if (!copier || !isWorthIt || busy.some((tree) => this.#disturbed.get(tree)?.hadParts)) return undefined
+    if (!copier || !isWorthIt || busy.some((tree) => this.#disturbed.get(tree)?.needsWholeCopy)) return undefined
     const all: BusyParts[] = []
     for (const tree of busy) {
       const { directory, look } = seen.get(tree)!
@@ -232,10 +235,7 @@ class Group<T extends Tree> {
     }
   }
 
-  /**
-   * A snapshot gets its tags before anything is proved, and to change them takes a second start of restic. So the mark is left out at first
-   * only if a snapshot from a copy can follow, which takes this one's place even in a store that refuses to delete it.
-   */
+  /** The node may be lost at any moment, so the snapshot has its mark from the start. */
   async #storeInPlace(
     tree: T,
     { directory, look, canCopy }: Seen,
@@ -246,25 +246,30 @@ class Group<T extends Tree> {
     let snapshot: TreeSnapshot | undefined
     let fault: unknown
     try {
-      snapshot = await tree.save({ directory, size: look, stillMs, partsCopy, kind: canCopy ? 'quiet' : 'unproven' })
+      snapshot = await tree.save({ directory, size: look, stillMs, partsCopy, kind: 'unproven' })
       fault = snapshot.gap
     } catch (error) {
       // The cause may be a file that was deleted meanwhile.
       if (!TREE_FAULTS.has(errorCode(error) ?? '')) throw error
       fault = error
     }
-    if (
-      await (partsCopy ? isRestAsSeen(directory, partsCopy.parts, signal) : isAsSeen(directory, look, clock, signal))
-    ) {
-      if (!snapshot || fault) throw fault
-      this.#stored.set(tree, canCopy ? snapshot : await snapshot.withMark(false))
-      await copier?.drop(tree)
-      return
+    const giveUp = (cause: string, needsWholeCopy: boolean): void => {
+      this.#disturbed.set(tree, { snapshot, sinceMs: look.sinceMs, needsWholeCopy, cause })
+      this.#isInVain = true
     }
-    // If the mark cannot be set, the snapshot from a copy is all the more needed.
-    if (canCopy) snapshot = await snapshot?.withMark(true).catch(() => undefined)
-    this.#disturbed.set(tree, { snapshot, sinceMs: look.sinceMs, hadParts: partsCopy !== undefined })
-    this.#isInVain = true
+    const isProved = await (partsCopy
+      ? isRestAsSeen(directory, partsCopy.parts, signal)
+      : isAsSeen(directory, look, clock, signal))
+    if (!isProved) return giveUp(WRITTEN, partsCopy !== undefined)
+    if (!snapshot || fault) throw fault
+    try {
+      this.#stored.set(tree, await snapshot.unmark())
+    } catch (error) {
+      // From 0.17 on, restic changes tags only while no other restic has a lock. A snapshot from a copy needs no such change.
+      if (!canCopy || errorCode(error) !== 'REPOSITORY_LOCKED') throw error
+      return giveUp('the lock of another restic has kept the mark on it', true)
+    }
+    await copier?.drop(tree)
   }
 
   async #storeCopy(tree: T, directory: string, stillMs: number): Promise<void> {
@@ -275,9 +280,9 @@ class Group<T extends Tree> {
   async #storeBusy(tree: T, size: TreeSize, obstacle: string): Promise<void> {
     const directory = await tree.directory()
     const stillMs = this.#options.clock.nowMs()
-    const snapshot =
-      this.#disturbed.get(tree)?.snapshot ?? (await tree.save({ directory, size, stillMs, kind: 'busy' }))
-    this.#failed.set(tree, inconsistent(snapshot, obstacle))
+    const { snapshot, cause = WRITTEN } = this.#disturbed.get(tree) ?? {}
+    const { snapshotId } = snapshot ?? (await tree.save({ directory, size, stillMs, kind: 'busy' }))
+    this.#failed.set(tree, { failure: `${cause}${obstacle && `, and ${obstacle}`}`, markedId: snapshotId })
   }
 
   async #alone(tree: T, work: () => Promise<void>): Promise<void> {
@@ -288,10 +293,6 @@ class Group<T extends Tree> {
       this.#failed.set(tree, { failure: errorMessage(error) })
     }
   }
-}
-
-function inconsistent({ snapshotId }: StoredSnapshot, obstacle: string): FailedVolume {
-  return { failure: `it was written while it was read${obstacle && `, and ${obstacle}`}`, markedId: snapshotId }
 }
 
 function plain({ snapshotId, timeMs, sizeBytes, addedBytes }: StoredSnapshot): StoredSnapshot {
