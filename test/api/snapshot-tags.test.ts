@@ -12,7 +12,7 @@ const VOLUME: SnapshotSubject = {
 t.test('each kind of snapshot is read back as it was written', async (t) => {
   const subjects: readonly SnapshotSubject[] = [
     VOLUME,
-    { ...VOLUME, mark: 'replaced' },
+    { ...VOLUME, mark: 'replaced', diskBytes: 0, fullBytes: 4096 },
     { ...VOLUME, mark: 'inconsistent' },
     { kind: 'state', uses: ['0123abcd', 'ffffffff'] },
     { kind: 'image', name: 'swarmctl.local/shop/web:1', imageId: `sha256:${'b'.repeat(64)}` },

@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { downloadId } from '../../src/api/volumes/restore.ts'
 import { SystemClock } from '../../src/lib/time/clock.ts'
+import { placeOf } from '../../src/worker/backups/restore-room.ts'
 import { existingFolder, folderTest, HostFolders } from '../../src/worker/volumes/host-folders.ts'
 
 const id = downloadId('volume', { id: 'restore' })
@@ -19,7 +20,11 @@ function start(t: Test) {
     writeFileSync(join(directory, 'data/rows'), 'new')
   }
   const download = (path = folder, sizeBytes = 3, fill = write) =>
-    folders.download({ id, folder: path, sizeBytes }, signal, fill)
+    folders.download(
+      { id, folder: path, requireRoom: async (room) => placeOf({ sizeBytes }, room, false) },
+      signal,
+      fill,
+    )
   const rows = (path: string): string => readFileSync(join(path, 'rows'), 'utf8')
   return { root, engine, parent, folder, kept: `${folder}.replaced`, folders, download, rows }
 }

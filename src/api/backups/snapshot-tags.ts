@@ -29,6 +29,9 @@ export interface VolumeIdentity {
 export interface VolumeSubject extends VolumeIdentity {
   readonly kind: 'volume'
   readonly sizeBytes: number
+  /** what the files take on a disk with their holes, and with the holes filled; unknown for a snapshot of 0.4.0 */
+  readonly diskBytes?: number | undefined
+  readonly fullBytes?: number | undefined
   /** whether the volume has no file, apart from folders */
   readonly isEmpty: boolean
   /** A marked snapshot is restored only by its id, and never counts as the volume's last one. */
@@ -74,6 +77,7 @@ const VOLUME_NAME = /^([a-zA-Z0-9][\w.-]{0,254}|\/[^\p{C}]{1,254})$/u
 const OPTIONAL_NAME = /^[^\p{C}]{0,255}$/u
 const IMAGE_NAME = /^\w[\w.:/@[\]-]{0,511}$/
 const COUNT = /^\d{1,15}$/
+const OPTIONAL_COUNT = /^\d{0,15}$/
 
 export function tagsOf(origin: SnapshotOrigin, subject: SnapshotSubject): readonly string[] {
   const { clusterId, writer, runId, number } = origin
@@ -92,7 +96,8 @@ function fieldsOf(subject: SnapshotSubject): readonly (readonly [string, string 
     case 'volume': {
       const { name, line, stack, service, slot, node, sizeBytes, isEmpty } = subject
       const own = { name, line, stack, service, slot: slot || '', node, size: sizeBytes, empty: isEmpty ? 'true' : '' }
-      return Object.entries({ ...own, mark: subject.mark ?? '' })
+      const { diskBytes = '', fullBytes = '', mark = '' } = subject
+      return Object.entries({ ...own, disk: diskBytes, full: fullBytes, mark })
     }
     case 'state':
       return subject.uses.map((id) => ['uses', id])
@@ -141,14 +146,16 @@ function subjectOf(fields: Fields): SnapshotSubject | undefined {
   if (kind === 'image')
     return { kind, name: fields.one('name', IMAGE_NAME), imageId: fields.one('image', /^(sha256:)?[\w-]{1,128}$/) }
   if (kind !== 'volume' && kind !== MARKED_KIND) return undefined
+  const [disk, full] = [fields.one('disk', OPTIONAL_COUNT), fields.one('full', OPTIONAL_COUNT)]
   return {
     kind: 'volume',
+    ...(disk && full && { diskBytes: Number(disk), fullBytes: Number(full) }),
     ...(kind === MARKED_KIND && { mark: fields.one('mark', /^(inconsistent|replaced)$/) as SnapshotMark }),
     name: fields.one('name', VOLUME_NAME),
     line: fields.one('line', ID),
     stack: fields.one('stack', OPTIONAL_NAME),
     service: fields.one('service', OPTIONAL_NAME),
-    slot: Number(fields.one('slot', /^\d{0,15}$/)),
+    slot: Number(fields.one('slot', OPTIONAL_COUNT)),
     node: fields.one('node', OPTIONAL_NAME),
     labels: fields.labels(),
     sizeBytes: Number(fields.one('size', COUNT)),

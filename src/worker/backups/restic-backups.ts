@@ -22,10 +22,11 @@ import { CodedError } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import { type Clock, formatTime } from '../../lib/time/clock.ts'
 import { type PartsCopy, viewOf } from '../volumes/busy-parts.ts'
-import { digHoles, orIfAbsent } from '../volumes/directories.ts'
+import { digHoles, orIfAbsent, type Room } from '../volumes/directories.ts'
 import type { EngineVolumes } from '../volumes/engine-volumes.ts'
 import type { NodeBackups } from './node-backups.ts'
 import { type NewSnapshot, ResticRepository, type ResticRepositoryOptions, type Saved } from './restic-repository.ts'
+import { type Place, placeOf } from './restore-room.ts'
 import { type Copier, type Reading, storeTogether, type Tree, type TreeSnapshot } from './store-together.ts'
 
 export interface ResticBackupsOptions extends Omit<ResticRepositoryOptions, 'cacheDirectory'> {
@@ -34,7 +35,7 @@ export interface ResticBackupsOptions extends Omit<ResticRepositoryOptions, 'cac
     | 'localCopies'
     | 'hook'
     | 'directoryOf'
-    | 'fitsOnlyInPlaceOf'
+    | 'scarceRoom'
     | 'deleteData'
     | 'withPartsCopied'
     | 'anonymous'
@@ -153,7 +154,10 @@ export class ResticBackups extends ResticRepository implements NodeBackups {
         percent: Math.min(99, Math.floor((100 * bytes) / (sizeBytes || 1))),
       })
     const copy = { id, generation, origin: snapshotId, lineage }
-    if (mayReplace && (await this.#volumes.fitsOnlyInPlaceOf(mayReplace, copy, sizeBytes, signal))) {
+    const { folder } = command
+    const requireRoom = (room: Room): Promise<Place> => this.#placeOf(command, room, signal)
+    const room = folder ? undefined : await this.#volumes.scarceRoom(copy, sizeBytes, mayReplace ?? deletes, signal)
+    if (room && (await requireRoom(room)) === 'in place' && mayReplace) {
       const file = { kind: 'fetch-file', repository: command.repository, snapshotId, name: VOLUME_FOLDER } as const
       await this.fetchFile(file, counting(onWritten), signal)
       return { needsRoom: true }
@@ -171,9 +175,8 @@ export class ResticBackups extends ResticRepository implements NodeBackups {
       if (!hasHoles) await digHoles(files, sparing)
       return files
     }
-    const { folder } = command
     await (folder
-      ? this.#volumes.fillFolder({ id, folder, sizeBytes }, signal, fill)
+      ? this.#volumes.fillFolder({ id, folder, requireRoom }, signal, fill)
       : this.#volumes.fillCopy(copy, signal, fill))
     return { needsRoom: false }
   }
@@ -182,11 +185,22 @@ export class ResticBackups extends ResticRepository implements NodeBackups {
     await (await this.#volumes.localCopies()).trim(keep)
   }
 
+  /** Only a snapshot whose files are too long for the disk is worth a look at its tags, which tell of holes and hard links. */
+  async #placeOf(
+    { repository, snapshotId, sizeBytes }: BackupCommandOf<'download-volume'>,
+    room: Room,
+    signal: AbortSignal,
+  ): Promise<Place> {
+    if (sizeBytes <= room.besideBytes) return 'beside'
+    const snapshot = parseSnapshot(await this.find(repository, snapshotId, signal))
+    return placeOf(snapshot?.kind === 'volume' ? snapshot : { sizeBytes }, room, await this.keepsHoles())
+  }
+
   /** Stores any folder as VOLUME_FOLDER. */
   async #saveTree(
     command: Storing & { readonly isReplaced?: boolean },
     { identity, parentId = '' }: Pick<VolumeToStore, 'identity' | 'parentId'>,
-    { directory, size: { sizeBytes, files }, kind, partsCopy }: Reading,
+    { directory, size: { sizeBytes, diskBytes, fullBytes, files }, kind, partsCopy }: Reading,
     timeMs: number,
     signal: AbortSignal,
   ): Promise<TreeSnapshot> {
@@ -194,6 +208,7 @@ export class ResticBackups extends ResticRepository implements NodeBackups {
     const lastingMark = kind === 'busy' ? 'inconsistent' : wantedMark
     const subjectOf = (isMarked: boolean): VolumeSubject => ({
       ...{ ...identity, kind: 'volume', sizeBytes, isEmpty: files === 0 },
+      ...{ diskBytes: Math.ceil(diskBytes), fullBytes: Math.ceil(fullBytes) },
       mark: isMarked ? 'inconsistent' : wantedMark,
     })
     const isMarked = kind !== 'copy'

@@ -188,6 +188,19 @@ export class ResticRepository {
     })
   }
 
+  /** Undefined if the repository lacks the snapshot. */
+  find(repository: KnownRepository, id: string, signal: AbortSignal): Promise<ListedSnapshot | undefined> {
+    return this.#with(
+      repository,
+      signal,
+      async (given) => (await this.#snapshots(repository, given, requireIds([id]), signal))[0],
+    )
+  }
+
+  async keepsHoles(): Promise<boolean> {
+    return compareNatural(await this.#version.require(), FIRST_SPARSE_VERSION) >= 0
+  }
+
   /** Leaves `output` open. */
   async fetchFile(command: BackupCommandOf<'fetch-file'>, output: Writable, signal: AbortSignal): Promise<void> {
     const { repository, snapshotId, name } = command
@@ -206,7 +219,7 @@ export class ResticRepository {
     onWritten: (bytes: number) => void,
     signal: AbortSignal,
   ): Promise<boolean> {
-    const isSparse = compareNatural(await this.#version.require(), FIRST_SPARSE_VERSION) >= 0
+    const isSparse = await this.keepsHoles()
     const args = [
       'restore',
       '--no-lock',

@@ -67,6 +67,8 @@ export interface TreeSize {
   readonly sizeBytes: number
   /** about what a copy of the tree takes on a disk */
   readonly diskBytes: number
+  /** the same for a copy whose holes are filled */
+  readonly fullBytes: number
 }
 
 /** @param onEntry gets a text for each file and folder, which any write to it changes, and its ctime */
@@ -78,13 +80,15 @@ export async function measureTree(
   const args = [`${directory}/`, '-ignore_readdir_race', '-printf', '%y %s %b %n %i %C@\\n']
   // find ends with 1 if a directory disappears while it is read.
   const { child, ended } = startProgram('find', args, { signal, tolerated: [1] })
-  const size = { files: 0, sizeBytes: 0, diskBytes: 0 }
+  const size = { files: 0, sizeBytes: 0, diskBytes: 0, fullBytes: 0 }
   createInterface({ input: child.stdout }).on('line', (line) => {
     const [type, bytes, blocks, links, inode, changed] = line.split(' ')
     onEntry?.(`${inode} ${bytes} ${changed}\n`, 1000 * Number(changed))
     if (type !== 'd') size.files++
     if (type === 'f') size.sizeBytes += Number(bytes)
-    size.diskBytes += (512 * Number(blocks)) / (type === 'd' ? 1 : Number(links) || 1)
+    const [usedBytes, names] = [512 * Number(blocks), type === 'd' ? 1 : Number(links) || 1]
+    size.diskBytes += usedBytes / names
+    size.fullBytes += Math.max(usedBytes, Number(bytes)) / names
   })
   await ended
   return size
@@ -108,6 +112,21 @@ export function reserveBytes({ blocks, bsize }: StatsFs): number {
 /** What a restore must leave free. On a disk that is nearly full, that is half of the rest, so that a small volume still comes back. */
 export function restoreReserveBytes(space: StatsFs, freeBytes = space.bavail * space.bsize): number {
   return Math.min(reserveBytes(space), freeBytes / 2)
+}
+
+/** What a restore may write to a disk. */
+export interface Room {
+  readonly directory: string
+  readonly besideBytes: number
+  /** after the present data is deleted; undefined if that cannot make room */
+  readonly inPlaceBytes?: number | undefined
+}
+
+/** @param freedBytes what is deleted first */
+export async function restoreRoomBytes(directory: string, freedBytes = 0): Promise<number> {
+  const space = await statfs(directory)
+  const freeBytes = space.bavail * space.bsize + freedBytes
+  return freeBytes - restoreReserveBytes(space, freeBytes)
 }
 
 /** Runs `write`, and aborts it when the disk of `path` is nearly full. @throws {CodedError} VOLUME_DISK_FULL */

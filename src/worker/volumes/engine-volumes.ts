@@ -28,9 +28,11 @@ import { CopyStore, type FilledCopy } from './copy-store.ts'
 import {
   measureTree,
   namesIn,
+  type Room,
   removeTree,
   reserveBytes,
   restoreReserveBytes,
+  restoreRoomBytes,
   syncDisk,
   withDiskReserve,
 } from './directories.ts'
@@ -365,25 +367,26 @@ export class EngineVolumes implements NodeVolumes {
     })
   }
 
-  /** Whether a new copy of this size has room only after the volume's data is deleted. Local copies make room first. */
-  async fitsOnlyInPlaceOf(
-    volume: RequiredVolume,
+  /**
+   * The room for a new copy, if that may be too little; otherwise undefined. Local copies make room first.
+   * @param replaced the volume whose data may be deleted for it
+   */
+  async scarceRoom(
     copy: FilledCopy,
     sizeBytes: number,
+    replaced: RequiredVolume | undefined,
     signal: AbortSignal,
-  ): Promise<boolean> {
+  ): Promise<Room | undefined> {
     const { scratch, localCopies } = await this.#disk()
-    const fits = async (freedBytes: number): Promise<boolean> => {
-      const space = await statfs(scratch)
-      const freeBytes = space.bavail * space.bsize + freedBytes
-      return sizeBytes <= freeBytes - restoreReserveBytes(space, freeBytes)
-    }
-    if ((await fits(0)) || (await this.#withCopies(copy.id, (copies) => copies.has(copy)))) return false
+    const fits = async (): Promise<boolean> => sizeBytes <= (await restoreRoomBytes(scratch))
+    if ((await fits()) || (await this.#withCopies(copy.id, (copies) => copies.has(copy)))) return undefined
     await localCopies.trim([])
-    if ((await fits(0)) || (await this.absence(volume))) return false
-    const directory = await this.directoryOf(volume)
-    if ((await stat(directory)).dev !== (await stat(scratch)).dev) return false
-    return fits((await measureTree(directory, signal)).diskBytes)
+    if (await fits()) return undefined
+    const room = { directory: scratch, besideBytes: await restoreRoomBytes(scratch) }
+    if (!replaced || (await this.absence(replaced))) return room
+    const directory = await this.directoryOf(replaced)
+    if ((await stat(directory)).dev !== (await stat(scratch)).dev) return room
+    return { ...room, inPlaceBytes: await restoreRoomBytes(scratch, (await measureTree(directory, signal)).diskBytes) }
   }
 
   /** Deletes the volume's folder, if the node has that data. The volume then counts as missing, so no task starts on it. */

@@ -2,9 +2,9 @@
 // switch is two renames on one file system, and the former contents stay.
 
 import { existsSync } from 'node:fs'
-import { lstat, mkdir, readFile, realpath, rename, rm, statfs } from 'node:fs/promises'
+import { lstat, mkdir, readFile, realpath, rename, rm } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
-import { type BackupCommandOf, VOLUME_FOLDER } from '../../api/backup-commands.ts'
+import { VOLUME_FOLDER } from '../../api/backup-commands.ts'
 import { isSystemPath, isWithin, overlaps } from '../../api/bind-sources.ts'
 import { BACKUPS } from '../../api/settings/backups.ts'
 import { isStorableFolder, pathOfFolder } from '../../api/stored-folders.ts'
@@ -12,19 +12,25 @@ import type { FoundCopies } from '../../api/volumes/commands.ts'
 import { isDownloadId } from '../../api/volumes/restore.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { writeFileDurably } from '../../lib/files/durable-file.ts'
-import { bytesSize } from '../../lib/go-text/units.ts'
 import type { Clock } from '../../lib/time/clock.ts'
 import {
   namesIn,
   orIfAbsent,
+  type Room,
   removeTree,
   restoreReserveBytes,
+  restoreRoomBytes,
   syncDisk,
   textIn,
   withDiskReserve,
 } from './directories.ts'
 
-export type FolderDownload = Pick<BackupCommandOf<'download-volume'>, 'id' | 'sizeBytes'> & { readonly folder: string }
+export interface FolderDownload {
+  readonly id: string
+  readonly folder: string
+  /** @throws if the snapshot does not fit */
+  readonly requireRoom: (room: Room) => Promise<unknown>
+}
 
 /** marks a complete download, also after its files have become the folder */
 const COMPLETE = 'complete'
@@ -70,7 +76,7 @@ export class HostFolders {
    * @throws {CodedError} VOLUME_DISK_FULL, CONFLICT
    */
   async download(
-    { id, folder, sizeBytes }: FolderDownload,
+    { id, folder, requireRoom }: FolderDownload,
     signal: AbortSignal,
     fill: (directory: string, signal: AbortSignal) => Promise<unknown>,
   ): Promise<void> {
@@ -84,7 +90,7 @@ export class HostFolders {
     await writeFileDurably(join(this.#index, id), path, 0o600)
     try {
       await mkdir(dirname(path), { recursive: true })
-      await requireRoom(dirname(path), sizeBytes)
+      await requireRoom({ directory: dirname(path), besideBytes: await restoreRoomBytes(dirname(path)) })
       await mkdir(directory, { mode: 0o700 })
       await withDiskReserve(
         directory,
@@ -168,13 +174,4 @@ async function requireNoMount(path: string): Promise<void> {
       'CONFLICT',
       `${mount} is a mount point, so the folder cannot be replaced: restore it into a volume with --to, and copy the files`,
     )
-}
-
-/** restic reserves the whole length of a file at once, which is faster than the watch over the disk. */
-async function requireRoom(directory: string, sizeBytes: number): Promise<void> {
-  const space = await statfs(directory)
-  const roomBytes = Math.max(0, space.bavail * space.bsize - restoreReserveBytes(space, space.bavail * space.bsize))
-  if (sizeBytes <= roomBytes) return
-  const sizes = `needs ${bytesSize(sizeBytes)} beside the present contents, and ${directory} has room for ${bytesSize(roomBytes)}`
-  throw new CodedError('VOLUME_DISK_FULL', `the snapshot ${sizes}: free some space`)
 }
