@@ -3,7 +3,7 @@
 import { linkSync, truncateSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
-import { placeOf } from '../../src/worker/backups/restore-room.ts'
+import { placeOf, requireWayBack } from '../../src/worker/backups/restore-room.ts'
 import { measureTree, type TreeSize } from '../../src/worker/volumes/directories.ts'
 
 const MIB = 1024 ** 2
@@ -28,4 +28,13 @@ t.test('a hard link counts once, and a snapshot of 0.4.0 is tried if its holes m
   t.equal(placeOf(await sparseTree(t, 150), ROOM, false), 'in place')
   t.equal(placeOf({ sizeBytes: 400 * MIB }, ROOM, true), 'beside')
   t.throws(() => placeOf({ sizeBytes: 400 * MIB }, ROOM, false), /needs 400MiB/)
+})
+
+t.test('data that this restic could not bring back is not replaced', async (t) => {
+  const size = await sparseTree(t, 400)
+  t.throws(
+    () => requireWayBack(size, 200 * MIB, false),
+    /could not be restored to this disk, .* 400MiB.* restores holes/,
+  )
+  t.doesNotThrow(() => requireWayBack(size, 200 * MIB, true))
 })

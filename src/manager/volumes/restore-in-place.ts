@@ -50,8 +50,5 @@ export async function storeReplaced(volume: Restoring, context: InPlaceContext):
   })
   const stored = snapshots[0]!
   if ('snapshotId' in stored) return stored.snapshotId
-  throw new CodedError(
-    'CONFLICT',
-    `the disk has no room for both, and the present data cannot be backed up: ${stored.failure}`,
-  )
+  throw new CodedError('CONFLICT', `the disk has no room for both, and the present data stays: ${stored.failure}`)
 }

@@ -18,15 +18,16 @@ import {
 import { repositoryError } from '../../api/backups/repository-errors.ts'
 import { parseSnapshot, type SnapshotSubject, tagsOf, type VolumeSubject } from '../../api/backups/snapshot-tags.ts'
 import type { Progress } from '../../api/volumes/commands.ts'
-import { CodedError } from '../../lib/errors.ts'
+import type { RequiredVolume } from '../../api/volumes/record.ts'
+import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import { type Clock, formatTime } from '../../lib/time/clock.ts'
 import { type PartsCopy, viewOf } from '../volumes/busy-parts.ts'
-import { digHoles, orIfAbsent, type Room } from '../volumes/directories.ts'
+import { digHoles, measureTree, orIfAbsent, type Room, restoreRoomBytes } from '../volumes/directories.ts'
 import type { EngineVolumes } from '../volumes/engine-volumes.ts'
 import type { NodeBackups } from './node-backups.ts'
 import { type NewSnapshot, ResticRepository, type ResticRepositoryOptions, type Saved } from './restic-repository.ts'
-import { type Place, placeOf } from './restore-room.ts'
+import { type Place, placeOf, requireWayBack } from './restore-room.ts'
 import { type Copier, type Reading, storeTogether, type Tree, type TreeSnapshot } from './store-together.ts'
 
 export interface ResticBackupsOptions extends Omit<ResticRepositoryOptions, 'cacheDirectory'> {
@@ -85,6 +86,7 @@ export class ResticBackups extends ResticRepository implements NodeBackups {
         prepare: async () => {
           const { source, hook } = volume
           if (hook) await this.#volumes.hook({ kind: 'hook', name: source.name, command: hook }, signal)
+          if (command.isReplaced) await this.#requireWayBack(source, signal)
         },
         directory: () => this.#volumes.directoryOf(volume.source),
         save: (reading) => this.#saveTree(command, volume, reading, command.nowMs + reading.stillMs - startMs, signal),
@@ -158,6 +160,14 @@ export class ResticBackups extends ResticRepository implements NodeBackups {
     const requireRoom = (room: Room): Promise<Place> => this.#placeOf(command, room, signal)
     const room = folder ? undefined : await this.#volumes.scarceRoom(copy, sizeBytes, mayReplace ?? deletes, signal)
     if (room && (await requireRoom(room)) === 'in place' && mayReplace) {
+      await this.#requireWayBack(mayReplace, signal).catch((error: unknown) => {
+        throw errorCode(error) === 'CONFLICT'
+          ? new CodedError(
+              'CONFLICT',
+              `the disk has no room for both, and the present data stays: ${errorMessage(error)}`,
+            )
+          : error
+      })
       const file = { kind: 'fetch-file', repository: command.repository, snapshotId, name: VOLUME_FOLDER } as const
       await this.fetchFile(file, counting(onWritten), signal)
       return { needsRoom: true }
@@ -194,6 +204,13 @@ export class ResticBackups extends ResticRepository implements NodeBackups {
     if (sizeBytes <= room.besideBytes) return 'beside'
     const snapshot = parseSnapshot(await this.find(repository, snapshotId, signal))
     return placeOf(snapshot?.kind === 'volume' ? snapshot : { sizeBytes }, room, await this.keepsHoles())
+  }
+
+  /** This is checked before the tasks stop, and again afterwards, because the data may have grown. */
+  async #requireWayBack(volume: RequiredVolume, signal: AbortSignal): Promise<void> {
+    const directory = await this.#volumes.directoryOf(volume)
+    const size = await measureTree(directory, signal)
+    requireWayBack(size, await restoreRoomBytes(directory, size.diskBytes), await this.keepsHoles())
   }
 
   /** Stores any folder as VOLUME_FOLDER. */

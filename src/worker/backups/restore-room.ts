@@ -27,6 +27,15 @@ export function placeOf(snapshot: Sizes, room: Room, keepsHoles: boolean): Place
   )
 }
 
+/** Data may be deleted for a restore only if its own snapshot could come back to that disk. @throws {CodedError} CONFLICT */
+export function requireWayBack(present: Sizes, roomBytes: number, keepsHoles: boolean): void {
+  if (neededBytes(present, keepsHoles) <= roomBytes) return
+  throw new CodedError(
+    'CONFLICT',
+    `it could not be restored to this disk, because it ${lackText(present, roomBytes, keepsHoles)}`,
+  )
+}
+
 function neededBytes({ sizeBytes, diskBytes, fullBytes }: Sizes, keepsHoles: boolean): number {
   return (keepsHoles ? diskBytes : fullBytes) ?? sizeBytes
 }
