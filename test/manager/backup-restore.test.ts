@@ -554,6 +554,16 @@ t.test('a volume comes back alone if the user says so, and never with more than 
   t.match(Notes, [/^WARNING: n1\/shop_data was read at the same moment, and stays/])
 })
 
+t.test("a restore names the task's volume that has no snapshot of that moment", async (t) => {
+  const { r } = await start(t, service([DATA, mount('shop_wal')], 'node.id==n1'))
+  for (const lack of [{ mark: 'inconsistent' }, false] as const) {
+    await r.backUp('c', ({ spec }) => (spec.Name === 'shop_wal' ? lack : {}))
+    const { Notes } = await r.begin({ Name: 'shop_data', DryRun: true })
+    t.match(Notes, [/^WARNING: n1\/shop_wal .* has no snapshot of that moment/])
+  }
+  t.same((await r.begin({ Name: 'shop_data', To: 'shop_old', DryRun: true })).Notes, [])
+})
+
 t.test('a deployer gets the same refusal whether or not another stack has a volume of that name', async (t) => {
   const { r, c } = await start(t, service([DATA], 'node.id==n1'))
   await c.create('blog_db', service([mount('blog_data', {}, 'blog')], 'node.id==n1', 1, { [STACK_LABEL]: 'blog' }))

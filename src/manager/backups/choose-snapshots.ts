@@ -10,7 +10,7 @@ import { someOf } from '../../lib/text/some-of.ts'
 import { formatTime } from '../../lib/time/clock.ts'
 import type { StoreView } from '../store/types.ts'
 import { nodeName, toSecond, volumeReference } from '../volumes/volume-texts.ts'
-import { isKept } from '../volumes/volume-users.ts'
+import { groupOf, isKept } from '../volumes/volume-users.ts'
 import { coverageOf } from './coverage.ts'
 import { markNotes, restorable } from './marked-snapshots.ts'
 import { type Match, matchSnapshots, stacksOf, type VolumeSnapshot } from './match-snapshots.ts'
@@ -94,6 +94,10 @@ export function chooseSnapshots(
   const isWanted = (match: Match): boolean =>
     (isStack ? ofStack : ofVolume)(match) && (!match.volume || isKnown(match.volume))
   const left = isWhole ? unmatched(view, matches, (own[at + 1] ?? []).filter(isNeeded), isWanted) : []
+  const lagging = withoutMoment(view, matches, ofMoment)
+    .filter(isKnown)
+    .map((volume) => volumeReference(view, volume))
+    .filter((label) => !left.includes(label))
   return {
     matches: matches.toSorted((a, b) => compareText(labelOf(view, a), labelOf(view, b))),
     unnamed: added,
@@ -103,6 +107,10 @@ export function chooseSnapshots(
       ...spared.map(
         (match) =>
           `WARNING: ${labelOf(view, match)} was read at the same moment, and stays as it is: their data may not fit together.`,
+      ),
+      ...lagging.map(
+        (label) =>
+          `WARNING: ${label} is used together with it, but has no snapshot of that moment, and stays as it is: their data may not fit together.`,
       ),
       ...homeless.map((match) => `One snapshot is left out, because ${homelessText(match, wanted)}.`),
       ...left.map((label) => `${label} has no snapshot in this run, and is not restored.`),
@@ -173,6 +181,14 @@ function lacking(view: StoreView, run: readonly Match[], earlier: readonly (read
   return [...known]
     .filter((volume) => !run.some((match) => match.volume === volume) && coverageOf(view, volume).kind === 'due')
     .map((volume) => volumeReference(view, volume))
+}
+
+/** The volumes that a run reads together with the restored ones, and of which the moment has no snapshot. */
+function withoutMoment(view: StoreView, matches: readonly Match[], ofMoment: readonly Match[]): readonly Volume[] {
+  const partners = new Set(matches.flatMap(({ volume }) => (volume ? groupOf(view, volume) : [])))
+  return [...partners].filter(
+    (volume) => !ofMoment.some((match) => match.volume === volume) && coverageOf(view, volume).kind === 'due',
+  )
 }
 
 /** The wanted volumes that get no snapshot: those of the cluster, and removed ones that the run before has stored. */
