@@ -151,6 +151,8 @@ export interface StoredSnapshot {
 export interface Download {
   /** Nothing was downloaded, because the data of `mayReplace` has to go first. */
   readonly needsRoom: boolean
+  /** for a `folder`: its path behind symbolic links */
+  readonly path?: string | undefined
 }
 
 export interface FailedVolume {

@@ -121,6 +121,14 @@ t.test('a restore stops all tasks that use the folder, and starts none before th
   t.same(due(r), [`n1:${PATH}`])
 })
 
+t.test('the former contents of a symbolic link are named where they are, beside its target', async (t) => {
+  const r = await start(t)
+  r.links.set(PATH, '/mnt/far/away')
+  await r.backUp('a')
+  await r.restore({ Name: 'shop' })
+  t.match(folder(r).restored?.keptAs, /^\/mnt\/far\/away\.replaced-\d+-\d+$/)
+})
+
 t.test('a container outside the cluster that writes to the folder ends the restore', async (t) => {
   const r = await start(t)
   await r.backUp('a')

@@ -1,6 +1,15 @@
 // Replaces real folders by downloads.
 
-import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, symlinkSync, writeFileSync } from 'node:fs'
+import {
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  realpathSync,
+  renameSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { downloadId } from '../../src/api/volumes/restore.ts'
@@ -55,7 +64,7 @@ t.test('a folder that is gone comes back with its parents, and a symbolic link s
   await folders.drop(id)
   t.same([rows(join(root, 'a/b')), readdirSync(join(root, 'a'))], ['new', ['b']])
   symlinkSync(folder, join(root, 'shop'))
-  await download(join(root, 'shop'))
+  for (let time = 0; time < 2; time++) t.equal(await download(join(root, 'shop')), realpathSync(folder))
   await folders.install(id, join(root, 'shop.replaced'))
   t.same([rows(folder), rows(kept)], ['new', 'old'])
   const isInFolder = await folderTest([join(root, 'shop')])

@@ -24,6 +24,8 @@ export interface VolumeRestore {
   readonly isInPlace?: boolean | undefined
   /** with `isInPlace`: the marked snapshot that has the volume's data from after its tasks had stopped */
   readonly replacedId?: string | undefined
+  /** for a folder: its path behind symbolic links on the target, where the former contents stay */
+  readonly path?: string | undefined
   /** whether a damaged snapshot is restored as far as it is readable */
   readonly isPartial?: boolean | undefined
   /** how often the download has failed; it is repeated only if the volume has no data to run on */

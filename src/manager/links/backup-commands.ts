@@ -21,6 +21,7 @@ const MAX_LIST_BYTES = 128 * 1024 * 1024
 const MAX_IDS = 100_000
 const MAX_PATH_LENGTH = 255
 const MAX_FAILURE_LENGTH = 1_000
+const FOLDER_PATH = /^\/[^\p{C}]{1,4095}$/u
 
 type Fields<K extends BackupCommand['kind']> = Omit<BackupCommandOf<K>, 'kind'>
 
@@ -91,7 +92,9 @@ export class BackupCommands {
   download(fields: Fields<'download-volume'>, onProgress: (progress: Progress) => void): Promise<Download> {
     return this.#commands.during(this.#nodeId, { kind: 'download-volume', ...fields }, this.#signal, async (open) => {
       const { result } = await open.expect('done', onProgress)
-      return { needsRoom: fields.mayReplace !== undefined && (result as Download | undefined)?.needsRoom === true }
+      const { needsRoom, path } = (result ?? {}) as Partial<Download>
+      const hasPath = fields.folder !== undefined && typeof path === 'string' && FOLDER_PATH.test(path)
+      return { needsRoom: fields.mayReplace !== undefined && needsRoom === true, ...(hasPath && { path }) }
     })
   }
 

@@ -53,8 +53,13 @@ export async function runRestoreJob(job: RestoreJob, generation: number, context
     case 'download':
       await surveyTarget(job, context)
       for (const volume of job.volumes) {
-        const { needsRoom } = await download(volume, { mayReplace: replaceable(context.view, volume) }, context)
-        found.set(volume.id, { isInPlace: needsRoom || undefined, replacesData: undefined, replacedId: undefined })
+        const { needsRoom, path } = await download(volume, { mayReplace: replaceable(context.view, volume) }, context)
+        found.set(volume.id, {
+          path,
+          isInPlace: needsRoom || undefined,
+          replacesData: undefined,
+          replacedId: undefined,
+        })
       }
       return reach('downloaded')
     case 'check': {

@@ -1,6 +1,7 @@
 // The transactions of a restore (api/volumes/restore.ts). The volume keeps its data until the phase `installing`, so after an abort its
 // tasks run on that data again.
 
+import { posix } from 'node:path'
 import type { Volume } from '../../api/objects.ts'
 import { isFolder, pathOfFolder } from '../../api/stored-folders.ts'
 import { keptName } from '../../api/volumes/commands.ts'
@@ -43,7 +44,9 @@ export function isInstalling({ move }: Volume): boolean {
 
 /** The name under which the replaced data is kept. It has the same suffix for all volumes of a restore, which `volume use` relies on. */
 export function replacedName({ spec, restore }: Restoring): string {
-  return keptName(isFolder(spec.Name) ? pathOfFolder(spec.Name) : spec.Name, 'replaced', restore.requestedAt)
+  if (!isFolder(spec.Name)) return keptName(spec.Name, 'replaced', restore.requestedAt)
+  const { dir, base } = posix.parse(restore.path ?? pathOfFolder(spec.Name))
+  return posix.join(dir, keptName(base, 'replaced', restore.requestedAt))
 }
 
 /** Lets the volume's tasks run again, if the restore has stopped them. The download stays. */

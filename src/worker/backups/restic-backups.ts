@@ -185,9 +185,9 @@ export class ResticBackups extends ResticRepository implements NodeBackups {
       if (!hasHoles) await digHoles(files, sparing)
       return files
     }
-    await (folder
-      ? this.#volumes.fillFolder({ id, folder, requireRoom }, signal, fill)
-      : this.#volumes.fillCopy(copy, signal, fill))
+    if (folder)
+      return { needsRoom: false, path: await this.#volumes.fillFolder({ id, folder, requireRoom }, signal, fill) }
+    await this.#volumes.fillCopy(copy, signal, fill)
     return { needsRoom: false }
   }
 

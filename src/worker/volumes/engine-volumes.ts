@@ -401,7 +401,7 @@ export class EngineVolumes implements NodeVolumes {
   }
 
   /** See `HostFolders.download`. */
-  fillFolder(...given: Parameters<HostFolders['download']>): Promise<void> {
+  fillFolder(...given: Parameters<HostFolders['download']>): Promise<string> {
     return this.#withCopies(given[0].id, async () => (await this.#disk()).folders.download(...given))
   }
 

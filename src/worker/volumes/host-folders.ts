@@ -71,7 +71,7 @@ export class HostFolders {
   }
 
   /**
-   * Does nothing if the download is complete, and leaves nothing behind if it fails.
+   * Returns the folder's path behind symbolic links. Does nothing if the download is complete, and leaves nothing behind if it fails.
    * @param fill writes VOLUME_FOLDER into an empty directory
    * @throws {CodedError} VOLUME_DISK_FULL, CONFLICT
    */
@@ -79,12 +79,12 @@ export class HostFolders {
     { id, folder, requireRoom }: FolderDownload,
     signal: AbortSignal,
     fill: (directory: string, signal: AbortSignal) => Promise<unknown>,
-  ): Promise<void> {
+  ): Promise<string> {
     if (!isDownloadId(id)) throw new CodedError('MALFORMED', 'invalid id of a download')
     const path = await resolveFolder(folder, this.#engineRoot)
     await requireNoMount(path)
     const directory = besideFolder(path, id)
-    if (existsSync(join(directory, COMPLETE))) return
+    if (existsSync(join(directory, COMPLETE))) return path
     await this.drop(id)
     await mkdir(this.#index, { recursive: true, mode: 0o700 })
     await writeFileDurably(join(this.#index, id), path, 0o600)
@@ -101,6 +101,7 @@ export class HostFolders {
       )
       await syncDisk(directory)
       await writeFileDurably(join(directory, COMPLETE), '', 0o600)
+      return path
     } catch (error) {
       await this.drop(id)
       throw error

@@ -51,6 +51,8 @@ export class RestoreCluster extends NodeCommands {
   before: (nodeId: string, command: NodeCommand) => unknown = () => undefined
   /** the names of the volumes whose snapshot has no room beside their data */
   readonly large = new Set<string>()
+  /** the targets of the folders that are symbolic links */
+  readonly links = new Map<string, string>()
   readonly #machines = new Map<string, Machine>()
   readonly #snapshots: (ListedSnapshot & { readonly writes: readonly Write[] })[] = []
   #runs = 0
@@ -263,7 +265,7 @@ export class RestoreCluster extends NodeCommands {
 
   async #download(
     nodeId: string,
-    { id, generation, snapshotId, mayReplace, deletes }: BackupCommandOf<'download-volume'>,
+    { id, generation, snapshotId, mayReplace, deletes, folder = '' }: BackupCommandOf<'download-volume'>,
     signal: AbortSignal,
   ): Promise<Download | undefined> {
     const disk = this.disk(nodeId)
@@ -276,7 +278,7 @@ export class RestoreCluster extends NodeCommands {
     const sender = { bytes, changesSince: async () => ({ paths: undefined, untilMs: 0 }), onProgress: () => {} }
     await disk.receive({ kind: 'receive', volume: { id, name: '', stamp: '' }, keep: 0, isLive: false }, sender, signal)
     await disk.seal({ kind: 'seal', id, generation })
-    return { needsRoom: false }
+    return { needsRoom: false, path: this.links.get(folder) }
   }
 
   #volumes(): readonly Volume[] {
