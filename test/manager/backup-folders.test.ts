@@ -84,6 +84,16 @@ t.test('the label includes the local folders that a service writes to, also if i
   t.equal(settingViolations('service', STORED).length, 1, 'a deployer may not set it')
 })
 
+t.test('a folder counts as left out only while a service uses it', async (t) => {
+  const r = await start(t)
+  await r.c.write([{ kind: 'remove', objectKind: 'service', id: 'shop_web' }])
+  await r.c.clock.advance(30_000)
+  t.same([leftOut(r.c.store, []), volumeTurn(r.c.store, RUN, folder(r), true)], [[], { kind: 'done' }])
+  await r.c.create('shop_other', service([bind(PATH)]))
+  await r.c.clock.advance(30_000)
+  t.match(leftOut(r.c.store, []), [{ Name: PATH }])
+})
+
 t.test('a subfolder is stored as a part of its folder, and does not count as left out', async (t) => {
   const r = await start(t, service([bind(`${PATH}/part`), bind(PATH)], STORED))
   await r.c.create('shop_other', service([bind(`${PATH}/part`)]))

@@ -1,11 +1,11 @@
 // Decides which volumes a run backs up.
 
-import { dataMounts } from '../../api/data-mounts.ts'
+import { type DataMount, dataMounts } from '../../api/data-mounts.ts'
 import type { Volume } from '../../api/objects.ts'
 import { BACKUPS } from '../../api/settings/backups.ts'
 import { settingValue } from '../../api/settings/setting.ts'
 import type { Labels } from '../../api/spec.ts'
-import { isFolder, isStorableFolder } from '../../api/stored-folders.ts'
+import { isFolder, isStorableFolder, pathOfFolder } from '../../api/stored-folders.ts'
 import type { StoreView } from '../store/types.ts'
 import { labelsOf, slotOf } from '../tasks/mount-settings.ts'
 import { foldersContaining, isForeignFolder } from '../tasks/stored-folders.ts'
@@ -13,7 +13,7 @@ import { isKept, tasksMounting } from '../volumes/volume-users.ts'
 
 export type Coverage =
   | { readonly kind: 'due' }
-  /** It has opted out, is kept data, lies in a folder that is stored, or has never existed. */
+  /** It has opted out, is kept data, lies in a folder that is stored, is a folder that no service uses, or has never existed. */
   | { readonly kind: 'ignored' }
   /** swarmd cannot read it at one moment. */
   | { readonly kind: 'uncovered'; readonly reason: string }
@@ -36,6 +36,8 @@ function coverageOfFolder(view: StoreView, volume: Volume): Coverage {
   const { nodeId, spec } = volume
   const stored = foldersContaining(view, nodeId, spec.Name)
   if (stored.length > 0) return { kind: stored.some(({ id }) => id === volume.id) ? 'due' : 'ignored' }
+  const isInSpec = [spec.Name, pathOfFolder(spec.Name)].some((source) => view.servicesMounting(source).length > 0)
+  if (!isInSpec && mountsOf(view, volume).length === 0) return { kind: 'ignored' }
   return { kind: 'uncovered', reason: bindReason(view, nodeId, spec.Name) }
 }
 
@@ -47,13 +49,16 @@ export function bindReason(view: StoreView, nodeId: string, name: string): strin
 
 /** The volume's labels according to each service or task that mounts it, or else its own. */
 export function labelsInEffect(view: StoreView, volume: Volume): readonly Labels[] {
-  const { nodeId, spec, slots } = volume
+  const mounts = mountsOf(view, volume)
+  return mounts.length > 0 ? mounts.map((mount) => labelsOf(mount, volume)) : [volume.spec.Labels]
+}
+
+function mountsOf(view: StoreView, { nodeId, spec, slots }: Volume): readonly DataMount[] {
   const claims = slots.flatMap(({ service: name, slot }) => {
     const service = view.byName('service', name)
     return service ? [slotOf(service, slot)] : []
   })
-  const mounts = (claims.length > 0 ? claims : tasksMounting(view, nodeId, [spec.Name]))
+  return (claims.length > 0 ? claims : tasksMounting(view, nodeId, [spec.Name]))
     .flatMap((slot) => dataMounts(slot))
     .filter(({ name }) => name === spec.Name)
-  return mounts.length > 0 ? mounts.map((mount) => labelsOf(mount, volume)) : [spec.Labels]
 }
