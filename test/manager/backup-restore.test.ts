@@ -105,6 +105,10 @@ t.test('a marked snapshot is restored only by its id, and is not listed beside i
     listed.map(({ ID }) => ID),
     [...first, ...second, marked],
   )
+  t.same(
+    listed.map(({ Kind }) => Kind),
+    ['volume', 'volume', 'inconsistent'],
+  )
   await r.restore({ Name: 'shop' })
   t.equal(r.marks('n1', 'shop_data'), 'a@n1 b@n1')
   t.match(await r.restore({ Name: 'shop_data', Snapshot: marked! }), { Notes: [/is inconsistent/] })

@@ -99,7 +99,8 @@ export interface RunVolumeJson {
 export interface SnapshotJson {
   /** restic's full id */
   readonly ID: string
-  readonly Kind: SnapshotSubject['kind']
+  /** A marked snapshot has its mark here, so that no client takes it for a volume's backup. */
+  readonly Kind: SnapshotSubject['kind'] | SnapshotMark
   /** the name of the volume or image; empty for the state */
   readonly Name: string
   /** the number of its run */
@@ -111,6 +112,4 @@ export interface SnapshotJson {
   readonly Stack?: string
   readonly Node?: string
   readonly SizeBytes?: number
-  /** Set if the snapshot is restored only by its id. */
-  readonly Mark?: SnapshotMark
 }

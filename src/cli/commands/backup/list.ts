@@ -34,9 +34,9 @@ async function list(context: Context, flags: Flags, [name = '']: readonly string
       ...{ ID: 'ID', Kind: 'KIND', Name: 'NAME', Stack: 'STACK', Node: 'NODE' },
       ...{ Size: 'SIZE', Run: 'RUN', TakenAt: 'TAKEN AT', Age: 'AGE' },
     },
-    rows: snapshots.map(({ ID, Kind, Name, Run, TakenAt, Stack = '', Node = '', SizeBytes, Mark }) =>
+    rows: snapshots.map(({ ID, Kind, Name, Run, TakenAt, Stack = '', Node = '', SizeBytes }) =>
       row('*swarmd.Snapshot', {
-        ...{ ID: ID.slice(0, ID_LENGTH), Kind: Mark ?? Kind, Name, Stack, Node, Run: String(Run) },
+        ...{ ID: ID.slice(0, ID_LENGTH), Kind, Name, Stack, Node, Run: String(Run) },
         Size: SizeBytes === undefined ? '' : bytesSize(SizeBytes),
         TakenAt: `${TakenAt.slice(0, 19)}Z`,
         Age: humanDuration(nowMs - parseTime(TakenAt)),

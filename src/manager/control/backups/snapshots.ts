@@ -51,5 +51,5 @@ function snapshotJson(snapshot: Snapshot): SnapshotJson {
   const common = { ID: snapshot.id, Kind: snapshot.kind, Run: snapshot.number, TakenAt: formatTime(snapshot.timeMs) }
   if (snapshot.kind !== 'volume') return { ...common, Name: snapshot.kind === 'image' ? snapshot.name : '' }
   const { name: Name, stack: Stack, node: Node, sizeBytes: SizeBytes } = snapshot
-  return { ...common, Name, Stack, Node, SizeBytes, ...(snapshot.mark && { Mark: snapshot.mark }) }
+  return { ...common, Kind: snapshot.mark ?? snapshot.kind, Name, Stack, Node, SizeBytes }
 }
