@@ -174,13 +174,13 @@ export class ResticRepository {
     const args = ['tag', '--json', '--no-lock', `--set=${tags.join(',')}`, ...requireIds([snapshotId])]
     return this.#with(repository, signal, async (given) => {
       const known = new Set([snapshotId, ...(await cachedSnapshots(repository, given))])
-      let output = ''
-      const end = await this.#run(given, { args, onLine: (line) => void (output += line) }, signal)
-      const [, named] = /"new_snapshot_id":"([0-9a-f]{64})"/.exec(output) ?? []
+      const output: string[] = []
+      const end = await this.#run(given, { args, onLine: (line) => void output.push(line) }, signal)
+      const [, named] = /"new_snapshot_id":"([0-9a-f]{64})"/.exec(output.join()) ?? []
       if (named) return named
       // An older restic neither names the new snapshot, nor says by its exit code whether there is one. Its cache saves another start.
       const [added, other] = (await cachedSnapshots(repository, given)).filter((id) => !known.has(id))
-      if (added && !other && output.includes('modified tags on 1 snapshot')) return added
+      if (added && !other && output.includes('modified tags on 1 snapshots')) return added
       const listed = await this.#snapshots(repository, given, [`--tag=${tags.join(',')}`], signal)
       const changed = listed.find(({ time }) => parseTime(time) === timeMs)
       if (!changed) throw resticFailure(end, repository)
