@@ -1,6 +1,6 @@
 // Decides which volumes a run backs up.
 
-import { type DataMount, dataMounts } from '../../api/data-mounts.ts'
+import { dataMounts } from '../../api/data-mounts.ts'
 import type { Volume } from '../../api/objects.ts'
 import { BACKUPS } from '../../api/settings/backups.ts'
 import { settingValue } from '../../api/settings/setting.ts'
@@ -36,9 +36,17 @@ function coverageOfFolder(view: StoreView, volume: Volume): Coverage {
   const { nodeId, spec } = volume
   const stored = foldersContaining(view, nodeId, spec.Name)
   if (stored.length > 0) return { kind: stored.some(({ id }) => id === volume.id) ? 'due' : 'ignored' }
-  const isInSpec = [spec.Name, pathOfFolder(spec.Name)].some((source) => view.servicesMounting(source).length > 0)
-  if (!isInSpec && mountsOf(view, volume).length === 0) return { kind: 'ignored' }
+  if (!isUsedFolder(view, volume)) return { kind: 'ignored' }
   return { kind: 'uncovered', reason: bindReason(view, nodeId, spec.Name) }
+}
+
+/** A service counts also while it has no task, as a job mostly does. */
+function isUsedFolder(view: StoreView, { nodeId, spec, slots }: Volume): boolean {
+  if (tasksMounting(view, nodeId, [spec.Name]).length > 0) return true
+  return view
+    .list('service')
+    .flatMap((service) => [1, ...slots.map(({ slot }) => slot)].flatMap((slot) => dataMounts(slotOf(service, slot))))
+    .some(({ name }) => isFolder(name) && pathOfFolder(name) === pathOfFolder(spec.Name))
 }
 
 export function bindReason(view: StoreView, nodeId: string, name: string): string {
@@ -49,16 +57,13 @@ export function bindReason(view: StoreView, nodeId: string, name: string): strin
 
 /** The volume's labels according to each service or task that mounts it, or else its own. */
 export function labelsInEffect(view: StoreView, volume: Volume): readonly Labels[] {
-  const mounts = mountsOf(view, volume)
-  return mounts.length > 0 ? mounts.map((mount) => labelsOf(mount, volume)) : [volume.spec.Labels]
-}
-
-function mountsOf(view: StoreView, { nodeId, spec, slots }: Volume): readonly DataMount[] {
+  const { nodeId, spec, slots } = volume
   const claims = slots.flatMap(({ service: name, slot }) => {
     const service = view.byName('service', name)
     return service ? [slotOf(service, slot)] : []
   })
-  return (claims.length > 0 ? claims : tasksMounting(view, nodeId, [spec.Name]))
+  const mounts = (claims.length > 0 ? claims : tasksMounting(view, nodeId, [spec.Name]))
     .flatMap((slot) => dataMounts(slot))
     .filter(({ name }) => name === spec.Name)
+  return mounts.length > 0 ? mounts.map((mount) => labelsOf(mount, volume)) : [spec.Labels]
 }
