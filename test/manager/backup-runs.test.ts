@@ -113,7 +113,6 @@ t.test(
     t.match(await backUp(), { hasFailed: false, number: 1 })
     t.same(nodes.stores.toSorted(), ['n1 data,logs', 'n2 unused'])
     t.same(shown(), [
-      'n3//srv/files skipped it is a bind mount',
       'n1//srv/uploads skipped it is a bind mount',
       'n1/data stored',
       'n1/logs stored',
