@@ -110,6 +110,8 @@ export interface OverlayEndpoint {
    * differ from those in the service's record. Only set on the ingress network; undefined in records from older managers.
    */
   readonly targets?: Readonly<Record<string, number>>
+  /** While an update changes the port of a route: maps the port to which the HTTP proxy may connect to that of this container. */
+  readonly routePorts?: Readonly<Record<string, number>>
 }
 
 /**
@@ -149,6 +151,11 @@ export interface OverlayService {
    * them on all addresses. undefined: the service has no such ports.
    */
   readonly portsAt?: readonly AddressedPort[]
+  /**
+   * Ports that one version of the service publishes in ingress mode, and another in host mode. A node leaves such a port to a container,
+   * but forwards its connections as long as a task with the port in ingress mode serves. Older nodes ignore these ports.
+   */
+  readonly sharedPorts?: readonly (PublishedPort | AddressedPort)[]
   /** connections from one client address go to the same task as long as the set of tasks stays the same */
   readonly affinity: boolean
 }

@@ -435,7 +435,10 @@ export class NodeDataPlane {
     const gateway = gatewayNetwork(this.state.networks.values())
     return [...this.state.services.values()]
       .filter(({ networkId }) => networkId === gateway?.id)
-      .flatMap(({ ports, portsAt = [] }) => [...ports, ...portsAt].map(hostPortOf))
+      .flatMap(({ ports, portsAt = [], sharedPorts = [] }) => [
+        ...[...ports, ...portsAt].map(hostPortOf),
+        ...sharedPorts.map((port) => ({ ...hostPortOf(port), isShared: true })),
+      ])
   }
 
   async #reservePorts(kernel: KernelDataPlane): Promise<void> {

@@ -240,3 +240,16 @@ t.test('a container that ends while its ports are being reserved leaves none of 
   await Promise.all([claimed, held.release('container')])
   t.equal(await listenError(port, '127.0.0.1'), '')
 })
+
+t.test('a shared port is served while a container has it, and is reserved when that one has ended', async (t) => {
+  const held = reservedPorts(t)
+  const port = { protocol: 'tcp', port: await freePort() } as const
+  await held.set([port])
+  await held.set([{ ...port, isShared: true }])
+  await held.claim('container', [port])
+  await held.set([port])
+  t.same([[...held.served.taken], held.problems], [[], []])
+  await held.release('container')
+  await held.set([port])
+  t.equal(await listenError(port.port, '127.0.0.1'), 'EADDRINUSE')
+})

@@ -349,6 +349,21 @@ t.test('while an update changes the target port, connections go to the port that
   t.match(rule(81, 81, 80), /^[^.]*100\.64\.2\.11 100\.64\.2\.12 : 81$/)
 })
 
+t.test(
+  'a port leads to the tasks that have it, and a shared one is redirected only while one of them serves',
+  async (t) => {
+    const old = (serving: boolean) =>
+      endpoint('task11', 'ingress', '100.64.2.11', { serving, targets: { '8080/tcp': 80 } })
+    const node = new Node([...base, old(true)], 2)
+    t.notMatch(chainOf(node, 'p4_tcp_8080')?.[0], '100.64.2.12')
+    t.equal(node.change([service('web', 'ingress', { sharedPorts: [published] })]).host, '')
+    t.ok(node.kernel.set('inet swarmctl shared4').has('tcp . 8080'))
+    t.equal(node.change([old(false)]).first, 'host')
+    t.notOk(node.kernel.set('host inet swarmctl ports').has('tcp . 8080'))
+    t.equal(node.change([old(true)]).first, 'dataPlane')
+  },
+)
+
 t.test('a port that another program has is not redirected, but stays in the data plane', async (t) => {
   const node = new Node(base)
   node.run(node.rules.setServedPorts(node.store.state, { taken: new Set(['8080/tcp']), at: new Map() }))

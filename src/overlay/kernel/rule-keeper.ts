@@ -224,10 +224,10 @@ export class RuleKeeper {
 
   async #run(change: RuleChange): Promise<void> {
     if (change.host !== '') this.#hostSeen = undefined
-    const results = await Promise.all([
-      change.dataPlane === '' ? undefined : this.#innerScript(change.dataPlane),
-      change.host === '' ? undefined : this.#commands.hostScript(change.host),
-    ])
+    const inner = async () => (change.dataPlane === '' ? undefined : this.#innerScript(change.dataPlane))
+    const host = async () => (change.host === '' ? undefined : this.#commands.hostScript(change.host))
+    const [first, second] = change.first === 'host' ? [host, inner] : [inner, host]
+    const results = change.first ? [await first(), await second()] : await Promise.all([first(), second()])
     for (const result of results) if (result) succeed(result, 'nft')
   }
 

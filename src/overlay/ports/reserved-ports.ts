@@ -15,7 +15,12 @@ export interface HostPort {
   readonly port: number
   /** Addresses, subnets and interfaces on which the port is open; absent or empty: all addresses. */
   readonly addresses?: readonly string[]
+  /** A container may need the port in host mode, so the node serves it without a socket. */
+  readonly isShared?: boolean
 }
+
+/** Stands for the socket of a port that is shared, or that a container still has from the time when it was. */
+const NO_SOCKET: ReservedPort = { close: () => {} }
 
 /** Returns text such as `8080/tcp`, which identifies the port in problems and rules. */
 function hostPortKey({ protocol, port }: HostPort): string {
@@ -48,7 +53,7 @@ export interface ReservedPortsOptions {
 export class ReservedPorts {
   readonly #options: ReservedPortsOptions
   /** Sockets of published ports by Binding.key. */
-  readonly #reserved = new Map<string, ReservedPort & { readonly binding: Binding }>()
+  readonly #reserved = new Map<string, { readonly socket: ReservedPort; readonly binding: Binding }>()
   readonly #problems = new Map<string, DataPlaneProblem>()
   /** Ports in the last call of `set` that are published on certain addresses only, as text such as `8080/tcp`. */
   #addressed: readonly string[] = []
@@ -105,7 +110,7 @@ export class ReservedPorts {
   }
 
   close(): void {
-    for (const reserved of this.#reserved.values()) reserved.close()
+    for (const { socket } of this.#reserved.values()) socket.close()
     for (const { owner } of [...this.#claims.values()]) this.#release(owner)
     this.#reserved.clear()
   }
@@ -114,7 +119,9 @@ export class ReservedPorts {
     for (const port of ports) {
       const key = hostPortKey(port)
       if (this.#claims.get(key)?.owner === owner) continue
-      const isPublished = [...this.#reserved.values()].some(({ binding }) => hostPortKey(binding.port) === key)
+      const isPublished = [...this.#reserved.values()].some(
+        ({ binding }) => hostPortKey(binding.port) === key && !binding.port.isShared,
+      )
       if (isPublished || this.#claims.has(key)) {
         this.#release(owner)
         throw new CodedError('PORT_TAKEN', `Bind for 0.0.0.0:${port.port} failed: port is already allocated`)
@@ -152,8 +159,8 @@ export class ReservedPorts {
       .filter((port) => this.#bindingsOf(port).length === 0)
       .map((port): readonly [string, HostPort] => [`none:${hostPortKey(port)}`, port])
     for (const [key, reserved] of this.#reserved) {
-      if (wanted.has(key)) continue
-      reserved.close()
+      if (wanted.has(key) && !wanted.get(key)?.port.isShared) continue
+      reserved.socket.close()
       this.#reserved.delete(key)
     }
     const absentKeys = new Set(absent.map(([key]) => key))
@@ -163,7 +170,8 @@ export class ReservedPorts {
     for (const [key, port] of absent) {
       this.#problems.set(key, { code: ADDRESS_NOT_HERE, message: notHere(port), subject: hostPortKey(port) })
     }
-    for (const binding of wanted.values()) if (!this.#reserved.has(binding.key)) await this.#reserve(binding)
+    for (const binding of wanted.values())
+      if ((this.#reserved.get(binding.key)?.socket ?? NO_SOCKET) === NO_SOCKET) await this.#reserve(binding)
     for (const claim of this.#claims.values()) if (isAddressed(claim.port)) await this.#followAddresses(claim)
     return before !== this.#fingerprint()
   }
@@ -189,10 +197,10 @@ export class ReservedPorts {
   async #reserve(binding: Binding): Promise<void> {
     const { key, port, address } = binding
     try {
-      this.#reserved.set(key, { ...(await this.#open(port, address)), binding })
+      this.#reserved.set(key, { socket: port.isShared ? NO_SOCKET : await this.#open(port, address), binding })
       if (this.#problems.delete(key)) this.#options.log.info({ port: key }, 'this node serves a published port again')
     } catch (error) {
-      if (this.#problems.has(key)) return
+      if (this.#problems.has(key) || this.#reserved.has(key)) return
       const inUse = errorCode(error) === 'EADDRINUSE'
       const isClaimed = this.#claims.has(hostPortKey(port))
       const owner = isClaimed ? 'a container' : inUse ? await this.#options.ownerOf(port, address) : ''

@@ -61,6 +61,9 @@ table inet ${DATA_PLANE_TABLE} {
   map vips6 { type ifname . ipv6_addr : verdict; }
   map ports4 { type inet_proto . inet_service : verdict; }
   map ports6 { type inet_proto . inet_service : verdict; }
+  # published ports that a container of this node may have in host mode too
+  map shared4 { type inet_proto . inet_service : verdict; }
+  map shared6 { type inet_proto . inet_service : verdict; }
   # numbered end points, from which chains choose
 ${memberMaps()}
   # pairs of equal addresses: a task that connected to itself through a virtual address
@@ -92,6 +95,8 @@ ${memberMaps()}
   # gateway addresses of this node's HTTP proxies, and of their back ends by virtual address
   set proxies { type ipv4_addr; }
   map backends { type ipv4_addr : ipv4_addr; }
+  # back ends that listen on another port than their route names
+  map route_ports { type ipv4_addr . inet_service : verdict; }
   # gateway addresses of tasks that are about to stop, with packet counters
   set draining4 { type ipv4_addr; counter; }
   set draining6 { type ipv6_addr; counter; }
@@ -131,11 +136,14 @@ ${memberMaps()}
     type nat hook prerouting priority dstnat; policy accept;
     iifname . ip daddr vmap @vips4
     iifname . ip6 daddr vmap @vips6
+    iifname "${up}" ip daddr { ${dataPlaneLinkAddress}, ${entryAddress} } meta l4proto . th dport vmap @shared4
+    iifname "${up}" ip6 daddr ${dataPlaneLinkAddressV6} meta l4proto . th dport vmap @shared6
     iifname "${up}" ip daddr { ${dataPlaneLinkAddress}, ${entryAddress} } meta l4proto . th dport vmap @ports4
     iifname "${up}" ip6 daddr ${dataPlaneLinkAddressV6} meta l4proto . th dport vmap @ports6
     # As in Docker, a container's default gateway is its host.
     iifname "${GATEWAY_BRIDGE}" ip daddr @gateways4 meta l4proto { tcp, udp, sctp } dnat ip to ${hostLinkAddress}
     iifname "${GATEWAY_BRIDGE}" ip6 daddr @gateways6 meta l4proto { tcp, udp, sctp } dnat ip6 to ${hostLinkAddressV6}
+    iifname "${GATEWAY_BRIDGE}" ip saddr @proxies ip daddr . tcp dport vmap @route_ports
     iifname "${GATEWAY_BRIDGE}" ip saddr @proxies dnat ip to ip daddr map @backends
   }
 

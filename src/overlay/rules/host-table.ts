@@ -81,8 +81,9 @@ table inet ${name} {
     udp dport @tunnels ip6 daddr @nodes6 notrack
   }
 
+  # This chain and the output chain come before those of the engine, which forwards a host-mode port before its container is ready.
   chain prerouting {
-    type nat hook prerouting priority dstnat; policy accept;
+    type nat hook prerouting priority dstnat - 1; policy accept;
     ${published} dnat ip to ${entryAddress}
     ${published} dnat ip6 to ${dataPlaneLinkAddressV6}
     ip daddr != 127.0.0.0/8 ${publishedAt4} dnat ip to ${entryAddress}
@@ -103,7 +104,7 @@ table inet ${name} {
   }
 
   chain output {
-    type nat hook output priority -100; policy accept;
+    type nat hook output priority -101; policy accept;
     ip daddr ${dataPlaneLinkAddress} udp dport @tunnels dnat ip to 127.0.0.1
     ip daddr ${dataPlaneLinkAddress} udp dport @tunnels_sealed dnat ip to 127.0.0.1
     ${published} dnat ip to ${entryAddress}

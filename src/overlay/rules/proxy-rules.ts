@@ -2,7 +2,7 @@
 
 import type { OverlayEndpoint } from '../../api/data-plane.ts'
 import { backendAddress } from '../../api/http/backend-address.ts'
-import { EMPTY_FRAGMENT, elementFragment, type Fragment } from './fragment.ts'
+import { EMPTY_FRAGMENT, elementFragment, type Fragment, type SetElement } from './fragment.ts'
 
 export function proxyFragment(
   backendSubnet: string,
@@ -11,10 +11,18 @@ export function proxyFragment(
 ): Fragment {
   const address = endpoint?.addresses.find((one) => !one.includes(':'))
   if (!endpoint?.httpRole || endpoint.lost || !address) return EMPTY_FRAGMENT
-  if (endpoint.httpRole === 'backend')
-    return elementFragment([
-      { table: 'dataPlane', set: 'backends', key: backendAddress(backendSubnet, address), value: address },
-    ])
+  if (endpoint.httpRole === 'backend') return backendFragment(endpoint, address, backendAddress(backendSubnet, address))
   if (endpoint.nodeNumber !== selfNumber) return EMPTY_FRAGMENT
   return elementFragment([{ table: 'dataPlane', set: 'proxies', key: address, value: '' }])
+}
+
+function backendFragment({ taskId, routePorts = {} }: OverlayEndpoint, address: string, virtual: string): Fragment {
+  const chains = new Map<string, string>()
+  const elements: SetElement[] = [{ table: 'dataPlane', set: 'backends', key: virtual, value: address }]
+  for (const [asked, own] of Object.entries(routePorts)) {
+    const chain = `r_${taskId}_${own}`
+    chains.set(chain, `meta l4proto tcp dnat ip to ${address} : ${own}`)
+    elements.push({ table: 'dataPlane', set: 'route_ports', key: `${virtual} . ${asked}`, value: `goto ${chain}` })
+  }
+  return { ...EMPTY_FRAGMENT, chains, elements }
 }

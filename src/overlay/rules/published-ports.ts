@@ -43,10 +43,13 @@ export function publishedElements(
   })
 }
 
+export function isPublishedElement({ table, set }: SetElement): boolean {
+  return table === 'host' && (set === PUBLISHED_SET || set === PUBLISHED_AT_SETS[4] || set === PUBLISHED_AT_SETS[6])
+}
+
 /** The port number of an element for a published UDP port; `undefined` for all other elements. */
-export function publishedUdpPort({ table, set, key }: SetElement): number | undefined {
-  const isPublished = set === PUBLISHED_SET || set === PUBLISHED_AT_SETS[4] || set === PUBLISHED_AT_SETS[6]
-  const [, port] = table === 'host' && isPublished ? (/(?:^| \. )udp \. (\d+)$/.exec(key) ?? []) : []
+export function publishedUdpPort(element: SetElement): number | undefined {
+  const [, port] = isPublishedElement(element) ? (/(?:^| \. )udp \. (\d+)$/.exec(element.key) ?? []) : []
   return port === undefined ? undefined : Number(port)
 }
 

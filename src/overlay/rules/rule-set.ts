@@ -17,7 +17,13 @@ import { networksFragment } from './network-rules.ts'
 import { peerFragment, peersFragment, sealedFragment } from './peer-rules.ts'
 import { portSecurityFragment } from './port-security.ts'
 import { proxyFragment } from './proxy-rules.ts'
-import { ALL_PORTS_SERVED, hostPortsFragment, publishedUdpPort, type ServedPorts } from './published-ports.ts'
+import {
+  ALL_PORTS_SERVED,
+  hostPortsFragment,
+  isPublishedElement,
+  publishedUdpPort,
+  type ServedPorts,
+} from './published-ports.ts'
 import { endpointAddresses, serviceFragment } from './service-rules.ts'
 import type { FlowFlush } from './stale-flows.ts'
 
@@ -31,6 +37,11 @@ export interface RuleSetOptions {
 
 /** Scripts for `nft -f`, and the connections to delete from conntrack after the scripts have run. */
 export interface RuleChange extends Scripts {
+  /**
+   * The script that must have ended before the other begins. The host may redirect a port only while the data plane forwards it, or it
+   * would refuse connections that a container with this port in host mode can take.
+   */
+  readonly first?: keyof Scripts
   readonly flows: readonly FlowFlush[]
 }
 
@@ -227,7 +238,11 @@ export class RuleSet {
   #update(state: DesiredState, ids: Iterable<FragmentId>): RuleChange {
     if (!this.#numbers.enough) return this.full(state, [...this.#locals.values()])
     const { before, after } = this.#fragments.replace(new Map([...ids].map((id) => [id, this.#derive(state, id)])))
-    return { ...difference(this.#options.config, before, after), flows: staleFlows(before, after) }
+    return {
+      ...difference(this.#options.config, before, after),
+      ...orderOf(before, after),
+      flows: staleFlows(before, after),
+    }
   }
 
   /** Stores the current version of a record. Returns the ids of all fragments that depend on its old or its new version. */
@@ -408,6 +423,14 @@ function staleFlows(before: readonly Fragment[], after: readonly Fragment[]): re
     ...gone.map((address): FlowFlush => ({ kind: 'back-end', address })),
     ...[...new Set(changed.map(([, port]) => port))].map((port): FlowFlush => ({ kind: 'port', port })),
   ]
+}
+
+function orderOf(before: readonly Fragment[], after: readonly Fragment[]): Pick<RuleChange, 'first'> {
+  const published = (fragments: readonly Fragment[]): ReadonlySet<string> =>
+    new Set(fragments.flatMap(({ elements }) => elements.filter(isPublishedElement).map(({ key }) => key)))
+  const [old, now] = [published(before), published(after)]
+  if ([...old].some((key) => !now.has(key))) return { first: 'host' }
+  return now.size > old.size ? { first: 'dataPlane' } : {}
 }
 
 /** Addresses of all end points between which the chains of these fragments balance connections. */

@@ -48,7 +48,6 @@ export function serviceFragment(view: ServiceView): Fragment {
   const elements: SetElement[] = []
   const { service, network } = view
   const serving = balancedOver(view.endpoints, service.affinity).toSorted(byTask)
-  const local = serving.filter((endpoint) => endpoint.nodeNumber === view.selfNumber)
 
   const target = (chain: string, family: IpFamily, from: readonly OverlayEndpoint[], port?: PublishedPort): string => {
     const able = family === 4 ? from : from.filter(({ nodeNumber }) => !view.ipv4Only.has(nodeNumber))
@@ -71,12 +70,20 @@ export function serviceFragment(view: ServiceView): Fragment {
       elements.push({ table: 'dataPlane', set: `vips${family}`, key: `"${bridgeName(network)}" . ${address}`, value })
     }
   }
-  for (const port of network.ingress ? [...service.ports, ...(service.portsAt ?? [])] : []) {
+  const { ports, portsAt = [], sharedPorts = [] } = service
+  for (const port of network.ingress ? [...ports, ...portsAt, ...sharedPorts] : []) {
     const key = `${port.protocol} . ${port.published}`
-    const { from, to } = withOneTarget(port.preferLocal && local.length > 0 ? local : serving, port)
+    // While an update adds or removes the port, only some tasks have it.
+    const having = view.endpoints.filter((endpoint) => targetOf(endpoint, port) !== undefined)
+    const own = balancedOver(having, service.affinity).toSorted(byTask)
+    const isShared = sharedPorts.includes(port)
+    if (isShared && own.length === 0) continue
+    const all = own.length > 0 ? own : serving
+    const local = all.filter((endpoint) => endpoint.nodeNumber === view.selfNumber)
+    const { from, to } = withOneTarget(port.preferLocal && local.length > 0 ? local : all, port)
     for (const family of FAMILIES) {
       const value = target(`p${family}_${port.protocol}_${port.published}`, family, from, to)
-      elements.push({ table: 'dataPlane', set: `ports${family}`, key, value })
+      elements.push({ table: 'dataPlane', set: `${isShared ? 'shared' : 'ports'}${family}`, key, value })
     }
     elements.push(...publishedElements(port, view.served))
   }
@@ -91,10 +98,14 @@ function withOneTarget(
   endpoints: readonly OverlayEndpoint[],
   port: PublishedPort,
 ): { readonly from: readonly OverlayEndpoint[]; readonly to: PublishedPort } {
-  const groups = groupBy(endpoints, ({ targets }) => targets?.[`${port.published}/${port.protocol}`] ?? port.target)
+  const groups = groupBy(endpoints, (endpoint) => targetOf(endpoint, port) ?? port.target)
   let [target, from] = [port.target, groups.get(port.target) ?? []]
   for (const [other, group] of groups) if (group.length > from.length) [target, from] = [other, group]
   return { from, to: { ...port, target } }
+}
+
+function targetOf({ targets }: OverlayEndpoint, { published, protocol }: PublishedPort): number | undefined {
+  return targets?.[`${published}/${protocol}`]
 }
 
 /** Sorts end points into an order that is the same on every node. */

@@ -34,7 +34,7 @@ function serviceInfo(
   endpoints: readonly OverlayEndpoint[],
   hosts: ReadonlyMap<number, string>,
 ): ServiceInfo {
-  const ports = [...(service?.ports ?? []), ...(service?.portsAt ?? [])]
+  const ports = [...(service?.ports ?? []), ...(service?.portsAt ?? []), ...(service?.sharedPorts ?? [])]
   return {
     VIP: service?.virtualIps[0] ?? '',
     Ports: ports.map(({ target, published }) => portText({ TargetPort: target, PublishedPort: published })),
