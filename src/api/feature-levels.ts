@@ -95,6 +95,8 @@ export const LEVELS = {
   backups: 12,
   /** An older leader would go on with an update whose new task listens on none of its published ports. */
   publicPorts: 13,
+  /** An older manager would give the ports and virtual addresses of outdated tasks to another service, and never release them. */
+  liveSpecs: 13,
 } as const
 export type Feature = keyof typeof LEVELS
 

@@ -3,8 +3,8 @@
 import { type Cidr, parseCidr } from '../lib/ip/cidr.ts'
 import { isSystemPath } from './bind-sources.ts'
 import { ENCRYPTED_OPTION } from './object-checks.ts'
-import type { Network, Service, Task } from './objects.ts'
-import { isTerminal, isToRun, type PortConfig, TASK_STATES } from './spec.ts'
+import type { Network, Service, Task, VirtualIp } from './objects.ts'
+import { isTerminal, isToRun, type PortConfig, type ServiceSpec, TASK_STATES } from './spec.ts'
 
 export function portKey(protocol: string, port: number): string {
   return `${protocol}/${port}`
@@ -14,9 +14,27 @@ function isIngress(port: PortConfig): boolean {
   return (port.PublishMode ?? 'ingress') === 'ingress' && (port.PublishedPort ?? 0) > 0
 }
 
+/** The published ports of all specs that have tasks, in any mode. A port may appear several times. */
+export function heldPorts({ spec, endpoint, liveSpecs = [] }: Service): readonly PortConfig[] {
+  return [...(spec.EndpointSpec?.Ports ?? []), ...(endpoint?.ports ?? []), ...liveSpecs.flatMap(({ ports }) => ports)]
+}
+
+/** The virtual addresses of all specs that have tasks, the oldest first. */
+export function heldVirtualIps({ endpoint, liveSpecs }: Service): readonly VirtualIp[] {
+  const own = endpoint?.virtualIps ?? []
+  if (!liveSpecs) return own
+  const all = [...liveSpecs.flatMap(({ virtualIps }) => virtualIps), ...own]
+  return [...new Map(all.map((ip) => [`${ip.networkId} ${ip.address}`, ip])).values()]
+}
+
+/** The service's current spec, then the earlier ones that still have tasks. */
+export function specsInUse({ spec, liveSpecs = [] }: Service): readonly ServiceSpec[] {
+  return [spec, ...liveSpecs.map((live) => live.spec)]
+}
+
 /** The ports that the service publishes in ingress mode, whether the user or the allocator has chosen their numbers. */
 export function ingressPorts(service: Service): readonly { readonly protocol: string; readonly port: number }[] {
-  const ports = [...(service.spec.EndpointSpec?.Ports ?? []), ...(service.endpoint?.ports ?? [])].filter(isIngress)
+  const ports = heldPorts(service).filter(isIngress)
   const byKey = new Map(
     ports.map((port) => {
       const held = { protocol: port.Protocol ?? 'tcp', port: port.PublishedPort ?? 0 }

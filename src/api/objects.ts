@@ -179,6 +179,14 @@ export interface Endpoint {
   readonly virtualIps: readonly VirtualIp[]
 }
 
+/** What clients use of an earlier spec, for as long as tasks of that spec are meant to run (manager/tasks/live-specs.ts). */
+export interface LiveSpec extends Pick<Endpoint, 'ports' | 'virtualIps'> {
+  /** the `specVersion` of those tasks */
+  readonly specVersions: readonly number[]
+  /** only the name, networks, endpoint spec, and the labels of routes and published ports */
+  readonly spec: ServiceSpec
+}
+
 export interface Service extends Base {
   readonly kind: 'service'
   readonly spec: ServiceSpec
@@ -191,6 +199,8 @@ export interface Service extends Base {
   readonly previousSpecVersion: number | undefined
   /** undefined before the allocator has processed the service */
   readonly endpoint: Endpoint | undefined
+  /** oldest first; undefined if no outdated task has a name, port or route of its own */
+  readonly liveSpecs?: readonly LiveSpec[] | undefined
   readonly updateStatus: UpdateStatus | undefined
   readonly jobStatus: JobStatus | undefined
   /** What a new leader has to know to continue the current update. Only the updater writes it. */

@@ -1,7 +1,7 @@
 // A claim is something that no two objects may share, such as a name, a port or an address. Claims are computed from the object alone, so
 // the store's index of claims always matches its objects.
 
-import { holdsAddresses, ingressPorts, occupiesNode, portKey } from '../object-facts.ts'
+import { heldVirtualIps, holdsAddresses, ingressPorts, occupiesNode, portKey } from '../object-facts.ts'
 import type { Network, Node, Release, Service, Task, Volume } from '../objects.ts'
 import type { PortConfig } from '../spec.ts'
 
@@ -64,7 +64,7 @@ export function serviceClaims(service: Service): readonly Claim[] {
         what: `port '${port}'`,
       }),
     ),
-    ...(service.endpoint?.virtualIps ?? []).map((ip) => addressClaim(ip.networkId, ip.address)),
+    ...heldVirtualIps(service).map((ip) => addressClaim(ip.networkId, ip.address)),
   ]
 }
 

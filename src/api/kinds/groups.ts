@@ -1,7 +1,7 @@
 // A group is an index key under which the store lists objects, such as all tasks of a node. Groups are computed from the object alone, so
 // an index always matches its objects.
 
-import { portKey } from '../object-facts.ts'
+import { heldPorts, heldVirtualIps, portKey } from '../object-facts.ts'
 import type { Node, Service, Task, Volume } from '../objects.ts'
 import type { MountSpec, ServiceSpec } from '../spec.ts'
 import { STACK_LABEL } from '../stack-plan.ts'
@@ -21,20 +21,25 @@ export function nodeGroups({ description, spec, role, manager }: Node): readonly
 }
 
 /** the index groups of a service: each secret, config, network, mount, volume and port that it uses, its role in HTTP and its stack */
-export function serviceGroups({ spec, previousSpec, endpoint, httpRole, schedule }: Service): readonly string[] {
+export function serviceGroups(service: Service): readonly string[] {
+  const { spec, previousSpec, liveSpecs = [], httpRole, schedule } = service
   const keys = new Set<string>()
   const ofRun = schedule?.runTemplate?.spec
-  for (const { TaskTemplate, Networks = [] } of ofRun ? [spec, ofRun] : [spec]) {
+  for (const { TaskTemplate, Networks = [] } of [
+    spec,
+    ...(ofRun ? [ofRun] : []),
+    ...liveSpecs.map((live) => live.spec),
+  ]) {
     const container = TaskTemplate?.ContainerSpec
     for (const { SecretID = '' } of container?.Secrets ?? []) keys.add(`secret/${SecretID}`)
     for (const { ConfigID = '' } of container?.Configs ?? []) keys.add(`config/${ConfigID}`)
     for (const { Target = '' } of [...(TaskTemplate?.Networks ?? []), ...Networks]) keys.add(`network/${Target}`)
     for (const { Source } of container?.Mounts ?? []) if (Source) keys.add(`mount/${Source}`)
   }
-  for (const { networkId } of endpoint?.virtualIps ?? []) keys.add(`network/${networkId}`)
+  for (const { networkId } of heldVirtualIps(service)) keys.add(`network/${networkId}`)
   for (const { Source = '' } of [...namedVolumes(spec), ...namedVolumes(previousSpec), ...namedVolumes(ofRun)])
     keys.add(Source.includes('{{') ? VOLUME_TEMPLATES : `volume/${Source}`)
-  for (const { Protocol = 'tcp', PublishedPort } of [...(spec.EndpointSpec?.Ports ?? []), ...(endpoint?.ports ?? [])])
+  for (const { Protocol = 'tcp', PublishedPort } of heldPorts(service))
     if (PublishedPort) keys.add(`port/${portKey(Protocol, PublishedPort)}`)
   if (httpRole) keys.add(`http/${httpRole}`)
   const stack = spec.Labels?.[STACK_LABEL]

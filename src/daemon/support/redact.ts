@@ -82,8 +82,10 @@ export function scrub(text: string, words: readonly string[]): string {
 export function* secretsOf(view: StoreView): Iterable<string> {
   for (const { spec } of view.list('secret')) yield* spellings(spec.Data ?? '')
   for (const { spec } of view.list('config')) yield* spellings(spec.Data ?? '')
-  for (const { spec, previousSpec, registryAuth, previousRegistryAuth } of view.list('service')) {
-    yield* [...wordsOf(spec), ...wordsOf(previousSpec)].filter((word) => word.length >= MIN_REDACTED_LENGTH)
+  for (const { spec, previousSpec, liveSpecs = [], registryAuth, previousRegistryAuth } of view.list('service')) {
+    yield* [spec, previousSpec, ...liveSpecs.map((live) => live.spec)]
+      .flatMap((one) => [...wordsOf(one)])
+      .filter((word) => word.length >= MIN_REDACTED_LENGTH)
     for (const auth of [registryAuth, previousRegistryAuth]) if (auth !== '') yield* loginWords(auth)
   }
   for (const { address } of view.list('channel')) yield address

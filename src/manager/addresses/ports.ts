@@ -33,7 +33,7 @@ export function portKeyOf(port: PortConfig): string {
 export function allocatePorts(view: StoreView, service: Service, taken: ReadonlySet<string>): PortAllocation {
   const ports: PortConfig[] = []
   const own = new Set<string>()
-  const before = (service.endpoint?.ports ?? []).filter(isIngress)
+  const before = [...(service.liveSpecs ?? []), service.endpoint].flatMap((one) => one?.ports ?? []).filter(isIngress)
   const isFree = (port: PortConfig): boolean => {
     const holder = view.servicePublishing(protocolOf(port), port.PublishedPort ?? 0)
     const key = portKeyOf(port)
@@ -93,5 +93,8 @@ function exhausted(protocol: string): PortAllocation {
 }
 
 export function portInUseText(port: PortConfig, holder: Service, as: string): string {
-  return `port '${port.PublishedPort}' is already in use by service '${holder.spec.Name ?? ''}' (${holder.id}) as ${as}`
+  const has = (ports: readonly PortConfig[] = []): boolean => ports.some((one) => portKeyOf(one) === portKeyOf(port))
+  const isOfOldTasks = !has(holder.spec.EndpointSpec?.Ports) && holder.liveSpecs?.some(({ ports }) => has(ports))
+  const until = isOfOldTasks ? ', until its update has replaced the tasks that have it' : ''
+  return `port '${port.PublishedPort}' is already in use by service '${holder.spec.Name ?? ''}' (${holder.id}) as ${as}${until}`
 }

@@ -1,7 +1,7 @@
 // Virtual addresses that users choose for their services with labels (api/static-addresses.ts): finds the addresses for
 // a network, and explains why an address cannot be used. Pure.
 
-import { holdsAddresses } from '../../api/object-facts.ts'
+import { heldVirtualIps, holdsAddresses } from '../../api/object-facts.ts'
 import { type Network, type Service, taskName } from '../../api/objects.ts'
 import type { Labels } from '../../api/spec.ts'
 import { type StaticAddress, staticAddresses } from '../../api/static-addresses.ts'
@@ -33,11 +33,13 @@ export function hasRequested(service: Service, network: Network | undefined): bo
 
 /**
  * Of the addresses that a service has (`held`), those that it keeps: the requested ones, and those of a family (IPv4, IPv6) in which it
- * requests none.
+ * requests none. Of several in one family, it keeps the first.
  */
 export function addressesThatStay(held: readonly string[], requested: readonly string[]): readonly string[] {
   const families = new Set(requested.map(familyOf))
-  return held.filter((cidr) => requested.includes(addressOnly(cidr)) || !families.has(familyOf(cidr)))
+  return held
+    .filter((cidr) => requested.includes(addressOnly(cidr)) || !families.has(familyOf(cidr)))
+    .filter((cidr, at, all) => all.findIndex((other) => familyOf(other) === familyOf(cidr)) === at)
 }
 
 /** Why one of these addresses cannot be used on the network, as text for users; undefined if all can. */
@@ -73,9 +75,7 @@ export function addressHolder(
     `address ${addressOnly(text)} of network ${networkName(network, network.id)} is in use by ${by}`
   for (const service of view.servicesUsingNetwork(network.id)) {
     if (service.id === serviceId) continue
-    const vip = service.endpoint?.virtualIps.find(
-      ({ networkId, address }) => networkId === network.id && isWanted(address),
-    )
+    const vip = heldVirtualIps(service).find(({ networkId, address }) => networkId === network.id && isWanted(address))
     if (vip) return taken(vip.address, `service ${service.spec.Name ?? service.id}`)
   }
   for (const task of view.tasksUsingNetwork(network.id)) {

@@ -3,7 +3,7 @@
 // previous leader is applied late. The store then refuses the second allocation of this address, and the allocator
 // tries again.
 
-import { holdsAddresses } from '../../api/object-facts.ts'
+import { heldVirtualIps, holdsAddresses } from '../../api/object-facts.ts'
 import type { StoreObject } from '../../api/objects.ts'
 import { AddressPool, type AddressUse, type Region } from '../addresses/address-pool.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
@@ -27,7 +27,7 @@ function holdings(object: StoreObject | undefined): readonly Holding[] {
 }
 
 function recordedAddresses(object: StoreObject): readonly Holding[] {
-  if (object.kind === 'service') return object.endpoint?.virtualIps ?? NONE
+  if (object.kind === 'service') return heldVirtualIps(object)
   if (object.kind !== 'task' || object.attachments.length === 0) return NONE
   const given: Holding[] = []
   for (const { networkId, addresses } of object.attachments)
@@ -36,7 +36,8 @@ function recordedAddresses(object: StoreObject): readonly Holding[] {
 }
 
 function isSame(old: StoreObject, next: StoreObject): boolean {
-  if (old.kind === 'service' && next.kind === 'service') return old.endpoint === next.endpoint
+  if (old.kind === 'service' && next.kind === 'service')
+    return old.endpoint === next.endpoint && old.liveSpecs === next.liveSpecs
   if (old.kind !== 'task' || next.kind !== 'task') return false
   return old.attachments === next.attachments && holdsAddresses(old) === holdsAddresses(next)
 }

@@ -7,7 +7,7 @@
 // node, and before the task is sent to that node. A task that had to wait for a node gets all its addresses that late, because the
 // scheduler releases them during the wait.
 
-import { awaitsAddresses, isAttachment } from '../../api/object-facts.ts'
+import { awaitsAddresses, heldVirtualIps, isAttachment } from '../../api/object-facts.ts'
 import type { Attachment, Network, Service, Task, VirtualIp } from '../../api/objects.ts'
 import { isToRun } from '../../api/spec.ts'
 import { specsEqual } from '../../api/spec-equality.ts'
@@ -18,6 +18,7 @@ import { reportedRoutes } from '../addresses/reported-routes.ts'
 import {
   addressesThatStay,
   addressHolder,
+  addressOnly,
   hasRequested,
   requestedAddresses,
   unsuitableAddress,
@@ -29,6 +30,8 @@ import { packChanges } from '../loop/pack-changes.ts'
 import { serviceProblem } from '../loop/service-problem.ts'
 import { statusAfter } from '../loop/task-status.ts'
 import { type Change, type StoreEvent, type StoreView, type Transaction, updateTo } from '../store/types.ts'
+import { remainingLiveSpecs } from '../tasks/live-specs.ts'
+import { isLive, newest } from '../tasks/slots.ts'
 import { AddressBook } from './address-book.ts'
 
 const MAX_TASKS_PER_PASS = 200
@@ -78,6 +81,8 @@ export class Allocator implements Controller {
   *affected(event: StoreEvent, view: StoreView): Iterable<string> {
     for (const networkId of this.#addresses.observe(event, view)) yield* this.#starved.get(networkId) ?? []
     const { old, new: next } = event
+    if (old?.kind === 'task' && (next?.kind !== 'task' || isLive(old) !== isLive(next)))
+      if (view.get('service', old.serviceId)?.liveSpecs) yield old.serviceId
     if (event.objectKind === 'service') {
       if (next?.kind === 'service' && needsAllocation(view, next)) yield event.id
       if (event.kind !== 'create') {
@@ -215,7 +220,12 @@ export class Allocator implements Controller {
     if (ports.ports.length > 0) this.#proposed.set(service.id, ports.ports.map(portKeyOf))
     const { problem, ...rest } = service
     const endpoint = { spec: service.spec.EndpointSpec ?? {}, ports: ports.ports, virtualIps: vips }
-    const object: Service = problem?.source === this.name ? { ...rest, endpoint } : { ...service, endpoint }
+    const liveSpecs = remainingLiveSpecs(view, service)
+    const object: Service = {
+      ...(problem?.source === this.name ? rest : service),
+      endpoint,
+      ...(service.liveSpecs && { liveSpecs }),
+    }
     return { transactions: [[updateTo(object)]], requeueAtMs: nowMs }
   }
 
@@ -224,25 +234,22 @@ export class Allocator implements Controller {
    * stay, unless the service asks for specific others.
    */
   #virtualIps(view: StoreView, service: Service): readonly VirtualIp[] | Problem {
-    const before = service.endpoint?.virtualIps ?? []
+    const before = heldVirtualIps(service)
     const given: VirtualIp[] = []
     for (const networkId of networksWithVip(view, service)) {
-      const kept = before.filter((vip) => vip.networkId === networkId)
       const network = view.get('network', networkId)
-      if (kept.length > 0 && hasRequested(service, network)) {
-        given.push(...kept)
+      const requested = requestedAddresses(service.spec.Labels, network)
+      const stay = addressesThatStay(addressesOn(before, networkId), requested)
+      if (stay.length > 0 && requested.every((address) => stay.map(addressOnly).includes(address))) {
+        given.push(...stay.map((address) => ({ networkId, address })))
         continue
       }
-      const requested = requestedAddresses(service.spec.Labels, network)
       const inTheWay =
         network && (unsuitableAddress(network, requested) ?? addressHolder(view, network, requested, service.id))
-      const stay = addressesThatStay(
-        kept.map(({ address }) => address),
-        requested,
-      )
-      const taken = inTheWay
-        ? undefined
-        : this.#addresses.take(view, networkId, SERVICE_BLOCK, service.id, service, requested, stay)
+      const take = (addresses: readonly string[]): readonly string[] | undefined =>
+        this.#addresses.take(view, networkId, SERVICE_BLOCK, service.id, service, addresses, stay)
+      const former = requested.length === 0 ? formerAddresses(view, service, networkId) : undefined
+      const taken = inTheWay ? undefined : ((former && take(former)) ?? take(requested))
       if (!taken) {
         this.#addresses.giveBack(service.id, service.id)
         const exhausted = this.#exhausted(view, service.id, networkId, SERVICE_BLOCK)
@@ -304,6 +311,18 @@ export class Allocator implements Controller {
   }
 }
 
+function addressesOn(virtualIps: readonly VirtualIp[] = [], networkId: string): readonly string[] {
+  return virtualIps.filter((ip) => ip.networkId === networkId).map(({ address }) => address)
+}
+
+/** The virtual addresses that the service had on the network before it left it, if they are free. Clients may remember them after a rollback. */
+function formerAddresses(view: StoreView, { id }: Service, networkId: string): readonly string[] | undefined {
+  const ofTask = (task: Task | undefined): readonly string[] => addressesOn(task?.endpoint?.virtualIps, networkId)
+  const addresses = ofTask(newest(view.tasksOfService(id).filter((task) => ofTask(task).length > 0))).map(addressOnly)
+  const network = view.get('network', networkId)
+  return network && addresses.length > 0 && !addressHolder(view, network, addresses, id) ? addresses : undefined
+}
+
 function attachmentKey(taskId: string): string {
   return `${ATTACHMENT}${taskId}`
 }
@@ -332,6 +351,7 @@ function unallocatedNetworks(view: StoreView, service: Service, tasks: readonly 
  * networks never need an allocation, which saves a write.
  */
 function needsAllocation(view: StoreView, service: Service): boolean {
+  if (remainingLiveSpecs(view, service) !== service.liveSpecs) return true
   const wanted = service.spec.EndpointSpec
   const networks = networksWithVip(view, service)
   if (!service.endpoint) return (wanted?.Ports ?? []).length > 0 || networks.length > 0

@@ -11,6 +11,7 @@ import { overlapProblems } from '../addresses/reported-routes.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
 import { hasEndpoints, isDraining } from '../tasks/serving.ts'
 import { DataPlaneIndex } from './data-plane-index.ts'
+import type { RoutePortsOf } from './data-plane-records.ts'
 import { RecordPacer } from './record-pacer.ts'
 import type { Session } from './session.ts'
 import { Withdrawals } from './withdrawals.ts'
@@ -77,8 +78,9 @@ export class DataPlaneDispatch {
     readonly clock: Clock
     readonly log: Log
     readonly smallUpTo?: number | undefined
+    readonly routePortsOf: RoutePortsOf
   }) {
-    this.index = new DataPlaneIndex(options.view, options.smallUpTo)
+    this.index = new DataPlaneIndex(options.view, options.smallUpTo, options.routePortsOf)
     this.pacer = new RecordPacer(options.clock, options.sessions)
     this.#view = options.view
     this.#clock = options.clock

@@ -3,13 +3,14 @@
 // from the store when the first node follows (subscribes to) it, and is then kept up to date with events. So a change causes work only for
 // the nodes that it concerns.
 
+import { isDeepStrictEqual } from 'node:util'
 import type { DataPlaneKey } from '../../api/data-plane.ts'
 import { isBypassed } from '../../api/missing-node.ts'
 import type { Node, StoreObject } from '../../api/objects.ts'
 import { withMember } from '../../api/resumption.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
 import { isSameEntry, type RecordEntry, recordEntry } from './assignments-frame.ts'
-import { deriveRecord, networksOfService } from './data-plane-records.ts'
+import { deriveRecord, networksOfService, type RoutePortsOf } from './data-plane-records.ts'
 import { PeerDirectory } from './peer-directory.ts'
 
 /**
@@ -63,8 +64,10 @@ export class DataPlaneIndex {
   readonly #view: StoreView
   readonly #peers: PeerDirectory
   readonly #scopes = new Map<string, Scope>()
+  readonly #routePortsOf: RoutePortsOf | undefined
 
-  constructor(view: StoreView, smallUpTo?: number) {
+  constructor(view: StoreView, smallUpTo?: number, routePortsOf?: RoutePortsOf) {
+    this.#routePortsOf = routePortsOf
     this.#view = view
     this.#peers = new PeerDirectory(view, smallUpTo)
   }
@@ -116,6 +119,7 @@ export class DataPlaneIndex {
           object.kind === 'service' ? networksOfService(object) : [],
         ))
           this.#refresh(networkId, { kind: 'overlay-service', id: `${event.id}/${networkId}` })
+        this.#backendChanged(event)
         break
       case 'task':
         for (const networkId of concerned(event, attachedTo)) this.#refreshEndpoint(event.id, networkId)
@@ -155,6 +159,15 @@ export class DataPlaneIndex {
       for (const networkId of attachedTo(task)) this.#refreshEndpoint(task.id, networkId)
   }
 
+  /** The end points of a back end contain the ports of its routes. */
+  #backendChanged({ id, old, new: next }: StoreEvent): void {
+    if (old?.kind !== 'service' || next?.kind !== 'service' || ![old.httpRole, next.httpRole].includes('backend'))
+      return
+    if (old.specVersion === next.specVersion && isDeepStrictEqual(old.liveSpecs, next.liveSpecs)) return
+    const ingressId = this.#view.ingressNetwork()?.id ?? ''
+    for (const task of this.#view.tasksOfService(id)) this.#refreshEndpoint(task.id, ingressId)
+  }
+
   #build(name: string, nodeId: string): Scope {
     const scope: Scope = {
       name,
@@ -187,7 +200,7 @@ export class DataPlaneIndex {
     const scope = this.#scopes.get(networkId)
     if (!scope) return
     const key: DataPlaneKey = { kind: 'end-point', id: `${taskId}/${networkId}` }
-    const record = deriveRecord(this.#view, key)
+    const record = deriveRecord(this.#view, key, this.#routePortsOf)
     const before = scope.entries.get(key.id)
     const after = record && recordEntry(record, this.#view.get('task', taskId)?.nodeId ?? '')
     this.#put(scope, key, after, record?.kind === 'end-point' && record.endpoint.lost === true)

@@ -14,19 +14,32 @@ import { isClosed } from '../../api/listening.ts'
 import { isBypassed } from '../../api/missing-node.ts'
 import { isNodeLocal } from '../../api/node-local-network.ts'
 import { MTU_OPTION } from '../../api/object-checks.ts'
-import { isAttachment, isEncrypted, isStoppedAttachment } from '../../api/object-facts.ts'
+import {
+  heldPorts,
+  heldVirtualIps,
+  isAttachment,
+  isEncrypted,
+  isStoppedAttachment,
+  specsInUse,
+} from '../../api/object-facts.ts'
 import { type Network, type Node, type Service, type Task, taskName } from '../../api/objects.ts'
 import { addressesOfOpenPort } from '../../api/publish-addresses.ts'
 import { hasClientAffinity, prefersLocal } from '../../api/service-labels.ts'
-import { compareTaskStates } from '../../api/spec.ts'
+import { compareTaskStates, type NetworkAttachmentConfig, type PortConfig, type ServiceSpec } from '../../api/spec.ts'
+import { specsEqual } from '../../api/spec-equality.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { expandText, templateContext } from '../../api/task-template.ts'
+import { portKeyOf } from '../addresses/ports.ts'
 import { addressOnly } from '../addresses/static-addresses.ts'
 import type { StoreView } from '../store/types.ts'
+import { offeredVirtualIps } from '../tasks/live-specs.ts'
 import { hasEndpoints, isServing, isToStop } from '../tasks/serving.ts'
 import { checkedHosts } from './checked-hosts.ts'
 
 type RecordView = Pick<StoreView, 'get' | 'cluster'>
+
+/** Returns a back end's `OverlayEndpoint.routePorts`. The answer changes only with the task and with the specs of its service. */
+export type RoutePortsOf = (task: Task) => OverlayEndpoint['routePorts']
 
 /** Whether the task is not ready yet. Other tasks must still be able to reach it, because it may need them to become ready. */
 function isStarting(task: Task): boolean {
@@ -46,17 +59,25 @@ function checksOwnName(task: Task, node: Node, network: Network): boolean {
     .some((name) => hosts.has(name.toLowerCase()))
 }
 
+function attachmentsOf(service: Service): readonly NetworkAttachmentConfig[] {
+  return specsInUse(service).flatMap(({ TaskTemplate }) => TaskTemplate?.Networks ?? [])
+}
+
 /** The ids of the networks on which the service has a data plane record. */
 export function networksOfService(service: Service): readonly string[] {
   const ids = [
-    ...(service.spec.TaskTemplate?.Networks ?? []).map(({ Target = '' }) => Target),
-    ...(service.endpoint?.virtualIps ?? []).map(({ networkId }) => networkId),
+    ...attachmentsOf(service).map(({ Target = '' }) => Target),
+    ...heldVirtualIps(service).map(({ networkId }) => networkId),
   ]
   return [...new Set(ids)]
 }
 
 /** Derives the record with this key from the current state; undefined if no such record is needed. */
-export function deriveRecord(view: RecordView, { kind, id }: DataPlaneKey): DataPlaneRecord | undefined {
+export function deriveRecord(
+  view: RecordView,
+  { kind, id }: DataPlaneKey,
+  routePortsOf?: RoutePortsOf,
+): DataPlaneRecord | undefined {
   const [objectId = '', networkId = ''] = id.split('/')
   switch (kind) {
     case 'peer': {
@@ -67,7 +88,7 @@ export function deriveRecord(view: RecordView, { kind, id }: DataPlaneKey): Data
     case 'overlay-network':
       return networkRecord(view.get('network', id))
     case 'end-point':
-      return endpointRecord(view, objectId, networkId)
+      return endpointRecord(view, objectId, networkId, routePortsOf)
     case 'overlay-service':
       return serviceRecord(view, objectId, networkId)
   }
@@ -111,7 +132,12 @@ function networkRecord(network: Network | undefined): DataPlaneRecord | undefine
   return { kind: 'overlay-network', network: overlay }
 }
 
-function endpointRecord(view: RecordView, taskId: string, networkId: string): DataPlaneRecord | undefined {
+function endpointRecord(
+  view: RecordView,
+  taskId: string,
+  networkId: string,
+  routePortsOf: RoutePortsOf | undefined,
+): DataPlaneRecord | undefined {
   const task = view.get('task', taskId)
   if (!task || !hasEndpoints(task)) return undefined
   const attachment = task.attachments.find((one) => one.networkId === networkId)
@@ -120,6 +146,7 @@ function endpointRecord(view: RecordView, taskId: string, networkId: string): Da
   if (!attachment || attachment.addresses.length === 0 || !node || node.number === 0 || !network) return undefined
   const onEncrypted = task.attachments.some((one) => isEncrypted(view.get('network', one.networkId)))
   const lost = node.status.state === 'down'
+  const routePorts = network.spec.Ingress && task.httpRole === 'backend' && routePortsOf?.(task)
   const endpoint: OverlayEndpoint = {
     taskId,
     networkId,
@@ -139,6 +166,7 @@ function endpointRecord(view: RecordView, taskId: string, networkId: string): Da
     ...((isBypassed(node) || (isServing(task) && isClosed(task))) && { leaving: true }),
     ...(network.spec.Ingress && targetsOf(task)),
     ...(network.spec.Ingress && task.httpRole && { httpRole: task.httpRole }),
+    ...(routePorts && { routePorts }),
   }
   return { kind: 'end-point', endpoint: lost ? { ...endpoint, lost } : endpoint }
 }
@@ -176,15 +204,15 @@ function serviceRecord(view: RecordView, serviceId: string, networkId: string): 
   const service = view.get('service', serviceId)
   const network = view.get('network', networkId)
   if (!service || !network || isNodeLocal(network) || !networksOfService(service).includes(networkId)) return undefined
-  const { spec, endpoint } = service
-  const attachment = (spec.TaskTemplate?.Networks ?? []).find(({ Target }) => Target === networkId)
+  const { spec } = service
+  const aliases = attachmentsOf(service).flatMap(({ Target, Aliases = [] }) => (Target === networkId ? Aliases : []))
   const overlay: OverlayService = {
     serviceId,
     networkId,
     name: spec.Name ?? '',
-    aliases: attachment?.Aliases ?? [],
+    aliases: [...new Set(aliases)],
     ...(spec.Labels?.[STACK_LABEL] && { stack: spec.Labels[STACK_LABEL] }),
-    virtualIps: (endpoint?.virtualIps ?? []).flatMap((ip) =>
+    virtualIps: offeredVirtualIps(service).flatMap((ip) =>
       ip.networkId === networkId ? [addressOnly(ip.address)] : [],
     ),
     ports: [],
@@ -196,19 +224,33 @@ function serviceRecord(view: RecordView, serviceId: string, networkId: string): 
 function withPorts(overlay: OverlayService, service: Service): OverlayService {
   const ports: PublishedPort[] = []
   const portsAt: AddressedPort[] = []
-  for (const port of publishedPorts(service)) {
-    const { protocol: Protocol, published: PublishedPort, target: TargetPort } = port
-    const addresses = addressesOfOpenPort(service.spec, { Protocol, PublishedPort, TargetPort })
-    if (addresses.length === 0) ports.push(port)
-    else portsAt.push({ ...port, addresses })
+  const sharedPorts: (PublishedPort | AddressedPort)[] = []
+  const onHosts = new Set(heldPorts(service).flatMap((port) => (port.PublishMode === 'host' ? portKeyOf(port) : [])))
+  for (const [key, { port, spec }] of ingressPortsInUse(service)) {
+    const { Protocol: protocol = 'tcp', PublishedPort: published = 0, TargetPort: target = 0 } = port
+    const open = { protocol, published, target, preferLocal: prefersLocal(spec.Labels, { protocol, published }) }
+    const addresses = addressesOfOpenPort(spec, port)
+    if (service.liveSpecs && onHosts.has(key)) sharedPorts.push(addresses.length === 0 ? open : { ...open, addresses })
+    else if (addresses.length === 0) ports.push(open)
+    else portsAt.push({ ...open, addresses })
   }
-  return { ...overlay, ports, ...(portsAt.length > 0 && { portsAt }) }
+  return { ...overlay, ports, ...(portsAt.length > 0 && { portsAt }), ...(sharedPorts.length > 0 && { sharedPorts }) }
 }
 
-function publishedPorts({ spec, endpoint }: Service): readonly PublishedPort[] {
-  return (endpoint?.ports ?? []).flatMap((port): readonly PublishedPort[] => {
-    const { Protocol: protocol = 'tcp', PublishedPort: published = 0, TargetPort: target = 0 } = port
-    if ((port.PublishMode ?? 'ingress') !== 'ingress' || published === 0) return []
-    return [{ protocol, published, target, preferLocal: prefersLocal(spec.Labels, { protocol, published }) }]
-  })
+/** Each port in ingress mode, with the newest spec that publishes it. */
+function ingressPortsInUse({
+  spec,
+  endpoint,
+  liveSpecs = [],
+}: Service): ReadonlyMap<string, { readonly port: PortConfig; readonly spec: ServiceSpec }> {
+  // Until the allocator has seen a new spec, the endpoint has the ports of the spec before, to which the new labels do not apply.
+  const isAllocated = liveSpecs.length === 0 || specsEqual(spec.EndpointSpec, endpoint?.spec)
+  const versions = [...liveSpecs, { spec, ports: isAllocated ? (endpoint?.ports ?? []) : [] }]
+  return new Map(
+    versions.flatMap((version) =>
+      version.ports
+        .filter(({ PublishMode = 'ingress', PublishedPort }) => PublishMode === 'ingress' && PublishedPort)
+        .map((port) => [portKeyOf(port), { port, spec: version.spec }] as const),
+    ),
+  )
 }

@@ -116,6 +116,7 @@ export class Dispatcher {
     this.#writes = new NodeWrites(options)
     this.#liveness = new Liveness(() => this.heartbeatMs)
     this.#dataPlane = new DataPlaneDispatch({
+      routePortsOf: (task) => this.#sites.routePortsOf(task),
       ...options,
       sessions: this.#sessions,
       heartbeatMs: () => this.heartbeatMs,

@@ -3,12 +3,14 @@
 
 import type { Clock } from '../../lib/time/clock.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
+import type { RoutePortsOf } from './data-plane-records.ts'
 import type { Session } from './session.ts'
 
 export interface SiteFeed {
   /** @param featureLevel the feature level of the session's worker */
   begins(session: Session, featureLevel: number): void
   observe(events: readonly StoreEvent[]): void
+  readonly routePortsOf: RoutePortsOf
   /** Call this when this manager stops being the leader. */
   clear(): void
 }

@@ -1,6 +1,7 @@
 // Finds the servers that the proxy calls besides a route's own tasks: for forward auth and for error pages. The proxy is not on any
 // service's network, so a service that it calls becomes a back end, like a service with routes.
 
+import { specsInUse } from '../../api/object-facts.ts'
 import type { Service } from '../../api/objects.ts'
 import { type Peer, type PeerName, type PeerUrl, type Route, routeUrl } from '../../api/routes/route.ts'
 import { orElse } from '../../api/routes/route-values.ts'
@@ -37,17 +38,20 @@ export class RoutePeers {
 
   /** The ids of the services that any route uses for forward auth or error pages. */
   asked(read: RouteReader): ReadonlySet<string> {
-    const ids = this.#view.list('service').flatMap(({ spec }) => {
-      const names = read(spec).routes.flatMap(({ steps }) =>
-        steps.flatMap((step) => ('peer' in step ? [step.peer] : [])),
-      )
-      return names.flatMap((name) =>
-        orElse(
-          () => this.#service(name, spec)?.id ?? [],
-          () => [],
-        ),
-      )
-    })
+    const ids = this.#view
+      .list('service')
+      .flatMap(specsInUse)
+      .flatMap((spec) => {
+        const names = read(spec).routes.flatMap(({ steps }) =>
+          steps.flatMap((step) => ('peer' in step ? [step.peer] : [])),
+        )
+        return names.flatMap((name) =>
+          orElse(
+            () => this.#service(name, spec)?.id ?? [],
+            () => [],
+          ),
+        )
+      })
     return new Set(ids)
   }
 

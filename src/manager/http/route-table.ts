@@ -2,7 +2,6 @@
 // source, so they follow every update and rollback of a service.
 
 import type { AcmeChoice } from '../../api/http/acme-settings.ts'
-import { targetPorts } from '../../api/listening.ts'
 import type { Service } from '../../api/objects.ts'
 import {
   blocksClients,
@@ -22,12 +21,12 @@ import { guardGaps } from '../../traefik/guard-gaps.ts'
 import { portMistakes } from '../../traefik/label-mistakes.ts'
 import type { StoreView } from '../store/types.ts'
 import { isServing } from '../tasks/serving.ts'
-import { newest } from '../tasks/slots.ts'
+import { exposedPorts, type LiveRoute, liveRoutes } from './live-routes.ts'
 import { type GivenCertificate, givenCertificate, resolvedSteps, taskTrust, versionsOf } from './route-objects.ts'
 import { RoutePeers } from './route-peers.ts'
 import { DEFAULT_PORT, portOfRoute, routeClaim, routeReader } from './service-routes.ts'
 
-export interface RouteEntry<Server = Peer> {
+export interface RouteEntry<Server = Peer> extends Pick<LiveRoute, 'wanted'> {
   readonly service: Service
   readonly route: Route
   readonly steps: readonly Step<Server>[]
@@ -68,16 +67,23 @@ function derive(view: StoreView): RouteTable {
   // The oldest service owns a route. The API refuses a route that another service has, but two requests at once or an automatic rollback
   // can still cause such a clash.
   const owners = new Map<string, Service>()
-  const named: RouteEntry<PeerName>[] = []
-  for (const service of view.httpBackends().toSorted((a, b) => compareText(a.meta.createdAt, b.meta.createdAt))) {
-    const ports = portsOf(view, service)
-    for (const route of read(service.spec).routes) {
-      const claim = routeClaim(route)
-      const owner = owners.get(claim ?? '') ?? service
-      if (claim) owners.set(claim, owner)
-      named.push(entryOf(view, service, route, owner, ports))
-    }
+  const claims = view
+    .httpBackends()
+    .toSorted((a, b) => compareText(a.meta.createdAt, b.meta.createdAt))
+    .flatMap((service) =>
+      liveRoutes(view, service, read).map((live) => ({ service, live, claim: routeClaim(live.route) })),
+    )
+  // A route that moves to another service stays with the outdated tasks of the first, until the other one serves.
+  const left = new Set(claims.flatMap(({ live, claim }) => (live.wanted ? [] : claim)))
+  const rank = ({ service, live, claim }: (typeof claims)[number]): number => {
+    if (!live.wanted) return 1
+    return left.has(claim) && !view.tasksOfService(service.id).some(isServing) ? 2 : 0
   }
+  for (const { service, claim } of claims.toSorted((a, b) => rank(a) - rank(b)))
+    if (claim && !owners.has(claim)) owners.set(claim, service)
+  const named = claims.map(({ service, live, claim }) =>
+    entryOf(view, service, live, owners.get(claim ?? '') ?? service),
+  )
   named.sort((a, b) => b.route.priority - a.route.priority)
   const peers = new RoutePeers(view)
   const active = groupBy(
@@ -113,9 +119,8 @@ function derive(view: StoreView): RouteTable {
 function entryOf(
   view: StoreView,
   service: Service,
-  route: Route,
+  { route, ports, wanted }: LiveRoute,
   owner: Service,
-  ports: readonly number[],
 ): RouteEntry<PeerName> {
   const problems = owner === service ? [] : [`service ${owner.spec.Name} has the same route, and gets its requests`]
   const failed = (message: string): undefined => void problems.push(message)
@@ -125,13 +130,13 @@ function entryOf(
   problems.push(
     ...portMistakes(
       route,
-      route.port === DEFAULT_PORT ? [...new Set([...ports, ...exposedPorts(view, service.id)])] : ports,
+      route.port === DEFAULT_PORT ? [...new Set([...ports, ...exposedPorts(view.tasksOfService(service.id))])] : ports,
     ),
   )
   const given = orElse(() => givenCertificate(view, service.spec, route), failed)
   if (route.port === undefined && ports.length > 1 && !ports.includes(port))
     problems.push(`the container has the ports ${ports.join(', ')}: name one of them in the route`)
-  return { service, route, steps, port, tls, isActive: owner === service, given, problems }
+  return { service, route, wanted, steps, port, tls, isActive: owner === service, given, problems }
 }
 
 /**
@@ -160,18 +165,6 @@ function withPeers(
     return [{ ...step, peer }]
   })
   return { ...entry, steps, problems }
-}
-
-/** The container's TCP ports that the service publishes, or else those that its image exposes. */
-function portsOf(view: StoreView, { id, spec }: Service): readonly number[] {
-  const published = targetPorts(spec.EndpointSpec)
-  return published.length > 0 ? published : exposedPorts(view, id)
-}
-
-function exposedPorts(view: StoreView, serviceId: string): readonly number[] {
-  const tasks = view.tasksOfService(serviceId)
-  const task = newest(tasks.filter(isServing)) ?? newest(tasks.filter(({ status }) => status.exposedPorts))
-  return task?.status.exposedPorts ?? []
 }
 
 function certificateOf(entries: readonly RouteEntry[]): HostRoutes['certificate'] {

@@ -1,5 +1,6 @@
 // The routes that the labels of services ask for.
 
+import { isDeepStrictEqual } from 'node:util'
 import { hasFeature } from '../../api/feature-levels.ts'
 import { httpSettings } from '../../api/http/proxy-settings.ts'
 import { labelRoutes } from '../../api/http/route-labels.ts'
@@ -82,7 +83,10 @@ export function routeClaim(route: Route): string | undefined {
 export function changesRoutes({ objectKind, old, new: next }: StoreEvent, view: StoreView): boolean {
   if (objectKind === 'secret' || objectKind === 'config') return view.httpBackends().length > 0
   if (objectKind !== 'service') return objectKind === 'cluster' || objectKind === 'certificate'
-  if (old?.kind === 'service' && next?.kind === 'service' && old.specVersion === next.specVersion) return false
+  if (old?.kind === 'service' && next?.kind === 'service') {
+    if (old.httpRole && !isDeepStrictEqual(old.liveSpecs, next.liveSpecs)) return true
+    if (old.specVersion === next.specVersion) return false
+  } else if (old?.kind === 'service' && old.httpRole && old.liveSpecs) return true
   // Forward auth names its server by a service's name or alias, so changing a service without routes can change routes too.
   const asNamed = (one: StoreEvent['new']): string | false =>
     one?.kind === 'service' && JSON.stringify([one.spec.Name, one.spec.TaskTemplate?.Networks, one.httpRole])

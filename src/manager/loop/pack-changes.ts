@@ -26,7 +26,10 @@ function estimatedBytes(change: Change): number {
   if (change.kind !== 'create' && change.kind !== 'update') return OBJECT_BYTES
   const { object } = change
   if (!('spec' in object) || object.kind === 'volume') return sizeOf(object)
-  const older = object.kind === 'service' ? sizeOf(object.previousSpec) + sizeOf(object.schedule?.runTemplate) : 0
+  const older =
+    object.kind === 'service'
+      ? sizeOf(object.previousSpec) + sizeOf(object.liveSpecs) + sizeOf(object.schedule?.runTemplate)
+      : 0
   return OBJECT_BYTES + sizeOf(object.spec) + older
 }
 

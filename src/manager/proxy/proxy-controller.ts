@@ -2,6 +2,7 @@
 // marks services as back ends if a setting or an upgrade has turned their labels into routes, or if the routes of other services call them.
 
 import { httpSettings } from '../../api/http/proxy-settings.ts'
+import { specsInUse } from '../../api/object-facts.ts'
 import type { Service } from '../../api/objects.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import { followsSettings, proxyObstacle, proxyService, proxySpec } from '../http/proxy-service.ts'
@@ -32,7 +33,9 @@ export class ProxyController implements Controller {
     const read = routeReader(view)
     const routed = view
       .list('service')
-      .filter(({ spec, httpRole }) => httpRole !== 'proxy' && read(spec).routes.length > 0)
+      .filter(
+        (service) => service.httpRole !== 'proxy' && specsInUse(service).some((spec) => read(spec).routes.length > 0),
+      )
     const asked = [...new RoutePeers(view).asked(read)].flatMap((id) => view.get('service', id) ?? [])
     const late = [...new Set([...routed, ...asked])].filter(({ httpRole }) => !httpRole).slice(0, SERVICES_AT_ONCE)
     const changes = late.map((service) => update({ ...service, httpRole: 'backend' }, service.spec))

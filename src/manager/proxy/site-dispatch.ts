@@ -1,15 +1,18 @@
 // Sends the sites, with their private keys, to the nodes that run the HTTP proxy and to no others: all sites first, then only changes.
 
 import { isDeepStrictEqual } from 'node:util'
+import type { OverlayEndpoint } from '../../api/data-plane.ts'
 import { hasFeature, LEVELS } from '../../api/feature-levels.ts'
 import { clusterDirectory } from '../../api/http/acme-settings.ts'
 import { withClosedAllowLists } from '../../api/http/blind-site.ts'
 import { olderSite } from '../../api/http/older-site.ts'
 import { DEFAULT_PROXY_SETTINGS, hasUpstreamProxy, proxySettings } from '../../api/http/proxy-settings.ts'
 import type { Site, SitesMessage } from '../../api/http/site.ts'
+import type { Task } from '../../api/objects.ts'
 import type { Timer } from '../../lib/time/clock.ts'
 import type { Session } from '../dispatcher/session.ts'
 import type { SiteFeed, SiteFeedOptions } from '../dispatcher/site-feed.ts'
+import { ownRoutePorts } from '../http/live-routes.ts'
 import { proxyService } from '../http/proxy-service.ts'
 import { routeTable } from '../http/route-table.ts'
 import { changesRoutes } from '../http/service-routes.ts'
@@ -44,6 +47,10 @@ export class SiteDispatch implements SiteFeed {
 
   observe(events: readonly StoreEvent[]): void {
     if (events.some((event) => changesTasks(event) || changesRoutes(event, this.#options.view))) this.#flushSoon()
+  }
+
+  routePortsOf(task: Task): OverlayEndpoint['routePorts'] {
+    return ownRoutePorts(this.#options.view, task)
   }
 
   clear(): void {
@@ -122,7 +129,7 @@ export class SiteDispatch implements SiteFeed {
 
 /**
  * Whether a proxy's task has come or gone, or a back end's task has begun or ceased to serve. That can change which nodes need the sites,
- * which port a route has, and whether a canary gets requests.
+ * which version of a route applies, and whether a canary gets requests.
  */
 function changesTasks({ old, new: next }: StoreEvent): boolean {
   const [before, after] = [old, next].map((task) => {

@@ -139,6 +139,9 @@ function service(stored: Service, rights: Rights): Service {
     ...stored,
     spec: shownSpec(spec, rights),
     previousSpec: previousSpec && shownSpec(previousSpec, rights),
+    ...(stored.liveSpecs && {
+      liveSpecs: stored.liveSpecs.map((live) => ({ ...live, spec: shownSpec(live.spec, rights) })),
+    }),
     registryAuth: '',
     previousRegistryAuth: '',
     ...(run && {

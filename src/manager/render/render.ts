@@ -13,6 +13,7 @@ import type { ServiceJson, TaskJson } from '../../api/docker-json.ts'
 import { LEVELS } from '../../api/feature-levels.ts'
 import { listenWarning } from '../../api/listening.ts'
 import { isNodeLocal } from '../../api/node-local-network.ts'
+import { heldVirtualIps } from '../../api/object-facts.ts'
 import type { Cluster, Config, Endpoint, Meta, Network, Node, Secret, Service, Task } from '../../api/objects.ts'
 import type { Driver, ServiceSpec, TlsInfo } from '../../api/spec.ts'
 import { errorCode } from '../../lib/errors.ts'
@@ -39,6 +40,20 @@ function head(object: { readonly id: string; readonly meta: Meta }, index = obje
 }
 
 // ---- services ----
+
+/** The service's endpoint, with the ports and addresses that are still open for its outdated tasks. */
+function openEndpoint(service: Service): Endpoint | undefined {
+  const { endpoint: own, liveSpecs } = service
+  if (!own || !liveSpecs) return own
+  const kept = liveSpecs.flatMap(({ ports }) => ports).filter(({ PublishMode }) => PublishMode !== 'host')
+  const ports = new Map(
+    [...kept, ...own.ports].map((port) => [
+      `${port.PublishMode} ${port.PublishedPort || `to ${port.TargetPort}`}/${port.Protocol}`,
+      port,
+    ]),
+  )
+  return { ...own, ports: [...ports.values()], virtualIps: heldVirtualIps(service) }
+}
 
 function endpoint(stored: Endpoint | undefined) {
   if (stored === undefined) return { Spec: {} }
@@ -75,7 +90,7 @@ function service(stored: Service, show: (spec: ServiceSpec) => ServiceSpec) {
     ...head(stored),
     Spec: withPrivileges(show(stored.spec)),
     ...(stored.previousSpec === undefined ? {} : { PreviousSpec: withPrivileges(stored.previousSpec) }),
-    Endpoint: endpoint(stored.endpoint),
+    Endpoint: endpoint(openEndpoint(stored)),
     ...(stored.updateStatus === undefined ? {} : { UpdateStatus: stored.updateStatus }),
     ...updateWaitsFor(stored),
     ...(stored.problem && {

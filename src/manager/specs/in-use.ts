@@ -1,6 +1,6 @@
 // Refuses the removal of a network, secret or config that something still uses.
 
-import { isAttachment } from '../../api/object-facts.ts'
+import { heldPorts, isAttachment } from '../../api/object-facts.ts'
 import type { Config, Network, Secret } from '../../api/objects.ts'
 import { compareTaskStates, isToRun } from '../../api/spec.ts'
 import { invalidArgument, managerRefusal } from '../../api/validation/refusal.ts'
@@ -12,9 +12,7 @@ import { releaseAwaiting } from './release-needs.ts'
 /** @throws {CodedError} FAILED_PRECONDITION */
 export function checkUnused(view: StoreView, network: Network, stopped: ReadonlySet<string>): void {
   const [user] = network.spec.Ingress
-    ? view
-        .list('service')
-        .filter((service) => service.spec.EndpointSpec?.Ports?.some((port) => port.PublishMode !== 'host'))
+    ? view.list('service').filter((service) => heldPorts(service).some((port) => port.PublishMode !== 'host'))
     : view.servicesUsingNetwork(network.id)
   if (user !== undefined) {
     throw managerRefusal(

@@ -1,6 +1,7 @@
 // Checks the routes of a new or updated service against the store.
 
 import { httpSettings } from '../../api/http/proxy-settings.ts'
+import { specsInUse } from '../../api/object-facts.ts'
 import type { Service } from '../../api/objects.ts'
 import { routeUrl } from '../../api/routes/route.ts'
 import { orElse } from '../../api/routes/route-values.ts'
@@ -21,7 +22,7 @@ const MAX_GAPS = 8
 
 /**
  * Checks the service's routes, and returns the service with its `httpRole` set. A service that loses its routes stays a `backend` as long
- * as a rollback would restore them, or a route of another service sends requests to it.
+ * as old tasks have them, a rollback would restore them, or a route of another service sends requests to it.
  * @param before the spec that is replaced, which after an unfinished update is not `previousSpec`
  * @throws {CodedError} INVALID_ARGUMENT
  */
@@ -54,7 +55,9 @@ export function withRoutesChecked(view: StoreView, service: Service, before?: Se
   if (acmeEab) orElse(() => externalAccount(view, spec, acmeEab), refuse)
   const clash = routeClash(spec, before, () => view.list('service').filter(({ id }) => id !== service.id), read)
   if (clash) refuse(clash)
-  const isNeeded = () => read(previousSpec).routes.length > 0 || new RoutePeers(view).asked(read).has(service.id)
+  const earlier = [previousSpec, before, ...specsInUse(service)]
+  const isNeeded = () =>
+    earlier.some((one) => read(one).routes.length > 0) || new RoutePeers(view).asked(read).has(service.id)
   return routes.length > 0 || (httpRole && isNeeded()) ? { ...rest, httpRole: 'backend' } : rest
 }
 

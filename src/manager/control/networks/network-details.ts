@@ -1,7 +1,7 @@
 // The details of `network inspect`: the nodes of the network and, with --verbose, its services with their virtual
 // addresses and tasks, for the whole cluster.
 
-import { holdsAddresses, isAttachment } from '../../../api/object-facts.ts'
+import { heldVirtualIps, holdsAddresses, isAttachment } from '../../../api/object-facts.ts'
 import { type Network, type Service, type Task, taskName } from '../../../api/objects.ts'
 import { compareTaskStates, type PortConfig } from '../../../api/spec.ts'
 import { groupBy } from '../../../lib/collections/group-by.ts'
@@ -69,7 +69,7 @@ function serviceInfo(
   tasks: readonly Task[],
   view: StoreView,
 ): ServiceInfo {
-  const vip = service?.endpoint?.virtualIps.find(({ networkId }) => networkId === network.id)
+  const vip = (service ? heldVirtualIps(service) : []).find(({ networkId }) => networkId === network.id)
   return {
     // Engines before 29 show `<nil>` if there is no address, but docker 29 cannot parse that.
     VIP: addressOnly(vip?.address),

@@ -1,6 +1,6 @@
 // The field `Status` of a network (API 1.52): how many addresses of each subnet are taken, and how many can still be allocated.
 
-import { holdsAddresses } from '../../../api/object-facts.ts'
+import { heldVirtualIps, holdsAddresses } from '../../../api/object-facts.ts'
 import type { AllocatedSubnet, Network } from '../../../api/objects.ts'
 import { addressCount, containsAddress, type IpAddress, parseAddress, parseCidr } from '../../../lib/ip/cidr.ts'
 import { reservedAddresses } from '../../addresses/address-pool.ts'
@@ -17,7 +17,7 @@ export interface NetworkStatus {
 
 export function networkStatus(view: StoreView, { id, allocated }: Network): NetworkStatus {
   const isHere = ({ networkId }: { readonly networkId: string }): boolean => networkId === id
-  const virtualIps = view.servicesUsingNetwork(id).flatMap(({ endpoint }) => endpoint?.virtualIps ?? [])
+  const virtualIps = view.servicesUsingNetwork(id).flatMap(heldVirtualIps)
   const attachments = view
     .tasksUsingNetwork(id)
     .filter(holdsAddresses)

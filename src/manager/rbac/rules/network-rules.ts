@@ -2,6 +2,7 @@
 // it may publish.
 
 import { isNodeLocal } from '../../../api/node-local-network.ts'
+import { specsInUse } from '../../../api/object-facts.ts'
 import type { Network, Service, Task } from '../../../api/objects.ts'
 import { addressesOfPort } from '../../../api/publish-addresses.ts'
 import type { NetworkAttachmentConfig, PortConfig, ServiceSpec } from '../../../api/spec.ts'
@@ -98,13 +99,16 @@ function namesKnownTo(clients: readonly Service[], shared: Network, { view, stac
       stacksOn.set(Target, (stacksOn.get(Target) ?? new Set()).add(stackIn(spec)))
   const names = new Set(view.tasksUsingNetwork(shared.id).flatMap(containerNames))
   for (const [id, stacks] of stacksOn) {
-    for (const { spec } of view.servicesUsingNetwork(id)) {
+    for (const service of view.servicesUsingNetwork(id)) {
+      const { spec } = service
       if (stackIn(spec) === stack) continue
       // A service's short name is safe on a network where all clients belong to that service's stack, because the name server prefers the
       // client's own stack.
       const isSafe = (name: string): boolean =>
         id !== shared.id && stacks.size === 1 && stacks.has(stackIn(spec)) && isShortName(name, spec)
-      const Aliases = attachmentsOf(spec).flatMap((one) => (one.Target === id && one.Aliases) || [])
+      const Aliases = specsInUse(service)
+        .flatMap(attachmentsOf)
+        .flatMap((one) => (one.Target === id && one.Aliases) || [])
       for (const name of namesOn(spec, { Aliases })) if (!isSafe(name)) names.add(name)
     }
   }

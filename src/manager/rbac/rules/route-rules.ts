@@ -1,6 +1,7 @@
 // Rules for a deployer's route labels. Traefik's labels are checked even if the cluster ignores them, because a real Traefik may not.
 
 import { labelRoutes } from '../../../api/http/route-labels.ts'
+import { specsInUse } from '../../../api/object-facts.ts'
 import type { Service } from '../../../api/objects.ts'
 import type { PeerName, Route, RouteStep } from '../../../api/routes/route.ts'
 import { orElse } from '../../../api/routes/route-values.ts'
@@ -38,7 +39,9 @@ type FindMiddleware = ReturnType<typeof middlewareFinder>
 export function routeViolations(spec: ServiceSpec, scope: Scope): readonly Violation[] {
   const find = middlewareFinder(scope.view)
   const services = scope.view.list('service').filter((service) => stackIn(service.spec) !== scope.stack)
-  const theirs = new Map(services.map((service) => [service, routesOf(service.spec, find)]))
+  const theirs = new Map(
+    services.map((service) => [service, specsInUse(service).flatMap((one) => routesOf(one, find))]),
+  )
   const outside = { services, routes: theirs, hosts: new Set([...theirs.values()].flat().map(({ host }) => host)) }
   const routes = routesOf(spec, find)
   const labelSets = [spec.Labels ?? {}, spec.TaskTemplate?.ContainerSpec?.Labels ?? {}]

@@ -1,0 +1,101 @@
+// The routes of a service whose tasks have different specs (tasks/live-specs.ts). A route stays as long as any of these specs has it. If
+// several have it, the proxy follows the spec of the oldest task that serves, so that a failed update never reconfigures the proxy. The
+// data plane leads the proxy's connections to the own port of each other task.
+
+import type { OverlayEndpoint } from '../../api/data-plane.ts'
+import { hasFeature } from '../../api/feature-levels.ts'
+import { targetPorts } from '../../api/listening.ts'
+import { specsInUse } from '../../api/object-facts.ts'
+import type { Service, Task } from '../../api/objects.ts'
+import { blocksClients, isGuard, type Route, routeUrl } from '../../api/routes/route.ts'
+import type { ServiceSpec } from '../../api/spec.ts'
+import { groupBy } from '../../lib/collections/group-by.ts'
+import type { StoreView } from '../store/types.ts'
+import { liveSpecOf } from '../tasks/live-specs.ts'
+import { isServing } from '../tasks/serving.ts'
+import { isOlder, newest } from '../tasks/slots.ts'
+import { portOfRoute, type RouteReader, routeClaim, routeReader } from './service-routes.ts'
+
+export interface SpecRoute {
+  readonly route: Route
+  /** The container's TCP ports that the route's spec publishes, or else those that its image exposes. */
+  readonly ports: readonly number[]
+}
+
+export interface LiveRoute extends SpecRoute {
+  /** the route in the service's current spec; undefined if only outdated tasks have it */
+  readonly wanted: SpecRoute | undefined
+}
+
+export function liveRoutes(view: StoreView, service: Service, read: RouteReader): readonly LiveRoute[] {
+  const tasks = view.tasksOfService(service.id)
+  const routesOf = (spec: ServiceSpec): readonly SpecRoute[] => {
+    const own = tasks.filter((task) => specOf(service, task) === spec)
+    const ports = containerPorts(spec, exposedPorts(own.length > 0 ? own : tasks))
+    return read(spec).routes.map((route) => ({ route, ports }))
+  }
+  const current = routesOf(service.spec)
+  if (!service.liveSpecs) return current.map((one) => ({ ...one, wanted: one }))
+
+  const serving = tasks.filter(isServing).sort((a, b) => (isOlder(a, b) ? -1 : 1))
+  const ranked = new Set([...serving.map((task) => specOf(service, task)), ...specsInUse(service)])
+  const wantedByKey = groupBy(current, ({ route }) => keyOf(route))
+  const chosen = new Map<string, readonly LiveRoute[]>()
+  for (const spec of ranked)
+    for (const [key, routes] of groupBy(routesOf(spec), ({ route }) => keyOf(route))) {
+      if (chosen.has(key)) continue
+      const wanted = wantedByKey.get(key) ?? []
+      chosen.set(
+        key,
+        routes.map((one, at) => withNewGuards(one, wanted[at] ?? wanted[0])),
+      )
+    }
+  // The order decides between routes of equal priority, so it must not follow the tasks.
+  const keys = new Set(specsInUse(service).flatMap((spec) => read(spec).routes.map(keyOf)))
+  return [...keys].flatMap((key) => chosen.get(key) ?? [])
+}
+
+/** For each port that another spec names in one of the task's routes: the port that the task's own spec names there. */
+export function ownRoutePorts(view: StoreView, task: Task): OverlayEndpoint['routePorts'] {
+  const service = view.get('service', task.serviceId)
+  if (!service || !hasFeature(view.cluster(), 'liveSpecs')) return undefined
+  const read = routeReader(view)
+  const { exposedPorts: exposed = [], listeningPorts = [] } = task.status
+  const portsOf = (spec: ServiceSpec | undefined): readonly (readonly [key: string, port: number])[] =>
+    read(spec).routes.map((route) => [keyOf(route), portOfRoute(route, containerPorts(spec, exposed))])
+  const own = new Map(portsOf(specOf(service, task)))
+  const used = new Set(own.values())
+  // A proxy still uses the port of the previous spec for a moment after the last task of that spec was told to stop.
+  const late = portsOf(service.previousSpec).filter(([, port]) => !listeningPorts.includes(port))
+  const pairs = [...late, ...specsInUse(service).flatMap(portsOf)].flatMap(([key, port]) => {
+    const to = own.get(key)
+    return to === undefined || used.has(port) ? [] : [[port, to] as const]
+  })
+  return pairs.length > 0 ? Object.fromEntries(pairs) : undefined
+}
+
+export function exposedPorts(tasks: readonly Task[]): readonly number[] {
+  const task = newest(tasks.filter(isServing)) ?? newest(tasks.filter(({ status }) => status.exposedPorts))
+  return task?.status.exposedPorts ?? []
+}
+
+function containerPorts(spec: ServiceSpec | undefined, exposed: readonly number[]): readonly number[] {
+  const published = targetPorts(spec?.EndpointSpec)
+  return published.length > 0 ? published : exposed
+}
+
+function specOf(service: Service, task: Task): ServiceSpec {
+  return liveSpecOf(service, task)?.spec ?? service.spec
+}
+
+function keyOf(route: Route): string {
+  return `${route.scheme} ${routeClaim(route) ?? routeUrl(route)}`
+}
+
+/** An access check never waits for an update, which may never end. */
+function withNewGuards({ route, ports }: SpecRoute, wanted: SpecRoute | undefined): LiveRoute {
+  const known = new Set(route.steps.map((step) => JSON.stringify(step)))
+  const steps = wanted?.route.steps ?? []
+  const hasNewGuard = steps.some((step) => (isGuard(step) || blocksClients(step)) && !known.has(JSON.stringify(step)))
+  return { route: hasNewGuard ? { ...route, steps } : route, ports, wanted }
+}
