@@ -16,6 +16,7 @@ import { leavesForJoiner } from '../scheduler/joiner-needs.ts'
 import { hasUntriedNode, needsEndOfPredecessor } from '../scheduler/successor-placement.ts'
 import { type Change, MAX_CHANGES_PER_ENTRY, type StoreView, updateTo } from '../store/types.ts'
 import { unchanged } from '../store/unchanged.ts'
+import { withLiveSpecs } from '../tasks/live-specs.ts'
 import { isMigration, isRunningMigration, isToBeRepeated } from '../tasks/migrations.ts'
 import { joinersOf } from '../tasks/pods.ts'
 import { shouldRestart } from '../tasks/restart-policy.ts'
@@ -229,7 +230,7 @@ export class ServicePlan {
 
   updateService(change: Partial<Service>, ...together: readonly Change[]): void {
     this.#serviceWritten = true
-    this.add(updateTo({ ...this.service, ...change }), ...together)
+    this.add(updateTo(withLiveSpecs(this.#view, this.service, { ...this.service, ...change })), ...together)
   }
 
   /** The desired state of a task that should run. */

@@ -123,8 +123,9 @@ function answeredRoutes(
   const table = routeTable(view)
   return [...new Set(read(spec).routes.map(({ host }) => host))]
     .flatMap((host) => table.get(host)?.entries ?? [])
-    .filter((entry) => entry.service.id === id && entry.isActive && needsTask(entry.route))
-    .filter(({ route }) => answered.has(routeUrl(route)))
+    .filter((entry) => entry.service.id === id && entry.isActive)
+    .flatMap(({ wanted }) => (wanted ? { route: wanted.route, port: portOfRoute(wanted.route, wanted.ports) } : []))
+    .filter(({ route }) => needsTask(route) && answered.has(routeUrl(route)))
 }
 
 /** Whether the route's requests reach a task. The proxy answers a redirect or a maintenance page by itself. */

@@ -2,7 +2,7 @@
 
 import { overlaps } from '../../api/bind-sources.ts'
 import { writtenVolumes } from '../../api/data-mounts.ts'
-import { occupiesNode } from '../../api/object-facts.ts'
+import { heldPorts, heldVirtualIps, occupiesNode } from '../../api/object-facts.ts'
 import type { Node, Service, Task } from '../../api/objects.ts'
 import { routeUrl } from '../../api/routes/route.ts'
 import type { PortConfig, ServiceSpec } from '../../api/spec.ts'
@@ -112,11 +112,10 @@ function reserves({ spec }: Task): boolean {
 /** The keys of all that the service holds: what its spec claims, and the ports and addresses that the allocator has chosen for it. */
 function heldBy(view: StoreView, service: Service | undefined): ReadonlySet<string> {
   if (!service) return new Set()
-  const { ports = [], virtualIps = [] } = service.endpoint ?? {}
   return new Set([
     ...claimsOf(view, service.spec).keys(),
-    ...ports.map((port) => `port ${portOf(port)}`),
-    ...virtualIps.map(({ networkId, address }) => `address ${networkId} ${address.split('/')[0]}`),
+    ...heldPorts(service).map((port) => `port ${portOf(port)}`),
+    ...heldVirtualIps(service).map(({ networkId, address }) => `address ${networkId} ${address.split('/')[0]}`),
   ])
 }
 

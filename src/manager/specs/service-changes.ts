@@ -18,6 +18,7 @@ import { withSchedule } from '../cron/with-schedule.ts'
 import { plainVolumes } from '../rbac/plain-volumes.ts'
 import { wholeView } from '../rbac/scoped-view.ts'
 import type { StoreView, Transaction } from '../store/types.ts'
+import { withLiveSpecs } from '../tasks/live-specs.ts'
 import { nextLogin } from '../tasks/next-login.ts'
 import { checkAddressLabels } from './address-labels.ts'
 import { checkContainerOptions } from './container-options.ts'
@@ -96,14 +97,10 @@ export function replacementOf(view: StoreView, current: Service, next: Service):
   // is unchanged is checked against the whole store.
   const viewOf = (part: (spec: ServiceSpec) => unknown): StoreView =>
     specsEqual(part(current.spec), part(next.spec)) ? wholeView(view) : view
-  return [
-    ...referenceChecks(viewOf(mountedFiles), next.spec),
-    {
-      kind: 'update',
-      object: withRoutesChecked(viewOf(routeLabels), withSchedule(view, current, next), current.spec),
-      expectedVersion: current.meta.version,
-    },
-  ]
+  const checks = referenceChecks(viewOf(mountedFiles), next.spec)
+  const routed = withRoutesChecked(viewOf(routeLabels), withSchedule(view, current, next), current.spec)
+  const object = withLiveSpecs(wholeView(view), current, routed)
+  return [...checks, { kind: 'update', object, expectedVersion: current.meta.version }]
 }
 
 /** @throws {CodedError} UNIMPLEMENTED */
