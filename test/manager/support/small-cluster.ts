@@ -18,6 +18,7 @@ import { decodeEntry, encodeEntry, encodeTransaction } from '../../../src/manage
 import { OWN_FEATURE_LEVEL } from '../../../src/manager/store/own-level.ts'
 import { Store } from '../../../src/manager/store/store.ts'
 import type { Proposer, StoreEvent, Transaction } from '../../../src/manager/store/types.ts'
+import { withLiveSpecs } from '../../../src/manager/tasks/live-specs.ts'
 import type { ObservedContainer } from '../../../src/worker/executor.ts'
 import { listenWait } from '../../../src/worker/tasks/listen-wait.ts'
 import { StallingClock } from '../../sim/world/stalling-clock.ts'
@@ -203,7 +204,8 @@ export class SmallCluster {
   async changeService(id: string, change: (service: Service) => Partial<Service>): Promise<void> {
     await this.#rewrite(() => {
       const service = this.service(id)
-      return [{ kind: 'update', object: { ...service, ...change(service) }, expectedVersion: service.meta.version }]
+      const object = withLiveSpecs(this.store, service, { ...service, ...change(service) })
+      return [{ kind: 'update', object, expectedVersion: service.meta.version }]
     })
   }
 

@@ -2,6 +2,7 @@
 
 import { isBypassed, isBypassedAsMissing } from '../../../src/api/missing-node.ts'
 import { isNodeLocal } from '../../../src/api/node-local-network.ts'
+import { heldVirtualIps } from '../../../src/api/object-facts.ts'
 import type { Cluster, Node, Service, Task } from '../../../src/api/objects.ts'
 import { HOLD_LABEL } from '../../../src/api/rollout.ts'
 import { compareTaskStates, isTerminal } from '../../../src/api/spec.ts'
@@ -9,6 +10,7 @@ import type { Store } from '../../../src/manager/store/store.ts'
 import type { StoreEvent } from '../../../src/manager/store/types.ts'
 import { ClusterViolation } from '../world/cluster-violation.ts'
 import { checkSlot, DependencyWatch } from './cluster-dependencies.ts'
+import { checkLiveSpecs } from './cluster-live-specs.ts'
 import { checkLogin } from './cluster-logins.ts'
 import { PausedUpdateWatch } from './cluster-paused-updates.ts'
 import { versionOf } from './cluster-programs.ts'
@@ -105,6 +107,7 @@ export class ClusterCheckers {
     if (next?.kind === 'cluster' && old?.kind === 'cluster') checkHold(old, next)
     if (next?.kind === 'service') checkService(next, store)
     if (next?.kind === 'service' && old?.kind === 'service') checkLogin(old, next)
+    if (next?.kind === 'service' && old?.kind === 'service') checkLiveSpecs(old, next, store)
     if (next?.kind === 'service' && old?.kind === 'service' && !isCompleted(old)) {
       const text = leftBehind(next, store)
       if (text) throw new ClusterViolation('what is completed is so', text)
@@ -136,7 +139,8 @@ function checkExitCode({ id, status }: Task): void {
 }
 
 function ingressPorts(service: Service): readonly string[] {
-  return (service.endpoint?.ports ?? service.spec.EndpointSpec?.Ports ?? [])
+  const kept = (service.liveSpecs ?? []).flatMap(({ ports }) => ports)
+  return [...(service.endpoint?.ports ?? service.spec.EndpointSpec?.Ports ?? []), ...kept]
     .filter((port) => port.PublishMode !== 'host' && port.PublishedPort)
     .map((port) => `${port.Protocol ?? 'tcp'}/${port.PublishedPort}`)
 }
@@ -171,7 +175,7 @@ export function leftBehind(service: Service, store: Store): string | undefined {
 /** The addresses that a task (until its end) or a service holds. */
 function addressesOf(object: Service | Task): readonly string[] {
   const bare = (networkId: string, cidr: string) => `${networkId} ${cidr.split('/')[0]}`
-  if (object.kind === 'service') return (object.endpoint?.virtualIps ?? []).map((ip) => bare(ip.networkId, ip.address))
+  if (object.kind === 'service') return heldVirtualIps(object).map((ip) => bare(ip.networkId, ip.address))
   if (isTerminal(object.status.state)) return []
   return object.attachments.flatMap(({ networkId, addresses }) => addresses.map((address) => bare(networkId, address)))
 }

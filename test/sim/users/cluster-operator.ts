@@ -3,7 +3,7 @@
 
 import { DEPENDS_ON_LABEL } from '../../../src/api/depends-on.ts'
 import type { Network, Node, Service } from '../../../src/api/objects.ts'
-import { publishLabel } from '../../../src/api/publish-addresses.ts'
+import { PUBLISH_LABEL_PREFIX, publishLabel } from '../../../src/api/publish-addresses.ts'
 import { SERVICE } from '../../../src/api/settings/services.ts'
 import type { Labels, PortConfig, ServiceSpec, SwarmSpec, UpdateConfig } from '../../../src/api/spec.ts'
 import { staticAddresses, staticAddressLabel } from '../../../src/api/static-addresses.ts'
@@ -308,6 +308,22 @@ export class Operator {
     return image
   }
 
+  /** The spec with other aliases, without its second network, and with other numbers for its ports in ingress mode. */
+  #reachedOtherwise(spec: ServiceSpec): ServiceSpec {
+    const Networks = spec.TaskTemplate?.Networks?.slice(0, 1).map((one) => ({ ...one, Aliases: [`v${this.#made}`] }))
+    const Ports = spec.EndpointSpec?.Ports?.map((port) =>
+      port.PublishMode === 'host' ? port : { ...port, PublishedPort: 20_000 + this.#made },
+    )
+    return {
+      ...spec,
+      Labels: Object.fromEntries(
+        Object.entries(spec.Labels ?? {}).filter(([label]) => !label.startsWith(PUBLISH_LABEL_PREFIX)),
+      ),
+      TaskTemplate: { ...spec.TaskTemplate, ...(Networks && { Networks }) },
+      ...(Ports && { EndpointSpec: { ...spec.EndpointSpec, Ports } }),
+    }
+  }
+
   #change(service: Service, { view }: OperatorContext): Operation {
     const { spec } = service
     const name = spec.Name ?? ''
@@ -329,7 +345,7 @@ export class Operator {
     if (kind < 0.4) {
       const Image = this.#nextImage(service)
       const TaskTemplate = { ...spec.TaskTemplate, ContainerSpec: { ...spec.TaskTemplate?.ContainerSpec, Image } }
-      const next = { ...spec, TaskTemplate }
+      const next = kind < 0.2 ? this.#reachedOtherwise({ ...spec, TaskTemplate }) : { ...spec, TaskTemplate }
       const isPushed = this.#random.float() < 0.7
       const perform = (context: OperatorContext) => {
         if (isPushed) this.#registry.pushed.add(Image)
