@@ -101,6 +101,8 @@ export const LEVELS = {
   bindBackups: 13,
   /** An older leader would neither repair the repository nor remove a replaced key, and an older node stores images unchecked. */
   checkedBackups: 13,
+  /** An older manager would give the ports and virtual addresses of outdated tasks to another service, and never release them. */
+  liveSpecs: 13,
 } as const
 export type Feature = keyof typeof LEVELS
 
