@@ -1,7 +1,8 @@
-// Lists the differences between two specs field by field, for users. Differences that do not change the tasks are left
-// out, for example an absent instead of an empty list.
+// Lists the differences between two specs field by field, for users. The list is empty exactly if `isSameSpec` finds the
+// specs the same.
 
-import { isBlank, isRecord, specsEqual } from './spec-equality.ts'
+import { inFixedOrder, isSequence } from './list-order.ts'
+import { isBlank, isMap, isRecord, isSameSpec, specsEqual } from './spec-equality.ts'
 
 /** `Before` is undefined for a new field, `After` for a removed one. */
 export interface FieldChange {
@@ -10,9 +11,6 @@ export interface FieldChange {
   readonly Before?: unknown
   readonly After?: unknown
 }
-
-/** Fields with a list in which the order matters. */
-const ORDERED: ReadonlySet<string> = new Set(['Command', 'Args', 'Test', 'Preferences', 'Nameservers', 'Search'])
 
 /** Maps a field with an object's id to the field with that object's name. If both change, only the name is listed. */
 const NAME_OF_ID: Readonly<Record<string, string>> = { SecretID: 'SecretName', ConfigID: 'ConfigName' }
@@ -23,18 +21,21 @@ export function diffSpecs(before: unknown, after: unknown): readonly FieldChange
 }
 
 function* differences(before: unknown, after: unknown, path: string, field: string): Generator<FieldChange> {
-  if (isRecord(before) || isRecord(after)) {
-    if ((before === undefined || isRecord(before)) && (after === undefined || isRecord(after))) {
-      yield* ofRecords(before ?? {}, after ?? {}, path)
-      return
-    }
-  }
-  if (isEqual(before, after, field)) return
-  if (Array.isArray(before ?? []) && Array.isArray(after ?? []) && !ORDERED.has(field)) {
-    yield* ofLists((before ?? []) as readonly unknown[], (after ?? []) as readonly unknown[], path)
+  const [was, is] = [before ?? undefined, after ?? undefined]
+  if ((isRecord(was) || isRecord(is)) && isRecord(was ?? {}) && isRecord(is ?? {})) {
+    yield* ofRecords(isRecord(was) ? was : {}, isRecord(is) ? is : {}, path, isMap(field))
     return
   }
-  yield change(path, isBlank(before, field) ? undefined : before, isBlank(after, field) ? undefined : after)
+  if (Array.isArray(was ?? []) && Array.isArray(is ?? []) && !isSequence(field)) {
+    if (isSameSpec({ [field]: was }, { [field]: is })) return
+    const listOf = (list: unknown): readonly unknown[] => inFixedOrder(Array.isArray(list) ? list : [], field)
+    const changes = [...ofLists(listOf(was), listOf(is), path)]
+    yield* changes
+    // Without a changed item, the lists can still differ in an order that has a meaning.
+    if (changes.length > 0) return
+  }
+  if (isEqual(was, is, field)) return
+  yield change(path, isBlank(was, field) ? undefined : was, isBlank(is, field) ? undefined : is)
 }
 
 /** Compares the two values of a field. Its name is needed, because in some fields an explicit zero differs from an absent value. */
@@ -46,13 +47,15 @@ function* ofRecords(
   before: Readonly<Record<string, unknown>>,
   after: Readonly<Record<string, unknown>>,
   path: string,
+  areMaps: boolean,
 ): Generator<FieldChange> {
   const fields = [...Object.keys(before), ...Object.keys(after).filter((field) => !(field in before))]
   for (const field of fields) {
     const name = NAME_OF_ID[field]
     if (name !== undefined && before[name] !== after[name]) continue
     const place = /^\w+$/.test(field) ? `${path === '' ? '' : `${path}.`}${field}` : `${path}[${JSON.stringify(field)}]`
-    yield* differences(before[field], after[field], place, field)
+    if (!areMaps) yield* differences(before[field], after[field], place, field)
+    else if (before[field] !== after[field]) yield change(place, before[field], after[field])
   }
 }
 

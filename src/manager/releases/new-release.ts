@@ -2,12 +2,12 @@
 
 import type { Release, Revision } from '../../api/objects.ts'
 import type { ReleaseRecord, RevisionRecord } from '../../api/releases/records.ts'
+import { isSameSpec } from '../../api/spec-equality.ts'
 import { groupBy } from '../../lib/collections/group-by.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import { formatTime, parseTime } from '../../lib/time/clock.ts'
 import type { ReconcileContext } from '../loop/controller.ts'
 import { packChanges } from '../loop/pack-changes.ts'
-import { isSameSpec } from '../rbac/update-of.ts'
 import { type Change, MAX_CHANGES_PER_ENTRY, type StoreView, type Transaction, updateTo } from '../store/types.ts'
 import { unchanged } from '../store/unchanged.ts'
 

@@ -11,7 +11,6 @@ import { scheduleWarnings } from '../../cron/schedule-checks.ts'
 import { certificateWarnings } from '../../http/overruled-certificates.ts'
 import { withHiddenValues } from '../../rbac/hidden-values.ts'
 import { redactedText, wholeView } from '../../rbac/scoped-view.ts'
-import { withStoredOrder } from '../../rbac/update-of.ts'
 import { checkContainerOptions } from '../../specs/container-options.ts'
 import { keepingOpenUpdate } from '../../specs/open-update.ts'
 import { skippedStepsWarning } from '../../specs/pre-start-warnings.ts'
@@ -77,10 +76,7 @@ export async function updateService(context: ControlContext, request: ServiceUpd
     if (current.oneOff) throw invalidArgument(`${current.spec.Name} runs a one-off command, and cannot be updated`)
     if (request.spec.Name === undefined) throw managerRefusal('UNIMPLEMENTED', 'renaming services is not supported')
     const { rights = ADMIN } = context
-    const posted = acceptedSpec(view, withHiddenValues(request.spec, current.spec, rights), request.spec.Name, current)
-    // As in Docker, an admin's request changes a service even if it only reorders the mounts. If another caller only scales or restarts the
-    // service, the stored order is kept.
-    const spec = rights.role === 'admin' ? posted : withStoredOrder(current, posted)
+    const spec = acceptedSpec(view, withHiddenValues(request.spec, current.spec, rights), request.spec.Name, current)
     requireSameMode(current, spec)
     if (spec.Name !== current.spec.Name) {
       throw managerRefusal('UNIMPLEMENTED', 'renaming services is not supported')

@@ -1,0 +1,47 @@
+// This version takes over the states that released versions have stored, and replaces none of their tasks. The files in stored/ are
+// backups of throw-away clusters, named after the commit that wrote them.
+
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import t from 'tap'
+import { readBackup } from '../../src/api/backup-archive.ts'
+import type { ServiceSpec } from '../../src/api/spec.ts'
+import { openAgeFile } from '../../src/lib/crypto/age-file.ts'
+import { parseTime } from '../../src/lib/time/clock.ts'
+import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
+import { SmallCluster } from './support/small-cluster.ts'
+
+/** The spec as a client that sorts in another way would post it back. */
+function reordered(spec: ServiceSpec): ServiceSpec {
+  const lists = new Set(['Env', 'Mounts', 'Secrets', 'Configs', 'Networks', 'Aliases'])
+  return JSON.parse(JSON.stringify(spec), (field, value: unknown) =>
+    lists.has(field) && Array.isArray(value) ? value.toReversed() : value,
+  ) as ServiceSpec
+}
+
+for (const commit of ['6ee9a00', '6c5a123'])
+  t.test(`the upgrade from ${commit} replaces no task`, async (t) => {
+    const sealed = readFileSync(join(process.cwd(), `test/manager/stored/${commit}.backup`))
+    const backup = await readBackup(await openAgeFile(sealed, 'kept'))
+    const cluster = new SmallCluster()
+    const { clock, store } = cluster
+    t.teardown(() => cluster.stop())
+    await clock.advance(parseTime(backup.manifest.createdAt) - clock.wallMs())
+    cluster.log.restore(backup)
+    const services = store.list('service').filter(({ jobStatus }) => !jobStatus)
+    const running = (): readonly string[] => services.flatMap(({ id }) => cluster.running(id).map((task) => task.id))
+    const before = running()
+    t.ok(before.length >= services.length && services.length > 0)
+
+    cluster.elect()
+    await clock.advance(10_000)
+    const stored = store.cluster()!
+    const object = { ...stored, featureLevel: OWN_FEATURE_LEVEL }
+    await cluster.write([{ kind: 'update', object, expectedVersion: stored.meta.version }])
+    await clock.advance(30_000)
+    t.same(running(), before)
+
+    for (const { id } of services) await cluster.update(id, reordered)
+    await clock.advance(30_000)
+    t.same(running(), before, 'nor does the first update that changes nothing')
+  })
