@@ -2,6 +2,7 @@
 
 import t from 'tap'
 import type { ContainerSpec, ServiceSpec } from '../../src/api/spec.ts'
+import { diffSpecs } from '../../src/api/spec-diff.ts'
 import { updateCommandFlags } from '../../src/cli/commands/service/flags.ts'
 import { Removals } from '../../src/cli/commands/service/removals.ts'
 import { Resolved } from '../../src/cli/commands/service/resolve.ts'
@@ -130,4 +131,35 @@ t.test('a value without a match gives a warning, and the other removals apply', 
   t.same(update(['--publish-rm', '81']).removals.warnings(), [
     '--publish-rm 81 matches nothing: the service has 8080:80/tcp (mode=host), 53:53/udp',
   ])
+})
+
+t.test('what a command adds stays, even if the same command removes it', async (t) => {
+  const pairs: readonly (readonly [string, string, string])[] = [
+    ['publish', '53/udp', '53:53/udp'],
+    ['mount', '/data/', 'src=data,dst=/data/'],
+    ['dns', '2001:db8::1', '2001:db8::1'],
+    ['dns-search', 'example.org', 'example.org'],
+    ['dns-option', 'timeout', 'timeout:3'],
+    ['group', 'docker', 'docker'],
+    ['constraint', 'node.role==manager', 'node.role == manager'],
+    ['placement-pref', 'spread=node.id', 'spread=node.id'],
+    ['env', 'A', 'A=1'],
+    ['label', 'a', 'a=b'],
+    ['container-label', 'tier', 'tier=front'],
+    ['ulimit', 'nofile', 'nofile=1'],
+    ['sysctl', 'net.core.somaxconn', 'net.core.somaxconn=1'],
+    ['network', 'front', 'front'],
+  ]
+  for (const [name, removed, added] of pairs)
+    t.same(diffSpecs(service, update([`--${name}-rm`, removed, `--${name}-add`, added]).spec), [], name)
+  const { spec } = update(['--generic-resource-rm', 'gpu', '--generic-resource-add', 'gpu=2'])
+  t.match(spec.TaskTemplate?.Resources?.Reservations?.GenericResources, [{ DiscreteResourceSpec: { Value: 2 } }])
+})
+
+t.test('new name servers and search domains come last', async (t) => {
+  const { spec } = update(['--dns-add', '192.0.2.1', '--dns-search-add', 'a.test'])
+  t.match(spec.TaskTemplate?.ContainerSpec?.DNSConfig, {
+    Nameservers: ['2001:db8::1', '192.0.2.1'],
+    Search: ['example.org', 'a.test'],
+  })
 })

@@ -1,4 +1,4 @@
-// Gives equal texts for equivalent service specs: fields like in Go's structs, and sorted lists if docker sends them in random order.
+// Gives equal texts for equivalent service specs: fields like in Go's structs, and sorted lists if their order has no meaning.
 
 import type { PortConfig, ServiceSpec } from '../../src/api/spec.ts'
 import { layoutJson } from '../../src/cli/output/format/json.ts'
@@ -23,6 +23,7 @@ export function comparableSpec(spec: ServiceSpec | undefined): string {
       ContainerSpec: {
         ...container,
         Env: sorted(container?.Env),
+        Mounts: sorted(container?.Mounts),
         Secrets: sorted(container?.Secrets),
         Configs: sorted(container?.Configs),
       },

@@ -1,5 +1,5 @@
 // Applies the flags of `service update` to a service's spec. All other fields stay as they are, even those that
-// swarmctl does not know.
+// swarmctl does not know. A --…-rm flag removes from what the service has, never from what the same command adds.
 
 import { labelOfPort } from '../../../api/publish-addresses.ts'
 import type {
@@ -108,7 +108,6 @@ function updatedTask(task: TaskSpec, flags: Flags, removals: Removals): TaskSpec
 }
 
 function updatedContainer(current: ContainerSpec, flags: Flags, resolved: Resolved, removals: Removals): ContainerSpec {
-  const list = (flag: string, items: readonly string[], ways = byKey) => removals.left(flag, items, String, ways)
   const text = (key: keyof ContainerSpec, name: string) => (flags.changed(name) ? { [key]: flags.text(name) } : {})
   const on = (key: keyof ContainerSpec, name: string) => (flags.changed(name) ? { [key]: flags.on(name) } : {})
   const words = (key: keyof ContainerSpec, name: string) =>
@@ -116,7 +115,7 @@ function updatedContainer(current: ContainerSpec, flags: Flags, resolved: Resolv
   const nameOf = ({ Name = '' }): string => Name
   const byName = byKey.map((way) => (limit: { Name?: string }, value: string) => way(nameOf(limit), value))
   const limits = removals.left('ulimit-rm', current.Ulimits ?? [], nameOf, byName)
-  const ulimits = mergeUlimits(limits, flags.list('ulimit-add'))
+  const ulimits = flags.changed('ulimit-add', 'ulimit-rm') ? mergeUlimits(limits, flags.list('ulimit-add')) : limits
   return {
     ...current,
     ...labelsOf(current.Labels, flags, 'container-label', removals),
@@ -135,7 +134,7 @@ function updatedContainer(current: ContainerSpec, flags: Flags, resolved: Resolv
     ...(flags.changed('oom-score-adj') ? { OomScoreAdj: flags.int('oom-score-adj')! } : {}),
     ...(flags.changed('stop-grace-period') ? { StopGracePeriod: flags.duration('stop-grace-period')! } : {}),
     ...(flags.changed('group-add', 'group-rm')
-      ? { Groups: list('group-rm', [...(current.Groups ?? []), ...flags.list('group-add')]).sort() }
+      ? { Groups: updatedTexts(current.Groups, 'group', byKey, flags, removals).sort() }
       : {}),
     ...(flags.changed('dns-add', 'dns-rm', 'dns-option-add', 'dns-option-rm', 'dns-search-add', 'dns-search-rm')
       ? { DNSConfig: updatedDns(current, flags, removals) }
@@ -234,23 +233,35 @@ function updatedEnvironment(kept: readonly string[], flags: Flags): readonly str
   return [...byKey.values()]
 }
 
-function updatedMounts(current: readonly MountSpec[], flags: Flags, removals: Removals): MountSpec[] {
-  const mounts = new Map<string, MountSpec>()
-  for (const mount of flags.list('mount-add').map(parseMount)) {
-    if (mounts.has(mount.Target ?? '')) throw new CliError('duplicate mount target')
-    mounts.set(mount.Target ?? '', mount)
-  }
-  for (const mount of current) if (!mounts.has(mount.Target ?? '')) mounts.set(mount.Target ?? '', mount)
-  return removals
-    .left('mount-rm', [...mounts.values()], ({ Target = '' }) => Target, byTarget)
-    .sort((a, b) => compareText(a.Source ?? '', b.Source ?? '') || compareText(a.Target ?? '', b.Target ?? ''))
+/** Applies --NAME-rm and --NAME-add to a list of texts. New ones come last, and none is added twice. */
+function updatedTexts(
+  current: readonly string[] | undefined,
+  name: string,
+  ways: typeof byKey,
+  flags: Flags,
+  removals: Removals,
+): string[] {
+  const left = removals.left(`${name}-rm`, current ?? [], String, ways)
+  return [...left, ...new Set(flags.list(`${name}-add`).filter((text) => !left.includes(text)))]
 }
 
+function updatedMounts(current: readonly MountSpec[], flags: Flags, removals: Removals): readonly MountSpec[] {
+  // Docker's Swarm and older managers would replace the tasks for another order.
+  if (!flags.changed('mount-add', 'mount-rm')) return current
+  const added = flags.list('mount-add').map(parseMount)
+  const targets = new Set(added.map(({ Target = '' }) => Target))
+  if (targets.size < added.length) throw new CliError('duplicate mount target')
+  const left = removals.left('mount-rm', current, ({ Target = '' }) => Target, byTarget)
+  return [...added, ...left.filter(({ Target = '' }) => !targets.has(Target))].sort(
+    (a, b) => compareText(a.Source ?? '', b.Source ?? '') || compareText(a.Target ?? '', b.Target ?? ''),
+  )
+}
+
+/** Unlike docker, this does not sort the lists: the resolver asks servers and tries domains in their order. */
 function updatedDns(current: ContainerSpec, flags: Flags, removals: Removals): NonNullable<ContainerSpec['DNSConfig']> {
   const list = (key: 'Nameservers' | 'Search' | 'Options', name: string, ways: typeof byKey) => {
-    const all = new Set([...(current.DNSConfig?.[key] ?? []), ...flags.list(`${name}-add`)])
-    const kept = removals.left(`${name}-rm`, [...all], String, ways).sort()
-    return kept.length > 0 ? { [key]: kept } : {}
+    const texts = updatedTexts(current.DNSConfig?.[key], name, ways, flags, removals)
+    return texts.length > 0 ? { [key]: texts } : {}
   }
   return {
     ...list('Nameservers', 'dns', byAddress),
@@ -322,15 +333,14 @@ function updatedResources(current: ResourceRequirements | undefined, flags: Flag
 }
 
 function updatedGeneric(current: readonly GenericResource[], flags: Flags): GenericResource[] {
-  const byKind = new Map(
-    [...current, ...parseGenericResources(flags.list('generic-resource-add'))].map((resource) => [
-      resource.DiscreteResourceSpec?.Kind ?? '',
-      resource,
-    ]),
-  )
+  const kindOf = (resource: GenericResource): string => resource.DiscreteResourceSpec?.Kind ?? ''
+  const added = parseGenericResources(flags.list('generic-resource-add'))
+  const byKind = new Map(current.map((resource) => [kindOf(resource), resource]))
   for (const kind of flags.list('generic-resource-rm')) {
-    if (!byKind.delete(kind)) throw new CliError(`could not find generic-resource \`${kind}\` to remove it`)
+    if (!byKind.delete(kind) && !added.some((resource) => kindOf(resource) === kind))
+      throw new CliError(`could not find generic-resource \`${kind}\` to remove it`)
   }
+  for (const resource of added) byKind.set(kindOf(resource), resource)
   return [...byKind.values()]
 }
 
@@ -344,11 +354,10 @@ function updatedPlacement(task: TaskSpec, flags: Flags, removals: Removals): Tas
     ({ Spread }) => `spread=${Spread?.SpreadDescriptor ?? ''}`,
     [({ Spread }, value) => Spread?.SpreadDescriptor === parsePlacementPreference(value).Spread?.SpreadDescriptor],
   )
-  const constraints = [...(current?.Constraints ?? []), ...flags.list('constraint-add')]
   return {
     ...current,
     ...(flags.changed('constraint-add', 'constraint-rm')
-      ? { Constraints: removals.left('constraint-rm', constraints, String, byConstraint).sort() }
+      ? { Constraints: updatedTexts(current?.Constraints, 'constraint', byConstraint, flags, removals).sort() }
       : {}),
     ...(flags.changed('placement-pref-add', 'placement-pref-rm')
       ? { Preferences: [...preferences, ...flags.list('placement-pref-add').map(parsePlacementPreference)] }
@@ -392,17 +401,14 @@ function updatedEndpoint(
   return {
     ...spec.EndpointSpec,
     ...(flags.changed('endpoint-mode') ? { Mode: flags.text('endpoint-mode') as 'vip' | 'dnsrr' } : {}),
-    ...(flags.changed('publish-add', 'publish-rm')
-      ? { Ports: updatedPorts(spec.EndpointSpec?.Ports ?? [], flags, ports) }
-      : {}),
+    ...(flags.changed('publish-add', 'publish-rm') ? { Ports: updatedPorts(ports, flags) } : {}),
   }
 }
 
-function updatedPorts(current: readonly PortConfig[], flags: Flags, left: readonly PortConfig[]): PortConfig[] {
-  const known = new Map(current.map((port) => [portKey(port), port]))
-  const kept = [...new Map(left.map((port) => [portKey(port), port])).values()]
-  const added = portsOf(publicationsAdded(flags)).filter((port) => !known.has(portKey(port)))
-  return [...kept, ...added].sort((a, b) => compareText(portKey(a), portKey(b)))
+function updatedPorts(left: readonly PortConfig[], flags: Flags): PortConfig[] {
+  const kept = new Map(left.map((port) => [portKey(port), port]))
+  const added = portsOf(publicationsAdded(flags)).filter((port) => !kept.has(portKey(port)))
+  return [...kept.values(), ...added].sort((a, b) => compareText(portKey(a), portKey(b)))
 }
 
 /** Applies the flags for secrets, configs and the credential spec. A config can contain the credential spec. */
