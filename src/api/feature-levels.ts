@@ -95,6 +95,8 @@ export const LEVELS = {
   backups: 12,
   /** An older leader would go on with an update whose new task listens on none of its published ports. */
   publicPorts: 13,
+  /** The services of a release swap ports, routes and addresses. An older manager would refuse that transaction. */
+  handOver: 13,
 } as const
 export type Feature = keyof typeof LEVELS
 

@@ -226,7 +226,7 @@ export class Store implements StoreView {
     const results = transactions.map((transaction): TransactionResult => {
       const start = events.length
       for (const change of transaction) {
-        const refusal = this.#change(index, time, change, events)
+        const refusal = this.#change(index, time, change, events, transaction)
         if (refusal) {
           this.#undo(events.splice(start))
           return { kind: 'refused', ...refusal }
@@ -268,12 +268,12 @@ export class Store implements StoreView {
     for (const listener of [...this.#listeners]) listener(events)
   }
 
-  #change(index: number, time: string, change: Change, events: StoreEvent[]): Refusal | undefined {
+  #change(index: number, time: string, change: Change, events: StoreEvent[], all: Transaction): Refusal | undefined {
     switch (change.kind) {
       case 'create':
         return this.#create(index, time, change.object, events)
       case 'update':
-        return this.#update(index, time, change.object, change.expectedVersion, events)
+        return this.#update(index, time, change.object, change.expectedVersion, events, all)
       case 'remove':
         return this.#remove(index, change, events)
       case 'task-status':
@@ -297,6 +297,7 @@ export class Store implements StoreView {
     object: StoreObject,
     expectedVersion: number,
     events: StoreEvent[],
+    all: Transaction,
   ): Refusal | undefined {
     const unexpected = this.#expect(object.kind, object.id, expectedVersion)
     if (unexpected) return unexpected
@@ -308,7 +309,7 @@ export class Store implements StoreView {
     const updated = stamped(merged, { version: index, createdAt: old.meta.createdAt, updatedAt: time })
     if (old.kind === 'node' && updated.kind === 'node' && isDeepStrictEqual(old.spec, updated.spec))
       this.#specUnchangedSince.set(updated, this.specUnchangedSince(old))
-    return this.#replace(index, old, this.#state.sharing(updated, old), events)
+    return this.#replace(index, old, this.#state.sharing(updated, old), events, all)
   }
 
   #remove(index: number, change: Extract<Change, { kind: 'remove' }>, events: StoreEvent[]): Refusal | undefined {
@@ -357,11 +358,17 @@ export class Store implements StoreView {
     return undefined
   }
 
-  #replace(index: number, old: StoreObject | undefined, next: StoreObject, events: StoreEvent[]): Refusal | undefined {
+  #replace(
+    index: number,
+    old: StoreObject | undefined,
+    next: StoreObject,
+    events: StoreEvent[],
+    all: Transaction = [],
+  ): Refusal | undefined {
     const claimed = kindOf(next).claims(next)
     for (const claim of claimed) {
       const holderId = this.#state.claims.get(claim.key)
-      if (holderId !== undefined && holderId !== next.id) {
+      if (holderId !== undefined && holderId !== next.id && !givesUp(all, holderId, claim.key)) {
         // A claim's holder normally has the same kind as `next`. The exception is addresses, which both services and tasks claim.
         const holder = this.get(next.kind, holderId) ?? this.get('service', holderId) ?? this.get('task', holderId)!
         const message = `${claim.what} is already in use by ${holder.kind} '${nameOf(holder)}' (${holder.id})`
@@ -406,6 +413,18 @@ export class Store implements StoreView {
       if (event.old) this.#state.put(event.old)
     }
   }
+}
+
+/** Whether the transaction updates this service so that it no longer has the claim. That lets services swap their claims. */
+function givesUp(transaction: Transaction, serviceId: string, claimKey: string): boolean {
+  const update = transaction.findLast((change) => change.kind === 'update' && change.object.id === serviceId)
+  const service = update?.kind === 'update' ? update.object : undefined
+  return (
+    service?.kind === 'service' &&
+    kindOf(service)
+      .claims(service)
+      .every(({ key }) => key !== claimKey)
+  )
 }
 
 /** Returns the events that turn the state `before` into the state `after`. */
