@@ -93,5 +93,5 @@ function exhausted(protocol: string): PortAllocation {
 }
 
 export function portInUseText(port: PortConfig, holder: Service, as: string): string {
-  return `port '${port.PublishedPort}' is already in use by service '${holder.spec.Name ?? ''}' (${holder.id}) as ${as}`
+  return `port '${port.PublishedPort}' is already in use by service '${holder.spec.Name ?? ''}'${holder.id && ` (${holder.id})`} as ${as}`
 }
