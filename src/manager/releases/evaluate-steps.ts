@@ -8,6 +8,7 @@ import type { StoreView } from '../store/types.ts'
 import { hasEnded, newest } from '../tasks/slots.ts'
 import { isPaused } from '../tasks/update-run.ts'
 import { gatedStep } from './gated-step.ts'
+import { handOverIn } from './hand-over.ts'
 import { changeSince, differenceOf, hasRolledBackItself, revisionsIn } from './history.ts'
 import { hasCompletedLate } from './pre-start.ts'
 import { migrationStage } from './running-migration.ts'
@@ -118,7 +119,11 @@ function failedOrHeldBack({ view, release }: Observation): ReadonlySet<string> {
   const lost = new Set(release.steps.filter(({ state }) => state === 'failed').map(({ service }) => service))
   if (lost.size === 0 || isRestoring(release.cause)) return lost
   const revisions = revisionsIn(view, release)
-  const holders = holdersIn(release.steps, (name) => revisions.get(name)?.spec)
+  const holders = holdersIn(
+    release.steps,
+    (name) => revisions.get(name)?.spec,
+    handOverIn(view, release, release.steps),
+  )
   for (let known = 0; known < lost.size; ) {
     known = lost.size
     for (const step of release.steps)

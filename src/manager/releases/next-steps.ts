@@ -6,6 +6,7 @@ import { CodedError } from '../../lib/errors.ts'
 import type { ReconcileContext } from '../loop/controller.ts'
 import type { Transaction } from '../store/types.ts'
 import { inState, type Observation } from './evaluate-steps.ts'
+import { awaitsPort, handOverIn } from './hand-over.ts'
 import { revisionsIn } from './history.ts'
 import { awaitedByPreStart, preStartOf } from './pre-start.ts'
 import { stepJobCreation } from './pre-start-job.ts'
@@ -33,16 +34,17 @@ export function nextSteps(
   const [held, refused] = [new Set<string>(), new Set<string>()]
   if (!evaluated.some(isWaiting)) return { steps: evaluated, transactions, held }
   const revisions = revisionsIn(view, release)
-  const order = removalOrder(observation, evaluated, (name) =>
-    isRestoring(release.cause) ? undefined : revisions.get(name)?.spec,
-  )
+  const handOver = handOverIn(view, release, evaluated)
+  const specOf = (name: string) => (isRestoring(release.cause) ? undefined : revisions.get(name)?.spec)
+  const order = removalOrder(observation, evaluated, specOf, handOver)
+  const writes = new Map<string, Transaction>()
   const failed = evaluated.filter(({ state }) => state === 'failed')
   const starts = (step: ReleaseStep): boolean => step.runsPreStart === true || startsMigration(view, release, step)
   const earlier = evaluated.some((step) => isWaiting(step) && starts(step))
     ? earlierMigration(view, release)
     : undefined
 
-  const steps = evaluated.map((step): ReleaseStep => {
+  const judged = evaluated.map((step): ReleaseStep => {
     if (!isWaiting(step) || order.yields(step)) return step
     // A step normally does not wait for a service that the release leaves unchanged. But if that service has failed and the step's
     // `pre_start` job depends on it, hold the step back, or the job would wait until its timeout.
@@ -64,18 +66,32 @@ export function nextSteps(
     try {
       // Build the service's transaction even if a `pre_start` job runs first. It throws for an invalid spec, so that no job runs for such a
       // spec.
-      const write = stepWrite(order.viewFor(step), release, step, current, context)
-      transactions.push(hooks.kind === 'next' ? stepJobCreation(view, hooks.run, context.nowMs) : write)
+      const seen = handOver.viewFor(step.service, order.viewFor(step))
+      const write = stepWrite(seen, release, step, current && handOver.giving(current), context)
+      if (hooks.kind === 'next') transactions.push(stepJobCreation(view, hooks.run, context.nowMs))
+      else {
+        writes.set(step.service, write)
+        const circle = handOver.circleOf(step.service)
+        if (circle.every((name) => writes.has(name))) transactions.push(circle.flatMap((name) => writes.get(name)!))
+      }
       return step
     } catch (error) {
       if (!(error instanceof CodedError)) throw error
-      refused.add(step.service)
+      if (!awaitsPort(view, evaluated, revisions.get(step.service)?.spec)) refused.add(step.service)
       return inState(
         step,
         step.action === 'remove' || error.code === 'FORBIDDEN' ? 'failed' : 'waiting',
         withoutGrpcPrefix(error.message),
       )
     }
+  })
+
+  const steps = judged.map((step): ReleaseStep => {
+    const circle = writes.has(step.service) ? handOver.circleOf(step.service) : []
+    const unready = circle.filter((name) => !writes.has(name))
+    if (unready.length === 0) return step
+    held.add(step.service)
+    return inState(step, 'waiting', waitText(judged.filter(({ service }) => unready.includes(service))))
   })
 
   // A step has just failed. Run again, so that the steps which wait for it say "held back" and name it before the release ends.

@@ -10,6 +10,7 @@ import { groupBy } from '../../lib/collections/group-by.ts'
 import { withoutClaimsOf } from '../store/assumed-view.ts'
 import type { StoreView } from '../store/types.ts'
 import type { Observation } from './evaluate-steps.ts'
+import type { HandOver } from './hand-over.ts'
 import { revisionsIn } from './history.ts'
 import { holdersOfResources, type Obstacle, obstaclesOf } from './obstacles.ts'
 import { preStartOf } from './pre-start.ts'
@@ -35,6 +36,7 @@ export function removalOrder(
   observation: Observation,
   steps: readonly ReleaseStep[],
   specOf: (service: string) => ServiceSpec | undefined,
+  handOver: HandOver,
 ): RemovalOrder {
   const { view, release, services } = observation
   const removals = steps.filter(({ action, state }) => action === 'remove' && state !== 'done')
@@ -44,7 +46,7 @@ export function removalOrder(
       (step) => step.state === 'waiting' && !runningMigration(view, release, step, services.get(step.service)),
     )
     return {
-      holders: holdersIn(steps, specOf),
+      holders: holdersIn(steps, specOf, handOver),
       yields: ({ action }) => removes && action !== 'remove',
       viewFor: () => view,
     }
@@ -68,7 +70,7 @@ export function removalOrder(
       byNeed.has(step.service) ? { ...step, action: 'update' } : step,
     ]),
   )
-  const holders = holdersIn([...byName.values()], specOf)
+  const holders = holdersIn([...byName.values()], specOf, handOver)
   const dependencies: Holders = ({ service }) => holders(byName.get(service)!)
   // A volume must be free before the `pre_start` steps, which may write to it. All else is needed only after them: services
   // often share a folder, so a failed migration must leave its other writer serving.

@@ -6,29 +6,35 @@ import type { ReleaseStep } from '../../api/releases/records.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import { strongComponents } from '../../lib/collections/strong-components.ts'
 import { neededNames } from '../placement/dependencies.ts'
+import type { HandOver } from './hand-over.ts'
 
 /** @returns a function that gives the steps for which a step waits */
 export function holdersIn(
   steps: readonly ReleaseStep[],
   specOf: (service: string) => ServiceSpec | undefined,
+  handOver: HandOver,
 ): (step: ReleaseStep) => readonly ReleaseStep[] {
   const byName = new Map(steps.filter(({ action }) => action !== 'remove').map((step) => [step.service, step]))
   const needs = (step: ReleaseStep): readonly ReleaseStep[] =>
     dependenciesOf(specOf(step.service)?.Labels).flatMap(({ service }) => byName.get(service) ?? [])
-  const circles = strongComponents(byName.values(), (step) =>
-    neededNames(specOf(step.service)?.Labels).flatMap((name) => byName.get(name) ?? []),
-  )
+  const circlesOf = (namesFor: (service: string) => readonly string[]) =>
+    strongComponents(byName.values(), ({ service }) => namesFor(service).flatMap((name) => byName.get(name) ?? []))
+  const needed = (service: string): readonly string[] => neededNames(specOf(service)?.Labels)
+  const circles = circlesOf(needed)
+  const withGivers = circlesOf((service) => [...needed(service), ...handOver.giversTo(service)])
   const known = new Map<ReleaseStep, readonly ReleaseStep[]>()
 
-  const isOpenMigration = (step: ReleaseStep, other: ReleaseStep): boolean =>
-    step.action !== 'create' &&
-    (other.state === 'applied' || other.state === 'failed') &&
+  const awaitsEnd = (step: ReleaseStep, other: ReleaseStep): boolean =>
     dependenciesOf(specOf(step.service)?.Labels).some(
       ({ service, condition }) => service === other.service && condition === 'completed',
     )
+  const isOpenMigration = (step: ReleaseStep, other: ReleaseStep): boolean =>
+    step.action !== 'create' && (other.state === 'applied' || other.state === 'failed') && awaitsEnd(step, other)
   const heldBy = (step: ReleaseStep, other: ReleaseStep): readonly ReleaseStep[] => {
     // Ignore dependencies within a cycle, which would deadlock.
     if (circles.get(step) === circles.get(other)) return []
+    // A dependency may also wait for a port, route or address of the step's service. But no service goes before its migration.
+    if (withGivers.get(step) === withGivers.get(other) && !awaitsEnd(step, other)) return []
     // An unchanged service blocks no update, unless it is an unfinished migration of an overtaken release.
     if (other.action === 'keep') return isOpenMigration(step, other) ? [other] : holders(other)
     if (other.state === 'done') return []

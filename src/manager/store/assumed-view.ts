@@ -1,8 +1,9 @@
 // Views of the store as it would be after changes that are not proposed yet, for checking those changes in advance.
 
-import { subnetsOf } from '../../api/object-facts.ts'
+import { ingressPorts, subnetsOf } from '../../api/object-facts.ts'
 import type { Config, Network, Secret, Service, StoreObject } from '../../api/objects.ts'
 import { CidrTree } from '../../lib/ip/cidr-tree.ts'
+import { findOptional } from './lookup.ts'
 import type { StoreView } from './types.ts'
 
 export type StackObject = Network | Secret | Config
@@ -21,6 +22,51 @@ export function withoutClaimsOf(view: StoreView, services: readonly Service[]): 
       return holder && stays(holder) ? holder : undefined
     },
   })
+}
+
+/** Services that hold other ports, routes and addresses than the store says, or that do not exist yet. */
+export class AssumedServices {
+  readonly #view: StoreView
+  readonly #byName = new Map<string | undefined, Service>()
+  readonly #byPort = new Map<string, Set<Service>>()
+  readonly #publishers = new Map<string, Set<Service>>()
+
+  constructor(view: StoreView) {
+    this.#view = view
+  }
+
+  assume(service: Service): void {
+    const add = (index: Map<string, Set<Service>>, key: string) =>
+      index.set(key, (index.get(key) ?? new Set()).add(service))
+    this.#byName.set(service.spec.Name, service)
+    for (const { Protocol = 'tcp', PublishedPort } of service.spec.EndpointSpec?.Ports ?? [])
+      add(this.#byPort, `${Protocol}/${PublishedPort}`)
+    for (const { protocol, port } of ingressPorts(service)) add(this.#publishers, `${protocol}/${port}`)
+  }
+
+  /** A view with the claims of all services but the named one. A search by name or id still finds the stored services. */
+  viewFor(name: string): StoreView {
+    const view = this.#view
+    const merged = (stored: readonly Service[], assumed: Iterable<Service> = []): readonly Service[] =>
+      [...stored.filter(({ spec }) => !this.#byName.has(spec.Name)), ...assumed].filter(
+        ({ spec }) => spec.Name !== name,
+      )
+    const usersOf = (networkId: string): readonly Service[] =>
+      [...this.#byName.values()].filter(({ spec }) =>
+        spec.TaskTemplate?.Networks?.some(({ Target = '' }) => findOptional(view, 'network', Target)?.id === networkId),
+      )
+    return overridden(view, {
+      list: (kind) =>
+        kind === 'service' ? (merged(view.list('service'), this.#byName.values()) as never) : view.list(kind),
+      servicesUsingNetwork: (id) => merged(view.servicesUsingNetwork(id), usersOf(id)),
+      servicesWithPort: (protocol, port) =>
+        merged(view.servicesWithPort(protocol, port), this.#byPort.get(`${protocol}/${port}`)),
+      servicePublishing: (protocol, port) => {
+        const holder = view.servicePublishing(protocol, port)
+        return merged(holder ? [holder] : [], this.#publishers.get(`${protocol}/${port}`))[0]
+      },
+    })
+  }
 }
 
 /** Returns a view of the store, and a function `add` that makes a new object appear in that view. Lists end with the added objects. */

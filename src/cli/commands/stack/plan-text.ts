@@ -30,7 +30,10 @@ export function hasChanges({ Actions, Release }: ShownPlan): boolean {
 
 /** `subject` is the beginning of the first line, such as "Stack shop". */
 export function planText(plan: ShownPlan, subject: string = `Stack ${plan.Stack}`): string {
-  const Actions = plan.Actions.map((action): ShownAction => (action.Again ? { ...action, Action: 'update' } : action))
+  const Actions = plan.Actions.map(
+    (action): ShownAction =>
+      action.Again || (action.Action === 'none' && action.Tasks) ? { ...action, Action: 'update' } : action,
+  )
   const shown = Actions.filter(({ Action }) => Action !== 'none')
   const width = Math.max(0, ...shown.map(({ Kind, Name }) => Kind.length + 1 + Name.length))
   const lines = shown.flatMap((action) => [
@@ -73,7 +76,8 @@ function remarks(action: ShownAction): string {
 }
 
 function remark({ Kind, Action, From, Tasks = 0, Again }: ShownAction): string {
-  if (Again === 'retry') return 'is tried again, because its last update has not succeeded'
+  if (Again === 'retry')
+    return `is tried again, because its last update has not succeeded${Tasks > 0 ? `; replaces ${tasks(Tasks)}` : ''}`
   if (Again === 'start') return 'starts its ended tasks again'
   if (Again === 'job') return 'runs again'
   switch (Action) {

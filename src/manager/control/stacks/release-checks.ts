@@ -5,7 +5,7 @@ import { releaseSteps } from '../../../api/hooks/pre-start.ts'
 import { stepContainer } from '../../../api/hooks/step-container.ts'
 import { LIMITS } from '../../../api/limits.ts'
 import type { Release, Service } from '../../../api/objects.ts'
-import type { DeployRequest, ReleasedService } from '../../../api/releases/json.ts'
+import type { DeployRequest } from '../../../api/releases/json.ts'
 import type { ReleaseStep } from '../../../api/releases/records.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import { STACK_LABEL } from '../../../api/stack-plan.ts'
@@ -26,7 +26,8 @@ import type { StoreView } from '../../store/types.ts'
 import { mountSettings } from '../../tasks/mount-settings.ts'
 import { isGlobal } from '../../tasks/service-settings.ts'
 import { isLive } from '../../tasks/slots.ts'
-import { planStackDeployment, withoutPruned } from './stack-plan.ts'
+import { wantedServices } from './claim-checks.ts'
+import { planStackDeployment } from './stack-plan.ts'
 
 /**
  * Validates a deployment: each service, each step, and the ports and routes of all steps together.
@@ -40,8 +41,8 @@ export function checkDeployment(
   stack: string,
   request: DeployRequest,
 ): readonly ServiceSpec[] {
-  const { Services, Prune = false } = request
-  const specs = acceptedSpecs(withoutPruned(view, stack, request), asker, stack, Services)
+  const { Prune = false } = request
+  const specs = acceptedSpecs(view, asker, stack, request)
   if (specs.length === 0) throw invalidArgument('a release needs a service')
   checkSteps(view, asker, stack, plannedSteps(view, stack, specs, Prune).steps, specs)
   const wanted = specs.map((Spec) => ({ Spec, Secrets: [], Configs: [], KeepImage: false }))
@@ -54,10 +55,12 @@ function acceptedSpecs(
   view: StoreView,
   { rights }: Asker,
   stack: string,
-  wanted: readonly ReleasedService[],
+  request: DeployRequest,
 ): readonly ServiceSpec[] {
+  const wanted = request.Services
   checkCount('services in a release', LIMITS.releaseServices, wanted.length)
   const services = releasedServices(view, stack)
+  const others = wantedServices(view, stack, request)
   const names = new Set<string>()
   return wanted.map(({ Spec, Version }, at) => {
     const name = Spec.Name ?? ''
@@ -70,7 +73,7 @@ function acceptedSpecs(
       if (!current && view.byName('service', name))
         throw managerRefusal('ALREADY_EXISTS', `name conflicts with an existing object: service ${name} already exists`)
       if (Version !== undefined && (!current || Version < current.specVersion)) throw outOfSequence()
-      const spec = acceptedSpec(view, withHiddenValues(Spec, current?.spec, rights), name, current)
+      const spec = acceptedSpec(others.viewFor(name), withHiddenValues(Spec, current?.spec, rights), name, current)
       if (current) requireSameMode(current, spec)
       return spec
     })

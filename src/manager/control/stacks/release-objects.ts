@@ -67,6 +67,16 @@ export async function deployWithObjects(
   return { ...stored, cleanUp: await cleanUpNow(context, caller, stack, request.CleanUp) }
 }
 
+/** Changes nothing. @throws {CodedError} what `deployWithObjects` would refuse */
+export async function tryDeployment(
+  context: ControlContext,
+  caller: Caller,
+  stack: string,
+  request: DeployRequest,
+): Promise<void> {
+  await dryRunDeployment(context, caller, stack, request, writesOf(request))
+}
+
 function writesOf({ Networks = [], Secrets = [], Configs = [] }: DeployRequest): readonly ObjectWrite[] {
   for (const [kinds, { length }] of Object.entries({ networks: Networks, secrets: Secrets, configs: Configs }))
     checkCount(`${kinds} in a stack`, LIMITS.stackObjects, length)

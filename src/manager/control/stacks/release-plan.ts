@@ -2,18 +2,18 @@
 
 import { hasFeature } from '../../../api/feature-levels.ts'
 import { type PreStartStep, releaseSteps } from '../../../api/hooks/pre-start.ts'
-import { LIMITS } from '../../../api/limits.ts'
 import type { Release } from '../../../api/objects.ts'
 import type { Rights } from '../../../api/rbac/rights.ts'
 import type { ReleaseStep } from '../../../api/releases/records.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
+import { isSameSpec } from '../../../api/spec-equality.ts'
 import type { PlannedAction, StackPlan, WantedStack } from '../../../api/stack-plan.ts'
 import { repositoryOfImage } from '../../../api/validation/image-reference.ts'
 import { groupBy } from '../../../lib/collections/group-by.ts'
 import { isScheduled } from '../../cron/schedule-of.ts'
 import { wantedObjects } from '../../rbac/authorize-plan.ts'
 import { wholeView } from '../../rbac/scoped-view.ts'
-import { isSameSpec } from '../../../api/spec-equality.ts'
+import { HandOver } from '../../releases/hand-over.ts'
 import { releasedServices } from '../../releases/history.ts'
 import { obstaclesOf } from '../../releases/obstacles.ts'
 import { holdersIn } from '../../releases/step-order.ts'
@@ -21,8 +21,9 @@ import { surplusReleases } from '../../releases/trim-history.ts'
 import { objectsOf, specsOfReleases } from '../../specs/release-needs.ts'
 import type { StoreView } from '../../store/types.ts'
 import { isJob } from '../../tasks/service-settings.ts'
+import { isRelease } from './claim-checks.ts'
 import { deployOutcome } from './deploy-outcome.ts'
-import { checkPreStart, naming } from './release-checks.ts'
+import { tasksReplaced } from './stack-plan.ts'
 
 /**
  * Adds to the plan what the release will do: which services wait for others, run again, or run `pre_start` steps.
@@ -31,8 +32,7 @@ import { checkPreStart, naming } from './release-checks.ts'
 export function withRelease(view: StoreView, rights: Rights, wanted: WantedStack, plan: StackPlan): StackPlan {
   const { Stack: stack, Actions } = plan
   const services = releasedServices(view, stack)
-  const names = new Set([...services.keys(), ...wanted.Services.map(({ Spec }) => Spec.Name)])
-  if (!hasFeature(view.cluster(), 'releases') || names.size > LIMITS.releaseServices) return plan
+  if (!isRelease(view, stack, wanted)) return plan
   if (wanted.Services.length === 0)
     return wanted.Prune ? plan : { ...plan, Actions: withoutNeeded(view, stack, Actions, false) }
 
@@ -41,19 +41,21 @@ export function withRelease(view: StoreView, rights: Rights, wanted: WantedStack
   const specs = new Map(named.map((action): [string, ServiceSpec] => [action.Name, objectOf(action).spec]))
   const { outcome, steps } = deployOutcome(view, stack, [...specs.values()], wanted)
   const changing = new Map(steps.filter(({ action }) => action !== 'keep').map((step) => [step.service, step]))
-  const holders = holdersIn(steps, (name) => specs.get(name))
+  const handOver = new HandOver(
+    view,
+    [...changing.keys()].flatMap((name) => specs.get(name) ?? []),
+  )
+  const holders = holdersIn(steps, (name) => specs.get(name), handOver)
 
   const withStep = (action: PlannedAction, step: ReleaseStep, spec: ServiceSpec): PlannedAction => {
     const current = services.get(step.service)
     const isSame = current !== undefined && isSameSpec(current.spec, spec)
     const runsAgain = current !== undefined && isJob(spec) && !isScheduled(view, spec)
-    if (step.runsPreStart) naming(current, step.service, () => checkPreStart(wholeView(view), spec, current))
     const WaitsFor = holders(step).map(({ service }) => service)
     return {
       ...action,
-      // The plan's comparison overlooks an added or removed label with an empty value, but the release updates the service for it.
-      ...(action.Action === 'none' && !isSame && { Action: 'update' }),
       ...(runsAgain ? { Again: 'job' } : isSame && { Again: step.startsAgain ? 'start' : 'retry' }),
+      ...(isSame && !runsAgain && { Tasks: Math.max(action.Tasks ?? 0, tasksReplaced(view, current, spec).length) }),
       ...(WaitsFor.length > 0 && { WaitsFor }),
       ...(step.runsPreStart && { PreStart: releaseSteps(spec.Labels).map(stepText) }),
     }

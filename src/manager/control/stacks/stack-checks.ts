@@ -3,7 +3,7 @@
 import { storedServiceSpec } from '../../../api/defaults.ts'
 import { LIMITS } from '../../../api/limits.ts'
 import { validateNetworkSpec } from '../../../api/object-checks.ts'
-import type { PortConfig, ServiceSpec } from '../../../api/spec.ts'
+import type { ServiceSpec } from '../../../api/spec.ts'
 import type { PlannedAction, WantedStack } from '../../../api/stack-plan.ts'
 import { validateFileName } from '../../../api/validation/names.ts'
 import { networkCreateDecoder, networkSpecOf } from '../../../api/validation/object-decoders.ts'
@@ -33,11 +33,9 @@ export function checkSteps(view: StoreView, wanted: WantedStack, actions: readon
   const payloads = { secret: byName(wanted.Secrets), config: byName(wanted.Configs) }
   const specs = new Map(wanted.Services.map((service) => [service.Spec.Name, sentSpec(service)]))
   const budget = new TemplateBudget(LIMITS.serviceTemplateCharacters)
-  const ports = new PublishedPorts(view)
   for (const { Kind, Name, Action, Base = '' } of actions) {
     naming(Kind, Name, () => {
       if (Kind === 'service') {
-        ports.release(Name)
         const spec = specs.get(Name)
         if (!spec) return
         validateServiceRequest(spec)
@@ -45,7 +43,6 @@ export function checkSteps(view: StoreView, wanted: WantedStack, actions: readon
         validateServiceSpec(stored, { budget, before })
         checkStart(view, stored, before)
         checkIngress(view, spec)
-        ports.take(Name, spec)
       } else if (Action !== 'create' && Action !== 'rotate') return
       else if (Kind === 'network') {
         // The engine creates networks of other drivers, by its own rules.
@@ -67,55 +64,12 @@ function sentSpec({ Spec, Secrets, Configs }: WantedStack['Services'][number]): 
   })
 }
 
-function naming(kind: string, name: string | undefined, check: () => void): void {
+/** Runs `check`, and prefixes its refusal with the object's kind and name. */
+export function naming(kind: string, name: string | undefined, check: () => void): void {
   try {
     check()
   } catch (error) {
     if (!(error instanceof CodedError)) throw error
     throw invalidArgument(`${kind} ${name}: ${withoutGrpcPrefix(error.message)}`)
   }
-}
-
-/** Tracks which service publishes which port while the steps of a deployment are checked in order. */
-class PublishedPorts {
-  readonly #holders = { ingress: new Map<string, Set<string>>(), host: new Map<string, Set<string>>() }
-  readonly #view: StoreView
-
-  constructor(view: StoreView) {
-    this.#view = view
-    for (const { spec } of view.list('service'))
-      for (const port of named(spec)) this.#holdersOf(port).add(spec.Name ?? '')
-  }
-
-  release(service: string): void {
-    for (const port of named(this.#view.byName('service', service)?.spec)) this.#holdersOf(port).delete(service)
-  }
-
-  /** Records the service's published ports, and throws if one is in use. Only host-mode ports can be shared, across different nodes. */
-  take(service: string, spec: ServiceSpec): void {
-    for (const port of named(spec)) {
-      for (const mode of port.PublishMode === 'host' ? (['ingress'] as const) : (['ingress', 'host'] as const)) {
-        const [holder] = this.#holdersOf({ ...port, PublishMode: mode })
-        if (holder === undefined) continue
-        const id = this.#view.byName('service', holder)?.id
-        const as = mode === 'host' ? 'a host-published port' : 'an ingress port'
-        throw invalidArgument(
-          `port '${port.PublishedPort}' is already in use by service '${holder}'${id ? ` (${id})` : ''} as ${as}`,
-        )
-      }
-    }
-    for (const port of named(spec)) this.#holdersOf(port).add(service)
-  }
-
-  #holdersOf({ Protocol = 'tcp', PublishedPort, PublishMode }: PortConfig): Set<string> {
-    const byPort = this.#holders[PublishMode === 'host' ? 'host' : 'ingress']
-    const key = `${Protocol}/${PublishedPort}`
-    const holders = byPort.get(key) ?? new Set()
-    byPort.set(key, holders)
-    return holders
-  }
-}
-
-function named(spec: ServiceSpec | undefined): readonly PortConfig[] {
-  return (spec?.EndpointSpec?.Ports ?? []).filter(({ PublishedPort }) => PublishedPort)
 }

@@ -4,7 +4,7 @@ import { createHash } from 'node:crypto'
 import { sameContainerOptions } from '../../../api/container-labels.ts'
 import { standInOf } from '../../../api/hooks/step-job.ts'
 import { serviceLabelProblem, volumeLabelProblem } from '../../../api/label-checks.ts'
-import type { Config, Network, Secret, Service } from '../../../api/objects.ts'
+import type { Config, Network, Secret, Service, Task } from '../../../api/objects.ts'
 import { labelWarnings, serviceLabelWarnings } from '../../../api/settings/warnings.ts'
 import { socketRoleProblem } from '../../../api/socket-checks.ts'
 import type { Annotations, ServiceSpec } from '../../../api/spec.ts'
@@ -27,14 +27,12 @@ import { routedObjects } from '../../http/route-objects.ts'
 import { routeReader } from '../../http/service-routes.ts'
 import { shownActions } from '../../rbac/authorize-plan.ts'
 import { checkInWhole, wholeView } from '../../rbac/scoped-view.ts'
-import { addressLabelsProblem } from '../../specs/address-labels.ts'
 import { containerOptionsProblem } from '../../specs/container-options.ts'
 import { requireServiceLabelLevels } from '../../specs/required-level.ts'
-import { type RouteOwner, routeClash } from '../../specs/route-checks.ts'
-import { withoutClaimsOf } from '../../store/assumed-view.ts'
 import { findOptional } from '../../store/lookup.ts'
 import type { StoreView } from '../../store/types.ts'
 import { DirtyTasks } from '../../tasks/task-dirty.ts'
+import { checkClaims } from './claim-checks.ts'
 import { checkStackSize, checkSteps } from './stack-checks.ts'
 
 /**
@@ -46,8 +44,7 @@ export function planStackDeployment(view: StoreView, stack: string, wanted: Want
   requireNames(wanted)
   checkStackSize(view, wanted)
   if (stack === ANY_STACK && wanted.Prune) throw refusal('only a stack can be pruned')
-  const pruned = withoutPruned(view, stack, wanted)
-  for (const { Spec } of wanted.Services) requireAllowed(pruned, Spec)
+  for (const { Spec } of wanted.Services) requireAllowed(view, Spec)
   const isOwn = stack === ANY_STACK ? hasWantedName(wanted) : isOfStack(stack)
   const services = view.list('service').filter((service) => isOwn(service) && !standInOf(service))
   const ownIds = new Set(services.map(({ id }) => id))
@@ -66,6 +63,7 @@ export function planStackDeployment(view: StoreView, stack: string, wanted: Want
     ...currentPayload(object),
     isRouted: routed.has(object.id),
   })
+  const replaced = new Set<string>()
   const plan = planStack(stack, wanted, {
     networks: view
       .list('network')
@@ -79,31 +77,28 @@ export function planStackDeployment(view: StoreView, stack: string, wanted: Want
       ...configs.filter(({ id }) => others(wholeView(view).servicesUsingConfig(id))).map(({ id }) => id),
     ]),
     networkName: (target) => view.get('network', target)?.spec.Name ?? target,
-    tasksReplaced: ({ ID }, spec) => tasksReplaced(view, view.get('service', ID), spec),
+    tasksReplaced: ({ ID }, spec) => {
+      const tasks = tasksReplaced(view, view.get('service', ID)!, spec)
+      for (const { id } of tasks) replaced.add(id)
+      return tasks.length
+    },
     tasksOf: ({ ID }) => running(view, ID).length,
   })
   checkInWhole(view, (all) => {
-    requireFreeRoutes(all, wanted, plan.Actions)
     // An import (ANY_STACK) skips this check, because it changes the cluster, for example the ingress network, before its steps run.
     if (stack !== ANY_STACK) checkSteps(all, wanted, plan.Actions)
+    checkClaims(all, stack, wanted)
   })
   const Warnings = labelMistakes(wanted)
   return {
     ...plan,
-    Actions: shownActions(view, plan.Actions),
+    Actions: shownActions(
+      view,
+      plan.Actions.map((action) => withJoinedTasks(view, action, replaced)),
+    ),
     StoreVersion: view.index,
     ...(Warnings.length > 0 && { Warnings }),
   }
-}
-
-/** A view in which the services that this deployment prunes hold no ports, routes or addresses, so that others can take them over. */
-export function withoutPruned(
-  view: StoreView,
-  stack: string,
-  { Prune, Services }: { readonly Prune?: boolean; readonly Services: readonly { readonly Spec: ServiceSpec }[] },
-): StoreView {
-  const names = new Set(Services.map(({ Spec }) => Spec.Name))
-  return withoutClaimsOf(view, Prune ? view.servicesOfStack(stack).filter(({ spec }) => !names.has(spec.Name)) : [])
 }
 
 /** Warnings about mistakes in labels. Labels that are already stored are included, because the user's Compose files still contain them. */
@@ -154,30 +149,9 @@ function requireAllowed(view: StoreView, spec: ServiceSpec): void {
     serviceLabelProblem(spec.Labels, current?.spec.Labels) ??
     (isKnown ? undefined : containerOptionsProblem(view, spec)) ??
     volumeLabelProblem(spec, current?.spec) ??
-    socketRoleProblem(spec, current?.spec) ??
-    addressLabelsProblem(view, spec, current)
+    socketRoleProblem(spec, current?.spec)
   if (problem) throw invalidArgument(`service ${spec.Name}: ${problem}`)
   requireServiceLabelLevels(view, spec, current?.spec)
-}
-
-/**
- * Refuses a deployment in which a service asks for a route that another service has. The steps are checked in the order in which the client
- * performs them, removals first.
- */
-function requireFreeRoutes(view: StoreView, wanted: WantedStack, actions: readonly PlannedAction[]): void {
-  const read = routeReader(view)
-  const specs = new Map(wanted.Services.map(({ Spec }) => [Spec.Name, Spec]))
-  const owners = new Map<string, RouteOwner>(view.list('service').map((service) => [service.spec.Name ?? '', service]))
-  const steps = actions.filter(({ Kind }) => Kind === 'service')
-  for (const { Name, Action } of steps) if (Action === 'remove') owners.delete(Name)
-  for (const { Name } of steps) {
-    const spec = specs.get(Name)
-    if (!spec) continue
-    const before = owners.get(Name)
-    const clash = routeClash(spec, before?.spec, () => owners.values(), read)
-    if (clash) throw invalidArgument(`service ${Name}: ${clash}`)
-    owners.set(Name, { id: before?.id, spec })
-  }
 }
 
 /** The stack's secrets or configs, and those outside the stack that have one of the `names`. */
@@ -233,8 +207,18 @@ function running(view: StoreView, serviceId: string) {
   return view.tasksOfService(serviceId).filter(({ desiredState }) => desiredState === 'running')
 }
 
-function tasksReplaced(view: StoreView, service: Service | undefined, spec: ServiceSpec): number {
-  if (!service) return 0
+/** Also counts the tasks of a pod that end with the replaced task whose network they share. */
+function withJoinedTasks(view: StoreView, action: PlannedAction, replaced: ReadonlySet<string>): PlannedAction {
+  if (action.Kind !== 'service' || (action.Action !== 'none' && action.Action !== 'update')) return action
+  const tasks = running(view, action.ID ?? '')
+  return {
+    ...action,
+    Tasks: tasks.filter(({ id, joinedTaskId = '' }) => replaced.has(id) || replaced.has(joinedTaskId)).length,
+  }
+}
+
+/** The running tasks that get a successor if the service gets this spec. Those that a smaller scale removes get none. */
+export function tasksReplaced(view: StoreView, service: Service, spec: ServiceSpec): readonly Task[] {
   const Networks = spec.TaskTemplate?.Networks?.map((each) => ({
     ...each,
     Target: findOptional(view, 'network', each.Target ?? '')?.id ?? each.Target ?? '',
@@ -247,5 +231,7 @@ function tasksReplaced(view: StoreView, service: Service | undefined, spec: Serv
     spec: { ...spec, TaskTemplate },
     specVersion: service.specVersion + 1,
   })
-  return running(view, service.id).filter((task) => dirty.has(task, view.get('node', task.nodeId ?? ''))).length
+  return running(view, service.id)
+    .filter((task) => dirty.has(task, view.get('node', task.nodeId ?? '')))
+    .slice(0, spec.Mode?.Replicated?.Replicas)
 }

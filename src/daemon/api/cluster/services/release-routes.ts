@@ -12,16 +12,21 @@ import { ANY_STACK } from '../../../../api/stack-plan.ts'
 import { refusal } from '../../../../api/validation/refusal.ts'
 import { checkCount } from '../../../../api/validation/sizes.ts'
 import type { ControlContext } from '../../../../manager/control/context.ts'
+import { isRelease } from '../../../../manager/control/stacks/claim-checks.ts'
 import { authorizedSpecs, mountWarnings, nodeQuestions } from '../../../../manager/control/stacks/mount-warnings.ts'
+import { plannedRequest } from '../../../../manager/control/stacks/planned-request.ts'
 import { cleanUpJson, historyJson, releaseJson } from '../../../../manager/control/stacks/release-json.ts'
-import { type Deployment, deployWithObjects } from '../../../../manager/control/stacks/release-objects.ts'
+import {
+  type Deployment,
+  deployWithObjects,
+  tryDeployment,
+} from '../../../../manager/control/stacks/release-objects.ts'
 import { withRelease } from '../../../../manager/control/stacks/release-plan.ts'
 import { planStackDeployment } from '../../../../manager/control/stacks/stack-plan.ts'
 import { removeHistory, rollBackRelease } from '../../../../manager/control/stacks/store-release.ts'
 import { authorizePlan } from '../../../../manager/rbac/authorize-plan.ts'
 import { readingView } from '../../../../manager/rbac/scoped-view.ts'
 import { surplusObjects } from '../../../../manager/releases/clean-up.ts'
-import type { StoreView } from '../../../../manager/store/types.ts'
 import type { StreamAccess } from '../../cluster-access.ts'
 import { booleanParameter, type Call, decodeJson, sendEmpty, sendJson } from '../../http/call.ts'
 import { type ClusterRoute, decodePart, leaderRoute, managerRoute, type Route } from '../../http/router.ts'
@@ -118,22 +123,34 @@ export function stackRoutes(server: ServerContext<StreamAccess>): readonly Route
       { action: 'deploy', object: 'stack', recorded: false },
       async (call, state) => {
         if (call.id === '') throw refusal('invalid stack name: ""')
-        await sendPlan(engines, call, state.view, call.id)
+        await sendPlan(server, engines, call, state, call.id)
       },
     ),
     managerRoute('POST', '/swarmd/plan', { action: 'deploy', object: 'stack', recorded: false }, async (call, state) =>
-      sendPlan(engines, call, state.view, ANY_STACK),
+      sendPlan(server, engines, call, state, ANY_STACK),
     ),
   ]
 }
 
-async function sendPlan(engines: ClusterEngines, call: Call, view: StoreView, stack: string): Promise<void> {
+async function sendPlan(
+  server: ServerContext<StreamAccess>,
+  engines: ClusterEngines,
+  call: Call,
+  state: ManagerState,
+  stack: string,
+): Promise<void> {
+  const { view } = state
   const wanted = decodeJson(call, wantedStackDecoder)
   const plan = planStackDeployment(view, stack, wanted)
   if (call.rights.role !== 'admin') authorizePlan(view, call, wanted, plan.Actions)
   const surplus = stack !== ANY_STACK &&
     hasFeature(view.cluster(), 'releaseObjects') && { Surplus: surplusObjects(view, wanted, plan) }
   const answer = { ...(stack === ANY_STACK ? plan : withRelease(view, call.rights, wanted, plan)), ...surplus }
+  if (isRelease(view, stack, wanted) && wanted.Services.length > 0 && plan.Missing.length === 0) {
+    const request = plannedRequest(view, wanted, plan)
+    for (const network of request.Networks ?? []) await checkReleasedNetwork(server, call, network)
+    await tryDeployment(controlOf(server, state, call), call.caller, stack, request)
+  }
   const specs = stack === ANY_STACK ? [] : authorizedSpecs(wanted, plan)
   const findings = await askNodes(engines, nodeQuestions(view, specs, call.rights.role === 'admin'))
   const Warnings = [...(answer.Warnings ?? []), ...mountWarnings(view, specs, findings)]

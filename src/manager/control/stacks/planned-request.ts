@@ -1,0 +1,51 @@
+// Builds the request that a client would send for a plan, so that the deployment's own checks can judge the plan.
+
+import { createHash } from 'node:crypto'
+import type { DeployRequest, ReleasedPayload } from '../../../api/releases/json.ts'
+import type { PlannedAction, StackPlan, WantedPayload, WantedStack } from '../../../api/stack-plan.ts'
+import { networkCreateDecoder } from '../../../api/validation/object-decoders.ts'
+import { payloadLabels, withKept, withReferences } from '../../../planner/plan-stack.ts'
+import type { StoreView } from '../../store/types.ts'
+
+const DIGEST_OF_NOTHING = createHash('sha256').digest('hex')
+/** A plan has only the digests of new secrets and configs, so one letter stands for their contents. */
+const SOME_DATA = Buffer.from('x').toString('base64')
+
+export function plannedRequest(view: StoreView, wanted: WantedStack, { Actions }: StackPlan): DeployRequest {
+  const actions = new Map(Actions.map((action) => [`${action.Kind} ${action.Base ?? action.Name}`, action]))
+  const objectOf = (kind: 'secret' | 'config', base = ''): { readonly name: string; readonly id: string } => {
+    const name = actions.get(`${kind} ${base}`)?.Name ?? base
+    return { name, id: view.byName(kind, name)?.id ?? '' }
+  }
+  const payloads = (kind: 'secret' | 'config', all: readonly WantedPayload[]): readonly ReleasedPayload[] =>
+    all.flatMap((payload) => sentPayload(payload, actions.get(`${kind} ${payload.Name}`)))
+  return {
+    Networks: wanted.Networks.filter(({ Name }) => actions.get(`network ${Name}`)?.Action === 'create').map(
+      (network) => networkCreateDecoder(network, '')!,
+    ),
+    Secrets: payloads('secret', wanted.Secrets),
+    Configs: payloads('config', wanted.Configs),
+    Services: wanted.Services.map(({ Spec, Secrets, Configs }) => {
+      const secrets = Secrets.map((reference) => {
+        const { name, id } = objectOf('secret', reference.SecretName)
+        return { ...reference, SecretName: name, SecretID: id }
+      })
+      const configs = Configs.map((reference) => {
+        const { name, id } = objectOf('config', reference.ConfigName)
+        return { ...reference, ConfigName: name, ConfigID: id }
+      })
+      return { Spec: withReferences(withKept(Spec, actions.get(`service ${Spec.Name}`)?.Kept), { secrets, configs }) }
+    }),
+    Prune: wanted.Prune,
+  }
+}
+
+function sentPayload(
+  { Digest, ...payload }: WantedPayload,
+  action: PlannedAction | undefined,
+): readonly ReleasedPayload[] {
+  if (action?.Action !== 'create' && action?.Action !== 'rotate') return []
+  const hasData = !payload.Driver && Digest !== DIGEST_OF_NOTHING
+  const Labels = payloadLabels(payload, action.Name)
+  return [{ Spec: { ...payload, Name: action.Name, Labels, ...(hasData && { Data: SOME_DATA }) } }]
+}
