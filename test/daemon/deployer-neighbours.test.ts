@@ -5,6 +5,7 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import t from 'tap'
+import { diffSpecs } from '../../src/api/spec-diff.ts'
 import { deployerApi, type Extra, FILE, serviceOf } from '../support/deployer-api.ts'
 import { network } from '../support/deployer-cases.ts'
 import { DOCKER_CLIENTS } from '../support/docker-clients.ts'
@@ -19,7 +20,7 @@ const create = async (name: string, extra: Extra, stack = 'shop'): Promise<strin
 const allow = async (...words: readonly string[]): Promise<string> =>
   (await admin.swarmctl('stack', 'allow', ...words)).stderr
 
-await t.test('an operator restarts and scales a service whose lists are unsorted, and their order stays', async (t) => {
+await t.test('an operator restarts and scales a service with unsorted lists, and nothing else changes', async (t) => {
   writeFileSync(
     file,
     `services:
@@ -56,7 +57,7 @@ configs: { z: { file: shop.yml }, a: { file: shop.yml } }`,
   for (const [at, run] of [operator.swarmctl, ...docker].entries())
     for (const flag of ['--force', `--replicas=${at + 2}`]) {
       t.notMatch((await run('service', 'update', '--detach', flag, 'shop_app')).stderr, /Error|may not/)
-      t.same(container()?.Mounts, before?.Mounts)
+      t.same(diffSpecs(before, container()), [])
     }
 })
 
