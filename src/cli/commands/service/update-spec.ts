@@ -241,8 +241,10 @@ function updatedTexts(
   flags: Flags,
   removals: Removals,
 ): string[] {
-  const left = removals.left(`${name}-rm`, current ?? [], String, ways)
-  return [...left, ...new Set(flags.list(`${name}-add`).filter((text) => !left.includes(text)))]
+  const added = flags.list(`${name}-add`)
+  // A removal that names only an added text is no mistake, so it gets no warning.
+  const left = removals.left(`${name}-rm`, [...new Set([...(current ?? []), ...added])], String, ways)
+  return [...new Set([...left, ...added])]
 }
 
 function updatedMounts(current: readonly MountSpec[], flags: Flags, removals: Removals): readonly MountSpec[] {
