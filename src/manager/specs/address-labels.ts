@@ -24,7 +24,7 @@ export function checkAddressLabels(view: StoreView, spec: ServiceSpec, current?:
  * What is wrong with the first invalid address label of the spec, as text for users; undefined if all are valid. Labels
  * may name networks that do not exist yet.
  */
-export function addressLabelsProblem(view: StoreView, spec: ServiceSpec, current?: Service): string | undefined {
+function addressLabelsProblem(view: StoreView, spec: ServiceSpec, current?: Service): string | undefined {
   const given = newLabels(spec, current)
   return publishProblem(spec, given) ?? staticProblem(view, spec, given, current)
 }

@@ -2,14 +2,27 @@
 
 import { createHash } from 'node:crypto'
 import type { DeployRequest, ReleasedPayload } from '../../../api/releases/json.ts'
-import type { PlannedAction, StackPlan, WantedPayload, WantedStack } from '../../../api/stack-plan.ts'
+import {
+  type PlannedAction,
+  STACK_LABEL,
+  type StackPlan,
+  type WantedPayload,
+  type WantedStack,
+} from '../../../api/stack-plan.ts'
 import { networkCreateDecoder } from '../../../api/validation/object-decoders.ts'
 import { payloadLabels, withKept, withReferences } from '../../../planner/plan-stack.ts'
 import type { StoreView } from '../../store/types.ts'
+import { isRelease } from './claim-checks.ts'
 
 const DIGEST_OF_NOTHING = createHash('sha256').digest('hex')
 /** A plan has only the digests of new secrets and configs, so one letter stands for their contents. */
 const SOME_DATA = Buffer.from('x').toString('base64')
+
+/** A client sends no release for a plan with missing objects. Services without the stack's label can only be created one by one. */
+export function isSentAsRelease(view: StoreView, wanted: WantedStack, { Stack, Missing }: StackPlan): boolean {
+  const areOfStack = wanted.Services.every(({ Spec }) => Spec.Labels?.[STACK_LABEL] === Stack)
+  return wanted.Services.length > 0 && areOfStack && Missing.length === 0 && isRelease(view, Stack, wanted)
+}
 
 export function plannedRequest(view: StoreView, wanted: WantedStack, { Actions }: StackPlan): DeployRequest {
   const actions = new Map(Actions.map((action) => [`${action.Kind} ${action.Base ?? action.Name}`, action]))

@@ -136,7 +136,7 @@ export function checkSteps(
 }
 
 /** Runs `check` and prefixes its error with the service's name, in the wording of the docker CLI. */
-export function naming<T>(current: Service | undefined, name: string, check: () => T): T {
+function naming<T>(current: Service | undefined, name: string, check: () => T): T {
   try {
     return check()
   } catch (error) {
@@ -152,7 +152,7 @@ const IN_EACH_TASK = 'With per_replica: true, the step runs in each new task ins
  * @param current undefined if the release creates the service
  * @throws {CodedError} INVALID_ARGUMENT
  */
-export function checkPreStart(view: StoreView, spec: ServiceSpec, current: Service | undefined): void {
+function checkPreStart(view: StoreView, spec: ServiceSpec, current: Service | undefined): void {
   const { Labels: serviceLabels = {}, TaskTemplate: task = {} } = spec
   for (const step of releaseSteps(serviceLabels))
     expandedForExampleTask(

@@ -12,9 +12,8 @@ import { ANY_STACK } from '../../../../api/stack-plan.ts'
 import { refusal } from '../../../../api/validation/refusal.ts'
 import { checkCount } from '../../../../api/validation/sizes.ts'
 import type { ControlContext } from '../../../../manager/control/context.ts'
-import { isRelease } from '../../../../manager/control/stacks/claim-checks.ts'
 import { authorizedSpecs, mountWarnings, nodeQuestions } from '../../../../manager/control/stacks/mount-warnings.ts'
-import { plannedRequest } from '../../../../manager/control/stacks/planned-request.ts'
+import { isSentAsRelease, plannedRequest } from '../../../../manager/control/stacks/planned-request.ts'
 import { cleanUpJson, historyJson, releaseJson } from '../../../../manager/control/stacks/release-json.ts'
 import {
   type Deployment,
@@ -146,7 +145,7 @@ async function sendPlan(
   const surplus = stack !== ANY_STACK &&
     hasFeature(view.cluster(), 'releaseObjects') && { Surplus: surplusObjects(view, wanted, plan) }
   const answer = { ...(stack === ANY_STACK ? plan : withRelease(view, call.rights, wanted, plan)), ...surplus }
-  if (isRelease(view, stack, wanted) && wanted.Services.length > 0 && plan.Missing.length === 0) {
+  if (isSentAsRelease(view, wanted, plan)) {
     const request = plannedRequest(view, wanted, plan)
     for (const network of request.Networks ?? []) await checkReleasedNetwork(server, call, network)
     await tryDeployment(controlOf(server, state, call), call.caller, stack, request)
