@@ -103,6 +103,8 @@ export const LEVELS = {
   checkedBackups: 13,
   /** An older manager would give the ports and virtual addresses of outdated tasks to another service, and never release them. */
   liveSpecs: 13,
+  /** The services of a release swap ports, routes and addresses. An older manager would refuse that transaction. */
+  handOver: 13,
 } as const
 export type Feature = keyof typeof LEVELS
 

@@ -96,5 +96,5 @@ export function portInUseText(port: PortConfig, holder: Service, as: string): st
   const has = (ports: readonly PortConfig[] = []): boolean => ports.some((one) => portKeyOf(one) === portKeyOf(port))
   const isOfOldTasks = !has(holder.spec.EndpointSpec?.Ports) && holder.liveSpecs?.some(({ ports }) => has(ports))
   const until = isOfOldTasks ? ', until its update has replaced the tasks that have it' : ''
-  return `port '${port.PublishedPort}' is already in use by service '${holder.spec.Name ?? ''}' (${holder.id}) as ${as}${until}`
+  return `port '${port.PublishedPort}' is already in use by service '${holder.spec.Name ?? ''}'${holder.id && ` (${holder.id})`} as ${as}${until}`
 }
