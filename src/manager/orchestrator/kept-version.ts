@@ -3,7 +3,7 @@
 
 import type { Service, Task } from '../../api/objects.ts'
 import { hasSocketRole } from '../../api/socket-checks.ts'
-import { PREDEFINED_NETWORKS } from '../addresses/wanted-networks.ts'
+import { hasItsObjects } from '../tasks/lost-objects.ts'
 import type { StoreView } from '../store/types.ts'
 import { isMigration } from '../tasks/migrations.ts'
 import { mayUseLogin } from '../tasks/next-login.ts'
@@ -30,7 +30,7 @@ export function isRepeatable(view: StoreView, service: Service, task: Task): boo
   if (isJob(service.spec) || isMigration(view, service) || isMigration(view, service, task)) return false
   // No new container gets a Docker socket with admin rights after the service has limited it to a role.
   if (hasSocketRole(service.spec.Labels) && !hasSocketRole(task.serviceLabels)) return false
-  return hasItsPorts(task) && hasItsObjects(view, task) && mayUseLogin(service, { TaskTemplate: task.spec })
+  return hasItsPorts(task) && hasItsObjects(view, task.spec) && mayUseLogin(service, { TaskTemplate: task.spec })
 }
 
 /**
@@ -45,14 +45,4 @@ export function lastHolder(tasks: readonly Task[] = []): Task | undefined {
 /** False for a task that the allocator has never reached. */
 function hasItsPorts({ endpoint }: Task): boolean {
   return !endpoint?.spec.Ports?.length || endpoint.ports.length > 0
-}
-
-/** Users may remove what only an earlier spec refers to. */
-function hasItsObjects(view: StoreView, { spec }: Task): boolean {
-  const { Secrets = [], Configs = [] } = spec.ContainerSpec ?? {}
-  return (
-    Secrets.every(({ SecretID = '' }) => view.get('secret', SecretID)) &&
-    Configs.every(({ ConfigID = '' }) => view.get('config', ConfigID)) &&
-    (spec.Networks ?? []).every(({ Target = '' }) => PREDEFINED_NETWORKS.has(Target) || view.get('network', Target))
-  )
 }

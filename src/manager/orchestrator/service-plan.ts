@@ -5,7 +5,7 @@ import { isBeforeTurn } from '../../api/convergence/slot-task.ts'
 import { hasFeature } from '../../api/feature-levels.ts'
 import { type NextImageState, nextImageOn } from '../../api/images/next-image.ts'
 import type { Cluster, Node, Service, Task } from '../../api/objects.ts'
-import { compareTaskStates, type TaskState } from '../../api/spec.ts'
+import { compareTaskStates, type ServiceSpec, type TaskState } from '../../api/spec.ts'
 import type { Random } from '../../lib/random.ts'
 import type { Stall } from '../../lib/time/awake-clock.ts'
 import type { Decision, ReconcileContext } from '../loop/controller.ts'
@@ -14,6 +14,7 @@ import { statusAfter } from '../loop/task-status.ts'
 import { withRejections } from '../placement/rejections.ts'
 import { leavesForJoiner } from '../scheduler/joiner-needs.ts'
 import { hasUntriedNode, needsEndOfPredecessor } from '../scheduler/successor-placement.ts'
+import { lossOf, objectChecks } from '../tasks/lost-objects.ts'
 import { type Change, MAX_CHANGES_PER_ENTRY, type StoreView, updateTo } from '../store/types.ts'
 import { unchanged } from '../store/unchanged.ts'
 import { isMigration, isRunningMigration, isToBeRepeated } from '../tasks/migrations.ts'
@@ -188,6 +189,15 @@ export class ServicePlan {
   /** Whether the task is outdated, and its successor gets the service's current spec. */
   changesVersion(task: Task): boolean {
     return this.isDirty(task) && !this.keepsVersion(task)
+  }
+
+  /** Names a removed secret, config or network without which no task of the spec can start. */
+  lossOf(spec: ServiceSpec | undefined): string | undefined {
+    return lossOf(this.#view, spec)?.text
+  }
+
+  objectChecks(spec: ServiceSpec): readonly Change[] {
+    return objectChecks(this.#view, spec)
   }
 
   /** A random number from 0 up to 1, to spread events over time. */

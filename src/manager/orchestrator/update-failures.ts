@@ -6,7 +6,7 @@ import { isEndedByNode } from '../../api/convergence/failure-series.ts'
 import { slotCondition } from '../../api/convergence/slot-condition.ts'
 import { hasExited, isBeforeTurn, serves } from '../../api/convergence/slot-task.ts'
 import { closedText, isClosed } from '../../api/listening.ts'
-import type { Task, UpdateProgress } from '../../api/objects.ts'
+import type { Service, Task, UpdateProgress } from '../../api/objects.ts'
 import { progressDeadlineMs } from '../../api/service-labels.ts'
 import { compareTaskStates } from '../../api/spec.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
@@ -34,6 +34,12 @@ export function hasFailed(task: Task): boolean {
 export function evaluateUpdate(plan: ServicePlan, tasks: readonly Task[]): 'go' | 'stop' {
   const { service } = plan
   const before = progressOf(service)
+  // A leader of an older version begins such a rollback. It would stop tasks for successors that never start.
+  const loss = service.updateStatus?.State === 'rollback_started' && plan.lossOf(service.spec)
+  if (loss) {
+    pause(plan, `rollback paused as its spec needs ${loss}`, before)
+    return 'stop'
+  }
   const settings = currentUpdateSettings(service)
   if (!isUnderWay(service.updateStatus?.State) || !before || settings.failureAction === 'continue') return 'go'
   const withinMs = progressDeadlineMs(service.spec.Labels)
@@ -141,26 +147,32 @@ export function actOnFailure(plan: ServicePlan, cause: string, updateProgress: U
   const { service } = plan
   // Never roll back a migration, because that would run the old migration again.
   const rollsBack = currentUpdateSettings(service).failureAction === 'rollback' && !plan.isMigration
-  if (rollsBack && !isRollingBack(service) && service.previousSpec) {
-    plan.updateService({
-      spec: service.previousSpec,
+  const target = rollsBack && !isRollingBack(service) ? service.previousSpec : undefined
+  const loss = plan.lossOf(target)
+  if (target && !loss) {
+    const rolledBack: Partial<Service> = {
+      spec: target,
       // `Store.apply` replaces 0 with a new version, so that earlier failures of tasks with the same spec do not count.
       specVersion: 0,
       previousSpec: undefined,
       previousSpecVersion: undefined,
-      registryAuth: loginAfterRollback(service, service.previousSpec, plan.storedTasks()),
+      registryAuth: loginAfterRollback(service, target, plan.storedTasks()),
       previousRegistryAuth: '',
       updateStatus: { ...service.updateStatus, State: 'rollback_started', Message: `update rolled back ${cause}` },
       updateProgress: undefined,
-    })
+    }
+    plan.updateService(rolledBack, ...plan.objectChecks(target))
     return
   }
   const what = rollsBack && isRollingBack(service) ? 'rollback' : 'update'
+  const why = loss ? `; it is not rolled back, because the previous spec needs ${loss}` : ''
+  pause(plan, `${what} paused ${cause}${why}`, updateProgress)
+}
+
+function pause(plan: ServicePlan, Message: string, updateProgress: UpdateProgress | undefined): void {
+  const { service } = plan
   const State = isRollingBack(service) ? 'rollback_paused' : 'paused'
-  plan.updateService({
-    updateStatus: { ...service.updateStatus, State, Message: `${what} paused ${cause}` },
-    updateProgress,
-  })
+  plan.updateService({ updateStatus: { ...service.updateStatus, State, Message }, updateProgress })
 }
 
 /**

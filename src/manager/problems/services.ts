@@ -10,6 +10,7 @@ import { parseTime } from '../../lib/time/clock.ts'
 import { routeErrors, routeErrorsText } from '../http/route-errors.ts'
 import { ageMs } from '../loop/waits.ts'
 import { wholeView } from '../rbac/scoped-view.ts'
+import { lossAdvice } from '../specs/way-back.ts'
 import type { StoreView } from '../store/types.ts'
 import { isShortLived } from '../tasks/restart-policy.ts'
 import { restartSettings } from '../tasks/service-settings.ts'
@@ -32,8 +33,8 @@ export function serviceProblem(
   const { service, lacking, loops } = count
   const outage = crashLoop(count) ?? missingReplicas(view, count, nowMs, onsets?.outage(service.id, nowMs))
   onsets?.noteOutage(service.id, outage ? [...lacking, ...loops].map(placeOf) : [], nowMs)
-  const findings = [outage, stuck(service, nowMs)].flatMap((one) => (one ? withPausedAdvice(service, one) : []))
-  const all = [...findings, notListening(count)]
+  const findings = [outage, stuck(service, nowMs)].flatMap((one) => (one ? withPausedAdvice(view, service, one) : []))
+  const all = [...findings, notListening(view, count)]
   const finding = all.find((one) => one?.Severity === 'critical') ?? all[0]
   if (!finding) return undefined
   const paused = isPaused(service.updateStatus?.State) ? ', and its update is paused' : ''
@@ -41,8 +42,10 @@ export function serviceProblem(
 }
 
 /** A service has only one problem, so a finding that hides a paused update has to advise its rollback too. */
-function withPausedAdvice(service: Service, finding: Finding): Finding {
-  const rollback = isPaused(service.updateStatus?.State) ? rollbackCommand(service) : undefined
+function withPausedAdvice(view: StoreView, service: Service, finding: Finding): Finding {
+  const loss = lossAdvice(view, service)
+  if (loss) return { ...finding, Advice: `${finding.Advice} ${loss}` }
+  const rollback = isPaused(service.updateStatus?.State) ? rollbackCommand(view, service) : undefined
   if (!rollback) return finding
   const Advice = `${finding.Advice} See \`${finding.Command}\`. To undo the update, roll the service back.`
   return { ...finding, Advice, Command: rollback }
@@ -114,11 +117,11 @@ function withoutTasks({ service, lacking }: ReplicaCount, nowMs: number): LateSl
   return { since: meta.updatedAt, cause: () => problem?.message ?? 'the managers have not created its tasks' }
 }
 
-function notListening({ service, closedPort }: ReplicaCount): Finding | undefined {
+function notListening(view: StoreView, { service, closedPort }: ReplicaCount): Finding | undefined {
   if (!closedPort) return undefined
   const { task, isEverywhere } = closedPort
   const { Name = '' } = service.spec
-  const rollback = rollbackCommand(service)
+  const rollback = rollbackCommand(view, service)
   return {
     Kind: 'service-stuck',
     Severity: isEverywhere ? 'critical' : 'warning',

@@ -11,7 +11,8 @@ import { awaitsNode, roomHolders } from '../diagnosis/why-placement.ts'
 import { ageMs } from '../loop/waits.ts'
 import { wholeView } from '../rbac/scoped-view.ts'
 import { withShownReasons } from '../rbac/shown-texts.ts'
-import { hasRolledBackItself } from '../releases/history.ts'
+import { hasRolledBackItself, lastGood, revisionsIn } from '../releases/history.ts'
+import { isWayBack, lossAdvice } from '../specs/way-back.ts'
 import type { StoreView } from '../store/types.ts'
 import { newest } from '../tasks/slots.ts'
 import { isPaused, isUnderWay } from '../tasks/update-run.ts'
@@ -36,24 +37,25 @@ export function updateProblem(view: StoreView, service: Service, nowMs: number):
   return finding && ofService(view, service, finding)
 }
 
-/** The command that undoes the service's last update; undefined if there is none, or if the last change was itself a rollback. */
-export function rollbackCommand({ spec, previousSpec, updateStatus }: Service): string | undefined {
+/** The command that undoes the service's last update; undefined if there is none, it would be refused, or the last change was a rollback. */
+export function rollbackCommand(view: StoreView, { spec, previousSpec, updateStatus }: Service): string | undefined {
   const state = updateStatus?.State
   const isUpdate = state === 'updating' || state === 'paused' || state === 'completed'
-  return isUpdate && previousSpec ? command('service', 'rollback', spec.Name ?? '') : undefined
+  return isUpdate && isWayBack(view, previousSpec) ? command('service', 'rollback', spec.Name ?? '') : undefined
 }
 
 function paused(view: StoreView, service: Service): Finding | undefined {
   const { Name = '' } = service.spec
   const { State, StartedAt = '' } = service.updateStatus ?? {}
   if (!isPaused(State)) return undefined
-  const rollback = rollbackCommand(service)
+  const rollback = rollbackCommand(view, service)
+  const advice = [failureHint(lastFailed(view, service)), lossAdvice(view, service)].filter(Boolean).join(' ')
   return {
     Kind: 'update-paused',
     Severity: 'warning',
     Summary: `the ${State === 'paused' ? 'update' : 'rollback'} of ${Name} is paused`,
     Cause: causeOf(view, service),
-    Advice: failureHint(lastFailed(view, service)) ?? `Update the service again${rollback ? ', or roll it back' : ''}.`,
+    Advice: advice || `Update the service again${rollback ? ', or roll it back' : ''}.`,
     Command: rollback ?? command('why', '--type', 'service', Name),
     Since: StartedAt,
   }
@@ -86,7 +88,7 @@ function waiting(view: StoreView, service: Service, nowMs: number): Finding | un
     Severity: 'warning',
     Summary: `the update of ${Name} waits for ${what}`,
     Cause: [updateStatus?.Message ?? '', ...(task ? roomHolders(view, task) : [])].join('; '),
-    Advice: `${remedy}, or roll the service back.`,
+    Advice: `${remedy}${isWayBack(view, service.previousSpec) ? ', or roll the service back' : ''}.`,
     Command: command('why', '--type', 'service', Name),
     Since: since,
   }
@@ -123,6 +125,9 @@ export function releaseProblems(view: StoreView, nowMs: number): readonly Proble
 function failure(view: StoreView, failed: Release, rollback: Release | undefined): ProblemJson {
   const { stack, number, steps, reason, endedAt } = withShownReasons(wholeView(view), VIEWER, failed)
   const step = steps.find(({ state }) => state === 'failed')
+  const good = lastGood(view.releasesOf(stack))
+  const revisions = good ? [...revisionsIn(view, good).values()] : []
+  const wayBack = revisions.every(({ spec }) => isWayBack(view, spec)) ? ', or roll it back' : ''
   return {
     Key: step ? serviceKey(step.service) : `stack/${stack}`,
     Object: { Type: 'stack', ID: stack, Name: stack },
@@ -131,7 +136,7 @@ function failure(view: StoreView, failed: Release, rollback: Release | undefined
     Severity: 'warning',
     Summary: `release ${number} of stack ${stack} has failed${rollback ? ` and was taken back to ${rollback.restores}` : ''}`,
     Cause: step ? `${step.service}: ${step.reason ?? 'failed'}` : reason,
-    Advice: `Correct the stack and deploy it again${rollback ? '. Without a new release, this warning ends an hour after the failure' : ', or roll it back'}.`,
+    Advice: `Correct the stack and deploy it again${rollback ? '. Without a new release, this warning ends an hour after the failure' : wayBack}.`,
     Command: command('stack', 'inspect', stack, String(number)),
     Since: endedAt,
   }

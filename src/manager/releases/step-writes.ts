@@ -15,6 +15,7 @@ import { authorizeChange } from '../rbac/authorize-change.ts'
 import { rightsOf } from '../rbac/rights-of.ts'
 import { visibleView } from '../rbac/scoped-view.ts'
 import { isSameSpec } from '../rbac/update-of.ts'
+import { requireWayBack } from '../specs/way-back.ts'
 import { keepingWayBack } from '../specs/open-update.ts'
 import {
   acceptedSpec,
@@ -51,6 +52,7 @@ export function stepWrite(
   const writer = { wallMs: context.nowMs, rights }
   const revision = revisionsIn(view, release).get(step.service)
   const seen = visibleView(view, rights)
+  if (revision && isRestoring(release.cause)) requireWayBack(seen, revision.spec)
   let transaction: Transaction
   if (!revision) {
     assert(current !== undefined && step.action === 'remove', 'only a removal has no revision')

@@ -13,6 +13,7 @@ import { withHiddenValues } from '../../rbac/hidden-values.ts'
 import { redactedText, wholeView } from '../../rbac/scoped-view.ts'
 import { withStoredOrder } from '../../rbac/update-of.ts'
 import { checkContainerOptions } from '../../specs/container-options.ts'
+import { requireWayBack } from '../../specs/way-back.ts'
 import { keepingOpenUpdate } from '../../specs/open-update.ts'
 import { skippedStepsWarning } from '../../specs/pre-start-warnings.ts'
 import { routeWarnings } from '../../specs/route-checks.ts'
@@ -145,6 +146,7 @@ function rolledBack(writer: Writer, view: StoreView, current: Service): Service 
   if (current.previousSpec === undefined) {
     throw managerRefusal('FAILED_PRECONDITION', `service ${current.id} does not have a previous spec`)
   }
+  requireWayBack(view, current.previousSpec)
   const next: Service = {
     ...current,
     spec: current.previousSpec,

@@ -18,6 +18,7 @@ import { withHiddenValues } from '../../rbac/hidden-values.ts'
 import { wholeView } from '../../rbac/scoped-view.ts'
 import { releasedServices, revisionsIn } from '../../releases/history.ts'
 import { plannedSteps } from '../../releases/release-steps.ts'
+import { lossOf } from '../../tasks/lost-objects.ts'
 import { acceptedSpec, requireSameMode } from '../../specs/service-changes.ts'
 import { referenceChecks } from '../../specs/service-checks.ts'
 import { expandedForExampleTask } from '../../specs/tried-templates.ts'
@@ -80,24 +81,13 @@ function acceptedSpecs(
 /** @throws {CodedError} FAILED_PRECONDITION if somebody has removed a network, secret or config of the release, or taken a port */
 export function requireRestorable(view: StoreView, release: Release): void {
   for (const [name, { spec }] of revisionsIn(view, release)) {
-    const { Networks = [], ContainerSpec: { Secrets = [], Configs = [] } = {} } = spec.TaskTemplate ?? {}
-    const [missing] = [
-      ...Secrets.filter(({ SecretID = '' }) => !view.get('secret', SecretID)).map(
-        ({ SecretName }) => `the secret ${SecretName}`,
-      ),
-      ...Configs.filter(({ ConfigID = '' }) => !view.get('config', ConfigID)).map(
-        ({ ConfigName }) => `the config ${ConfigName}`,
-      ),
-      ...Networks.filter(
-        ({ Target = '' }) => !['host', 'none', 'bridge'].includes(Target) && !view.get('network', Target),
-      ).map(() => 'a network'),
-    ]
+    const loss = lossOf(view, spec)
     const refusal = (need: string): CodedError =>
       new CodedError(
         'FAILED_PRECONDITION',
         `release ${release.number} cannot be restored: its service ${name} needs ${need}`,
       )
-    if (missing) throw refusal(`${missing} that was removed. Deploy its files again`)
+    if (loss) throw refusal(`${loss.text}. Deploy its files again`)
     // Only a service outside the stack counts as a port conflict: services of the stack may take over each other's ports.
     for (const { Protocol = 'tcp', PublishedPort = 0 } of spec.EndpointSpec?.Ports ?? []) {
       const holder = view.servicePublishing(Protocol, PublishedPort)

@@ -8,6 +8,7 @@ import type { WhyEventJson, WhyWaitJson } from '../../../api/why.ts'
 import { formatTime, parseTime } from '../../../lib/time/clock.ts'
 import { errorOf, slotName } from '../../diagnosis/why-history.ts'
 import { storedObject, wholeView } from '../../rbac/scoped-view.ts'
+import { lossAdvice } from '../../specs/way-back.ts'
 import type { StoreView } from '../../store/types.ts'
 import { currentUpdateSettings } from '../../tasks/service-settings.ts'
 import { dueMs, isLive } from '../../tasks/slots.ts'
@@ -40,8 +41,9 @@ export function updateAccount(view: StoreView, service: Service, tasks: readonly
   const state = updateStatus.State
   if (state === 'updating' || state === 'rollback_started') return underWay(view, service, tasks, nowMs, failures)
   if (state !== 'paused' && state !== 'rollback_paused') return { because: [], waits: [] }
-  const rest = `${dirtyText(view, service, tasks)}; it goes on with the next update or rollback of the service`
-  return { because: [...failures, rest], waits: [] }
+  const loss = lossAdvice(view, service)
+  const rest = `${dirtyText(view, service, tasks)}; it goes on with the next update${loss ? '' : ' or rollback'} of the service`
+  return { because: [...failures, rest, ...(loss ? [loss] : [])], waits: [] }
 }
 
 function dirtyText(view: StoreView, service: Service, tasks: readonly Task[]): string {
