@@ -12,6 +12,18 @@ export const STACK_IMAGE_LABEL = 'com.docker.stack.image'
  * label of the new object contains the name in the Compose file.
  */
 export const VERSION_OF_LABEL = 'io.swarmctl.version-of'
+/** Lists the other stacks that declare a secret or config with the same name and contents, separated by commas. */
+export const SHARED_WITH_LABEL = 'io.swarmctl.shared-with'
+
+export function sharersOf(labels: Labels | undefined): readonly string[] {
+  return labels?.[SHARED_WITH_LABEL]?.split(',').filter(Boolean) ?? []
+}
+
+export function withSharers(labels: Labels, stacks: readonly string[]): Labels {
+  const { [SHARED_WITH_LABEL]: _before, ...rest } = labels
+  const others = [...new Set(stacks)].filter((stack) => stack !== labels[STACK_LABEL]).sort()
+  return others.length === 0 ? rest : { ...rest, [SHARED_WITH_LABEL]: others.join(',') }
+}
 
 /**
  * Used instead of a stack's name to plan objects without a stack. The plan then compares each wanted object with the
@@ -79,6 +91,8 @@ export interface PlannedAction {
   readonly From?: string
   /** for secrets and configs: the name in the Compose file; `Name` may have a version number at its end */
   readonly Base?: string
+  /** for a secret or config that stacks share and that is updated: its labels, which are not only those of the Compose file */
+  readonly Labels?: Labels
   readonly Changes: readonly FieldChange[]
   /** for services: how many running tasks are replaced or stopped */
   readonly Tasks?: number

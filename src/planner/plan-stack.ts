@@ -15,11 +15,13 @@ import {
   STACK_LABEL,
   type StackObjectKind,
   type StackPlan,
+  sharersOf,
   VERSION_OF_LABEL,
   type WantedNetwork,
   type WantedPayload,
   type WantedService,
   type WantedStack,
+  withSharers,
 } from '../api/stack-plan.ts'
 import { integerOf } from '../lib/encoding/exact-json.ts'
 import { compareText } from '../lib/text/compare-text.ts'
@@ -39,6 +41,12 @@ export interface CurrentPayload extends Omit<WantedPayload, 'Digest'> {
   readonly Digest: string | undefined
   /** Whether an HTTP route uses the object. Routes always use the newest version, so the plan must not reuse an older version of it. */
   readonly isRouted?: boolean
+  /** Whether only services outside the stack use its object. They count the newest version as the current one, just as routes do. */
+  readonly isOnlyForOthers?: boolean
+  /** Whether the object belongs to another stack that has services. The plan then shares it, and does not take it over. */
+  readonly isOfOtherStack?: boolean
+  /** the name of an external secret or config in the Compose file, if the stack gets this version of it */
+  readonly standsFor?: string | undefined
 }
 
 export interface CurrentService {
@@ -160,23 +168,28 @@ function planPayloads(
   const ids = new Map<string, { readonly name: string; readonly id: string }>()
   const kept = new Set<string>()
   const actions = wanted.map((payload): PlannedAction => {
-    const action = planPayload(kind, payload, versionsOf(payload.Name, current, stack))
+    const action = planPayload(kind, payload, versionsOf(payload.Name, current), stack)
     const isNew = action.Action === 'create' || action.Action === 'rotate'
     ids.set(payload.Name, { name: action.Name, id: isNew ? NEW_ID : (action.ID ?? NEW_ID) })
     if (!isNew && action.ID !== undefined) kept.add(action.ID)
     return action
   })
+  for (const { standsFor: Base, Name, ID, Version } of current) {
+    if (Base === undefined) continue
+    actions.push({ ...target(kind, Name, ID, Version), Base, Action: 'none', Changes: [] })
+    ids.set(Base, { name: Name, id: ID })
+  }
   return { actions, ids, kept }
 }
 
-/** The existing objects for one secret or config of the Compose file, newest first. */
-function versionsOf(name: string, current: readonly CurrentPayload[], stack: string): readonly CurrentPayload[] {
+/** The existing objects for one secret or config of the Compose file, newest first. All stacks count, because they share the names. */
+function versionsOf(name: string, current: readonly CurrentPayload[]): readonly CurrentPayload[] {
   return current
-    .filter((each) => each.Name === name || (each.Labels?.[VERSION_OF_LABEL] === name && isOf(each.Labels, stack)))
+    .filter((each) => each.Name === name || each.Labels?.[VERSION_OF_LABEL] === name)
     .toSorted((a, b) => versionNumber(name, b.Name) - versionNumber(name, a.Name))
 }
 
-function versionNumber(base: string, name: string): number {
+export function versionNumber(base: string, name: string): number {
   return name === base ? 1 : Number(/\.(\d+)$/.exec(name)?.[1] ?? 0)
 }
 
@@ -184,20 +197,27 @@ function planPayload(
   kind: 'secret' | 'config',
   wanted: WantedPayload,
   versions: readonly CurrentPayload[],
+  stack: string,
 ): PlannedAction {
   const latest = versions[0]
   const Base = wanted.Name
   if (!latest) return { Kind: kind, Name: Base, Base, Action: 'create', Changes: [] }
-  const same = (latest.isRouted ? [latest] : versions).find(
+  const same = (latest.isRouted || latest.isOnlyForOthers ? [latest] : versions).find(
     (each) => each.Digest === undefined || holdsTheSame(each, wanted),
   )
   if (!same) {
     const Name = `${wanted.Name}.${versionNumber(wanted.Name, latest.Name) + 1}`
     return { Kind: kind, Name, Base, Action: 'rotate', From: latest.Name, Changes: [] }
   }
-  const Changes = diffSpecs({ Labels: same.Labels }, { Labels: payloadLabels(wanted, same.Name) })
+  const sharers = sharersOf(same.Labels)
+  const own = payloadLabels(wanted, same.Name)
+  const Labels = same.isOfOtherStack
+    ? withSharers(same.Labels ?? {}, [...sharers, stack])
+    : withSharers(own, [...sharers, ...sharersOf(own)])
+  const Changes = diffSpecs({ Labels: same.Labels }, { Labels })
   const Action = Changes.length === 0 && same.Digest !== undefined ? 'none' : 'update'
-  return { ...target(kind, same.Name, same.ID, same.Version), Base, Action, Changes }
+  const isShared = Action === 'update' && sharersOf(Labels).length > 0
+  return { ...target(kind, same.Name, same.ID, same.Version), Base, Action, Changes, ...(isShared && { Labels }) }
 }
 
 function holdsTheSame(current: CurrentPayload, wanted: WantedPayload): boolean {
@@ -332,8 +352,10 @@ function referTo(name = '', own: PlannedPayloads['ids'], current: readonly Curre
 }
 
 function missingOf(wanted: WantedStack, current: CurrentStack): readonly string[] {
-  const secrets = new Set([...wanted.Secrets, ...current.secrets].map(({ Name }) => Name))
-  const configs = new Set([...wanted.Configs, ...current.configs].map(({ Name }) => Name))
+  const namesOf = (all: readonly Pick<CurrentPayload, 'Name' | 'standsFor'>[]): ReadonlySet<string> =>
+    new Set(all.flatMap(({ Name, standsFor = Name }) => [Name, standsFor]))
+  const secrets = namesOf([...wanted.Secrets, ...current.secrets])
+  const configs = namesOf([...wanted.Configs, ...current.configs])
   return wanted.Services.flatMap(({ Spec, Secrets, Configs }) => {
     const missing = (kind: string, name: string, known: ReadonlySet<string>) =>
       known.has(name) ? [] : [`service ${Spec.Name}: ${kind} not found: ${name}`]

@@ -39,6 +39,7 @@ const OF_SERVICES: Cases = {
   'nor with start-first': { name: 'late crash', order: 'start-first' },
   'a mistyped tag stops no task': { name: 'missing image', replicas: 1 },
   'a paused update keeps the old version through a crash, a reboot and a drain': { name: 'paused update' },
+  'no update rolls back to a secret that is gone': { name: 'removed secret', failureAction: 'rollback', replicas: 6 },
   'a task runs on while its successor pulls': { name: 'update and rollback', program: 'big', replicas: 2 },
   'a dead registry stops no task': { name: 'dead registry' },
   'a new task gets traffic when it listens': { name: 'update and rollback', program: 'late', order: 'start-first' },

@@ -3,7 +3,7 @@
 import { LEVELS } from '../feature-levels.ts'
 import { FILLED_FROM_LABEL, PROJECT_PATH_LABEL } from '../project-files.ts'
 import { ACCESS_LABEL_PREFIX } from '../remote-access.ts'
-import { VERSION_OF_LABEL } from '../stack-plan.ts'
+import { SHARED_WITH_LABEL, VERSION_OF_LABEL } from '../stack-plan.ts'
 import { ANY_TEXT } from './formats.ts'
 import { rowMaker, type Scope, type Setting } from './setting.ts'
 
@@ -33,6 +33,14 @@ export const WRITTEN: readonly Setting[] = [
       writer: 'swarmctl',
     }),
   ),
+  row({
+    label: SHARED_WITH_LABEL,
+    scopes: ['secret', 'config'],
+    help: 'the other stacks that declare it with the same name and contents',
+    format: ANY_TEXT,
+    role: 'deployer',
+    writer: 'swarmctl',
+  }),
   row({
     label: FILLED_FROM_LABEL,
     scopes: ['volume'],

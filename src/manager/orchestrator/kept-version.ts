@@ -3,8 +3,8 @@
 
 import type { Service, Task } from '../../api/objects.ts'
 import { hasSocketRole } from '../../api/socket-checks.ts'
-import { hasItsObjects } from '../tasks/lost-objects.ts'
 import type { StoreView } from '../store/types.ts'
+import { hasItsObjects } from '../tasks/lost-objects.ts'
 import { isMigration } from '../tasks/migrations.ts'
 import { mayUseLogin } from '../tasks/next-login.ts'
 import { isJob } from '../tasks/service-settings.ts'

@@ -62,14 +62,14 @@ export function wantedObjects(
     const name = versions.get(`${kind}/${base}`) ?? base
     return { name, id: view.byName(kind, name)?.id ?? '' }
   }
-  return ({ Kind: kind, Name, Base = '', Kept, ID = '' }) => {
+  return ({ Kind: kind, Name, Base = '', Kept, ID = '', Labels }) => {
     if (kind === 'network') return { kind, spec: networkSpecOf(networkCreateDecoder(networks.get(Name), '')!) }
     if (kind === 'service') {
       const sent = withKept(resolvedSpec(view, services.get(Name)!, payloadOf), Kept)
       return { kind, spec: storedServiceSpec(withHiddenValues(sent, view.get(kind, ID)?.spec, rights), Name) }
     }
     const { Digest: _digest, ...payload } = payloads[kind].get(Base)!
-    return { kind, spec: { ...payload, Name, Labels: payloadLabels(payload, Name) } }
+    return { kind, spec: { ...payload, Name, Labels: Labels ?? payloadLabels(payload, Name) } }
   }
 }
 

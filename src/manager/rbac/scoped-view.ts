@@ -15,7 +15,7 @@ import type {
   Volume,
 } from '../../api/objects.ts'
 import { type Rights, sees } from '../../api/rbac/rights.ts'
-import { STACK_LABEL } from '../../api/stack-plan.ts'
+import { STACK_LABEL, sharersOf, withSharers } from '../../api/stack-plan.ts'
 import { CodedError } from '../../lib/errors.ts'
 import type { ReadonlyCidrTree } from '../../lib/ip/cidr-tree.ts'
 import type { StoreView } from '../store/types.ts'
@@ -280,6 +280,12 @@ function withoutOthers(view: StoreView, rights: Rights, object: StoreObject): St
     return { ...object, dataPath: { ...object.dataPath, problems: object.dataPath.problems.map(withShown) } }
   if (object.kind === 'network' && !sees(rights, object.spec.Labels?.[STACK_LABEL]))
     return { ...object, spec: { ...object.spec, Labels: {} } }
+  if (object.kind === 'secret' || object.kind === 'config') {
+    const { Labels = {} } = object.spec
+    const seen = sharersOf(Labels).filter((stack) => sees(rights, stack))
+    if (seen.length < sharersOf(Labels).length)
+      return { ...object, spec: { ...object.spec, Labels: withSharers(Labels, seen) } }
+  }
   if (object.kind !== 'volume') return object
   const slots = object.slots.filter((claim) => seesClaim(view, rights, claim))
   return { ...object, slots, problem: object.problem && withShown(object.problem) }

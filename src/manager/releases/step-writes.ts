@@ -15,7 +15,6 @@ import { authorizeChange } from '../rbac/authorize-change.ts'
 import { rightsOf } from '../rbac/rights-of.ts'
 import { visibleView } from '../rbac/scoped-view.ts'
 import { isSameSpec } from '../rbac/update-of.ts'
-import { requireWayBack } from '../specs/way-back.ts'
 import { keepingWayBack } from '../specs/open-update.ts'
 import {
   acceptedSpec,
@@ -26,6 +25,7 @@ import {
   updatedService,
   type Writer,
 } from '../specs/service-changes.ts'
+import { requireWayBack } from '../specs/way-back.ts'
 import { type StoreView, type Transaction, updateTo } from '../store/types.ts'
 import { unchanged } from '../store/unchanged.ts'
 import { isMigration, isMigrationIn, withoutRun } from '../tasks/migrations.ts'

@@ -26,7 +26,9 @@ function referencesOf({ ContainerSpec, Networks = [] }: TaskSpec = {}): readonly
   return [
     ...Secrets.map(({ SecretID: id = '', SecretName: name }): Reference => ({ kind: 'secret', id, name })),
     ...Configs.map(({ ConfigID: id = '', ConfigName: name }): Reference => ({ kind: 'config', id, name })),
-    ...Networks.flatMap(({ Target: id = '' }): Reference[] => (PREDEFINED_NETWORKS.has(id) ? [] : [{ kind: 'network', id }])),
+    ...Networks.flatMap(({ Target: id = '' }): Reference[] =>
+      PREDEFINED_NETWORKS.has(id) ? [] : [{ kind: 'network', id }],
+    ),
   ]
 }
 

@@ -7,6 +7,7 @@ import { HOLD_LABEL } from '../../../src/api/rollout.ts'
 import { compareTaskStates, isTerminal } from '../../../src/api/spec.ts'
 import type { Store } from '../../../src/manager/store/store.ts'
 import type { StoreEvent } from '../../../src/manager/store/types.ts'
+import { lossOf } from '../../../src/manager/tasks/lost-objects.ts'
 import { ClusterViolation } from '../world/cluster-violation.ts'
 import { checkSlot, DependencyWatch } from './cluster-dependencies.ts'
 import { checkLogin } from './cluster-logins.ts'
@@ -105,6 +106,7 @@ export class ClusterCheckers {
     if (next?.kind === 'cluster' && old?.kind === 'cluster') checkHold(old, next)
     if (next?.kind === 'service') checkService(next, store)
     if (next?.kind === 'service' && old?.kind === 'service') checkLogin(old, next)
+    if (next?.kind === 'service' && old?.kind === 'service') checkWayBack(old, next, store)
     if (next?.kind === 'service' && old?.kind === 'service' && !isCompleted(old)) {
       const text = leftBehind(next, store)
       if (text) throw new ClusterViolation('what is completed is so', text)
@@ -254,4 +256,11 @@ function checkAssignment(task: Task, store: Store): void {
   const same = sumOf([task, ...others], (one) => Number(one.serviceId === task.serviceId))
   if (most > 0 && same > most)
     throw new ClusterViolation('placement', `${same} of ${task.serviceName} on ${task.nodeId}, ${most} at most`)
+}
+
+function checkWayBack(old: Service, next: Service, store: Store): void {
+  const begins = next.updateStatus?.State === 'rollback_started' && next.specVersion !== old.specVersion
+  const loss = begins && lossOf(store, next.spec)
+  if (loss)
+    throw new ClusterViolation('no rollback to a spec that cannot start', `${next.spec.Name} needs ${loss.text}`)
 }

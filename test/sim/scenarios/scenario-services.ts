@@ -5,6 +5,7 @@ import { PRE_START_LABEL } from '../../../src/api/hooks/pre-start.ts'
 import type { Node } from '../../../src/api/objects.ts'
 import { atOnce } from '../../../src/lib/async/slices.ts'
 import { createNetwork } from '../../../src/manager/control/networks/networks.ts'
+import { createSecret, removeUnused } from '../../../src/manager/control/secrets-configs.ts'
 import { findProblems } from '../../../src/manager/problems/find-problems.ts'
 import { PICKY_HOST } from '../cluster/cluster-programs.ts'
 import { registryChange } from '../users/cluster-disruptions.ts'
@@ -63,6 +64,21 @@ export const SERVICE_SCENARIOS = {
     await stage.changeNodes([stage.view.get('node', nodeId)!], { Availability: 'drain' })
     await cluster.advance(10_000)
     await recovers('a drain')
+  },
+
+  async 'removed secret'(stage: Stage): Promise<void> {
+    const Name = 'retired'
+    await stage.ask({
+      text: `create secret ${Name}`,
+      perform: (context) => createSecret(context, { Name, Data: 'eA==' }),
+    })
+    const File = { Name, UID: '0', GID: '0', Mode: 0o444 }
+    const Secrets = [{ File, SecretName: Name, SecretID: stage.view.byName('secret', Name)!.id }]
+    await stage.establish(stage.spec('web', 'good', undefined, { ContainerSpec: { Secrets } }))
+    await stage.update('web', { TaskTemplate: stage.spec('web', 'dying').TaskTemplate! })
+    await stage.ask({ text: `remove secret ${Name}`, perform: (context) => removeUnused(context, 'secret', Name) })
+    await stage.exit('web')
+    await stage.cluster.advance(15_000)
   },
 
   async 'dead registry'(stage: Stage): Promise<void> {

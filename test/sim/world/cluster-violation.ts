@@ -23,6 +23,7 @@ export type ClusterProperty =
   | 'no task stops while too many are down'
   | 'no task stops before its successor has the image'
   | 'a paused update spreads no further'
+  | 'no rollback to a spec that cannot start'
   | 'no traffic before a replacement listens'
   | 'nothing is withheld while no other replica serves'
   | 'a version that never listens replaces no further replica'

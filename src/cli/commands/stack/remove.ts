@@ -1,11 +1,12 @@
 // `stack rm` removes services, secrets, configs and networks. Without --detach it waits until all tasks have ended, so
 // that the same stack can be deployed again at once.
 
-import type { ServiceJson } from '../../../api/docker-json.ts'
+import type { SecretJson, ServiceJson } from '../../../api/docker-json.ts'
+import { STACK_LABEL, sharersOf, withSharers } from '../../../api/stack-plan.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
 import { sleep } from '../../../lib/time/clock.ts'
 import type { Context } from '../../command.ts'
-import { type ApiClient, restrictedRole } from '../../docker/client.ts'
+import { type ApiClient, DaemonError, restrictedRole } from '../../docker/client.ts'
 import { CliError } from '../../line/cli-error.ts'
 import type { Flags } from '../../line/flags.ts'
 import { ProgressDisplay } from '../../output/progress-display.ts'
@@ -53,19 +54,18 @@ async function removeStack(context: Context, client: ApiClient, stack: string, w
   const networks = (await stackNetworks(client, stack)).map(
     ({ Id, Name }): Removal => ({ kind: 'network', id: Id, name: Name }),
   )
-  const payload = (kind: 'secret' | 'config') => (object: { ID: string; Spec: { Name?: string } }) => ({
-    kind,
-    id: object.ID,
-    name: object.Spec.Name ?? '',
-  })
-  const secrets = (await stackSecrets(client, stack)).map(payload('secret'))
-  const configs = (await stackConfigs(client, stack)).map(payload('config'))
+  const secrets = await stackSecrets(client, stack)
+  const configs = await stackConfigs(client, stack)
   if (services.length + networks.length + secrets.length + configs.length === 0) {
     context.stderr.write(`Nothing found in stack: ${stack}\n`)
     return true
   }
   const areServicesGone = await removeServices(context, client, services)
-  const isComplete = (await removeEach(context, client, [...secrets, ...configs])) && areServicesGone
+  const payloads = [
+    ...(await unshared(context, client, 'secret', secrets)),
+    ...(await unshared(context, client, 'config', configs)),
+  ]
+  const isComplete = (await removeEach(context, client, payloads)) && areServicesGone
   // The tasks of a service that stays would never end.
   const waits = wait && areServicesGone
   const held = await removeNetworks(context, client, networks, !waits)
@@ -74,6 +74,39 @@ async function removeStack(context: Context, client: ApiClient, stack: string, w
   const end = await waitForStop(context, { of: 'stack', services, filters: plannedFilters(stack) }, display)
   if (end.kind === 'stuck') context.stderr.write(`${end.message}\n`)
   return (await removeNetworks(context, client, held, true)).length === 0 && isComplete && end.kind !== 'stuck'
+}
+
+/** Gives each secret or config that another stack declares too to that stack. @returns the others, which are to be removed */
+async function unshared(
+  context: Context,
+  client: ApiClient,
+  kind: 'secret' | 'config',
+  objects: readonly SecretJson[],
+): Promise<readonly Removal[]> {
+  const removals: Removal[] = []
+  for (const {
+    ID: id,
+    Version,
+    Spec: { Name: name = '', Labels = {} },
+  } of objects) {
+    const heirs: string[] = []
+    for (const stack of sharersOf(Labels)) if ((await stackServices(client, stack)).length > 0) heirs.push(stack)
+    const [heir] = heirs
+    if (heir === undefined) {
+      removals.push({ kind, id, name })
+      continue
+    }
+    context.stdout.write(`Leaving ${kind} ${name} to stack ${heir}\n`)
+    const body = { Name: name, Labels: withSharers({ ...Labels, [STACK_LABEL]: heir }, heirs) }
+    const query = { version: String(Version?.Index ?? 0) }
+    try {
+      await client.text('POST', `/${kind}s/${encodeURIComponent(id)}/update`, { query, body })
+    } catch (error) {
+      if (!(error instanceof DaemonError)) throw error
+      context.stderr.write(`The ${kind} ${name} stays, with the label of the removed stack: ${error.message}\n`)
+    }
+  }
+  return removals
 }
 
 const VOLUME_IN_USE = /volume is in use/

@@ -13,8 +13,8 @@ import { withHiddenValues } from '../../rbac/hidden-values.ts'
 import { redactedText, wholeView } from '../../rbac/scoped-view.ts'
 import { withStoredOrder } from '../../rbac/update-of.ts'
 import { checkContainerOptions } from '../../specs/container-options.ts'
-import { requireWayBack } from '../../specs/way-back.ts'
 import { keepingOpenUpdate } from '../../specs/open-update.ts'
+import { oldValuesOf } from '../../specs/payload-versions.ts'
 import { skippedStepsWarning } from '../../specs/pre-start-warnings.ts'
 import { routeWarnings } from '../../specs/route-checks.ts'
 import {
@@ -30,6 +30,7 @@ import {
   updatedService,
   type Writer,
 } from '../../specs/service-changes.ts'
+import { requireWayBack } from '../../specs/way-back.ts'
 import { find } from '../../store/lookup.ts'
 import { outOfSequence, proposeCurrent } from '../../store/propose-current.ts'
 import type { StoreView } from '../../store/types.ts'
@@ -58,7 +59,11 @@ export async function createService(
     return creationOf(view, newService({ wallMs: clock.wallMs(), rights }, id, stored, registryAuth))
   })
   const { view } = context
-  return { id, warnings: [...specWarnings(view, spec), ...skippedStepsWarning(spec), ...certificateWarnings(view, id)] }
+  const old = oldValuesOf(view, view.get('service', id)?.spec ?? {})
+  return {
+    id,
+    warnings: [...specWarnings(view, spec), ...old, ...skippedStepsWarning(spec), ...certificateWarnings(view, id)],
+  }
 }
 
 /** @returns warnings */
@@ -104,6 +109,7 @@ export async function updateService(context: ControlContext, request: ServiceUpd
     id = current.id
     warnings = [
       ...specWarnings(view, next.spec, current.spec),
+      ...oldValuesOf(view, next.spec),
       ...loginWarnings(rights, request.registryAuth, current, next),
       ...(rollback ? [] : skippedStepsWarning(spec, current)),
     ]

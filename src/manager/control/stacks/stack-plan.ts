@@ -13,8 +13,10 @@ import {
   type PlannedAction,
   STACK_LABEL,
   type StackPlan,
+  sharersOf,
   VERSION_OF_LABEL,
   type WantedStack,
+  withSharers,
 } from '../../../api/stack-plan.ts'
 import { invalidArgument, refusal } from '../../../api/validation/refusal.ts'
 import {
@@ -26,15 +28,17 @@ import {
 import { routedObjects } from '../../http/route-objects.ts'
 import { routeReader } from '../../http/service-routes.ts'
 import { shownActions } from '../../rbac/authorize-plan.ts'
-import { checkInWhole, wholeView } from '../../rbac/scoped-view.ts'
+import { checkInWhole, readingView, wholeView } from '../../rbac/scoped-view.ts'
 import { addressLabelsProblem } from '../../specs/address-labels.ts'
 import { containerOptionsProblem } from '../../specs/container-options.ts'
+import { baseName } from '../../specs/payload-versions.ts'
 import { requireServiceLabelLevels } from '../../specs/required-level.ts'
 import { type RouteOwner, routeClash } from '../../specs/route-checks.ts'
 import { withoutClaimsOf } from '../../store/assumed-view.ts'
 import { findOptional } from '../../store/lookup.ts'
 import type { StoreView } from '../../store/types.ts'
 import { DirtyTasks } from '../../tasks/task-dirty.ts'
+import { externalVersions, isOnlyForOthers, oldValueWarnings } from './shared-payloads.ts'
 import { checkStackSize, checkSteps } from './stack-checks.ts'
 
 /**
@@ -62,9 +66,17 @@ export function planStackDeployment(view: StoreView, stack: string, wanted: Want
   ])
   const wantedNetworks = new Set(wanted.Networks.map(({ Name }) => Name))
   const routed = routedObjects(view, [...wanted.Services.map(({ Spec }) => Spec), ...services.map(({ spec }) => spec)])
+  const reading = readingView(view)
+  const external = externalVersions(view, stack, wanted)
   const payloadOf = (object: Secret | Config): CurrentPayload => ({
     ...currentPayload(object),
+    // The plan repeats the stacks that share the object, so it gets only those that the caller sees.
+    Labels: withSharers(object.spec.Labels ?? {}, sharersOf(reading.get(object.kind, object.id)?.spec.Labels)),
     isRouted: routed.has(object.id),
+    isOnlyForOthers: isOnlyForOthers(view, stack, wanted, object),
+    isOfOtherStack:
+      !isOwn(object) && wholeView(view).servicesOfStack(object.spec.Labels?.[STACK_LABEL] ?? '').length > 0,
+    standsFor: external.get(object.id),
   })
   const plan = planStack(stack, wanted, {
     networks: view
@@ -87,7 +99,7 @@ export function planStackDeployment(view: StoreView, stack: string, wanted: Want
     // An import (ANY_STACK) skips this check, because it changes the cluster, for example the ingress network, before its steps run.
     if (stack !== ANY_STACK) checkSteps(all, wanted, plan.Actions)
   })
-  const Warnings = labelMistakes(wanted)
+  const Warnings = [...labelMistakes(wanted), ...oldValueWarnings(view, wanted, plan)]
   return {
     ...plan,
     Actions: shownActions(view, plan.Actions),
@@ -180,7 +192,7 @@ function requireFreeRoutes(view: StoreView, wanted: WantedStack, actions: readon
   }
 }
 
-/** The stack's secrets or configs, and those outside the stack that have one of the `names`. */
+/** The stack's secrets or configs, and those outside the stack that have one of the `names` or are a version of one. */
 function named<K extends 'secret' | 'config'>(
   view: StoreView,
   kind: K,
@@ -189,7 +201,7 @@ function named<K extends 'secret' | 'config'>(
 ): readonly (Secret | Config)[] {
   const list: readonly (Secret | Config)[] = view.list(kind)
   const wanted = new Set(names)
-  return list.filter((object) => isOwn(object) || wanted.has(object.spec.Name ?? ''))
+  return list.filter((object) => isOwn(object) || wanted.has(object.spec.Name ?? '') || wanted.has(baseName(object)))
 }
 
 function currentNetwork({ id, meta, spec }: Network): CurrentNetwork {

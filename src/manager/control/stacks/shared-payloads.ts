@@ -1,0 +1,153 @@
+// The part of a plan that concerns secrets and configs beyond the stack: which version of an external one the stack gets, and who is left
+// with an old value.
+
+import type { Service } from '../../../api/objects.ts'
+import {
+  ANY_STACK,
+  type PlannedAction,
+  STACK_LABEL,
+  type StackPlan,
+  type WantedService,
+  type WantedStack,
+} from '../../../api/stack-plan.ts'
+import { countText } from '../../../lib/text/count-text.ts'
+import { versionNumber, withReferences } from '../../../planner/plan-stack.ts'
+import { wholeView } from '../../rbac/scoped-view.ts'
+import {
+  baseName,
+  currentVersion,
+  declares,
+  oldValuesOf,
+  oldValueText,
+  type Payload,
+  usersOf,
+  versionsNamed,
+} from '../../specs/payload-versions.ts'
+import type { StoreView } from '../../store/types.ts'
+
+/** The most services of other stacks that a plan names for one secret or config. */
+const MAX_NAMED = 20
+
+/**
+ * Chooses a version for each external secret and config. A stack keeps the version that it has, so that no other stack's deployment
+ * restarts it. It gets the current one if it has none, or if a user has given that to one of its services.
+ * @returns the names in the Compose file, by the ids of the chosen versions that have another name
+ */
+export function externalVersions(view: StoreView, stack: string, wanted: WantedStack): ReadonlyMap<string, string> {
+  const chosen = new Map<string, string>()
+  if (stack === ANY_STACK) return chosen
+  const isUsed = (version: Payload): boolean => usersOf(view, version).some((service) => stackOf(service) === stack)
+  for (const kind of ['secret', 'config'] as const) {
+    const names = new Set(wanted.Services.flatMap((service) => namesIn(service, kind)))
+    const declared = new Set(wanted[kind === 'secret' ? 'Secrets' : 'Configs'].map(({ Name }) => Name))
+    for (const name of [...names].filter((one) => !declared.has(one))) {
+      const all = versionsNamed(wholeView(view), kind, name)
+      const current = currentVersion(view, all)
+      // Files that name a version beside the first one want both.
+      const versions = all.filter(
+        ({ id, spec: { Name = '' } }) => view.get(kind, id) && (Name === name || !names.has(Name)),
+      )
+      const used = versions.filter(isUsed)
+      const candidates = used.length > 0 ? used : versions
+      const version = candidates.find(({ id }) => id === current?.id) ?? used[0]
+      if (version && version.spec.Name !== name) chosen.set(version.id, name)
+    }
+  }
+  return chosen
+}
+
+/** Whether the object is the stack's, and only other services use it. No service of the stack then shows which version is current. */
+export function isOnlyForOthers(view: StoreView, stack: string, { Services }: WantedStack, object: Payload): boolean {
+  if (object.spec.Labels?.[STACK_LABEL] !== stack) return false
+  if (!usersOf(wholeView(view), object).some((service) => !declares(service.spec, object))) return false
+  return !Services.some((service) => namesIn(service, object.kind).includes(baseName(object)))
+}
+
+function namesIn({ Secrets, Configs }: WantedService, kind: Payload['kind']): readonly string[] {
+  return kind === 'secret'
+    ? Secrets.map(({ SecretName = '' }) => SecretName)
+    : Configs.map(({ ConfigName = '' }) => ConfigName)
+}
+
+function stackOf({ spec }: Service): string | undefined {
+  return spec.Labels?.[STACK_LABEL]
+}
+
+/** Names the services that have an old value after the deployment: those of the stack, and others that use what the stack declares. */
+export function oldValueWarnings(
+  view: StoreView,
+  wanted: WantedStack,
+  { Stack, Actions }: StackPlan,
+): readonly string[] {
+  if (Stack === ANY_STACK) return []
+  const declared = new Set([
+    ...wanted.Secrets.map(({ Name }) => `secret/${Name}`),
+    ...wanted.Configs.map(({ Name }) => `config/${Name}`),
+  ])
+  const versions = new Map(Actions.map(({ Kind, Base, Name }) => [`${Kind}/${Base}`, Name]))
+  const external = (kind: Payload['kind'], name = ''): readonly string[] =>
+    declared.has(`${kind}/${name}`) ? [] : [versions.get(`${kind}/${name}`) ?? name]
+  const own = wanted.Services.flatMap(({ Spec, Secrets, Configs }) => {
+    const secrets = Secrets.flatMap((one) =>
+      external('secret', one.SecretName).map((SecretName) => ({ ...one, SecretName })),
+    )
+    const configs = Configs.flatMap((one) =>
+      external('config', one.ConfigName).map((ConfigName) => ({ ...one, ConfigName })),
+    )
+    return oldValuesOf(view, withReferences(Spec, { secrets, configs }), true)
+  })
+  const ofDeclared = Actions.filter(({ Kind, Base }) => declared.has(`${Kind}/${Base}`))
+  return [...own, ...ofDeclared.flatMap((action) => leftBehind(view, Stack, action))]
+}
+
+function leftBehind(
+  view: StoreView,
+  stack: string,
+  { Kind, Name, Base = '', Action }: PlannedAction,
+): readonly string[] {
+  if (Kind !== 'secret' && Kind !== 'config') return []
+  const whole = wholeView(view)
+  const others = versionsNamed(whole, Kind, Base)
+    .filter(({ spec }) => spec.Name !== Name)
+    .flatMap((version) =>
+      usersOf(whole, version).map((service) => ({ version, service, isOwn: declares(service.spec, version) })),
+    )
+    .filter(({ service }) => stackOf(service) !== stack)
+  // Another stack has the current version, so the value of this stack is the old one.
+  if (
+    others.some(
+      ({ version, isOwn }) => isOwn && versionNumber(Base, version.spec.Name ?? '') > versionNumber(Base, Name),
+    )
+  )
+    return []
+  const isNew = Action === 'rotate' || Action === 'create'
+  // A stack may declare other contents on purpose, so only a change mentions it.
+  const behind = others.filter(({ isOwn }) => isNew || !isOwn)
+  const visible = behind.filter(({ service }) => view.get('service', service.id))
+  const old = `the old value of the ${Kind} ${Base}`
+  const named = visible
+    .slice(0, MAX_NAMED)
+    .map(({ version, service, isOwn }) =>
+      isOwn
+        ? `service ${service.spec.Name} still has ${old}, which its stack declares too. To give it the new one, deploy the stack ${stackOf(service)} with the same contents`
+        : oldValueText(
+            view,
+            service.spec,
+            version,
+            Name,
+            isNew ? 'To give it the new one after this deployment' : undefined,
+          ),
+    )
+  const [more, hidden] = [visible.length - named.length, behind.length - visible.length]
+  return [
+    ...named,
+    ...(more > 0
+      ? [`${old} also stays with ${countText(more, 'other service')}, which the next deployments name`]
+      : []),
+    ...(hidden > 0
+      ? [
+          `${old} stays with ${countText(hidden, 'service')} that you may not see. An admin who plans this stack is told the command that brings the new one`,
+        ]
+      : []),
+  ]
+}
