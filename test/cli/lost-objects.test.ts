@@ -2,6 +2,7 @@
 
 import t from 'tap'
 import { ServedCluster } from '../support/served-cluster.ts'
+import { variants } from '../support/soak.ts'
 
 t.setTimeout(300_000)
 
@@ -29,7 +30,7 @@ async function serve(test: Pick<typeof t, 'teardown'>) {
   return { served, run, must, create, service, updateWithout }
 }
 
-for (const kind of ['secret', 'config', 'network'] as const) {
+for (const kind of variants(['network', 'secret', 'config'])) {
   t.test(`an update pauses instead of returning to a removed ${kind}, and all commands name it`, async (t) => {
     const { served, run, must, create, service, updateWithout } = await serve(t)
     await updateWithout(kind)

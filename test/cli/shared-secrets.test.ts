@@ -5,7 +5,7 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { ServedCluster } from '../support/served-cluster.ts'
-import { quickOrFull } from '../support/soak.ts'
+import { quickOrFull, soakTest } from '../support/soak.ts'
 
 t.setTimeout(300_000)
 
@@ -116,7 +116,7 @@ t.test(
   },
 )
 
-t.test('a stack that only declares a secret can return to earlier contents', async (t) => {
+soakTest('a stack that only declares a secret can return to earlier contents', async (t) => {
   const { deploy, value, follow } = await serve(t, 'secret')
   await deploy('data', 'one', { mount: '' })
   await deploy('shop')

@@ -13,7 +13,7 @@ import type { StoreView } from '../store/types.ts'
 export type Payload = Secret | Config
 type Kind = Payload['kind']
 
-export interface Mounted {
+interface Mounted {
   readonly name: string
   readonly file: NonNullable<SecretReference['File']>
 }
@@ -51,7 +51,7 @@ export function currentVersion(view: StoreView, versions: readonly Payload[]): P
   return versions.find((one) => usersOf(wholeView(view), one).some(({ spec }) => declares(spec, one))) ?? versions[0]
 }
 
-export function mountedIn({ TaskTemplate }: ServiceSpec, kind: Kind): readonly Mounted[] {
+function mountedIn({ TaskTemplate }: ServiceSpec, kind: Kind): readonly Mounted[] {
   const { Secrets = [], Configs = [] } = TaskTemplate?.ContainerSpec ?? {}
   return kind === 'secret'
     ? Secrets.flatMap(({ SecretName: name = '', File: file }) => (file ? { name, file } : []))
