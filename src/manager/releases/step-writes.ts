@@ -25,6 +25,7 @@ import {
   updatedService,
   type Writer,
 } from '../specs/service-changes.ts'
+import { requireWayBack } from '../specs/way-back.ts'
 import { type StoreView, type Transaction, updateTo } from '../store/types.ts'
 import { unchanged } from '../store/unchanged.ts'
 import { isMigration, isMigrationIn, withoutRun } from '../tasks/migrations.ts'
@@ -51,6 +52,7 @@ export function stepWrite(
   const writer = { wallMs: context.nowMs, rights }
   const revision = revisionsIn(view, release).get(step.service)
   const seen = visibleView(view, rights)
+  if (revision && isRestoring(release.cause)) requireWayBack(seen, revision.spec)
   let transaction: Transaction
   if (!revision) {
     assert(current !== undefined && step.action === 'remove', 'only a removal has no revision')

@@ -13,8 +13,10 @@ import {
   type PlannedAction,
   STACK_LABEL,
   type StackPlan,
+  sharersOf,
   VERSION_OF_LABEL,
   type WantedStack,
+  withSharers,
 } from '../../../api/stack-plan.ts'
 import { invalidArgument, refusal } from '../../../api/validation/refusal.ts'
 import {
@@ -26,13 +28,15 @@ import {
 import { routedObjects } from '../../http/route-objects.ts'
 import { routeReader } from '../../http/service-routes.ts'
 import { shownActions } from '../../rbac/authorize-plan.ts'
-import { checkInWhole, wholeView } from '../../rbac/scoped-view.ts'
+import { checkInWhole, readingView, wholeView } from '../../rbac/scoped-view.ts'
 import { containerOptionsProblem } from '../../specs/container-options.ts'
+import { baseName } from '../../specs/payload-versions.ts'
 import { requireServiceLabelLevels } from '../../specs/required-level.ts'
 import { findOptional } from '../../store/lookup.ts'
 import type { StoreView } from '../../store/types.ts'
 import { DirtyTasks } from '../../tasks/task-dirty.ts'
 import { checkClaims } from './claim-checks.ts'
+import { externalVersions, isOnlyForOthers, oldValueWarnings } from './shared-payloads.ts'
 import { checkStackSize, checkSteps } from './stack-checks.ts'
 
 /**
@@ -59,9 +63,17 @@ export function planStackDeployment(view: StoreView, stack: string, wanted: Want
   ])
   const wantedNetworks = new Set(wanted.Networks.map(({ Name }) => Name))
   const routed = routedObjects(view, [...wanted.Services.map(({ Spec }) => Spec), ...services.map(({ spec }) => spec)])
+  const reading = readingView(view)
+  const external = externalVersions(view, stack, wanted)
   const payloadOf = (object: Secret | Config): CurrentPayload => ({
     ...currentPayload(object),
+    // The plan repeats the stacks that share the object, so it gets only those that the caller sees.
+    Labels: withSharers(object.spec.Labels ?? {}, sharersOf(reading.get(object.kind, object.id)?.spec.Labels)),
     isRouted: routed.has(object.id),
+    isOnlyForOthers: isOnlyForOthers(view, stack, wanted, object),
+    isOfOtherStack:
+      !isOwn(object) && wholeView(view).servicesOfStack(object.spec.Labels?.[STACK_LABEL] ?? '').length > 0,
+    standsFor: external.get(object.id),
   })
   const replaced = new Set<string>()
   const plan = planStack(stack, wanted, {
@@ -89,7 +101,7 @@ export function planStackDeployment(view: StoreView, stack: string, wanted: Want
     if (stack !== ANY_STACK) checkSteps(all, wanted, plan.Actions)
     checkClaims(all, stack, wanted)
   })
-  const Warnings = labelMistakes(wanted)
+  const Warnings = [...labelMistakes(wanted), ...oldValueWarnings(view, wanted, plan)]
   return {
     ...plan,
     Actions: shownActions(
@@ -154,7 +166,7 @@ function requireAllowed(view: StoreView, spec: ServiceSpec): void {
   requireServiceLabelLevels(view, spec, current?.spec)
 }
 
-/** The stack's secrets or configs, and those outside the stack that have one of the `names`. */
+/** The stack's secrets or configs, and those outside the stack that have one of the `names` or are a version of one. */
 function named<K extends 'secret' | 'config'>(
   view: StoreView,
   kind: K,
@@ -163,7 +175,7 @@ function named<K extends 'secret' | 'config'>(
 ): readonly (Secret | Config)[] {
   const list: readonly (Secret | Config)[] = view.list(kind)
   const wanted = new Set(names)
-  return list.filter((object) => isOwn(object) || wanted.has(object.spec.Name ?? ''))
+  return list.filter((object) => isOwn(object) || wanted.has(object.spec.Name ?? '') || wanted.has(baseName(object)))
 }
 
 function currentNetwork({ id, meta, spec }: Network): CurrentNetwork {
