@@ -317,9 +317,13 @@ function addressesOn(virtualIps: readonly VirtualIp[] = [], networkId: string): 
 
 /** The virtual addresses that the service had on the network before it left it, if they are free. Clients may remember them after a rollback. */
 function formerAddresses(view: StoreView, { id }: Service, networkId: string): readonly string[] | undefined {
-  const ofTask = (task: Task | undefined): readonly string[] => addressesOn(task?.endpoint?.virtualIps, networkId)
-  const addresses = ofTask(newest(view.tasksOfService(id).filter((task) => ofTask(task).length > 0))).map(addressOnly)
   const network = view.get('network', networkId)
+  // A static address that the spec no longer asks for is meant for another service.
+  const ofTask = (task: Task | undefined): readonly string[] =>
+    requestedAddresses(task?.serviceLabels, network).length > 0
+      ? []
+      : addressesOn(task?.endpoint?.virtualIps, networkId)
+  const addresses = ofTask(newest(view.tasksOfService(id).filter((task) => ofTask(task).length > 0))).map(addressOnly)
   return network && addresses.length > 0 && !addressHolder(view, network, addresses, id) ? addresses : undefined
 }
 

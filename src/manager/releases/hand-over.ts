@@ -2,8 +2,8 @@
 // one that gives it up. Services that take from each other in a circle, as in a swap, are written in one transaction.
 
 import { hasFeature } from '../../api/feature-levels.ts'
-import { ingressPorts } from '../../api/object-facts.ts'
-import type { Release, Service, VirtualIp } from '../../api/objects.ts'
+import { heldVirtualIps, ingressPorts } from '../../api/object-facts.ts'
+import type { Endpoint, Release, Service, VirtualIp } from '../../api/objects.ts'
 import type { ReleaseStep } from '../../api/releases/records.ts'
 import type { PortConfig, ServiceSpec } from '../../api/spec.ts'
 import { groupBy } from '../../lib/collections/group-by.ts'
@@ -70,15 +70,15 @@ export class HandOver {
         requestedAddresses(Labels, this.#view.get('network', networkId)).includes(addressOnly(address)),
       )
     // The allocator assigns the addresses of both families on a network together.
-    const networks = new Set(endpoint.virtualIps.filter(isTaken).map(({ networkId }) => networkId))
-    return {
-      ...service,
-      endpoint: {
-        ...endpoint,
-        ports: endpoint.ports.filter((port) => !ports.has(portKeyOf(port))),
-        virtualIps: endpoint.virtualIps.filter(({ networkId }) => !networks.has(networkId)),
-      },
-    }
+    const taken = heldVirtualIps(service).filter(isTaken)
+    const networks = new Set(taken.map(({ networkId }) => networkId))
+    const without = <T extends Pick<Endpoint, 'ports' | 'virtualIps'>>(held: T): T => ({
+      ...held,
+      ports: held.ports.filter((port) => !ports.has(portKeyOf(port))),
+      virtualIps: held.virtualIps.filter(({ networkId }) => !networks.has(networkId)),
+    })
+    const liveSpecs = service.liveSpecs?.map(without)
+    return { ...service, endpoint: without(endpoint), ...(liveSpecs && { liveSpecs }) }
   }
 }
 
@@ -118,7 +118,7 @@ export function afterWrite(view: StoreView, service: Service, spec: ServiceSpec)
     if (askedBy(service.spec).includes(addressOnly(address))) return askedBy(spec).includes(addressOnly(address))
     return addressesThatStay([address], askedBy(spec)).length > 0
   })
-  return { ...service, spec, endpoint: { ...endpoint, ports, virtualIps } }
+  return { ...service, spec, endpoint: { ...endpoint, ports, virtualIps }, liveSpecs: undefined }
 }
 
 function isDynamic({ PublishedPort = 0 }: PortConfig): boolean {
