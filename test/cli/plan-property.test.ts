@@ -106,7 +106,7 @@ const FILE_EDITS: readonly Edit[] = [
 ]
 
 /** The flags, whether they replace the tasks, and whether the next deployment of the file replaces them again. */
-function flagEdits({ name, port, dns }: Model): readonly (readonly [string, boolean, boolean])[] {
+function flagEdits({ name, port }: Model): readonly (readonly [string, boolean, boolean])[] {
   return [
     ['--label-add team=shop', false, false],
     ['--force', true, false],
@@ -115,7 +115,7 @@ function flagEdits({ name, port, dns }: Model): readonly (readonly [string, bool
     ['--group-rm 10 --group-add 10', false, false],
     ['--host-rm one --host-add one:192.0.2.1', false, false],
     ['--dns-option-rm rotate --dns-option-add rotate', false, false],
-    [`--dns-rm ${dns[0]} --dns-add ${dns[0]}`, true, true],
+    ['--dns-add 192.0.2.1', true, true],
     [`--publish-rm 80 --publish-add ${8000 + port}:80`, false, false],
     ['--constraint-rm node.hostname==n1 --constraint-add node.hostname==n1', false, false],
     [

@@ -156,10 +156,16 @@ t.test('what a command adds stays, even if the same command removes it', async (
   t.match(spec.TaskTemplate?.Resources?.Reservations?.GenericResources, [{ DiscreteResourceSpec: { Value: 2 } }])
 })
 
-t.test('new name servers and search domains come last', async (t) => {
-  const { spec } = update(['--dns-add', '192.0.2.1', '--dns-search-add', 'a.test'])
-  t.match(spec.TaskTemplate?.ContainerSpec?.DNSConfig, {
-    Nameservers: ['2001:db8::1', '192.0.2.1'],
-    Search: ['example.org', 'a.test'],
-  })
+t.test('an addition sorts the name servers or search domains, and no other flag does', async (t) => {
+  const DNSConfig = { Nameservers: ['192.0.2.9', '192.0.2.7'], Search: ['z.test', 'b.test'] }
+  const lists = (...words: readonly string[]): readonly unknown[] => {
+    const { flags } = parse(words, updateCommandFlags, {})
+    const spec = updateSpec({ TaskTemplate: { ContainerSpec: { Image: 'x', DNSConfig } } }, flags, resolved)
+    const { Nameservers, Search } = spec.TaskTemplate?.ContainerSpec?.DNSConfig ?? {}
+    return [Nameservers, Search]
+  }
+  t.same(lists('--dns-add', '192.0.2.8'), [['192.0.2.7', '192.0.2.8', '192.0.2.9'], DNSConfig.Search])
+  t.same(lists('--dns-search-add', 'c.test'), [DNSConfig.Nameservers, ['b.test', 'c.test', 'z.test']])
+  for (const flag of ['--label-add', '--dns-option-add', '--dns-search-rm'])
+    t.same(lists(flag, 'rotate'), [DNSConfig.Nameservers, DNSConfig.Search], flag)
 })

@@ -55,18 +55,8 @@ for (const words of createCases) {
 for (const words of updateCases) {
   t.test(`update ${words.join(' ')}`, async (t) => {
     const { flags } = parse(words, updateCommandFlags, environment)
-    t.equal(
-      comparableSpec(withSortedSearch(updateSpec(base, flags, resolved))),
-      comparableSpec(golden.update[words.join(' ')]),
-    )
+    t.equal(comparableSpec(updateSpec(base, flags, resolved)), comparableSpec(golden.update[words.join(' ')]))
   })
-}
-
-/** docker sorts the search domains, although their order has a meaning. removals.test.ts shows that swarmctl keeps it. */
-function withSortedSearch(spec: ServiceSpec): ServiceSpec {
-  return JSON.parse(JSON.stringify(spec), (field, value: unknown) =>
-    field === 'Search' ? (value as string[]).toSorted() : value,
-  ) as ServiceSpec
 }
 
 t.test('command lines that docker refuses give the same error', async (t) => {

@@ -259,11 +259,11 @@ function updatedMounts(current: readonly MountSpec[], flags: Flags, removals: Re
   )
 }
 
-/** Unlike docker, this does not sort the lists: the resolver asks servers and tries domains in their order. */
+/** An addition sorts its list, as in docker. The other lists keep their order, because the resolver follows it. */
 function updatedDns(current: ContainerSpec, flags: Flags, removals: Removals): NonNullable<ContainerSpec['DNSConfig']> {
   const list = (key: 'Nameservers' | 'Search' | 'Options', name: string, ways: typeof byKey) => {
     const texts = updatedTexts(current.DNSConfig?.[key], name, ways, flags, removals)
-    return texts.length > 0 ? { [key]: texts } : {}
+    return texts.length > 0 ? { [key]: flags.changed(`${name}-add`) ? texts.sort() : texts } : {}
   }
   return {
     ...list('Nameservers', 'dns', byAddress),
