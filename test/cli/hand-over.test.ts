@@ -3,6 +3,7 @@
 import t from 'tap'
 import { LEVELS } from '../../src/api/feature-levels.ts'
 import { PlannedStack } from '../support/planned-stack.ts'
+import { soakTest } from '../support/soak.ts'
 
 t.setTimeout(300_000)
 
@@ -32,14 +33,14 @@ t.test('two services swap their ports, whatever depends on what, and a rollback 
   t.same(portsOf(shop, 'a', 'b'), [8002, 8003])
 })
 
-t.test('a service takes the port of one without tasks, whose step is done at once', async (t) => {
+soakTest('a service takes the port of one without tasks, whose step is done at once', async (t) => {
   const shop = await PlannedStack.start(t)
   const idle = (port: number) => service({ ports: [`${port}:80`] }, { replicas: 0 })
   await shop.deploy({ services: { a: idle(8001), b: idle(8002) } })
   t.same(await shop.deploy({ services: { a: idle(8002), b: idle(8003) } }), { refusal: '', replaced: {} })
 })
 
-t.test('two services swap their ports of the host', async (t) => {
+soakTest('two services swap their ports of the host', async (t) => {
   const shop = await PlannedStack.start(t)
   const onHost = (published: number) => service({ ports: [{ target: 80, published, mode: 'host' }] })
   await shop.deploy({ services: { a: onHost(8001), b: onHost(8002) } })
@@ -49,7 +50,7 @@ t.test('two services swap their ports of the host', async (t) => {
   })
 })
 
-t.test('a swap waits for the migration of either service, and does not take place if that fails', async (t) => {
+soakTest('a swap waits for the migration of either service, and does not take place if that fails', async (t) => {
   const shop = await PlannedStack.start(t)
   const file = (image: string, a: number, b: number) => ({
     services: {
@@ -65,7 +66,7 @@ t.test('a swap waits for the migration of either service, and does not take plac
   t.same(await shop.deploy(file('exit-300:v2', 8002, 8001)), { refusal: '', replaced: { a: 1, b: 1 } })
 })
 
-t.test('a new service takes the address that another no longer asks for', async (t) => {
+soakTest('a new service takes the address that another no longer asks for', async (t) => {
   const shop = await PlannedStack.start(t)
   const networks = { front: { ipam: { config: [{ subnet: '10.9.0.0/24' }] } } }
   const [fixed, free] = [{ ipv4_address: '10.9.0.2' }, {}].map((front) => service({ networks: { front } }))
@@ -74,7 +75,7 @@ t.test('a new service takes the address that another no longer asks for', async 
   t.equal(shop.service('a').endpoint?.virtualIps[0]?.address, '10.9.0.2/24')
 })
 
-t.test('a cluster with an older manager refuses a swap before it changes anything', async (t) => {
+soakTest('a cluster with an older manager refuses a swap before it changes anything', async (t) => {
   const shop = await PlannedStack.start(t, LEVELS.handOver - 1)
   await shop.deploy({ services: { a: on(8001), b: on(8002) } })
   const { refusal } = await shop.deploy({ services: { a: on(8002), b: on(8001) } })
@@ -109,7 +110,7 @@ t.test('the plan refuses what the deployment refuses, and neither changes anythi
   t.same([shop.releases, shop.served.cluster.store.byName('network', 'shop_n')], [1, undefined])
 })
 
-t.test(
+soakTest(
   'the plan counts the tasks of a pod that end with their owner, and those of an update that is tried again',
   async (t) => {
     const shop = await PlannedStack.start(t)

@@ -2,7 +2,7 @@
 
 import t from 'tap'
 import { ServedCluster } from '../support/served-cluster.ts'
-import { variants } from '../support/soak.ts'
+import { soakTest, variants } from '../support/soak.ts'
 
 t.setTimeout(300_000)
 
@@ -53,7 +53,7 @@ for (const kind of variants(['network', 'secret', 'config'])) {
   })
 }
 
-t.test('once a rollback has begun, its secret is in use', async (t) => {
+soakTest('once a rollback has begun, its secret is in use', async (t) => {
   const { served, run, service, updateWithout } = await serve(t)
   await updateWithout('secret')
   await served.cluster.untilUpdate(service().id, 'rollback_started')
@@ -79,7 +79,7 @@ t.test('a removal at the moment of the failure keeps the rollback from being sto
   t.match(service().updateStatus, { State: 'paused', Message: /the secret one, which was removed/ })
 })
 
-t.test('a rollback that an older leader has begun without its secret pauses', async (t) => {
+soakTest('a rollback that an older leader has begun without its secret pauses', async (t) => {
   const { served, must, service, updateWithout } = await serve(t)
   await updateWithout('secret')
   await must('secret rm one')
@@ -88,7 +88,7 @@ t.test('a rollback that an older leader has begun without its secret pauses', as
   t.match(service().updateStatus, { State: 'rollback_paused', Message: /the secret one, which was removed/ })
 })
 
-t.test('the automatic rollback of a stack returns the services that can start, and names the object', async (t) => {
+soakTest('the automatic rollback of a stack returns the services that can start, and names the object', async (t) => {
   const { served, run, must, create, service } = await serve(t)
   const deploy = 'stack deploy -q --resolve-image never --rollback-on-failure -c - shop'
   await create('secret')

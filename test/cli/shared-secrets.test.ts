@@ -101,7 +101,7 @@ for (const kind of quickOrFull<readonly Kind[]>(['config'], ['secret', 'config']
   })
 }
 
-t.test(
+soakTest(
   'an external name means the version that its stack uses, also after a rollback or without the first one',
   async (t) => {
     const { must, deploy, value, follow } = await serve(t, 'secret')
@@ -127,7 +127,7 @@ soakTest('a stack that only declares a secret can return to earlier contents', a
   }
 })
 
-t.test('deployers hear of an old value, but of no stack that they may not see', async (t) => {
+soakTest('deployers hear of an old value, but of no stack that they may not see', async (t) => {
   const { must, deploy, value, follow } = await serve(t, 'secret', 'data_key')
   for (const stack of ['data', 'shop']) await must(`user create --role deployer --stack ${stack} ${stack}-ci`)
   await deploy('data', 'old', { as: 'data-ci' })
