@@ -147,7 +147,7 @@ t.test('a name, port and network go with their last task', async (t) => {
   await t.resolves(cluster.write([{ kind: 'remove', objectKind: 'network', id: 'old' }]))
 })
 
-t.test('a port in both modes is shared, and no other service takes it', async (t) => {
+t.test('a port in both modes is shared, and both stay reserved', async (t) => {
   const cluster = await start(
     t,
     version('ok', 'old', 'a', { EndpointSpec: { Ports: [port(8081, 'host'), port(9000, 'host')] } }),

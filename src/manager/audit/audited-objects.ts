@@ -4,6 +4,7 @@ import type { AuditedObject } from '../../api/audit.ts'
 import type { Release, Revision, Service, Stack, StoreObject, Task, User } from '../../api/objects.ts'
 import { isRecord, specsEqual } from '../../api/spec-equality.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
+import { isGivingWay } from '../addresses/giving-way.ts'
 import { findOptional, nameOf } from '../store/lookup.ts'
 import type { Change, StoreView, Transaction } from '../store/types.ts'
 
@@ -16,7 +17,7 @@ const FINDABLE = ['node', 'service', 'task', 'network', 'secret', 'config', 'vol
 export function changedObjects(view: StoreView, transaction: Transaction): readonly AuditedObject[] {
   const objects: AuditedObject[] = []
   for (const change of transaction) {
-    if (isBookkeeping(change)) continue
+    if (isBookkeeping(change) || (change.kind === 'update' && isGivingWay(view, change.object))) continue
     if (change.kind === 'create' && change.object.kind === 'release')
       objects.push(...releaseObjects(view, change.object, transaction))
     else if (change.kind === 'create')

@@ -8,6 +8,7 @@ import type { Cluster, Node, Service, Task } from '../../api/objects.ts'
 import { compareTaskStates, type ServiceSpec, type TaskState } from '../../api/spec.ts'
 import type { Random } from '../../lib/random.ts'
 import type { Stall } from '../../lib/time/awake-clock.ts'
+import { givingWay } from '../addresses/giving-way.ts'
 import type { Decision, ReconcileContext } from '../loop/controller.ts'
 import { packChanges } from '../loop/pack-changes.ts'
 import { statusAfter } from '../loop/task-status.ts'
@@ -240,7 +241,12 @@ export class ServicePlan {
 
   updateService(change: Partial<Service>, ...together: readonly Change[]): void {
     this.#serviceWritten = true
-    this.add(updateTo(withLiveSpecs(this.#view, this.service, { ...this.service, ...change })), ...together)
+    const givers = change.spec ? givingWay(this.#view, [change.spec]) : []
+    this.add(
+      ...givers.map(updateTo),
+      updateTo(withLiveSpecs(this.#view, this.service, { ...this.service, ...change })),
+      ...together,
+    )
   }
 
   /** The desired state of a task that should run. */

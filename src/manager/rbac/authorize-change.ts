@@ -10,6 +10,7 @@ import { type Action, covers, may, type Rights, sees } from '../../api/rbac/righ
 import { isTerminal, type ServiceSpec } from '../../api/spec.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { CodedError } from '../../lib/errors.ts'
+import { isGivingWay } from '../addresses/giving-way.ts'
 import { servicesRoutingWith } from '../http/route-objects.ts'
 import type { Change, StoreView } from '../store/types.ts'
 import { authorizeRestore, changesOnlyRestore } from './authorize-restore.ts'
@@ -53,6 +54,7 @@ export function authorizeChange(view: StoreView, asker: Asker, change: Change): 
         authorizeHistory(view, asker, change.kind, change.object)
         return change.object.stack
       }
+      if (isGivingWay(view, change.object)) return undefined
       const volume = change.object.kind === 'volume' ? change.object : undefined
       if (volume && changesOnlyRestore(volume, view.get('volume', volume.id))) {
         requireAction(asker.caller, asker.rights, 'deploy')

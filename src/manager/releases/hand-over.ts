@@ -2,12 +2,13 @@
 // one that gives it up. Services that take from each other in a circle, as in a swap, are written in one transaction.
 
 import { hasFeature } from '../../api/feature-levels.ts'
-import { heldVirtualIps, ingressPorts } from '../../api/object-facts.ts'
-import type { Endpoint, Release, Service, VirtualIp } from '../../api/objects.ts'
+import { ingressPorts } from '../../api/object-facts.ts'
+import type { Endpoint, Release, Service } from '../../api/objects.ts'
 import type { ReleaseStep } from '../../api/releases/records.ts'
 import type { PortConfig, ServiceSpec } from '../../api/spec.ts'
 import { groupBy } from '../../lib/collections/group-by.ts'
 import { strongComponents } from '../../lib/collections/strong-components.ts'
+import { withoutTaken } from '../addresses/giving-way.ts'
 import { DYNAMIC_FIRST, DYNAMIC_LAST, portKeyOf } from '../addresses/ports.ts'
 import { addressesThatStay, addressOnly, requestedAddresses } from '../addresses/static-addresses.ts'
 import { AssumedServices } from '../store/assumed-view.ts'
@@ -65,18 +66,8 @@ export class HandOver {
     if (!takers || !endpoint) return service
     const circle = this.circleOf(spec.Name ?? '').filter((name) => name !== spec.Name)
     const ports = new Set(circle.flatMap((name) => portsOf(this.#specs.get(name)!)).map(portKeyOf))
-    const isTaken = ({ networkId, address }: VirtualIp): boolean =>
-      takers.some(({ Labels }) =>
-        requestedAddresses(Labels, this.#view.get('network', networkId)).includes(addressOnly(address)),
-      )
-    // The allocator assigns the addresses of both families on a network together.
-    const taken = heldVirtualIps(service).filter(isTaken)
-    const networks = new Set(taken.map(({ networkId }) => networkId))
-    const without = <T extends Pick<Endpoint, 'ports' | 'virtualIps'>>(held: T): T => ({
-      ...held,
-      ports: held.ports.filter((port) => !ports.has(portKeyOf(port))),
-      virtualIps: held.virtualIps.filter(({ networkId }) => !networks.has(networkId)),
-    })
+    const without = <T extends Pick<Endpoint, 'ports' | 'virtualIps'>>(held: T): T =>
+      withoutTaken(this.#view, held, (port) => ports.has(portKeyOf(port)), takers)
     const liveSpecs = service.liveSpecs?.map(without)
     return { ...service, endpoint: without(endpoint), ...(liveSpecs && { liveSpecs }) }
   }

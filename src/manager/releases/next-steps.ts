@@ -3,8 +3,9 @@
 import type { ReleaseStep } from '../../api/releases/records.ts'
 import { withoutGrpcPrefix } from '../../api/validation/refusal.ts'
 import { CodedError } from '../../lib/errors.ts'
+import { givingWay } from '../addresses/giving-way.ts'
 import type { ReconcileContext } from '../loop/controller.ts'
-import type { Transaction } from '../store/types.ts'
+import { type Transaction, updateTo } from '../store/types.ts'
 import { inState, type Observation } from './evaluate-steps.ts'
 import { awaitsPort, handOverIn } from './hand-over.ts'
 import { revisionsIn } from './history.ts'
@@ -62,6 +63,19 @@ export function nextSteps(
       return { ...inState(step, hooks.kind, hooks.reason), ...hooks.ids }
     if (earlier && (hooks.kind === 'next' || startsMigration(view, release, step)))
       return inState(step, earlier.state, earlier.reason)
+    const circle = handOver.circleOf(step.service)
+    const givers = givingWay(
+      order.viewFor(step),
+      circle.flatMap((name) => revisions.get(name)?.spec ?? []),
+    )
+    // Old tasks keep their port if this release has yet to replace them. It cannot wait for any others.
+    const serving = evaluated.filter(
+      ({ service, state }) => state !== 'done' && givers.some(({ spec }) => spec.Name === service),
+    )
+    if (serving.length > 0) {
+      held.add(step.service)
+      return inState(step, 'waiting', waitText(serving))
+    }
     if (transactions.length >= MAX_WRITES_PER_PASS) return step
     try {
       // Build the service's transaction even if a `pre_start` job runs first. It throws for an invalid spec, so that no job runs for such a
@@ -71,8 +85,8 @@ export function nextSteps(
       if (hooks.kind === 'next') transactions.push(stepJobCreation(view, hooks.run, context.nowMs))
       else {
         writes.set(step.service, write)
-        const circle = handOver.circleOf(step.service)
-        if (circle.every((name) => writes.has(name))) transactions.push(circle.flatMap((name) => writes.get(name)!))
+        if (circle.every((name) => writes.has(name)))
+          transactions.push([...givers.map(updateTo), ...circle.flatMap((name) => writes.get(name)!)])
       }
       return step
     } catch (error) {

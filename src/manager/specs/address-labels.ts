@@ -8,6 +8,7 @@ import type { Labels, PortConfig, ServiceSpec } from '../../api/spec.ts'
 import { staticAddresses } from '../../api/static-addresses.ts'
 import { invalidArgument } from '../../api/validation/refusal.ts'
 import { addressHolder, rival, unsuitableAddress } from '../addresses/static-addresses.ts'
+import { withoutOldClaims } from '../store/assumed-view.ts'
 import { findOptional } from '../store/lookup.ts'
 import type { StoreView } from '../store/types.ts'
 
@@ -72,7 +73,7 @@ function staticProblem(
     const problem =
       network &&
       (unsuitableAddress(network, addresses) ??
-        addressHolder(view, network, addresses, current?.id) ??
+        addressHolder(withoutOldClaims(view), network, addresses, current?.id) ??
         rival(view, network, addresses, current?.id))
     if (problem) return `label ${label}: ${problem}`
   }

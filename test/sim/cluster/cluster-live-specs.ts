@@ -1,4 +1,5 @@
-// No write of a service takes an alias, a virtual address or a published port from a task that is meant to run.
+// No write of a service takes an alias, a virtual address or a published port from a task that is meant to run, unless another
+// service asks for it.
 
 import { hasFeature } from '../../../src/api/feature-levels.ts'
 import type { Service, Task } from '../../../src/api/objects.ts'
@@ -14,12 +15,22 @@ export function checkLiveSpecs(old: Service, next: Service, view: StoreView): vo
   // A user may choose another address without replacing a task.
   const mayMove = staticAddresses(next.spec.Labels).length > 0
   for (const task of view.tasksOfService(next.id).filter(isRunning)) {
-    const offered = waysTo(task, next, view)
+    const offered = [...waysTo(task, next, view), ...askedByOthers(next, view)]
     const lost = waysTo(task, old, view).find(
       (way) => !offered.includes(way) && !(mayMove && way.startsWith('address')),
     )
     if (lost) throw new ClusterViolation('a task keeps its names and ports', `${task.id} has lost the ${lost}`)
   }
+}
+
+function askedByOthers({ id }: Service, view: StoreView): readonly string[] {
+  return view
+    .list('service')
+    .filter((other) => other.id !== id)
+    .flatMap(({ spec }) => [
+      ...(spec.EndpointSpec?.Ports ?? []).map(({ PublishedPort }) => `port ${PublishedPort}`),
+      ...staticAddresses(spec.Labels).flatMap(({ addresses }) => addresses.map((address) => `address ${address}`)),
+    ])
 }
 
 /** What the task was started with, as far as the records of this state of its service offer it. */

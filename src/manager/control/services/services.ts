@@ -7,6 +7,7 @@ import { hasCredentials } from '../../../api/registry-login.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import { invalidArgument, managerRefusal, refusal } from '../../../api/validation/refusal.ts'
 import { formatTime } from '../../../lib/time/clock.ts'
+import { givingWay } from '../../addresses/giving-way.ts'
 import { scheduleWarnings } from '../../cron/schedule-checks.ts'
 import { certificateWarnings } from '../../http/overruled-certificates.ts'
 import { withHiddenValues } from '../../rbac/hidden-values.ts'
@@ -32,7 +33,7 @@ import {
 import { requireWayBack } from '../../specs/way-back.ts'
 import { find } from '../../store/lookup.ts'
 import { outOfSequence, proposeCurrent } from '../../store/propose-current.ts'
-import type { StoreView } from '../../store/types.ts'
+import { type StoreView, updateTo } from '../../store/types.ts'
 import { awaitsFirstRun, isMigration, keepingIdle, withoutRun } from '../../tasks/migrations.ts'
 import { loginAfterRollback } from '../../tasks/next-login.ts'
 import { isDown } from '../../tasks/slots.ts'
@@ -55,7 +56,8 @@ export async function createService(
     if (view.get('service', id) !== undefined) return undefined
     const name = spec.Name ?? randomName(random, (one) => view.byName('service', one) !== undefined)
     const stored = acceptedSpec(view, withHiddenValues(spec, undefined, rights), name)
-    return creationOf(view, newService({ wallMs: clock.wallMs(), rights }, id, stored, registryAuth))
+    const creation = creationOf(view, newService({ wallMs: clock.wallMs(), rights }, id, stored, registryAuth))
+    return [...givingWay(wholeView(view), [stored]).map(updateTo), ...creation]
   })
   const { view } = context
   const old = oldValuesOf(view, view.get('service', id)?.spec ?? {})
@@ -109,7 +111,7 @@ export async function updateService(context: ControlContext, request: ServiceUpd
       ...loginWarnings(rights, request.registryAuth, current, next),
       ...(rollback ? [] : skippedStepsWarning(spec, current)),
     ]
-    return transaction
+    return [...givingWay(wholeView(view), [next.spec]).map(updateTo), ...transaction]
   })
   return [...warnings, ...certificateWarnings(context.view, id)]
 }

@@ -15,7 +15,7 @@ import { releasedServices } from '../../releases/history.ts'
 import { checkAddressLabels } from '../../specs/address-labels.ts'
 import { routeClash } from '../../specs/route-checks.ts'
 import { newService } from '../../specs/service-changes.ts'
-import { AssumedServices, withoutClaimsOf } from '../../store/assumed-view.ts'
+import { AssumedServices, withoutClaimsOf, withoutOldClaims } from '../../store/assumed-view.ts'
 import type { StoreView } from '../../store/types.ts'
 import { naming } from './stack-checks.ts'
 
@@ -38,7 +38,8 @@ export function checkClaims(view: StoreView, stack: string, wanted: Deployed): v
       const clash = routeClash(spec, current?.spec, () => others.list('service'), routeReader(view))
       if (clash) throw invalidArgument(clash)
       // An import changes the cluster, for example the ingress network, before its steps run.
-      if (stack !== ANY_STACK) checkPorts(others, { EndpointSpec: { Ports: newPorts(spec, current) } })
+      if (stack !== ANY_STACK)
+        checkPorts(withoutOldClaims(others), { EndpointSpec: { Ports: newPorts(spec, current) } })
     })
     if (!isAtOnce) services.assume(planned(view, spec))
   }

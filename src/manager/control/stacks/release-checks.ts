@@ -21,6 +21,7 @@ import { plannedSteps } from '../../releases/release-steps.ts'
 import { acceptedSpec, requireSameMode } from '../../specs/service-changes.ts'
 import { referenceChecks } from '../../specs/service-checks.ts'
 import { expandedForExampleTask } from '../../specs/tried-templates.ts'
+import { withoutOldClaims } from '../../store/assumed-view.ts'
 import { outOfSequence } from '../../store/propose-current.ts'
 import type { StoreView } from '../../store/types.ts'
 import { lossOf } from '../../tasks/lost-objects.ts'
@@ -93,7 +94,7 @@ export function requireRestorable(view: StoreView, release: Release): void {
     if (loss) throw refusal(`${loss.text}. Deploy its files again`)
     // Only a service outside the stack counts as a port conflict: services of the stack may take over each other's ports.
     for (const { Protocol = 'tcp', PublishedPort = 0 } of spec.EndpointSpec?.Ports ?? []) {
-      const holder = view.servicePublishing(Protocol, PublishedPort)
+      const holder = withoutOldClaims(view).servicePublishing(Protocol, PublishedPort)
       if (holder && holder.spec.Labels?.[STACK_LABEL] !== release.stack)
         throw refusal(`the port ${PublishedPort}, which a service outside the stack publishes now`)
     }

@@ -9,6 +9,7 @@ import type { NetworkAttachmentConfig, PortConfig, ServiceSpec } from '../../../
 import { staticAddresses } from '../../../api/static-addresses.ts'
 import { groupBy } from '../../../lib/collections/group-by.ts'
 import { DYNAMIC_FIRST, DYNAMIC_LAST } from '../../addresses/ports.ts'
+import { withoutOldClaims } from '../../store/assumed-view.ts'
 import { findOptional } from '../../store/lookup.ts'
 import { allowsPorts } from '../exceptions.ts'
 import { ANY, type Fields, only } from './check-fields.ts'
@@ -145,7 +146,8 @@ function numberViolations(port: PortConfig, { view, stack, exceptions }: Scope):
   const [first, last] = PublishedPort ? [PublishedPort, PublishedPort] : [DYNAMIC_FIRST, DYNAMIC_LAST]
   const numbers = `${PublishedPort || `${first}-${last}`}${Protocol === 'tcp' ? '' : `/${Protocol}`}`
   const does = PublishedPort ? `publishes the port ${numbers}` : `publishes its port ${TargetPort} on any free port`
-  if (PublishedPort && view.servicesWithPort(Protocol, PublishedPort).some(({ spec }) => stackIn(spec) !== stack))
+  const holders = PublishedPort ? withoutOldClaims(view).servicesWithPort(Protocol, PublishedPort) : []
+  if (holders.some(({ spec }) => stackIn(spec) !== stack))
     return [{ rule: 'port', does: `${does}, which is in use outside its stack` }]
   if (allowsPorts(exceptions, { protocol: Protocol, first, last })) return []
   return [{ rule: 'port', does, flag: `--port ${numbers}` }]

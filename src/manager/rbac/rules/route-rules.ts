@@ -32,6 +32,8 @@ interface Outside {
   readonly services: readonly Service[]
   readonly routes: ReadonlyMap<Service, readonly Route[]>
   readonly hosts: ReadonlySet<string>
+  /** without the hosts that only old tasks have, which another stack may take */
+  readonly wantedHosts: ReadonlySet<string>
 }
 
 type FindMiddleware = ReturnType<typeof middlewareFinder>
@@ -42,7 +44,9 @@ export function routeViolations(spec: ServiceSpec, scope: Scope): readonly Viola
   const theirs = new Map(
     services.map((service) => [service, specsInUse(service).flatMap((one) => routesOf(one, find))]),
   )
-  const outside = { services, routes: theirs, hosts: new Set([...theirs.values()].flat().map(({ host }) => host)) }
+  const hosts = new Set([...theirs.values()].flat().map(({ host }) => host))
+  const wantedHosts = new Set(services.flatMap((service) => routesOf(service.spec, find)).map(({ host }) => host))
+  const outside = { services, routes: theirs, hosts, wantedHosts }
   const routes = routesOf(spec, find)
   const labelSets = [spec.Labels ?? {}, spec.TaskTemplate?.ContainerSpec?.Labels ?? {}]
   const peers = peersIn([...routes.flatMap(({ steps }) => steps), ...middlewareStepsIn(spec.Labels)])
@@ -112,7 +116,8 @@ function hostViolations(
   return [...groupBy([...routes, ...ofRules], ({ host }) => host)].flatMap(([host, detail]): readonly Violation[] => {
     if (host === '') return [{ rule: 'host', does: 'has a router that may match any host', detail }]
     const does = `has a route for ${host}`
-    if (outside.hosts.has(host)) return [{ rule: 'host', does: `${does}, which is in use outside its stack`, detail }]
+    if (outside.wantedHosts.has(host))
+      return [{ rule: 'host', does: `${does}, which is in use outside its stack`, detail }]
     if (allowsHost(exceptions, host)) return []
     return [{ rule: 'host', does, flag: host.includes('*') ? `--host '${host}'` : `--host ${host}` }]
   })
