@@ -23,7 +23,7 @@ async function serve(t: Test) {
   }
   const service = (name: string): Service => served.cluster.store.byName('service', name)!
   const ports = (name: string) =>
-    [...new Set(heldPorts(service(name)).flatMap((port) => port.PublishedPort || []))].sort()
+    [...new Set(heldPorts(service(name)).flatMap((port) => port.PublishedPort || []))].sort((a, b) => a - b)
   /** Leaves the old tasks of the service running beside a paused update. */
   const giveUp = async (name: string, flags: string): Promise<void> => {
     await must(`${FAILING} ${flags} ${name}`)
@@ -42,10 +42,10 @@ t.test('a request takes from old tasks what it names, and the allocator takes no
   await giveUp('a', '--publish-rm 80 --network-rm front')
 
   await must(`${CREATE} --name any -p 80 --network front ok`)
-  t.same([ports('any'), ports('a')], [[30_001], [30_000, 8001, 8002]])
+  t.same([ports('any'), ports('a')], [[30_001], [8001, 8002, 30_000]])
   await must(`${CREATE} --name b -p 8001:80 --network name=front,ip=10.9.0.2 ok`)
   t.ok(service('b').endpoint?.virtualIps.some(({ address }) => address === '10.9.0.2/24'))
-  t.same([ports('b'), ports('a')], [[8001], [30_000, 8002]])
+  t.same([ports('b'), ports('a')], [[8001], [8002, 30_000]])
   await must('service update -d --publish-add 8002:80 b')
   t.same([ports('b'), ports('a'), running()], [[8001, 8002], [30_000], old])
 })
