@@ -5,9 +5,10 @@ import { isBeforeTurn } from '../../api/convergence/slot-task.ts'
 import { hasFeature } from '../../api/feature-levels.ts'
 import { type NextImageState, nextImageOn } from '../../api/images/next-image.ts'
 import type { Cluster, Node, Service, Task } from '../../api/objects.ts'
-import { compareTaskStates, type TaskState } from '../../api/spec.ts'
+import { compareTaskStates, type ServiceSpec, type TaskState } from '../../api/spec.ts'
 import type { Random } from '../../lib/random.ts'
 import type { Stall } from '../../lib/time/awake-clock.ts'
+import { givingWay } from '../addresses/giving-way.ts'
 import type { Decision, ReconcileContext } from '../loop/controller.ts'
 import { packChanges } from '../loop/pack-changes.ts'
 import { statusAfter } from '../loop/task-status.ts'
@@ -16,6 +17,8 @@ import { leavesForJoiner } from '../scheduler/joiner-needs.ts'
 import { hasUntriedNode, needsEndOfPredecessor } from '../scheduler/successor-placement.ts'
 import { type Change, MAX_CHANGES_PER_ENTRY, type StoreView, updateTo } from '../store/types.ts'
 import { unchanged } from '../store/unchanged.ts'
+import { withLiveSpecs } from '../tasks/live-specs.ts'
+import { lossOf, objectChecks } from '../tasks/lost-objects.ts'
 import { isMigration, isRunningMigration, isToBeRepeated } from '../tasks/migrations.ts'
 import { joinersOf } from '../tasks/pods.ts'
 import { shouldRestart } from '../tasks/restart-policy.ts'
@@ -190,6 +193,15 @@ export class ServicePlan {
     return this.isDirty(task) && !this.keepsVersion(task)
   }
 
+  /** Names a removed secret, config or network without which no task of the spec can start. */
+  lossOf(spec: ServiceSpec | undefined): string | undefined {
+    return lossOf(this.#view, spec)?.text
+  }
+
+  objectChecks(spec: ServiceSpec): readonly Change[] {
+    return objectChecks(this.#view, spec)
+  }
+
   /** A random number from 0 up to 1, to spread events over time. */
   fraction(): number {
     return this.#random.float()
@@ -229,7 +241,12 @@ export class ServicePlan {
 
   updateService(change: Partial<Service>, ...together: readonly Change[]): void {
     this.#serviceWritten = true
-    this.add(updateTo({ ...this.service, ...change }), ...together)
+    const givers = change.spec ? givingWay(this.#view, [change.spec]) : []
+    this.add(
+      ...givers.map(updateTo),
+      updateTo(withLiveSpecs(this.#view, this.service, { ...this.service, ...change })),
+      ...together,
+    )
   }
 
   /** The desired state of a task that should run. */

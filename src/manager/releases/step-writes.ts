@@ -6,6 +6,7 @@ import type { Release, Revision, Service } from '../../api/objects.ts'
 import { ADMIN, type Rights } from '../../api/rbac/rights.ts'
 import type { ReleaseCause, ReleaseStep } from '../../api/releases/records.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
+import { isSameSpec } from '../../api/spec-equality.ts'
 import { integerOf } from '../../lib/encoding/exact-json.ts'
 import { assert } from '../../lib/errors.ts'
 import { formatTime } from '../../lib/time/clock.ts'
@@ -14,7 +15,6 @@ import type { ReconcileContext } from '../loop/controller.ts'
 import { authorizeChange } from '../rbac/authorize-change.ts'
 import { rightsOf } from '../rbac/rights-of.ts'
 import { visibleView } from '../rbac/scoped-view.ts'
-import { isSameSpec } from '../rbac/update-of.ts'
 import { keepingWayBack } from '../specs/open-update.ts'
 import {
   acceptedSpec,
@@ -25,6 +25,7 @@ import {
   updatedService,
   type Writer,
 } from '../specs/service-changes.ts'
+import { requireWayBack } from '../specs/way-back.ts'
 import { type StoreView, type Transaction, updateTo } from '../store/types.ts'
 import { unchanged } from '../store/unchanged.ts'
 import { isMigration, isMigrationIn, withoutRun } from '../tasks/migrations.ts'
@@ -51,6 +52,7 @@ export function stepWrite(
   const writer = { wallMs: context.nowMs, rights }
   const revision = revisionsIn(view, release).get(step.service)
   const seen = visibleView(view, rights)
+  if (revision && isRestoring(release.cause)) requireWayBack(seen, revision.spec)
   let transaction: Transaction
   if (!revision) {
     assert(current !== undefined && step.action === 'remove', 'only a removal has no revision')

@@ -8,6 +8,7 @@ import type { Labels, PortConfig, ServiceSpec } from '../../api/spec.ts'
 import { staticAddresses } from '../../api/static-addresses.ts'
 import { invalidArgument } from '../../api/validation/refusal.ts'
 import { addressHolder, rival, unsuitableAddress } from '../addresses/static-addresses.ts'
+import { withoutOldClaims } from '../store/assumed-view.ts'
 import { findOptional } from '../store/lookup.ts'
 import type { StoreView } from '../store/types.ts'
 
@@ -24,7 +25,7 @@ export function checkAddressLabels(view: StoreView, spec: ServiceSpec, current?:
  * What is wrong with the first invalid address label of the spec, as text for users; undefined if all are valid. Labels
  * may name networks that do not exist yet.
  */
-export function addressLabelsProblem(view: StoreView, spec: ServiceSpec, current?: Service): string | undefined {
+function addressLabelsProblem(view: StoreView, spec: ServiceSpec, current?: Service): string | undefined {
   const given = newLabels(spec, current)
   return publishProblem(spec, given) ?? staticProblem(view, spec, given, current)
 }
@@ -72,7 +73,7 @@ function staticProblem(
     const problem =
       network &&
       (unsuitableAddress(network, addresses) ??
-        addressHolder(view, network, addresses, current?.id) ??
+        addressHolder(withoutOldClaims(view), network, addresses, current?.id) ??
         rival(view, network, addresses, current?.id))
     if (problem) return `label ${label}: ${problem}`
   }

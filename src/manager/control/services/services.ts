@@ -7,13 +7,14 @@ import { hasCredentials } from '../../../api/registry-login.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import { invalidArgument, managerRefusal, refusal } from '../../../api/validation/refusal.ts'
 import { formatTime } from '../../../lib/time/clock.ts'
+import { givingWay } from '../../addresses/giving-way.ts'
 import { scheduleWarnings } from '../../cron/schedule-checks.ts'
 import { certificateWarnings } from '../../http/overruled-certificates.ts'
 import { withHiddenValues } from '../../rbac/hidden-values.ts'
 import { redactedText, wholeView } from '../../rbac/scoped-view.ts'
-import { withStoredOrder } from '../../rbac/update-of.ts'
 import { checkContainerOptions } from '../../specs/container-options.ts'
 import { keepingOpenUpdate } from '../../specs/open-update.ts'
+import { oldValuesOf } from '../../specs/payload-versions.ts'
 import { skippedStepsWarning } from '../../specs/pre-start-warnings.ts'
 import { routeWarnings } from '../../specs/route-checks.ts'
 import {
@@ -29,9 +30,10 @@ import {
   updatedService,
   type Writer,
 } from '../../specs/service-changes.ts'
+import { requireWayBack } from '../../specs/way-back.ts'
 import { find } from '../../store/lookup.ts'
 import { outOfSequence, proposeCurrent } from '../../store/propose-current.ts'
-import type { StoreView } from '../../store/types.ts'
+import { type StoreView, updateTo } from '../../store/types.ts'
 import { awaitsFirstRun, isMigration, keepingIdle, withoutRun } from '../../tasks/migrations.ts'
 import { loginAfterRollback } from '../../tasks/next-login.ts'
 import { isDown } from '../../tasks/slots.ts'
@@ -54,10 +56,15 @@ export async function createService(
     if (view.get('service', id) !== undefined) return undefined
     const name = spec.Name ?? randomName(random, (one) => view.byName('service', one) !== undefined)
     const stored = acceptedSpec(view, withHiddenValues(spec, undefined, rights), name)
-    return creationOf(view, newService({ wallMs: clock.wallMs(), rights }, id, stored, registryAuth))
+    const creation = creationOf(view, newService({ wallMs: clock.wallMs(), rights }, id, stored, registryAuth))
+    return [...givingWay(wholeView(view), [stored]).map(updateTo), ...creation]
   })
   const { view } = context
-  return { id, warnings: [...specWarnings(view, spec), ...skippedStepsWarning(spec), ...certificateWarnings(view, id)] }
+  const old = oldValuesOf(view, view.get('service', id)?.spec ?? {})
+  return {
+    id,
+    warnings: [...specWarnings(view, spec), ...old, ...skippedStepsWarning(spec), ...certificateWarnings(view, id)],
+  }
 }
 
 /** @returns warnings */
@@ -77,10 +84,7 @@ export async function updateService(context: ControlContext, request: ServiceUpd
     if (current.oneOff) throw invalidArgument(`${current.spec.Name} runs a one-off command, and cannot be updated`)
     if (request.spec.Name === undefined) throw managerRefusal('UNIMPLEMENTED', 'renaming services is not supported')
     const { rights = ADMIN } = context
-    const posted = acceptedSpec(view, withHiddenValues(request.spec, current.spec, rights), request.spec.Name, current)
-    // As in Docker, an admin's request changes a service even if it only reorders the mounts. If another caller only scales or restarts the
-    // service, the stored order is kept.
-    const spec = rights.role === 'admin' ? posted : withStoredOrder(current, posted)
+    const spec = acceptedSpec(view, withHiddenValues(request.spec, current.spec, rights), request.spec.Name, current)
     requireSameMode(current, spec)
     if (spec.Name !== current.spec.Name) {
       throw managerRefusal('UNIMPLEMENTED', 'renaming services is not supported')
@@ -103,10 +107,11 @@ export async function updateService(context: ControlContext, request: ServiceUpd
     id = current.id
     warnings = [
       ...specWarnings(view, next.spec, current.spec),
+      ...oldValuesOf(view, next.spec),
       ...loginWarnings(rights, request.registryAuth, current, next),
       ...(rollback ? [] : skippedStepsWarning(spec, current)),
     ]
-    return transaction
+    return [...givingWay(wholeView(view), [next.spec]).map(updateTo), ...transaction]
   })
   return [...warnings, ...certificateWarnings(context.view, id)]
 }
@@ -145,6 +150,7 @@ function rolledBack(writer: Writer, view: StoreView, current: Service): Service 
   if (current.previousSpec === undefined) {
     throw managerRefusal('FAILED_PRECONDITION', `service ${current.id} does not have a previous spec`)
   }
+  requireWayBack(view, current.previousSpec)
   const next: Service = {
     ...current,
     spec: current.previousSpec,

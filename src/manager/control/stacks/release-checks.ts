@@ -5,7 +5,7 @@ import { releaseSteps } from '../../../api/hooks/pre-start.ts'
 import { stepContainer } from '../../../api/hooks/step-container.ts'
 import { LIMITS } from '../../../api/limits.ts'
 import type { Release, Service } from '../../../api/objects.ts'
-import type { DeployRequest, ReleasedService } from '../../../api/releases/json.ts'
+import type { DeployRequest } from '../../../api/releases/json.ts'
 import type { ReleaseStep } from '../../../api/releases/records.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import { STACK_LABEL } from '../../../api/stack-plan.ts'
@@ -21,12 +21,15 @@ import { plannedSteps } from '../../releases/release-steps.ts'
 import { acceptedSpec, requireSameMode } from '../../specs/service-changes.ts'
 import { referenceChecks } from '../../specs/service-checks.ts'
 import { expandedForExampleTask } from '../../specs/tried-templates.ts'
+import { withoutOldClaims } from '../../store/assumed-view.ts'
 import { outOfSequence } from '../../store/propose-current.ts'
 import type { StoreView } from '../../store/types.ts'
+import { lossOf } from '../../tasks/lost-objects.ts'
 import { mountSettings } from '../../tasks/mount-settings.ts'
 import { isGlobal } from '../../tasks/service-settings.ts'
 import { isLive } from '../../tasks/slots.ts'
-import { planStackDeployment, withoutPruned } from './stack-plan.ts'
+import { wantedServices } from './claim-checks.ts'
+import { planStackDeployment } from './stack-plan.ts'
 
 /**
  * Validates a deployment: each service, each step, and the ports and routes of all steps together.
@@ -40,8 +43,8 @@ export function checkDeployment(
   stack: string,
   request: DeployRequest,
 ): readonly ServiceSpec[] {
-  const { Services, Prune = false } = request
-  const specs = acceptedSpecs(withoutPruned(view, stack, request), asker, stack, Services)
+  const { Prune = false } = request
+  const specs = acceptedSpecs(view, asker, stack, request)
   if (specs.length === 0) throw invalidArgument('a release needs a service')
   checkSteps(view, asker, stack, plannedSteps(view, stack, specs, Prune).steps, specs)
   const wanted = specs.map((Spec) => ({ Spec, Secrets: [], Configs: [], KeepImage: false }))
@@ -54,10 +57,12 @@ function acceptedSpecs(
   view: StoreView,
   { rights }: Asker,
   stack: string,
-  wanted: readonly ReleasedService[],
+  request: DeployRequest,
 ): readonly ServiceSpec[] {
+  const wanted = request.Services
   checkCount('services in a release', LIMITS.releaseServices, wanted.length)
   const services = releasedServices(view, stack)
+  const others = wantedServices(view, stack, request)
   const names = new Set<string>()
   return wanted.map(({ Spec, Version }, at) => {
     const name = Spec.Name ?? ''
@@ -70,7 +75,7 @@ function acceptedSpecs(
       if (!current && view.byName('service', name))
         throw managerRefusal('ALREADY_EXISTS', `name conflicts with an existing object: service ${name} already exists`)
       if (Version !== undefined && (!current || Version < current.specVersion)) throw outOfSequence()
-      const spec = acceptedSpec(view, withHiddenValues(Spec, current?.spec, rights), name, current)
+      const spec = acceptedSpec(others.viewFor(name), withHiddenValues(Spec, current?.spec, rights), name, current)
       if (current) requireSameMode(current, spec)
       return spec
     })
@@ -80,27 +85,16 @@ function acceptedSpecs(
 /** @throws {CodedError} FAILED_PRECONDITION if somebody has removed a network, secret or config of the release, or taken a port */
 export function requireRestorable(view: StoreView, release: Release): void {
   for (const [name, { spec }] of revisionsIn(view, release)) {
-    const { Networks = [], ContainerSpec: { Secrets = [], Configs = [] } = {} } = spec.TaskTemplate ?? {}
-    const [missing] = [
-      ...Secrets.filter(({ SecretID = '' }) => !view.get('secret', SecretID)).map(
-        ({ SecretName }) => `the secret ${SecretName}`,
-      ),
-      ...Configs.filter(({ ConfigID = '' }) => !view.get('config', ConfigID)).map(
-        ({ ConfigName }) => `the config ${ConfigName}`,
-      ),
-      ...Networks.filter(
-        ({ Target = '' }) => !['host', 'none', 'bridge'].includes(Target) && !view.get('network', Target),
-      ).map(() => 'a network'),
-    ]
+    const loss = lossOf(view, spec)
     const refusal = (need: string): CodedError =>
       new CodedError(
         'FAILED_PRECONDITION',
         `release ${release.number} cannot be restored: its service ${name} needs ${need}`,
       )
-    if (missing) throw refusal(`${missing} that was removed. Deploy its files again`)
+    if (loss) throw refusal(`${loss.text}. Deploy its files again`)
     // Only a service outside the stack counts as a port conflict: services of the stack may take over each other's ports.
     for (const { Protocol = 'tcp', PublishedPort = 0 } of spec.EndpointSpec?.Ports ?? []) {
-      const holder = view.servicePublishing(Protocol, PublishedPort)
+      const holder = withoutOldClaims(view).servicePublishing(Protocol, PublishedPort)
       if (holder && holder.spec.Labels?.[STACK_LABEL] !== release.stack)
         throw refusal(`the port ${PublishedPort}, which a service outside the stack publishes now`)
     }
@@ -133,7 +127,7 @@ export function checkSteps(
 }
 
 /** Runs `check` and prefixes its error with the service's name, in the wording of the docker CLI. */
-export function naming<T>(current: Service | undefined, name: string, check: () => T): T {
+function naming<T>(current: Service | undefined, name: string, check: () => T): T {
   try {
     return check()
   } catch (error) {
@@ -149,7 +143,7 @@ const IN_EACH_TASK = 'With per_replica: true, the step runs in each new task ins
  * @param current undefined if the release creates the service
  * @throws {CodedError} INVALID_ARGUMENT
  */
-export function checkPreStart(view: StoreView, spec: ServiceSpec, current: Service | undefined): void {
+function checkPreStart(view: StoreView, spec: ServiceSpec, current: Service | undefined): void {
   const { Labels: serviceLabels = {}, TaskTemplate: task = {} } = spec
   for (const step of releaseSteps(serviceLabels))
     expandedForExampleTask(

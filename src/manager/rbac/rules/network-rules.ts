@@ -2,12 +2,14 @@
 // it may publish.
 
 import { isNodeLocal } from '../../../api/node-local-network.ts'
+import { specsInUse } from '../../../api/object-facts.ts'
 import type { Network, Service, Task } from '../../../api/objects.ts'
 import { addressesOfPort } from '../../../api/publish-addresses.ts'
 import type { NetworkAttachmentConfig, PortConfig, ServiceSpec } from '../../../api/spec.ts'
 import { staticAddresses } from '../../../api/static-addresses.ts'
 import { groupBy } from '../../../lib/collections/group-by.ts'
 import { DYNAMIC_FIRST, DYNAMIC_LAST } from '../../addresses/ports.ts'
+import { withoutOldClaims } from '../../store/assumed-view.ts'
 import { findOptional } from '../../store/lookup.ts'
 import { allowsPorts } from '../exceptions.ts'
 import { ANY, type Fields, only } from './check-fields.ts'
@@ -98,13 +100,16 @@ function namesKnownTo(clients: readonly Service[], shared: Network, { view, stac
       stacksOn.set(Target, (stacksOn.get(Target) ?? new Set()).add(stackIn(spec)))
   const names = new Set(view.tasksUsingNetwork(shared.id).flatMap(containerNames))
   for (const [id, stacks] of stacksOn) {
-    for (const { spec } of view.servicesUsingNetwork(id)) {
+    for (const service of view.servicesUsingNetwork(id)) {
+      const { spec } = service
       if (stackIn(spec) === stack) continue
       // A service's short name is safe on a network where all clients belong to that service's stack, because the name server prefers the
       // client's own stack.
       const isSafe = (name: string): boolean =>
         id !== shared.id && stacks.size === 1 && stacks.has(stackIn(spec)) && isShortName(name, spec)
-      const Aliases = attachmentsOf(spec).flatMap((one) => (one.Target === id && one.Aliases) || [])
+      const Aliases = specsInUse(service)
+        .flatMap(attachmentsOf)
+        .flatMap((one) => (one.Target === id && one.Aliases) || [])
       for (const name of namesOn(spec, { Aliases })) if (!isSafe(name)) names.add(name)
     }
   }
@@ -141,7 +146,8 @@ function numberViolations(port: PortConfig, { view, stack, exceptions }: Scope):
   const [first, last] = PublishedPort ? [PublishedPort, PublishedPort] : [DYNAMIC_FIRST, DYNAMIC_LAST]
   const numbers = `${PublishedPort || `${first}-${last}`}${Protocol === 'tcp' ? '' : `/${Protocol}`}`
   const does = PublishedPort ? `publishes the port ${numbers}` : `publishes its port ${TargetPort} on any free port`
-  if (PublishedPort && view.servicesWithPort(Protocol, PublishedPort).some(({ spec }) => stackIn(spec) !== stack))
+  const holders = PublishedPort ? withoutOldClaims(view).servicesWithPort(Protocol, PublishedPort) : []
+  if (holders.some(({ spec }) => stackIn(spec) !== stack))
     return [{ rule: 'port', does: `${does}, which is in use outside its stack` }]
   if (allowsPorts(exceptions, { protocol: Protocol, first, last })) return []
   return [{ rule: 'port', does, flag: `--port ${numbers}` }]
