@@ -12,6 +12,7 @@ import { callerHeader, endToEndHeaders } from './passed-headers.ts'
 
 /** Time limit for the leader's answer; the same as in dockerd. */
 const ANSWER_MS = 20_000
+const SLOW_ANSWER_MS = 10 * 60_000
 /**
  * How long another manager must have been the leader before the request to the old leader is given up. An old leader
  * that still runs answers within this time.
@@ -53,7 +54,7 @@ export function forward(
         ...(call.body.length > 0 || call.method === 'POST' ? { 'content-length': String(call.body.length) } : {}),
       },
     })
-    let deadlineMs = clock.nowMs() + ANSWER_MS
+    let deadlineMs = clock.nowMs() + (call.authorized.route?.isSlow ? SLOW_ANSWER_MS : ANSWER_MS)
     let replacedMs: number | undefined
     const look = (): void => {
       const nowMs = clock.nowMs()

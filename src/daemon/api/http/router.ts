@@ -50,6 +50,8 @@ export type Route = NodeRoute | ClusterRoute | RawRoute
 interface CommonRoute extends RequestName {
   /** The handler reads the request's body itself. */
   readonly streamsBody?: boolean
+  /** The handler waits for another program or machine, so a follower waits longer for the leader's answer. */
+  readonly isSlow?: boolean
 }
 
 interface NodeRoute extends CommonRoute {

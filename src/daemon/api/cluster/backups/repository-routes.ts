@@ -13,6 +13,8 @@ import { controlOf, type ServerContext } from '../../server-context.ts'
 import { maintenanceOf } from '../volumes/volume-routes.ts'
 
 const FOR_ADMINS = { action: 'administer', object: 'backup' } as const
+/** for requests that start restic several times */
+const WITH_RESTIC = { ...FOR_ADMINS, isSlow: true } as const
 
 /** The handler checks both values, with messages that repeat no secret. */
 const repositoryDecoder = object<{ readonly Access?: unknown; readonly Keys?: unknown }>({
@@ -31,7 +33,7 @@ const repairDecoder = object<{ readonly Forget?: boolean }>({ Forget: flag })
 
 export function repositoryRoutes(server: ServerContext<VolumeAccess>): readonly Route[] {
   return [
-    leaderRoute('POST', '/swarmd/backups/repository', FOR_ADMINS, async (call, state) => {
+    leaderRoute('POST', '/swarmd/backups/repository', WITH_RESTIC, async (call, state) => {
       const request = decodeJson(call, repositoryDecoder)
       sendJson(call, 200, await setRepository(maintenanceOf(server, state, call), request))
     }),
@@ -41,7 +43,7 @@ export function repositoryRoutes(server: ServerContext<VolumeAccess>): readonly 
     leaderRoute('GET', '/swarmd/backups/password', { ...FOR_ADMINS, recorded: true }, async (call, { view }) =>
       sendJson(call, 200, passwordJson(view)),
     ),
-    leaderRoute('POST', '/swarmd/backups/password', FOR_ADMINS, async (call, state) => {
+    leaderRoute('POST', '/swarmd/backups/password', WITH_RESTIC, async (call, state) => {
       const request = decodeJson(call, passwordDecoder)
       sendJson(call, 201, await changePassword(maintenanceOf(server, state, call), request))
     }),
@@ -55,7 +57,7 @@ export function repositoryRoutes(server: ServerContext<VolumeAccess>): readonly 
     leaderRoute('GET', '/swarmd/backups/runs', FOR_ADMINS, async (call, { view }) =>
       sendJson(call, 200, runsJson(view)),
     ),
-    leaderRoute('GET', '/swarmd/backups/snapshots', { action: 'deploy', object: 'backup' }, async (call, state) => {
+    leaderRoute('GET', '/swarmd/backups/snapshots', { ...WITH_RESTIC, action: 'deploy' }, async (call, state) => {
       const context = maintenanceOf(server, state, call)
       sendJson(call, 200, await snapshotsJson(context, parameter(call, 'name'), flagParameter(call, 'others')))
     }),

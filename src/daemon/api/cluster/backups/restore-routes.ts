@@ -28,7 +28,7 @@ const requestDecoder = object<RestoreRequest>({
 
 export function volumeRestoreRoutes(server: ServerContext<VolumeAccess>): readonly Route[] {
   return [
-    leaderRoute('POST', '/swarmd/backups/restores/create', FOR_DEPLOYERS, async (call, state) =>
+    leaderRoute('POST', '/swarmd/backups/restores/create', { ...FOR_DEPLOYERS, isSlow: true }, async (call, state) =>
       sendJson(call, 200, await restoreVolumes(maintenanceOf(server, state, call), decodeJson(call, requestDecoder))),
     ),
     leaderRoute('POST', '/swarmd/backups/restores/stop', FOR_DEPLOYERS, async (call, state) =>
