@@ -1,7 +1,8 @@
 // Refuses the removal of a network, secret or config that something still uses.
 
+import { serviceGroups } from '../../api/kinds/groups.ts'
 import { heldPorts, isAttachment } from '../../api/object-facts.ts'
-import type { Config, Network, Secret } from '../../api/objects.ts'
+import type { Config, Network, Secret, Service } from '../../api/objects.ts'
 import { compareTaskStates, isToRun } from '../../api/spec.ts'
 import { invalidArgument, managerRefusal } from '../../api/validation/refusal.ts'
 import { acmeLabelUsing } from '../http/acme-client.ts'
@@ -11,9 +12,12 @@ import { releaseAwaiting } from './release-needs.ts'
 
 /** @throws {CodedError} FAILED_PRECONDITION */
 export function checkUnused(view: StoreView, network: Network, stopped: ReadonlySet<string>): void {
+  // If only an earlier spec has the network, the refusal names its task, as Docker's does.
+  const hasItNow = (service: Service): boolean =>
+    serviceGroups({ ...service, liveSpecs: undefined }).includes(`network/${network.id}`)
   const [user] = network.spec.Ingress
     ? view.list('service').filter((service) => heldPorts(service).some((port) => port.PublishMode !== 'host'))
-    : view.servicesUsingNetwork(network.id)
+    : view.servicesUsingNetwork(network.id).filter(hasItNow)
   if (user !== undefined) {
     throw managerRefusal(
       'FAILED_PRECONDITION',
