@@ -1,7 +1,7 @@
 // Ubuntu has replaced GNU's coreutils by uutils. Backups, copies and moves of a busy volume work with those, also from a disk with reflinks.
 
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { machine, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t from 'tap'
 import { Lab } from '../../lab/lab.ts'
@@ -24,7 +24,7 @@ await must(
 )
 const folder = mkdtempSync(join(tmpdir(), 'uutils-'))
 mkdirSync(join(folder, 'bin'))
-const libraries = `${root}/usr/lib/${(await must(['uname', '-m'])).trim()}-linux-gnu`
+const libraries = `${root}/usr/lib/${machine()}-linux-gnu`
 for (const program of PROGRAMS) {
   const script = `exec ${libraries}/ld-linux-*.so.? --library-path ${libraries} ${root}/usr/bin/coreutils ${program} "$@"`
   writeFileSync(join(folder, 'bin', program), `#!/bin/sh\n${script}\n`, { mode: 0o755 })
