@@ -107,7 +107,7 @@ export async function executorConformance(t: Test, bench: Workbench): Promise<vo
   await t.test('a container tells its listening ports only while it runs', async (t) => {
     const container = await started('listens')
     while ((await executor.listeningPorts(container))?.ports.length === 0) await bench.elapse(50)
-    t.same(await executor.listeningPorts(container), { ports: [8080], isOnLoopback: false })
+    t.same(await executor.listeningPorts(container), { ports: [8080], isOnLoopback: true })
     t.ok(executor.socketCount(container), 'the listener is counted')
     await bench.wait(executor.remove(container, never), 'remove')
     t.equal(await executor.listeningPorts(container), undefined)

@@ -9,7 +9,7 @@ import { makeTask } from './task-factory.ts'
 
 const BEHAVIOURS: Readonly<Record<Fixture, Behaviour>> = {
   steady: {},
-  listens: { ports: [8080] },
+  listens: { ports: [8080], isOnLoopback: true },
   'exits-0': { exit: { afterMs: 30, code: 0 } },
   'exits-3': { exit: { afterMs: 30, code: 3 } },
   prints: { output: ['one', 'two'], exit: { afterMs: 500, code: 0 } },
