@@ -98,6 +98,14 @@ t.test('the plan refuses what the deployment refuses, and neither changes anythi
       { services: { b: service({}, { labels: { 'io.swarmctl.schedule': '@daily' } }) } },
       /only a job runs on a schedule/,
     ],
+    [
+      {
+        services: {
+          b: service({}, { labels: { 'io.swarmctl.http': 'a.test', 'io.swarmctl.http.basic-auth': 'users' } }),
+        },
+      },
+      /service shop_b: .*secret not found: users/,
+    ],
     [{ services: { b: at('10.7.0.5') }, networks: { n: subnet('10.7.0.0/24') } }, /failed to create network shop_n/],
     [{ services: { b: at('10.8.0.1') }, networks: { n: subnet('10.8.0.0/24') } }, /is the gateway/],
     [{ services: { b: at('10.8.0.5'), c: at('10.8.0.5') }, networks: { n: subnet('10.8.0.0/24') } }, /requested by/],

@@ -52,6 +52,14 @@ export function namesIn({ steps, options }: Route, kind: Kind): readonly string[
   return [...names, ...ofOptions.flatMap((name) => name ?? [])]
 }
 
+/** Leaves out a certificate that is set for all routes of a service, and that this one has no use for. */
+export function neededNames(route: Route, kind: Kind): readonly string[] {
+  const { scheme, options } = route
+  const { certificate, tlsCa, ...rest } = options
+  const used = { ...(scheme === 'https' && { certificate }), ...(options.protocol === 'https' && { tlsCa }) }
+  return namesIn({ ...route, options: { ...rest, ...used } }, kind)
+}
+
 /** The ids of the secrets and configs that the routes of these services read. */
 export function routedObjects(view: StoreView, specs: readonly ServiceSpec[]): ReadonlySet<string> {
   const routesOf = routeReader(view)

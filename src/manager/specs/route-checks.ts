@@ -12,7 +12,14 @@ import { invalidArgument } from '../../api/validation/refusal.ts'
 import { guardGaps } from '../../traefik/guard-gaps.ts'
 import { misplacedLabels, portMistakes, unreadLabels } from '../../traefik/label-mistakes.ts'
 import { followsSettings, proxyObstacle } from '../http/proxy-service.ts'
-import { externalAccount, givenCertificate, resolvedSteps, taskTrust } from '../http/route-objects.ts'
+import {
+  externalAccount,
+  givenCertificate,
+  neededNames,
+  resolvedSteps,
+  taskTrust,
+  versionsOf,
+} from '../http/route-objects.ts'
 import { RoutePeers } from '../http/route-peers.ts'
 import { middlewareFinder, type RouteReader, routeClaim, routeReader } from '../http/service-routes.ts'
 import type { StoreView } from '../store/types.ts'
@@ -36,16 +43,9 @@ export function withRoutesChecked(view: StoreView, service: Service, before?: Se
       )
     return service
   }
+  checkRouteLabels(view, spec, before)
   const read = routeReader(view)
-  const { routes, problems } = read(spec)
-  const owner = networkOwnerName(spec.Labels)
-  if (owner !== undefined && routes.length > 0) throw ownNetworkSetting(owner, 'routes')
-  if (spec.Labels?.[HTTP_LABEL] !== undefined) {
-    // Refuse only a new problem. One that the service had before, such as an unknown option, disables the routes but must not block
-    // updates.
-    if (problems[0] && problems[0] !== read(before).problems[0]) refuse(problems[0])
-    if (!view.ingressNetwork()) refuse('routes need the ingress network, but no ingress network is present')
-  }
+  const { routes } = read(spec)
   for (const route of routes)
     orElse(
       () => [resolvedSteps(view, spec, route), taskTrust(view, spec, route), givenCertificate(view, spec, route)],
@@ -59,6 +59,26 @@ export function withRoutesChecked(view: StoreView, service: Service, before?: Se
   const isNeeded = () =>
     earlier.some((one) => read(one).routes.length > 0) || new RoutePeers(view).asked(read).has(service.id)
   return routes.length > 0 || (httpRole && isNeeded()) ? { ...rest, httpRole: 'backend' } : rest
+}
+
+/**
+ * The checks that a plan can make. It knows that a new secret or config will exist, but not its contents.
+ * @throws {CodedError} INVALID_ARGUMENT
+ */
+export function checkRouteLabels(view: StoreView, spec: ServiceSpec, before: ServiceSpec | undefined): void {
+  const read = routeReader(view)
+  const { routes, problems } = read(spec)
+  const owner = networkOwnerName(spec.Labels)
+  if (owner !== undefined && routes.length > 0) throw ownNetworkSetting(owner, 'routes')
+  if (spec.Labels?.[HTTP_LABEL] !== undefined) {
+    // Refuse only a new problem. One that the service had before, such as an unknown option, disables the routes but must not block
+    // updates.
+    if (problems[0] && problems[0] !== read(before).problems[0]) refuse(problems[0])
+    if (!view.ingressNetwork()) refuse('routes need the ingress network, but no ingress network is present')
+  }
+  for (const kind of ['secret', 'config'] as const)
+    for (const name of routes.flatMap((route) => neededNames(route, kind)))
+      if (versionsOf(view, spec, kind, name).length === 0) refuse(`${kind} not found: ${name}`)
 }
 
 export function routeWarnings(view: StoreView, spec: ServiceSpec): readonly string[] {

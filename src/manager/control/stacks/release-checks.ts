@@ -18,10 +18,10 @@ import { withHiddenValues } from '../../rbac/hidden-values.ts'
 import { wholeView } from '../../rbac/scoped-view.ts'
 import { releasedServices, revisionsIn } from '../../releases/history.ts'
 import { plannedSteps } from '../../releases/release-steps.ts'
+import { checkRouteLabels } from '../../specs/route-checks.ts'
 import { acceptedSpec, requireSameMode } from '../../specs/service-changes.ts'
 import { referenceChecks } from '../../specs/service-checks.ts'
 import { expandedForExampleTask } from '../../specs/tried-templates.ts'
-import { withoutOldClaims } from '../../store/assumed-view.ts'
 import { outOfSequence } from '../../store/propose-current.ts'
 import type { StoreView } from '../../store/types.ts'
 import { lossOf } from '../../tasks/lost-objects.ts'
@@ -94,7 +94,7 @@ export function requireRestorable(view: StoreView, release: Release): void {
     if (loss) throw refusal(`${loss.text}. Deploy its files again`)
     // Only a service outside the stack counts as a port conflict: services of the stack may take over each other's ports.
     for (const { Protocol = 'tcp', PublishedPort = 0 } of spec.EndpointSpec?.Ports ?? []) {
-      const holder = withoutOldClaims(view).servicePublishing(Protocol, PublishedPort)
+      const holder = view.servicePublishing(Protocol, PublishedPort)
       if (holder && holder.spec.Labels?.[STACK_LABEL] !== release.stack)
         throw refusal(`the port ${PublishedPort}, which a service outside the stack publishes now`)
     }
@@ -123,6 +123,8 @@ export function checkSteps(
       if (runsPreStart) checkPreStart(whole, spec, current)
     })
     if (isRestricted) authorizeWanted(whole, asker, { kind: 'service', spec }, current)
+    // This comes after the rights, so that it tells nobody which secrets other stacks have.
+    naming(current, name, () => checkRouteLabels(whole, spec, current?.spec))
   }
 }
 
