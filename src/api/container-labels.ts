@@ -6,6 +6,7 @@ import { CONTAINER_LABEL_PREFIX, CONTAINER_OPTIONS } from './settings/containers
 import { type Setting, validValue, valueProblem } from './settings/setting.ts'
 import { settingOf } from './settings/table.ts'
 import type { Labels } from './spec.ts'
+import { isRecord } from './spec-equality.ts'
 
 export const containerLabel = (name: string): string => `${CONTAINER_LABEL_PREFIX}${name}`
 
@@ -49,11 +50,18 @@ export function engineFields(labels: Labels | undefined): Required<EngineFields>
 
 /** Whether the old and the new labels of a service have equal container options, so that no task has to be replaced. */
 export function sameContainerOptions(a: Labels | undefined, b: Labels | undefined): boolean {
-  const own = (labels: Labels | undefined) =>
-    JSON.stringify(
-      Object.entries(labels ?? {})
-        .filter(([label]) => label.startsWith(CONTAINER_LABEL_PREFIX))
-        .sort(([x], [y]) => compareText(x, y)),
-    )
-  return own(a) === own(b)
+  const labels = Object.keys({ ...a, ...b }).filter((label) => label.startsWith(CONTAINER_LABEL_PREFIX))
+  return labels.every((label) => a?.[label] === b?.[label] || meaningOf(label, a) === meaningOf(label, b))
+}
+
+/** The same text for all spellings of an option's value. No list or map among the options has an order that matters. */
+function meaningOf(label: string, labels: Labels | undefined): string | undefined {
+  const [option, value] = [BY_LABEL.get(label), labels?.[label]]
+  return value === undefined ? undefined : unordered((option && validValue(option, label, value)) ?? value)
+}
+
+function unordered(value: unknown): string {
+  if (Array.isArray(value)) return `[${value.map(unordered).sort(compareText).join()}]`
+  if (!isRecord(value)) return JSON.stringify(value)
+  return unordered(Object.entries(value).map(([name, one]) => `${JSON.stringify(name)}:${unordered(one)}`))
 }

@@ -1,6 +1,7 @@
 // Which orders in a spec are a difference. The comparison and the list of changes must agree.
 
 import t from 'tap'
+import { containerLabel, sameContainerOptions } from '../../src/api/container-labels.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
 import { diffSpecs } from '../../src/api/spec-diff.ts'
 import { isSameSpec, specsEqual } from '../../src/api/spec-equality.ts'
@@ -75,4 +76,17 @@ t.test('an order with a meaning is a difference', async (t) => {
 t.test('a label without a value is stored and listed, and replaces no task', async (t) => {
   for (const path of ['Labels', `${CONTAINER}.Mounts.0.VolumeOptions.Labels`])
     t.same(answers(specWith(path, {}), specWith(path, { mark: '' })), [true, false, false], path)
+})
+
+t.test('container options differ by their meaning, not by their order or spelling', async (t) => {
+  const same = (name: string, ...values: readonly string[]): boolean => {
+    const [a, b] = values.map((value) => ({ [containerLabel(name)]: value }))
+    return sameContainerOptions(a, b)
+  }
+  t.ok(same('annotations', 'a=x,b=y', '{"b":"y","a":"x"}'))
+  t.ok(same('tmpfs', '{"/t":"noexec","/u":"exec"}', '{"/u":"exec","/t":"noexec"}'))
+  t.ok(same('security-opt', 'no-new-privileges,apparmor=a', 'apparmor=a,no-new-privileges'))
+  t.notOk(same('annotations', 'a=x,b=y', 'a=y,b=x'))
+  t.notOk(same('tmpfs', '{"/t":"exec,noexec"}', '{"/t":"noexec,exec"}'))
+  t.notOk(same('annotations', 'a=x'))
 })
