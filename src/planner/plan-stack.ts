@@ -168,7 +168,7 @@ function planPayloads(
   const ids = new Map<string, { readonly name: string; readonly id: string }>()
   const kept = new Set<string>()
   const actions = wanted.map((payload): PlannedAction => {
-    const action = planPayload(kind, payload, versionsOf(payload.Name, current), stack)
+    const action = planPayload(kind, payload, current, stack)
     const isNew = action.Action === 'create' || action.Action === 'rotate'
     ids.set(payload.Name, { name: action.Name, id: isNew ? NEW_ID : (action.ID ?? NEW_ID) })
     if (!isNew && action.ID !== undefined) kept.add(action.ID)
@@ -196,9 +196,10 @@ export function versionNumber(base: string, name: string): number {
 function planPayload(
   kind: 'secret' | 'config',
   wanted: WantedPayload,
-  versions: readonly CurrentPayload[],
+  current: readonly CurrentPayload[],
   stack: string,
 ): PlannedAction {
+  const versions = versionsOf(wanted.Name, current)
   const latest = versions[0]
   const Base = wanted.Name
   if (!latest) return { Kind: kind, Name: Base, Base, Action: 'create', Changes: [] }
@@ -206,8 +207,11 @@ function planPayload(
     (each) => each.Digest === undefined || holdsTheSame(each, wanted),
   )
   if (!same) {
-    const Name = `${wanted.Name}.${versionNumber(wanted.Name, latest.Name) + 1}`
-    return { Kind: kind, Name, Base, Action: 'rotate', From: latest.Name, Changes: [] }
+    // An unrelated object may have a name that looks like a version.
+    const taken = new Set(current.map(({ Name }) => Name))
+    let number = versionNumber(Base, latest.Name) + 1
+    while (taken.has(`${Base}.${number}`)) number++
+    return { Kind: kind, Name: `${Base}.${number}`, Base, Action: 'rotate', From: latest.Name, Changes: [] }
   }
   const sharers = sharersOf(same.Labels)
   const own = payloadLabels(wanted, same.Name)

@@ -90,7 +90,8 @@ for (const kind of quickOrFull<readonly Kind[]>(['config'], ['secret', 'config']
     t.same(mounts('a_web'), mounts('b_web'))
     for (const stack of ['a', 'b']) t.match(await deploy(stack, 'new', { verb: 'plan' }), /nothing to do/)
     await deploy('b', 'other')
-    t.notMatch(await deploy('a', 'new'), /old value/)
+    t.match(await deploy('a', 'new'), `the stack b declares the ${kind} key too, and has a newer value`)
+    t.match(await deploy('b', 'other'), 'service a_web still has the old value')
     t.same([value('a_web'), value('b_web')], ['new', 'other'])
 
     await must('stack rm a')
@@ -109,12 +110,33 @@ soakTest(
     await must('secret rm key')
     await deploy('shop')
     t.equal(value('shop_web'), 'three')
-    await must('stack rollback data')
+    t.match(await must('stack rollback data'), 'service shop_web still has the old value')
     await follow(await deploy('shop'), 'shop_web')
     await deploy('shop')
     t.equal(value('shop_web'), 'two')
   },
 )
+
+t.test('a new version passes over a name that is taken, and a service that is left out is named', async (t) => {
+  const { served, must, value, follow } = await serve(t, 'secret')
+  const file = join(served.folder, 'value')
+  const service = `{image: ok, secrets: [pw], ${QUICK}}`
+  const deploy = (text: string, only = ''): Promise<string> => {
+    writeFileSync(file, text)
+    const stack = `services: {a: ${service}, b: ${service}}\nsecrets: {pw: {name: key, file: ${file}}}`
+    return must(`stack deploy -q --resolve-image never -c - shop ${only}`.trim(), stack)
+  }
+  await must('secret create key.2 -', 'unrelated')
+  await deploy('old')
+  const said = await deploy('new', 'a')
+  t.same([value('shop_a'), value('shop_b')], ['new', 'old'])
+  await follow(said, 'shop_b')
+  t.equal(value('shop_b'), 'new')
+
+  await must('secret rm key')
+  await must('secret create key -', 'new')
+  t.notMatch(await must('service create -d --no-resolve-image --secret key ok'), 'old value', 'the contents are equal')
+})
 
 soakTest('a stack that only declares a secret can return to earlier contents', async (t) => {
   const { deploy, value, follow } = await serve(t, 'secret')

@@ -51,6 +51,19 @@ export function currentVersion(view: StoreView, versions: readonly Payload[]): P
   return versions.find((one) => usersOf(wholeView(view), one).some(({ spec }) => declares(spec, one))) ?? versions[0]
 }
 
+/** The docker CLI creates a removed first version again, with the contents of a later one. */
+export function hasSameValue(view: StoreView, a: Payload, b: Payload): boolean {
+  const [first, second] = [a, b].map(({ kind, id }) => wholeView(view).get(kind, id)?.spec.Data)
+  return a.id === b.id || (Boolean(first) && first === second)
+}
+
+/** The secrets and configs that the spec mounts and that its stack declares. */
+export function declaredIn(view: StoreView, spec: ServiceSpec): readonly Payload[] {
+  return (['secret', 'config'] as const)
+    .flatMap((kind) => mountedIn(spec, kind).flatMap(({ name }): Payload | [] => view.byName(kind, name) ?? []))
+    .filter((one) => declares(spec, one))
+}
+
 function mountedIn({ TaskTemplate }: ServiceSpec, kind: Kind): readonly Mounted[] {
   const { Secrets = [], Configs = [] } = TaskTemplate?.ContainerSpec ?? {}
   return kind === 'secret'
@@ -69,7 +82,7 @@ export function oldValuesOf(view: StoreView, spec: ServiceSpec, areExternal = fa
       if (!old || (!areExternal && declares(spec, old))) return []
       // A deployer learns the name of a newer version that it may not use yet, because it has to ask an admin for that name.
       const current = currentVersion(view, versionsNamed(wholeView(view), kind, baseName(old)))
-      return current && current.id !== old.id ? oldValueText(view, spec, old, current.spec.Name ?? '') : []
+      return current && !hasSameValue(view, current, old) ? oldValueText(view, spec, old, current.spec.Name ?? '') : []
     }),
   )
 }

@@ -2,9 +2,9 @@
 // with an old value.
 
 import type { Service } from '../../../api/objects.ts'
+import type { ServiceSpec } from '../../../api/spec.ts'
 import {
   ANY_STACK,
-  type PlannedAction,
   STACK_LABEL,
   type StackPlan,
   type WantedService,
@@ -16,7 +16,9 @@ import { wholeView } from '../../rbac/scoped-view.ts'
 import {
   baseName,
   currentVersion,
+  declaredIn,
   declares,
+  hasSameValue,
   oldValuesOf,
   oldValueText,
   type Payload,
@@ -96,49 +98,73 @@ export function oldValueWarnings(
     )
     return oldValuesOf(view, withReferences(Spec, { secrets, configs }), true)
   })
-  const ofDeclared = Actions.filter(({ Kind, Base }) => declared.has(`${Kind}/${Base}`))
-  return [...own, ...ofDeclared.flatMap((action) => leftBehind(view, Stack, action))]
+  const written = new Set(Actions.flatMap(({ Kind, Name }) => (Kind === 'service' ? Name : [])))
+  const others = Actions.flatMap(({ Kind, Name, Base = '', Action }) =>
+    (Kind === 'secret' || Kind === 'config') && declared.has(`${Kind}/${Base}`)
+      ? leftBehind(view, Stack, written, { Kind, Name, Base, isNew: Action === 'rotate' || Action === 'create' })
+      : [],
+  )
+  return [...own, ...others]
 }
 
+/** Names the services of other stacks that keep another value when the stack returns to these specs. */
+export function rollbackWarnings(view: StoreView, stack: string, specs: readonly ServiceSpec[]): readonly string[] {
+  const written = new Set(view.servicesOfStack(stack).map(({ spec }) => spec.Name ?? ''))
+  return [...new Set(specs.flatMap((spec) => declaredIn(wholeView(view), spec)))].flatMap((one) =>
+    leftBehind(view, stack, written, { Kind: one.kind, Name: one.spec.Name ?? '', Base: baseName(one), isNew: false }),
+  )
+}
+
+/** The version of a secret or config that a stack is about to use. */
+interface Chosen {
+  readonly Kind: Payload['kind']
+  readonly Name: string
+  readonly Base: string
+  /** whether the deployment has yet to create it */
+  readonly isNew: boolean
+}
+
+/** @param written the services that get this version, or are removed */
 function leftBehind(
   view: StoreView,
   stack: string,
-  { Kind, Name, Base = '', Action }: PlannedAction,
+  written: ReadonlySet<string>,
+  { Kind, Name, Base, isNew }: Chosen,
 ): readonly string[] {
-  if (Kind !== 'secret' && Kind !== 'config') return []
   const whole = wholeView(view)
+  const chosen = whole.byName(Kind, Name)
   const others = versionsNamed(whole, Kind, Base)
-    .filter(({ spec }) => spec.Name !== Name)
+    .filter((version) => !chosen || !hasSameValue(view, chosen, version))
     .flatMap((version) =>
-      usersOf(whole, version).map((service) => ({ version, service, isOwn: declares(service.spec, version) })),
+      usersOf(whole, version).map((service) => {
+        const isDeclared = stackOf(service) !== stack && declares(service.spec, version)
+        const isAhead = isDeclared && versionNumber(Base, version.spec.Name ?? '') > versionNumber(Base, Name)
+        return { version, service, isDeclared, isAhead }
+      }),
     )
-    .filter(({ service }) => stackOf(service) !== stack)
-  // Another stack has the current version, so the value of this stack is the old one.
-  if (
-    others.some(
-      ({ version, isOwn }) => isOwn && versionNumber(Base, version.spec.Name ?? '') > versionNumber(Base, Name),
-    )
-  )
-    return []
-  const isNew = Action === 'rotate' || Action === 'create'
-  // A stack may declare other contents on purpose, so only a change mentions it.
-  const behind = others.filter(({ isOwn }) => isNew || !isOwn)
-  const visible = behind.filter(({ service }) => view.get('service', service.id))
+    .filter(({ service }) => !written.has(service.spec.Name ?? ''))
+  const isVisible = ({ service }: { readonly service: Service }): boolean =>
+    view.get('service', service.id) !== undefined
+  // If another stack has the current version, nobody is advised to take the one of this stack.
+  const ahead = others.filter(({ isAhead }) => isAhead)
+  if (ahead.length > 0)
+    return [...new Set(ahead.map((one) => (isVisible(one) ? `the stack ${stackOf(one.service)}` : 'another stack')))]
+      .slice(0, MAX_NAMED)
+      .map(
+        (other) =>
+          `${other} declares the ${Kind} ${Base} too, and has a newer value. To have one value, deploy both stacks with the same contents`,
+      )
+  const visible = others.filter(isVisible)
   const old = `the old value of the ${Kind} ${Base}`
+  const when = isNew ? 'To give it the new one after this deployment' : undefined
   const named = visible
     .slice(0, MAX_NAMED)
-    .map(({ version, service, isOwn }) =>
-      isOwn
+    .map(({ version, service, isDeclared }) =>
+      isDeclared
         ? `service ${service.spec.Name} still has ${old}, which its stack declares too. To give it the new one, deploy the stack ${stackOf(service)} with the same contents`
-        : oldValueText(
-            view,
-            service.spec,
-            version,
-            Name,
-            isNew ? 'To give it the new one after this deployment' : undefined,
-          ),
+        : oldValueText(view, service.spec, version, Name, when),
     )
-  const [more, hidden] = [visible.length - named.length, behind.length - visible.length]
+  const [more, hidden] = [visible.length - named.length, others.length - visible.length]
   return [
     ...named,
     ...(more > 0

@@ -166,7 +166,7 @@ function requireAllowed(view: StoreView, spec: ServiceSpec): void {
   requireServiceLabelLevels(view, spec, current?.spec)
 }
 
-/** The stack's secrets or configs, and those outside the stack that have one of the `names` or are a version of one. */
+/** The stack's secrets or configs, and those outside the stack that have one of the `names` or the name of a version of one. */
 function named<K extends 'secret' | 'config'>(
   view: StoreView,
   kind: K,
@@ -175,7 +175,12 @@ function named<K extends 'secret' | 'config'>(
 ): readonly (Secret | Config)[] {
   const list: readonly (Secret | Config)[] = view.list(kind)
   const wanted = new Set(names)
-  return list.filter((object) => isOwn(object) || wanted.has(object.spec.Name ?? '') || wanted.has(baseName(object)))
+  const namesOf = (object: Secret | Config, name = object.spec.Name ?? ''): readonly string[] => [
+    name,
+    baseName(object),
+    name.replace(/\.\d+$/, ''),
+  ]
+  return list.filter((object) => isOwn(object) || namesOf(object).some((name) => wanted.has(name)))
 }
 
 function currentNetwork({ id, meta, spec }: Network): CurrentNetwork {

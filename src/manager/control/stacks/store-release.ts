@@ -29,6 +29,7 @@ import { loginWarnings, specWarnings } from '../services/services.ts'
 import { deployOutcome } from './deploy-outcome.ts'
 import { checkDeployment, checkSteps, requireRestorable } from './release-checks.ts'
 import { rollbackTarget } from './rollback-target.ts'
+import { rollbackWarnings } from './shared-payloads.ts'
 
 export interface StoredRelease {
   readonly outcome: ReleaseAnswer['Outcome']
@@ -116,7 +117,8 @@ export async function rollBackRelease(
       ...optionsOf(request),
     }
   })
-  return { ...stored, warnings: new Map() }
+  const specs = [...revisionsIn(view, stored.release).values()].map(({ spec }) => spec)
+  return { ...stored, warnings: new Map([[specs[0]?.Name ?? '', rollbackWarnings(view, stack, specs)]]) }
 }
 
 /** Removes the stack's releases. This also stops a running release from making further changes. */
