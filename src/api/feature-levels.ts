@@ -101,7 +101,7 @@ export const LEVELS = {
   bindBackups: 13,
   /** An older leader would neither repair the repository nor remove a replaced key, and an older node stores images unchecked. */
   checkedBackups: 13,
-  /** An older manager would give the ports and virtual addresses of outdated tasks to another service, and never release them. */
+  /** An older manager would give the ports and virtual addresses of outdated tasks to any service, and never release them. */
   liveSpecs: 13,
   /** The services of a release swap ports, routes and addresses. An older manager would refuse that transaction. */
   handOver: 13,

@@ -14,9 +14,14 @@ function isIngress(port: PortConfig): boolean {
   return (port.PublishMode ?? 'ingress') === 'ingress' && (port.PublishedPort ?? 0) > 0
 }
 
-/** The published ports of all specs that have tasks, in any mode. A port may appear several times. */
-export function heldPorts({ spec, endpoint, liveSpecs = [] }: Service): readonly PortConfig[] {
-  return [...(spec.EndpointSpec?.Ports ?? []), ...(endpoint?.ports ?? []), ...liveSpecs.flatMap(({ ports }) => ports)]
+/** The published ports of the current spec, in any mode. A port may appear twice. */
+export function ownPorts({ spec, endpoint }: Service): readonly PortConfig[] {
+  return [...(spec.EndpointSpec?.Ports ?? []), ...(endpoint?.ports ?? [])]
+}
+
+/** Also the ports that only old tasks have. They are no claims: another service may ask for them (manager/tasks/contests.ts). */
+export function heldPorts(service: Service): readonly PortConfig[] {
+  return [...ownPorts(service), ...(service.liveSpecs ?? []).flatMap(({ ports }) => ports)]
 }
 
 /** The virtual addresses of all specs that have tasks, the oldest first. */
@@ -34,7 +39,7 @@ export function specsInUse({ spec, liveSpecs = [] }: Service): readonly ServiceS
 
 /** The ports that the service publishes in ingress mode, whether the user or the allocator has chosen their numbers. */
 export function ingressPorts(service: Service): readonly { readonly protocol: string; readonly port: number }[] {
-  const ports = heldPorts(service).filter(isIngress)
+  const ports = ownPorts(service).filter(isIngress)
   const byKey = new Map(
     ports.map((port) => {
       const held = { protocol: port.Protocol ?? 'tcp', port: port.PublishedPort ?? 0 }

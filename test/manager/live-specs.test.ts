@@ -8,7 +8,6 @@ import { ADMIN } from '../../src/api/rbac/rights.ts'
 import { routeUrl } from '../../src/api/routes/route.ts'
 import type { PortConfig, ServiceSpec } from '../../src/api/spec.ts'
 import { ingressNetwork } from '../../src/manager/addresses/ingress-network.ts'
-import { checkPorts } from '../../src/manager/addresses/port-checks.ts'
 import { allocateNetwork } from '../../src/manager/addresses/subnets.ts'
 import { deriveRecord } from '../../src/manager/dispatcher/data-plane-records.ts'
 import { ownRoutePorts } from '../../src/manager/http/live-routes.ts'
@@ -89,15 +88,6 @@ function watch(cluster: SmallCluster, look: () => unknown): ReadonlySet<string> 
   return seen
 }
 
-function isFree({ store }: SmallCluster, wanted: PortConfig): boolean {
-  try {
-    checkPorts(store, { EndpointSpec: { Ports: [wanted] } })
-    return true
-  } catch {
-    return false
-  }
-}
-
 const FAILING: Record<string, ServiceSpec> = {
   'another network, and host mode': version('broken', 'new', 'a', { EndpointSpec: { Ports: [port(8081, 'host')] } }),
   'another alias and port': version('broken', 'old', 'b', { EndpointSpec: { Ports: [port(8082)] } }),
@@ -113,7 +103,6 @@ for (const [title, failing] of Object.entries(FAILING))
       recordOn(cluster, 'old')?.aliases.includes('a'),
       recordOn(cluster, 'old')?.virtualIps,
       openPorts(cluster).includes(8081),
-      isFree(cluster, port(8081)),
     ])
     await deploy(cluster, failing, 'paused')
     cluster.elect()
@@ -123,7 +112,7 @@ for (const [title, failing] of Object.entries(FAILING))
     await deploy(cluster, version('broken:again', 'new', 'c', { EndpointSpec: {} }), 'paused')
     await deploy(cluster, good)
     await cluster.until(() => !cluster.service('api').liveSpecs, 'the failed versions are forgotten')
-    t.strictSame([...seen], ['[true,["10.0.0.2"],true,false]'])
+    t.strictSame([...seen], ['[true,["10.0.0.2"],true]'])
     t.strictSame(
       [recordOn(cluster, 'old')?.aliases, recordOn(cluster, 'new'), openPorts(cluster)],
       [['a'], undefined, [8081]],
@@ -141,20 +130,15 @@ t.test('a name, port and network go with their last task', async (t) => {
   t.match(serviceJson(cluster.service('api')), {
     Endpoint: { Ports: [{ PublishedPort: 8081 }, { PublishedPort: 8082 }] },
   })
-  t.throws(() => checkPorts(cluster.store, version('ok', '', '')), /in use by service 'api' .*until its update/)
   await cluster.untilUpdate('api', 'completed')
-  t.strictSame([openPorts(cluster), recordOn(cluster, 'old'), isFree(cluster, port(8081))], [[8082], undefined, true])
+  t.strictSame([openPorts(cluster), recordOn(cluster, 'old')], [[8082], undefined])
   await t.resolves(cluster.write([{ kind: 'remove', objectKind: 'network', id: 'old' }]))
 })
 
-t.test('a port in both modes is shared, and both stay reserved', async (t) => {
-  const cluster = await start(
-    t,
-    version('ok', 'old', 'a', { EndpointSpec: { Ports: [port(8081, 'host'), port(9000, 'host')] } }),
-  )
+t.test('a port in both modes is shared', async (t) => {
+  const cluster = await start(t, version('ok', 'old', 'a', { EndpointSpec: { Ports: [port(8081, 'host')] } }))
   await deploy(cluster, version('broken', 'old', 'a'), 'paused')
   t.match(recordOn(cluster, 'in'), { ports: { length: 0 }, sharedPorts: [{ published: 8081 }] })
-  t.notOk(isFree(cluster, port(9000)))
 })
 
 t.test('a name leads to the tasks themselves until the last one without a virtual address is replaced', async (t) => {

@@ -114,6 +114,41 @@ t.test('an update that moves the program to another port', LONG, async (t) => {
   t.match(await web.ask('https://shop.test'), { body: 'version=81' })
 })
 
+t.test('two services swap their ports and routes', LONG, async (t) => {
+  const deploy = (left: 1 | 2, BROKEN = ''): Promise<string> => {
+    const service = (PORT: number, number: number): object => ({
+      image: 'echo:1',
+      pull_policy: 'never',
+      init: true,
+      command: ['node', '-e', PROGRAM],
+      environment: { PORT, BROKEN },
+      healthcheck: { test: `wget -q -O /dev/null http://127.0.0.1:${PORT}/`, interval: '1s', retries: 8 },
+      ports: [`810${number}:${PORT}`],
+      deploy: {
+        labels: { 'io.swarmctl.http': `http://n${number}.test:${PORT}` },
+        update_config: { order: 'start-first', monitor: '2s' },
+      },
+    })
+    const file = web.file('swap.yml', JSON.stringify({ services: { x: service(80, left), y: service(81, 3 - left) } }))
+    return swarmctl(`stack deploy -q --resolve-image never -c ${file} swap`)
+  }
+  const answers = async (): Promise<readonly (string | undefined)[]> => [
+    ...(await Promise.all([8101, 8102].map(async (port) => (await ask(lab, addresses[0]!, port)).version))),
+    ...(await Promise.all(
+      [1, 2].map(async (n) => /version=(\d+)/.exec((await web.ask(`http://n${n}.test`)).body)?.[1]),
+    )),
+  ]
+  await deploy(1)
+  for (const n of [1, 2]) await web.until(200, `http://n${n}.test`)
+  await byPort(t, 8101, addresses, async () => {
+    await t.rejects(deploy(2, '1'))
+    t.strictSame(await answers(), ['80', '81', '80', '81'], 'after a failure, each client has its old program')
+    await deploy(2)
+  })
+  await web.waitFor('the programs have changed places', async () => (await answers()).join() === '81,80,81,80')
+  await swarmctl('stack rm swap')
+})
+
 // The data plane publishes the host-mode ports of a task with a route, and the engine those of other tasks.
 for (const [service, port, flags] of [
   ['plain', 8091, '--network old'],

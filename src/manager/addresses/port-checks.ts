@@ -1,6 +1,5 @@
 // Refuses published ports that another service has, or that need an ingress network which does not exist.
 
-import { heldPorts } from '../../api/object-facts.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import { invalidArgument, managerRefusal } from '../../api/validation/refusal.ts'
 import type { StoreView } from '../store/types.ts'
@@ -29,7 +28,7 @@ export function checkPorts(view: StoreView, spec: ServiceSpec, serviceId?: strin
   const rivals = wanted.flatMap((port) => view.servicesWithPort(port.Protocol ?? 'tcp', port.PublishedPort ?? 0))
   for (const service of new Set(rivals)) {
     if (service.id === serviceId) continue
-    for (const port of heldPorts(service)) {
+    for (const port of service.spec.EndpointSpec?.Ports ?? []) {
       if (port.PublishMode === 'host' && port.PublishedPort && ingress.has(portKeyOf(port))) {
         throw invalidArgument(portInUseText(port, service, 'a host-published port'))
       }

@@ -39,6 +39,9 @@ export function allocatePorts(view: StoreView, service: Service, taken: Readonly
     const key = portKeyOf(port)
     return (!holder || holder.id === service.id) && !taken.has(key) && !own.has(key)
   }
+  const isUnused = (port: PortConfig): boolean =>
+    isFree(port) &&
+    view.servicesWithPort(protocolOf(port), port.PublishedPort ?? 0).every(({ id }) => id === service.id)
   const wanted = service.spec.EndpointSpec?.Ports ?? []
   // Handle explicitly requested ports first, so that automatic allocation does not take their numbers.
   for (const port of wanted.filter((one) => isIngress(one) && one.PublishedPort)) {
@@ -50,7 +53,7 @@ export function allocatePorts(view: StoreView, service: Service, taken: Readonly
       ports.push(port)
       continue
     }
-    const number = previousNumber(before, port, own) ?? nextFree(port, isFree)
+    const number = previousNumber(before.filter(isFree), port) ?? nextFree(port, isUnused)
     if (number === undefined) return exhausted(protocolOf(port))
     const given = { ...port, PublishedPort: number }
     own.add(portKeyOf(given))
@@ -59,15 +62,14 @@ export function allocatePorts(view: StoreView, service: Service, taken: Readonly
   return { kind: 'allocated', ports }
 }
 
-function previousNumber(before: readonly PortConfig[], port: PortConfig, own: ReadonlySet<string>): number | undefined {
+function previousNumber(before: readonly PortConfig[], port: PortConfig): number | undefined {
   const match = before.find(
     (one) =>
       (one.Name ?? '') === (port.Name ?? '') &&
       protocolOf(one) === protocolOf(port) &&
       one.TargetPort === port.TargetPort &&
       (one.PublishedPort ?? 0) >= DYNAMIC_FIRST &&
-      (one.PublishedPort ?? 0) <= DYNAMIC_LAST &&
-      !own.has(portKeyOf(one)),
+      (one.PublishedPort ?? 0) <= DYNAMIC_LAST,
   )
   return match?.PublishedPort
 }
@@ -93,8 +95,5 @@ function exhausted(protocol: string): PortAllocation {
 }
 
 export function portInUseText(port: PortConfig, holder: Service, as: string): string {
-  const has = (ports: readonly PortConfig[] = []): boolean => ports.some((one) => portKeyOf(one) === portKeyOf(port))
-  const isOfOldTasks = !has(holder.spec.EndpointSpec?.Ports) && holder.liveSpecs?.some(({ ports }) => has(ports))
-  const until = isOfOldTasks ? ', until its update has replaced the tasks that have it' : ''
-  return `port '${port.PublishedPort}' is already in use by service '${holder.spec.Name ?? ''}'${holder.id && ` (${holder.id})`} as ${as}${until}`
+  return `port '${port.PublishedPort}' is already in use by service '${holder.spec.Name ?? ''}'${holder.id && ` (${holder.id})`} as ${as}`
 }

@@ -9,6 +9,8 @@ import { isBypassed } from '../../api/missing-node.ts'
 import type { Node, StoreObject } from '../../api/objects.ts'
 import { withMember } from '../../api/resumption.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
+import { type Concession, concessions } from '../tasks/contests.ts'
+import { isServing } from '../tasks/serving.ts'
 import { isSameEntry, type RecordEntry, recordEntry } from './assignments-frame.ts'
 import { deriveRecord, networksOfService, type RoutePortsOf } from './data-plane-records.ts'
 import { PeerDirectory } from './peer-directory.ts'
@@ -65,6 +67,9 @@ export class DataPlaneIndex {
   readonly #peers: PeerDirectory
   readonly #scopes = new Map<string, Scope>()
   readonly #routePortsOf: RoutePortsOf | undefined
+  /** The ids of the services that have `liveSpecs`. Only their ports and aliases can be contested. */
+  readonly #changing = new Set<string>()
+  #concessions: ReadonlyMap<string, readonly Concession[]> = new Map()
 
   constructor(view: StoreView, smallUpTo?: number, routePortsOf?: RoutePortsOf) {
     this.#routePortsOf = routePortsOf
@@ -75,10 +80,13 @@ export class DataPlaneIndex {
   /** Call this before the first `join`, and pass all later events to `observe`. */
   load(): void {
     this.#peers.load()
+    for (const { id, liveSpecs } of this.#view.list('service')) if (liveSpecs) this.#changing.add(id)
+    this.#settleContests()
   }
 
   clear(): void {
     this.#peers.clear()
+    this.#changing.clear()
   }
 
   isHub(nodeId: string): boolean {
@@ -115,6 +123,9 @@ export class DataPlaneIndex {
         if (!event.new) for (const { id } of this.#view.tasksUsingNetwork(event.id)) this.#refreshEndpoint(id, event.id)
         break
       case 'service':
+        if (this.#view.get('service', event.id)?.liveSpecs) this.#changing.add(event.id)
+        else this.#changing.delete(event.id)
+        this.#settleContests()
         for (const networkId of concerned(event, (object) =>
           object.kind === 'service' ? networksOfService(object) : [],
         ))
@@ -123,6 +134,7 @@ export class DataPlaneIndex {
         break
       case 'task':
         for (const networkId of concerned(event, attachedTo)) this.#refreshEndpoint(event.id, networkId)
+        if (serves(event.old) !== serves(event.new)) this.#settleContests()
         break
       case 'cluster':
       case 'secret':
@@ -159,6 +171,20 @@ export class DataPlaneIndex {
       for (const networkId of attachedTo(task)) this.#refreshEndpoint(task.id, networkId)
   }
 
+  #settleContests(): void {
+    const before = this.#concessions
+    this.#concessions = concessions(
+      this.#view,
+      [...this.#changing].flatMap((id) => this.#view.get('service', id) ?? []),
+    )
+    for (const id of new Set([...this.#concessions.keys(), ...before.keys()])) {
+      const service = this.#view.get('service', id)
+      if (!service || isDeepStrictEqual(before.get(id), this.#concessions.get(id))) continue
+      for (const networkId of networksOfService(service))
+        this.#refresh(networkId, { kind: 'overlay-service', id: `${id}/${networkId}` })
+    }
+  }
+
   /** The end points of a back end contain the ports of its routes. */
   #backendChanged({ id, old, new: next }: StoreEvent): void {
     if (old?.kind !== 'service' || next?.kind !== 'service' || ![old.httpRole, next.httpRole].includes('backend'))
@@ -191,7 +217,7 @@ export class DataPlaneIndex {
   #refresh(name: string, key: DataPlaneKey): void {
     const scope = this.#scopes.get(name)
     if (!scope) return
-    const record = deriveRecord(this.#view, key)
+    const record = deriveRecord(this.#view, key, { concessions: this.#concessions })
     this.#put(scope, key, record && recordEntry(record, ''))
   }
 
@@ -200,7 +226,7 @@ export class DataPlaneIndex {
     const scope = this.#scopes.get(networkId)
     if (!scope) return
     const key: DataPlaneKey = { kind: 'end-point', id: `${taskId}/${networkId}` }
-    const record = deriveRecord(this.#view, key, this.#routePortsOf)
+    const record = deriveRecord(this.#view, key, { routePortsOf: this.#routePortsOf })
     const before = scope.entries.get(key.id)
     const after = record && recordEntry(record, this.#view.get('task', taskId)?.nodeId ?? '')
     this.#put(scope, key, after, record?.kind === 'end-point' && record.endpoint.lost === true)
@@ -243,6 +269,10 @@ export class DataPlaneIndex {
 function factsOf(node: Node): string {
   const { Hostname, Platform } = node.description
   return JSON.stringify([node.number, node.status.state === 'down', isBypassed(node), Hostname, Platform])
+}
+
+function serves(object: StoreObject | undefined): boolean {
+  return object?.kind === 'task' && isServing(object)
 }
 
 function attachedTo(object: StoreObject): readonly string[] {

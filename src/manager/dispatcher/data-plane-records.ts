@@ -32,6 +32,7 @@ import { expandText, templateContext } from '../../api/task-template.ts'
 import { portKeyOf } from '../addresses/ports.ts'
 import { addressOnly } from '../addresses/static-addresses.ts'
 import type { StoreView } from '../store/types.ts'
+import type { Concession } from '../tasks/contests.ts'
 import { offeredVirtualIps } from '../tasks/live-specs.ts'
 import { hasEndpoints, isServing, isToStop } from '../tasks/serving.ts'
 import { checkedHosts } from './checked-hosts.ts'
@@ -40,6 +41,13 @@ type RecordView = Pick<StoreView, 'get' | 'cluster'>
 
 /** Returns a back end's `OverlayEndpoint.routePorts`. The answer changes only with the task and with the specs of its service. */
 export type RoutePortsOf = (task: Task) => OverlayEndpoint['routePorts']
+
+/** What a record needs to know about other objects than its own. */
+export interface RecordFacts {
+  readonly routePortsOf?: RoutePortsOf | undefined
+  /** by service id */
+  readonly concessions?: ReadonlyMap<string, readonly Concession[]>
+}
 
 /** Whether the task is not ready yet. Other tasks must still be able to reach it, because it may need them to become ready. */
 function isStarting(task: Task): boolean {
@@ -76,7 +84,7 @@ export function networksOfService(service: Service): readonly string[] {
 export function deriveRecord(
   view: RecordView,
   { kind, id }: DataPlaneKey,
-  routePortsOf?: RoutePortsOf,
+  { routePortsOf, concessions }: RecordFacts = {},
 ): DataPlaneRecord | undefined {
   const [objectId = '', networkId = ''] = id.split('/')
   switch (kind) {
@@ -90,7 +98,7 @@ export function deriveRecord(
     case 'end-point':
       return endpointRecord(view, objectId, networkId, routePortsOf)
     case 'overlay-service':
-      return serviceRecord(view, objectId, networkId)
+      return serviceRecord(view, objectId, networkId, concessions?.get(objectId) ?? [])
   }
 }
 
@@ -200,7 +208,12 @@ function expanded(text: string, task: Task, node: Node): string {
   }
 }
 
-function serviceRecord(view: RecordView, serviceId: string, networkId: string): DataPlaneRecord | undefined {
+function serviceRecord(
+  view: RecordView,
+  serviceId: string,
+  networkId: string,
+  conceded: readonly Concession[],
+): DataPlaneRecord | undefined {
   const service = view.get('service', serviceId)
   const network = view.get('network', networkId)
   if (!service || !network || isNodeLocal(network) || !networksOfService(service).includes(networkId)) return undefined
@@ -210,7 +223,9 @@ function serviceRecord(view: RecordView, serviceId: string, networkId: string): 
     serviceId,
     networkId,
     name: spec.Name ?? '',
-    aliases: [...new Set(aliases)],
+    aliases: [...new Set(aliases)].filter(
+      (alias) => !conceded.some((one) => one.kind === 'alias' && one.networkId === networkId && one.alias === alias),
+    ),
     ...(spec.Labels?.[STACK_LABEL] && { stack: spec.Labels[STACK_LABEL] }),
     virtualIps: offeredVirtualIps(service).flatMap((ip) =>
       ip.networkId === networkId ? [addressOnly(ip.address)] : [],
@@ -218,19 +233,23 @@ function serviceRecord(view: RecordView, serviceId: string, networkId: string): 
     ports: [],
     affinity: hasClientAffinity(spec.Labels),
   }
-  return { kind: 'overlay-service', service: network.spec.Ingress ? withPorts(overlay, service) : overlay }
+  return { kind: 'overlay-service', service: network.spec.Ingress ? withPorts(overlay, service, conceded) : overlay }
 }
 
-function withPorts(overlay: OverlayService, service: Service): OverlayService {
+function withPorts(overlay: OverlayService, service: Service, conceded: readonly Concession[]): OverlayService {
   const ports: PublishedPort[] = []
   const portsAt: AddressedPort[] = []
   const sharedPorts: (PublishedPort | AddressedPort)[] = []
   const onHosts = new Set(heldPorts(service).flatMap((port) => (port.PublishMode === 'host' ? portKeyOf(port) : [])))
   for (const [key, { port, spec }] of ingressPortsInUse(service)) {
     const { Protocol: protocol = 'tcp', PublishedPort: published = 0, TargetPort: target = 0 } = port
+    const concedes = (kind: 'port' | 'shared-port'): boolean =>
+      conceded.some((one) => one.kind === kind && one.protocol === protocol && one.published === published)
+    if (concedes('port')) continue
     const open = { protocol, published, target, preferLocal: prefersLocal(spec.Labels, { protocol, published }) }
     const addresses = addressesOfOpenPort(spec, port)
-    if (service.liveSpecs && onHosts.has(key)) sharedPorts.push(addresses.length === 0 ? open : { ...open, addresses })
+    if ((service.liveSpecs && onHosts.has(key)) || concedes('shared-port'))
+      sharedPorts.push(addresses.length === 0 ? open : { ...open, addresses })
     else if (addresses.length === 0) ports.push(open)
     else portsAt.push({ ...open, addresses })
   }

@@ -25,6 +25,8 @@ export interface SpecRoute {
 export interface LiveRoute extends SpecRoute {
   /** the route in the service's current spec; undefined if only outdated tasks have it */
   readonly wanted: SpecRoute | undefined
+  /** whether a task serves whose own spec has the route */
+  readonly serves: boolean
 }
 
 export function liveRoutes(view: StoreView, service: Service, read: RouteReader): readonly LiveRoute[] {
@@ -35,10 +37,11 @@ export function liveRoutes(view: StoreView, service: Service, read: RouteReader)
     return read(spec).routes.map((route) => ({ route, ports }))
   }
   const current = routesOf(service.spec)
-  if (!service.liveSpecs) return current.map((one) => ({ ...one, wanted: one }))
+  const serving = tasks.filter(isServing)
+  if (!service.liveSpecs) return current.map((one) => ({ ...one, wanted: one, serves: serving.length > 0 }))
 
-  const serving = tasks.filter(isServing).sort((a, b) => (isOlder(a, b) ? -1 : 1))
-  const ranked = new Set([...serving.map((task) => specOf(service, task)), ...specsInUse(service)])
+  const served = serving.sort((a, b) => (isOlder(a, b) ? -1 : 1)).map((task) => specOf(service, task))
+  const ranked = new Set([...served, ...specsInUse(service)])
   const wantedByKey = groupBy(current, ({ route }) => keyOf(route))
   const chosen = new Map<string, readonly LiveRoute[]>()
   for (const spec of ranked)
@@ -47,7 +50,7 @@ export function liveRoutes(view: StoreView, service: Service, read: RouteReader)
       const wanted = wantedByKey.get(key) ?? []
       chosen.set(
         key,
-        routes.map((one, at) => withNewGuards(one, wanted[at] ?? wanted[0])),
+        routes.map((one, at) => ({ ...withNewGuards(one, wanted[at] ?? wanted[0]), serves: served.includes(spec) })),
       )
     }
   // The order decides between routes of equal priority, so it must not follow the tasks.
@@ -93,7 +96,7 @@ function keyOf(route: Route): string {
 }
 
 /** An access check never waits for an update, which may never end. */
-function withNewGuards({ route, ports }: SpecRoute, wanted: SpecRoute | undefined): LiveRoute {
+function withNewGuards({ route, ports }: SpecRoute, wanted: SpecRoute | undefined): Omit<LiveRoute, 'serves'> {
   const known = new Set(route.steps.map((step) => JSON.stringify(step)))
   const steps = wanted?.route.steps ?? []
   const hasNewGuard = steps.some((step) => (isGuard(step) || blocksClients(step)) && !known.has(JSON.stringify(step)))

@@ -20,6 +20,7 @@ import { compareText } from '../../lib/text/compare-text.ts'
 import { guardGaps } from '../../traefik/guard-gaps.ts'
 import { portMistakes } from '../../traefik/label-mistakes.ts'
 import type { StoreView } from '../store/types.ts'
+import { rankOf } from '../tasks/contests.ts'
 import { isServing } from '../tasks/serving.ts'
 import { exposedPorts, type LiveRoute, liveRoutes } from './live-routes.ts'
 import { type GivenCertificate, givenCertificate, resolvedSteps, taskTrust, versionsOf } from './route-objects.ts'
@@ -73,12 +74,10 @@ function derive(view: StoreView): RouteTable {
     .flatMap((service) =>
       liveRoutes(view, service, read).map((live) => ({ service, live, claim: routeClaim(live.route) })),
     )
-  // A route that moves to another service stays with the outdated tasks of the first, until the other one serves.
+  // A route that moves to another service stays with the outdated tasks of the first, until a task of the other one serves with it.
   const left = new Set(claims.flatMap(({ live, claim }) => (live.wanted ? [] : claim)))
-  const rank = ({ service, live, claim }: (typeof claims)[number]): number => {
-    if (!live.wanted) return 1
-    return left.has(claim) && !view.tasksOfService(service.id).some(isServing) ? 2 : 0
-  }
+  const rank = ({ live: { wanted, serves }, claim }: (typeof claims)[number]): number =>
+    left.has(claim) ? rankOf({ isWanted: wanted !== undefined, serves }) : 0
   for (const { service, claim } of claims.toSorted((a, b) => rank(a) - rank(b)))
     if (claim && !owners.has(claim)) owners.set(claim, service)
   const named = claims.map(({ service, live, claim }) =>

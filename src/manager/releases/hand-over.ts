@@ -3,7 +3,7 @@
 
 import { hasFeature } from '../../api/feature-levels.ts'
 import { ingressPorts } from '../../api/object-facts.ts'
-import type { Endpoint, Release, Service } from '../../api/objects.ts'
+import type { Release, Service } from '../../api/objects.ts'
 import type { ReleaseStep } from '../../api/releases/records.ts'
 import type { PortConfig, ServiceSpec } from '../../api/spec.ts'
 import { groupBy } from '../../lib/collections/group-by.ts'
@@ -65,11 +65,14 @@ export class HandOver {
     const takers = this.#byGiver.get(spec.Name ?? '')?.map(({ neededBy }) => this.#specs.get(neededBy)!)
     if (!takers || !endpoint) return service
     const circle = this.circleOf(spec.Name ?? '').filter((name) => name !== spec.Name)
-    const ports = new Set(circle.flatMap((name) => portsOf(this.#specs.get(name)!)).map(portKeyOf))
-    const without = <T extends Pick<Endpoint, 'ports' | 'virtualIps'>>(held: T): T =>
-      withoutTaken(this.#view, held, (port) => ports.has(portKeyOf(port)), takers)
-    const liveSpecs = service.liveSpecs?.map(without)
-    return { ...service, endpoint: without(endpoint), ...(liveSpecs && { liveSpecs }) }
+    const taken = new Set(circle.flatMap((name) => portsOf(this.#specs.get(name)!)).map(portKeyOf))
+    const ports = endpoint.ports.filter((port) => !taken.has(portKeyOf(port)))
+    const liveSpecs = service.liveSpecs?.map((live) => withoutTaken(this.#view, live, takers))
+    return {
+      ...service,
+      endpoint: { ...withoutTaken(this.#view, endpoint, takers), ports },
+      ...(liveSpecs && { liveSpecs }),
+    }
   }
 }
 

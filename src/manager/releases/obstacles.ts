@@ -2,7 +2,7 @@
 
 import { overlaps } from '../../api/bind-sources.ts'
 import { writtenVolumes } from '../../api/data-mounts.ts'
-import { heldPorts, heldVirtualIps, occupiesNode } from '../../api/object-facts.ts'
+import { heldVirtualIps, occupiesNode, ownPorts } from '../../api/object-facts.ts'
 import type { Node, Service, Task } from '../../api/objects.ts'
 import { routeUrl } from '../../api/routes/route.ts'
 import type { PortConfig, ServiceSpec } from '../../api/spec.ts'
@@ -114,7 +114,7 @@ function heldBy(view: StoreView, service: Service | undefined): ReadonlySet<stri
   if (!service) return new Set()
   return new Set([
     ...claimsOf(view, service.spec).keys(),
-    ...heldPorts(service).map((port) => `port ${portOf(port)}`),
+    ...ownPorts(service).map((port) => `port ${portOf(port)}`),
     ...heldVirtualIps(service).map(({ networkId, address }) => `address ${networkId} ${address.split('/')[0]}`),
   ])
 }

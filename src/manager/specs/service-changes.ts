@@ -17,7 +17,6 @@ import { checkSchedule } from '../cron/schedule-checks.ts'
 import { withSchedule } from '../cron/with-schedule.ts'
 import { plainVolumes } from '../rbac/plain-volumes.ts'
 import { wholeView } from '../rbac/scoped-view.ts'
-import { withoutOldClaims } from '../store/assumed-view.ts'
 import type { StoreView, Transaction } from '../store/types.ts'
 import { withLiveSpecs } from '../tasks/live-specs.ts'
 import { nextLogin } from '../tasks/next-login.ts'
@@ -80,7 +79,7 @@ export function newService({ wallMs, rights }: Writer, id: string, spec: Service
 export function creationOf(view: StoreView, service: Service): Transaction {
   const { spec } = service
   const checks = referenceChecks(view, spec)
-  checkPorts(withoutOldClaims(view), spec)
+  checkPorts(view, spec)
   checkIngress(view, spec)
   if (view.byName('service', spec.Name ?? ''))
     throw managerRefusal(
@@ -92,7 +91,7 @@ export function creationOf(view: StoreView, service: Service): Transaction {
 
 /** @throws {CodedError} if `next` refers to a missing object, or one of its ports or routes is taken */
 export function replacementOf(view: StoreView, current: Service, next: Service): Transaction {
-  checkPorts(withoutOldClaims(view), next.spec, current.id)
+  checkPorts(view, next.spec, current.id)
   checkIngress(view, next.spec)
   // An admin may have given the service a secret or config that the caller cannot see. The caller may keep it, so a part of the spec that
   // is unchanged is checked against the whole store.

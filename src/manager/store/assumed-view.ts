@@ -1,6 +1,6 @@
 // Views of the store as it would be after changes that are not proposed yet, for checking those changes in advance.
 
-import { heldPorts, ingressPorts, subnetsOf } from '../../api/object-facts.ts'
+import { ingressPorts, subnetsOf } from '../../api/object-facts.ts'
 import type { Config, Network, Secret, Service, StoreObject } from '../../api/objects.ts'
 import { CidrTree } from '../../lib/ip/cidr-tree.ts'
 import { findOptional } from './lookup.ts'
@@ -24,24 +24,10 @@ export function withoutClaimsOf(view: StoreView, services: readonly Service[]): 
   })
 }
 
-/** A view in which earlier specs hold no ports or addresses, because they give way to a request (addresses/giving-way.ts). */
+/** A view in which earlier specs hold no addresses, because they give way to a request (addresses/giving-way.ts). */
 export function withoutOldClaims(view: StoreView): StoreView {
   const current = (service: Service): Service => (service.liveSpecs ? { ...service, liveSpecs: undefined } : service)
-  return overridden(view, {
-    servicesUsingNetwork: (id) => view.servicesUsingNetwork(id).map(current),
-    servicesWithPort: (protocol, port) =>
-      view
-        .servicesWithPort(protocol, port)
-        .map(current)
-        .filter((one) =>
-          heldPorts(one).some((held) => (held.Protocol ?? 'tcp') === protocol && held.PublishedPort === port),
-        ),
-    servicePublishing: (protocol, port) => {
-      const holder = view.servicePublishing(protocol, port)
-      const ports = holder ? ingressPorts(current(holder)) : []
-      return ports.some((held) => held.protocol === protocol && held.port === port) ? holder : undefined
-    },
-  })
+  return overridden(view, { servicesUsingNetwork: (id) => view.servicesUsingNetwork(id).map(current) })
 }
 
 /** Services that hold other ports, routes and addresses than the store says, or that do not exist yet. */

@@ -35,7 +35,8 @@ export function withLiveSpecs(view: StoreView, current: Service, next: Service):
     // The orchestrator may be creating a task of the current version right now.
     specVersions: [...new Set([...versions, current.specVersion])],
     spec: before,
-    ports: current.endpoint?.ports ?? [],
+    // In a swap, `current` has already given up its claim to the port.
+    ports: (view.get('service', current.id) ?? current).endpoint?.ports ?? [],
     virtualIps: offeredVirtualIps(current).filter(
       (ip) => isOn(before, ip.networkId) || current.endpoint?.virtualIps.some((own) => own.networkId === ip.networkId),
     ),

@@ -141,8 +141,7 @@ function checkExitCode({ id, status }: Task): void {
 }
 
 function ingressPorts(service: Service): readonly string[] {
-  const kept = (service.liveSpecs ?? []).flatMap(({ ports }) => ports)
-  return [...(service.endpoint?.ports ?? service.spec.EndpointSpec?.Ports ?? []), ...kept]
+  return (service.endpoint?.ports ?? service.spec.EndpointSpec?.Ports ?? [])
     .filter((port) => port.PublishMode !== 'host' && port.PublishedPort)
     .map((port) => `${port.Protocol ?? 'tcp'}/${port.PublishedPort}`)
 }

@@ -10,6 +10,7 @@ import { deriveRecord, networksOfService, peerOf } from '../../../src/manager/di
 import { WITHDRAWAL_MAX_MS } from '../../../src/manager/dispatcher/withdrawals.ts'
 import type { Store } from '../../../src/manager/store/store.ts'
 import type { StoreEvent } from '../../../src/manager/store/types.ts'
+import { concessions } from '../../../src/manager/tasks/contests.ts'
 import { hasEndpoints, isDraining } from '../../../src/manager/tasks/serving.ts'
 import type { DesiredState } from '../../../src/overlay/records/desired-state.ts'
 import { ClusterViolation } from '../world/cluster-violation.ts'
@@ -81,7 +82,8 @@ export function expectedRecords(store: Store, nodeId: string): readonly DataPlan
     for (const { networkId } of task.attachments)
       if (networks.has(networkId)) keys.push({ kind: 'end-point', id: `${task.id}/${networkId}` })
   }
-  return [...expectedPeers(store, nodeId), ...keys.flatMap((key) => deriveRecord(store, key) ?? [])]
+  const facts = { concessions: concessions(store, store.list('service')) }
+  return [...expectedPeers(store, nodeId), ...keys.flatMap((key) => deriveRecord(store, key, facts) ?? [])]
 }
 
 /** @returns texts for people; empty if everything is right */
@@ -119,6 +121,15 @@ function requirePeers({ host, dataPlane }: SimMachine): void {
       )
 }
 
+/** @throws {ClusterViolation} */
+function requireOneServiceForEachPort({ host, dataPlane }: SimMachine): void {
+  const ports = [...dataPlane.state.services.values()]
+    .flatMap(({ ports, portsAt = [], sharedPorts = [] }) => [...ports, ...portsAt, ...sharedPorts])
+    .map(({ published, protocol }) => `${published}/${protocol}`)
+  const twice = ports.find((port, at) => ports.indexOf(port) !== at)
+  if (twice) throw new ClusterViolation('a port leads to one service', `${host} has ${twice} twice`)
+}
+
 /** Watches committed entries, and stop signals while no fault is active. */
 export class DataPlaneWatch {
   /** when the first manager knew that a task has to stop */
@@ -127,6 +138,7 @@ export class DataPlaneWatch {
   /** @throws {ClusterViolation} */
   observe({ id, new: next }: StoreEvent, machines: readonly SimMachine[], nowMs: number): void {
     if (next?.kind === 'task' && next.attachments.length > 0) for (const machine of machines) requirePeers(machine)
+    if (next?.kind === 'service') for (const machine of machines) requireOneServiceForEachPort(machine)
     const isOver = next?.kind === 'task' && isTerminal(next.status.state) && next.status.state !== 'orphaned'
     if (isOver && next.attachments.length > 0) {
       const running = machines.find(

@@ -1,5 +1,5 @@
 // No write of a service takes an alias, a virtual address or a published port from a task that is meant to run, unless another
-// service asks for it.
+// service asks for that address.
 
 import { hasFeature } from '../../../src/api/feature-levels.ts'
 import type { Service, Task } from '../../../src/api/objects.ts'
@@ -27,10 +27,8 @@ function askedByOthers({ id }: Service, view: StoreView): readonly string[] {
   return view
     .list('service')
     .filter((other) => other.id !== id)
-    .flatMap(({ spec }) => [
-      ...(spec.EndpointSpec?.Ports ?? []).map(({ PublishedPort }) => `port ${PublishedPort}`),
-      ...staticAddresses(spec.Labels).flatMap(({ addresses }) => addresses.map((address) => `address ${address}`)),
-    ])
+    .flatMap(({ spec }) => staticAddresses(spec.Labels))
+    .flatMap(({ addresses }) => addresses.map((address) => `address ${address}`))
 }
 
 /** What the task was started with, as far as the records of this state of its service offer it. */

@@ -64,6 +64,7 @@ export type ClusterProperty =
   | 'nothing fails unseen'
   | 'nothing stops that is served'
   | 'an end point comes with its peer'
+  | 'a port leads to one service'
   | 'an address is free when nobody has it'
   | 'a task that cannot start has an exit code'
   | 'a removed service holds no network'

@@ -2,6 +2,7 @@
 
 import { hasFeature } from '../../../api/feature-levels.ts'
 import { LIMITS } from '../../../api/limits.ts'
+import { ownPorts } from '../../../api/object-facts.ts'
 import type { Service } from '../../../api/objects.ts'
 import { ADMIN } from '../../../api/rbac/rights.ts'
 import type { PortConfig, ServiceSpec } from '../../../api/spec.ts'
@@ -15,7 +16,7 @@ import { releasedServices } from '../../releases/history.ts'
 import { checkAddressLabels } from '../../specs/address-labels.ts'
 import { routeClash } from '../../specs/route-checks.ts'
 import { newService } from '../../specs/service-changes.ts'
-import { AssumedServices, withoutClaimsOf, withoutOldClaims } from '../../store/assumed-view.ts'
+import { AssumedServices, withoutClaimsOf } from '../../store/assumed-view.ts'
 import type { StoreView } from '../../store/types.ts'
 import { naming } from './stack-checks.ts'
 
@@ -38,8 +39,7 @@ export function checkClaims(view: StoreView, stack: string, wanted: Deployed): v
       const clash = routeClash(spec, current?.spec, () => others.list('service'), routeReader(view))
       if (clash) throw invalidArgument(clash)
       // An import changes the cluster, for example the ingress network, before its steps run.
-      if (stack !== ANY_STACK)
-        checkPorts(withoutOldClaims(others), { EndpointSpec: { Ports: newPorts(spec, current) } })
+      if (stack !== ANY_STACK) checkPorts(others, { EndpointSpec: { Ports: newPorts(spec, current) } })
     })
     if (!isAtOnce) services.assume(planned(view, spec))
   }
@@ -72,6 +72,6 @@ function planned(view: StoreView, spec: ServiceSpec): Service {
 /** A service that keeps a port is not the one to refuse if another asks for it. */
 function newPorts(spec: ServiceSpec, current: Service | undefined): readonly PortConfig[] {
   const keyOf = (port: PortConfig): string => `${portKeyOf(port)} ${port.PublishMode === 'host'}`
-  const held = new Set([...(current?.spec.EndpointSpec?.Ports ?? []), ...(current?.endpoint?.ports ?? [])].map(keyOf))
+  const held = new Set(current ? ownPorts(current).map(keyOf) : [])
   return (spec.EndpointSpec?.Ports ?? []).filter((port) => !held.has(keyOf(port)))
 }

@@ -2,14 +2,13 @@
 // it may publish.
 
 import { isNodeLocal } from '../../../api/node-local-network.ts'
-import { specsInUse } from '../../../api/object-facts.ts'
+import { ownPorts, specsInUse } from '../../../api/object-facts.ts'
 import type { Network, Service, Task } from '../../../api/objects.ts'
 import { addressesOfPort } from '../../../api/publish-addresses.ts'
 import type { NetworkAttachmentConfig, PortConfig, ServiceSpec } from '../../../api/spec.ts'
 import { staticAddresses } from '../../../api/static-addresses.ts'
 import { groupBy } from '../../../lib/collections/group-by.ts'
-import { DYNAMIC_FIRST, DYNAMIC_LAST } from '../../addresses/ports.ts'
-import { withoutOldClaims } from '../../store/assumed-view.ts'
+import { DYNAMIC_FIRST, DYNAMIC_LAST, portKeyOf } from '../../addresses/ports.ts'
 import { findOptional } from '../../store/lookup.ts'
 import { allowsPorts } from '../exceptions.ts'
 import { ANY, type Fields, only } from './check-fields.ts'
@@ -146,8 +145,9 @@ function numberViolations(port: PortConfig, { view, stack, exceptions }: Scope):
   const [first, last] = PublishedPort ? [PublishedPort, PublishedPort] : [DYNAMIC_FIRST, DYNAMIC_LAST]
   const numbers = `${PublishedPort || `${first}-${last}`}${Protocol === 'tcp' ? '' : `/${Protocol}`}`
   const does = PublishedPort ? `publishes the port ${numbers}` : `publishes its port ${TargetPort} on any free port`
-  const holders = PublishedPort ? withoutOldClaims(view).servicesWithPort(Protocol, PublishedPort) : []
-  if (holders.some(({ spec }) => stackIn(spec) !== stack))
+  const holders = PublishedPort ? view.servicesWithPort(Protocol, PublishedPort) : []
+  const wantsIt = (service: Service): boolean => ownPorts(service).some((own) => portKeyOf(own) === portKeyOf(port))
+  if (holders.some((service) => stackIn(service.spec) !== stack && wantsIt(service)))
     return [{ rule: 'port', does: `${does}, which is in use outside its stack` }]
   if (allowsPorts(exceptions, { protocol: Protocol, first, last })) return []
   return [{ rule: 'port', does, flag: `--port ${numbers}` }]
