@@ -123,8 +123,8 @@ lab_programs() {
     from_conda caddy 2.11.2 "tests and bench use Debian's Caddy instead, and skip what that version lacks"
   fi
   if [ -n "$soak" ]; then
-    need mmdebstrap mmdebstrap # a machine made anew: test/soak/fresh-machine.test.ts
-    need qemu-system-x86_64 qemu-system-x86 # a machine with its own kernel: test/soak/booted.test.ts
+    need mmdebstrap mmdebstrap # a machine made anew: test/release-check/fresh-machine.test.ts
+    need qemu-system-x86_64 qemu-system-x86 # a machine with its own kernel: test/release-check/booted.test.ts
     need mke2fs e2fsprogs
     need rpmlint rpmlint
     from_conda docker-buildx 0.34.1 "the test of BuildKit's features is skipped"

@@ -1,4 +1,4 @@
-// The parts of the tutorial's test that need no hosts. documents.test.ts checks its commands, and soak/tutorial.test.ts runs them.
+// The parts of the tutorial's test that need no hosts. documents.test.ts checks its commands, and release-check/tutorial.test.ts runs them.
 
 import { readFileSync } from 'node:fs'
 import t from 'tap'

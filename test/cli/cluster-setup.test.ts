@@ -1,4 +1,4 @@
-// The decisions of `cluster create`, `add` and `remove`. soak/cluster-create.test.ts runs them on machines.
+// The decisions of `cluster create`, `add` and `remove`. release-check/cluster-create.test.ts runs them on machines.
 
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'

@@ -1,4 +1,4 @@
-// Which files of an exported image `image push` sends to a node. test/soak/image-push.test.ts loads such archives into real engines.
+// Which files of an exported image `image push` sends to a node. test/release-check/image-push.test.ts loads such archives into real engines.
 
 import { Readable } from 'node:stream'
 import { buffer } from 'node:stream/consumers'

@@ -1,5 +1,5 @@
 // A model of a cluster and its machines for the loop of `cluster upgrade` and `cluster reboot`, on virtual time. It throws when a change
-// begins that the cluster cannot afford. test/soak/rolling.test.ts runs the same loop on real machines.
+// begins that the cluster cannot afford. test/release-check/rolling.test.ts runs the same loop on real machines.
 
 import assert from 'node:assert'
 import type { NodeJson, ServiceJson, TaskJson } from '../../src/api/docker-json.ts'

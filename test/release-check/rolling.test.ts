@@ -33,7 +33,7 @@ const folder = mkdtempSync(join(tmpdir(), 'rolling-'))
 t.teardown(() => rmSync(folder, { recursive: true }))
 const [lab] = await Promise.all([
   DebianLab.up({ name: process.env.SWARMCTL_E2E_NAME ?? 'e2erolling', images: 'base' }),
-  must([join(projectRoot, 'test/soak/released-packages.sh'), RELEASE, folder], { timeoutMs: LIMIT_MS }),
+  must([join(projectRoot, 'test/release-check/released-packages.sh'), RELEASE, folder], { timeoutMs: LIMIT_MS }),
 ])
 t.teardown(() => lab.down())
 const [n1, n2, n3] = lab.machines as [DebianMachine, DebianMachine, DebianMachine]

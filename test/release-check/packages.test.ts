@@ -35,11 +35,11 @@ t.teardown(() => rmSync(folder, { recursive: true, force: true }))
 t.test('a bare Debian runs a stack from each package', async (t) => {
   await must([join(projectRoot, 'scripts/package.sh'), ARCHITECTURE], { timeoutMs: LIMIT_MS })
   const older = join(folder, 'older.deb')
-  await must([join(projectRoot, 'test/soak/older-package.sh'), OLDER, older], { timeoutMs: LIMIT_MS })
+  await must([join(projectRoot, 'test/release-check/older-package.sh'), OLDER, older], { timeoutMs: LIMIT_MS })
   await must(['mmdebstrap', '--quiet', '--variant=minbase', 'bookworm', root, await debianMirror()], {
     timeoutMs: LIMIT_MS,
   })
-  const released = [join(projectRoot, 'test/soak/released-packages.sh'), RELEASED, join(root, 'packages/released')]
+  const released = [join(projectRoot, 'test/release-check/released-packages.sh'), RELEASED, join(root, 'packages/released')]
   await must(released, { timeoutMs: LIMIT_MS })
   mkdirSync(join(root, 'packages/filesystem'))
   writeFileSync(join(folder, 'spec'), FILESYSTEM_SPEC)

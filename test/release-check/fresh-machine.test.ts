@@ -1,5 +1,5 @@
 // A bare Debian 12 without Node.js or an engine installs the .deb of a release and runs a stack. The other packages:
-// soak/packages.test.ts. A checkout on such a machine: soak/fresh-checkout.test.ts.
+// release-check/packages.test.ts. A checkout on such a machine: release-check/fresh-checkout.test.ts.
 
 import { join } from 'node:path'
 import t from 'tap'

@@ -46,7 +46,7 @@ await must(
   },
 )
 cpSync(join(projectRoot, 'dist/packages'), join(root, 'packages'), { recursive: true })
-cpSync(join(projectRoot, 'test/soak/systemd-machine.sh'), join(root, 'packages/try.sh'))
+cpSync(join(projectRoot, 'test/release-check/systemd-machine.sh'), join(root, 'packages/try.sh'))
 mkdirSync(join(root, 'etc/docker'), { recursive: true })
 writeFileSync(join(root, 'etc/docker/daemon.json'), '{"storage-driver": "vfs"}')
 writeFileSync(join(root, 'etc/hosts'), CLOSED_HOSTS)
