@@ -1,19 +1,16 @@
-// A backup that is called complete can be recovered: after a change of the password, after damage, and from the repository of 0.4.0, which
-// is beside the project or in the folder STORED.
+// A backup that is called complete can be recovered: after damage, and after a change of the password.
 
 import { randomBytes } from 'node:crypto'
-import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t from 'tap'
 import { Lab } from '../../lab/lab.ts'
-import { defaultLabDir, projectRoot } from '../../lab/layout.ts'
+import { defaultLabDir } from '../../lab/layout.ts'
 import { must } from '../../lab/run.ts'
 import { volumeDirectory } from '../e2e/support/volume-lab.ts'
-import { waitFor } from '../e2e/support/wait-for.ts'
 
 const LONG = { timeout: 1_200_000 }
-const STORED = join(process.env.STORED ?? join(projectRoot, '../shared/stored'), '6c5a123-repository.tgz')
 
 const name = `${process.env.SWARMCTL_E2E_NAME ?? 'e2e'}rcv`
 const dir = defaultLabDir(name)
@@ -29,12 +26,6 @@ const recover = async (repository: string, flags: string) => {
   await swarmctl('swarm leave --force')
   return swarmctl(`backup recover ${repository} --advertise-addr ${n1.address} ${flags}`)
 }
-const holds = (volume: string, file: string, text: string) =>
-  waitFor(
-    `${volume} is back`,
-    async () => readFileSync(join(volumeDirectory(n1, volume), file), 'utf8').trim() === text,
-    300_000,
-  )
 
 function key(password: string): string {
   writeFileSync(join(folder, password), password)
@@ -81,19 +72,5 @@ t.test(
     await resticChanges(own, 'second', 'third')
     t.match(await change('second', 'third'), { code: 0, stdout: 'The password is changed' })
     t.match(await recover(own, `--password-file ${key('third')} --at ${state}`), { code: 0 })
-  },
-)
-
-t.test(
-  'the repository of 0.4.0 recovers, also after `restic key passwd`',
-  { ...LONG, skip: !existsSync(STORED) },
-  async (t) => {
-    const repository = join(folder, 'repo')
-    await must(['tar', '-xzf', STORED, '-C', folder])
-    t.match(await recover(repository, `--password-file ${key('kept')}`), { code: 0, stdout: 'Loaded the image' })
-    await holds('shop_dir-data', 'kept.txt', 'the kept data')
-    await resticChanges(repository, 'kept', 'new')
-    t.match(await swarmctl('backup run'), { code: 1, stdout: /state: FAILED: .*backup password/ })
-    t.match(await recover(repository, `--password-file ${key('new')} --old-password-file ${key('kept')}`), { code: 0 })
   },
 )

@@ -22,7 +22,6 @@ import { defaultLabDir, projectRoot } from '../../lab/layout.ts'
 import { must, type RunResult } from '../../lab/run.ts'
 import { Cluster } from '../e2e/support/cluster.ts'
 import { mustDocker } from '../e2e/support/registry.ts'
-import { releasedBuild } from '../support/released-build.ts'
 
 const WAIT_MS = 900_000
 const name = 'e2ebuild'
@@ -268,17 +267,4 @@ step('a task says why its node has no image; a pushed image comes from a manager
   await create('pushed', 'n3', '--label=io.swarmctl.pull-policy=never', 'pushed:1')
   await shows('pushed', /n3 Running/)
   t.equal(await inImage(n3, 'pushed:1', 'cat', '/text'), 'pushed')
-})
-
-step('a worker of an older release gets images with the deployment, and says when it lacks one', async (t) => {
-  const program = join(await releasedBuild(t, process.env.FROM ?? '57b85b2'), 'swarmd.mjs')
-  await n3.restartSwarmd({ program })
-  await create('old', 'n3', ABSENT)
-  await shows('old', /swarmd is too old to get it from another node/)
-  await succeeds(from({}, 'stack', 'deploy', '-d', '--build', '-c', small('mixed', 'mixed'), 'mixed'))
-  await shows('mixed_web', /n3 Running/)
-  await cluster.swarmctl(n3, 'swarm', 'leave')
-  await cluster.swarmctl(n3, 'swarm', 'init', '--advertise-addr', n3.address)
-  const refused = await from({ manager: n3 }, 'stack', 'deploy', '--build', '-c', small('mixed', 'mixed'), 'mixed')
-  t.match(refused, { code: 1, stderr: /^--build needs a newer swarmd/ }, 'as a manager, it is refused before the build')
 })

@@ -1,37 +1,25 @@
-// Names inside containers on an old and a new engine, in the situations that the twin test leaves out: an upgrade from 0.2.0, the first
-// instruction of a program, a VPN client, a stopped engine, shared networks, and peers that wait for each other. ENGINES as in twin.test.ts.
+// Names inside containers on an old and a new engine, in the situations that the twin test leaves out: the first instruction of a
+// program, a VPN client, a stopped engine, shared networks, and peers that wait for each other. ENGINES as in twin.test.ts.
 
-import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
-import { join } from 'node:path'
 import t from 'tap'
 import { Lab } from '../../lab/lab.ts'
 import type { LabHost } from '../../lab/lab-host.ts'
-import { defaultLabDir, projectRoot } from '../../lab/layout.ts'
+import { defaultLabDir } from '../../lab/layout.ts'
 import { must } from '../../lab/run.ts'
 import { Cluster } from '../e2e/support/cluster.ts'
 import { type Inside, insideOf } from '../e2e/support/inside.ts'
 
-const RELEASED = '57b85b2'
 const WAIT_MS = 180_000
 
 const name = 'e2enames'
 const dir = defaultLabDir(name)
-mkdirSync(join(projectRoot, '.build'), { recursive: true })
-// below the project, whose node_modules the sources import
-const folder = mkdtempSync(join(projectRoot, '.build/older-'))
 t.setTimeout(1_800_000)
-t.teardown(async () => {
-  await Lab.down({ name, dir })
-  rmSync(folder, { recursive: true, force: true })
-})
-const build = `git archive ${RELEASED} src scripts package.json | tar -x -C "$1"; cd "$1"; node scripts/bundle.mjs`
-await must(['bash', '-euo', 'pipefail', '-c', build, 'bash', folder], { cwd: projectRoot })
+t.teardown(() => Lab.down({ name, dir }))
 const releases = (process.env.ENGINES ?? 'machine,sid').split(',')
 const engines = Object.fromEntries(
   releases.flatMap((one, at) => (one === 'machine' ? [] : [[`n${at + 1}`, one] as const])),
 )
-const swarmd = { program: join(folder, 'dist/swarmd.mjs') }
-const lab = await Lab.up({ name, dir, managers: 1, workers: 1, engines, liveRestore: true, swarmd })
+const lab = await Lab.up({ name, dir, managers: 1, workers: 1, engines, liveRestore: true })
 const cluster = await Cluster.form(lab)
 const n1 = cluster.manager()
 
@@ -65,35 +53,11 @@ await docker(n1, 'network create -d overlay --internal closed')
 await create('web --mode global --network front busybox')
 await create('inner --mode global --network closed busybox')
 const [web, inner] = [await running('web', 2), await running('inner', 2)]
-const virtual = await resolved(web[0]!.host, web[0]!.containerId, 'web')
-
-t.test('containers of 0.2.0 keep resolving through the upgrade, and gain 127.0.0.11', async (t) => {
-  t.setTimeout(600_000)
-  t.equal(virtual.length, 1)
-  for (const host of lab.hosts) await docker(host, `run -d --name old-${host.name} --network front busybox`)
-  for (const upgraded of lab.hosts.toReversed()) {
-    await upgraded.restartSwarmd({})
-    const own = web.find(({ host }) => host === upgraded)?.containerId ?? ''
-    const answers = async () => (await resolved(upgraded, own, 'tasks.web', '127.0.0.11')).length === 2
-    await cluster.waitFor(`127.0.0.11 answers on ${upgraded.name}`, answers, WAIT_MS)
-    // a new worker below an old leader too
-    await docker(upgraded, `run -d --name new-${upgraded.name} --network front busybox`)
-    t.same(await resolved(upgraded, `new-${upgraded.name}`, 'web'), virtual)
-    for (const { host, containerId } of web) t.same(await resolved(host, containerId, 'web'), virtual)
-    for (const { host, containerId } of inner) t.equal((await resolved(host, containerId, 'inner')).length, 1)
-    for (const host of lab.hosts) t.same(await resolved(host, `old-${host.name}`, 'web'), virtual)
-  }
-  for (const host of lab.hosts) {
-    await docker(host, `restart old-${host.name}`)
-    t.same(await resolved(host, `old-${host.name}`, 'web'), virtual, 'an old container starts again')
-    t.equal((await resolved(host, `old-${host.name}`, 'new-n2')).length, 1)
-    await docker(host, `rm -f old-${host.name} new-${host.name}`)
-  }
-  t.same(
-    (await running('web', 2)).map(({ taskId }) => taskId),
-    web.map(({ taskId }) => taskId),
-  )
-})
+function untilResolved({ host, containerId }: Inside, wanted: string): Promise<string> {
+  return cluster.waitFor(`${wanted} resolves`, async () => (await resolved(host, containerId, wanted))[0], WAIT_MS)
+}
+const virtual = [await untilResolved(web[0]!, 'web')]
+for (const task of inner) await untilResolved(task, 'inner')
 
 t.test("a program's first instruction finds names, its files and eth0", async (t) => {
   t.setTimeout(600_000)

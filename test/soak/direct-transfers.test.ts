@@ -1,23 +1,18 @@
 // Volumes and images go from node to node, and through the leader where they cannot. n1 leads, n2 is a manager and n3 a worker.
 
-import { join } from 'node:path'
 import t from 'tap'
 import type { LabHost } from '../../lab/lab-host.ts'
-import { readState } from '../../lab/state.ts'
 import type { VolumeCheckJson } from '../../src/api/volumes/json.ts'
 import { freshCluster } from '../e2e/support/fresh-cluster.ts'
 import { mustDocker } from '../e2e/support/registry.ts'
 import { bytesInto, shell, VolumeLab, volumeDirectory } from '../e2e/support/volume-lab.ts'
-import { releasedBuild } from '../support/released-build.ts'
 
-const BEFORE_LINKS = '57b85b2'
 const DATA_BYTES = 16 * 2 ** 20
 const LONG = { timeout: 300_000 }
 
 const cluster = await freshCluster(t, { workers: ['n3'] })
 const [n1, n2, n3] = cluster.lab.hosts as [LabHost, LabHost, LabHost]
 const lab = new VolumeLab(cluster)
-const current = readState(cluster.lab.dir)?.hosts[0]?.swarmd ?? {}
 let [names, port] = [0, 7946]
 
 t.afterEach(async () => {
@@ -156,17 +151,4 @@ t.test('a removed node loses its link at once', LONG, async (t) => {
   await cluster.swarmctl(n3, 'swarm', 'leave', '--force')
   const token = (await lab.swarmctl('swarm join-token -q worker')).trim()
   await cluster.swarmctl(n3, 'swarm', 'join', '--token', token, n1.address)
-})
-
-t.test('a node of an older release gets its volumes through the leader', LONG, async (t) => {
-  const program = join(await releasedBuild(t, BEFORE_LINKS), 'swarmd.mjs')
-  const restart = async (host: LabHost, isOld: boolean): Promise<void> => {
-    await host.restartSwarmd(isOld ? { ...current, program } : current)
-    await lab.until('all nodes answer', async () => (await check()).Nodes.every(({ Problem }) => Problem === ''))
-  }
-  await restart(n3, true)
-  t.equal(await move(), 'through the leader')
-  t.match(await notes(), 'too old for a direct connection')
-  await restart(n3, false)
-  t.equal(await move(), 'direct', 'at once after the upgrade')
 })

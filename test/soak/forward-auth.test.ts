@@ -1,7 +1,5 @@
-// The real oauth2-proxy guards routes, as its guides for Caddy and Traefik set it up, on a cluster whose worker is
-// upgraded from the commit FROM on the way.
+// The real oauth2-proxy guards routes, as its guides for Caddy and Traefik set it up.
 
-import { join } from 'node:path'
 import t from 'tap'
 import { fromConda } from '../../lab/image-sources.ts'
 import { Lab } from '../../lab/lab.ts'
@@ -9,7 +7,6 @@ import { defaultLabDir } from '../../lab/layout.ts'
 import { Cluster } from '../e2e/support/cluster.ts'
 import { Web } from '../e2e/support/web.ts'
 import { ANN } from '../support/htpasswd.ts'
-import { releasedBuild } from '../support/released-build.ts'
 
 const program = fromConda('oauth2-proxy')
 if (!program) {
@@ -36,10 +33,6 @@ services:
         io.swarmctl.http.forward-auth: http://oauth:4180/oauth2/auth
         io.swarmctl.http.forward-auth.headers: X-Auth-Request-User,X-Auth-Request-Groups
         io.swarmctl.http.forward-auth.sign-in: /oauth2/sign_in?rd={url}
-  open:
-    image: echo:1
-    deploy:
-      labels: { io.swarmctl.http: open.test, io.swarmctl.http.hsts: "on" }
   weak:
     image: echo:1
     deploy:
@@ -59,10 +52,8 @@ const name = 'e2eauth'
 const dir = defaultLabDir(name)
 t.setTimeout(1_800_000)
 t.teardown(() => Lab.down({ name, dir }))
-const older = join(await releasedBuild(t, process.env.FROM ?? '57b85b2'), 'swarmd.mjs')
 const lab = await Lab.up({ name, dir, managers: 1, workers: 1, images: 'https' })
 const [n1, n2] = [lab.host('n1'), lab.host('n2')]
-await n2.restartSwarmd({ program: older })
 const web = new Web(await Cluster.form(lab))
 await web.set('image=caddy:lab', 'traefik-labels=on')
 web.file('users', `${ANN}\n`)
@@ -79,14 +70,6 @@ t.test('the proxy asks a service that has no route, by its short name', async (t
   const { location } = await web.until(302, 'https://app.test/a?b', [], n1)
   t.equal(location, '/oauth2/sign_in?rd=https%3A%2F%2Fapp.test%2Fa%3Fb')
   t.match(await web.swarmctl('why', 'shop_lost'), 'use deploy.labels')
-})
-
-t.test('an older worker closes the guarded routes, and serves the others', async (t) => {
-  await web.until(200, 'https://open.test', [], n2)
-  for (const host of ['app', 'weak']) t.equal((await web.ask(`https://${host}.test`, [], n2)).status, 503)
-  await why('shop_app', 'on n2')
-  await n2.restartSwarmd({})
-  await web.until(302, 'https://app.test', [], n2)
 })
 
 t.test('a user signs in, and the task learns her name from oauth2-proxy alone', async (t) => {

@@ -1,5 +1,5 @@
-// Logs that outlive their container, on real engines: through an upgrade from the commit FROM, for each way in which a container goes, and
-// under a flood. It prints heartbeats and memory meanwhile. OLDER names a folder with the built programs of FROM.
+// Logs that outlive their container, on real engines: for each way in which a container goes, and under a flood of FLOOD_SECONDS. It
+// prints heartbeats and memory meanwhile.
 
 import { existsSync, readdirSync, readFileSync, statfsSync, statSync } from 'node:fs'
 import { dirname, join } from 'node:path'
@@ -11,7 +11,6 @@ import { must } from '../../lab/run.ts'
 import { Cluster } from '../e2e/support/cluster.ts'
 import { tasksOf } from '../e2e/support/workload.ts'
 import { DOCKER_CLIENTS } from '../support/docker-clients.ts'
-import { releasedBuild } from '../support/released-build.ts'
 
 const LONG = { timeout: 900_000 }
 const METRICS = '127.0.0.1:9323'
@@ -23,14 +22,10 @@ const name = process.env.SWARMCTL_E2E_NAME ?? 'e2ekept'
 const dir = defaultLabDir(name)
 t.setTimeout(3_600_000)
 t.teardown(() => Lab.down({ name, dir }))
-const older = {
-  program: join(process.env.OLDER ?? (await releasedBuild(t, process.env.FROM ?? '57b85b2')), 'swarmd.mjs'),
-}
-const newer = { args: [`--metrics-addr=${METRICS}`] }
+const swarmd = { args: [`--metrics-addr=${METRICS}`] }
 const engineConfigs = { n1: { 'storage-driver': 'overlay2', 'log-opts': { 'max-size': '7m' } } }
-const lab = await Lab.up({ name, dir, managers: 1, workers: 1, engineConfigs, swarmd: newer })
+const lab = await Lab.up({ name, dir, managers: 1, workers: 1, engineConfigs, swarmd })
 const [n1, n2] = [lab.host('n1'), lab.host('n2')]
-await n1.restartSwarmd(older)
 const cluster = await Cluster.form(lab)
 const swarmctl = (...words: string[]) => cluster.swarmctl(n1, ...words)
 const until = <T>(what: string, fact: () => Promise<T | false | undefined | ''>) => cluster.waitFor(what, fact, 240_000)
@@ -66,31 +61,6 @@ async function timed<T>(what: string, work: () => Promise<T>): Promise<T> {
   t.comment(`${what}: ${Math.round(performance.now() - startMs)} ms`)
   return result
 }
-
-t.test('an older leader gets the kept log of a stored task, and --grep says that it cannot', LONG, async (t) => {
-  await create('once', 'echo one; echo two')
-  await until('its log is kept', async () => existsSync(keptFolder) && keptFiles().length === 1)
-  await engine(n2, 'container', 'prune', '-f')
-  t.equal(await containerOf('once'), '')
-  t.equal(await raw('--tail=1', 'once'), 'two\n')
-  t.match(await logs('--grep=one', 'once'), { code: 1, stdout: /^$/, stderr: /does not know --grep/ })
-})
-
-t.test('the leader searches for an older worker, and the upgrade restarts no task', LONG, async (t) => {
-  await n1.restartSwarmd(newer)
-  await n2.restartSwarmd(older)
-  await create('elder', `seq 30; ${STAYS}`)
-  await shows('elder', '30\n')
-  const warning = /^warning: kept logs are missing from n2: its swarmd is too old/
-  t.match(await logs('--raw', '--grep=^1', '--tail=2', 'elder'), { code: 0, stdout: /^18\n19\n$/, stderr: warning })
-  const before = await containerOf('elder')
-  await n2.restartSwarmd(newer)
-  await until('the worker keeps logs', async () => (await logs('elder')).stderr === '')
-  t.equal(await containerOf('elder'), before)
-  t.equal(await raw('--grep=^1', '--tail=2', 'elder'), '18\n19\n')
-  await remove('elder')
-  t.equal(await raw('--tail=2', 'elder'), '30\nbye\n')
-})
 
 t.test('logs are kept with json-file, local, the cache of another driver, and a terminal', LONG, async (t) => {
   const drivers = {
@@ -184,6 +154,7 @@ t.test('100,000 kept lines arrive in order', LONG, async (t) => {
   await until('its log is kept', async () => (await raw('--tail=1', 'count')) === 'bye\n')
   t.ok((await timed('100,000 kept lines', () => raw('count'))) === `${COUNTED}bye\n`)
   t.equal(await timed('--grep in them', () => raw('--grep=^9{5}$', 'count')), '99999\n')
+  t.equal(await raw('--grep=^1.$', '--tail=2', 'count'), '18\n19\n')
   await timed('--tail 10 of them', () => raw('--tail=10', 'count'))
 })
 

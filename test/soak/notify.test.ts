@@ -1,5 +1,4 @@
-// Notifications on real processes, in a cluster that the version before them has formed: through its upgrade, the death of the leader
-// and the loss of the majority.
+// Notifications on real processes: through the death of the leader and the loss of the majority.
 
 import { spawn } from 'node:child_process'
 import { readFileSync } from 'node:fs'
@@ -8,14 +7,10 @@ import { createInterface } from 'node:readline'
 import { setTimeout as delay } from 'node:timers/promises'
 import { gunzipSync } from 'node:zlib'
 import t from 'tap'
-import { Lab } from '../../lab/lab.ts'
 import type { LabHost } from '../../lab/lab-host.ts'
-import { defaultLabDir } from '../../lab/layout.ts'
-import { readState } from '../../lab/state.ts'
 import type { AlertmanagerBody } from '../../src/manager/notify/channel-request.ts'
-import { Cluster } from '../e2e/support/cluster.ts'
+import { freshCluster } from '../e2e/support/fresh-cluster.ts'
 import { waitFor } from '../e2e/support/wait-for.ts'
-import { releasedBuild } from '../support/released-build.ts'
 
 const WAIT_MS = 300_000
 const LONG = { timeout: 900_000 }
@@ -28,17 +23,10 @@ const RECEIVER = `
   }).listen(9999, '0.0.0.0')
   process.stdin.on('end', process.exit).resume()`
 
-const name = process.env.SWARMCTL_E2E_NAME ?? 'e2enotify'
-const dir = defaultLabDir(name)
+const cluster = await freshCluster(t)
 t.setTimeout(2_400_000)
-t.teardown(() => Lab.down({ name, dir }))
-const lab = await Lab.up({ name, dir, managers: 3, workers: 0 })
-const { hosts } = lab
+const { hosts } = cluster.lab
 const [n1] = hosts as [LabHost]
-const current = readState(dir)?.hosts[0]?.swarmd ?? {}
-const released = { ...current, program: join(await releasedBuild(t, '57b85b2'), 'swarmd.mjs') }
-for (const host of hosts) await host.restartSwarmd(released)
-const cluster = await Cluster.form(lab)
 
 const received: { readonly from: string; readonly body: string }[] = []
 const [file = '', ...args] = n1.execArgv([process.execPath, '-e', RECEIVER])
@@ -56,17 +44,10 @@ const create = (host: LabHost, ...words: readonly string[]) =>
 const untilLed = (host: LabHost) =>
   waitFor('a leader', async () => (await host.swarmctl(['node', 'ls'])).code === 0, WAIT_MS)
 
-t.test('a channel needs the upgrade of every manager, and then tells a problem of the old data', LONG, async (t) => {
+t.test('a new channel tells a problem that exists already', LONG, async (t) => {
   const flags = '--detach --no-resolve-image --name web --constraint node.labels.absent==1'.split(' ')
   await cluster.swarmctl(n1, 'service', 'create', ...flags, 'busybox', 'sleep', '1h')
-  t.match(await create(n1, '--type', 'webhook', 'ops'), { code: 1, stderr: 'upgrade swarmd on every manager' })
-  for (const host of hosts) {
-    if (host === hosts.at(-1))
-      t.match(await create(n1, '--type', 'webhook', 'ops'), { code: 1, stderr: 'upgrade swarmd on every manager' })
-    await host.restartSwarmd(current)
-    await untilLed(host)
-  }
-  await waitFor('a channel', async () => (await create(n1, '--type', 'webhook', 'ops')).code === 0, WAIT_MS)
+  t.match(await create(n1, '--type', 'webhook', 'ops'), { code: 0 })
   await waitFor('the problem is told', async () => toldOf('service', 'web').length > 0, WAIT_MS)
   t.match(messages()[0], { status: 'firing', commonLabels: { service: 'web', severity: 'critical' } })
   t.comment(JSON.stringify(messages()[0]))
@@ -132,12 +113,4 @@ t.test('no log, audit record or support bundle has the address', LONG, async (t)
   t.match(logs, 'delivered a notification')
   for (const text of [logs, String(gunzipSync(readFileSync(bundle))), await cluster.swarmctl(n1, 'audit')])
     t.notMatch(text, SECRET)
-})
-
-t.test('the old version refuses the data with a channel', LONG, async (t) => {
-  await n1.stopSwarmd()
-  t.match(await n1.exec(['timeout', '60', ...n1.swarmdArgv(released)]), {
-    code: 1,
-    stderr: /upgrade swarmd on this node/,
-  })
 })

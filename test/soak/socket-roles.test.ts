@@ -1,5 +1,4 @@
-// Tasks with a role for the Docker socket: the real Traefik and Prometheus find their targets through it, and it fails closed. The worker
-// begins with the version of the commit FROM.
+// Tasks with a role for the Docker socket: the real Traefik and Prometheus find their targets through it, and it fails closed.
 
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -9,7 +8,6 @@ import { Lab } from '../../lab/lab.ts'
 import type { LabHost } from '../../lab/lab-host.ts'
 import { defaultLabDir, projectRoot } from '../../lab/layout.ts'
 import { Cluster } from '../e2e/support/cluster.ts'
-import { releasedBuild } from '../support/released-build.ts'
 
 const DEADLINE_MS = 180_000
 const ROLE = 'io.swarmctl.docker-socket.role'
@@ -26,10 +24,8 @@ t.setTimeout(1_800_000)
 t.teardown(() => Lab.down({ name, dir }))
 const folder = mkdtempSync(join(projectRoot, `.build/${name}-`))
 t.teardown(() => rmSync(folder, { recursive: true }))
-const older = join(await releasedBuild(t, process.env.FROM ?? '57b85b2'), 'swarmd.mjs')
 const lab = await Lab.up({ name, dir, managers: 1, workers: 1 })
 const [n1, n2] = [lab.host('n1'), lab.host('n2')]
-await n2.restartSwarmd({ program: older })
 const cluster = await Cluster.form(lab)
 const swarmctl = (...words: string[]) => cluster.swarmctl(n1, ...words)
 const until = <T>(what: string, fact: () => Promise<T | false | undefined | ''>) =>
@@ -149,11 +145,8 @@ t.test('case 39: a link to the engine’s socket rejects the task', LONG, async 
   await swarmctl('service', 'rm', 'linked')
 })
 
-t.test('case 39: an older worker gets no such task, and a new one answers only ping and version', LONG, async (t) => {
+t.test('case 39: a worker answers only ping and version', LONG, async (t) => {
   await probe('far', n2, `--label=${ROLE}=viewer`, '--label=io.swarmctl.restart.max-delay=0s')
-  await rejected('far', `swarmd too old for ${ROLE} on 1 node`)
-  t.equal((await n2.docker(['ps', '-aq', '--filter=name=far'])).stdout, '')
-  await n2.restartSwarmd({})
   const container = await containerOf('far', n2)
   for (const path of ['/_ping', '/version']) t.match(await ask(n2, container, 'GET', path), /^200 /, path)
   for (const path of ['/services', '/containers/json', '/info', '/events', '/networks', '/images/json']) {

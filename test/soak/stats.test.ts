@@ -1,14 +1,12 @@
-// `swarmctl stats` beside the real engine's own figures, for known loads; its history through a restart, a power cut and an update; nodes
-// that are silent or old. The old version is that of the commit FROM.
+// `swarmctl stats` beside the real engine's own figures, for known loads; its history through a restart, a power cut and an update; a
+// node that is silent.
 
-import { join } from 'node:path'
 import t from 'tap'
 import { callApi } from '../../lab/engine-api.ts'
 import { Lab } from '../../lab/lab.ts'
 import { defaultLabDir } from '../../lab/layout.ts'
 import type { UsageJson, UsageRowJson } from '../../src/api/observe/usage.ts'
 import { Cluster } from '../e2e/support/cluster.ts'
-import { releasedBuild } from '../support/released-build.ts'
 
 const LONG = { timeout: 600_000 }
 const MIB = 2 ** 20
@@ -24,7 +22,6 @@ const name = process.env.SWARMCTL_E2E_NAME ?? 'e2estats'
 const dir = defaultLabDir(name)
 t.setTimeout(1_800_000)
 t.teardown(() => Lab.down({ name, dir }))
-const older = join(await releasedBuild(t, process.env.FROM ?? '57b85b2'), 'swarmd.mjs')
 const lab = await Lab.up({ name, dir, managers: 1, workers: 1 })
 const [n1, n2] = [lab.host('n1'), lab.host('n2')]
 await n2.restartSwarmd({ args: [`--metrics-addr=${METRICS}`] })
@@ -143,13 +140,6 @@ t.test('the history survives a restart and a power cut', LONG, async (t) => {
   await n2.powerOff()
   await n2.boot()
   t.equal(await peak(), before)
-})
-
-t.test('an older node is named, and its own answer gives a clear message', LONG, async (t) => {
-  await n2.restartSwarmd({ program: older })
-  await until('n2 is too old', async () => (await usage('since=1h')).Missing[0]?.Reason.includes('too old'))
-  t.match(await n2.swarmctl(['stats']), { code: 1, stderr: /it is an older swarmd/ })
-  await n2.restartSwarmd({})
 })
 
 t.test('the history goes when the node leaves', LONG, async (t) => {

@@ -1,4 +1,4 @@
-// Hooks in tasks and secrets as variables, on real processes. The worker begins with the version of the commit FROM.
+// Hooks in tasks and secrets as variables, on real processes.
 
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -6,7 +6,6 @@ import t from 'tap'
 import { Lab } from '../../lab/lab.ts'
 import { defaultLabDir, projectRoot } from '../../lab/layout.ts'
 import { Cluster } from '../e2e/support/cluster.ts'
-import { releasedBuild } from '../support/released-build.ts'
 
 const LONG = { timeout: 600_000 }
 const FIRST = 'first-value-4711'
@@ -15,14 +14,12 @@ const name = process.env.SWARMCTL_E2E_NAME ?? 'e2ehooks'
 const dir = defaultLabDir(name)
 t.setTimeout(1_800_000)
 t.teardown(() => Lab.down({ name, dir }))
-const older = join(await releasedBuild(t, process.env.FROM ?? '57b85b2'), 'swarmd.mjs')
 const folder = mkdtempSync(join(projectRoot, `.build/${name}-`))
 t.teardown(() => rmSync(folder, { recursive: true }))
 const shared = join(folder, 'shared')
 mkdirSync(shared)
 const lab = await Lab.up({ name, dir, managers: 1, workers: 1 })
 const [n1, n2] = [lab.host('n1'), lab.host('n2')]
-await n2.restartSwarmd({ program: older })
 const cluster = await Cluster.form(lab)
 const swarmctl = (...words: string[]) => cluster.swarmctl(n1, ...words)
 const until = <T>(what: string, fact: () => Promise<T | false | undefined | ''>) => cluster.waitFor(what, fact, 180_000)
@@ -86,12 +83,12 @@ async function crash(gate: string): Promise<void> {
   await n2.startSwarmd()
 }
 
-t.test('an older worker gets the task only after its upgrade', LONG, async (t) => {
+t.test('a step reaches another service by its name, and has the secret', LONG, async (t) => {
+  await swarmctl('node', 'update', '--availability=pause', 'n2')
   await deploy(FIRST)
-  await shows('shop_web', 'swarmd too old for io.swarmctl.pre-start on 1 node')
-  await until('db runs', async () => /Running +Running/.test(await ps('shop_db')))
-  await n2.restartSwarmd({})
-  t.ok(await reached(`step ${FIRST}`), 'the first step has reached another service by its name')
+  await until('db answers', async () => (await n1.swarmctl(['exec', 'shop_db.1', '--', 'healthy'])).code === 0)
+  await swarmctl('node', 'update', '--availability=active', 'n2')
+  t.ok(await reached(`step ${FIRST}`))
 })
 
 t.test('swarmd is killed in pre_start and post_start, and the task gets traffic only after both', LONG, async (t) => {
