@@ -1,4 +1,5 @@
-// swarmd, the leader, the other node or its engine dies in the middle of a stream. No client may end with 0, or get a complete response.
+// A large copy between nodes arrives whole. Then swarmd, the leader, the other node or its engine dies in the middle of a stream: no
+// client may end with 0, or get a complete response.
 
 import { existsSync, rmSync, statSync } from 'node:fs'
 import { join } from 'node:path'
@@ -33,6 +34,14 @@ t.teardown(() => cluster.reset('cut-'))
 const docker = `docker -H unix://${SOCKET}`
 const swarmctl = `${productNode} ${swarmctlProgram} -H unix://${SOCKET}`
 const curl = `curl -sN --unix-socket ${SOCKET} http://swarmd`
+
+t.test('a large file is copied out of a container of another node, and into it', { timeout: 600_000 }, async (t) => {
+  const [manager, copy] = [cluster.manager(), join(cluster.manager().paths.dir, 'large')]
+  await shell(manager, `${docker} cp cut-talker.1:/data/large ${copy}; ${docker} cp ${copy} cut-talker.1:/back`)
+  t.equal(await shell(manager, `cmp ${copy} ${volumeDirectory(worker, 'talk')}/large; rm ${copy}`), '')
+  t.equal(await lab.swarmctl('exec cut-talker.1 -- cmp /data/large /back'), '')
+  t.equal(await lab.swarmctl('node ls --format {{.Status}}'), 'Ready\n'.repeat(hosts.length))
+})
 
 interface Streams {
   readonly ofContainer: Readonly<Record<string, string>>

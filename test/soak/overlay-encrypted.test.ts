@@ -356,13 +356,3 @@ t.test('a node without WireGuard reports that, and announces no key', async (t) 
   t.same(without.publicKeys(), [])
   await without.close()
 })
-
-t.test('throughput is printed', async (t) => {
-  const argv = [...inNetns(two.netns), 'iperf3', '-s', '-1', '--forceflush']
-  const server = spawn(argv[0] ?? '', argv.slice(1), { stdio: ['ignore', 'pipe', 'ignore'] })
-  await firstOutput(server, server.stdout)
-  const result = await run([...inNetns(one.netns), 'iperf3', '-c', '10.50.0.2', '-t', '2', '-J'])
-  const { end } = JSON.parse(result.stdout) as { end: { sum_received: { bits_per_second: number } } }
-  t.comment(`encrypted: ${Math.round(end.sum_received.bits_per_second / 1e6)} Mbit/s`)
-  t.ok(end.sum_received.bits_per_second > 0)
-})

@@ -1,4 +1,4 @@
-// The page in headless Chromium on a real lab: every action, faults, ssh and TLS, a phone, the keyboard, and 1,000 tasks on 50 nodes.
+// The page in headless Chromium on a real lab: every action, faults, ssh and TLS, a phone, and the keyboard.
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -8,8 +8,6 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { Page } from 'playwright-core'
 import t, { type Test } from 'tap'
-import { Crowd } from '../../bench/crowd.ts'
-import { serviceSpec } from '../../bench/services.ts'
 import { Lab } from '../../lab/lab.ts'
 import type { LabHost } from '../../lab/lab-host.ts'
 import { findProgram } from '../../lab/preflight.ts'
@@ -21,7 +19,7 @@ import { Browser, violations } from '../support/browser.ts'
 import { openStream, streamResult } from '../support/page-stream.ts'
 import { startUi } from '../support/start-ui.ts'
 
-const NAME = 'soakpage'
+const NAME = 'e2epageall'
 const WAIT_MS = 300_000
 /** of requests while a manager is gone */
 const OUTAGE = { expectedErrors: /status of 50[023]/ }
@@ -282,41 +280,4 @@ t.test('Ctrl-C ends the command although its manager is frozen', async (t) => {
   await openStream(ui.address, { kind: 'terminal', taskId: task?.ID, size: SIZE })
   await fetch(`${ui.address}session`)
   t.match(await ui.stop(), { exitCode: 0 })
-})
-
-t.test('1,000 tasks on 50 nodes are in the first snapshot', async (t) => {
-  await cluster.reset('shop')
-  // The simulated workers have a low priority. On a busy machine they would be down in turns, and their tasks would gather on a few.
-  await swarmctl('swarm', 'update', '--dispatcher-heartbeat', '10m')
-  const token = await swarmctl('swarm', 'join-token', '-q', 'worker')
-  const crowd = new Crowd(lab, { manager: `${n1.address}:2377`, token, first: 1, workers: 50 })
-  t.teardown(() => crowd.close())
-  await cluster.waitFor('all workers have joined', async () => (await crowd.report()).sessions.length === 50, WAIT_MS)
-  for (let at = 0; at < 50; at++) {
-    const spec = serviceSpec(`s${at}`, { replicas: 20 })
-    const TaskTemplate = { ...spec.TaskTemplate, Placement: { Constraints: ['node.role==worker'] } }
-    await cluster.api(n1, 'POST', '/services/create', { ...spec, TaskTemplate })
-  }
-  const page = await browser.open(t, address)
-  await page.getByText(/1,?000 of 1,?000 tasks running/).waitFor()
-  await page.locator('ul[aria-label^=Tasks] a').nth(999).waitFor()
-  // The page measures itself, from the start of its navigation to the frame after the one with all tiles.
-  await page.addInitScript(`window.pictured = new Promise((resolve) => {
-    const look = () => document.querySelectorAll('ul[aria-label^=Tasks] a').length === 1000
-      ? requestAnimationFrame(() => resolve(performance.now())) : requestAnimationFrame(look)
-    look()
-  })`)
-  const timesMs: number[] = []
-  for (let round = 0; round < 5; round++) {
-    await page.reload()
-    timesMs.push(Math.round(await page.evaluate<number>('window.pictured')))
-  }
-  t.comment(`first picture after ${timesMs.join(', ')} ms`)
-  t.equal(
-    await page
-      .getByRole('list', { name: /^Tasks: / })
-      .getByRole('link', { name: 'running' })
-      .count(),
-    1_000,
-  )
 })

@@ -1,17 +1,18 @@
 // What the access log costs: the CPU time of Caddy for a request with and without it, and that of swarmd for the metrics.
 // Prints ratios, because the times depend on the machine. REQUESTS in each round, and ROUNDS.
+//   node build/bench/access-log.js
 
 import { readFileSync } from 'node:fs'
 import { Agent, get } from 'node:https'
 import { setTimeout } from 'node:timers/promises'
 import t from 'tap'
-import { silentLog } from '../../src/lib/log.ts'
-import { SystemClock } from '../../src/lib/time/clock.ts'
-import { LOG_FOLDER } from '../../src/worker/proxy/caddy-access-log.ts'
-import { RequestCounter } from '../../src/worker/proxy/request-counter.ts'
-import { labelSites, WEB_ROOT } from '../support/label-sites.ts'
-import { enterOwnNetwork } from '../support/own-network.ts'
-import { realProxy } from '../support/real-proxy.ts'
+import { silentLog } from '../src/lib/log.ts'
+import { SystemClock } from '../src/lib/time/clock.ts'
+import { LOG_FOLDER } from '../src/worker/proxy/caddy-access-log.ts'
+import { RequestCounter } from '../src/worker/proxy/request-counter.ts'
+import { labelSites, WEB_ROOT } from '../test/support/label-sites.ts'
+import { enterOwnNetwork } from '../test/support/own-network.ts'
+import { realProxy } from '../test/support/real-proxy.ts'
 
 enterOwnNetwork()
 t.setTimeout(900_000)

@@ -1,14 +1,15 @@
 // Measures volumes, and checks that what was measured is right: a move of 1 GiB beside rsync over ssh between the same workers, the pause
 // of a copy while 1 % of the data keeps changing, a sparse file beside an empty one, and the cost of 10,000 records.
+//   node build/bench/volumes.js
 
 import { mkdirSync, readFileSync } from 'node:fs'
 import { loadavg } from 'node:os'
 import { join } from 'node:path'
 import t from 'tap'
-import type { LabHost } from '../../lab/lab-host.ts'
-import { freshCluster } from '../e2e/support/fresh-cluster.ts'
-import { startSshServer } from '../e2e/support/ssh-server.ts'
-import { bytesInto, shell, useXfs, VolumeLab, volumeDirectory } from '../e2e/support/volume-lab.ts'
+import type { LabHost } from '../lab/lab-host.ts'
+import { freshCluster } from '../test/e2e/support/fresh-cluster.ts'
+import { startSshServer } from '../test/e2e/support/ssh-server.ts'
+import { bytesInto, shell, useXfs, VolumeLab, volumeDirectory } from '../test/e2e/support/volume-lab.ts'
 
 const RUNS = 3
 const MOVE_MIB = Number(process.env.MOVE_MIB ?? 1024)

@@ -1,16 +1,17 @@
 // Copies a gigabyte out of a container on another node, and one into it, through the cluster's view of a manager. Nothing may be lost,
 // and no node may go down. The durations of heartbeats and API requests are printed beside those without load. MIB sets the size.
+//   node build/bench/bulk-copy.js
 
 import { createHash } from 'node:crypto'
 import { createReadStream, mkdirSync, rmSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import t, { type Test } from 'tap'
-import { callApi } from '../../lab/engine-api.ts'
-import { Lab } from '../../lab/lab.ts'
-import type { LabHost } from '../../lab/lab-host.ts'
-import { defaultLabDir } from '../../lab/layout.ts'
-import { Cluster } from '../e2e/support/cluster.ts'
+import { callApi } from '../lab/engine-api.ts'
+import { Lab } from '../lab/lab.ts'
+import type { LabHost } from '../lab/lab-host.ts'
+import { defaultLabDir } from '../lab/layout.ts'
+import { Cluster } from '../test/e2e/support/cluster.ts'
 
 const WAIT_MS = 120_000
 const COPY_MS = 1_200_000
