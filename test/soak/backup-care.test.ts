@@ -14,9 +14,9 @@ import {
   tagsOf,
 } from '../../src/api/backups/snapshot-tags.ts'
 import { PARTS } from '../../src/manager/backups/read-back.ts'
-import { freshCluster } from '../e2e/support/fresh-cluster.ts'
 import { shell, VolumeLab, volumeDirectory } from '../e2e/support/volume-lab.ts'
 import { type BackupStore, STORE_PASSWORD, startAppendOnlyStore, startSftpStore } from '../support/backup-stores.ts'
+import { ownCluster } from './own-lab.ts'
 
 const DAY_MS = 24 * 3_600_000
 const LONG = { timeout: 900_000 }
@@ -28,8 +28,8 @@ require('node:http').createServer(async (request, response) => {
 }).listen(9099)
 process.stdin.resume().on('end', () => process.exit())`
 
+const cluster = await ownCluster(t, 'care', { workers: 2 })
 t.setTimeout(1_800_000)
-const cluster = await freshCluster(t, { workers: ['n2', 'n3'] })
 const lab = new VolumeLab(cluster)
 const n1 = lab.manager
 const folder = mkdtempSync(join(tmpdir(), 'backup-care-'))

@@ -11,9 +11,9 @@ import { swarmctlProgram } from '../../lab/lab-host.ts'
 import type { RunsJson } from '../../src/api/backups/json.ts'
 import { tagsOf } from '../../src/api/backups/snapshot-tags.ts'
 import { Cluster } from '../e2e/support/cluster.ts'
-import { bareLab } from '../e2e/support/fresh-cluster.ts'
 import { shell, VolumeLab, volumeDirectory } from '../e2e/support/volume-lab.ts'
 import { startS3Store, WITHOUT_S3 } from '../support/backup-stores.ts'
+import { ownLab } from './own-lab.ts'
 
 if (WITHOUT_S3) {
   t.plan(0, WITHOUT_S3)
@@ -32,11 +32,10 @@ const STEPS = {
 }
 const DAY_MS = 86_400_000
 
-const hosts = await bareLab(t)
+const hosts = await ownLab(t, 'bakfault')
 const [n1, n2] = hosts.hosts as [LabHost, LabHost, LabHost]
-const folder = join(n1.paths.dir, '..', 'backup-faults')
+const folder = join(n1.paths.dir, 'backup-faults')
 const at = (name: string): string => join(folder, name)
-rmSync(folder, { recursive: true, force: true })
 mkdirSync(at('bin'), { recursive: true })
 // An upload is slowed instead of held, so that restic has its lock and has written data when the kill comes.
 const SCRIPT = `#!/bin/sh
@@ -56,14 +55,10 @@ exec $name "$@"
 for (const name of ['restic', 'rsync']) writeFileSync(at(`bin/${name}`), SCRIPT, { mode: 0o755 })
 holdAt('')
 for (const host of hosts.hosts) await host.restartSwarmd({ env: { PATH: `${at('bin')}:${process.env.PATH}` } })
-const [cluster, store] = await Promise.all([
-  Cluster.form(hosts, 'swarmd', () => 'manager'),
-  startS3Store(hosts, at('s3')),
-])
+const [cluster, store] = await Promise.all([Cluster.form(hosts), startS3Store(hosts, at('s3'))])
 t.teardown(async () => {
   holdAt('')
   await store.kill()
-  for (const host of hosts.hosts) await host.restartSwarmd({})
 })
 const lab = new VolumeLab(cluster)
 

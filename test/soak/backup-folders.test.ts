@@ -5,15 +5,16 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t from 'tap'
 import type { LabHost } from '../../lab/lab-host.ts'
-import { freshCluster, leaveAll } from '../e2e/support/fresh-cluster.ts'
+import { leaveAll } from '../e2e/support/fresh-cluster.ts'
 import { shell, VolumeLab } from '../e2e/support/volume-lab.ts'
+import { ownCluster } from './own-lab.ts'
 
 const LONG = { timeout: 600_000 }
 const FOLDER = '/etc/shop/files'
 const LABEL = 'io.swarmctl.backup.binds=true'
 
+const cluster = await ownCluster(t, 'folders', { workers: 2 })
 t.setTimeout(1_800_000)
-const cluster = await freshCluster(t, { workers: ['n2', 'n3'] })
 const [n1, n2, n3] = cluster.lab.hosts as [LabHost, LabHost, LabHost]
 const lab = new VolumeLab(cluster)
 const store = mkdtempSync(join(tmpdir(), 'backup-folders-'))

@@ -11,9 +11,9 @@ import { setTimeout as delay } from 'node:timers/promises'
 import t, { type Test } from 'tap'
 import type { LabHost } from '../../lab/lab-host.ts'
 import type { VolumeJson } from '../../src/api/volumes/json.ts'
-import { freshCluster } from '../e2e/support/fresh-cluster.ts'
 import { shell, VolumeLab, volumeDirectory } from '../e2e/support/volume-lab.ts'
 import { startS3Store, WITHOUT_S3 } from '../support/backup-stores.ts'
+import { ownCluster } from './own-lab.ts'
 
 const PHASES = ['downloading', 'stopping', 'installing'] as const
 const LONG = { timeout: 1_200_000 }
@@ -39,8 +39,8 @@ if (WITHOUT_S3) {
   t.plan(0, WITHOUT_S3)
   process.exit()
 }
+const cluster = await ownCluster(t, 'restore')
 t.setTimeout(3_600_000)
-const cluster = await freshCluster(t)
 const { hosts } = cluster.lab
 const [n1, n2, n3] = hosts as [LabHost, LabHost, LabHost]
 const lab = new VolumeLab(cluster)

@@ -4,12 +4,12 @@ import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import type { LabHost } from '../../lab/lab-host.ts'
-import { freshCluster } from '../e2e/support/fresh-cluster.ts'
 import { shell, useXfs, VolumeLab, volumeDirectory } from '../e2e/support/volume-lab.ts'
 import { NEW_RESTIC, startAppendOnlyStore } from '../support/backup-stores.ts'
+import { ownCluster } from './own-lab.ts'
 
 const LONG = { timeout: 1_200_000 }
-const cluster = await freshCluster(t, { workers: ['n2', 'n3'] })
+const cluster = await ownCluster(t, 'bakvol', { workers: 2 })
 const [n1, n2, n3] = cluster.lab.hosts as [LabHost, LabHost, LabHost]
 const lab = new VolumeLab(cluster)
 const folder = join(n1.paths.dir, 'backup-volumes')

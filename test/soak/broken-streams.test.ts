@@ -6,16 +6,16 @@ import { join } from 'node:path'
 import t from 'tap'
 import { type LabHost, swarmctlProgram } from '../../lab/lab-host.ts'
 import { productNode } from '../../lab/product-node.ts'
-import { freshCluster } from '../e2e/support/fresh-cluster.ts'
 import { QUICK } from '../e2e/support/rows-service.ts'
 import { shell, VolumeLab, volumeDirectory } from '../e2e/support/volume-lab.ts'
+import { ownCluster } from './own-lab.ts'
 
 const ONLY = new RegExp(process.env.ONLY ?? '')
 /** the exit code of a client that hangs until its timeout */
 const KILLED = 137
 const SOCKET = '/run/swarmd/cluster.sock'
 
-const cluster = await freshCluster(t, { workers: ['n3'] })
+const cluster = await ownCluster(t, 'streams', { workers: 1 })
 const { hosts } = cluster.lab
 const worker = cluster.lab.host('n3')
 const lab = new VolumeLab(cluster)

@@ -8,14 +8,14 @@ import t from 'tap'
 import { type LabHost, swarmctlProgram } from '../../lab/lab-host.ts'
 import { productNode } from '../../lab/product-node.ts'
 import { DamagedNode } from '../e2e/support/damaged-node.ts'
-import { freshCluster } from '../e2e/support/fresh-cluster.ts'
 import { shell, VolumeLab, volumeDirectory } from '../e2e/support/volume-lab.ts'
 import { DAMAGES, damageFile } from '../support/file-damage.ts'
+import { ownCluster } from './own-lab.ts'
 
 const ONLY = new RegExp(process.env.ONLY ?? '')
 const HOURS_MS = 3 * 3_600_000
 
-const cluster = await freshCluster(t, { workers: ['n2', 'n3'] })
+const cluster = await ownCluster(t, 'damaged', { workers: 2 })
 const [n1, n2] = cluster.lab.hosts as [LabHost, LabHost]
 const lab = new VolumeLab(cluster)
 t.setTimeout(HOURS_MS)

@@ -3,14 +3,14 @@
 import t from 'tap'
 import type { LabHost } from '../../lab/lab-host.ts'
 import type { VolumeCheckJson } from '../../src/api/volumes/json.ts'
-import { freshCluster } from '../e2e/support/fresh-cluster.ts'
 import { mustDocker } from '../e2e/support/registry.ts'
 import { bytesInto, shell, VolumeLab, volumeDirectory } from '../e2e/support/volume-lab.ts'
+import { ownCluster } from './own-lab.ts'
 
 const DATA_BYTES = 16 * 2 ** 20
 const LONG = { timeout: 300_000 }
 
-const cluster = await freshCluster(t, { workers: ['n3'] })
+const cluster = await ownCluster(t, 'direct', { workers: 1 })
 const [n1, n2, n3] = cluster.lab.hosts as [LabHost, LabHost, LabHost]
 const lab = new VolumeLab(cluster)
 let [names, port] = [0, 7946]

@@ -9,6 +9,7 @@ import type { LabHost } from '../../lab/lab-host.ts'
 import { defaultLabDir } from '../../lab/layout.ts'
 import { must } from '../../lab/run.ts'
 import { Cluster } from '../e2e/support/cluster.ts'
+import { LAB_NAME } from '../e2e/support/shared-lab.ts'
 import { tasksOf } from '../e2e/support/workload.ts'
 import { DOCKER_CLIENTS } from '../support/docker-clients.ts'
 
@@ -18,7 +19,7 @@ const FLOOD_SECONDS = 8
 const FLOOD_FREE_BYTES = 10e9
 const MIB = 2 ** 20
 
-const name = process.env.SWARMCTL_E2E_NAME ?? 'e2ekept'
+const name = `${LAB_NAME}kept`
 const dir = defaultLabDir(name)
 t.setTimeout(3_600_000)
 t.teardown(() => Lab.down({ name, dir }))

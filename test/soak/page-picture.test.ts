@@ -6,11 +6,11 @@ import { join } from 'node:path'
 import type { Page } from 'playwright-core'
 import t from 'tap'
 import { swarmctlProgram } from '../../lab/lab-host.ts'
-import { freshCluster } from '../e2e/support/fresh-cluster.ts'
 import { Browser, violations } from '../support/browser.ts'
 import { startUi } from '../support/start-ui.ts'
+import { ownCluster } from './own-lab.ts'
 
-const cluster = await freshCluster(t, { workers: ['n2', 'n3'] })
+const cluster = await ownCluster(t, 'picture', { workers: 2 })
 const n1 = cluster.manager()
 await cluster.lab.loadImages('https')
 await cluster.swarmctl(n1, 'swarm', 'update', '--label-add', 'io.swarmctl.http.image=caddy:lab')

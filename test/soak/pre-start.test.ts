@@ -3,10 +3,10 @@
 import t from 'tap'
 import type { LabHost } from '../../lab/lab-host.ts'
 import type { RunResult } from '../../lab/run.ts'
-import { freshCluster } from '../e2e/support/fresh-cluster.ts'
 import { shell, VolumeLab, volumeDirectory } from '../e2e/support/volume-lab.ts'
+import { ownCluster } from './own-lab.ts'
 
-const cluster = await freshCluster(t)
+const cluster = await ownCluster(t, 'prestart')
 const lab = new VolumeLab(cluster)
 const VOLUME = 'hooks_db-1'
 

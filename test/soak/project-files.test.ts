@@ -8,10 +8,10 @@ import { callApi } from '../../lab/engine-api.ts'
 import type { LabHost } from '../../lab/lab-host.ts'
 import { projectRoot } from '../../lab/layout.ts'
 import { tarOf } from '../../src/lib/encoding/write-tar.ts'
-import { freshCluster } from '../e2e/support/fresh-cluster.ts'
 import { shell, VolumeLab } from '../e2e/support/volume-lab.ts'
+import { ownCluster } from './own-lab.ts'
 
-const cluster = await freshCluster(t, { workers: ['n2', 'n3'] })
+const cluster = await ownCluster(t, 'project', { workers: 2 })
 const lab = new VolumeLab(cluster)
 const [n1, n2, n3] = [lab.host('n1'), lab.host('n2'), lab.host('n3')]
 const root = mkdtempSync(join(projectRoot, '.build/project-'))

@@ -3,10 +3,10 @@
 
 import t from 'tap'
 import type { LabHost } from '../../lab/lab-host.ts'
-import { freshCluster } from '../e2e/support/fresh-cluster.ts'
 import { shell, VolumeLab, volumeDirectory } from '../e2e/support/volume-lab.ts'
+import { ownCluster } from './own-lab.ts'
 
-const cluster = await freshCluster(t, { workers: ['n2', 'n3'] })
+const cluster = await ownCluster(t, 'retire', { workers: 2 })
 t.setTimeout(3_600_000)
 const [n1, n2, n3] = cluster.lab.hosts as [LabHost, LabHost, LabHost]
 const lab = new VolumeLab(cluster)

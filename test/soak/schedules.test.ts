@@ -5,8 +5,8 @@ import { setTimeout as delay } from 'node:timers/promises'
 import t from 'tap'
 import type { LabHost } from '../../lab/lab-host.ts'
 import type { JobJson } from '../../src/api/cron/json.ts'
-import { freshCluster } from '../e2e/support/fresh-cluster.ts'
 import { waitFor } from '../e2e/support/wait-for.ts'
+import { ownCluster } from './own-lab.ts'
 
 const WAIT_MS = 180_000
 const EVERY_MS = 20_000
@@ -15,8 +15,8 @@ const OFFSETS_MS = [-300, 3, 30, 1_500]
 const ROUNDS = Number(process.env.ROUNDS ?? OFFSETS_MS.length)
 const LABEL = 'io.swarmctl.schedule'
 
+const cluster = await ownCluster(t, 'schedule')
 t.setTimeout(1_800_000)
-const cluster = await freshCluster(t)
 const { hosts } = cluster.lab
 const [n1] = hosts as [LabHost]
 

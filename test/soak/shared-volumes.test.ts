@@ -4,10 +4,10 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { freshCluster } from '../e2e/support/fresh-cluster.ts'
 import { VolumeLab } from '../e2e/support/volume-lab.ts'
+import { ownCluster } from './own-lab.ts'
 
-const cluster = await freshCluster(t, { workers: ['n2', 'n3'] })
+const cluster = await ownCluster(t, 'together', { workers: 2 })
 t.setTimeout(600_000)
 const lab = new VolumeLab(cluster)
 

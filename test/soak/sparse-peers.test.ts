@@ -3,24 +3,19 @@
 
 import t from 'tap'
 import { Crowd } from '../../bench/crowd.ts'
-import { Lab } from '../../lab/lab.ts'
 import type { LabHost } from '../../lab/lab-host.ts'
-import { defaultLabDir } from '../../lab/layout.ts'
 import type { NetworkCheckJson } from '../../src/api/network-check.ts'
 import { SMALL_UP_TO } from '../../src/manager/dispatcher/peer-directory.ts'
-import { Cluster } from '../e2e/support/cluster.ts'
+import { freshCluster } from '../e2e/support/fresh-cluster.ts'
 import { fetchFrom, type Inside, insideOf } from '../e2e/support/inside.ts'
 import { ask } from '../e2e/support/outside.ts'
 
 const WAIT_MS = 180_000
 const PORT = 8080
 
-const name = 'e2esparse'
-const dir = defaultLabDir(name)
+const cluster = await freshCluster(t, { workers: ['n2', 'n3'] })
 t.setTimeout(900_000)
-t.teardown(() => Lab.down({ name, dir }))
-const lab = await Lab.up({ name, dir, managers: 1, workers: 2, log: (line) => t.comment(line) })
-const cluster = await Cluster.form(lab)
+const { lab } = cluster
 const [n1, n2, n3] = [lab.host('n1'), lab.host('n2'), lab.host('n3')]
 
 const { JoinTokens } = await cluster.api<{ JoinTokens: { Worker: string } }>(n1, 'GET', '/swarm')

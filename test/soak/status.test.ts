@@ -1,23 +1,17 @@
 // `swarmctl status` on real processes: real failures enter the list with their cause and leave it, and planned work never enters it.
 
 import t from 'tap'
-import { Lab } from '../../lab/lab.ts'
 import type { LabHost } from '../../lab/lab-host.ts'
-import { defaultLabDir } from '../../lab/layout.ts'
 import type { ProblemJson, StatusJson } from '../../src/api/observe/problems.ts'
-import { Cluster } from '../e2e/support/cluster.ts'
+import { freshCluster } from '../e2e/support/fresh-cluster.ts'
 import { waitFor } from '../e2e/support/wait-for.ts'
 
 const WAIT_MS = 180_000
 const LONG = { timeout: 600_000 }
 
-const name = 'e2estatus'
-const dir = defaultLabDir(name)
+const cluster = await freshCluster(t)
 t.setTimeout(1_800_000)
-t.teardown(() => Lab.down({ name, dir }))
-const lab = await Lab.up({ name, dir, managers: 3, workers: 0, log: (line) => t.comment(line) })
-const cluster = await Cluster.form(lab)
-const [n1, n2, n3] = lab.hosts as [LabHost, LabHost, LabHost]
+const [n1, n2, n3] = cluster.lab.hosts as [LabHost, LabHost, LabHost]
 
 const problems = async (): Promise<readonly ProblemJson[]> =>
   (await cluster.api<StatusJson>(n1, 'GET', '/swarmd/status')).Problems

@@ -5,11 +5,11 @@ import { join } from 'node:path'
 import t from 'tap'
 import type { LabHost } from '../../lab/lab-host.ts'
 import { projectRoot } from '../../lab/layout.ts'
-import { freshCluster } from '../e2e/support/fresh-cluster.ts'
 import { QUICK } from '../e2e/support/rows-service.ts'
 import { shell, VolumeLab, volumeDirectory } from '../e2e/support/volume-lab.ts'
+import { ownCluster } from './own-lab.ts'
 
-const cluster = await freshCluster(t, { workers: ['n2', 'n3'] })
+const cluster = await ownCluster(t, 'copies', { workers: 2 })
 const [n1, n2, n3] = cluster.lab.hosts as [LabHost, LabHost, LabHost]
 const lab = new VolumeLab(cluster)
 

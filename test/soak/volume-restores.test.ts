@@ -4,11 +4,11 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import type { LabHost } from '../../lab/lab-host.ts'
-import { freshCluster } from '../e2e/support/fresh-cluster.ts'
 import { RowsService } from '../e2e/support/rows-service.ts'
 import { shell, VolumeLab, volumeDirectory } from '../e2e/support/volume-lab.ts'
+import { ownCluster } from './own-lab.ts'
 
-const cluster = await freshCluster(t, { workers: ['n2', 'n3'] })
+const cluster = await ownCluster(t, 'volrest', { workers: 2 })
 t.setTimeout(3_600_000)
 const [n1, n2, n3] = cluster.lab.hosts as [LabHost, LabHost, LabHost]
 const lab = new VolumeLab(cluster)

@@ -8,13 +8,13 @@ import { setTimeout as delay } from 'node:timers/promises'
 import t from 'tap'
 import type { LabHost } from '../../lab/lab-host.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
-import { freshCluster } from '../e2e/support/fresh-cluster.ts'
 import { useXfs, VolumeLab } from '../e2e/support/volume-lab.ts'
+import { ownCluster } from './own-lab.ts'
 
 const seed = Number(process.env.SEED ?? Date.now() % 1_000_000)
 const rounds = Number(process.env.ROUNDS ?? 10)
 const random = new SeededRandom(seed)
-const cluster = await freshCluster(t)
+const cluster = await ownCluster(t, 'postgres')
 t.setTimeout(3_600_000)
 t.comment(`SEED=${seed} ROUNDS=${rounds}`)
 const { hosts } = cluster.lab

@@ -1,5 +1,6 @@
 // The voting app of compose-examples on three hosts: its services find each other by name on two networks, its pages can be reached
-// through every node and see the client's address, and a browser shows the counted votes.
+// through every node and see the client's address, and a browser shows the counted votes. Then the exercises of the course "Docker
+// Mastery", which use the same images.
 
 import { join } from 'node:path'
 import t from 'tap'
@@ -9,6 +10,7 @@ import { defaultLabDir, projectRoot, SUBNET_PREFIX_LENGTH } from '../../lab/layo
 import { must } from '../../lab/run.ts'
 import { Browser } from '../e2e/support/browser.ts'
 import { Cluster } from '../e2e/support/cluster.ts'
+import { courseByCommands, courseByStacks } from '../e2e/support/course.ts'
 import { FILE_TIMEOUT_MS } from '../e2e/support/shared-lab.ts'
 
 const WAIT_MS = 120_000
@@ -230,3 +232,6 @@ t.test('removing the app leaves no port, no network and no container', async (t)
     )
   }
 })
+
+courseByCommands(t, cluster)
+courseByStacks(t, cluster)
