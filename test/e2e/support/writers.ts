@@ -27,8 +27,11 @@ export interface Writers {
   stop(): Promise<number>
 }
 
-/** Each writer creates one secret after another through its own host of `hosts`, and never uses a name twice. */
-export function startWriters(hosts: readonly LabHost[], prefix: string, count = 3): Writers {
+/**
+ * Each writer creates one secret after another through its own host of `hosts`, and never uses a name twice.
+ * @param pauseMs before each write; without it, the writers take all the processor time that they can get
+ */
+export function startWriters(hosts: readonly LabHost[], prefix: string, count = 3, pauseMs = 0): Writers {
   const acknowledged = new Map<string, string>()
   const attempts: Attempt[] = []
   let stopped = false
@@ -38,6 +41,7 @@ export function startWriters(hosts: readonly LabHost[], prefix: string, count = 
     const host = hosts[writer % hosts.length]
     if (!host) throw new Error('the writers need at least one host')
     for (let number = 0; !stopped; number++) {
+      if (pauseMs > 0) await delay(pauseMs)
       const Name = `${prefix}-${writer}-${number}`
       const startMs = performance.now()
       const ended = (status: number, message: string): number =>
