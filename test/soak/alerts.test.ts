@@ -5,6 +5,7 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { setTimeout as delay } from 'node:timers/promises'
 import t from 'tap'
 import { fromConda } from '../../lab/image-sources.ts'
 import { Lab } from '../../lab/lab.ts'
@@ -13,6 +14,8 @@ import { Cluster } from '../e2e/support/cluster.ts'
 import { waitFor } from '../e2e/support/wait-for.ts'
 
 const DEADLINE_MS = 900_000
+/** Prometheus learns something new only every 15 s. */
+const ASK_EVERY_MS = 2_000
 const WEB_ADDRESS = '127.0.0.1:9090'
 const prometheus = fromConda('prometheus')
 const options = { skip: !prometheus && 'run "scripts/deps.sh --soak"', timeout: 2 * DEADLINE_MS }
@@ -57,7 +60,7 @@ t.test('the alerts for missing replicas, a crash loop and a dead node fire and e
     return data.result.map(({ metric }) => metric)
   }
   const until = (expression: string) =>
-    waitFor(expression, async () => (await query(expression)).length > 0, DEADLINE_MS)
+    waitFor(expression, async () => (await delay(ASK_EVERY_MS).then(() => query(expression))).length > 0, DEADLINE_MS)
   const alerts = [
     'ALERTS{alertname="SwarmCrashLoop",object="crashing",severity="critical",alertstate="firing"}',
     'ALERTS{alertname="SwarmReplicasMissing",object="pinned",severity="critical",alertstate="firing"}',

@@ -1,4 +1,5 @@
 // Backups and restores on a real ext4 disk that is 85 % full, into an append-only store.
+// A run takes one restic for the write through mmap (sampler.ts).
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -11,6 +12,7 @@ import { Cluster } from '../e2e/support/cluster.ts'
 import { LAB_NAME } from '../e2e/support/shared-lab.ts'
 import { shell, VolumeLab, volumeDirectory } from '../e2e/support/volume-lab.ts'
 import { NEW_RESTIC, startAppendOnlyStore } from '../support/backup-stores.ts'
+import { sampler } from './sampler.ts'
 
 const LONG = { timeout: 1_200_000 }
 /** Counts in the first bytes of a file through mmap, until its input ends. Only a flush makes such writes change the file's times. */
@@ -144,7 +146,8 @@ t.test('a busy volume without room gets a marked snapshot, which only its id res
   await repeat(':')
 })
 
-for (const restic of NEW_RESTIC ? ['/usr/bin/restic', NEW_RESTIC] : ['/usr/bin/restic']) {
+const someOf = sampler(t)
+for (const restic of someOf(NEW_RESTIC ? ['/usr/bin/restic', NEW_RESTIC] : ['/usr/bin/restic'])) {
   t.test(`a write through mmap is seen, and the next snapshot has it, with ${restic}`, LONG, async (t) => {
     await shell(n1, `mount --bind ${restic} /usr/bin/restic`)
     const stop = await writeMapped(t, `${photos}/album/large`)

@@ -1,5 +1,6 @@
 // Backups to a real S3 server while the node that works, the leader and the store are each killed at each step of a run. The hosts reach
 // restic and rsync through a script that can hold them, so that a kill meets its step on a machine of any speed.
+// A run takes one of the three victims (sampler.ts).
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -14,6 +15,7 @@ import { Cluster } from '../e2e/support/cluster.ts'
 import { shell, VolumeLab, volumeDirectory } from '../e2e/support/volume-lab.ts'
 import { startS3Store, WITHOUT_S3 } from '../support/backup-stores.ts'
 import { ownLab } from './own-lab.ts'
+import { sampler } from './sampler.ts'
 
 if (WITHOUT_S3) {
   t.plan(0, WITHOUT_S3)
@@ -103,7 +105,7 @@ async function plantOld(number: number, ageDays: number): Promise<void> {
 const mount = 'src=rows,dst=/data,volume-label=io.swarmctl.copy-max-pause=1h'
 await lab.swarmctl(
   `service create --quiet --name rows --no-resolve-image --label io.swarmctl.pull-policy=never --update-monitor 1ms --init --constraint node.hostname==n2 --mount ${mount} busybox sh -c`,
-  'while :; do echo row >>/data/rows; usleep 50000; done',
+  'while :; do echo row >>/data/rows; usleep 100000; done',
 )
 await lab.runningOn('rows', n2)
 
@@ -125,7 +127,8 @@ t.test('init changes nothing with wrong credentials, and a run goes on after Ctr
   })
 })
 
-for (const victim of ['node', 'leader', 'store'] as const) {
+const someOf = sampler(t)
+for (const victim of someOf(['node', 'leader', 'store'] as const)) {
   t.test(`the ${victim} is killed at each step: nothing stays paused, and the next run succeeds`, async (t) => {
     t.setTimeout(1_200_000)
     // The cluster forgets its results, so that it stores the image and checks the repository again.

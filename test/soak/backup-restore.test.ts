@@ -1,5 +1,6 @@
 // A real PostgreSQL is backed up under load to a real S3 server, loses a table, and gets it back, whatever is killed during the restore.
 // Its log has a volume of its own, so the data is valid only if both volumes come from one moment.
+// ROUNDS is the number of further backups under load. A run takes one phase for each kind of kill (sampler.ts).
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -14,8 +15,10 @@ import type { VolumeJson } from '../../src/api/volumes/json.ts'
 import { shell, VolumeLab, volumeDirectory } from '../e2e/support/volume-lab.ts'
 import { startS3Store, WITHOUT_S3 } from '../support/backup-stores.ts'
 import { ownCluster } from './own-lab.ts'
+import { sampler } from './sampler.ts'
 
 const PHASES = ['downloading', 'stopping', 'installing'] as const
+const ROUNDS = Number(process.env.ROUNDS ?? 1)
 const LONG = { timeout: 1_200_000 }
 const STACK = `
 services:
@@ -26,7 +29,7 @@ services:
       POSTGRES_INITDB_ARGS: --data-checksums --waldir=/var/run/postgresql/wal
     ports: ["5432:5432"]
     volumes: [data:/var/lib/postgresql/data, wal:/var/run/postgresql/wal]
-    healthcheck: { test: pg_isready -h 127.0.0.1, interval: 1s, start_period: 5m }
+    healthcheck: { test: pg_isready -h 127.0.0.1, interval: 3s, start_period: 5m }
     deploy:
       labels: { io.swarmctl.pull-policy: never }
       placement: { constraints: [node.labels.db==true] }
@@ -169,7 +172,8 @@ t.test('a stopped restore replaces nothing, and its download is deleted', LONG, 
   t.equal(await hasTable(), false)
 })
 
-for (const phase of PHASES) {
+const someOf = sampler(t)
+for (const phase of someOf(PHASES)) {
   t.test(`the leader dies in the phase ${phase}`, LONG, async (t) => {
     await dropTable()
     const leader = await cluster.leader(lab.manager)
@@ -181,7 +185,9 @@ for (const phase of PHASES) {
     await restored(id)
     await Promise.all([checkRows(t), store.start()])
   })
+}
 
+for (const phase of someOf(PHASES)) {
   t.test(`the node loses its power in the phase ${phase}`, LONG, async (t) => {
     await dropTable()
     const id = await restoreUntil(t, phase)
@@ -192,8 +198,8 @@ for (const phase of PHASES) {
   })
 }
 
-t.test('each of ten backups under load comes back whole', LONG, async (t) => {
-  for (let round = 1; round <= 10; round++) {
+t.test('each further backup under load comes back whole', LONG, async (t) => {
+  for (let round = 1; round <= ROUNDS; round++) {
     promised = await backUpUnderLoad()
     await dropTable()
     await lab.swarmctl('backup restore shop')

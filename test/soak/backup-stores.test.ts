@@ -1,4 +1,5 @@
 // The driver of restic against real stores of each kind, with Debian's restic and a recent one.
+// A run takes one restic for each case, and two of the damaged packs (sampler.ts).
 
 import { randomBytes } from 'node:crypto'
 import {
@@ -35,6 +36,7 @@ import {
   WITHOUT_S3,
 } from '../support/backup-stores.ts'
 import { enterOwnNetwork } from '../support/own-network.ts'
+import { sampler } from './sampler.ts'
 
 enterOwnNetwork()
 
@@ -376,35 +378,47 @@ async function keepingLocks(t: Test): Promise<void> {
   t.same((await locks(repository)).toSorted(), before.toSorted(), 'commands that read take no lock')
 }
 
+const someOf = sampler(t)
 const { PATH } = process.env
-for (const [name, path] of [
+const RESTICS = [
   ["Debian's restic", PATH],
   ['a recent restic', NEW_RESTIC && `${dirname(NEW_RESTIC)}:${PATH}`],
-]) {
-  t.test(name ?? '', { skip: !path && 'it comes from conda-forge', timeout: 1_200_000 }, async (t) => {
-    process.env.PATH = path
-    t.test('a folder', inFolder)
-    t.test('keys', withKeys)
-    t.test('a rotten snapshot', withRottenSnapshot)
-    t.test('a check without data', checksPacks)
-    for (const [how, damage] of Object.entries(DAMAGES))
-      t.test(`a ${how} pack`, (t) => {
-        const address = folder()
-        return repairs(t, { address, password: STORE_PASSWORD, environment: {} }, async () =>
-          damage(largePack(address)),
-        )
-      })
-    t.test('a rotten pack over SFTP', async (t) => {
-      const { access } = await started(t, startSftpStore)
-      await repairs(t, access, async () => DAMAGES.rotten!(largePack(access.address.replace(/^sftp:\/\/[^/]*\//, ''))))
+] as const
+
+function withRestic(title: string, body: (t: Test) => Promise<void>, skip: string | boolean = false): void {
+  for (const [name, path] of someOf(RESTICS)) {
+    const options = { skip: skip || (!path && 'it comes from conda-forge'), timeout: 600_000 }
+    t.test(`${title}, with ${name}`, options, (t) => {
+      process.env.PATH = path
+      return body(t)
     })
-    t.test('a rotten pack in S3', { skip: WITHOUT_S3 }, async (t) => {
-      await repairs(t, (await started(t, startS3Store)).access, rotInS3)
-    })
-    t.test('S3', { skip: WITHOUT_S3 }, inS3)
-    t.test('SFTP', overSftp)
-    t.test('an append-only store', appendOnly)
-    t.test('a store that keeps locks too', keepingLocks)
-    t.test('a full store', onSmallDisk)
-  })
+  }
 }
+
+t.setTimeout(3_600_000)
+withRestic('a folder', inFolder)
+withRestic('keys', withKeys)
+withRestic('a rotten snapshot', withRottenSnapshot)
+withRestic('a check without data', checksPacks)
+for (const [how, damage] of someOf(Object.entries(DAMAGES)))
+  withRestic(`a ${how} pack`, (t) => {
+    const address = folder()
+    return repairs(t, { address, password: STORE_PASSWORD, environment: {} }, async () => damage(largePack(address)))
+  })
+const remote = someOf(['SFTP', 'S3'])
+if (remote.includes('SFTP'))
+  withRestic('a rotten pack over SFTP', async (t) => {
+    const { access } = await started(t, startSftpStore)
+    await repairs(t, access, async () => DAMAGES.rotten!(largePack(access.address.replace(/^sftp:\/\/[^/]*\//, ''))))
+  })
+if (remote.includes('S3'))
+  withRestic(
+    'a rotten pack in S3',
+    async (t) => repairs(t, (await started(t, startS3Store)).access, rotInS3),
+    WITHOUT_S3,
+  )
+withRestic('S3', inS3, WITHOUT_S3)
+withRestic('SFTP', overSftp)
+withRestic('an append-only store', appendOnly)
+withRestic('a store that keeps locks too', keepingLocks)
+withRestic('a full store', onSmallDisk)

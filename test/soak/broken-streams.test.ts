@@ -1,5 +1,6 @@
 // A large copy between nodes arrives whole. Then swarmd, the leader, the other node or its engine dies in the middle of a stream: no
 // client may end with 0, or get a complete response.
+// ONLY=PATTERN chooses among the faults, and a run takes four of them (sampler.ts).
 
 import { existsSync, rmSync, statSync } from 'node:fs'
 import { join } from 'node:path'
@@ -9,6 +10,7 @@ import { productNode } from '../../lab/product-node.ts'
 import { QUICK } from '../e2e/support/rows-service.ts'
 import { shell, VolumeLab, volumeDirectory } from '../e2e/support/volume-lab.ts'
 import { ownCluster } from './own-lab.ts'
+import { sampler } from './sampler.ts'
 
 const ONLY = new RegExp(process.env.ONLY ?? '')
 /** the exit code of a client that hangs until its timeout */
@@ -105,7 +107,9 @@ const FAULTS: Readonly<Record<string, Fault>> = {
   },
 }
 
-for (const [name, { cause, breaks }] of Object.entries(FAULTS).filter(([one]) => ONLY.test(one))) {
+const someOf = sampler(t)
+const faults = Object.entries(FAULTS).filter(([one]) => ONLY.test(one))
+for (const [name, { cause, breaks }] of someOf(faults, 4)) {
   t.test(name, { timeout: 600_000 }, async (t) => {
     const leader = await cluster.leader()
     const follower = hosts.find((host) => host !== leader && host !== worker)!

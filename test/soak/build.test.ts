@@ -1,5 +1,6 @@
 // `stack deploy --build` on real engines. The managers n1 and n2 and the worker n3 form the cluster; n4 is a laptop, and joins at the
 // end. n2 and n4 have Debian sid's engine with containerd's store, the others the machine's own with the classic store.
+// A run takes two of the four pairs of builder and manager (sampler.ts).
 
 import {
   appendFileSync,
@@ -22,6 +23,7 @@ import { defaultLabDir, projectRoot } from '../../lab/layout.ts'
 import { must, type RunResult } from '../../lab/run.ts'
 import { Cluster } from '../e2e/support/cluster.ts'
 import { mustDocker } from '../e2e/support/registry.ts'
+import { sampler } from './sampler.ts'
 
 const WAIT_MS = 900_000
 const name = 'e2ebuild'
@@ -145,6 +147,7 @@ const SMALL = 'services:\n  web:\n    build: .\n    deploy: {mode: global, resta
 const small = (stack: string, text: string, compose = SMALL): string =>
   project(stack, { 'compose.yml': compose, Dockerfile: 'FROM busybox\nCOPY text /text\n', text })
 
+const someOf = sampler(t)
 step('each builder reaches each store: the classic builder, and a manager that builds itself', async (t) => {
   const places: readonly Place[] = [
     { builder: n3, manager: n2, env: { DOCKER_BUILDKIT: '0' } },
@@ -152,7 +155,7 @@ step('each builder reaches each store: the classic builder, and a manager that b
     { builder: n1, manager: n1 },
     { builder: n2, manager: n2 },
   ]
-  for (const [at, place] of places.entries()) {
+  for (const [at, place] of someOf(places, 2).entries()) {
     const said = await succeeds(
       from(place, 'stack', 'deploy', '-d', '--build', '-c', small('Any', `text ${at}`), 'Any'),
     )

@@ -16,6 +16,7 @@ import { seconds } from './seconds.ts'
 const WAIT_MS = 120_000
 const SERVICE = 'consensus-web'
 const REPLICAS = 6
+const WRITE_PAUSE_MS = 50
 
 const lab = await bareLab(t)
 const [n1] = lab.hosts as [LabHost]
@@ -81,7 +82,7 @@ async function writesGoOn(stream: Writers, hosts: readonly LabHost[], fromMs: nu
 
 t.test('an isolated leader acknowledges no write that is lost, and its clients get errors', async (t) => {
   const leader = await cluster.leader()
-  const stream = startWriters(lab.hosts, 'parted', 6)
+  const stream = startWriters(lab.hosts, 'parted', 3, WRITE_PAUSE_MS)
   await stream.more(30, WAIT_MS)
   for (const other of others(leader)) await lab.cut(leader.name, other.name)
   const cutMs = performance.now()
@@ -115,7 +116,7 @@ t.test('links that are cut in one direction, or between two of three managers, c
   const leader = await cluster.leader()
   const [far, near] = others(leader) as [LabHost, LabHost]
   const mark = markLogs(lab.hosts)
-  const stream = startWriters(lab.hosts, 'oneway', 6)
+  const stream = startWriters(lab.hosts, 'oneway', 3, WRITE_PAUSE_MS)
   for (const [what, from, to, oneWay] of [
     ['nothing from the leader reaches a follower', leader, far, true],
     ['nothing from a follower reaches the leader', far, leader, true],
@@ -145,7 +146,7 @@ t.test('a leader that is suspended for five seconds is replaced, and steps down 
   const tasks = await wanted(n1)
   const leader = await cluster.leader()
   const rest = others(leader) as [LabHost, LabHost]
-  const stream = startWriters(lab.hosts, 'paused', 6)
+  const stream = startWriters(lab.hosts, 'paused', 3, WRITE_PAUSE_MS)
   await stream.more(30, WAIT_MS)
   leader.pause('swarmd')
   const pauseMs = performance.now()
@@ -202,7 +203,7 @@ t.test('a follower that is too far behind gets a snapshot while writes continue'
 t.test("a leader's clock that jumps by an hour causes no election, moves no task and blocks nothing", async (t) => {
   const leader = await cluster.leader()
   const mark = markLogs(lab.hosts)
-  const stream = startWriters([leader], 'clock', 3)
+  const stream = startWriters([leader], 'clock', 1, WRITE_PAUSE_MS)
   for (const [jump, offset, returning] of [
     ['an hour ahead', 3_600, others(leader)[0]],
     ['two hours back', -3_600, others(leader)[1]],

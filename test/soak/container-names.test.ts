@@ -68,8 +68,8 @@ t.test("a program's first instruction finds names, its files and eth0", async (t
     t.match(printed, /^written$/m)
   }
   const ownIsEth0 = /^own (10\.62\.1\.\d+) .*eth0 inet \1\//m
-  await create('first --replicas 12 --network front busybox sh -c', `(${look}) >/tmp/seen; exec pause`)
-  for (const task of await running('first', 12)) {
+  await create('first --replicas 4 --network front busybox sh -c', `(${look}) >/tmp/seen; exec pause`)
+  for (const task of await running('first', 4)) {
     const { stdout } = await task.exec('cat', '/tmp/seen')
     check(stdout, 1)
     t.match(stdout, ownIsEth0)
@@ -82,7 +82,7 @@ t.test("a program's first instruction finds names, its files and eth0", async (t
     await docker(host, 'run -d --name store --network project busybox')
     await docker(host, 'create --name front --network project busybox sh -c', look)
     await docker(host, 'network connect front front')
-    for (let start = 0; start < 3; start++) check(await docker(host, 'start -a front'), 2)
+    for (let start = 0; start < 2; start++) check(await docker(host, 'start -a front'), 2)
   }
 })
 

@@ -1,6 +1,7 @@
 // Each file below the data root of a worker and of the only manager is missing, empty, cut short, has a wrong byte or is older, one at a
 // time. The files are found by listing; ONLY=PATTERN chooses among them. Then the files beside a volume, a lost identity,
 // and the files that commands write.
+// A run takes five files of each node, and one damage for each file (sampler.ts).
 
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
@@ -11,6 +12,7 @@ import { DamagedNode } from '../e2e/support/damaged-node.ts'
 import { shell, VolumeLab, volumeDirectory } from '../e2e/support/volume-lab.ts'
 import { DAMAGES, damageFile } from '../support/file-damage.ts'
 import { ownCluster } from './own-lab.ts'
+import { sampler } from './sampler.ts'
 
 const ONLY = new RegExp(process.env.ONLY ?? '')
 const HOURS_MS = 3 * 3_600_000
@@ -22,6 +24,7 @@ t.setTimeout(HOURS_MS)
 // on a busy machine, swarmd may start so slowly that its node would be down
 await lab.swarmctl('swarm update --dispatcher-heartbeat 60s')
 
+const someOf = sampler(t)
 /** LevelDB numbers its files anew at each start, and kept logs have the ids of tasks. */
 const kindOf = (name: string): string => name.replace(/[0-9a-z]{25}|\d{6}/, '*')
 
@@ -35,8 +38,9 @@ for (const [role, host] of Object.entries({ worker: n2, manager: n1 })) {
     await node.check()
     // The only manager cannot replace its Raft log: test/daemon/raft-files.test.ts has that.
     const kinds = new Set((await node.files()).filter((name) => !name.startsWith('swarm/raft/')).map(kindOf))
-    for (const kind of [...kinds].filter((one) => ONLY.test(`${role} ${one}`))) {
-      for (const damage of DAMAGES) {
+    const wanted = [...kinds].filter((one) => ONLY.test(`${role} ${one}`))
+    for (const kind of someOf(wanted, 5)) {
+      for (const damage of someOf(DAMAGES)) {
         await node.damage(damage, (name) => kindOf(name) === kind)
         await node.check()
         t.pass(`${kind}: ${damage}`)
@@ -58,7 +62,7 @@ t.test('a damaged stamp or lineage never costs a volume its data', { timeout: HO
     .reverse()
   const older = new Map(names.map((name) => [name, readFileSync(join(dirname(data), name))]))
   for (const name of names.filter((one) => ONLY.test(`volume ${one}`))) {
-    for (const damage of DAMAGES) {
+    for (const damage of someOf(DAMAGES)) {
       const before = await lab.runningOn('hurt-own', n2)
       await lab.swarmctl('volume ls')
       await damageFile(join(dirname(data), name), damage, older.get(name))

@@ -10,7 +10,7 @@ import { ask, startLoad } from '../e2e/support/outside.ts'
 import { Web } from '../e2e/support/web.ts'
 
 const LONG = { timeout: 600_000 }
-const RATE = 20
+const RATE = 10
 
 const name = 'e2efailed'
 const dir = defaultLabDir(name)
@@ -26,7 +26,7 @@ const PROGRAM = `const { PORT, BROKEN } = process.env
 require('node:http').createServer((request, response) => request.resume().on('end', () =>
   response.writeHead(BROKEN ? 500 : 200).end('version=' + PORT + ' hostname=h pid=1 client=c port=' + PORT))).listen(PORT)
 process.on('SIGTERM', () => setTimeout(process.exit, 1000))`
-const ASKER = `while :; do timeout 10 wget -q -O /dev/null http://api./ && echo ok || echo "lost: $?"; sleep 0.1; done`
+const ASKER = `while :; do timeout 10 wget -q -O /dev/null http://api./ && echo ok || echo "lost: $?"; sleep 0.2; done`
 const OFFLINE = '-q --no-resolve-image -l io.swarmctl.pull-policy=never --init'
 const UPDATES = '--update-order start-first --rollback-order start-first --update-monitor 2s --rollback-monitor 2s'
 
@@ -69,7 +69,7 @@ async function byPort(t: Test, port: number, at: readonly string[], work: () => 
 }
 
 async function byRoute(t: Test, work: () => Promise<unknown>): Promise<void> {
-  const load = { addresses, host: 'shop.test', ca, keepAlive: false, pauseMs: 50, maxMs: 600_000 }
+  const load = { addresses, host: 'shop.test', ca, keepAlive: false, pauseMs: 100, maxMs: 600_000 }
   const { answered, failures } = await httpsLoad(lab, load, work)
   t.ok(answered > 0)
   t.same(failures, {}, `by route: none of ${answered} is lost`)

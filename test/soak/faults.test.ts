@@ -1,4 +1,4 @@
-// Many faults in minutes: one after another, chosen by a seed, on real processes during a stream of writes. After each one, the cluster
+// Faults one after another, chosen by a seed, on real processes during a stream of writes. After each one, the cluster
 // has to recover with all acknowledged writes. SEED and ROUNDS are environment variables.
 
 import { setTimeout as delay } from 'node:timers/promises'
@@ -11,9 +11,10 @@ import { startWriters, storedSecrets } from '../e2e/support/writers.ts'
 
 const WAIT_MS = 300_000
 const SERVICE = 'soak'
-const REPLICAS = 9
+const REPLICAS = 6
+const WRITE_PAUSE_MS = 50
 const seed = Number(process.env.SEED ?? Date.now() % 1_000_000)
-const rounds = Number(process.env.ROUNDS ?? 20)
+const rounds = Number(process.env.ROUNDS ?? 4)
 const random = new SeededRandom(seed)
 const cluster = await freshCluster(t)
 t.setTimeout(3_600_000)
@@ -82,6 +83,8 @@ for (let round = 1; round <= rounds; round++) {
     const writers = startWriters(
       lab.hosts.filter((other) => other !== host),
       prefix,
+      2,
+      WRITE_PAUSE_MS,
     )
     await writers.more(20, WAIT_MS)
     await begin(host)

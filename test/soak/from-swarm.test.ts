@@ -1,6 +1,7 @@
 // The checklists of docs/guides/from-swarm.md, followed step by step on three engines with the voting app, while people vote: from Docker's Swarm mode
 // node by node, back to it, and over again all at once. Every vote that was acknowledged is counted at the end.
 // No constraint names the node of any data, and a second stack has the other kinds of volumes; each task must find its own files.
+// FIGURES=1 brings more visitors, and prints for how long each page had no answer.
 
 import { spawn } from 'node:child_process'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
@@ -16,7 +17,8 @@ import { Visitors, type Visits } from '../../lab/visitors.ts'
 import { waitFor } from '../e2e/support/wait-for.ts'
 
 const WAIT_MS = 300_000
-const PER_SECOND = 10
+const HAS_FIGURES = process.env.FIGURES === '1'
+const PER_SECOND = HAS_FIGURES ? 10 : 3
 const VOTE_PORT = 5000
 const RESULT_PORT = 5001
 
@@ -211,8 +213,12 @@ let contents = await keep('written first')
 await docker(n1, 'stack', 'deploy', '--resolve-image', 'never', '-c', stackFile, 'vote')
 await runs(n1, 'engine', ...ALL)
 await counted(n1, 0)
-const gaps = new Gaps([lab.hosts.map(voteUrl), lab.hosts.map(countsUrl)])
-t.teardown(() => gaps.close())
+const gaps = HAS_FIGURES ? new Gaps([lab.hosts.map(voteUrl), lab.hosts.map(countsUrl)]) : undefined
+t.teardown(() => gaps?.close())
+
+async function printGaps(t: Pick<Test, 'comment'>, when: string): Promise<void> {
+  if (gaps) t.comment(`${when} (vote, result): ${(await gaps.seconds()).join(', ')}`)
+}
 
 t.test('node by node, while people vote', async (t) => {
   let coming = people([n1, n2, n3])
@@ -264,7 +270,7 @@ t.test('node by node, while people vote', async (t) => {
   await runs(n3, 'swarmd', 'vote', 'files', 'reader')
   told(t, 'n2 has moved', await coming.end())
   coming = people([n2, n3])
-  t.comment(`longest times without an answer until here (vote, result): ${(await gaps.seconds()).join(', ')}`)
+  await printGaps(t, 'longest times without an answer until here')
 
   // the node with the data comes last
   await docker(n1, 'swarm', 'leave', '--force')
@@ -274,7 +280,7 @@ t.test('node by node, while people vote', async (t) => {
   t.strictSame(await kept(), contents)
   told(t, 'n1 has moved', await coming.end())
   await counted(n1, votes)
-  t.comment(`while n1 moved (vote, result): ${(await gaps.seconds()).join(', ')}`)
+  await printGaps(t, 'while n1 moved')
   const nodes = await swarmctl(n3, 'swarmd', 'node', 'ls', '--format', '{{.Hostname}} {{.Status}} {{.Availability}}')
   t.equal(nodes.trim().split('\n').toSorted().join(), 'n1 Ready Active,n2 Ready Active,n3 Ready Active')
   t.match(await swarmctl(n3, 'swarmd', 'node', 'inspect', '-f', '{{.Spec.Labels.disk}}', 'n2'), 'fast')
@@ -286,13 +292,13 @@ async function stopVotes(t: Pick<Test, 'comment'>, to: Target): Promise<void> {
   await new Promise((resolve) => setTimeout(resolve, 2_000))
   told(t, 'before', await coming.end())
   await counted(n1, votes)
-  t.comment(`before (vote, result): ${(await gaps.seconds()).join(', ')}`)
+  await printGaps(t, 'before')
   await swarmctl(n1, to, 'swarm', 'import', '-o', file, ...passphrase)
 }
 
 async function goOn(t: Pick<Test, 'comment'>): Promise<void> {
   await counted(n1, votes)
-  t.comment(`all at once (vote, result): ${(await gaps.seconds()).join(', ')}`)
+  await printGaps(t, 'all at once')
 }
 
 t.test('back to Docker’s Swarm mode, all at once', async (t) => {

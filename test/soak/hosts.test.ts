@@ -14,6 +14,7 @@ import { seconds } from './seconds.ts'
 
 const WAIT_MS = 600_000
 const PORT = 8080
+const WRITE_PAUSE_MS = 50
 const seed = Number(process.env.SEED ?? Date.now() % 1_000_000)
 const rounds = Number(process.env.ROUNDS ?? 1)
 const random = new SeededRandom(seed)
@@ -52,7 +53,7 @@ t.test('five hosts that lose power together return in any order with the complet
       await delay(at)
       await host.boot()
     })
-    const again = startWriters(lab.managers, `after-${prefix}`, 3)
+    const again = startWriters(lab.managers, `after-${prefix}`, 3, WRITE_PAUSE_MS)
     await again.more(1, WAIT_MS)
     const writeMs = performance.now() - onMs
     await Promise.all(boots)

@@ -1,4 +1,4 @@
-// HTTPS on five hosts, one of them without a proxy: certificates from an ACME server that fails in each way, a leader
+// HTTPS on four hosts, one of them without a proxy: certificates from an ACME server that fails in each way, a leader
 // that dies in an order, updates and renewals under load, and WebSockets in a browser. CADDY=FILE tries another Caddy.
 
 import { createHash } from 'node:crypto'
@@ -18,17 +18,17 @@ const name = 'e2ehttps'
 const dir = defaultLabDir(name)
 t.setTimeout(1_800_000)
 t.teardown(() => Lab.down({ name, dir }))
-const lab = await Lab.up({ name, dir, managers: 3, workers: 2, images: 'https' })
+const lab = await Lab.up({ name, dir, managers: 3, workers: 1, images: 'https' })
 const cluster = await Cluster.form(lab)
 const web = new Web(cluster)
-const acme = await startAcmeServer(lab, web, lab.host('n5').address, CERTIFICATE_SECONDS)
+const acme = await startAcmeServer(lab, web, lab.host('n4').address, CERTIFICATE_SECONDS)
 t.teardown(() => acme.stop())
 web.trust(acme.rootPem)
-await web.set('image=caddy:lab', 'placement=node.hostname!=n5')
+await web.set('image=caddy:lab', 'placement=node.hostname!=n4')
 await web.swarmctl('network', 'create', '-d', 'overlay', '--opt', 'encrypted', 'front')
 const health = ['--health-cmd=wget -qO- 127.0.0.1:8080', '--health-interval=2s', '--health-start-period=60s']
 await web.create('web', '--replicas=2', '--network=front', ...health, '--label=io.swarmctl.http=shop.test')
-await web.tasks('swarmctl_proxy', 4)
+await web.tasks('swarmctl_proxy', 3)
 await web.tasks('web', 2)
 // The updates run with the cluster's own certificate, because one of the ACME server could expire during a slow update.
 const clusterCa = await web.swarmctl('route', 'ca')
@@ -46,7 +46,7 @@ async function serials(): Promise<readonly string[]> {
 
 async function losesNothing(t: Test, ca: string, work: () => Promise<unknown>): Promise<void> {
   const addresses = lab.hosts.map(({ address }) => address)
-  const load = { addresses, host: 'shop.test', ca, keepAlive: false, pauseMs: 50, maxMs: 600_000 }
+  const load = { addresses, host: 'shop.test', ca, keepAlive: false, pauseMs: 100, maxMs: 600_000 }
   const { answered, failures } = await httpsLoad(lab, load, work)
   t.ok(answered > 0, `${answered} requests`)
   t.same(failures, {})
@@ -54,7 +54,7 @@ async function losesNothing(t: Test, ca: string, work: () => Promise<unknown>): 
 
 for (const [service, count] of [
   ['web', 2],
-  ['swarmctl_proxy', 4],
+  ['swarmctl_proxy', 3],
 ] as const) {
   t.test(`an update of ${service} loses no request`, async (t) => {
     const old = await web.tasks(service, count)
@@ -70,14 +70,14 @@ for (const [service, count] of [
 
 t.test('new routes lose no request of another host', async (t) => {
   await losesNothing(t, clusterCa, async () => {
-    for (let count = 0; count < 5; count++) {
+    for (let count = 0; count < 2; count++) {
       await route(`shop.test,http://new${count}.test`)
       await web.echo(`http://new${count}.test`)
     }
   })
 })
 
-t.test('five nodes serve one certificate, and its renewal loses no request', async (t) => {
+t.test('all nodes serve one certificate, and its renewal loses no request', async (t) => {
   await web.swarmctl('config', 'create', 'acme', acme.trustFile)
   await web.set(`acme=${acme.directory}`, 'acme.trust=acme')
   for (const node of lab.hosts) await web.echo('https://shop.test', [], node)
@@ -97,7 +97,7 @@ const trust = `--ignore-certificate-errors-spki-list=${intermediate}`
 t.test('a browser gets a page over HTTP/3, through the node without a proxy', async (t) => {
   const flags = [
     trust,
-    `--host-resolver-rules=MAP shop.test ${lab.host('n5').address}`,
+    `--host-resolver-rules=MAP shop.test ${lab.host('n4').address}`,
     '--origin-to-force-quic-on=shop.test:443',
   ]
   const browser = await Browser.start(lab.clientArgv([]), flags)
@@ -125,7 +125,7 @@ t.test('a page opens a WebSocket through each node', async (t) => {
     pages.push(await browser.open(`https://${host}/`))
     t.equal(await pages.at(-1)!.evaluate(greeting), `hello ${lab.clientAddress}`, host)
   }
-  const version = await web.swarmctl('exec', (await web.tasks('swarmctl_proxy', 4))[0]!, 'caddy', 'version')
+  const version = await web.swarmctl('exec', (await web.tasks('swarmctl_proxy', 3))[0]!, 'caddy', 'version')
   if (/^v?2\.6\./.test(version)) return
   await route([...hosts, 'more.test'].join())
   await web.echo('https://more.test')

@@ -15,7 +15,7 @@ import { DOCKER_CLIENTS } from '../support/docker-clients.ts'
 
 const LONG = { timeout: 900_000 }
 const METRICS = '127.0.0.1:9323'
-const FLOOD_SECONDS = 8
+const FLOOD_SECONDS = Number(process.env.FLOOD_SECONDS ?? 4)
 const FLOOD_FREE_BYTES = 10e9
 const MIB = 2 ** 20
 

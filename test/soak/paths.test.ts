@@ -73,7 +73,7 @@ async function until(t: Test, what: string, fact: () => Promise<unknown>): Promi
   const startMs = performance.now()
   while (!(await fact())) {
     if (performance.now() - startMs > WAIT_MS) throw new Error(`not in time: ${what}; answers: ${await answers()}`)
-    await delay(250)
+    await delay(1_000)
   }
   t.pass(`${what} (${((performance.now() - startMs) / 1000).toFixed(1)} s)`)
 }

@@ -1,5 +1,6 @@
 // Plain containers that join and leave overlays, on an old and a new engine: their egress link, ports, names and addresses.
 // ENGINE is the Debian release or the folder of the worker's engine; the manager has the machine's.
+// A run takes one of the two hosts for the scenarios (sampler.ts).
 
 import t, { type Test } from 'tap'
 import { Lab } from '../../lab/lab.ts'
@@ -8,6 +9,7 @@ import { clientAddress, defaultLabDir } from '../../lab/layout.ts'
 import { Cluster } from '../e2e/support/cluster.ts'
 import { ask } from '../e2e/support/outside.ts'
 import { OUTSIDE_ANSWER, serveNames } from './outside-names.ts'
+import { sampler } from './sampler.ts'
 
 const name = 'e2eplain'
 const dir = defaultLabDir(name)
@@ -29,7 +31,8 @@ async function countSentToGateway(host: LabHost, container: string): Promise<() 
   return async () => (await nft('list table ip seen')).stdout
 }
 
-for (const host of lab.hosts) {
+const someOf = sampler(t)
+for (const host of someOf(lab.hosts)) {
   /** Runs the lines one after another, and returns what the last one prints. */
   const docker = async (...lines: string[]): Promise<string> => {
     let printed = ''

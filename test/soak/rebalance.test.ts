@@ -8,7 +8,7 @@ import { ask, startLoad } from '../e2e/support/outside.ts'
 
 const DEADLINE_MS = 120_000
 const PORT = 8490
-const RATE = 25
+const RATE = 15
 const SETTINGS = {
   'io.swarmctl.rebalance': 'on-join',
   'io.swarmctl.rebalance.after': '1s',
@@ -35,7 +35,7 @@ const untilSpread = (what: string, service: string, holds: (counts: readonly num
 const availability = (name: string, to: string) => cluster.swarmctl(one, 'node', 'update', '--availability', to, name)
 
 const update = ['--update-order', 'start-first', '--update-monitor', '500ms', '--label', 'io.swarmctl.drain=20s']
-const health = ['--health-cmd', 'healthy', '--health-interval', '500ms', '--health-start-period', '60s']
+const health = ['--health-cmd', 'healthy', '--health-interval', '3s', '--health-start-period', '60s']
 const web = ['--name', 'rebalance-web', '--replicas', '6', '--publish', `${PORT}:8080`, ...update, ...health]
 await cluster.docker(one, 'service', 'create', '-d', ...web, 'hello:1')
 await cluster.docker(

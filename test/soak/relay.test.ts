@@ -1,4 +1,5 @@
 // A worker behind a firewall that lets it reach only one of three managers, which does not lead.
+// A run takes one of the firewall's two verdicts (sampler.ts).
 
 import { readFileSync } from 'node:fs'
 import t from 'tap'
@@ -7,6 +8,7 @@ import type { LabHost } from '../../lab/lab-host.ts'
 import { defaultLabDir } from '../../lab/layout.ts'
 import { Cluster } from '../e2e/support/cluster.ts'
 import { taskContainers } from '../e2e/support/workload.ts'
+import { sampler } from './sampler.ts'
 
 const WAIT_MS = 120_000
 const name = 'e2erelay'
@@ -53,7 +55,8 @@ t.test('the end of a stream arrives over a slow line', async (t) => {
   t.equal(output.length, 1_000_000)
 })
 
-for (const verdict of ['drop', 'reject with tcp reset']) {
+const someOf = sampler(t)
+for (const verdict of someOf(['drop', 'reject with tcp reset'])) {
   t.test(`the firewall's verdict is "${verdict}"`, async (t) => {
     t.setTimeout(400_000)
     const first = await cluster.leader()

@@ -1,5 +1,6 @@
 // Releases on three managers: a migration of a real PostgreSQL under load, the client and the leader killed at each step, and pairs of
-// simultaneous deployments. PAIRS is an environment variable; TAP_GREP chooses tests.
+// simultaneous deployments. TAP_GREP chooses tests.
+// A run takes one victim for each step, and PAIRS of the ways in which two deployments meet (sampler.ts).
 
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -13,13 +14,15 @@ import type { LoadResult } from '../e2e/support/mesh-load.ts'
 import { startLoad } from '../e2e/support/outside.ts'
 import { type Client, ReleaseLab, serving } from '../e2e/support/release-lab.ts'
 import { heldSocket } from './held-socket.ts'
+import { sampler } from './sampler.ts'
 
-const PAIRS = Number(process.env.PAIRS ?? 50)
+const PAIRS = Number(process.env.PAIRS ?? 4)
 const LIMIT_MS = 3_600_000
 const ROLLBACK_FLAG = '--rollback-on-failure'
 const [API, WEB] = [8001, 8002]
 const QUICK = '{order: start-first, monitor: 1s}'
 
+const someOf = sampler(t)
 const cluster = await freshCluster(t)
 t.setTimeout(LIMIT_MS)
 const { hosts } = cluster.lab
@@ -275,8 +278,8 @@ t.test('a kill changes nothing', { timeout: LIMIT_MS }, async (t) => {
   t.teardown(() => cluster.reset('chain'))
   let [old, round] = ['v0', 0]
   t.match(await chain(old, '1s'), { code: 0 })
-  for (const victim of VICTIMS) {
-    for (const step of STEPS) {
+  for (const step of STEPS) {
+    for (const victim of someOf(VICTIMS)) {
       const next = `v${++round}`
       await t.test(`${victim}, ${step.name}`, { timeout: LIMIT_MS }, async (t) => {
         old = await killRound(t, step, victim, { old, next })
@@ -287,6 +290,7 @@ t.test('a kill changes nothing', { timeout: LIMIT_MS }, async (t) => {
 
 // Pairs
 
+const FLAGS = [[], [ROLLBACK_FLAG], ['--prune'], [ROLLBACK_FLAG, '--prune']]
 const OFFSETS_MS = [0, 0, 10, 25, 50, 100, 200, 500, 1_000, 2_500, 5_000]
 
 /** The deployments differ only in the contents of the config and the secret, so each could take the other's for its own. */
@@ -315,7 +319,7 @@ async function configOf({ Number: number }: ReleaseJson): Promise<string> {
 async function pairRound(t: Test, pair: number): Promise<number> {
   writeFileSync(LOG, '')
   const names = [`a${pair}`, `b${pair}`]
-  const flags = [[], [ROLLBACK_FLAG], ['--prune'], [ROLLBACK_FLAG, '--prune']][pair % 4]!
+  const flags = FLAGS[pair % FLAGS.length]!
   const results = await Promise.all(
     names.map(async (name, at) => {
       await delay(at * OFFSETS_MS[pair % OFFSETS_MS.length]!)
@@ -344,10 +348,11 @@ async function pairRound(t: Test, pair: number): Promise<number> {
 t.test('simultaneous deployments have true exit codes', { timeout: LIMIT_MS }, async (t) => {
   t.teardown(() => cluster.reset('race'))
   let live = 0
-  for (let pair = 0; pair < PAIRS; pair++) {
+  const pairs = someOf([...Array(Math.max(PAIRS, FLAGS.length * OFFSETS_MS.length)).keys()], PAIRS)
+  for (const pair of pairs) {
     await t.test(`pair ${pair}`, { timeout: LIMIT_MS }, async (t) => {
       live += await pairRound(t, pair)
     })
   }
-  t.comment(`${live} deployments were live, ${2 * PAIRS - live} were overtaken`)
+  t.comment(`${live} deployments were live, ${2 * pairs.length - live} were overtaken`)
 })

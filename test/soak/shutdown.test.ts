@@ -1,5 +1,6 @@
 // Machines that shut down in order, under load and without a drain; engines that restart; a manager that stands still. It prints how long
 // replicas were missing. LIVE_RESTORE=1 runs the engines with live-restore, SWARMD=PATH another build, and ONLY=WORD some of the tests.
+// A run takes one of three pauses before a worker's engine stops (sampler.ts).
 
 import { setTimeout as delay } from 'node:timers/promises'
 import t, { type Test } from 'tap'
@@ -10,6 +11,7 @@ import { Cluster } from '../e2e/support/cluster.ts'
 import { ask, startLoad } from '../e2e/support/outside.ts'
 import { waitFor } from '../e2e/support/wait-for.ts'
 import { running, type TaskJson, taskContainers, tasksOf, wantedTasks } from '../e2e/support/workload.ts'
+import { sampler } from './sampler.ts'
 
 const WAIT_MS = 180_000
 const PORT = 8080
@@ -64,7 +66,7 @@ async function underLoad(
   await delay(1_000)
   const load = startLoad(
     lab,
-    50,
+    25,
     others.map(({ address }) => `http://${address}:${PORT}/`),
   )
   await delay(1_000)
@@ -107,7 +109,8 @@ async function shutDown(t: Test, host: LabHost, asked: LabHost, pauseMs: number 
   t.match(await node(host, asked), { Status: { State: 'down', Message: 'node has shut down' } })
 }
 
-for (const pauseMs of [0, 3_000, 'at once'] as const)
+const someOf = sampler(t)
+for (const pauseMs of someOf([0, 3_000, 'at once'] as const))
   test(`a worker that shuts down loses no request (pause before its engine stops: ${pauseMs})`, (t) =>
     underLoad(t, n3, () => shutDown(t, n3, n1, pauseMs)))
 

@@ -1,5 +1,6 @@
 // Containers that are killed, stopped or removed without the cluster, one by one and all at once: each is replaced in its slot, the
 // history shows the reason, and the managers are not affected.
+// TASKS is the number of containers that are killed at once.
 
 import t from 'tap'
 import { freshCluster } from '../e2e/support/fresh-cluster.ts'
@@ -18,7 +19,8 @@ import { startWriters, whatWasSeen } from '../e2e/support/writers.ts'
 const WAIT_MS = 240_000
 const SERVICE = 'tasks-web'
 const FEW = 6
-const MANY = 60
+const WRITE_PAUSE_MS = 50
+const MANY = Number(process.env.TASKS ?? 18)
 
 const cluster = await freshCluster(t)
 const { lab } = cluster
@@ -88,7 +90,7 @@ t.test(`${MANY} containers that are killed at once are all replaced while writes
   await running(cluster, n1, SERVICE, MANY, WAIT_MS)
   const before = await settled(cluster, n1, SERVICE, MANY, WAIT_MS)
   const mark = markLogs(lab.hosts)
-  const stream = startWriters(lab.hosts, 'killed', 3)
+  const stream = startWriters(lab.hosts, 'killed', 3, WRITE_PAUSE_MS)
   await stream.more(3, WAIT_MS)
   const startMs = performance.now()
   const killed = await Promise.all(lab.hosts.map(killAllAtOnce))

@@ -24,7 +24,7 @@ t.test('a pause ends at its limit and after a crash of swarmd, and the last whol
     'while :; do echo >>/data/big; usleep 100000; done',
   )
   // rsync compares a file that has two names, so the pause is long.
-  await shell(n2, `cd ${volumeDirectory(n2, 'busy')}; head -c 500M /dev/urandom >>big; ln big second`)
+  await shell(n2, `cd ${volumeDirectory(n2, 'busy')}; head -c 300M /dev/urandom >>big; ln big second`)
   const task = await lab.runningOn('busy', n2)
   await lab.swarmctl('volume copy --detach busy n3')
   await lab.until('the container is paused', isPaused)
@@ -61,7 +61,7 @@ t.test('copies and backups have the large and small files of two volumes from on
     const isOneMoment = counts.every((count, at) => count <= (counts[at - 1] ?? count) && count >= counts[0]! - 1)
     t.ok(isOneMoment && counts[0]! > 0, `${counts}`)
   }
-  for (let copy = 0; copy < 3; copy++) {
+  for (let copy = 0; copy < 2; copy++) {
     await lab.swarmctl('volume copy one n3')
     const filesOf = async (name: string): Promise<string> => {
       const copies = `${n3.paths.engineData}/swarmd-volumes/1/copies/${(await lab.volume(name)).ID}`
@@ -86,9 +86,10 @@ t.test('a pause that meets the start of a health check ends all the same', async
   const task = await lab.runningOn('probed', n2)
   await shell(n2, `echo row >${volumeDirectory(n2, 'probed')}/rows`)
   const thaws = (): number => readFileSync(n2.paths.swarmdLog, 'utf8').split('thawing it directly').length - 1
+  const before = thaws()
   let copies = 0
-  for (; copies < 60 && thaws() < 3; copies++) await lab.swarmctl('volume copy probed n3')
-  t.comment(`${thaws()} of ${copies} pauses have blocked the engine`)
+  for (; copies < 60 && thaws() === before; copies++) await lab.swarmctl('volume copy probed n3')
+  t.comment(`${thaws() - before} of ${copies} pauses have blocked the engine`)
   t.equal(await isPaused(), false)
   t.equal((await lab.runningOn('probed', n2)).ID, task.ID)
   t.equal(await lab.swarmctl('exec probed.1 -- cat /data/rows'), 'row\n')

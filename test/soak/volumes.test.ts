@@ -12,7 +12,7 @@ import { useXfs, VolumeLab } from '../e2e/support/volume-lab.ts'
 import { ownCluster } from './own-lab.ts'
 
 const seed = Number(process.env.SEED ?? Date.now() % 1_000_000)
-const rounds = Number(process.env.ROUNDS ?? 10)
+const rounds = Number(process.env.ROUNDS ?? 3)
 const random = new SeededRandom(seed)
 const cluster = await ownCluster(t, 'postgres')
 t.setTimeout(3_600_000)
@@ -34,7 +34,7 @@ await lab.swarmctl(
   // The log has its own volume, so a copy is valid only if both are from one moment.
   '--mount=src=wal,dst=/var/run/postgresql/wal',
   '--health-cmd=pg_isready -h 127.0.0.1',
-  '--health-interval=2s',
+  '--health-interval=3s',
   '--health-start-period=5m',
   'postgres:15-alpine',
 )

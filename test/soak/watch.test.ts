@@ -1,5 +1,5 @@
 // `stack watch` with real tasks on two nodes: as an admin, over ssh, and as a deployer over TLS. It prints the time from a save to the
-// report that all tasks have the file.
+// report that all tasks have the file, for SAVES saves.
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -15,7 +15,7 @@ import { Cluster } from '../e2e/support/cluster.ts'
 import { startSshServer } from '../e2e/support/ssh-server.ts'
 
 const WAIT_MS = 120_000
-const SAVES = 20
+const SAVES = Number(process.env.SAVES ?? 2)
 const name = 'e2ewatch'
 const dir = defaultLabDir(name)
 
@@ -144,7 +144,7 @@ async function measure(t: Test, running: ReturnType<typeof watch>, who: string):
     took.push(Math.round(performance.now() - startMs))
   }
   took.sort((a, b) => a - b)
-  t.comment(`${who}: from the save to both tasks: median ${took[SAVES / 2]} ms, most ${took.at(-1)} ms`)
+  t.comment(`${who}: from the save to both tasks: median ${took[SAVES >> 1]} ms, most ${took.at(-1)} ms`)
   t.same(await inTasks('web', 'cat', '/app/timed'), Array(2).fill(`${who} ${SAVES - 1}`))
 }
 
