@@ -28,7 +28,7 @@ require('node:http').createServer(async (request, response) => {
 }).listen(9099)
 process.stdin.resume().on('end', () => process.exit())`
 
-const cluster = await ownCluster(t, 'care', { workers: 2 })
+const cluster = await ownCluster(t, { workers: 2 })
 t.setTimeout(1_800_000)
 const lab = new VolumeLab(cluster)
 const n1 = lab.manager

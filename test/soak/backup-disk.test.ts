@@ -9,7 +9,6 @@ import { Lab } from '../../lab/lab.ts'
 import type { LabHost } from '../../lab/lab-host.ts'
 import { defaultLabDir } from '../../lab/layout.ts'
 import { Cluster } from '../e2e/support/cluster.ts'
-import { LAB_NAME } from '../e2e/support/shared-lab.ts'
 import { shell, VolumeLab, volumeDirectory } from '../e2e/support/volume-lab.ts'
 import { NEW_RESTIC, startAppendOnlyStore } from '../support/backup-stores.ts'
 import { sampler } from './sampler.ts'
@@ -24,7 +23,7 @@ for count in range(6000):
     if count == 0: print(flush=True)
     if select.select([sys.stdin], [], [], 0.1)[0]: break`
 
-const name = `${LAB_NAME}disk`
+const name = process.env.SWARMCTL_E2E_NAME ?? 'e2edisk'
 const dir = defaultLabDir(name)
 t.setTimeout(3_600_000)
 t.teardown(() => Lab.down({ name, dir }))

@@ -34,7 +34,7 @@ const STEPS = {
 }
 const DAY_MS = 86_400_000
 
-const hosts = await ownLab(t, 'bakfault')
+const hosts = await ownLab(t)
 const [n1, n2] = hosts.hosts as [LabHost, LabHost, LabHost]
 const folder = join(n1.paths.dir, 'backup-faults')
 const at = (name: string): string => join(folder, name)

@@ -13,7 +13,7 @@ const LONG = { timeout: 600_000 }
 const FOLDER = '/etc/shop/files'
 const LABEL = 'io.swarmctl.backup.binds=true'
 
-const cluster = await ownCluster(t, 'folders', { workers: 2 })
+const cluster = await ownCluster(t, { workers: 2 })
 t.setTimeout(1_800_000)
 const [n1, n2, n3] = cluster.lab.hosts as [LabHost, LabHost, LabHost]
 const lab = new VolumeLab(cluster)

@@ -8,12 +8,11 @@ import t from 'tap'
 import { Lab } from '../../lab/lab.ts'
 import { defaultLabDir } from '../../lab/layout.ts'
 import { must } from '../../lab/run.ts'
-import { LAB_NAME } from '../e2e/support/shared-lab.ts'
 import { volumeDirectory } from '../e2e/support/volume-lab.ts'
 
 const LONG = { timeout: 1_200_000 }
 
-const name = `${LAB_NAME}rcv`
+const name = process.env.SWARMCTL_E2E_NAME ?? 'e2ercv'
 const dir = defaultLabDir(name)
 t.setTimeout(3_600_000)
 const folder = mkdtempSync(join(tmpdir(), 'backup-recoverable-'))

@@ -42,7 +42,7 @@ if (WITHOUT_S3) {
   t.plan(0, WITHOUT_S3)
   process.exit()
 }
-const cluster = await ownCluster(t, 'restore')
+const cluster = await ownCluster(t)
 t.setTimeout(3_600_000)
 const { hosts } = cluster.lab
 const [n1, n2, n3] = hosts as [LabHost, LabHost, LabHost]

@@ -9,7 +9,7 @@ import { NEW_RESTIC, startAppendOnlyStore } from '../support/backup-stores.ts'
 import { ownCluster } from './own-lab.ts'
 
 const LONG = { timeout: 1_200_000 }
-const cluster = await ownCluster(t, 'bakvol', { workers: 2 })
+const cluster = await ownCluster(t, { workers: 2 })
 const [n1, n2, n3] = cluster.lab.hosts as [LabHost, LabHost, LabHost]
 const lab = new VolumeLab(cluster)
 const folder = join(n1.paths.dir, 'backup-volumes')

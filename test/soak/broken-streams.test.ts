@@ -17,7 +17,7 @@ const ONLY = new RegExp(process.env.ONLY ?? '')
 const KILLED = 137
 const SOCKET = '/run/swarmd/cluster.sock'
 
-const cluster = await ownCluster(t, 'streams', { workers: 1 })
+const cluster = await ownCluster(t, { workers: 1 })
 const { hosts } = cluster.lab
 const worker = cluster.lab.host('n3')
 const lab = new VolumeLab(cluster)

@@ -11,7 +11,6 @@ import { Lab } from '../../lab/lab.ts'
 import { defaultLabDir, projectRoot } from '../../lab/layout.ts'
 import { must } from '../../lab/run.ts'
 import { LIMITS } from '../../src/api/limits.ts'
-import { LAB_NAME } from '../e2e/support/shared-lab.ts'
 import { shell } from '../e2e/support/volume-lab.ts'
 import { waitFor } from '../e2e/support/wait-for.ts'
 import { type Entry, type Lines, onBoth, type Side, TwinProject, UP } from './twin-project.ts'
@@ -27,7 +26,7 @@ const WAIT_MS = 180_000
 const FAST = 'pull_policy: never, deploy: {update_config: {monitor: 1s}}'
 const BOX = `image: busybox, ${FAST}`
 
-const name = `${LAB_NAME}comptwin`
+const name = process.env.SWARMCTL_E2E_NAME ?? 'e2ecomposetwin'
 const dir = defaultLabDir(name)
 t.setTimeout(1_800_000)
 const root = mkdtempSync(join(projectRoot, `.build/${name}-`))

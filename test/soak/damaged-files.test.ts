@@ -17,7 +17,7 @@ import { sampler } from './sampler.ts'
 const ONLY = new RegExp(process.env.ONLY ?? '')
 const HOURS_MS = 3 * 3_600_000
 
-const cluster = await ownCluster(t, 'damaged', { workers: 2 })
+const cluster = await ownCluster(t, { workers: 2 })
 const [n1, n2] = cluster.lab.hosts as [LabHost, LabHost]
 const lab = new VolumeLab(cluster)
 t.setTimeout(HOURS_MS)

@@ -10,7 +10,7 @@ import { ownCluster } from './own-lab.ts'
 const DATA_BYTES = 16 * 2 ** 20
 const LONG = { timeout: 300_000 }
 
-const cluster = await ownCluster(t, 'direct', { workers: 1 })
+const cluster = await ownCluster(t, { workers: 1 })
 const [n1, n2, n3] = cluster.lab.hosts as [LabHost, LabHost, LabHost]
 const lab = new VolumeLab(cluster)
 let [names, port] = [0, 7946]

@@ -9,7 +9,6 @@ import type { LabHost } from '../../lab/lab-host.ts'
 import { defaultLabDir } from '../../lab/layout.ts'
 import { must } from '../../lab/run.ts'
 import { Cluster } from '../e2e/support/cluster.ts'
-import { LAB_NAME } from '../e2e/support/shared-lab.ts'
 import { tasksOf } from '../e2e/support/workload.ts'
 import { DOCKER_CLIENTS } from '../support/docker-clients.ts'
 
@@ -19,7 +18,7 @@ const FLOOD_SECONDS = Number(process.env.FLOOD_SECONDS ?? 4)
 const FLOOD_FREE_BYTES = 10e9
 const MIB = 2 ** 20
 
-const name = `${LAB_NAME}kept`
+const name = process.env.SWARMCTL_E2E_NAME ?? 'e2ekept'
 const dir = defaultLabDir(name)
 t.setTimeout(3_600_000)
 t.teardown(() => Lab.down({ name, dir }))

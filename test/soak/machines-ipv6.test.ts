@@ -11,7 +11,7 @@ import { curl, scenarioLab } from './scenario-lab.ts'
 
 const WAIT_MS = 180_000
 
-const { lab, onClient, scenario } = await scenarioLab(t, 'ipv6')
+const { lab, onClient, scenario } = await scenarioLab(t)
 const [n1, n2, n3] = lab.hosts as [LabHost, LabHost, LabHost]
 
 /** Neighbours in the default link subnet and IPv6 prefix. A container on the egress network takes the second for one of its own link. */

@@ -8,7 +8,7 @@ import { must } from '../../lab/run.ts'
 import { NetworkLab, shell } from '../e2e/support/network-lab.ts'
 import { curl, scenarioLab } from './scenario-lab.ts'
 
-const { lab, onClient, scenario } = await scenarioLab(t, 'machines')
+const { lab, onClient, scenario } = await scenarioLab(t)
 const [n1, n2, n3] = lab.hosts as [LabHost, LabHost, LabHost]
 const lan = (last: number): string => n1.address.replace(/\d+$/, String(last))
 const renumber = (host: LabHost, ...addresses: readonly string[]): Promise<string> =>

@@ -8,12 +8,11 @@ import { FILE_TIMEOUT_MS, LAB_NAME, type TestFile } from '../e2e/support/shared-
 const HOSTS = 3
 
 /**
- * Three hosts without a cluster, removed at the end.
- * @param suffix of the lab's name: up to eight letters that no other file uses
+ * Three hosts without a cluster, removed at the end. The runner gives each file its own `LAB_NAME`.
  * @param workers how many of the last hosts are workers
  */
-export function ownLab(t: TestFile, suffix: string, { workers = 0 } = {}): Promise<Lab> {
-  const name = `${LAB_NAME}${suffix}`
+export function ownLab(t: TestFile, { workers = 0 } = {}): Promise<Lab> {
+  const name = LAB_NAME
   const dir = defaultLabDir(name)
   t.setTimeout(FILE_TIMEOUT_MS)
   t.teardown(() => Lab.down({ name, dir }))
@@ -21,6 +20,6 @@ export function ownLab(t: TestFile, suffix: string, { workers = 0 } = {}): Promi
 }
 
 /** A new cluster on `ownLab`. */
-export async function ownCluster(t: TestFile, suffix: string, { workers = 0 } = {}): Promise<Cluster> {
-  return Cluster.form(await ownLab(t, suffix, { workers }))
+export async function ownCluster(t: TestFile, { workers = 0 } = {}): Promise<Cluster> {
+  return Cluster.form(await ownLab(t, { workers }))
 }

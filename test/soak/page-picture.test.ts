@@ -10,7 +10,7 @@ import { Browser, violations } from '../support/browser.ts'
 import { startUi } from '../support/start-ui.ts'
 import { ownCluster } from './own-lab.ts'
 
-const cluster = await ownCluster(t, 'picture', { workers: 2 })
+const cluster = await ownCluster(t, { workers: 2 })
 const n1 = cluster.manager()
 await cluster.lab.loadImages('https')
 await cluster.swarmctl(n1, 'swarm', 'update', '--label-add', 'io.swarmctl.http.image=caddy:lab')

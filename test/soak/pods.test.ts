@@ -6,12 +6,11 @@ import t from 'tap'
 import { Lab } from '../../lab/lab.ts'
 import { defaultLabDir, projectRoot } from '../../lab/layout.ts'
 import { Cluster } from '../e2e/support/cluster.ts'
-import { LAB_NAME } from '../e2e/support/shared-lab.ts'
 
 const LONG = { timeout: 300_000 }
 const BOX = 'image: busybox, pull_policy: never, stop_grace_period: 1s, deploy: {update_config: {monitor: 1s}'
 
-const name = `${LAB_NAME}pods`
+const name = process.env.SWARMCTL_E2E_NAME ?? 'e2epods'
 const dir = defaultLabDir(name)
 t.setTimeout(900_000)
 t.teardown(() => Lab.down({ name, dir }))

@@ -6,7 +6,7 @@ import type { RunResult } from '../../lab/run.ts'
 import { shell, VolumeLab, volumeDirectory } from '../e2e/support/volume-lab.ts'
 import { ownCluster } from './own-lab.ts'
 
-const cluster = await ownCluster(t, 'prestart')
+const cluster = await ownCluster(t)
 const lab = new VolumeLab(cluster)
 const VOLUME = 'hooks_db-1'
 

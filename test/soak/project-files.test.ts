@@ -11,7 +11,7 @@ import { tarOf } from '../../src/lib/encoding/write-tar.ts'
 import { shell, VolumeLab } from '../e2e/support/volume-lab.ts'
 import { ownCluster } from './own-lab.ts'
 
-const cluster = await ownCluster(t, 'project', { workers: 2 })
+const cluster = await ownCluster(t, { workers: 2 })
 const lab = new VolumeLab(cluster)
 const [n1, n2, n3] = [lab.host('n1'), lab.host('n2'), lab.host('n3')]
 const root = mkdtempSync(join(projectRoot, '.build/project-'))

@@ -14,7 +14,6 @@ import { defaultLabDir, projectRoot } from '../../lab/layout.ts'
 import { must, type RunResult } from '../../lab/run.ts'
 import { newAgeKey } from '../../src/lib/crypto/age-file.ts'
 import { Cluster } from '../e2e/support/cluster.ts'
-import { LAB_NAME } from '../e2e/support/shared-lab.ts'
 import { waitFor } from '../e2e/support/wait-for.ts'
 import { Web } from '../e2e/support/web.ts'
 import { startS3Store, WITHOUT_S3 } from '../support/backup-stores.ts'
@@ -65,7 +64,7 @@ if (WITHOUT_S3) {
   t.plan(0, WITHOUT_S3)
   process.exit()
 }
-const name = `${LAB_NAME}recover`
+const name = process.env.SWARMCTL_E2E_NAME ?? 'e2erecover'
 const dir = defaultLabDir(name)
 t.setTimeout(3_600_000)
 t.teardown(() => Lab.down({ name, dir }))

@@ -6,7 +6,7 @@ import type { LabHost } from '../../lab/lab-host.ts'
 import { shell, VolumeLab, volumeDirectory } from '../e2e/support/volume-lab.ts'
 import { ownCluster } from './own-lab.ts'
 
-const cluster = await ownCluster(t, 'retire', { workers: 2 })
+const cluster = await ownCluster(t, { workers: 2 })
 t.setTimeout(3_600_000)
 const [n1, n2, n3] = cluster.lab.hosts as [LabHost, LabHost, LabHost]
 const lab = new VolumeLab(cluster)

@@ -13,8 +13,8 @@ export interface ScenarioLab {
   readonly scenario: (name: string, body: (t: Test) => Promise<void>) => void
 }
 
-export async function scenarioLab(file: Test, suffix: string): Promise<ScenarioLab> {
-  const lab = await ownLab(file, suffix)
+export async function scenarioLab(file: Test): Promise<ScenarioLab> {
+  const lab = await ownLab(file)
   file.setTimeout(3_600_000)
   let isUsed = false
   const renew = async (): Promise<void> => {

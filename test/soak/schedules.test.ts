@@ -15,7 +15,7 @@ const OFFSETS_MS = [-300, 3, 30, 1_500]
 const ROUNDS = Number(process.env.ROUNDS ?? OFFSETS_MS.length)
 const LABEL = 'io.swarmctl.schedule'
 
-const cluster = await ownCluster(t, 'schedule')
+const cluster = await ownCluster(t)
 t.setTimeout(1_800_000)
 const { hosts } = cluster.lab
 const [n1] = hosts as [LabHost]

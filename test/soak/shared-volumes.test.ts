@@ -7,7 +7,7 @@ import t from 'tap'
 import { VolumeLab } from '../e2e/support/volume-lab.ts'
 import { ownCluster } from './own-lab.ts'
 
-const cluster = await ownCluster(t, 'together', { workers: 2 })
+const cluster = await ownCluster(t, { workers: 2 })
 t.setTimeout(600_000)
 const lab = new VolumeLab(cluster)
 

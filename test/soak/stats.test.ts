@@ -7,7 +7,6 @@ import { Lab } from '../../lab/lab.ts'
 import { defaultLabDir } from '../../lab/layout.ts'
 import type { UsageJson, UsageRowJson } from '../../src/api/observe/usage.ts'
 import { Cluster } from '../e2e/support/cluster.ts'
-import { LAB_NAME } from '../e2e/support/shared-lab.ts'
 
 const LONG = { timeout: 600_000 }
 const MIB = 2 ** 20
@@ -19,7 +18,7 @@ interface EngineStats {
   readonly networks: Readonly<Record<string, { readonly rx_bytes: number; readonly tx_bytes: number }>>
 }
 
-const name = `${LAB_NAME}stats`
+const name = process.env.SWARMCTL_E2E_NAME ?? 'e2estats'
 const dir = defaultLabDir(name)
 t.setTimeout(1_800_000)
 t.teardown(() => Lab.down({ name, dir }))

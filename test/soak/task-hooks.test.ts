@@ -6,12 +6,11 @@ import t from 'tap'
 import { Lab } from '../../lab/lab.ts'
 import { defaultLabDir, projectRoot } from '../../lab/layout.ts'
 import { Cluster } from '../e2e/support/cluster.ts'
-import { LAB_NAME } from '../e2e/support/shared-lab.ts'
 
 const LONG = { timeout: 600_000 }
 const FIRST = 'first-value-4711'
 
-const name = `${LAB_NAME}hooks`
+const name = process.env.SWARMCTL_E2E_NAME ?? 'e2ehooks'
 const dir = defaultLabDir(name)
 t.setTimeout(1_800_000)
 t.teardown(() => Lab.down({ name, dir }))

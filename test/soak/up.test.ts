@@ -7,11 +7,10 @@ import t from 'tap'
 import { Lab } from '../../lab/lab.ts'
 import { defaultLabDir } from '../../lab/layout.ts'
 import { Cluster } from '../e2e/support/cluster.ts'
-import { LAB_NAME } from '../e2e/support/shared-lab.ts'
 
 const LONG = { timeout: 300_000 }
 
-const name = `${LAB_NAME}up`
+const name = process.env.SWARMCTL_E2E_NAME ?? 'e2eup'
 const dir = defaultLabDir(name)
 t.setTimeout(900_000)
 t.teardown(() => Lab.down({ name, dir }))

@@ -9,7 +9,6 @@ import type { LabHost } from '../../lab/lab-host.ts'
 import { defaultLabDir, projectRoot } from '../../lab/layout.ts'
 import { must } from '../../lab/run.ts'
 import { Cluster } from '../e2e/support/cluster.ts'
-import { LAB_NAME } from '../e2e/support/shared-lab.ts'
 import { shell, useXfs, VolumeLab, volumeDirectory } from '../e2e/support/volume-lab.ts'
 
 const PACKAGES =
@@ -31,7 +30,7 @@ for (const program of PROGRAMS) {
   writeFileSync(join(folder, 'bin', program), `#!/bin/sh\n${script}\n`, { mode: 0o755 })
 }
 process.env.PATH = `${folder}/bin:${process.env.PATH}`
-const name = `${LAB_NAME}uutils`
+const name = process.env.SWARMCTL_E2E_NAME ?? 'e2euutils'
 const dir = defaultLabDir(name)
 t.teardown(async () => {
   await Lab.down({ name, dir })

@@ -9,7 +9,7 @@ import { QUICK } from '../e2e/support/rows-service.ts'
 import { shell, VolumeLab, volumeDirectory } from '../e2e/support/volume-lab.ts'
 import { ownCluster } from './own-lab.ts'
 
-const cluster = await ownCluster(t, 'copies', { workers: 2 })
+const cluster = await ownCluster(t, { workers: 2 })
 const [n1, n2, n3] = cluster.lab.hosts as [LabHost, LabHost, LabHost]
 const lab = new VolumeLab(cluster)
 

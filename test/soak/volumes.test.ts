@@ -14,7 +14,7 @@ import { ownCluster } from './own-lab.ts'
 const seed = Number(process.env.SEED ?? Date.now() % 1_000_000)
 const rounds = Number(process.env.ROUNDS ?? 3)
 const random = new SeededRandom(seed)
-const cluster = await ownCluster(t, 'postgres')
+const cluster = await ownCluster(t)
 t.setTimeout(3_600_000)
 t.comment(`SEED=${seed} ROUNDS=${rounds}`)
 const { hosts } = cluster.lab
