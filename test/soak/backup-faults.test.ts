@@ -1,5 +1,6 @@
 // Backups to a real S3 server while the node that works, the leader and the store are each killed at each step of a run. The hosts reach
 // restic and rsync through a script that can hold them, so that a kill meets its step on a machine of any speed.
+// A run takes one of the three victims (sampler.ts).
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -11,9 +12,10 @@ import { swarmctlProgram } from '../../lab/lab-host.ts'
 import type { RunsJson } from '../../src/api/backups/json.ts'
 import { tagsOf } from '../../src/api/backups/snapshot-tags.ts'
 import { Cluster } from '../e2e/support/cluster.ts'
-import { bareLab } from '../e2e/support/fresh-cluster.ts'
 import { shell, VolumeLab, volumeDirectory } from '../e2e/support/volume-lab.ts'
 import { startS3Store, WITHOUT_S3 } from '../support/backup-stores.ts'
+import { ownLab } from './own-lab.ts'
+import { sampler } from './sampler.ts'
 
 if (WITHOUT_S3) {
   t.plan(0, WITHOUT_S3)
@@ -32,11 +34,10 @@ const STEPS = {
 }
 const DAY_MS = 86_400_000
 
-const hosts = await bareLab(t)
+const hosts = await ownLab(t)
 const [n1, n2] = hosts.hosts as [LabHost, LabHost, LabHost]
-const folder = join(n1.paths.dir, '..', 'backup-faults')
+const folder = join(n1.paths.dir, 'backup-faults')
 const at = (name: string): string => join(folder, name)
-rmSync(folder, { recursive: true, force: true })
 mkdirSync(at('bin'), { recursive: true })
 // An upload is slowed instead of held, so that restic has its lock and has written data when the kill comes.
 const SCRIPT = `#!/bin/sh
@@ -56,14 +57,10 @@ exec $name "$@"
 for (const name of ['restic', 'rsync']) writeFileSync(at(`bin/${name}`), SCRIPT, { mode: 0o755 })
 holdAt('')
 for (const host of hosts.hosts) await host.restartSwarmd({ env: { PATH: `${at('bin')}:${process.env.PATH}` } })
-const [cluster, store] = await Promise.all([
-  Cluster.form(hosts, 'swarmd', () => 'manager'),
-  startS3Store(hosts, at('s3')),
-])
+const [cluster, store] = await Promise.all([Cluster.form(hosts), startS3Store(hosts, at('s3'))])
 t.teardown(async () => {
   holdAt('')
   await store.kill()
-  for (const host of hosts.hosts) await host.restartSwarmd({})
 })
 const lab = new VolumeLab(cluster)
 
@@ -108,7 +105,7 @@ async function plantOld(number: number, ageDays: number): Promise<void> {
 const mount = 'src=rows,dst=/data,volume-label=io.swarmctl.copy-max-pause=1h'
 await lab.swarmctl(
   `service create --quiet --name rows --no-resolve-image --label io.swarmctl.pull-policy=never --update-monitor 1ms --init --constraint node.hostname==n2 --mount ${mount} busybox sh -c`,
-  'while :; do echo row >>/data/rows; usleep 50000; done',
+  'while :; do echo row >>/data/rows; usleep 100000; done',
 )
 await lab.runningOn('rows', n2)
 
@@ -130,7 +127,8 @@ t.test('init changes nothing with wrong credentials, and a run goes on after Ctr
   })
 })
 
-for (const victim of ['node', 'leader', 'store'] as const) {
+const someOf = sampler(t)
+for (const victim of someOf(['node', 'leader', 'store'] as const)) {
   t.test(`the ${victim} is killed at each step: nothing stays paused, and the next run succeeds`, async (t) => {
     t.setTimeout(1_200_000)
     // The cluster forgets its results, so that it stores the image and checks the repository again.

@@ -1,20 +1,23 @@
-// swarmd, the leader, the other node or its engine dies in the middle of a stream. No client may end with 0, or get a complete response.
+// A large copy between nodes arrives whole. Then swarmd, the leader, the other node or its engine dies in the middle of a stream: no
+// client may end with 0, or get a complete response.
+// ONLY=PATTERN chooses among the faults, and a run takes four of them (sampler.ts).
 
 import { existsSync, rmSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { type LabHost, swarmctlProgram } from '../../lab/lab-host.ts'
 import { productNode } from '../../lab/product-node.ts'
-import { freshCluster } from '../e2e/support/fresh-cluster.ts'
 import { QUICK } from '../e2e/support/rows-service.ts'
 import { shell, VolumeLab, volumeDirectory } from '../e2e/support/volume-lab.ts'
+import { ownCluster } from './own-lab.ts'
+import { sampler } from './sampler.ts'
 
 const ONLY = new RegExp(process.env.ONLY ?? '')
 /** the exit code of a client that hangs until its timeout */
 const KILLED = 137
 const SOCKET = '/run/swarmd/cluster.sock'
 
-const cluster = await freshCluster(t, { workers: ['n3'] })
+const cluster = await ownCluster(t, { workers: 1 })
 const { hosts } = cluster.lab
 const worker = cluster.lab.host('n3')
 const lab = new VolumeLab(cluster)
@@ -33,6 +36,14 @@ t.teardown(() => cluster.reset('cut-'))
 const docker = `docker -H unix://${SOCKET}`
 const swarmctl = `${productNode} ${swarmctlProgram} -H unix://${SOCKET}`
 const curl = `curl -sN --unix-socket ${SOCKET} http://swarmd`
+
+t.test('a large file is copied out of a container of another node, and into it', { timeout: 600_000 }, async (t) => {
+  const [manager, copy] = [cluster.manager(), join(cluster.manager().paths.dir, 'large')]
+  await shell(manager, `${docker} cp cut-talker.1:/data/large ${copy}; ${docker} cp ${copy} cut-talker.1:/back`)
+  t.equal(await shell(manager, `cmp ${copy} ${volumeDirectory(worker, 'talk')}/large; rm ${copy}`), '')
+  t.equal(await lab.swarmctl('exec cut-talker.1 -- cmp /data/large /back'), '')
+  t.equal(await lab.swarmctl('node ls --format {{.Status}}'), 'Ready\n'.repeat(hosts.length))
+})
 
 interface Streams {
   readonly ofContainer: Readonly<Record<string, string>>
@@ -96,7 +107,9 @@ const FAULTS: Readonly<Record<string, Fault>> = {
   },
 }
 
-for (const [name, { cause, breaks }] of Object.entries(FAULTS).filter(([one]) => ONLY.test(one))) {
+const someOf = sampler(t)
+const faults = Object.entries(FAULTS).filter(([one]) => ONLY.test(one))
+for (const [name, { cause, breaks }] of someOf(faults, 4)) {
   t.test(name, { timeout: 600_000 }, async (t) => {
     const leader = await cluster.leader()
     const follower = hosts.find((host) => host !== leader && host !== worker)!

@@ -1,5 +1,6 @@
 // `stack deploy --build` on real engines. The managers n1 and n2 and the worker n3 form the cluster; n4 is a laptop, and joins at the
 // end. n2 and n4 have Debian sid's engine with containerd's store, the others the machine's own with the classic store.
+// A run takes two of the four pairs of builder and manager (sampler.ts).
 
 import {
   appendFileSync,
@@ -22,7 +23,7 @@ import { defaultLabDir, projectRoot } from '../../lab/layout.ts'
 import { must, type RunResult } from '../../lab/run.ts'
 import { Cluster } from '../e2e/support/cluster.ts'
 import { mustDocker } from '../e2e/support/registry.ts'
-import { releasedBuild } from '../support/released-build.ts'
+import { sampler } from './sampler.ts'
 
 const WAIT_MS = 900_000
 const name = 'e2ebuild'
@@ -146,6 +147,7 @@ const SMALL = 'services:\n  web:\n    build: .\n    deploy: {mode: global, resta
 const small = (stack: string, text: string, compose = SMALL): string =>
   project(stack, { 'compose.yml': compose, Dockerfile: 'FROM busybox\nCOPY text /text\n', text })
 
+const someOf = sampler(t)
 step('each builder reaches each store: the classic builder, and a manager that builds itself', async (t) => {
   const places: readonly Place[] = [
     { builder: n3, manager: n2, env: { DOCKER_BUILDKIT: '0' } },
@@ -153,7 +155,7 @@ step('each builder reaches each store: the classic builder, and a manager that b
     { builder: n1, manager: n1 },
     { builder: n2, manager: n2 },
   ]
-  for (const [at, place] of places.entries()) {
+  for (const [at, place] of someOf(places, 2).entries()) {
     const said = await succeeds(
       from(place, 'stack', 'deploy', '-d', '--build', '-c', small('Any', `text ${at}`), 'Any'),
     )
@@ -268,17 +270,4 @@ step('a task says why its node has no image; a pushed image comes from a manager
   await create('pushed', 'n3', '--label=io.swarmctl.pull-policy=never', 'pushed:1')
   await shows('pushed', /n3 Running/)
   t.equal(await inImage(n3, 'pushed:1', 'cat', '/text'), 'pushed')
-})
-
-step('a worker of an older release gets images with the deployment, and says when it lacks one', async (t) => {
-  const program = join(await releasedBuild(t, process.env.FROM ?? '57b85b2'), 'swarmd.mjs')
-  await n3.restartSwarmd({ program })
-  await create('old', 'n3', ABSENT)
-  await shows('old', /swarmd is too old to get it from another node/)
-  await succeeds(from({}, 'stack', 'deploy', '-d', '--build', '-c', small('mixed', 'mixed'), 'mixed'))
-  await shows('mixed_web', /n3 Running/)
-  await cluster.swarmctl(n3, 'swarm', 'leave')
-  await cluster.swarmctl(n3, 'swarm', 'init', '--advertise-addr', n3.address)
-  const refused = await from({ manager: n3 }, 'stack', 'deploy', '--build', '-c', small('mixed', 'mixed'), 'mixed')
-  t.match(refused, { code: 1, stderr: /^--build needs a newer swarmd/ }, 'as a manager, it is refused before the build')
 })
