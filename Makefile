@@ -1,6 +1,8 @@
 # The commands of this project. "make help" says what each does.
 SHELL := /bin/bash
 .DEFAULT_GOAL := help
+# A command says what it lacks before anything is installed or built.
+.NOTPARALLEL:
 # programs that the lab uses; a shell of "su" does not have them in its PATH
 export PATH := $(PATH):/usr/local/sbin:/usr/sbin:/sbin
 
@@ -9,22 +11,28 @@ SEED ?=
 ARGS ?=
 LAB := node build/lab/main.js
 
-.PHONY: help deps deps-bench deps-tests deps-soak deps-package deps-node build docs check unit e2e test demo lab-up lab-down sim bench package soak soak-left clean install uninstall
+.PHONY: help deps deps-lab deps-bench deps-tests deps-soak deps-release deps-package deps-node build docs check unit e2e test demo lab-up lab-down sim bench package soak release-check soak-left clean install uninstall
 
 help: ## show this
-	@sed -nE 's/^([a-z0-9-]+):.*## (.*)/  \1\t\2/p' $(MAKEFILE_LIST) | expand -t 14
+	@sed -nE 's/^([a-z0-9-]+):.*## (.*)/  \1\t\2/p' $(MAKEFILE_LIST) | expand -t 17
 
 deps: ## install what is missing (says what first); needs root only if Debian packages are missing
 	@scripts/deps.sh
 
+deps-lab: # that, unless this user cannot start a lab here
+	@scripts/deps.sh --lab
+
 deps-bench: # that, and what only the bench needs
-	@scripts/deps.sh --bench
+	@scripts/deps.sh --lab --bench
 
 deps-tests: # that, and what only the tests need
-	@scripts/deps.sh --tests
+	@scripts/deps.sh --lab --tests
 
 deps-soak: # that, and what only the soak tests need
-	@scripts/deps.sh --soak
+	@scripts/deps.sh --lab --soak
+
+deps-release: # that, and what the tests of packages need
+	@scripts/deps.sh --lab --release-check
 
 deps-node: # what building needs, without the lab's programs
 	@scripts/deps.sh --node-only
@@ -41,20 +49,20 @@ docs: build ## write the generated parts of docs/
 check: deps-node ## formatting and lint; `make build` checks the types
 	@node scripts/test.mjs check
 
-unit: deps-node ## build, and run the tests that need no root
-	@node scripts/test.mjs build unit
+unit: deps-node ## build, and run the tests that need no root; FILE=name for some of them
+	@node scripts/test.mjs build unit -- $(FILE)
 
 e2e: deps-tests ## build, and run the end-to-end tests; FILE=name for some of them
 	@node scripts/test.mjs build e2e -- $(FILE)
 
-test: ## all: build, check, unit tests, end-to-end tests
+test: ## build, check, unit and end-to-end tests; says what cannot run here, and with EVERYTHING=1 fails then
 	@command -v node >/dev/null || scripts/deps.sh --node-only
-	@node scripts/test.mjs install build check unit e2e
+	@node scripts/test.mjs $(if $(EVERYTHING),--everything) install build check unit e2e
 
-demo: deps build ## five hosts, a stack, an update, a rollback, a killed leader; ARGS=--ui with the page
+demo: deps-lab build ## five hosts, a stack, an update, a rollback, a killed leader; ARGS=--ui with the page
 	@node build/lab/demo.js $(ARGS)
 
-lab-up: deps build ## bring up five hosts and leave them running; ARGS="--managers 1 --workers 1"
+lab-up: deps-lab build ## bring up five hosts and leave them running; ARGS="--managers 1 --workers 1"
 	@$(LAB) up $(ARGS)
 
 lab-down: deps-node ## remove them
@@ -70,11 +78,15 @@ bench: deps-bench build ## measure, beside the engine's own Swarm mode
 package: deps-package build ## .deb, .rpm and .tar.gz in dist/packages, for machines without Node.js; ARGS=amd64 for one architecture
 	@scripts/package.sh $(ARGS)
 
-soak: deps-soak build ## the tests that take long, except those that have passed on this commit; FILE=name for some of them
+soak: deps-soak build ## fresh cases and long labs, except the files that have passed on these programs; FILE=name for some of them
 	@node scripts/test.mjs soak -- $(FILE)
 
-soak-left: build ## list the soak files that have not passed on this commit
-	@node scripts/test.mjs soak-left
+release-check: deps-release build ## in the same way, before a version: packages, a booted machine, old versions
+	@scripts/package.sh $$(dpkg --print-architecture)
+	@node scripts/test.mjs release-check -- $(FILE)
+
+soak-left: build ## list the files of those two that have not passed on these programs
+	@node build/test/runner/main.js --left
 
 clean: ## remove what was built
 	rm -rf build dist .build .tap coverage

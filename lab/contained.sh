@@ -40,7 +40,13 @@ case $1 in
     umount -l "$point"
     mount -t "$type" ${controllers:+-o "$controllers"} cgroup "$point"
   done
+  resolver=$(readlink -m /etc/resolv.conf)
+  servers=$(cat "$resolver" 2>/dev/null || :)
   mount -t tmpfs -o mode=755 tmpfs /run
+  if [[ $resolver = /run/* ]]; then # as with systemd-resolved; the long tests download packages
+    mkdir -p "${resolver%/*}"
+    echo "$servers" >"$resolver"
+  fi
   mkdir -p /run/lock
   [ ! -d /dev/shm ] || mount -t tmpfs -o mode=1777 tmpfs /dev/shm
   "${@:2}" & # this shell stays the first process of the pid namespace, to reap orphaned processes

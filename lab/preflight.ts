@@ -28,7 +28,7 @@ const CAP_SYS_ADMIN = 21n
 
 /** @throws with one line for each missing part */
 export async function preflight(options: { readonly labDir: string }): Promise<void> {
-  const problems = await findProblems(options.labDir)
+  const problems = await labProblems(options.labDir)
   if (problems.length === 0) return
   throw new Error(
     `this machine cannot run a lab yet:\n${problems.map((problem) => `  - ${problem}`).join('\n')}\n` +
@@ -37,7 +37,7 @@ export async function preflight(options: { readonly labDir: string }): Promise<v
 }
 
 /** The missing parts as texts for users; empty if a lab can run. */
-async function findProblems(labDir: string): Promise<string[]> {
+export async function labProblems(labDir: string): Promise<string[]> {
   if (process.platform !== 'linux') return [`Linux is needed, this is ${process.platform}: use a Linux machine or VM`]
   const problems: string[] = []
   if (process.getuid?.() !== 0) return ['root is needed for network namespaces and engines: run it again with sudo']

@@ -1,13 +1,17 @@
 #!/bin/bash
 # Lists and installs the programs that this project needs and this machine lacks. Never removes, replaces or upgrades a package,
 # and never changes an existing Docker Engine.
-#   deps.sh [--no-npm] [--node-only | --package | --bench | --tests | --soak]
+# Before it installs anything, it says all that it cannot provide.
+#   deps.sh [--no-npm] [--lab] [--node-only | --package | --bench | --tests | --soak | --release-check]
+#   deps.sh --rights                             only says why this user cannot start a lab here, and fails then
+#                                                --lab: a lab starts next, so its rights are needed too
 #                                                --no-npm: leaves node_modules to another run of this script
 #                                                --node-only: what building needs, without the lab's programs
 #                                                --package: what "make package" needs, without the lab's programs
 #                                                --bench: also what only the bench needs
 #                                                --tests: also what only the tests need; both fetch the packages' Node.js
 #                                                --soak: that, and what only the soak tests need
+#                                                --release-check: that, and what the tests of packages need
 set -eu
 cd "$(dirname "$0")/.."
 export PATH=$PATH:/usr/local/sbin:/usr/sbin:/sbin
@@ -27,8 +31,15 @@ if [ "${1-}" = --no-npm ]; then
   no_npm=1
   shift
 fi
+for_lab=
+if [ "${1-}" = --lab ]; then
+  for_lab=1
+  shift
+fi
 soak=
-if [ "${1-}" = --soak ]; then
+release_check=
+if [ "${1-}" = --release-check ]; then release_check=1; fi
+if [ "${1-}" = --soak ] || [ -n "$release_check" ]; then
   soak=1
   set -- --tests
 fi
@@ -42,12 +53,39 @@ fail() {
 }
 have() { command -v "$1" >/dev/null 2>&1; }
 
+# What this script cannot provide, each with the way to get it
+lacks=()
+refuse_lacks() { [ ${#lacks[@]} = 0 ] || fail "nothing was installed, because this machine lacks:" "${lacks[@]/#/- }"; }
+
+# lab/preflight.ts checks the rest, but needs the build and the lab's programs.
+check_rights() {
+  if [ "$(uname -s)" != Linux ]; then
+    lacks+=("Linux, because this is $(uname -s): use a Linux machine or virtual machine")
+  elif [ "$(id -u)" != 0 ]; then
+    lacks+=("root, for network namespaces and engines: run it again with sudo")
+  # Bits 12 and 21 are CAP_NET_ADMIN and CAP_SYS_ADMIN.
+  elif (((0x$(sed -n 's/^CapEff:\s*//p' /proc/self/status) & 0x201000) != 0x201000)) ||
+    ! unshare --net --mount true 2>/dev/null; then
+    lacks+=("the right to make namespaces (CAP_SYS_ADMIN, CAP_NET_ADMIN): use a virtual machine, or a container with --privileged")
+  fi
+}
+if [ "${1-}" = --rights ]; then
+  check_rights
+  [ ${#lacks[@]} != 0 ] || exit 0
+  printf '  it needs %s\n' "${lacks[@]}"
+  exit 1
+fi
+[ -z "$for_lab" ] || check_rights
+
 # Node
 
-have node || fail "Node.js 20.19 or newer is needed, and no node is in PATH" "see https://nodejs.org/en/download, or: apt-get install nodejs npm"
-node -e 'const [a,b]=process.versions.node.split(".").map(Number); process.exit(a>20||a===20&&b>=19?0:1)' ||
-  fail "Node.js 20.19 or newer is needed, this is $(node --version)" "see https://nodejs.org/en/download"
-have npm || fail "npm is needed, and is not in PATH" "it comes with Node.js; on Debian: apt-get install npm"
+if ! have node; then
+  lacks+=("Node.js 20.19 or newer in PATH: see https://nodejs.org/en/download")
+elif ! node -e 'const [a,b]=process.versions.node.split(".").map(Number); process.exit(a>20||a===20&&b>=19?0:1)'; then
+  lacks+=("Node.js 20.19 or newer, because this is $(node --version): see https://nodejs.org/en/download")
+elif ! have npm; then
+  lacks+=("npm in PATH: it comes with Node.js; on Debian: apt-get install npm")
+fi
 
 work=
 npm_pid=
@@ -56,22 +94,27 @@ node_pid=
 trap 'rm -rf "$work"; wait' EXIT
 await_npm() { [ -z "$npm_pid" ] || wait "$npm_pid" || fail "npm could not install the packages of package-lock.json" "see above; then run this again"; }
 
-# npm writes this file at the end of an installation.
-if [ -z "$no_npm" ] && [ ! node_modules/.package-lock.json -nt package-lock.json ]; then
+start_npm() {
+  # npm writes this file at the end of an installation.
+  if [ -n "$no_npm" ] || [ node_modules/.package-lock.json -nt package-lock.json ]; then return; fi
   say "installing the npm packages of package-lock.json into node_modules (npm ci)"
   # Beside apt, because each of them uses one core. This project's script would bundle the programs, which the build does.
   { npm ci --no-audit --no-fund --ignore-scripts && touch node_modules/.package-lock.json; } &
   npm_pid=$!
-fi
+}
 if [ "${1-}" = --node-only ]; then
+  refuse_lacks
+  start_npm
   await_npm
   exit 0
 fi
 
 # The lab's programs
 
-[ "$(uname -s)" = Linux ] || fail "the lab (demo, end-to-end tests, bench) needs Linux, this is $(uname -s)" \
-  "use a Linux machine or virtual machine; \"make unit\" runs the tests that need none"
+if [ "$(uname -s)" != Linux ]; then
+  [ -n "$for_lab" ] || check_rights
+  refuse_lacks
+fi
 
 static_busybox() {
   local file
@@ -122,11 +165,13 @@ lab_programs() {
     have caddy || need_unpacked caddy caddy # 2.6, the oldest that a user may set
     from_conda caddy 2.11.2 "tests and bench use Debian's Caddy instead, and skip what that version lacks"
   fi
-  if [ -n "$soak" ]; then
-    need mmdebstrap mmdebstrap # a machine made anew: test/soak/fresh-machine.test.ts
-    need qemu-system-x86_64 qemu-system-x86 # a machine with its own kernel: test/soak/booted.test.ts
-    need mke2fs e2fsprogs
+  if [ -n "$release_check" ]; then
+    need mmdebstrap mmdebstrap # a machine made anew: test/release-check/fresh-machine.test.ts
+    need qemu-system-x86_64 qemu-system-x86 # a machine with its own kernel: test/release-check/booted.test.ts
     need rpmlint rpmlint
+  fi
+  if [ -n "$soak" ]; then
+    need mke2fs e2fsprogs
     from_conda docker-buildx 0.34.1 "the test of BuildKit's features is skipped"
     from_conda traefik 3.7.1 "the comparison with a running Traefik is skipped"
     from_conda prometheus 2.34.0 "the tests with a running Prometheus are skipped"
@@ -194,19 +239,22 @@ case ${1-} in
 *) lab_programs "$@" ;;
 esac
 
+missing=$(printf '%s\n' "${packages[@]}" | sort -u | xargs)
+unpacked=$(echo ${unpack_busybox:+busybox-static} ${unpack_servers:+redis postgresql} ${unpack_openssh:+openssh-server} "${plain_servers[@]#*:}")
+if [ -n "$missing$unpacked" ] && ! have apt-get; then
+  lacks+=("apt-get: install these with this machine's package manager (Debian's names): $missing $unpacked")
+elif [ -n "$missing" ] && { [ ${#lacks[@]} != 0 ] || [ "$(id -u)" != 0 ]; }; then
+  lacks+=("these Debian packages, which the same command installs as root: $missing")
+fi
+refuse_lacks
+start_npm
+
 if [ -z "${SWARMCTL_NODE-}" ] && { [ "${1-}" = --tests ] || [ "${1-}" = --bench ]; }; then
   scripts/fetch-node.sh >/dev/null &
   node_pid=$!
 fi
 
-if [ ${#packages[@]} -gt 0 ] || [ -n "$unpack_busybox$unpack_servers$unpack_openssh${plain_servers[*]}" ]; then
-  have apt-get || fail "these are missing: ${packages[*]} ${unpack_busybox:+busybox-static} ${unpack_servers:+redis postgresql} ${unpack_openssh:+openssh-server} ${plain_servers[*]#*:}" \
-    "this machine has no apt-get: install them with its own package manager (Debian's names), then run this again"
-fi
-
 if [ ${#packages[@]} -gt 0 ]; then
-  [ "$(id -u)" = 0 ] || fail "these Debian packages are missing, and installing them needs root: ${packages[*]}" \
-    "run it again with sudo, or install them yourself"
   apt_flags=(--no-remove --no-upgrade --no-install-recommends)
   plan() { LC_ALL=C apt-get install -s "${apt_flags[@]}" "${packages[@]}" 2>&1; }
   if ! planned=$(plan); then

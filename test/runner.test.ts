@@ -1,27 +1,189 @@
-// What scripts/tap-files.mjs reports and records about a test file.
+// The runner of test/runner/ on small projects: what it starts beside what, what it reports, and which changes void a pass.
 
-import { spawnSync } from 'node:child_process'
-import { readFileSync } from 'node:fs'
-import { join } from 'node:path'
-import t from 'tap'
-import { projectRoot } from '../lab/layout.ts'
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+import { setImmediate } from 'node:timers/promises'
+import t, { type Test } from 'tap'
+import { run } from '../lab/run.ts'
+import { inputHasher } from './runner/inputs.ts'
+import { pool } from './runner/pool.ts'
+import type { RunOptions } from './runner/run-suites.ts'
+import { builtPath, inOrder, LAB, type TestFile, testFiles } from './runner/test-files.ts'
 
 const printing = (tap: string): string => `console.log(${JSON.stringify(tap)})`
+const PASSES = printing('ok 1\n1..1')
+const IMPORTS_SOAK = "import { IS_SOAK } from '../support/soak.ts'"
 
-t.test('only a file that has run and passed is recorded as passed', async (t) => {
-  const files = {
-    'passes.js': printing('ok 1\n1..1'),
-    'fails.js': printing('not ok 1\n1..1'),
-    'skips.js': printing('1..0 # there is no engine'),
+function write(root: string, files: Readonly<Record<string, string>>): string {
+  for (const [path, text] of Object.entries(files)) {
+    mkdirSync(dirname(join(root, path)), { recursive: true })
+    writeFileSync(join(root, path), text)
   }
-  const cwd = t.testdir(files)
-  const record = join(cwd, 'record')
-  const { stdout } = spawnSync(process.execPath, [join(projectRoot, 'scripts/tap-files.mjs'), ...Object.keys(files)], {
-    cwd,
-    env: { SWARMCTL_TEST_PASSED: record },
-    encoding: 'utf8',
+  return root
+}
+
+/** Each text is both the source and the compiled file. */
+function project(t: Test, tests: Readonly<Record<string, string>>): string {
+  const files = Object.entries(tests).flatMap(([name, text]) => {
+    const source = `test/${name}.test.ts`
+    return [source, builtPath(source)].map((path) => [path, text] as const)
   })
-  t.equal(readFileSync(record, 'utf8'), 'passes.js\n')
-  t.match(stdout, /^skip skips\.js: there is no engine$/m)
-  t.match(stdout, /, 1 skipped\n1 passed, 1 failed\n$/)
+  return write(t.testdir(), { 'package.json': '{}', ...Object.fromEntries(files) })
+}
+
+/** On a machine that has all but git. The last line has the counts. */
+async function output(options: Pick<RunOptions, 'root' | 'suites' | 'demandsAll'>): Promise<string> {
+  const script = `
+    import { runSuites } from '${new URL('runner/run-suites.js', import.meta.url)}'
+    const { passed, failed, skipped } = await runSuites({
+      ...${JSON.stringify(options)}, names: [], jobs: 2, signal: new AbortController().signal,
+      lackOf: (need) => (need === 'git' ? 'git is not installed' : undefined),
+      startLab: async () => ({ dir: 'the-lab', down: async () => {} }),
+    })
+    console.log(passed, 'passed', failed, 'failed', skipped, 'skipped')`
+  const { stdout, stderr } = await run([process.execPath, '--input-type=module', '-e', script], { timeoutMs: 600_000 })
+  return stdout + stderr
+}
+
+t.test('the soak repeats the files that have failed, skipped themselves or changed, and no others', async (t) => {
+  const root = project(t, {
+    'soak/passes': PASSES,
+    'soak/changes': `// sharedLab(t)
+      const { SOAK, SWARMCTL_E2E_LAB, NODE_OPTIONS } = process.env
+      if (SOAK !== '1' || SWARMCTL_E2E_LAB !== 'the-lab' || /tapjs/.test(NODE_OPTIONS)) process.exit(1)
+      ${PASSES}`,
+    'soak/fails': printing('not ok 1\n1..1'),
+    'soak/crashes': `${PASSES}; process.exitCode = 3`,
+    'soak/stops-early': printing('1..2\nok 1'),
+    'soak/skips': printing('1..0 # there is no engine'),
+    'soak/skips-each': printing('ok 1 - a case # SKIP no Traefik\n1..1'),
+  })
+  const soak = () => output({ root, suites: ['soak'], demandsAll: true })
+  const first = await soak()
+  t.match(first, /^ok {3}build\/test\/soak\/passes\.test\.js \d+ ms, [1-9]\d* ms of processor time$/m)
+  t.match(first, 'crashes.test.js: it ended with exit code 3')
+  t.match(first, /it has skipped itself\n\S+skips\.test\.js: there is no engine/)
+  t.match(first, /\n4 passed 5 failed 2 skipped\n$/)
+
+  write(root, { 'build/test/soak/changes.test.js': PASSES })
+  const second = await soak()
+  t.same(second.match(/(?<=^ok +)\S+/gm), ['build/test/soak/changes.test.js'])
+  t.match(second, '# soak: 2 of 7 files have passed')
+  t.match(second, /\n3 passed 5 failed 2 skipped\n$/)
+})
+
+t.test('a file that cannot run is named before and after the others, and fails only if all is demanded', async (t) => {
+  const root = project(t, { plain: PASSES, release: `// Needs: sh, git\n${printing('not ok 1\n1..1')}` })
+  const leftOut = '\n# left out: 1 of 2 files, because git is not installed\nrelease\n'
+  const lenient = await output({ root, suites: ['unit'], demandsAll: false })
+  t.equal(lenient.replace(/^ok .*/m, 'ok'), `${leftOut}ok\n${leftOut}1 passed 0 failed 1 skipped\n`)
+  t.match(await output({ root, suites: ['unit'], demandsAll: true }), /\n1 passed 1 failed 0 skipped\n$/)
+})
+
+t.test('each suite has its files, and the soak starts with the fresh ones and then the longest', async (t) => {
+  const root = project(t, {
+    'api/plain': '',
+    'api/seeds': IMPORTS_SOAK,
+    'e2e/plain': "import '../support/network.ts'\nenterOwnNetwork()",
+    'e2e/further': IMPORTS_SOAK,
+    'soak/alone': '// It measures.\n// Runs alone: it fills the disk.\n',
+    'soak/fresh-cases': '',
+    'soak/long': '',
+    'release-check/packages': IMPORTS_SOAK,
+  })
+  write(root, { 'test/support/network.ts': '// Needs: namespaces, ip\n' })
+  const names = (files: readonly TestFile[]) => files.map(({ source }) => source.slice(5, -8)).join(' ')
+  t.equal(names(testFiles(root, ['unit', 'e2e'])), 'api/plain api/seeds e2e/further e2e/plain')
+  t.equal(names(testFiles(root, ['release-check'])), 'release-check/packages')
+  t.same(
+    testFiles(root, ['e2e']).map(({ needs }) => needs),
+    [[LAB], ['namespaces', 'ip']],
+  )
+  const timeMs = ({ source }: TestFile) => (/long|alone/.test(source) ? 600_000 : undefined)
+  t.equal(
+    names(inOrder(testFiles(root, ['soak']), true, timeMs)),
+    'soak/fresh-cases api/seeds soak/long e2e/further soak/alone',
+  )
+})
+
+t.test('the pool fills its places, lends a lab to one file at a time, and leaves a file alone that asks', async (t) => {
+  const files = 'shared1 shared-fails shared3 shared4 own1 shared5 shared6 alone own2 own3'.split(' ').map(
+    (source): TestFile => ({
+      source,
+      folder: 'soak',
+      needs: [],
+      sharesLab: source.startsWith('shared'),
+      runsAlone: source === 'alone',
+    }),
+  )
+  const running = new Set<string>()
+  const labs = new Map<string, 'idle' | 'lent' | 'spoilt' | 'down'>()
+  const beside = new Map<string, readonly string[]>()
+  await pool(files, {
+    jobs: 4,
+    signal: new AbortController().signal,
+    startLab: async () => {
+      const dir = `lab${labs.size}`
+      labs.set(dir, 'idle')
+      return { dir, down: async () => void labs.set(dir, 'down') }
+    },
+    run: async ({ source, sharesLab }, turn) => {
+      running.add(source)
+      const dir = sharesLab ? (await turn.lab()).dir : undefined
+      if (dir) t.equal(labs.get(dir), 'idle', `the lab of ${source}`)
+      if (dir) labs.set(dir, 'lent')
+      await setImmediate()
+      beside.set(source, [...running])
+      running.delete(source)
+      if (dir) labs.set(dir, source === 'shared-fails' ? 'spoilt' : 'idle')
+      return source !== 'shared-fails'
+    },
+  })
+  t.equal(beside.size, files.length)
+  t.same(beside.values().next().value, ['shared1', 'shared-fails', 'shared3', 'own1'])
+  t.equal(Math.max(...[...beside.values()].map((names) => names.length)), 4)
+  t.same(
+    [...beside.values()].filter((names) => names.includes('alone')),
+    [['alone']],
+  )
+  t.same([...labs.values()], ['down', 'down', 'down', 'down'])
+})
+
+t.test('only a change of what a file runs voids its pass', async (t) => {
+  const program = (commit: string, code: string) => `#!node\nconst SWARMCTL_BUILD = "${commit}";\n${code}`
+  const files = {
+    'dist/swarmd.mjs': program('a', 'code'),
+    'docs/guides/a.md': '',
+    'lab/host-init.sh': '',
+    'test/soak/helper.sh': '',
+    'build/src/api/rule.js': "export const help = 'see docs/guides/a.md'",
+    'build/src/cli/main.js': '',
+    'build/test/support/writers.js':
+      "// see docs/guides/a.md\nrun(['test/soak/helper.sh'], new URL('load.js', import.meta.url))",
+    'build/test/support/load.js': '',
+  }
+  const root = project(t, {
+    'soak/hosts': "import '../support/writers.js'",
+    'soak/fresh-cases': "import { help } from '../../src/api/rule.js'",
+  })
+  const tests = testFiles(write(root, files), ['soak'])
+  const voidedBy = (path: string, text?: string): string => {
+    const before = tests.map(inputHasher(root))
+    write(root, { [path]: text ?? `${readFileSync(join(root, path), 'utf8')}\nmore()` })
+    const after = tests.map(inputHasher(root))
+    return tests.flatMap(({ source }, at) => (before[at] === after[at] ? [] : source.slice(10, -8))).join()
+  }
+  t.equal(voidedBy('dist/swarmd.mjs', program('b', 'code')), '', 'another commit')
+  const expected = {
+    'docs/guides/a.md': '',
+    'build/src/cli/main.js': '',
+    'build/src/api/rule.js': 'fresh-cases',
+    'build/test/soak/fresh-cases.test.js': 'fresh-cases',
+    'dist/swarmd.mjs': 'hosts',
+    'lab/host-init.sh': 'hosts',
+    'test/soak/helper.sh': 'hosts',
+    'build/test/support/writers.js': 'hosts',
+    'build/test/support/load.js': 'hosts',
+  }
+  t.same(Object.fromEntries(Object.keys(expected).map((path) => [path, voidedBy(path)])), expected)
 })

@@ -1,6 +1,5 @@
 /**
  * A lab of three hosts that end-to-end tests share, one after another. The runner starts and removes it; a single file does that itself.
- * (The runner is not a test and must not import tap.)
  */
 import { readdirSync } from 'node:fs'
 import { Lab } from '../../../lab/lab.ts'

@@ -1,0 +1,88 @@
+/**
+ * Runs test files on this machine. scripts/test.mjs starts it after the build, and prints the counts.
+ *   main.js [--everything] [--counts=FILE] [--name=NAME]... SUITE...    JOBS=N sets how many files run at a time
+ *   main.js --left                                                     lists what has not passed of the long suites
+ */
+import { spawnSync } from 'node:child_process'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { availableParallelism, tmpdir, totalmem } from 'node:os'
+import { join } from 'node:path'
+import { parseArgs } from 'node:util'
+import { contained } from '../../lab/contained.ts'
+import { fromConda, fromDebian } from '../../lab/image-sources.ts'
+import { defaultLabDir, projectRoot } from '../../lab/layout.ts'
+import { labProblems } from '../../lab/preflight.ts'
+import { bringUpSharedLab, LAB_NAME, takeDownTestLabs } from '../e2e/support/shared-lab.ts'
+import { longSuite, runSuites, sayRecord } from './run-suites.ts'
+import { LAB, SUITES } from './test-files.ts'
+
+const JOBS_MAX = 8
+/** about what a lab of three hosts uses */
+const JOB_BYTES = 1024 ** 3
+
+const { values, positionals } = parseArgs({
+  allowPositionals: true,
+  options: {
+    everything: { type: 'boolean', default: false },
+    left: { type: 'boolean', default: false },
+    counts: { type: 'string' },
+    name: { type: 'string', multiple: true, default: [] },
+  },
+})
+if (values.left) process.exit(sayRecord(projectRoot, 'soak') + sayRecord(projectRoot, 'release-check') === 0 ? 0 : 1)
+if (process.env.JOBS && !/^[1-9]\d?$/.test(process.env.JOBS)) {
+  console.log(`JOBS must be a number from 1 to 99, not "${process.env.JOBS}"`)
+  process.exit(1)
+}
+
+const suites = SUITES.filter((suite) => positionals.includes(suite))
+const problems = await labProblems(defaultLabDir(`${LAB_NAME}check`))
+const hasLabs = problems.length === 0 && suites.some((suite) => suite !== 'unit')
+const lacks = new Map<string, string | undefined>()
+// An engine starts its own program again for each container. With this setting, that short run ends before Go collects garbage.
+process.env.GOGC ??= '400'
+
+if (problems.length === 0) process.exit(await contained(main, hasLabs ? takeDownTestLabs : async () => {}))
+const scratch = mkdtempSync(join(tmpdir(), 'swc-'))
+process.once('exit', () => rmSync(scratch, { recursive: true, force: true }))
+process.env.TMPDIR = scratch
+process.exit(await main())
+
+async function main(): Promise<number> {
+  // Hundreds of processes load the same programs, and would each compile them again.
+  process.env.NODE_COMPILE_CACHE = join(tmpdir(), 'compiled')
+  const stop = new AbortController()
+  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => stop.abort())
+  const counts = await runSuites({
+    root: projectRoot,
+    suites,
+    names: values.name,
+    demandsAll: values.everything || longSuite(suites) !== undefined || !suites.includes('unit'),
+    jobs: Number(process.env.JOBS) || jobs(),
+    signal: stop.signal,
+    lackOf: (need) => {
+      if (!lacks.has(need)) lacks.set(need, lackOf(need))
+      return lacks.get(need)
+    },
+    startLab: (name) => bringUpSharedLab(console.log, name),
+  })
+  if (values.counts) writeFileSync(values.counts, JSON.stringify(counts))
+  return counts.failed === 0 ? 0 : 1
+}
+
+/** More than there are cores: a file with a lab waits about half of its time, and others wait for timers and disks. */
+function jobs(): number {
+  const cores = availableParallelism()
+  const memoryBytes = Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY)
+  return Math.min(hasLabs ? 2 * cores : cores + 1, Math.ceil(memoryBytes / JOB_BYTES), JOBS_MAX)
+}
+
+/** A need is a lab, `namespaces`, or the name of a program. */
+function lackOf(need: string): string | undefined {
+  if (need === LAB) return problems.length === 0 ? undefined : `no lab can run: ${problems.join('; ')}`
+  if (need === 'namespaces') {
+    const trial = ['--map-root-user', '--net', '--mount', '--pid', '--fork', '--mount-proc', 'true']
+    return spawnSync('unshare', trial).status === 0 ? undefined : 'this machine allows no user namespaces'
+  }
+  return (fromConda(need) ?? fromDebian(need)) ? undefined : `${need} is not installed`
+}

@@ -1,0 +1,154 @@
+/**
+ * Runs one test file with tap's `t.spawn`, and counts its results. tap would load its coverage hooks into the file and into every Node.js
+ * program that the file starts; the command line here removes them.
+ */
+import type { ChildProcess, SpawnOptions } from 'node:child_process'
+import { existsSync, readFileSync } from 'node:fs'
+import { SourceMap } from 'node:module'
+import { join } from 'node:path'
+import type { Test } from 'tap'
+import type { Parser, Result } from 'tap-parser'
+
+export interface Counts {
+  cases: number
+  passed: number
+  failed: number
+  skipped: number
+}
+
+export interface Outcome {
+  /** `skipped`: it has asserted nothing */
+  readonly kind: 'passed' | 'failed' | 'skipped'
+  readonly counts: Readonly<Counts>
+  readonly failures: readonly string[]
+  /** what it has skipped, and why */
+  readonly skips: readonly string[]
+  readonly wallMs: number
+  /** with the programs whose end it has waited for, which leaves out a lab's daemons */
+  readonly cpuMs: number | undefined
+}
+
+export interface FileRun {
+  readonly root: string
+  readonly built: string
+  readonly node: string
+  readonly env: NodeJS.ProcessEnv
+  readonly limitMs: number
+  readonly signal: AbortSignal
+}
+
+/** At the limit, the file itself says what it was waiting for, and cleans up. It is killed this much later. */
+const GRACE_MS = 15_000
+/** Programs that the file has detached may keep its output open for ever. */
+const OUTPUT_MS = 5_000
+const TIMED = '"$@" 3>&-; code=$?; LC_ALL=C; times >&3; exit $code'
+
+export async function runFile(parent: Test, { root, built, node, env, limitMs, signal }: FileRun): Promise<Outcome> {
+  const startMs = performance.now()
+  const found: Findings = { counts: { cases: 0, passed: 0, failed: 0, skipped: 0 }, failures: [], skips: [] }
+  const withoutHooks = env.NODE_OPTIONS ? [`NODE_OPTIONS=${env.NODE_OPTIONS}`] : ['-u', 'NODE_OPTIONS']
+  let times = ''
+  let end = 'no start'
+  parent.once('subtestAdd', (file) => {
+    watch(file.parser, built, found)
+    file.parser.on('child', () => found.counts.cases++)
+    file.once('preprocess', (options: SpawnOptions) => {
+      Object.assign(options, { detached: true, stdio: ['ignore', 'pipe', 'inherit', 'pipe'] })
+    })
+    file.once('process', (child: ChildProcess) => {
+      const kill = (): void => killGroup(child)
+      signal.addEventListener('abort', kill)
+      child.stdio[3]?.on('data', (chunk: Buffer) => {
+        times += chunk.toString()
+      })
+      child.once('exit', (code, killedBy) => {
+        end = killedBy === 'SIGALRM' ? `no end within ${limitMs / 1_000} s` : (killedBy ?? `exit code ${code}`)
+        signal.removeEventListener('abort', kill)
+        kill()
+        const held = setTimeout(() => {
+          file.parser.end()
+          child.stdout?.destroy()
+        }, OUTPUT_MS)
+        child.once('close', () => clearTimeout(held))
+      })
+    })
+  })
+  const results = await parent.spawn('bash', ['-c', TIMED, 'bash', 'env', ...withoutHooks, node, built], {
+    name: built,
+    cwd: root,
+    env: { ...env, TAP_TIMEOUT: String(limitMs / 1_000) },
+    timeout: limitMs + GRACE_MS,
+    buffered: true,
+    silent: true,
+  })
+  const { counts, failures, skips } = found
+  if (failures.length === 0 && (end !== 'exit code 0' || !results?.ok)) {
+    failures.push(`not ok ${built}: it ended with ${end}\n`)
+    counts.failed++
+  }
+  if (failures.length === 0 && results?.plan.skipAll) {
+    skips.push(`${built}: ${results.plan.skipReason}`)
+    counts.skipped++
+  }
+  return {
+    kind: failures.length > 0 ? 'failed' : counts.passed === 0 && skips.length > 0 ? 'skipped' : 'passed',
+    counts,
+    failures: failures.map((failure) => withSourcePlaces(root, failure)),
+    skips,
+    wallMs: Math.round(performance.now() - startMs),
+    cpuMs: times === '' ? undefined : sumOfTimes(times),
+  }
+}
+
+interface Findings {
+  readonly counts: Counts
+  readonly failures: string[]
+  readonly skips: string[]
+}
+
+/** Counts the assertions of a parser and its subtests. */
+function watch(parser: Parser, name: string, found: Findings): void {
+  const groups = new Map<string, Parser>() // the result line of a subtest only sums up its assertions
+  parser.on('child', (child: Parser) => {
+    groups.set(child.name, child)
+    watch(child, `${name} > ${child.name}`, found)
+  })
+  parser.on('assert', (result: Result) => {
+    const group = groups.get(result.name)
+    groups.delete(result.name)
+    if (result.skip || result.todo) {
+      found.counts.skipped++
+      found.skips.push(`${name} > ${result.name}${typeof result.skip === 'string' ? `: ${result.skip}` : ''}`)
+    } else if (!group && result.ok) found.counts.passed++
+    else if (!result.ok && (!group || group.ok || group.count === 0)) {
+      found.counts.failed++
+      const { diff, source: _source, at, ...rest } = result.diag ?? {}
+      const where = at?.fileName ? ` (${at.fileName}:${at.lineNumber}:${at.columnNumber})` : ''
+      found.failures.push(`not ok ${name} > ${result.name}${where}\n${diff ?? `${JSON.stringify(rest, null, 2)}\n`}`)
+    }
+  })
+}
+
+function killGroup({ pid }: ChildProcess): void {
+  try {
+    if (pid !== undefined) process.kill(-pid, 'SIGKILL')
+  } catch {
+    // no process of the group is left
+  }
+}
+
+/** The shell's `times` prints four times like `1m2.345s`. */
+function sumOfTimes(text: string): number {
+  const seconds = [...text.matchAll(/(\d+)m([\d.]+)s/g)].map(([, minutes, rest]) => Number(minutes) * 60 + Number(rest))
+  return Math.round(seconds.reduce((sum, part) => sum + part, 0) * 1_000)
+}
+
+/** Names places in the sources instead of those in build/. With --enable-source-maps, each test would read hundreds of maps at its start. */
+function withSourcePlaces(root: string, text: string): string {
+  return text.replace(/build\/([\w./-]+)\.js:(\d+):(\d+)/g, (place, path: string, line: string, column: string) => {
+    const file = join(root, `build/${path}.js.map`)
+    if (!existsSync(file)) return place
+    const found = new SourceMap(JSON.parse(readFileSync(file, 'utf8'))).findOrigin(Number(line), Number(column))
+    return 'lineNumber' in found ? `${path}.ts:${found.lineNumber}:${found.columnNumber}` : place
+  })
+}

@@ -1,0 +1,161 @@
+/** Runs the files of some suites, and prints a line for each, the details of failures, and what was left out. */
+import { join } from 'node:path'
+import { Writable } from 'node:stream'
+import t from 'tap'
+import { machineNode, productNode } from '../../lab/product-node.ts'
+import { errorMessage } from '../../src/lib/errors.ts'
+import { FILE_TIMEOUT_MS, LAB_NAME, SHARED_LAB_VARIABLE } from '../e2e/support/shared-lab.ts'
+import { inputHasher } from './inputs.ts'
+import { type LentLab, pool } from './pool.ts'
+import { readPasses, recordPass } from './record.ts'
+import { type Counts, type Outcome, runFile } from './run-file.ts'
+import { builtPath, inOrder, type Suite, type TestFile, testFiles } from './test-files.ts'
+
+export interface RunOptions {
+  readonly root: string
+  readonly suites: readonly Suite[]
+  /** only the files whose path contains one of them */
+  readonly names: readonly string[]
+  /** a file that is left out or skips itself is a failure */
+  readonly demandsAll: boolean
+  readonly jobs: number
+  readonly signal: AbortSignal
+  /** why this machine does not meet a file's need; undefined if it does */
+  readonly lackOf: (need: string) => string | undefined
+  readonly startLab: (name: string) => Promise<LentLab>
+}
+
+const UNIT_LIMIT_MS = 900_000
+const LONG_LIMIT_MS = 3_600_000
+const SLOWEST = 15
+/** This file has its own lab, and runs all programs on the machine's Node.js, as a user of the npm package does. */
+const ON_MACHINE_NODE = 'test/e2e/observability.test.ts'
+
+export async function runSuites(options: RunOptions): Promise<Counts> {
+  const { root, suites, names, demandsAll, jobs, signal } = options
+  const sum: Counts = { cases: 0, passed: 0, failed: 0, skipped: 0 }
+  const chosen = testFiles(root, suites, names)
+  if (chosen.length === 0) {
+    console.log(`${suites.join(' and ')}: there is no test file for "${names.join(' ')}"`)
+    return { ...sum, failed: 1 }
+  }
+  const long = longSuite(suites)
+  const record = recordPath(root, long)
+  const passes = readPasses(record)
+  // The hashes are taken first, so that a build during the run cannot give an old pass to new programs.
+  const hashOf = inputHasher(root)
+  const hashes = new Map(long ? chosen.map((file) => [file, hashOf(file)]) : [])
+  const due = chosen.filter((file) => !long || passes[file.source]?.hash !== hashes.get(file))
+  if (due.length < chosen.length)
+    console.log(`${chosen.length - due.length} of ${chosen.length} files have passed before`)
+
+  const lacks = new Map(due.map((file) => [file, file.needs.flatMap((need) => options.lackOf(need) ?? [])[0]]))
+  const possible = due.filter((file) => lacks.get(file) === undefined)
+  sayLeftOut(lacks)
+  sum[demandsAll ? 'failed' : 'skipped'] += due.length - possible.length
+
+  // The lines below are the report, so tap's own goes nowhere.
+  t.pipe(new Writable({ write: (_chunk, _encoding, done) => done() }))
+  t.setTimeout(0)
+  t.jobs = jobs + 1 // with one job, tap would not run a file in the background
+  const outcomes = new Map<TestFile, Outcome>()
+  let labs = 0
+  let started = 0
+  await pool(
+    inOrder(possible, long === 'soak', (file) => passes[file.source]?.wallMs),
+    {
+      jobs,
+      signal,
+      startLab: () => options.startLab(`${LAB_NAME}s${++labs}`),
+      run: async (file, turn) => {
+        const built = builtPath(file.source)
+        const node = file.source === ON_MACHINE_NODE ? machineNode : productNode
+        // Files that make a lab of their own may take its name from here.
+        const env = environment(file, long, { SWARMCTL_NODE: node, SWARMCTL_E2E_NAME: `${LAB_NAME}f${++started}` })
+        try {
+          if (file.sharesLab) env[SHARED_LAB_VARIABLE] = (await turn.lab()).dir
+        } catch (error) {
+          console.log(`FAIL ${built}\n\nnot ok its lab did not start\n${errorMessage(error)}`)
+          sum.failed++
+          return false
+        }
+        const limitMs = long ? LONG_LIMIT_MS : file.folder === 'unit' ? UNIT_LIMIT_MS : FILE_TIMEOUT_MS
+        const outcome = await runFile(t, { root, built, node, env, limitMs, signal })
+        if (signal.aborted) return false
+        outcomes.set(file, outcome)
+        for (const key of ['cases', 'passed', 'failed', 'skipped'] as const) sum[key] += outcome.counts[key]
+        if (outcome.kind === 'skipped' && demandsAll) sum.failed++
+        const hash = hashes.get(file)
+        if (outcome.kind === 'passed')
+          recordPass(record, file.source, { ...(hash && { hash }), wallMs: outcome.wallMs, shareMs: turn.shareMs() })
+        sayOutcome(built, outcome, demandsAll)
+        return outcome.kind !== 'failed'
+      },
+    },
+  )
+  if (signal.aborted) sum.failed ||= 1
+
+  saySlowest(outcomes)
+  const skips = [...outcomes.values()].flatMap((outcome) => outcome.skips)
+  if (skips.length > 0) console.log(`\n# skipped by their files\n${skips.join('\n')}`)
+  sayLeftOut(lacks)
+  if (long) sayRecord(root, long, hashOf)
+  return sum
+}
+
+/** Says how far a long suite has come, and how long that has taken. @returns the number of files that have not passed */
+export function sayRecord(root: string, suite: Suite, hashOf = inputHasher(root)): number {
+  const all = testFiles(root, [suite])
+  const passes = readPasses(recordPath(root, suite))
+  const left = all.filter((file) => passes[file.source]?.hash !== hashOf(file))
+  const minutes = (key: 'wallMs' | 'shareMs'): string => {
+    const passed = all.filter((file) => !left.includes(file))
+    return (passed.reduce((sum, file) => sum + (passes[file.source]?.[key] ?? 0), 0) / 60_000).toFixed(1)
+  }
+  console.log(
+    `\n# ${suite}: ${all.length - left.length} of ${all.length} files have passed on these programs, ` +
+      `in ${minutes('shareMs')} minutes (${minutes('wallMs')} if their times are added)`,
+  )
+  for (const file of left) console.log(`not passed: ${file.source}`)
+  return left.length
+}
+
+/** The suite whose passes count beyond one run, if there is one. */
+export function longSuite(suites: readonly Suite[]): Suite | undefined {
+  return suites.find((suite) => suite === 'soak' || suite === 'release-check')
+}
+
+function recordPath(root: string, long: Suite | undefined): string {
+  return join(root, '.build/passed', `${long ?? 'test'}.json`)
+}
+
+function environment(file: TestFile, long: Suite | undefined, own: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
+  const env = { ...process.env, ...own, ...(long && { SOAK: '1' }) }
+  // Node.js reads these certificates at each start, which takes longer than many tests. Only the long suites download something.
+  return file.folder === long ? env : { ...env, NODE_EXTRA_CA_CERTS: undefined }
+}
+
+function sayOutcome(built: string, { kind, wallMs, cpuMs, failures, skips }: Outcome, demandsAll: boolean): void {
+  const word = { passed: 'ok  ', failed: 'FAIL', skipped: demandsAll ? 'FAIL' : 'skip' }[kind]
+  console.log(`${word} ${built} ${wallMs} ms${cpuMs === undefined ? '' : `, ${cpuMs} ms of processor time`}`)
+  for (const failure of failures) console.log(`\n${failure}`)
+  if (kind === 'skipped' && demandsAll) console.log(`\nnot ok it has skipped itself\n${skips.join('\n')}\n`)
+}
+
+function sayLeftOut(lacks: ReadonlyMap<TestFile, string | undefined>): void {
+  for (const lack of new Set(lacks.values())) {
+    if (lack === undefined) continue
+    const files = [...lacks.keys()].filter((file) => lacks.get(file) === lack)
+    const names = files.map(({ source }) => source.slice('test/'.length, -'.test.ts'.length))
+    console.log(`\n# left out: ${files.length} of ${lacks.size} files, because ${lack}\n${names.join(' ')}`)
+  }
+}
+
+function saySlowest(outcomes: ReadonlyMap<TestFile, Outcome>): void {
+  if (outcomes.size <= SLOWEST) return
+  console.log(`\n# the slowest files of ${Math.round(process.uptime())} s`)
+  for (const [{ source }, { wallMs }] of [...outcomes]
+    .toSorted(([, a], [, b]) => b.wallMs - a.wallMs)
+    .slice(0, SLOWEST))
+    console.log(`${String(Math.round(wallMs / 1_000)).padStart(4)} s ${source}`)
+}

@@ -1,0 +1,96 @@
+/** Finds the test files of a suite, and reads what each one says about the way to run it. */
+import { existsSync, readdirSync, readFileSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+
+export const SUITES = ['unit', 'e2e', 'soak', 'release-check'] as const
+export type Suite = (typeof SUITES)[number]
+
+/** The need of a file that makes hosts or engines. */
+export const LAB = 'a lab'
+
+export interface TestFile {
+  /** from the project's folder: `test/manager/store.test.ts` */
+  readonly source: string
+  readonly folder: Suite
+  readonly needs: readonly string[]
+  readonly sharesLab: boolean
+  readonly runsAlone: boolean
+}
+
+/** A path of the sources, as tsc names its output. */
+export const builtPath = (source: string): string => join('build', source.replace(/\.ts$/, '.js'))
+
+/** @param names if there are any, only the files whose path contains one of them */
+export function testFiles(root: string, suites: readonly Suite[], names: readonly string[] = []): readonly TestFile[] {
+  const texts = new Map<string, string>()
+  const read = (source: string): string => {
+    if (!texts.has(source)) texts.set(source, readFileSync(join(root, source), 'utf8'))
+    return texts.get(source) ?? ''
+  }
+  const hasSoakPart = (source: string): boolean =>
+    folderOf(source) !== 'release-check' && importsOf(source, read(source)).includes('test/support/soak.ts')
+  return readdirSync(join(root, 'test'), { recursive: true, encoding: 'utf8' })
+    .filter((name) => name.endsWith('.test.ts'))
+    .map((name) => join('test', name))
+    .filter((source) => names.length === 0 || names.some((name) => (source + builtPath(source)).includes(name)))
+    .filter((source) => suites.includes(folderOf(source)) || (suites.includes('soak') && hasSoakPart(source)))
+    .toSorted()
+    .map((source) => {
+      const text = read(source)
+      const folder = folderOf(source)
+      const files = new Set([source])
+      for (const file of files) {
+        for (const other of importsOf(file, read(file))) {
+          if (other.startsWith('test/') && existsSync(join(root, other))) files.add(other)
+        }
+      }
+      const stated = [...files].flatMap((file) => topLine(read(file), 'Needs')?.split(', ') ?? [])
+      const makesHosts = folder !== 'unit' && !isFresh(source) && !/^enterOwnNetwork\(\)/m.test(text)
+      return {
+        source,
+        folder,
+        needs: makesHosts ? [LAB] : [...new Set(stated)],
+        sharesLab: makesHosts && /\b(sharedCluster|sharedLab|freshCluster|bareLab)\(/.test(text),
+        runsAlone: topLine(text, 'Runs alone') !== undefined,
+      }
+    })
+}
+
+/**
+ * The order in which files start: the longest first, so that none runs alone at the end. The soak begins with the simulated cases, which
+ * find most faults soonest. A file that runs alone waits for all others to end, so it stands where that wastes least.
+ */
+export function inOrder(
+  files: readonly TestFile[],
+  isSoak: boolean,
+  lastTimeMs: (file: TestFile) => number | undefined,
+): readonly TestFile[] {
+  const stage = ({ source, folder, runsAlone }: TestFile): number => {
+    if (isSoak && isFresh(source)) return runsAlone ? 0 : 1
+    if (runsAlone) return 4
+    return isSoak && folder === 'unit' ? 2 : 3
+  }
+  const guessMs = ({ source, folder }: TestFile): number =>
+    folder !== 'unit' ? 60_000 : source.startsWith('test/sim/') ? 30_000 : 1_000
+  const timeMs = (file: TestFile): number => lastTimeMs(file) ?? guessMs(file)
+  return files.toSorted((a, b) => stage(a) - stage(b) || timeMs(b) - timeMs(a))
+}
+
+function isFresh(source: string): boolean {
+  return /^test\/soak\/fresh-(cases|seeds)\.test\.ts$/.test(source)
+}
+
+function folderOf(source: string): Suite {
+  return SUITES.find((suite) => source.startsWith(`test/${suite}/`)) ?? 'unit'
+}
+
+function importsOf(source: string, text: string): readonly string[] {
+  const imports = text.matchAll(/^import (?!type )[^']*'(\.[^']+\.ts)'/gm)
+  return [...imports].map(([, path = '']) => join(dirname(source), path))
+}
+
+/** The text after `// NAME: ` in a line before the first import. */
+function topLine(text: string, name: string): string | undefined {
+  const [top = ''] = text.split(/^import /m, 1)
+  return new RegExp(`^(?://| \\*) ${name}: (.+?)\\.?$`, 'm').exec(top)?.[1]
+}
