@@ -26,7 +26,7 @@ t.teardown(() => rmSync(copy, { recursive: true, force: true }))
 for (const part of ['build', 'lab', 'scripts', 'package.json']) {
   cpSync(join(projectRoot, part), join(copy, part), { recursive: true })
 }
-for (const part of ['node_modules', 'dist', 'src', 'compose-examples']) {
+for (const part of ['node_modules', 'dist', 'src', 'test', 'compose-examples']) {
   symlinkSync(join(projectRoot, part), join(copy, part))
 }
 for (const folder of ['.build', 'run']) mkdirSync(join(copy, folder))
@@ -113,7 +113,7 @@ for (const { what, argv, line, code } of [
       [],
     )
     t.notOk(readFileSync('/proc/self/mountinfo', 'utf8').includes(copy), 'no mount')
-    t.equal(end.created.length > 0, what !== 'unit tests', 'a lab has cgroups')
+    t.ok(end.created.length > 0, 'it has had cgroups')
     t.same(end.created.filter(existsSync), [], 'no cgroup')
     for (const folder of ['run/netns', 'run/swarmctl-labs'].map((name) => join(copy, name))) {
       t.same(existsSync(folder) ? readdirSync(folder) : [], [], `nothing in ${folder}`)
