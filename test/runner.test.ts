@@ -11,6 +11,7 @@ import type { RunOptions } from './runner/run-suites.ts'
 import { builtPath, inOrder, LAB, type TestFile, testFiles } from './runner/test-files.ts'
 
 const printing = (tap: string): string => `console.log(${JSON.stringify(tap)})`
+const PATIENT = { timeout: 600_000 }
 const PASSES = printing('ok 1\n1..1')
 const IMPORTS_SOAK = "import { IS_SOAK } from '../support/soak.ts'"
 
@@ -41,44 +42,62 @@ async function output(options: Pick<RunOptions, 'root' | 'suites' | 'demandsAll'
       startLab: async () => ({ dir: 'the-lab', down: async () => {} }),
     })
     console.log(passed, 'passed', failed, 'failed', skipped, 'skipped')`
-  const { stdout, stderr } = await run([process.execPath, '--input-type=module', '-e', script], { timeoutMs: 600_000 })
+  const { stdout, stderr } = await run([process.execPath, '--input-type=module', '-e', script], {
+    timeoutMs: PATIENT.timeout,
+  })
   return stdout + stderr
 }
 
-t.test('the soak repeats the files that have failed, skipped themselves or changed, and no others', async (t) => {
-  const root = project(t, {
-    'soak/passes': PASSES,
-    'soak/changes': `// sharedLab(t)
+t.test(
+  'the soak repeats the files that have failed, skipped themselves or changed, and no others',
+  PATIENT,
+  async (t) => {
+    const root = project(t, {
+      'soak/passes': PASSES,
+      'soak/changes': `// sharedLab(t)
       const { SOAK, SWARMCTL_E2E_LAB, NODE_OPTIONS } = process.env
       if (SOAK !== '1' || SWARMCTL_E2E_LAB !== 'the-lab' || /tapjs/.test(NODE_OPTIONS)) process.exit(1)
       ${PASSES}`,
-    'soak/fails': printing('not ok 1\n1..1'),
-    'soak/crashes': `${PASSES}; process.exitCode = 3`,
-    'soak/stops-early': printing('1..2\nok 1'),
-    'soak/skips': printing('1..0 # there is no engine'),
-    'soak/skips-each': printing('ok 1 - a case # SKIP no Traefik\n1..1'),
-  })
-  const soak = () => output({ root, suites: ['soak'], demandsAll: true })
-  const first = await soak()
-  t.match(first, /^ok {3}build\/test\/soak\/passes\.test\.js \d+ ms, [1-9]\d* ms of processor time$/m)
-  t.match(first, 'crashes.test.js: it ended with exit code 3')
-  t.match(first, /it has skipped itself\n\S+skips\.test\.js: there is no engine/)
-  t.match(first, /\n4 passed 5 failed 2 skipped\n$/)
+      'soak/fails': printing('not ok 1\n1..1'),
+      'soak/crashes': `${PASSES}; process.exitCode = 3`,
+      'soak/stops-early': printing('1..2\nok 1'),
+      'soak/skips': printing('1..0 # there is no engine'),
+      'soak/skips-each': printing('ok 1 - a case # SKIP no Traefik\n1..1'),
+    })
+    const soak = () => output({ root, suites: ['soak'], demandsAll: true })
+    const first = await soak()
+    t.match(first, /^ok {3}build\/test\/soak\/passes\.test\.js \d+ ms, [1-9]\d* ms of processor time$/m)
+    t.match(first, 'crashes.test.js: it ended with exit code 3')
+    t.match(first, /it has skipped itself\n\S+skips\.test\.js: there is no engine/)
+    t.match(first, /\n4 passed 5 failed 2 skipped\n$/)
 
-  write(root, { 'build/test/soak/changes.test.js': PASSES })
-  const second = await soak()
-  t.same(second.match(/(?<=^ok +)\S+/gm), ['build/test/soak/changes.test.js'])
-  t.match(second, '# soak: 2 of 7 files have passed')
-  t.match(second, /\n3 passed 5 failed 2 skipped\n$/)
+    write(root, { 'build/test/soak/changes.test.js': PASSES })
+    const second = await soak()
+    t.same(second.match(/(?<=^ok +)\S+/gm), ['build/test/soak/changes.test.js'])
+    t.match(second, '# soak: 2 of 7 files have passed')
+    t.match(second, /\n3 passed 5 failed 2 skipped\n$/)
+  },
+)
+
+t.test('two files really run at the same time', PATIENT, async (t) => {
+  const meeting = (own: string, other: string) => `const fs = require('node:fs'); fs.writeFileSync('${own}', '')
+    const looking = setInterval(() => fs.existsSync('${other}') && (clearInterval(looking), ${PASSES}), 10)
+    setTimeout(() => process.exit(1), 120_000).unref()`
+  const root = project(t, { a: meeting('a', 'b'), b: meeting('b', 'a') })
+  t.match(await output({ root, suites: ['unit'], demandsAll: true }), /\n2 passed 0 failed/)
 })
 
-t.test('a file that cannot run is named before and after the others, and fails only if all is demanded', async (t) => {
-  const root = project(t, { plain: PASSES, release: `// Needs: sh, git\n${printing('not ok 1\n1..1')}` })
-  const leftOut = '\n# left out: 1 of 2 files, because git is not installed\nrelease\n'
-  const lenient = await output({ root, suites: ['unit'], demandsAll: false })
-  t.equal(lenient.replace(/^ok .*/m, 'ok'), `${leftOut}ok\n${leftOut}1 passed 0 failed 1 skipped\n`)
-  t.match(await output({ root, suites: ['unit'], demandsAll: true }), /\n1 passed 1 failed 0 skipped\n$/)
-})
+t.test(
+  'a file that cannot run is named before and after the others, and fails only if all is demanded',
+  PATIENT,
+  async (t) => {
+    const root = project(t, { plain: PASSES, release: `// Needs: sh, git\n${printing('not ok 1\n1..1')}` })
+    const leftOut = '\n# left out: 1 of 2 files, because git is not installed\nrelease\n'
+    const lenient = await output({ root, suites: ['unit'], demandsAll: false })
+    t.equal(lenient.replace(/^ok .*/m, 'ok'), `${leftOut}ok\n${leftOut}1 passed 0 failed 1 skipped\n`)
+    t.match(await output({ root, suites: ['unit'], demandsAll: true }), /\n1 passed 1 failed 0 skipped\n$/)
+  },
+)
 
 t.test('each suite has its files, and the soak starts with the fresh ones and then the longest', async (t) => {
   const root = project(t, {

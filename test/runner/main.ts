@@ -13,7 +13,7 @@ import { fromConda, fromDebian } from '../../lab/image-sources.ts'
 import { defaultLabDir, projectRoot } from '../../lab/layout.ts'
 import { labProblems } from '../../lab/preflight.ts'
 import { bringUpSharedLab, LAB_NAME, takeDownTestLabs } from '../e2e/support/shared-lab.ts'
-import { longSuite, runSuites, sayRecord } from './run-suites.ts'
+import { runSuites, sayRecord } from './run-suites.ts'
 import { LAB, SUITES } from './test-files.ts'
 
 const JOBS_MAX = 8
@@ -57,7 +57,7 @@ async function main(): Promise<number> {
     root: projectRoot,
     suites,
     names: values.name,
-    demandsAll: values.everything || longSuite(suites) !== undefined || !suites.includes('unit'),
+    demandsAll: values.everything || !suites.includes('unit'),
     jobs: Number(process.env.JOBS) || jobs(),
     signal: stop.signal,
     lackOf: (need) => {

@@ -78,8 +78,7 @@ export async function runFile(parent: Test, { root, built, node, env, limitMs, s
     cwd: root,
     env: { ...env, TAP_TIMEOUT: String(limitMs / 1_000) },
     timeout: limitMs + GRACE_MS,
-    buffered: true,
-    silent: true,
+    silent: true, // runs in the background, unless `buffered` is given too
   })
   const { counts, failures, skips } = found
   if (failures.length === 0 && (end !== 'exit code 0' || !results?.ok)) {

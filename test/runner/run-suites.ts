@@ -16,7 +16,7 @@ export interface RunOptions {
   readonly suites: readonly Suite[]
   /** only the files whose path contains one of them */
   readonly names: readonly string[]
-  /** a file that is left out or skips itself is a failure */
+  /** a file that is left out is a failure; in the long suites, so is one that skips itself */
   readonly demandsAll: boolean
   readonly jobs: number
   readonly signal: AbortSignal
@@ -30,6 +30,10 @@ const LONG_LIMIT_MS = 3_600_000
 const SLOWEST = 15
 /** This file has its own lab, and runs all programs on the machine's Node.js, as a user of the npm package does. */
 const ON_MACHINE_NODE = 'test/e2e/observability.test.ts'
+
+// The import of tap has started a test with a time limit and a report, which this program is not.
+t.setTimeout(0)
+t.pipe(new Writable({ write: (_chunk, _encoding, done) => done() }))
 
 export async function runSuites(options: RunOptions): Promise<Counts> {
   const { root, suites, names, demandsAll, jobs, signal } = options
@@ -54,9 +58,6 @@ export async function runSuites(options: RunOptions): Promise<Counts> {
   sayLeftOut(lacks)
   sum[demandsAll ? 'failed' : 'skipped'] += due.length - possible.length
 
-  // The lines below are the report, so tap's own goes nowhere.
-  t.pipe(new Writable({ write: (_chunk, _encoding, done) => done() }))
-  t.setTimeout(0)
   t.jobs = jobs + 1 // with one job, tap would not run a file in the background
   const outcomes = new Map<TestFile, Outcome>()
   let labs = 0
@@ -84,11 +85,11 @@ export async function runSuites(options: RunOptions): Promise<Counts> {
         if (signal.aborted) return false
         outcomes.set(file, outcome)
         for (const key of ['cases', 'passed', 'failed', 'skipped'] as const) sum[key] += outcome.counts[key]
-        if (outcome.kind === 'skipped' && demandsAll) sum.failed++
+        if (outcome.kind === 'skipped' && long) sum.failed++
         const hash = hashes.get(file)
         if (outcome.kind === 'passed')
           recordPass(record, file.source, { ...(hash && { hash }), wallMs: outcome.wallMs, shareMs: turn.shareMs() })
-        sayOutcome(built, outcome, demandsAll)
+        sayOutcome(built, outcome, long !== undefined)
         return outcome.kind !== 'failed'
       },
     },
@@ -121,7 +122,7 @@ export function sayRecord(root: string, suite: Suite, hashOf = inputHasher(root)
 }
 
 /** The suite whose passes count beyond one run, if there is one. */
-export function longSuite(suites: readonly Suite[]): Suite | undefined {
+function longSuite(suites: readonly Suite[]): Suite | undefined {
   return suites.find((suite) => suite === 'soak' || suite === 'release-check')
 }
 
@@ -135,11 +136,11 @@ function environment(file: TestFile, long: Suite | undefined, own: NodeJS.Proces
   return file.folder === long ? env : { ...env, NODE_EXTRA_CA_CERTS: undefined }
 }
 
-function sayOutcome(built: string, { kind, wallMs, cpuMs, failures, skips }: Outcome, demandsAll: boolean): void {
-  const word = { passed: 'ok  ', failed: 'FAIL', skipped: demandsAll ? 'FAIL' : 'skip' }[kind]
+function sayOutcome(built: string, { kind, wallMs, cpuMs, failures, skips }: Outcome, skipFails: boolean): void {
+  const word = { passed: 'ok  ', failed: 'FAIL', skipped: skipFails ? 'FAIL' : 'skip' }[kind]
   console.log(`${word} ${built} ${wallMs} ms${cpuMs === undefined ? '' : `, ${cpuMs} ms of processor time`}`)
   for (const failure of failures) console.log(`\n${failure}`)
-  if (kind === 'skipped' && demandsAll) console.log(`\nnot ok it has skipped itself\n${skips.join('\n')}\n`)
+  if (kind === 'skipped' && skipFails) console.log(`\nnot ok it has skipped itself\n${skips.join('\n')}\n`)
 }
 
 function sayLeftOut(lacks: ReadonlyMap<TestFile, string | undefined>): void {
