@@ -1,4 +1,5 @@
 // How a node chooses its listen and advertise addresses, with Docker's rules and texts.
+// Needs: ip
 
 import t from 'tap'
 import { boundHost, chooseAddresses, type InterfaceAddress, localAddress } from '../../src/daemon/addresses.ts'

@@ -1,4 +1,5 @@
 // In a network namespace of its own, which needs no root.
+// Needs: namespaces, ip
 
 import { spawnSync } from 'node:child_process'
 import t, { type Test } from 'tap'

@@ -1,4 +1,5 @@
 // Certificates of our own X.509 code, checked with openssl.
+// Needs: openssl
 
 import { spawnSync } from 'node:child_process'
 import { X509Certificate } from 'node:crypto'

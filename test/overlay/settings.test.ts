@@ -1,4 +1,5 @@
 // The kernel's settings, in a network namespace of its own, which needs no root.
+// Needs: namespaces, ip, sysctl
 
 import { spawnSync } from 'node:child_process'
 import t from 'tap'

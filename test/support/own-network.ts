@@ -1,4 +1,5 @@
 // Gives a test file a network of its own, so that real programs can use their usual ports, paths and name server.
+// Needs: namespaces, ip
 
 import { spawnSync } from 'node:child_process'
 import { DEFAULT_NODE_RANGES } from '../../src/api/node-ranges.ts'

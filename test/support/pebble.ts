@@ -1,4 +1,5 @@
 // Pebble, the ACME server for tests, on loopback, with a name server for DNS challenges. Needs enterOwnNetwork.
+// Needs: pebble, openssl, curl
 
 import { execFileSync, spawn } from 'node:child_process'
 import { readFileSync, writeFileSync } from 'node:fs'

@@ -1,4 +1,5 @@
 /** A clone of this project with uncommitted changes included, in one commit, for tests of git and npm. */
+// Needs: git
 import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'

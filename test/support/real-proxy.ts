@@ -1,4 +1,5 @@
 // The real Caddy without a lab, on its usual ports, configured by the worker's own code. Needs enterOwnNetwork.
+// Needs: caddy
 
 import { execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
