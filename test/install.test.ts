@@ -75,7 +75,7 @@ t.test(
 
 t.test(
   'the .rpm owns every file, and no folder of the system',
-  { skip: !existsSync('/usr/bin/rpmbuild') },
+  { skip: !existsSync('/usr/bin/rpmbuild') && 'rpmbuild is not installed' },
   async (t) => {
     const [tree, top] = [join(folder, 'tree'), join(folder, 'rpm')]
     mkdirSync(join(tree, 'etc/default'), { recursive: true })

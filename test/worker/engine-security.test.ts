@@ -18,7 +18,9 @@ t.test('the engine’s security options decide which owner and label files need'
   t.end()
 })
 
-t.test('a secret belongs to the user in the service’s spec, with the container’s user ids', async (t) => {
+const asRoot = { skip: process.getuid?.() !== 0 && 'only root can give a file to another user' }
+
+t.test('a secret belongs to the user in the service’s spec, with the container’s user ids', asRoot, async (t) => {
   const root = mkdtempSync('/dev/shm/swarmctl-files-')
   t.teardown(() => rmSync(root, { recursive: true, force: true }))
   const spec = { Image: 'x', Secrets: [{ SecretID: 's1', File: { Name: 'pw', UID: '1000', GID: '7', Mode: 0o400 } }] }
