@@ -14,7 +14,7 @@ export function enterOwnNetwork(): void {
   if (process.env[INSIDE]) return
   const setUp = `ip link set lo up; ip route add local ${DEFAULT_NODE_RANGES.backendSubnet} dev lo
     mount -t tmpfs tmpfs /run; echo nameserver 127.0.0.1 >/run/resolv.conf
-    mkdir -p "$(dirname "$(readlink -m /etc/resolv.conf)")"; touch -a "$(readlink -m /etc/resolv.conf)"
+    mkdir -p "$(dirname "$(readlink -m /etc/resolv.conf)")"; [ -e /etc/resolv.conf ] || touch "$(readlink -m /etc/resolv.conf)"
     mount --bind /run/resolv.conf /etc/resolv.conf
     "$@" & wait $!`
   const namespaces = ['--net', '--mount', '--pid', '--fork', '--kill-child', '--mount-proc']
