@@ -1,5 +1,7 @@
-// `npx tap` loads this before a test file (see .taprc). It runs the compiled file in place of a source, and keeps tap's hooks out of the
-// programs that the test starts, which would take several times as long to start.
+// `npx tap` loads this before a test file (see .taprc). For a source, it builds what has changed and runs the compiled file. It keeps
+// tap's hooks out of the programs that the test starts, which would take several times as long to start.
+import { spawnSync } from 'node:child_process'
+import { readdirSync, statSync } from 'node:fs'
 import { createRequire, register } from 'node:module'
 import { isMainThread } from 'node:worker_threads'
 
@@ -11,7 +13,20 @@ export function resolve(specifier, context, next) {
 }
 
 if (isMainThread) {
-  if (process.argv[1]?.endsWith('.ts')) register(import.meta.url)
   createRequire(import.meta.url)('process-on-spawn').removeAllListeners()
   delete process.env.NODE_OPTIONS
+  if (process.argv[1]?.endsWith('.ts')) {
+    if (!isBuilt() && spawnSync(process.execPath, ['scripts/build.mjs'], { stdio: ['ignore', 2, 2] }).status !== 0)
+      process.exit(1)
+    register(import.meta.url)
+  }
+}
+
+/** The last step of a build writes build/node_modules anew. */
+function isBuilt() {
+  const changedMs = (path) => statSync(path, { throwIfNoEntry: false })?.mtimeMs ?? 0
+  const builtMs = changedMs('build/node_modules')
+  return ['src', 'test', 'lab', 'bench'].every((folder) =>
+    readdirSync(folder, { recursive: true }).every((name) => changedMs(`${folder}/${name}`) <= builtMs),
+  )
 }
