@@ -1,4 +1,5 @@
 // Gives a test file a network of its own, so that real programs can use their usual ports, paths and name server.
+// Needs: namespaces, ip
 
 import { spawnSync } from 'node:child_process'
 import { DEFAULT_NODE_RANGES } from '../../src/api/node-ranges.ts'
@@ -13,7 +14,7 @@ export function enterOwnNetwork(): void {
   if (process.env[INSIDE]) return
   const setUp = `ip link set lo up; ip route add local ${DEFAULT_NODE_RANGES.backendSubnet} dev lo
     mount -t tmpfs tmpfs /run; echo nameserver 127.0.0.1 >/run/resolv.conf
-    mkdir -p "$(dirname "$(readlink -m /etc/resolv.conf)")"; touch -a "$(readlink -m /etc/resolv.conf)"
+    mkdir -p "$(dirname "$(readlink -m /etc/resolv.conf)")"; [ -e /etc/resolv.conf ] || touch "$(readlink -m /etc/resolv.conf)"
     mount --bind /run/resolv.conf /etc/resolv.conf
     "$@" & wait $!`
   const namespaces = ['--net', '--mount', '--pid', '--fork', '--kill-child', '--mount-proc']
