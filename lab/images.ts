@@ -34,6 +34,7 @@ import {
 } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { type Entry, type LayerName, layers } from './image-layers.ts'
+import { storeOf } from './image-store.ts'
 import { projectRoot } from './layout.ts'
 import { must } from './run.ts'
 
@@ -176,7 +177,9 @@ export async function buildImages(log: (line: string) => void = () => {}, set: I
   }
   for (const old of readdirSync(cache)) {
     const named = new RegExp(`^${set}-[0-9a-f]{16}\\.tar$`).test(old)
-    if (named && join(cache, old) !== archive) rmSync(join(cache, old), { force: true })
+    const file = join(cache, old)
+    if (named && file !== archive)
+      for (const path of [file, storeOf(file)]) rmSync(path, { recursive: true, force: true })
   }
   return archive
 }

@@ -6,7 +6,9 @@ import { spawn } from 'node:child_process'
 import { closeSync, existsSync, mkdirSync, openSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { delegateControllers, hostCgroup, removeCgroups, thawCgroups } from './cgroups.ts'
+import { loadImages } from './engine-api.ts'
 import { inHost, startInHost, tail } from './host-process.ts'
+import { keepImageStore, restoreImageStore } from './image-store.ts'
 import { CLOSED_HOSTS, type HostPaths, type HostPlan, hostPaths, projectRoot } from './layout.ts'
 import { connectHost, deleteNetns, disconnectHost, inNetns } from './network.ts'
 import { childrenOf, isAlive, type ProcessId, resume, signal, waitGone } from './processes.ts'
@@ -173,12 +175,27 @@ export class LabHost {
       `--host=unix://${paths.engineSocket}`,
       `--cgroup-parent=${hostCgroup(this.#labName, this.name)}`,
       '--exec-opt=native.cgroupdriver=cgroupfs',
-      // Naming a driver turns containerd's image store off. A host with its own daemon.json chooses there, and another engine keeps
-      // the default that its users get.
-      ...(own?.engineConfig || own?.engineRoot ? [] : ['--storage-driver=overlay2']),
+      // Naming a driver turns containerd's image store off.
+      ...(this.#hasUsualEngine() ? ['--storage-driver=overlay2'] : []),
       ...(record?.liveRestore ? ['--live-restore'] : []),
       ...(record?.engineArgs ?? []),
     ])
+  }
+
+  /** The first start of the engine, which then has the images of this archive. */
+  async startEngineWith(archive: string): Promise<void> {
+    const { engineData, engineSocket } = this.paths
+    const isRestored = this.#hasUsualEngine() && (await restoreImageStore(archive, engineData))
+    await this.startEngine()
+    if (isRestored) return
+    await loadImages(engineSocket, archive)
+    if (this.#hasUsualEngine()) await keepImageStore(archive, engineData)
+  }
+
+  /** A host with its own daemon.json chooses its image store there, and another engine keeps the default that its users get. */
+  #hasUsualEngine(): boolean {
+    const own = readState(this.#labDir)?.hosts.find((host) => host.name === this.name)
+    return !own?.engineConfig && !own?.engineRoot
   }
 
   async killEngine(): Promise<void> {

@@ -246,23 +246,18 @@ export class Lab {
   }
 
   async #start(options: LabOptions): Promise<void> {
-    // the images are built while the engines start
+    // the images are built while the hosts start
     const archive = options.images === false ? undefined : buildImages(this.#log, options.images)
     archive?.catch(() => {}) // an error is thrown where `archive` is awaited below
     await network.createSwitch(this.name)
     await network.connectClient(this.name)
     this.#log(`starting ${this.hosts.length} hosts and their engines`)
-    await Promise.all(
-      this.hosts.map(async (host) => {
-        await host.powerOn()
-        await host.startEngine()
-      }),
-    )
+    await Promise.all(this.hosts.map((host) => host.powerOn()))
     if (archive) {
       const file = await archive
       this.#log('loading images')
-      await Promise.all(this.hosts.map((host) => loadImages(host.paths.engineSocket, file)))
-    }
+      await Promise.all(this.hosts.map((host) => host.startEngineWith(file)))
+    } else await Promise.all(this.hosts.map((host) => host.startEngine()))
     const swarmd = options.swarmd ?? (existsSync(swarmdProgram) ? {} : false)
     if (swarmd) {
       this.#log('starting swarmd on each')
