@@ -53,11 +53,12 @@ export class Cluster {
   static async form(
     lab: Lab,
     to: Target = 'swarmd',
-    roleOf: (host: LabHost) => LabHost['role'] = (host) => host.role,
+    roleOf: (host: LabHost) => LabHost['role'] | 'outside' = (host) => host.role,
   ): Promise<Cluster> {
     const cluster = new Cluster(lab, to)
-    const states = await Promise.all(lab.hosts.map((host) => cluster.swarmState(host)))
-    const first = lab.hosts.find((_, index) => states[index]?.ControlAvailable) ?? lab.managers[0]
+    const members = lab.hosts.filter((host) => roleOf(host) !== 'outside')
+    const states = await Promise.all(members.map((host) => cluster.swarmState(host)))
+    const first = members.find((_, index) => states[index]?.ControlAvailable) ?? lab.managers[0]
     if (!first) throw new Error('the lab has no managers')
     const own = (host: LabHost) => ({ ListenAddr: `0.0.0.0:${CONTROL_PORT}`, AdvertiseAddr: host.address })
     if ((await cluster.swarmState(first)).LocalNodeState === 'inactive') {
@@ -69,7 +70,7 @@ export class Cluster {
       '/swarm',
     )
     // one after another, because each new manager changes the quorum for the next
-    for (const host of lab.hosts) {
+    for (const host of members) {
       if ((await cluster.swarmState(host)).LocalNodeState !== 'inactive') continue
       await cluster.api(host, 'POST', '/swarm/join', {
         ...own(host),
@@ -82,7 +83,7 @@ export class Cluster {
       async () => {
         const nodes = await cluster.api<NodeObject[]>(first, 'GET', '/nodes')
         const ready = nodes.filter((node) => node.Status.State === 'ready').map((node) => node.ID)
-        const ids = await Promise.all(lab.hosts.map(async (host) => (await cluster.swarmState(host)).NodeID))
+        const ids = await Promise.all(members.map(async (host) => (await cluster.swarmState(host)).NodeID))
         return ids.every((id) => ready.includes(id))
       },
       FORM_MS,

@@ -17,13 +17,16 @@ export async function bareLab(t: TestFile): Promise<Lab> {
   return lab
 }
 
-/** A new cluster on the shared lab; the named hosts are workers. */
+/** A new cluster on the shared lab. Hosts that are not named are managers. Each node costs time, and a manager the most. */
 export async function freshCluster(
   t: TestFile,
-  options: { readonly workers?: readonly string[] } = {},
+  options: { readonly workers?: readonly string[]; readonly outside?: readonly string[] } = {},
 ): Promise<Cluster> {
-  const { workers = [] } = options
-  return Cluster.form(await bareLab(t), 'swarmd', (host) => (workers.includes(host.name) ? 'worker' : host.role))
+  const { workers = [], outside = [] } = options
+  return Cluster.form(await bareLab(t), 'swarmd', ({ name, role }) => {
+    if (outside.includes(name)) return 'outside'
+    return workers.includes(name) ? 'worker' : role
+  })
 }
 
 /** One after another, because each leaving manager needs the remaining ones. */

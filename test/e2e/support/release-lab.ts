@@ -2,7 +2,7 @@
 
 import { mkdirSync, mkdtempSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { type LabHost, swarmctlProgram } from '../../../lab/lab-host.ts'
+import { type LabHost, swarmctlLauncher } from '../../../lab/lab-host.ts'
 import { type RunResult, run } from '../../../lab/run.ts'
 import type { ReleaseJson } from '../../../src/api/releases/json.ts'
 import type { Cluster } from './cluster.ts'
@@ -35,7 +35,7 @@ export class ReleaseLab {
     mkdirSync(this.folder, { recursive: true })
   }
 
-  swarmctl(args: readonly string[], { socket, program = swarmctlProgram, kill }: Client = {}): Promise<RunResult> {
+  swarmctl(args: readonly string[], { socket, program = swarmctlLauncher, kill }: Client = {}): Promise<RunResult> {
     const env = { ...this.manager.clientEnv('swarmd'), ...(socket && { DOCKER_HOST: `unix://${socket}` }) }
     return run([process.execPath, program, ...args], { env, ...(kill && { kill }) })
   }
