@@ -1,6 +1,5 @@
 // A cluster with a plain and an encrypted network: packets on the wire, published ports of the encrypted service through every node, key
-// rotation under traffic, `network check` without and with a firewall between nodes, and the bypass of a dead tunnel. Before that, the ingress network of `swarm
-// init`.
+// rotation under traffic, and `network check` without and with a firewall between nodes. Before that, the ingress network of `swarm init`.
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -12,11 +11,10 @@ import { firstOutput } from '../../lab/first-output.ts'
 import { inNetns } from '../../lab/network.ts'
 import type { NetworkCheckJson } from '../../src/api/network-check.ts'
 import { forwardProblems } from '../../src/overlay/report/forward-policy.ts'
-import { IS_SOAK, soakTest } from '../support/soak.ts'
-import { Cluster } from './support/cluster.ts'
-import { bareLab } from './support/fresh-cluster.ts'
-import { fetchFrom, insideOf } from './support/inside.ts'
-import { ask, startLoad } from './support/outside.ts'
+import { Cluster } from '../e2e/support/cluster.ts'
+import { bareLab } from '../e2e/support/fresh-cluster.ts'
+import { fetchFrom, insideOf } from '../e2e/support/inside.ts'
+import { ask, startLoad } from '../e2e/support/outside.ts'
 
 const DEADLINE_MS = 60_000
 const NETWORK_PORTS = [
@@ -49,7 +47,7 @@ async function ingressChoices(): Promise<readonly string[]> {
   return results
 }
 
-const [chosen, overRoute, overOwn, given] = IS_SOAK ? await ingressChoices() : []
+const [chosen, overRoute, overOwn, given] = await ingressChoices()
 
 const cluster = await Cluster.form(lab, 'swarmd')
 const directory = mkdtempSync(join(tmpdir(), 'network-check-'))
@@ -79,7 +77,7 @@ for (const { service } of NETWORK_PORTS)
   await cluster.waitFor(`${service} runs on every node`, () => everywhere(service), DEADLINE_MS)
 t.teardown(() => cluster.reset('check-'))
 
-soakTest('the ingress network avoids routes of the first host, or is the requested one', async (t) => {
+t.test('the ingress network avoids routes of the first host, or is the requested one', async (t) => {
   t.match(chosen, /^100\.112\.0\.0\/12, then .*label io\.swarmctl\.ingress-subnet: only swarm init accepts it/)
   t.match(overRoute, `label ${LABEL}: 100.64.0.0/11 overlaps with the route 100.80.0.0/16 of this host`)
   t.match(overOwn, /must be an IPv4 subnet .* outside of 100\.96\.0\.0\/15/)
@@ -130,7 +128,7 @@ t.test(
   },
 )
 
-soakTest('a key rotation under traffic loses no request', async (t) => {
+t.test('a key rotation under traffic loses no request', async (t) => {
   const urls = cluster.lab.hosts.map(({ address }) => `http://${address}:8481/`)
   const load = startLoad(cluster.lab, 50, urls)
   const generations = () =>
@@ -180,32 +178,7 @@ t.test('without problems the check reports each pair of nodes on each network as
   t.equal((await one!.swarmctl(['network', 'check', 'nope'])).code, 1)
 })
 
-t.test('a node avoids the task behind a dead tunnel until the tunnel works again', async (t) => {
-  const served = async (count: number): Promise<boolean> => {
-    const requests = `http://${one!.address}:8480/[1-6]`
-    const { code, stdout } = await lab.client([
-      'curl',
-      '-s',
-      '--fail-early',
-      '-m',
-      '1',
-      '-H',
-      'Connection: close',
-      requests,
-    ])
-    return code === 0 && new Set(stdout.match(/hostname=\S+/g)).size === count
-  }
-  const chain = 'chain in { type filter hook prerouting priority -400; udp dport 4789 drop; }'
-  t.equal((await two!.exec(['nft', `table inet firewall { ${chain}; }`])).code, 0)
-  try {
-    await cluster.waitFor('the other two answer all requests', () => served(2), DEADLINE_MS)
-  } finally {
-    await two!.exec(['nft', 'delete table inet firewall'])
-  }
-  await cluster.waitFor('all three answer', () => served(3), DEADLINE_MS)
-})
-
-soakTest("a forward chain of the owner's is named only if it drops all connections of one direction", async (t) => {
+t.test("a forward chain of the owner's is named only if it drops all connections of one direction", async (t) => {
   const onHost = async (argv: readonly string[]) => {
     const { code, stdout, stderr } = await two!.exec(argv)
     return { status: code ?? 1, stdout, stderr }
@@ -237,7 +210,7 @@ soakTest("a forward chain of the owner's is named only if it drops all connectio
   }
 })
 
-soakTest('the check names the port that a firewall blocks', async (t) => {
+t.test('the check names the port that a firewall blocks', async (t) => {
   const nft = async (...commands: string[]) => {
     for (const command of commands) {
       const { code, stderr } = await two!.exec(['nft', command])

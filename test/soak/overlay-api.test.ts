@@ -3,18 +3,15 @@
 
 import t from 'tap'
 import type { LabHost } from '../../lab/lab-host.ts'
-import { IS_SOAK, quickOrFull, soakTest } from '../support/soak.ts'
-import { freshCluster } from './support/fresh-cluster.ts'
-import { fetchFrom, type Inside, insideOf, pings } from './support/inside.ts'
-import { ask, askOn } from './support/outside.ts'
+import { freshCluster } from '../e2e/support/fresh-cluster.ts'
+import { fetchFrom, type Inside, insideOf, pings } from '../e2e/support/inside.ts'
+import { ask, askOn } from '../e2e/support/outside.ts'
 
 const WAIT_MS = 120_000
 const cluster = await freshCluster(t, { workers: ['n2', 'n3'] })
 const { lab } = cluster
 const [n1, n2] = [lab.host('n1'), lab.host('n2')]
-// A second worker only repeats what the first shows.
-if (!IS_SOAK) await cluster.docker(n1, 'node', 'update', '--availability', 'pause', 'n3')
-const count = quickOrFull(2, 3)
+const count = lab.hosts.length
 
 const network = (name: string, ...flags: string[]): Promise<string> =>
   cluster.docker(n1, 'network', 'create', '-d', 'overlay', ...flags, name)
@@ -133,7 +130,7 @@ t.test('tasks, networks and events are shown as Docker shows them in a swarm', a
     )
 })
 
-soakTest("a task's resolv.conf and hosts are those of its networks", async (t) => {
+t.test("a task's resolv.conf and hosts are those of its networks", async (t) => {
   await network('oa-names')
   await network('oa-inner', '--internal')
   const dns = ['--dns', '9.9.9.9', '--dns-search', 'lan.example', '--dns-option', 'timeout:3', '--host', 'db:10.9.9.9']
@@ -157,7 +154,7 @@ soakTest("a task's resolv.conf and hosts are those of its networks", async (t) =
   await removeService('oa-named', 'oa-hidden')
 })
 
-soakTest('host-mode ports are published beside overlay networks', async (t) => {
+t.test('host-mode ports are published beside overlay networks', async (t) => {
   await network('oa-ports')
   const port = 'published=7402,target=8080,mode=host'
   const tasks = await global('oa-hosted', '--network', 'oa-ports', '--publish', port, 'hello:1')
@@ -192,7 +189,7 @@ soakTest('host-mode ports are published beside overlay networks', async (t) => {
   await removeService('oa-both')
 })
 
-soakTest(
+t.test(
   'ports are open on the addresses that they are published on, and a service has the address that it asks for',
   async (t) => {
     const create = (name: string, ...flags: string[]) =>
@@ -291,7 +288,7 @@ soakTest(
   },
 )
 
-soakTest("an engine's own network may have the name of a cluster network, and stays", async (t) => {
+t.test("an engine's own network may have the name of a cluster network, and stays", async (t) => {
   const own = (await n2.docker(['network', 'create', 'oa-same'], { to: 'engine' })).stdout.trim()
   await network('oa-same')
   const tasks = await global('oa-there', '--network', 'oa-same', 'hello:1')
@@ -303,7 +300,7 @@ soakTest("an engine's own network may have the name of a cluster network, and st
   await n2.docker(['network', 'rm', own], { to: 'engine' })
 })
 
-soakTest("services use the engine's own networks by name", async (t) => {
+t.test("services use the engine's own networks by name", async (t) => {
   const host = await global('oa-host', '--network', 'host', 'hello:1')
   t.equal((await inspect(n2, on(n2, host).containerId)).HostConfig.NetworkMode, 'host')
   await removeService('oa-host')
@@ -365,7 +362,7 @@ t.test('plain containers get attachments to attachable networks, and release the
   )
 })
 
-soakTest('a network that is removed and created again with its name works at once', async (t) => {
+t.test('a network that is removed and created again with its name works at once', async (t) => {
   const run = (...args: string[]) => cluster.docker(n1, 'run', ...args, '--network', 'oa-twice', 'hello:1')
   const made = async (...flags: string[]) => (await network('oa-twice', '--attachable', ...flags)).trim()
   const removed = () => cluster.docker(n1, 'network', 'rm', 'oa-twice')
@@ -398,7 +395,7 @@ soakTest('a network that is removed and created again with its name works at onc
   await removed()
 })
 
-soakTest('a stopped container does not prevent the removal of its network, and cannot start afterwards', async (t) => {
+t.test('a stopped container does not prevent the removal of its network, and cannot start afterwards', async (t) => {
   const made = () => network('oa-left', '--attachable', '--subnet', '10.47.0.0/24')
   const run = (name: string, ...args: string[]) =>
     cluster.docker(n2, 'run', '--name', name, '--network', 'oa-left', ...args)
@@ -417,25 +414,21 @@ soakTest('a stopped container does not prevent the removal of its network, and c
   await cluster.docker(n2, 'rm', 'oa-ended', 'oa-runs', 'oa-next')
 })
 
-soakTest(
-  'a later connect sets the aliases of a created container, and a node that leaves disconnects it',
-  async (t) => {
-    const n3 = lab.host('n3')
-    await cluster.docker(n1, 'node', 'update', '--availability', 'active', 'n3')
-    await network('oa-last', '--attachable')
-    await cluster.docker(n1, 'network', 'create', '-d', 'bridge', '--scope', 'swarm', '--attachable', 'oa-bridge')
-    await cluster.docker(n3, 'create', '--name', 'oa-kept', '--network', 'oa-last', 'busybox')
-    await cluster.docker(n3, 'network', 'connect', '--alias', 'oa-later', 'oa-last', 'oa-kept')
-    await cluster.docker(n3, 'network', 'connect', 'oa-bridge', 'oa-kept')
-    await cluster.docker(n3, 'start', 'oa-kept')
-    const networks = async () => (await inspect(n3, 'oa-kept')).NetworkSettings.Networks
-    t.match(await networks(), { 'oa-last': { Aliases: ['oa-later'] }, 'oa-bridge': { IPAddress: /^\d/ } })
-    await cluster.docker(n3, 'swarm', 'leave')
-    t.strictSame(await networks(), {})
-    t.strictSame(await parts(n3), [])
-    await cluster.docker(n3, 'rm', '-f', 'oa-kept')
-  },
-)
+t.test('a later connect sets the aliases of a created container, and a node that leaves disconnects it', async (t) => {
+  const n3 = lab.host('n3')
+  await network('oa-last', '--attachable')
+  await cluster.docker(n1, 'network', 'create', '-d', 'bridge', '--scope', 'swarm', '--attachable', 'oa-bridge')
+  await cluster.docker(n3, 'create', '--name', 'oa-kept', '--network', 'oa-last', 'busybox')
+  await cluster.docker(n3, 'network', 'connect', '--alias', 'oa-later', 'oa-last', 'oa-kept')
+  await cluster.docker(n3, 'network', 'connect', 'oa-bridge', 'oa-kept')
+  await cluster.docker(n3, 'start', 'oa-kept')
+  const networks = async () => (await inspect(n3, 'oa-kept')).NetworkSettings.Networks
+  t.match(await networks(), { 'oa-last': { Aliases: ['oa-later'] }, 'oa-bridge': { IPAddress: /^\d/ } })
+  await cluster.docker(n3, 'swarm', 'leave')
+  t.strictSame(await networks(), {})
+  t.strictSame(await parts(n3), [])
+  await cluster.docker(n3, 'rm', '-f', 'oa-kept')
+})
 
 const OWN_PORTS = ['published=7404,target=8080,mode=host', 'target=8080,mode=host'].flatMap((port) => [
   '--publish',

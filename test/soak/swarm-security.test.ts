@@ -5,9 +5,8 @@ import { readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import type { LabHost } from '../../lab/lab-host.ts'
-import { soakTest } from '../support/soak.ts'
-import { freshCluster } from './support/fresh-cluster.ts'
-import { settled, taskContainers } from './support/workload.ts'
+import { freshCluster } from '../e2e/support/fresh-cluster.ts'
+import { settled, taskContainers } from '../e2e/support/workload.ts'
 
 const WAIT_MS = 120_000
 const SERVICE = 'security-web'
@@ -83,7 +82,7 @@ t.test('a restarted manager is locked until it gets the key, and its containers 
   t.same(await taskContainers(n2), before, 'the same containers')
 })
 
-soakTest(
+t.test(
   'a manager that is locked while the key changes opens with the old one, and then uses the new one',
   async (t) => {
     const key = (await cluster.docker(n1, 'swarm', 'unlock-key', '-q')).trim()
@@ -110,7 +109,7 @@ soakTest(
   },
 )
 
-soakTest('a worker is never locked, and a manager without the key can only leave the cluster', async (t) => {
+t.test('a worker is never locked, and a manager without the key can only leave the cluster', async (t) => {
   // A worker has no cluster state on its disk.
   await cluster.docker(n1, 'node', 'demote', 'n3')
   await cluster.waitFor(
@@ -184,7 +183,7 @@ t.test('the root is rotated while tasks run', async (t) => {
   t.same(await Promise.all(lab.hosts.map(taskContainers)), containers)
 })
 
-soakTest('a rotation continues under another leader, and waits for a node that is down', async (t) => {
+t.test('a rotation continues under another leader, and waits for a node that is down', async (t) => {
   const after = await swarm(n2)
   const containers = await Promise.all(lab.hosts.map(taskContainers))
   await n3.stopSwarmd()
@@ -272,7 +271,7 @@ t.test('a manager whose majority is lost continues alone, and the others return 
   t.equal(await cluster.docker(n2, 'config', 'ls', '-q'), kept)
 })
 
-soakTest('a manager that has lost a file keeps its Raft log through every refused command', async (t) => {
+t.test('a manager that has lost a file keeps its Raft log through every refused command', async (t) => {
   const directory = join(n2.paths.swarmdData, 'swarm')
   const lose = (name: string): (() => void) => {
     const [path, away] = [join(directory, name), join(n2.paths.swarmdData, name)]
@@ -334,7 +333,7 @@ soakTest('a manager that has lost a file keeps its Raft log through every refuse
   )
 })
 
-soakTest('a kept earlier state can be listed and restored', async (t) => {
+t.test('a kept earlier state can be listed and restored', async (t) => {
   await cluster.docker(n1, 'swarm', 'update', '--max-snapshots', '3', '--snapshot-interval', '8')
   const write = async (count: number) => {
     for (let i = 0; i < count; i++) await cluster.docker(n1, 'swarm', 'update', '--task-history-limit', String(i + 1))

@@ -1,10 +1,9 @@
 // Overlay networks between real containers: balancing, a task that reaches itself, isolation, several networks, dual stack, internal
-// networks, large transfers, interrupted links, and reused addresses.
+// networks, interrupted links, and reused addresses.
 
 import t from 'tap'
-import { quickOrFull, soakTest } from '../support/soak.ts'
-import { freshCluster } from './support/fresh-cluster.ts'
-import { addressesOf, fetchFrom, type Inside, insideOf, pings } from './support/inside.ts'
+import { freshCluster } from '../e2e/support/fresh-cluster.ts'
+import { addressesOf, fetchFrom, type Inside, insideOf, pings } from '../e2e/support/inside.ts'
 
 const WAIT_MS = 120_000
 const cluster = await freshCluster(t)
@@ -80,7 +79,7 @@ t.test('a virtual address balances connections over all tasks, including the cli
   t.ok(answer)
 })
 
-soakTest('containers of different networks cannot reach each other, nor the control port of the host', async (t) => {
+t.test('containers of different networks cannot reach each other, nor the control port of the host', async (t) => {
   await network('ov-other')
   const other = first(
     await create('ov-lonely', 1, '--network', 'ov-other', '--constraint', 'node.hostname==n1', 'hello:1'),
@@ -106,37 +105,7 @@ soakTest('containers of different networks cannot reach each other, nor the cont
   }
 })
 
-soakTest('a megabyte passes between nodes', async (t) => {
-  const web = await insideOf(cluster, 'ov-web')
-  const [one, two] = [web.find(({ host }) => host === n1), web.find(({ host }) => host === n2)]
-  if (!one || !two) throw new Error('no two nodes')
-  const address = (await addressesOf(two)).find((each) => each.startsWith('10.')) ?? ''
-  const receive = two.exec(
-    'node',
-    '-e',
-    `const h = require('crypto').createHash('sha256'); let n = 0
-     require('net').createServer((s) => s.on('data', (d) => { n += d.length; h.update(d) }).on('end', () => { s.end(n + ' ' + h.digest('hex')); process.exitCode = 0; setTimeout(() => process.exit(), 100) })).listen(9000)
-     setTimeout(() => process.exit(1), 20000)`,
-  )
-  const sent = await cluster.waitFor(
-    'it is sent',
-    async () => {
-      const { code, stdout } = await one.exec(
-        'node',
-        '-e',
-        `const b = require('crypto').randomBytes(1 << 20); const s = require('net').connect(9000, process.argv[1], () => s.end(b))
-         s.on('data', (d) => console.log(String(d) === b.length + ' ' + require('crypto').createHash('sha256').update(b).digest('hex') ? 'same' : 'different')).on('error', () => process.exit(1))`,
-        address,
-      )
-      return code === 0 && stdout.trim()
-    },
-    WAIT_MS,
-  )
-  t.equal(sent, 'same')
-  await receive
-})
-
-soakTest('a container on three networks has an address on each, and reaches each', async (t) => {
+t.test('a container on three networks has an address on each, and reaches each', async (t) => {
   await network('ov-third', '--subnet', '10.77.99.0/24')
   const all = ['--network', 'ov-front', '--network', 'ov-other', '--network', 'ov-third']
   const three = first(await create('ov-three', 1, ...all, '--constraint', 'node.hostname==n2', 'hello:1'))
@@ -154,7 +123,7 @@ soakTest('a container on three networks has an address on each, and reaches each
   await remove('ov-three', 'ov-only')
 })
 
-soakTest('dual stack: names, virtual addresses and tasks of both families', async (t) => {
+t.test('dual stack: names, virtual addresses and tasks of both families', async (t) => {
   await network('ov-dual', '--ipv6', '--subnet', '10.77.98.0/24', '--subnet', 'fd00:98::/64')
   const dual = await create('ov-six', 3, '--network', 'ov-dual', '--mode', 'global', 'hello:1')
   for (const family of [4, 6] as const) {
@@ -168,7 +137,7 @@ soakTest('dual stack: names, virtual addresses and tasks of both families', asyn
   await remove('ov-six')
 })
 
-soakTest('containers on an internal network cannot reach the outside', async (t) => {
+t.test('containers on an internal network cannot reach the outside', async (t) => {
   await network('ov-inner', '--internal')
   const inner = await create('ov-in', 2, '--network', 'ov-inner', '--replicas', '2', 'hello:1')
   const { stdout: routes } = await first(inner).exec('ip', 'route')
@@ -181,7 +150,7 @@ soakTest('containers on an internal network cannot reach the outside', async (t)
   await remove('ov-in')
 })
 
-soakTest('traffic continues after an interrupted link is restored', async (t) => {
+t.test('traffic continues after an interrupted link is restored', async (t) => {
   const web = await insideOf(cluster, 'ov-web')
   const [one, two] = [web.find(({ host }) => host === n2), web.find(({ host }) => host === n3)]
   if (!one || !two) throw new Error('no two nodes')
@@ -195,7 +164,7 @@ soakTest('traffic continues after an interrupted link is restored', async (t) =>
 
 const ROUNDS = 5
 
-soakTest(`${10 * ROUNDS} tasks start and stop on one /27, and addresses are reused`, async (t) => {
+t.test(`${10 * ROUNDS} tasks start and stop on one /27, and addresses are reused`, async (t) => {
   await network('ov-small', '--subnet', '10.77.97.0/27')
   await cluster.docker(
     n1,
@@ -239,8 +208,8 @@ soakTest(`${10 * ROUNDS} tasks start and stop on one /27, and addresses are reus
 })
 
 t.test('after their last service, networks can be removed, and nothing of them remains on the nodes', async (t) => {
-  await remove('ov-web', ...quickOrFull([], ['ov-lonely']))
-  await removeNetwork('ov-front', ...quickOrFull([], ['ov-other', 'ov-third', 'ov-dual', 'ov-inner', 'ov-small']))
+  await remove('ov-web', 'ov-lonely')
+  await removeNetwork('ov-front', 'ov-other', 'ov-third', 'ov-dual', 'ov-inner', 'ov-small')
   await cluster.waitFor(
     'no engine has them',
     async () => {

@@ -2,23 +2,21 @@
 
 import { join } from 'node:path'
 import t from 'tap'
-import { swarmctlProgram } from '../../lab/lab-host.ts'
+import { swarmctlLauncher } from '../../lab/lab-host.ts'
 import { productNode } from '../../lab/product-node.ts'
 import { run } from '../../lab/run.ts'
-import { soakTest } from '../support/soak.ts'
-import { sharedCluster } from './support/cluster.ts'
+import { freshCluster } from '../e2e/support/fresh-cluster.ts'
 
 /** The reader has ended before the command starts. */
 const UNREAD = 'exec 3> >(:); wait $!; exec "$@" >&3 2>&3'
 
-const cluster = await sharedCluster()
+const cluster = await freshCluster(t, { outside: ['n2', 'n3'] })
 const leader = await cluster.leader()
-t.teardown(() => cluster.reset('unread'))
 const talks = ['--name=unread-talks', '--init', '--update-monitor=1ms', 'busybox', 'sh', '-c', 'echo up; sleep 999']
 await cluster.swarmctl(leader, 'service', 'create', '--no-resolve-image', ...talks)
 
 async function unread(line: string, input = ''): Promise<number> {
-  const argv = ['bash', '-c', UNREAD, 'bash', productNode, swarmctlProgram, ...line.split(' ')]
+  const argv = ['bash', '-c', UNREAD, 'bash', productNode, swarmctlLauncher, ...line.split(' ')]
   return (await run(argv, { env: leader.clientEnv('swarmd'), input, timeoutMs: 120_000 })).code
 }
 
@@ -39,13 +37,13 @@ t.test('a command finishes its work, and its exit code tells the result', async 
   t.notMatch(await listed('service'), 'unread_none')
 })
 
-soakTest('a command that follows a log ends', async (t) => {
+t.test('a command that follows a log ends', async (t) => {
   t.equal(await unread('service logs --follow unread-talks'), 0)
   t.equal(await unread('audit --follow'), 0)
   t.equal(await unread('service logs --follow unread-absent'), 1)
 })
 
-soakTest('output that is the purpose of a command does not count as delivered', async (t) => {
+t.test('output that is the purpose of a command does not count as delivered', async (t) => {
   t.equal(await unread('exec unread-talks.1 yes'), 141)
   const passphrase = join(t.testdir({ passphrase: 'a passphrase of some length' }), 'passphrase')
   t.equal(await unread(`swarm backup --passphrase-file ${passphrase}`), 141)
