@@ -18,7 +18,7 @@ import { aConfig, aSecret, aService } from '../support/objects.ts'
 import { enterOwnNetwork } from '../support/own-network.ts'
 import { pebbles } from '../support/pebble.ts'
 import { serveApi } from '../support/served-api.ts'
-import { soakTest } from '../support/soak.ts'
+import { quickTest, soakTest } from '../support/soak.ts'
 
 enterOwnNetwork()
 t.setTimeout(300_000)
@@ -146,7 +146,7 @@ soakTest('a service has a server and an external account of its own, which the a
   set(open.directory)
 })
 
-t.test('route renew refuses a host without a route', async (t) => {
+quickTest('route renew refuses a host without a route', async (t) => {
   t.match(await swarmctl('route', 'renew', 'x.test'), { code: 1, stderr: 'no https route has the host x.test' })
 })
 

@@ -13,7 +13,7 @@ import { silentLog } from '../../src/lib/log.ts'
 import { SystemClock } from '../../src/lib/time/clock.ts'
 import { ask, open } from '../support/api-client.ts'
 import { ApiCluster, NODE_ID } from '../support/api-cluster.ts'
-import { variants } from '../support/soak.ts'
+import { firstOrRest } from '../support/soak.ts'
 import { sharedLab } from './support/shared-lab.ts'
 
 const PREFIX = 'apitest'
@@ -41,7 +41,7 @@ const env = { DOCKER_HOST: `unix://${socket}`, DOCKER_CONFIG: join(folder, 'conf
 const CLIENTS = ['/usr/bin/docker', '/usr/local/bin/docker'].filter((path) => existsSync(path))
 t.not(CLIENTS.length, 0, 'there is a docker client')
 
-for (const client of variants(CLIENTS)) {
+for (const client of firstOrRest(CLIENTS)) {
   const docker = (args: readonly string[], input?: string): Promise<RunResult> =>
     run([client, ...args], { env, ...(input === undefined ? {} : { input }) })
   const succeeds = async (test: Pick<typeof t, 'equal'>, ...args: readonly string[]): Promise<string> => {

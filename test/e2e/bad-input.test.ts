@@ -8,7 +8,7 @@ import t from 'tap'
 import { callApi } from '../../lab/engine-api.ts'
 import { type LabHost, swarmdProgram } from '../../lab/lab-host.ts'
 import { readState } from '../../lab/state.ts'
-import { soakTest } from '../support/soak.ts'
+import { quickTest, soakTest } from '../support/soak.ts'
 import { clusterFiles } from './support/cluster-files.ts'
 import { bareLab } from './support/fresh-cluster.ts'
 import { waitFor } from './support/wait-for.ts'
@@ -37,15 +37,18 @@ await succeed(n1, 'config', 'create', 'bad-config', '/etc/hostname')
 
 /** Everything that a mistake could have changed: the cluster's objects with their versions, and the files on the machines' disks. */
 async function everything(): Promise<unknown> {
-  const get = async (path: string): Promise<unknown> =>
-    JSON.parse((await callApi(n1.paths.swarmdSocket, { path })).body) as unknown
+  const get = async (path: string, host: LabHost = n1): Promise<unknown> =>
+    JSON.parse((await callApi(host.paths.swarmdSocket, { path })).body) as unknown
   const objects: Record<string, unknown> = {}
   for (const kind of ['services', 'secrets', 'configs', 'nodes']) {
     const list = (await get(`/${kind}`)) as readonly Readonly<Record<string, unknown>>[]
     objects[kind] = list.map(({ ID, Version, Spec }) => ({ ID, Version, Spec }))
   }
   const disks = lab.hosts.map(({ paths }) => clusterFiles(paths.swarmdData).toSorted())
-  const states = await Promise.all(lab.hosts.map((host) => succeed(host, 'info', '-f', '{{.Swarm.LocalNodeState}}')))
+  const infos = (await Promise.all(lab.hosts.map((host) => get('/info', host)))) as {
+    Swarm: { LocalNodeState: string }
+  }[]
+  const states = infos.map(({ Swarm }) => Swarm.LocalNodeState)
   return { objects, swarm: await get('/swarm'), disks, states }
 }
 
@@ -64,7 +67,7 @@ async function refused(
   test.match({ code: result.code, stderr: result.stderr }, { code, stderr: says }, `swarmctl ${args.join(' ')}`)
 }
 
-t.test('invalid joins are refused', async (t) => {
+quickTest('invalid joins are refused', async (t) => {
   await succeed(n1, 'service', 'ls') // settled: the service's task no longer changes its node
   const before = await everything()
   const join = (secret: string, address: string): string[] => ['swarm', 'join', '--token', secret, `${address}:2377`]
@@ -102,7 +105,7 @@ t.test('invalid joins are refused', async (t) => {
   t.strictSame(await everything(), before, 'nothing has changed')
 })
 
-t.test('a used control port is reported', async (t) => {
+quickTest('a used control port is reported', async (t) => {
   const before = await everything()
   const script = 'require("node:net").createServer().listen(2377)'
   const held = await n2.exec(['sh', '-c', `'${process.execPath}' -e '${script}' >/dev/null 2>&1 & echo $!`])
@@ -121,7 +124,7 @@ t.test('a used control port is reported', async (t) => {
   t.strictSame(await everything(), before, 'nothing has changed')
 })
 
-t.test('leaving needs --force where it is dangerous', async (t) => {
+quickTest('leaving needs --force where it is dangerous', async (t) => {
   const before = await everything()
   const last =
     /Removing the last manager erases all current state of the swarm\. Use `--force` to ignore this message\./
@@ -161,7 +164,7 @@ soakTest('unknown values and conflicting names are refused', async (t) => {
   t.strictSame(await everything(), before, 'nothing has changed')
 })
 
-t.test('an outdated version is refused', async (t) => {
+quickTest('an outdated version is refused', async (t) => {
   const path = '/services/bad-web'
   const { body } = await callApi(n1.paths.swarmdSocket, { path })
   const { Version, Spec } = JSON.parse(body) as { Version: { Index: number }; Spec: object }
@@ -220,7 +223,7 @@ soakTest('a service waits for a used host port and shows the reason', async (t) 
   await succeed(n1, 'service', 'rm', name)
 })
 
-t.test('swarmd refuses invalid flags', async (t) => {
+quickTest('swarmd refuses invalid flags', async (t) => {
   const before = await everything()
   const swarmd = (...args: string[]) => n2.exec(['timeout', '30', process.execPath, program, ...args])
   const engine = `--engine=unix://${n2.paths.engineSocket}`

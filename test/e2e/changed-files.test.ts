@@ -11,7 +11,7 @@ import { SystemClock, sleep } from '../../src/lib/time/clock.ts'
 import { ChangedFiles, markTime } from '../../src/worker/volumes/changed-files.ts'
 import { CopyStore } from '../../src/worker/volumes/copy-store.ts'
 import { markOutdated, sendTree } from '../../src/worker/volumes/rsync.ts'
-import { quickOrFull } from '../support/soak.ts'
+import { quickOrFull, quickTest } from '../support/soak.ts'
 
 const { SEED = '1', ROUNDS = quickOrFull('3', '12'), DIRECTORY = '/dev/shm' } = process.env
 const NAMES = ['a', 'b', 'c d\n']
@@ -113,7 +113,7 @@ function contentsOf(folder: string): object {
   )
 }
 
-t.test('both generations of a copy follow a folder that takes the place of another', async (t) => {
+quickTest('both generations of a copy follow a folder that takes the place of another', async (t) => {
   for (const isSenderOld of [false, true]) {
     const pair = new Pair(t, ['current/VERSION', 'next/VERSION'])
     pair.isSenderOld = isSenderOld
@@ -126,7 +126,7 @@ t.test('both generations of a copy follow a folder that takes the place of anoth
   }
 })
 
-t.test('a folder that leaves during a transfer and returns leaves no foreign contents', async (t) => {
+quickTest('a folder that leaves during a transfer and returns leaves no foreign contents', async (t) => {
   const pair = new Pair(t, ['a/file', 'b/file'])
   await pair.pass(true)
   pair.write('a/file')
@@ -136,7 +136,7 @@ t.test('a folder that leaves during a transfer and returns leaves no foreign con
   t.strictSame(...(await pair.finish()))
 })
 
-t.test('a link of the copy is not followed where the volume has a folder now', async (t) => {
+quickTest('a link of the copy is not followed where the volume has a folder now', async (t) => {
   const pair = new Pair(t, ['kept/file'])
   fs.symlinkSync('circle', pair.path('circle'))
   fs.symlinkSync(pair.path('kept'), pair.path('outside'))
@@ -149,13 +149,13 @@ t.test('a link of the copy is not followed where the volume has a folder now', a
   t.equal(fs.statSync(pair.path('kept/file')).mtimeMs, SAME_TIME * 1000)
 })
 
-t.test('a folder that has become a file is removed before rsync, but never the copy itself', async (t) => {
+quickTest('a folder that has become a file is removed before rsync, but never the copy itself', async (t) => {
   const pair = new Pair(t, ['a/file', 'b/file'])
   await markOutdated(pair.path(), Buffer.from('a\0\0.\0b/\0b/..\0'))
   t.strictSame(Object.keys(contentsOf(pair.path())), ['b'])
 })
 
-t.test('busy folders do not make their other files be read during the pause, even after a restart', async (t) => {
+quickTest('busy folders do not make their other files be read during the pause, even after a restart', async (t) => {
   const pair = new Pair(t, ['table', 'base/table', 'base/1/table'])
   for (const round of ['first', 'second', 'restarted']) {
     if (round === 'restarted') pair.finder = new ChangedFiles()

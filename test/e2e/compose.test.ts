@@ -8,12 +8,12 @@ import { join } from 'node:path'
 import t from 'tap'
 import { run } from '../../lab/run.ts'
 import { DOCKER_CLIENTS } from '../support/docker-clients.ts'
-import { soakTest, variants } from '../support/soak.ts'
+import { firstOrRest, quickTest, soakTest } from '../support/soak.ts'
 import { freshCluster } from './support/fresh-cluster.ts'
 
 const WAIT_MS = 120_000
 
-const cluster = await freshCluster(t)
+const cluster = await freshCluster(t, { outside: ['n2', 'n3'] })
 const leader = await cluster.leader()
 const folder = mkdtempSync(join(tmpdir(), 'swarmctl-e2e-compose-'))
 t.teardown(() => rmSync(folder, { recursive: true, force: true }))
@@ -43,12 +43,12 @@ async function containerOf(
   > & {}
 }
 
-const HERE = `deploy: {placement: {constraints: ["node.id==${(await cluster.swarmState(leader)).NodeID}"]}}`
+const BRIEF = 'deploy: {update_config: {monitor: 1s}}'
 
 const CONTAINED = `services:
   app:
     image: busybox
-    ${HERE}
+    ${BRIEF}
     shm_size: 8m
     cpu_shares: 512
     cpuset: "0"
@@ -71,7 +71,7 @@ networks:
 const POWERFUL = `services:
   tool:
     image: busybox
-    ${HERE}
+    ${BRIEF}
     devices: ["/dev/null:/dev/mine:r"]
     pid: host
     uts: host
@@ -80,7 +80,7 @@ const POWERFUL = `services:
     device_cgroup_rules: ["c 1:3 r"]
   bridged:
     image: busybox
-    ${HERE}
+    ${BRIEF}
     network_mode: bridge
     mac_address: 02:42:ac:11:99:43
 `
@@ -111,21 +111,20 @@ t.test('containers have the options in the file, and Docker’s own clients pres
     'io.swarmctl.network.contained_default.ip': '10.46.0.46',
     'io.swarmctl.pull-policy': 'missing',
   })
-  const clients = variants(DOCKER_CLIENTS)
-  for (const [i, client] of clients.entries()) {
+  for (const [i, client] of firstOrRest(DOCKER_CLIENTS).entries()) {
     const argv = [client, 'service', 'update', '--env-add', `X=${i}`, '--no-resolve-image', 'contained_app']
     const { code, stderr } = await run(argv, { env: leader.clientEnv('swarmd'), timeoutMs: WAIT_MS })
     t.equal(code, 0, stderr)
     t.same(await labelsOf('contained_app'), before, client)
+    const after = await containerOf('contained_app')
+    t.match(after, wanted)
+    t.match(after, { Config: { Env: new RegExp(`X=${i}`) } })
   }
-  const after = await containerOf('contained_app')
-  t.match(after, wanted)
-  t.match(after, { Config: { Env: new RegExp(`X=${clients.length - 1}`) } })
   const { stdout } = await swarmctl('service', 'inspect', '--format', '{{json .Endpoint.VirtualIPs}}', 'contained_app')
   t.match(stdout, '"Addr":"10.46.0.46/24"', 'its own address stays')
 })
 
-t.test('options with access to the host need the cluster’s permission', async (t) => {
+soakTest('options with access to the host need the cluster’s permission', async (t) => {
   const refused = await deploy(POWERFUL, 'powerful', '-d', '--strict')
   t.not(refused.code, 0)
   t.match(refused.stderr, /Ignoring options that give power over the nodes .*host-access=allow\)/)
@@ -150,14 +149,14 @@ t.test('options with access to the host need the cluster’s permission', async 
 })
 
 soakTest('a container is privileged as its file says, whether or not this machine can run it', async (t) => {
-  const text = `services: {tool: {image: busybox, privileged: true, restart: on-failure:1, ${HERE}}}`
+  const text = `services: {tool: {image: busybox, privileged: true, restart: on-failure:1, ${BRIEF}}}`
   const ran = await deploy(text, 'privileged', '-d')
   t.equal(ran.code, 0, ran.stderr)
   await cluster.waitFor('its container', async () => (await containerOf('privileged_tool')) !== undefined, WAIT_MS)
   t.match(await containerOf('privileged_tool'), { HostConfig: { Privileged: true } })
 })
 
-soakTest('a plugin on the managers gives each task its secret, and its error if it has none', async (t) => {
+soakTest('a plugin on the manager gives each task its secret, and its error if it has none', async (t) => {
   const socket = join(folder, 'vault.sock')
   const plugin = createServer((request, response) => {
     let text = ''
@@ -175,15 +174,13 @@ soakTest('a plugin on the managers gives each task its secret, and its error if 
   plugin.listen(socket)
   t.teardown(async () => {
     // with the file of a plugin that does not answer, an engine takes 15 s for each list of its volumes
-    for (const host of cluster.lab.managers) await host.exec(['rm', '-f', '/etc/docker/plugins/vault.spec'])
+    await leader.exec(['rm', '-f', '/etc/docker/plugins/vault.spec'])
     plugin.close()
   })
-  for (const host of cluster.lab.managers) {
-    await host.exec(['sh', '-c', `mkdir -p /etc/docker/plugins; echo unix://${socket} >/etc/docker/plugins/vault.spec`])
-  }
+  await leader.exec(['sh', '-c', `mkdir -p /etc/docker/plugins; echo unix://${socket} >/etc/docker/plugins/vault.spec`])
   const file = `services:
-  app: {image: busybox, command: [sleep, "1000"], secrets: [word], ${HERE}}
-  shut: {image: busybox, command: [sleep, "1000"], secrets: [locked], ${HERE}}
+  app: {image: busybox, command: [sleep, "1000"], secrets: [word], ${BRIEF}}
+  shut: {image: busybox, command: [sleep, "1000"], secrets: [locked], ${BRIEF}}
 secrets:
   word: {driver: vault, labels: {a: b}}
   locked: {driver: vault}
@@ -218,22 +215,29 @@ secrets:
   await swarmctl('stack', 'rm', 'vaulted')
 })
 
-t.test('services start in the order of their dependencies, and show what they wait for', async (t) => {
+quickTest('up starts services in the order of their dependencies, and they show what they wait for', async (t) => {
   const file = (release: boolean) => `services:
   web:
     image: busybox
-    ${HERE}
+    pull_policy: never
+    ${BRIEF}
     depends_on: {db: {condition: service_healthy}, job: {condition: service_completed_successfully}}
   db:
     image: busybox
-    ${HERE}
+    pull_policy: never
+    ${BRIEF}
     healthcheck: {test: "${release ? 'true' : 'false'}", interval: 1s, start_period: 60s}
   job:
     image: busybox
+    pull_policy: never
     command: "true"
     deploy: {mode: replicated-job}
 `
-  const first = await deploy(file(false), 'ordered', '-d')
+  const up = (text: string, ...flags: string[]) => {
+    writeFileSync(join(folder, 'compose.yaml'), `name: ordered\n${text}`)
+    return leader.swarmctl(['up', ...flags], { cwd: folder, timeoutMs: WAIT_MS })
+  }
+  const first = await up(file(false), '--detach')
   t.equal(first.code, 0, first.stderr)
   const task = async () => (await swarmctl('service', 'ps', '--no-trunc', 'ordered_web')).stdout
   await cluster.waitFor(
@@ -242,7 +246,7 @@ t.test('services start in the order of their dependencies, and show what they wa
     WAIT_MS,
   )
   t.equal(await containerOf('ordered_web'), undefined)
-  const second = await deploy(file(true), 'ordered')
+  const second = await up(file(true))
   t.equal(second.code, 0, second.stderr)
   t.match(await task(), /Running/)
   t.ok(await containerOf('ordered_web'))

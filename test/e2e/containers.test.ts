@@ -9,7 +9,7 @@ import t from 'tap'
 import { type LabHost, swarmctlProgram } from '../../lab/lab-host.ts'
 import { projectRoot } from '../../lab/layout.ts'
 import { run } from '../../lab/run.ts'
-import { soakTest } from '../support/soak.ts'
+import { quickTest, soakTest } from '../support/soak.ts'
 import { sharedCluster } from './support/cluster.ts'
 import { waitFor } from './support/wait-for.ts'
 
@@ -29,10 +29,32 @@ t.teardown(() => cluster.reset('seen-'))
 const docker = (host: LabHost, args: readonly string[], input = '') =>
   host.exec(['docker', '-H', CLUSTER_SOCKET, ...args], { input, timeoutMs: DEADLINE_MS })
 
-await cluster.docker(leader, 'service', 'create', '-d', '--name', 'seen-all', '--mode', 'global', 'hello:1')
-await cluster.docker(leader, 'service', 'create', '-d', '--name', 'seen-one', '--replicas', '2', 'hello:1')
+await cluster.docker(
+  leader,
+  'service',
+  'create',
+  '-d',
+  '--no-resolve-image',
+  '--name',
+  'seen-all',
+  '--mode',
+  'global',
+  'busybox',
+)
+await cluster.docker(
+  leader,
+  'service',
+  'create',
+  '-d',
+  '--no-resolve-image',
+  '--name',
+  'seen-one',
+  '--replicas',
+  '2',
+  'hello:1',
+)
 await Promise.all(
-  cluster.lab.hosts.map((host) => host.docker(['run', '-d', '--name', 'seen-plain', 'hello:1'], { to: 'engine' })),
+  cluster.lab.hosts.map((host) => host.docker(['run', '-d', '--name', 'seen-plain', 'busybox'], { to: 'engine' })),
 )
 t.teardown(() =>
   Promise.all(cluster.lab.hosts.map((host) => host.docker(['rm', '-f', 'seen-plain'], { to: 'engine' }))),
@@ -52,7 +74,7 @@ await waitFor(
   DEADLINE_MS,
 )
 
-t.test(
+quickTest(
   'docker ps at any manager lists the containers of all nodes; with swarmd’s own socket only this node’s',
   async (t) => {
     for (const host of hosts) {
@@ -70,7 +92,7 @@ t.test(
   },
 )
 
-t.test('exec, logs, inspect, top, stats and cp work for a task’s container on another node', async (t) => {
+quickTest('exec, logs, inspect, top, stats and cp work for a task’s container on another node', async (t) => {
   // a follower asks the leader to contact the node
   for (const host of [follower]) {
     const [node = '', name = ''] =
@@ -139,13 +161,13 @@ soakTest('docker events, images, volumes, disk use and info include all nodes at
   t.same(nodesOf(told.stdout), names)
 })
 
-t.test('a slow reader gets all the output of an exec on another node', async (t) => {
+quickTest('a slow reader gets all the output of an exec on another node', async (t) => {
   const exec = `docker -H ${CLUSTER_SOCKET} exec ${leader.name}/seen-plain head -c 1000000 /dev/zero`
   const { stdout } = await follower.exec(['sh', '-c', `${exec} | (sleep 1; wc -c)`], { timeoutMs: DEADLINE_MS })
   t.equal(stdout, '1000000\n')
 })
 
-t.test('swarmctl exec finds a task by service and slot, and returns the command’s exit code', async (t) => {
+quickTest('swarmctl exec finds a task by service and slot, and returns the command’s exit code', async (t) => {
   for (const host of [follower]) {
     const execute = (words: readonly string[], input = '') => host.swarmctl(['exec', ...words], { input })
     t.match(await execute(['seen-one.2', '--', 'sh', '-c', 'echo out; echo err >&2; exit 3']), {
@@ -174,7 +196,7 @@ t.test('swarmctl exec finds a task by service and slot, and returns the command�
   }
 })
 
-t.test('run passes input and the exit code, and port-forward reaches a task', async (t) => {
+quickTest('run passes input and the exit code, and port-forward reaches a task', async (t) => {
   const ran = await follower.swarmctl(['run', '-i', 'seen-one', 'sh', '-c', 'cat; exit 3'], { input: 'text' })
   t.same(ran, { code: 3, stdout: 'text', stderr: '' })
   const forward = spawn(process.execPath, [swarmctlProgram, 'port-forward', 'seen-one', '0:8080'], {
@@ -329,7 +351,7 @@ soakTest(
   },
 )
 
-t.test('an image is copied to the nodes that lack it, without layers that they have', async (t) => {
+quickTest('an image is copied to the nodes that lack it, without layers that they have', async (t) => {
   // a second layer on top of one that every engine has
   const made = await leader.docker(
     ['run', '--name', 'seen-made', 'hello:1', 'sh', '-c', 'head -c 300000 /dev/urandom > /new'],

@@ -6,11 +6,10 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t from 'tap'
-import { callApi } from '../../lab/engine-api.ts'
 import type { LabHost } from '../../lab/lab-host.ts'
 import { type RunResult, run } from '../../lab/run.ts'
-import { isModern, NEWEST_DOCKER, OLDEST_DOCKER } from '../support/docker-clients.ts'
-import { soakTest, variants } from '../support/soak.ts'
+import { NEWEST_DOCKER, OLDEST_DOCKER } from '../support/docker-clients.ts'
+import { firstOrRest, quickTest, soakTest } from '../support/soak.ts'
 import { freshCluster } from './support/fresh-cluster.ts'
 import { listingsAgree } from './support/listings.ts'
 import { waitFor } from './support/wait-for.ts'
@@ -105,7 +104,7 @@ t.test('a service with all options shows a progress bar until it runs', async (t
 
 t.test('either client can list, update, roll back, scale and remove the service on either manager', async (t) => {
   const image = async () => (await curl(third, 7100)).split(' ')[1]
-  for (const [client, host] of variants([
+  for (const [client, host] of firstOrRest([
     [NEW, leader],
     [OLD, follower],
   ])) {
@@ -140,7 +139,7 @@ t.test('either client can list, update, roll back, scale and remove the service 
   )
 })
 
-t.test('logs of several nodes can be followed, and events are reported', async (t) => {
+quickTest('logs of several nodes can be followed, and events are reported', async (t) => {
   const follow = (...args: string[]) => {
     const child = spawn(NEW, args, { env: follower.clientEnv('swarmd'), stdio: ['ignore', 'pipe', 'inherit'] })
     let text = ''
@@ -207,46 +206,6 @@ t.test('logs of several nodes can be followed, and events are reported', async (
   t.match(await docker(NEW, leader, 'service', 'logs', 'cli-talk'), { code: 1, stderr: /no such task or service/ })
 })
 
-t.test('a stack can be deployed, updated and removed', async (t) => {
-  const file = join(folder, 'stack.yml')
-  writeFileSync(
-    file,
-    `version: "3.8"
-services:
-  web:
-    image: hello:1
-    environment: {PORT: "9000"}
-    secrets: [s]
-    configs: [{source: c, target: /etc/c}]
-    deploy: {replicas: 2, labels: {tier: front}}
-secrets:
-  s: {file: ./secret}
-configs:
-  c: {file: ./config}
-`,
-  )
-  const deploy = ['stack', 'deploy', '--resolve-image', 'never', '-c', file, 'clistack']
-  t.match(await succeeds(OLD, follower, ...deploy), /Creating service clistack_web/)
-  // 20.10 never waits and has no flag for it
-  const again = isModern(NEW) ? [...deploy, '--detach=true'] : deploy
-  t.match(await succeeds(NEW, leader, ...again), /Updating service clistack_web/)
-  await until('both run', async () => (await containersOf('clistack_web')).length === 2)
-  const [found] = await containersOf('clistack_web')
-  if (!found) throw new Error('the service has no container')
-  const read = ['sh', '-c', 'cat /run/secrets/s /etc/c']
-  t.equal(await succeeds(NEW, found.host, 'exec', found.id, ...read), 'hiddenshown')
-  t.match(await succeeds(NEW, follower, 'stack', 'ls'), /clistack\s+1/)
-  t.match(await succeeds(OLD, follower, 'stack', 'services', 'clistack'), /clistack_web\s+replicated\s+2\/2/)
-  t.equal(
-    (await succeeds(NEW, leader, 'stack', 'ps', '-q', '--filter', 'desired-state=running', 'clistack')).split('\n')
-      .length,
-    2,
-  )
-  await succeeds(NEW, follower, 'stack', 'rm', 'clistack')
-  await until('no container is left', async () => (await containersOf('clistack_web')).length === 0)
-  t.notMatch(await succeeds(NEW, leader, 'secret', 'ls'), 'clistack')
-})
-
 soakTest('docker and swarmctl print the same lists and details', async (t) => {
   const file = join(folder, 'listed.yml')
   writeFileSync(
@@ -293,7 +252,7 @@ configs:
   await succeeds(OLD, leader, 'stack', 'rm', 'listed')
 })
 
-t.test('nodes can be demoted, leave, be removed, join only with the new token, and be promoted', async (t) => {
+quickTest('nodes can be demoted, leave, be removed, join only with the new token, and be promoted', async (t) => {
   const role = async () =>
     (
       await docker(
@@ -352,14 +311,4 @@ t.test('nodes can be demoted, leave, be removed, join only with the new token, a
   const whole = /Swarm: active\s+NodeID: \w+\s+Is Manager: true\s+ClusterID: \w+\s+Managers: 3\s+Nodes: 3/
   await until('it says so itself', async () => whole.test(await succeeds(NEW, third, 'info')))
   t.match(await succeeds(NEW, third, 'node', 'ps', 'self', leader.name), /ID\s+NAME/)
-})
-
-soakTest('a plain container runs on one machine beside the swarm', async (t) => {
-  t.equal(await succeeds(NEW, follower, 'run', '--rm', 'busybox', 'echo', 'hello'), 'hello')
-  await succeeds(NEW, leader, 'service', 'rm', 'cli-web')
-  await until('the service is gone', async () => (await containersOf('cli-web')).length === 0)
-  await succeeds(NEW, leader, 'secret', 'rm', 'cli-secret')
-  await succeeds(OLD, leader, 'config', 'rm', 'cli-config')
-  const volume = await callApi(third.paths.engineSocket, { method: 'DELETE', path: '/volumes/cli-data?force=1' })
-  t.equal(volume.status, 204)
 })

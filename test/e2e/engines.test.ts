@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import t from 'tap'
 import { Lab } from '../../lab/lab.ts'
 import { defaultLabDir, projectRoot } from '../../lab/layout.ts'
-import { soakTest } from '../support/soak.ts'
+import { quickOrFull, quickTest, soakTest } from '../support/soak.ts'
 import { Cluster } from './support/cluster.ts'
 import { Registry, trustRegistry } from './support/registry.ts'
 import { FILE_TIMEOUT_MS } from './support/shared-lab.ts'
@@ -15,7 +15,7 @@ const name = 'e2eengines'
 const dir = defaultLabDir(name)
 t.setTimeout(FILE_TIMEOUT_MS)
 t.teardown(() => Lab.down({ name, dir }))
-const engineConfigs = { n2: { 'userns-remap': 'default', 'host-gateway-ip': '192.0.2.7' } }
+const engineConfigs = quickOrFull({}, { n2: { 'userns-remap': 'default', 'host-gateway-ip': '192.0.2.7' } })
 const lab = await Lab.up({
   name,
   dir,
@@ -107,7 +107,7 @@ soakTest(
   },
 )
 
-t.test(
+quickTest(
   'a node pulls with the last login of its service, and gets the image from a peer if the registry is down',
   async (t) => {
     const registry = await Registry.start(lab, 'padded')

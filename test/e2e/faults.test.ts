@@ -1,5 +1,5 @@
-// Faults of real processes: acknowledged writes survive, and containers are replaced only where they are lost. There are three managers;
-// n3 is demoted for the faults of a worker.
+// Faults of real processes: acknowledged writes survive, and containers are replaced only where they are lost. n3 is a worker at
+// the beginning and at the end, and the third manager in between.
 
 import { cpSync, readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
@@ -7,7 +7,7 @@ import { setTimeout as delay } from 'node:timers/promises'
 import t from 'tap'
 import type { LabHost } from '../../lab/lab-host.ts'
 import { DAMAGES, damageFile } from '../support/file-damage.ts'
-import { soakTest, variants } from '../support/soak.ts'
+import { firstOrRest, quickTest, soakTest } from '../support/soak.ts'
 import { DamagedNode } from './support/damaged-node.ts'
 import { freshCluster } from './support/fresh-cluster.ts'
 import { electionsSince, markLogs, newestRaftFile } from './support/raft-log.ts'
@@ -18,8 +18,9 @@ const WAIT_MS = 120_000
 /** How long a client may wait for the error that there is no leader. */
 const REFUSAL_MS = 60_000
 const SERVICE = 'faults-web'
+const REPLICAS = 3
 
-const cluster = await freshCluster(t)
+const cluster = await freshCluster(t, { workers: ['n3'] })
 const { lab } = cluster
 t.teardown(async () => {
   for (const host of lab.hosts) await host.boot()
@@ -29,7 +30,7 @@ const others = (host: LabHost): LabHost[] => lab.hosts.filter((other) => other !
 
 const allContainers = () => Promise.all(lab.hosts.map(taskContainers))
 const tasks = (asked: LabHost) => tasksOf(cluster, asked, SERVICE)
-const settle = (asked: LabHost, replicas = 6) => settled(cluster, asked, SERVICE, replicas, WAIT_MS)
+const settle = (asked: LabHost, replicas = REPLICAS) => settled(cluster, asked, SERVICE, replicas, WAIT_MS)
 
 const seconds = (ms: number): string => (ms / 1_000).toFixed(1)
 
@@ -44,13 +45,53 @@ async function rejoined(host: LabHost, asked: LabHost): Promise<void> {
   await cluster.waitFor(`${host.name} is back`, async () => (await nodeState(asked, id)) === 'ready', WAIT_MS, asked)
 }
 
-const service = ['service', 'create', '-d', '--no-resolve-image', '--name', SERVICE, '--replicas', '6']
+const service = ['service', 'create', '-d', '--no-resolve-image', '--name', SERVICE, '--replicas', String(REPLICAS)]
 await cluster.docker(n1, ...service, '--restart-delay', '100ms', 'busybox')
 await settle(n1)
-// on a busy machine, swarmd may start so slowly that its node would be down
-await cluster.docker(n1, 'swarm', 'update', '--dispatcher-heartbeat', '60s')
 
-for (const [fault, prefix, end] of variants([
+quickTest('a power loss moves the node’s tasks; when it returns, it does not start replaced ones', async (t) => {
+  const nodeId = await idOf(n3)
+  const [first = [], second = []] = await allContainers()
+  await n3.powerOff()
+  const offMs = performance.now()
+  await cluster.waitFor('the node is down', async () => (await nodeState(n1, nodeId)) === 'down', WAIT_MS)
+  const downMs = performance.now()
+  const moved = await settle(n1)
+  t.comment(`it was called down after ${seconds(downMs - offMs)} s; its tasks ran elsewhere`)
+  t.comment(`${seconds(performance.now() - offMs)} s after its power was gone`)
+  t.notOk(moved.some((task) => task.NodeID === nodeId))
+  for (const line of [...first, ...second]) {
+    t.ok((await Promise.all([n1, n2].map(taskContainers))).flat().includes(line), 'a container that was not concerned')
+  }
+  await n3.boot()
+  await rejoined(n3, n1)
+  // Stopped containers stay as history.
+  const superseded = async () =>
+    (await tasks(n1)).filter((task) => task.NodeID === nodeId && task.DesiredState !== 'running')
+  await cluster.waitFor(
+    'what it had is over, and it says so',
+    async () => (await superseded()).every((task) => ['failed', 'shutdown', 'complete'].includes(task.Status.State)),
+    WAIT_MS,
+  )
+  await settle(n1)
+})
+
+t.test('a worker that is promoted keeps its containers', async (t) => {
+  const before = await allContainers()
+  await cluster.docker(n1, 'node', 'promote', 'n3')
+  const isVoter = async () =>
+    (await cluster.docker(n1, 'node', 'inspect', '-f', '{{.ManagerStatus.Reachability}}', 'n3')) === 'reachable\n'
+  await cluster.waitFor(
+    'n3 is a manager',
+    async () => (await cluster.swarmState(n3)).ControlAvailable && isVoter(),
+    WAIT_MS,
+  )
+  t.strictSame(await allContainers(), before)
+  // on a busy machine, swarmd may start so slowly that its node would be down
+  await cluster.docker(n1, 'swarm', 'update', '--dispatcher-heartbeat', '60s')
+})
+
+for (const [fault, prefix, end] of firstOrRest([
   ['SIGKILL', 'faults-kill', (host: LabHost) => host.killSwarmd()],
   ['SIGTERM', 'faults-term', (host: LabHost) => host.stopSwarmd()],
 ])) {
@@ -88,8 +129,8 @@ for (const [fault, prefix, end] of variants([
   })
 }
 
-for (const [at, damage] of variants(['was set back to a snapshot', 'has a wrong byte in its log'] as const).entries()) {
-  t.test(`a follower that ${damage} gets a new copy by itself, and touches no container`, async (t) => {
+for (const [at, damage] of (['was set back to a snapshot', 'has a wrong byte in its log'] as const).entries()) {
+  soakTest(`a follower that ${damage} gets a new copy by itself, and touches no container`, async (t) => {
     const before = await allContainers()
     const leader = await cluster.leader()
     const [follower = n1] = others(leader)
@@ -137,24 +178,7 @@ soakTest('a follower whose files are all damaged at once goes on with the same c
   await node.remove()
 })
 
-t.test('a leader that is cut off acknowledges nothing, and the others take writes without it', async (t) => {
-  const before = await allContainers()
-  const leader = await cluster.leader()
-  const rest = others(leader)
-  const [asked = n1] = rest
-  const create = (host: LabHost, name: string) => cluster.tryDocker(host, ['config', 'create', name, '/etc/hostname'])
-  for (const other of rest) await lab.cut(leader.name, other.name)
-  const refused = create(leader, 'faults-minority')
-  await cluster.waitFor('another leader', async () => (await cluster.leader(asked)) !== leader, WAIT_MS, asked)
-  t.match(await create(asked, 'faults-majority'), { code: 0 })
-  t.match(await refused, { code: 1 })
-  await lab.heal()
-  const names = () => cluster.docker(leader, 'config', 'ls', '--format', '{{.Name}}', '--filter', 'name=faults-m')
-  t.equal((await cluster.waitFor('the old leader answers', names, WAIT_MS, asked)).trim(), 'faults-majority')
-  t.strictSame(await allContainers(), before, 'no container was touched')
-})
-
-t.test(
+soakTest(
   'without a quorum writes and reads fail in limited time, and the return of one manager is enough to recover',
   async (t) => {
     const before = await allContainers()
@@ -209,88 +233,58 @@ t.test(
   },
 )
 
-t.test('faults of a worker', async (t) => {
+soakTest('a manager that is demoted keeps its task', async (t) => {
+  const before = await taskContainers(n3)
   await cluster.docker(n1, 'node', 'demote', 'n3')
-  const nodeId = await idOf(n3)
   await cluster.waitFor('n3 is a worker', async () => !(await cluster.swarmState(n3)).ControlAvailable, WAIT_MS, n1)
   await settle(n1)
+  t.not(before.length, 0)
+  t.strictSame(await taskContainers(n3), before)
+})
 
-  t.test(
-    'a swarmd that is killed and returns after three seconds keeps its containers, and no task moves',
-    async (t) => {
-      const before = await allContainers()
-      const tasksBefore = wantedTasks(await tasks(n1))
-      t.not(before[2]?.length, 0, 'the worker has containers')
-      await n3.killSwarmd()
-      await delay(3_000)
-      await n3.startSwarmd()
-      await rejoined(n3, n1)
-      t.strictSame(await allContainers(), before)
-      t.strictSame(
-        wantedTasks(await tasks(n1)).map((task) => task.ID),
-        tasksBefore.map((task) => task.ID),
-      )
-      // Well before the power loss, because a node keeps its old deadline until the leader hears from it again.
-      await cluster.docker(n1, 'swarm', 'update', '--dispatcher-heartbeat', '5s')
-    },
-  )
-
-  for (const [what, end] of variants([
-    ['a restart', () => n3.stopEngine()],
-    ['SIGKILL', () => n3.killEngine()],
-  ])) {
-    t.test(`${what} of its engine, with which its containers end, causes their replacement`, async (t) => {
-      const [first, second, third = []] = await allContainers()
-      await end()
-      await n3.startEngine()
-      const backMs = performance.now()
-      await settle(n1)
-      t.comment(
-        `its ${third.length} tasks ran again ${seconds(performance.now() - backMs)} s after the engine answered`,
-      )
-      const now = (await allContainers()).flat()
-      t.strictSame(
-        [...(first ?? []), ...(second ?? [])].filter((line) => !now.includes(line)),
-        [],
-        'no other was touched',
-      )
-      const states = (await tasks(n1)).map(({ Status }) => Status.State)
-      t.notOk(states.includes('complete'), 'a task that the engine has ended is not complete')
-      // The scheduler may have placed the replaced tasks on any node.
-      await cluster.docker(n1, 'service', 'scale', '-d', `${SERVICE}=9`)
-      const more = await settle(n1, 9)
-      t.not(more.filter((task) => task.NodeID === nodeId).length, 0, 'it is worked with again')
-      await cluster.docker(n1, 'service', 'scale', '-d', `${SERVICE}=6`)
-      await settle(n1)
-    })
-  }
-
-  t.test('a power loss moves the node’s tasks; when it returns, it does not start replaced ones', async (t) => {
-    const [first = [], second = []] = await allContainers()
-    await n3.powerOff()
-    const offMs = performance.now()
-    await cluster.waitFor('the node is down', async () => (await nodeState(n1, nodeId)) === 'down', WAIT_MS)
-    const downMs = performance.now()
-    const moved = await settle(n1)
-    t.comment(`it was called down after ${seconds(downMs - offMs)} s; its tasks ran elsewhere`)
-    t.comment(`${seconds(performance.now() - offMs)} s after its power was gone`)
-    t.notOk(moved.some((task) => task.NodeID === nodeId))
-    for (const line of [...first, ...second]) {
-      t.ok(
-        (await Promise.all([n1, n2].map(taskContainers))).flat().includes(line),
-        'a container that was not concerned',
-      )
-    }
-    await n3.boot()
+soakTest(
+  'a swarmd that is killed and returns after three seconds keeps its containers, and no task moves',
+  async (t) => {
+    const before = await allContainers()
+    const tasksBefore = wantedTasks(await tasks(n1))
+    t.not(before[2]?.length, 0, 'the worker has containers')
+    await n3.killSwarmd()
+    await delay(3_000)
+    await n3.startSwarmd()
     await rejoined(n3, n1)
-    // Stopped containers stay as history.
-    const superseded = async () =>
-      (await tasks(n1)).filter((task) => task.NodeID === nodeId && task.DesiredState !== 'running')
-    await cluster.waitFor(
-      'what it had is over, and it says so',
-      async () => (await superseded()).every((task) => ['failed', 'shutdown', 'complete'].includes(task.Status.State)),
-      WAIT_MS,
+    t.strictSame(await allContainers(), before)
+    t.strictSame(
+      wantedTasks(await tasks(n1)).map((task) => task.ID),
+      tasksBefore.map((task) => task.ID),
     )
+  },
+)
+
+for (const [what, end] of [
+  ['a restart', () => n3.stopEngine()],
+  ['SIGKILL', () => n3.killEngine()],
+] as const) {
+  soakTest(`${what} of its engine, with which its containers end, causes their replacement`, async (t) => {
+    const nodeId = await idOf(n3)
+    const [first, second, third = []] = await allContainers()
+    await end()
+    await n3.startEngine()
+    const backMs = performance.now()
+    await settle(n1)
+    t.comment(`its ${third.length} tasks ran again ${seconds(performance.now() - backMs)} s after the engine answered`)
+    const now = (await allContainers()).flat()
+    t.strictSame(
+      [...(first ?? []), ...(second ?? [])].filter((line) => !now.includes(line)),
+      [],
+      'no other was touched',
+    )
+    const states = (await tasks(n1)).map(({ Status }) => Status.State)
+    t.notOk(states.includes('complete'), 'a task that the engine has ended is not complete')
+    // The scheduler may have placed the replaced tasks on any node.
+    await cluster.docker(n1, 'service', 'scale', '-d', `${SERVICE}=${2 * REPLICAS}`)
+    const more = await settle(n1, 2 * REPLICAS)
+    t.not(more.filter((task) => task.NodeID === nodeId).length, 0, 'it is worked with again')
+    await cluster.docker(n1, 'service', 'scale', '-d', `${SERVICE}=${REPLICAS}`)
     await settle(n1)
   })
-})
+}

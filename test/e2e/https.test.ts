@@ -8,7 +8,7 @@ import type { ServiceSpec } from '../../src/api/spec.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import { newHostCertificate, newWebRoot } from '../../src/manager/http/web-certificates.ts'
 import { ANN } from '../support/htpasswd.ts'
-import { IS_SOAK, soakTest } from '../support/soak.ts'
+import { quickOrFull, quickTest, soakTest } from '../support/soak.ts'
 import { freshCluster } from './support/fresh-cluster.ts'
 import { Web } from './support/web.ts'
 
@@ -39,7 +39,7 @@ function route(to: string, options: Readonly<Record<string, string>> = {}): Prom
   return label({ 'io.swarmctl.http': to, ...Object.fromEntries(labels) })
 }
 
-t.test('the example answers on every node, also on one without a proxy', async (t) => {
+quickTest('the example answers on every node, also on one without a proxy', async (t) => {
   t.has(await web.echo('https://shop.test/admin/a'), { url: '/a' })
   for (const node of lab.hosts) {
     const { headers } = await web.echo('https://shop.test/', ['-H', 'X-Forwarded-For: 192.0.2.1'], node)
@@ -54,7 +54,7 @@ t.test('the example answers on every node, also on one without a proxy', async (
   for (const header of [/^HTTP\/2 200/, /content-encoding: (gzip|zstd)/, /alt-svc: h3/]) t.match(body, header)
 })
 
-t.test('route ls, route inspect and why show the routes', async (t) => {
+quickTest('route ls, route inspect and why show the routes', async (t) => {
   t.match(await web.swarmctl('route', 'ls'), /https:\/\/shop.test +shop_web +8080 +\d +cluster +\d{4}-/)
   t.equal(
     await web.swarmctl('route', 'ls', '-q'),
@@ -66,14 +66,14 @@ t.test('route ls, route inspect and why show the routes', async (t) => {
   t.match(await web.swarmctl('why', 'shop_web'), 'https://shop.test leads to port 8080')
 })
 
-t.test('swarm import leaves the proxy out, and says so', async (t) => {
+quickTest('swarm import leaves the proxy out, and says so', async (t) => {
   const { stdout, stderr } = await one.swarmctl(['-H', `unix://${one.paths.swarmdSocket}`, 'swarm', 'import'])
   t.match(stderr, 'the service swarmctl_proxy is left out')
   t.match(stdout, 'shop_web')
   t.notMatch(stdout, 'swarmctl_proxy')
 })
 
-t.test('only the proxy reaches the tasks of a service that gets a route later', async (t) => {
+soakTest('only the proxy reaches the tasks of a service that gets a route later', async (t) => {
   await web.swarmctl('network', 'create', '-d', 'overlay', '--internal', 'inner')
   await web.create('app', '--network=inner', '--mode=global', '--endpoint-mode=dnsrr', '--update-parallelism=0')
   await cluster.docker(one, 'service', 'update', '-d', '--label-add', 'io.swarmctl.http=app.test', 'app')
@@ -196,7 +196,6 @@ soakTest('an ACME server validates through any node, and every node serves its c
 
 t.test('no route has restarted a proxy, and the proxy leaves with the last route', async (t) => {
   t.same(await web.tasks('swarmctl_proxy', 2), proxies)
-  if (!IS_SOAK) await web.swarmctl('stack', 'rm', 'shop') // the test of ACME has removed it
-  await web.swarmctl('service', 'rm', 'app')
+  await web.swarmctl(...quickOrFull(['stack', 'rm', 'shop'], ['service', 'rm', 'app']))
   await web.waitFor('no service is left', async () => (await web.swarmctl('service', 'ls', '-q')) === '')
 })

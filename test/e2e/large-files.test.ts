@@ -6,9 +6,9 @@ import { createCipheriv } from 'node:crypto'
 import * as fs from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import t from 'tap'
+import type t from 'tap'
 import { SeededRandom } from '../../src/lib/random.ts'
-import { soakTest } from '../support/soak.ts'
+import { quickTest, soakTest } from '../support/soak.ts'
 import { CopyPair, describeTree } from './support/copy-pair.ts'
 
 const { SEED = '1', ROUNDS = '100', DIRECTORY = '/dev/shm' } = process.env
@@ -43,7 +43,7 @@ async function withTable(test: Pick<typeof t, 'teardown'>, copies?: string): Pro
   return pair
 }
 
-t.test('the changed blocks are sent after the pause, as they were in the pause', async (t) => {
+quickTest('the changed blocks are sent after the pause, as they were in the pause', async (t) => {
   const pair = await withTable(t)
   for (let at = 0; at < 8; at++) pair.write('table', at * MIB + 8 * KIB, noise(8 * KIB))
   pair.write('new', 0, noise(12 * MIB))
@@ -55,7 +55,7 @@ t.test('the changed blocks are sent after the pause, as they were in the pause',
   t.equal(Math.floor(laterBytes / (64 * KIB)), 8 + 192)
 })
 
-t.test('a pass while the file changes sends only its changed blocks, whatever its name is', async (t) => {
+quickTest('a pass while the file changes sends only its changed blocks, whatever its name is', async (t) => {
   const pair = new CopyPair(t, DIRECTORY)
   const names = ['a\\b', '[a]\\*\n\xff ']
   for (const name of names) pair.write(name, 8 * MIB, noise(1))
@@ -107,7 +107,7 @@ soakTest('a copy follows the attributes of `rsync --fake-super`', async (t) => {
   }
 })
 
-t.test('holes are neither read nor sent, in a copy and in a move', async (t) => {
+quickTest('holes are neither read nor sent, in a copy and in a move', async (t) => {
   for (const isMove of [false, true]) {
     const pair = new CopyPair(t, DIRECTORY)
     fs.mkdirSync(pair.path('images'))
@@ -147,7 +147,7 @@ soakTest('what does not fit on the disk of the sender is sent in the pause', asy
   t.ok(inPauseBytes > 17 * MIB && laterBytes < TALK_BYTES, `${inPauseBytes} and ${laterBytes} bytes`)
 })
 
-t.test('a full disk of the receiver fails the copy, and the last one stays', async (t) => {
+quickTest('a full disk of the receiver fails the copy, and the last one stays', async (t) => {
   const pair = await withTable(t, smallDisk(t, '20m'))
   await pair.finish()
   const moment = describeTree(pair.volume)
@@ -157,7 +157,7 @@ t.test('a full disk of the receiver fails the copy, and the last one stays', asy
   t.strictSame(describeTree(pair.copy), moment)
 })
 
-t.test('a patch that is damaged or cut off makes no copy, and the next pass repairs the file', async (t) => {
+quickTest('a patch that is damaged or cut off makes no copy, and the next pass repairs the file', async (t) => {
   const damage = (chunk: Buffer): void => {
     if (chunk.length > 64 * KIB) chunk[32 * KIB]! ^= 1
   }
@@ -178,7 +178,7 @@ t.test('a patch that is damaged or cut off makes no copy, and the next pass repa
   }
 })
 
-t.test('no link is followed, neither in the volume nor in the copy', async (t) => {
+quickTest('no link is followed, neither in the volume nor in the copy', async (t) => {
   const pair = new CopyPair(t, DIRECTORY)
   const outside = join(pair.root, 'outside')
   fs.mkdirSync(outside)

@@ -4,25 +4,20 @@
 import { spawn } from 'node:child_process'
 import t from 'tap'
 import type { LabHost } from '../../lab/lab-host.ts'
-import { quickOrFull, soakTest } from '../support/soak.ts'
+import { quickTest, soakTest } from '../support/soak.ts'
 import { freshCluster } from './support/fresh-cluster.ts'
 import { insideOf } from './support/inside.ts'
 import { type Answer, ask, askByDatagram, askOn, startLoad } from './support/outside.ts'
 import { tasksOf, wantedTasks } from './support/workload.ts'
 
 const WAIT_MS = 120_000
-const RATE = quickOrFull(60, 200)
+const RATE = 200
 const PORT = 8080
 const HEALTH = ['--health-cmd', 'healthy', '--health-interval', '1s', '--health-retries', '20']
 const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms))
 
-const cluster = await freshCluster(t)
+const cluster = await freshCluster(t, { workers: ['n2', 'n3'] })
 const { lab } = cluster
-t.teardown(async () => {
-  for (const host of lab.hosts) await host.boot()
-  // the flush has removed the engine's own rules too
-  await lab.host('n2').restartEngine()
-})
 const [n1, n2, n3] = [lab.host('n1'), lab.host('n2'), lab.host('n3')]
 
 const create = (name: string, ...flags: string[]): Promise<string> =>
@@ -51,7 +46,7 @@ async function remove(...services: string[]): Promise<void> {
   await cluster.docker(n1, 'service', 'rm', ...services)
 }
 
-t.test('every node answers on a published port, and the container sees the client’s address', async (t) => {
+quickTest('every node answers on a published port, and the container sees the client’s address', async (t) => {
   await create(
     'mesh-one',
     '--publish',
@@ -90,12 +85,35 @@ t.test('every node answers on a published port, and the container sees the clien
     `require('net').createServer().on('error', (e) => console.log(e.code)).listen(${PORT}, '0.0.0.0')`,
   ])
   t.match(taken.stdout, 'EADDRINUSE', 'nobody else on the node gets it')
-  await remove('mesh-one')
-  await cluster.waitFor(
-    'the port is given back',
-    async () => (await n3.exec(['ss', '-Hltn', `sport = :${PORT}`])).stdout === '',
-    WAIT_MS,
+})
+
+quickTest('connections survive restarts of swarmd and swarmd-net', async (t) => {
+  // on a busy machine, swarmd may start so slowly that its node would be down
+  await cluster.docker(n1, 'swarm', 'update', '--dispatcher-heartbeat', '60s')
+  const connections = await Promise.all(lab.hosts.map((host) => steadyConnection(host)))
+  const load = startLoad(
+    lab,
+    50,
+    lab.hosts.map((host) => `http://${host.address}:${PORT}/`),
   )
+  await n2.killSwarmd()
+  await pause(3_000)
+  await n2.startSwarmd()
+  const killed = await n2.exec(['pkill', '-KILL', '-f', 'swarmd-net.mjs'])
+  t.equal(killed.code, 0, 'swarmd-net was running')
+  await pause(3_000)
+  const result = await load.stop()
+  t.strictSame(result.failures, [], `SIGKILL of swarmd and of swarmd-net: none of ${result.sent} was lost`)
+  for (const connection of connections) {
+    const answers = connection.answers()
+    t.ok(answers > 4 && connection.isOpen(), `a connection through ${connection.host.name} goes on: ${answers} answers`)
+  }
+})
+
+quickTest('the port of a removed service is given back', async (t) => {
+  await remove('mesh-one')
+  const isFree = async () => (await n3.exec(['ss', '-Hltn', `sport = :${PORT}`])).stdout === ''
+  await t.resolves(cluster.waitFor('the port is free', isFree, WAIT_MS))
 })
 
 const CALLS = `
@@ -228,7 +246,7 @@ soakTest(
 )
 
 // The remaining tests share mesh-four. It starts this late because its health checks are expensive.
-t.test('one node spreads connections in turn over all tasks of the cluster', async (t) => {
+soakTest('one node spreads connections in turn over all tasks of the cluster', async (t) => {
   await create('mesh-four', '--publish', `${PORT}:8080`, '--replicas', '4', ...HEALTH, 'hello:1')
   await running('mesh-four', 4)
   await open(PORT)
@@ -249,14 +267,11 @@ t.test('one node spreads connections in turn over all tasks of the cluster', asy
   }
 })
 
-for (const [order, version] of quickOrFull<readonly (readonly [string, string])[]>(
-  [['start-first', '2']],
-  [
-    ['stop-first', '2'],
-    ['start-first', '1'],
-  ],
-)) {
-  t.test(
+for (const [order, version] of [
+  ['stop-first', '2'],
+  ['start-first', '1'],
+] as const) {
+  soakTest(
     `a rolling update (${order}) of 4 replicas under ${RATE} requests/s through all nodes loses none`,
     async (t) => {
       await cluster.docker(
@@ -379,39 +394,6 @@ soakTest('an update waits for a node whose swarmd-net is suspended, and loses no
   t.strictSame(result.failures, [], `none of ${result.sent} was lost`)
 })
 
-t.test(
-  'connections survive restarts of swarmd and swarmd-net; after a flush of all rules traffic continues',
-  async (t) => {
-    // on a busy machine, swarmd may start so slowly that its node would be down
-    await cluster.docker(n1, 'swarm', 'update', '--dispatcher-heartbeat', '60s')
-    const connections = await Promise.all(lab.hosts.map((host) => steadyConnection(host)))
-    const load = startLoad(
-      lab,
-      50,
-      lab.hosts.map((host) => `http://${host.address}:${PORT}/`),
-    )
-    await n2.killSwarmd()
-    await pause(3_000)
-    await n2.startSwarmd()
-    const killed = await n2.exec(['pkill', '-KILL', '-f', 'swarmd-net.mjs'])
-    t.equal(killed.code, 0, 'swarmd-net was running')
-    await pause(3_000)
-    const result = await load.stop()
-    t.strictSame(result.failures, [], `SIGKILL of swarmd and of swarmd-net: none of ${result.sent} was lost`)
-    for (const connection of connections) {
-      const answers = connection.answers()
-      t.ok(
-        answers > 4 && connection.isOpen(),
-        `a connection through ${connection.host.name} goes on: ${answers} answers`,
-      )
-    }
-    await n2.exec(['nft', 'flush', 'ruleset'])
-    const began = performance.now()
-    await cluster.waitFor('n2 answers again', async () => (await ask(lab, n2.address, PORT)).hostname, WAIT_MS)
-    t.comment(`nft flush ruleset: an answer after ${Math.round(performance.now() - began)} ms`)
-  },
-)
-
 interface SteadyConnection {
   readonly host: LabHost
   readonly answers: () => number
@@ -479,5 +461,12 @@ soakTest('prefer-local keeps traffic on its first node; affinity sends a client 
   )
   await cluster.waitFor('one task answers the client', async () => (await namesBy(n1, 8082)).length === 1, WAIT_MS)
   t.pass()
-  await remove('mesh-local', 'mesh-sticky')
+  await remove('mesh-sticky')
+})
+
+soakTest('after a flush of all rules traffic continues', async (t) => {
+  // the flush removes the engine's own rules too
+  t.teardown(() => n2.restartEngine())
+  await n2.exec(['nft', 'flush', 'ruleset'])
+  await t.resolves(cluster.waitFor('n2 answers again', () => ask(lab, n2.address, 8081), WAIT_MS))
 })

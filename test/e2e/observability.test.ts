@@ -10,7 +10,7 @@ import { firstOutput } from '../../lab/first-output.ts'
 import { Lab } from '../../lab/lab.ts'
 import { defaultLabDir, projectRoot } from '../../lab/layout.ts'
 import { must, run } from '../../lab/run.ts'
-import { soakTest } from '../support/soak.ts'
+import { quickTest, soakTest } from '../support/soak.ts'
 import { FILE_TIMEOUT_MS } from './support/shared-lab.ts'
 import { waitFor } from './support/wait-for.ts'
 
@@ -56,11 +56,23 @@ t.test('a node is ready when it is in a swarm, and lists what is missing before'
   t.equal(await metric('swarmctl_ready'), 1)
 })
 
-t.test('running tasks and containers are counted', async (t) => {
+quickTest('running tasks and containers are counted', async (t) => {
   const [variable = '', secret = '', argument = ''] = MARKERS
   await swarmctl(['secret', 'create', 'password', '-'], secret)
   await swarmctl(['network', 'create', '-d', 'overlay', 'net'])
-  const options = ['--replicas', '2', '--network', 'net', '--secret', 'password', '--env', `WORD=${variable}`]
+  const options = [
+    '--replicas',
+    '2',
+    '--network',
+    'net',
+    '--secret',
+    'password',
+    '--env',
+    `WORD=${variable}`,
+    '--update-monitor',
+    '1ms',
+    '--no-resolve-image',
+  ]
   await swarmctl(['service', 'create', '--name', 'web', ...options, '--label', `word=${argument}`, 'hello:1'])
   t.equal(await metric('swarm_manager_tasks_total{state="running"}'), 2)
   t.equal(await metric('swarm_manager_services_total'), 1)
@@ -75,7 +87,7 @@ t.test('running tasks and containers are counted', async (t) => {
   t.match(text, /^swarmctl_data_plane_masqueraded_connections_total \d+$/m)
 })
 
-t.test('the usage of tasks is what the engine counts', async (t) => {
+quickTest('the usage of tasks is what the engine counts', async (t) => {
   const ids = (await host.docker(['ps', '-q'], { to: 'engine' })).stdout.trim().split('\n')
   const engineSeconds = async (): Promise<number> => {
     let nanoseconds = 0
@@ -98,7 +110,7 @@ t.test('the usage of tasks is what the engine counts', async (t) => {
   t.match(stderr, 'it is an older swarmd, or a Docker Engine')
 })
 
-t.test('every metric of the dashboard and the rules is exported', async (t) => {
+quickTest('every metric of the dashboard and the rules is exported', async (t) => {
   const { text } = await fetch('/metrics')
   const exported = new Set([...text.matchAll(/^# TYPE (\w+)/gm)].map(([, name]) => name))
   const asked = ['grafana.json', 'alerts.yml'].flatMap((name) =>
@@ -115,7 +127,7 @@ t.test('every metric of the dashboard and the rules is exported', async (t) => {
   )
 })
 
-t.test('an interface that somebody disables is enabled again, and counted', async (t) => {
+quickTest('an interface that somebody disables is enabled again, and counted', async (t) => {
   const namespaces = (await must(host.execArgv(['ip', 'netns', 'list'])))
     .split('\n')
     .map((line) => line.split(' ')[0] ?? '')
@@ -136,7 +148,7 @@ soakTest('a node is not ready while its engine is stopped, and ready again after
   await isReady()
 })
 
-t.test('a webhook gets the test message of its channel', async (t) => {
+quickTest('a webhook gets the test message of its channel', async (t) => {
   const script = `require('node:http').createServer(async (request, response) => {
     console.log(await require('node:stream/consumers').text(request))
     response.end()
@@ -157,7 +169,7 @@ t.test('a webhook gets the test message of its channel', async (t) => {
   t.match(JSON.parse(message), { status: 'firing', alerts: [{ labels: { alertname: 'Test' } }] })
 })
 
-t.test('a support bundle contains the node’s state and log, and no secret', async (t) => {
+quickTest('a support bundle contains the node’s state and log, and no secret', async (t) => {
   const path = join(t.testdir({}), 'bundle.tar.gz')
   t.equal(await swarmctl(['support-bundle', '-o', path]), path)
   const unpack = async (...names: string[]) => (await run(['tar', '-xzOf', path, ...names])).stdout

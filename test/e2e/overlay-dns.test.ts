@@ -10,25 +10,24 @@ import { firstOutput } from '../../lab/first-output.ts'
 import type { LabHost } from '../../lab/lab-host.ts'
 import { parseAddress } from '../../src/lib/ip/cidr.ts'
 import { compareText } from '../../src/lib/text/compare-text.ts'
-import { soakTest } from '../support/soak.ts'
+import { quickOrFull, quickTest, soakTest } from '../support/soak.ts'
 import { differingLines, unexplained } from '../twin/differences.ts'
 import { observe, UPSTREAM } from '../twin/observe.ts'
 import { RECORDED_SUBJECTS, readRecording, withoutInspection } from '../twin/recording.ts'
 import { freshCluster } from './support/fresh-cluster.ts'
-import { addressesOf, type Inside, insideOf } from './support/inside.ts'
+import { addressesOf, fetchFrom, type Inside, insideOf } from './support/inside.ts'
 
 const WAIT_MS = 120_000
 const PREFIX = 'dns-'
 const HOST_ANSWER = '192.0.2.1'
 const OWN_ANSWER = '192.0.2.2'
 
-const cluster = await freshCluster(t)
+const cluster = await freshCluster(t, { workers: quickOrFull(['n2', 'n3'], []) })
 const { lab } = cluster
 const n1 = lab.host('n1')
 const servers: ChildProcess[] = []
-t.teardown(async () => {
+t.teardown(() => {
   for (const server of servers) server.stdin?.end()
-  await cluster.reset(PREFIX).catch(() => {})
 })
 
 const network = (name: string, ...flags: string[]): Promise<string> =>
@@ -129,12 +128,10 @@ const web = await create(
   'hello:1',
 )
 const rr = await create('rr', 2, '--network', 'dns-front', '--replicas', '2', '--endpoint-mode', 'dnsrr', 'hello:1')
-const db = await create('db', 1, '--network', 'dns-back', '--hostname', 'database', 'hello:1')
 const [asker] = web
-const [inner] = db
-if (!asker || !inner) throw new Error('no tasks')
+if (!asker) throw new Error('no tasks')
 
-t.test('names of services and tasks', async (t) => {
+quickTest('names of services and tasks', async (t) => {
   const inspected = await cluster.api<{ Endpoint: { VirtualIPs: { Addr: string }[] } }>(n1, 'GET', '/services/dns-web')
   const virtual = inspected.Endpoint.VirtualIPs[0]?.Addr.split('/')[0] ?? ''
   const tasks = await Promise.all(web.map((task) => addressIn(task, '10.201.1.')))
@@ -199,7 +196,13 @@ t.test('names of services and tasks', async (t) => {
   )
 })
 
-t.test('unknown names and record types', async (t) => {
+quickTest('a virtual address leads to the tasks of all nodes, including the client', async (t) => {
+  const seen = new Set<string>()
+  const answerers = async () => seen.add((await fetchFrom(asker, 'dns-web')).hostname).size
+  await t.resolves(cluster.waitFor('all three answer', async () => (await answerers()) === 3, WAIT_MS))
+})
+
+quickTest('unknown names and record types', async (t) => {
   t.same(await ask(asker, ['A', '7.dns-web'], ['AAAA', 'dns-web'], ['MX', 'dns-web'], ['lookup', '7.dns-web']), [
     'ENOTFOUND',
     'ENODATA',
@@ -208,22 +211,27 @@ t.test('unknown names and record types', async (t) => {
   ])
 })
 
-t.test('a container sees the names of its own networks, and an internal network does not forward others', async (t) => {
-  const [address] = await addressesOf(inner).then((all) => all.filter((one) => one.startsWith('10.201.2.')))
-  t.match((await inner.exec('cat', '/etc/resolv.conf')).stdout, /^nameserver 127\.0\.0\.11$/m)
-  t.same(
-    await ask(
-      inner,
-      ['A', 'tasks.dns-db'],
-      ['tcp', 'tasks.dns-db'],
-      ['A', 'database'],
-      ['A', 'dns-web'],
-      ['A', 'www.host.test'],
-    ),
-    [[address], [address], [address], 'ESERVFAIL', 'ESERVFAIL'],
-  )
-  t.not(typeof (await askOne(asker, 'A', 'dns-db')), 'object')
-})
+quickTest(
+  'a container sees the names of its own networks, and an internal network does not forward others',
+  async (t) => {
+    const [inner] = await create('db', 1, '--network', 'dns-back', '--hostname', 'database', 'hello:1')
+    if (!inner) throw new Error('no task')
+    const [address] = await addressesOf(inner).then((all) => all.filter((one) => one.startsWith('10.201.2.')))
+    t.match((await inner.exec('cat', '/etc/resolv.conf')).stdout, /^nameserver 127\.0\.0\.11$/m)
+    t.same(
+      await ask(
+        inner,
+        ['A', 'tasks.dns-db'],
+        ['tcp', 'tasks.dns-db'],
+        ['A', 'database'],
+        ['A', 'dns-web'],
+        ['A', 'www.host.test'],
+      ),
+      [[address], [address], [address], 'ESERVFAIL', 'ESERVFAIL'],
+    )
+    t.not(typeof (await askOne(asker, 'A', 'dns-db')), 'object')
+  },
+)
 
 soakTest('IPv4 and IPv6', async (t) => {
   const [dual] = await create('dual', 1, '--network', 'dns-dual', '--replicas', '1', 'hello:1')
@@ -317,7 +325,7 @@ soakTest("containers see what they see on Docker's Swarm, apart from the documen
   t.same(unexplained(differingLines(compared(facts), compared(ours))), [])
 })
 
-t.test("other names come from the name servers of the node, or the container's own", async (t) => {
+soakTest("other names come from the name servers of the node, or the container's own", async (t) => {
   const before = (await n1.exec(['cat', '/etc/resolv.conf'])).stdout
   t.teardown(() => setResolvConf(n1, before))
   await setResolvConf(n1, 'nameserver 127.0.0.53\nsearch host.test\n')
@@ -350,7 +358,7 @@ t.test("other names come from the name servers of the node, or the container's o
   t.equal(ours?.length, 2, 'names of the cluster come first')
 })
 
-t.test('the name server answers containers on its own node only', async (t) => {
+quickTest('the name server answers containers on its own node only', async (t) => {
   const QUERY = '000101000001000000000000046e616d650474657374000001 0001'.replace(' ', '')
   const PROBE = `
     const s = require('dgram').createSocket('udp4'), { argv } = process

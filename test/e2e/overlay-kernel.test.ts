@@ -8,7 +8,7 @@ import { bridgePort, containerPort, dataPlaneConfig, peerMark } from '../../src/
 import { DesiredStore } from '../../src/overlay/records/desired-state.ts'
 import { BALANCED_TABLE } from '../../src/overlay/rules/balanced-replies.ts'
 import { endpoint, INGRESS, localOf, network, peer } from '../overlay/support/records.ts'
-import { soakTest, variants } from '../support/soak.ts'
+import { firstOrRest, quickTest, soakTest } from '../support/soak.ts'
 import { inNamespace, ip, type KernelHost, KernelLab, pings } from './support/kernel-hosts.ts'
 import { FILE_TIMEOUT_MS } from './support/shared-lab.ts'
 import { waitFor } from './support/wait-for.ts'
@@ -24,7 +24,7 @@ const front = network('front', 4097, {
 const FORWARDING = ['net.ipv4.ip_forward', 'net.ipv6.conf.all.forwarding']
 const addresses = ({ number }: { readonly number: number }) => [`10.0.1.${number + 4}`, `fd00:1::${number + 4}`]
 
-t.test('containers on two nodes reach each other over an overlay with IPv4 and IPv6', async (t) => {
+quickTest('containers on two nodes reach each other over an overlay with IPv4 and IPv6', async (t) => {
   const lab = new KernelLab('a', [1, 2])
   t.teardown(() => lab.down())
   const [one, two] = await lab.overlay(front, addresses)
@@ -169,7 +169,7 @@ t.test('damage by other programs is repaired at once', async (t) => {
       void inNamespace(one.host.namespace, 'nft', 'delete', 'table', 'inet', one.host.config.hostTable),
     'the namespace has lost its name': () => void ip('netns', 'del', dataPlane),
   }
-  for (const [what, breakIt] of variants(Object.entries(breaks))) {
+  for (const [what, breakIt] of firstOrRest(Object.entries(breaks))) {
     one.drift.length = 0
     const { repairs } = one.dataPlane
     breakIt()
@@ -209,7 +209,7 @@ soakTest('after the monitor of the rules was killed, changes by other programs a
   t.same(await one.dataPlane.audit(), [])
 })
 
-t.test('a restart takes over the existing links and rules without losing a packet', async (t) => {
+quickTest('a restart takes over the existing links and rules without losing a packet', async (t) => {
   const lab = new KernelLab('r', [1, 2])
   t.teardown(() => lab.down())
   const [one] = await lab.overlay(front, addresses)
@@ -275,7 +275,7 @@ soakTest('after its complete removal the data plane comes back, with the links o
   t.same(await again.audit(), [])
 })
 
-t.test(
+quickTest(
   'a host that did not forward packets forwards those of the data plane only; other hosts continue; a foreign link is left alone',
   async (t) => {
     const lab = new KernelLab('h', [1, 2, 3])

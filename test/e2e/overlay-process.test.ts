@@ -12,7 +12,7 @@ import type { DataPlaneRecord } from '../../src/api/data-plane.ts'
 import { callControl } from '../../src/overlay/control/control-client.ts'
 import type { DesiredChange } from '../../src/overlay/records/desired-state.ts'
 import { NETWORK_ID_KEY } from '../../src/overlay/records/driver-options.ts'
-import { soakTest } from '../support/soak.ts'
+import { quickTest, soakTest } from '../support/soak.ts'
 import { FILE_TIMEOUT_MS } from './support/shared-lab.ts'
 import { waitFor } from './support/wait-for.ts'
 
@@ -182,7 +182,7 @@ t.test('a container has its addresses, one default route and DNS', async (t) => 
 const FETCH = `require('http').get({host:process.argv[1],port:8080,agent:false,timeout:3000},r=>r.pipe(process.stdout)).on('timeout',function(){this.destroy(new Error('timed out'))}).on('error',e=>{console.error(e.message);process.exit(1)})`
 const fetchIn = (container: string, target: string) => docker('exec', container, 'node', '-e', FETCH, target)
 
-t.test('networks that are not the cluster’s, or unknown to this node, are refused with a reason', async (t) => {
+quickTest('networks that are not the cluster’s, or unknown to this node, are refused with a reason', async (t) => {
   const plain = ['network', 'create', '-d', 'swarmctl', '--ipam-driver', 'swarmctl', '--subnet', '10.9.9.0/24', 'own']
   t.match((await host.docker(plain)).stderr, 'this driver is for the networks of the cluster')
   await createNetwork('ghost', 'unknown0', '10.0.9.0/24', '10.0.9.1')
@@ -233,7 +233,7 @@ each((next) => ask({ host: '10.0.1.2', agent }, () => { seen.requests++; next() 
 each((next) => lookup('tasks.web', (e, address) => { if (e) note('lookup')(e); else if (address !== '10.0.1.10') note('lookup')(new Error(address)); seen.lookups++; next() }))
 `
 
-t.test('killing or replacing server and holder interrupts no connection and no DNS query', async (t) => {
+quickTest('killing or replacing server and holder interrupts no connection and no DNS query', async (t) => {
   const load = host.docker(['exec', 'client', 'node', '-e', LOAD], { timeoutMs: 120_000 })
   const first = await version()
   await kill(first.pid)
@@ -277,11 +277,12 @@ t.test('killing or replacing server and holder interrupts no connection and no D
   t.comment(stdout)
 })
 
-t.test('a container starts while the server is being replaced', async (t) => {
+soakTest('a container starts while the server is being replaced', async (t) => {
   const { pid } = await version()
   await kill(pid)
   await run('meanwhile', 'busybox', [['front', '--ip', '10.0.1.40']])
   t.match(await docker('exec', 'client', 'ping', '-c', '1', '-W', '2', '10.0.1.40'), ' 0% packet loss')
+  await docker('rm', '-f', 'meanwhile')
 })
 
 soakTest('after server and holder were both killed, ports stay open and another swarmd-net can start', async (t) => {
@@ -299,7 +300,7 @@ soakTest('after server and holder were both killed, ports stay open and another 
   }
 })
 
-t.test('a published port is reserved; one that another program has is reported and not served', async (t) => {
+soakTest('a published port is reserved; one that another program has is reported and not served', async (t) => {
   const listen = (at: number) =>
     `require('net').createServer().on('error',e=>{console.log(e.code);process.exit()}).listen(${at},'0.0.0.0',()=>{console.log('listens');process.exit()})`
   t.equal((await host.exec(['node', '-e', listen(8080)])).stdout, 'EADDRINUSE\n')
@@ -354,7 +355,7 @@ soakTest('a network that the kernel refuses is reported until it can be created'
 
 const curl = async (where: string) => (await host.exec(['curl', '-s', '-m', '20', `http://${where}/`])).stdout
 
-t.test('it starts from its saved state, without swarmd', async (t) => {
+soakTest('it starts from its saved state, without swarmd', async (t) => {
   await callControl(control, 'Apply', complete([8080]))
   await callControl(control, 'Stop', {})
   await waitFor('it has ended', async () => (await processes()) === '', WAIT_MS)
@@ -368,7 +369,7 @@ t.test('it starts from its saved state, without swarmd', async (t) => {
 
 const processes = async () => (await host.exec(['pgrep', '-f', 'swarmd-net.mjs'])).stdout.trim()
 
-t.test('a second swarmd-net on the same state directory is refused', async (t) => {
+quickTest('a second swarmd-net on the same state directory is refused', async (t) => {
   const second = await host.exec([process.execPath, program, 'start', ...flags])
   t.equal(second.code, 1)
   t.match(second.stderr, /another swarmd-net runs on .*\/net/)
@@ -391,7 +392,7 @@ async function listenWithoutServing(paths: readonly string[]): Promise<readonly 
   return held.map(({ fd }) => fd)
 }
 
-t.test('sockets of systemd are served, with the calls that already wait on them', async (t) => {
+soakTest('sockets of systemd are served, with the calls that already wait on them', async (t) => {
   const paths = ['plugin', 'control'].map((each) => join(host.paths.dir, `sd-${each}.sock`))
   const fds = await listenWithoutServing(paths)
   const sdFlags = ['plugin', 'run', 'state'].map((each) => `--${each}-dir=${join(host.paths.dir, 'sd', each)}`)
@@ -452,7 +453,7 @@ soakTest('two nodes share the host’s network namespace, one overlay and one pu
 })
 
 t.test('after leaving the cluster it removes everything from the kernel; `remove` deletes the rest', async (t) => {
-  for (const container of ['web', 'client', 'meanwhile']) await docker('rm', '-f', container)
+  for (const container of ['web', 'client']) await docker('rm', '-f', container)
   for (const each of ['front', 'ingress', 'swarmctl_egress']) await docker('network', 'rm', each)
   const nothing = { self: undefined, revision: ++revision, complete: true, set: [], removed: [] }
   await callControl(control, 'Apply', nothing)

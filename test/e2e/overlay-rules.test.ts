@@ -16,7 +16,7 @@ import {
   hasConnections,
 } from '../../src/overlay/rules/draining.ts'
 import { NO_HOST_LINKS } from '../../src/overlay/rules/host-table.ts'
-import { soakTest } from '../support/soak.ts'
+import { quickTest, soakTest } from '../support/soak.ts'
 import { CONTROL_PORT, endpoint, ingress, type Place, service } from './support/plain-node.ts'
 import {
   back,
@@ -74,7 +74,7 @@ const count = (names: readonly string[]) =>
   Object.fromEntries([...new Set(names)].toSorted().map((name) => [name, names.filter((n) => n === name).length]))
 const evenly = { web1: 4, web2: 4, web3: 4 }
 
-t.test('connections to a virtual address go to the tasks in turn, on all nodes', async (t) => {
+quickTest('connections to a virtual address go to the tasks in turn, on all nodes', async (t) => {
   t.same(count(await asker.place.answerers('10.0.1.2', 80, 12)), evenly)
   t.same(count(await asker.place.answerers('10.0.1.2', 80, 12, 'udp')), evenly)
   t.same(count(await asker.place.answerers('fd00:1::2', 80, 12)), evenly)
@@ -85,19 +85,19 @@ t.test('connections to a virtual address go to the tasks in turn, on all nodes',
   )
 })
 
-t.test('a task can reach its own service, and itself through it', async (t) => {
+quickTest('a task can reach its own service, and itself through it', async (t) => {
   t.same(count(await web1.place.answerers('10.0.1.2', 80, 12)), evenly)
   t.same(count(await web2.place.answerers('fd00:1::2', 80, 12)), evenly)
 })
 
-t.test('a virtual address without tasks refuses connections at once', async (t) => {
+quickTest('a virtual address without tasks refuses connections at once', async (t) => {
   t.equal(await asker.place.ask('10.0.1.3', 80), 'ECONNREFUSED')
   t.equal(await asker.place.ask('fd00:1::3', 80), 'ECONNREFUSED')
   t.equal(await asker.place.ask('10.0.1.3', 80, { protocol: 'udp' }), 'ECONNREFUSED')
   t.equal(await client.ask('10.78.0.1', 8090), 'ECONNREFUSED')
 })
 
-t.test("a published port is open on every node, and the task sees the client's address", async (t) => {
+quickTest("a published port is open on every node, and the task sees the client's address", async (t) => {
   for (const node of nodes) {
     t.same(count(await client.answerers(node.address, 8080, 12)), evenly)
     t.same(count(await client.answerers(node.address, 8080, 12, 'udp')), evenly)
@@ -118,7 +118,7 @@ t.test("a published port is open on every node, and the task sees the client's a
   }
 })
 
-t.test('if nothing listens at the task, the client is refused', async (t) => {
+quickTest('if nothing listens at the task, the client is refused', async (t) => {
   const closed = (['tcp', 'udp'] as const).map((protocol) => ({ ...ports[0], protocol, published: 8087, target: 81 }))
   world.change([serviceRecord({ ...onIngress, ports: [...ports, ...closed] })])
   for (const node of nodes) {
@@ -131,7 +131,7 @@ t.test('if nothing listens at the task, the client is refused', async (t) => {
   world.change([serviceRecord(onIngress)])
 })
 
-t.test('large transfers pass through tunnels with a smaller MTU', async (t) => {
+quickTest('large transfers pass through tunnels with a smaller MTU', async (t) => {
   for (const [host, port, from] of [
     [one.address, 8080, client],
     [two.addressV6, 8080, client],
@@ -145,7 +145,7 @@ t.test('large transfers pass through tunnels with a smaller MTU', async (t) => {
   for (let at = 0; at < 3; at++) t.match(await datagram(), / 1472$/, 'then the sender knows the smaller MTU')
 })
 
-t.test("a published port answers on the node's own addresses, including 127.0.0.1", async (t) => {
+quickTest("a published port answers on the node's own addresses, including 127.0.0.1", async (t) => {
   for (const node of nodes) {
     t.same(count(await node.host.answerers('127.0.0.1', 8080, 12)), evenly)
     t.same(count(await node.host.answerers('127.0.0.1', 8080, 12, 'udp')), evenly)
@@ -156,7 +156,7 @@ t.test("a published port answers on the node's own addresses, including 127.0.0.
   t.match(await two.host.ask(one.address, 8080), / 10\.78\.0\.2 /)
 })
 
-t.test('a container reaches published ports through any node', async (t) => {
+quickTest('a container reaches published ports through any node', async (t) => {
   for (const asking of [asker, other, web2]) {
     t.same(count(await asking.place.answerers(one.address, 8080, 12)), evenly)
     t.same(count(await asking.place.answerers(two.addressV6, 8080, 12)), evenly)
@@ -166,7 +166,7 @@ t.test('a container reaches published ports through any node', async (t) => {
 const counted = (where: Place, name: string, table = 'inet swarmctl') =>
   Number(/packets (\d+)/.exec(where.exec('nft', 'list', 'counter', ...table.split(' '), name))?.[1])
 
-t.test('a client with an address of a cluster network is masqueraded and counted', async (t) => {
+quickTest('a client with an address of a cluster network is masqueraded and counted', async (t) => {
   const masked = () =>
     [one.host, two.host, three.host, one.dataPlane, two.dataPlane].map((at) => counted(at, 'masqueraded'))
   const expected = { 1: [6, 0, 0, 0, 0], 2: [0, 6, 0, 0, 0], 3: [0, 0, 0, 2, 4] }
@@ -186,7 +186,7 @@ t.test('a client with an address of a cluster network is masqueraded and counted
   }
 })
 
-t.test('connections from one client port through two entry nodes to one task stay separate', async (t) => {
+quickTest('connections from one client port through two entry nodes to one task stay separate', async (t) => {
   world.change([
     serviceRecord(service({ serviceId: 'single', networkId: ingress.id, ports: [{ ...ports[0], published: 8085 }] })),
   ])
@@ -214,7 +214,7 @@ t.test('connections from one client port through two entry nodes to one task sta
   t.equal(await client.ask(one.address, 8085), 'ECONNREFUSED', 'a port that is no longer published is refused')
 })
 
-t.test('connections stay with their task, and new ones avoid a task that is about to stop', async (t) => {
+quickTest('connections stay with their task, and new ones avoid a task that is about to stop', async (t) => {
   const keys = ['a', 'b', 'c']
   const held = await Promise.all(
     keys.map((key) => asker.place.request({ op: 'hold', key, host: '10.0.1.2', port: 80 })),
@@ -280,7 +280,7 @@ soakTest('connections to a task on a dead node are reset when the node is down o
   }
 })
 
-t.test('connections that a dead task has not answered go to another one when the node doubts it', async (t) => {
+soakTest('connections that a dead task has not answered go to another one when the node doubts it', async (t) => {
   const ways = [
     { who: asker.place, host: '10.0.1.2', port: 80 },
     { who: asker.place, host: 'fd00:1::2', port: 80 },
@@ -369,7 +369,7 @@ soakTest('no connection fails while all rules are loaded again', async (t) => {
   })
 })
 
-t.test('UDP packets of one client port go to another task when theirs is about to stop', async (t) => {
+quickTest('UDP packets of one client port go to another task when theirs is about to stop', async (t) => {
   const ways = [
     { who: asker.place, host: '10.0.1.2', port: 80, localPort: 7001 },
     { who: asker.place, host: 'fd00:1::2', port: 80, localPort: 7001 },
@@ -391,17 +391,20 @@ t.test('UDP packets of one client port go to another task when theirs is about t
   }
 })
 
-t.test('UDP packets reach a port as soon as it is published, also from a client that sent some before', async (t) => {
-  const early = () => client.ask(one.address, 8053, { protocol: 'udp', localPort: 7053 })
-  t.equal(await early(), 'ECONNREFUSED')
-  const port = { protocol: 'udp', published: 8053, target: 80, preferLocal: false } as const
-  world.change([serviceRecord({ ...onIngress, ports: [...ports, port] })])
-  t.match(await early(), /^web\d 10\.78\.0\.100 7053$/)
-  world.change([serviceRecord(onIngress)])
-  t.equal(await early(), 'ECONNREFUSED', 'refused again when it is no longer published')
-})
+quickTest(
+  'UDP packets reach a port as soon as it is published, also from a client that sent some before',
+  async (t) => {
+    const early = () => client.ask(one.address, 8053, { protocol: 'udp', localPort: 7053 })
+    t.equal(await early(), 'ECONNREFUSED')
+    const port = { protocol: 'udp', published: 8053, target: 80, preferLocal: false } as const
+    world.change([serviceRecord({ ...onIngress, ports: [...ports, port] })])
+    t.match(await early(), /^web\d 10\.78\.0\.100 7053$/)
+    world.change([serviceRecord(onIngress)])
+    t.equal(await early(), 'ECONNREFUSED', 'refused again when it is no longer published')
+  },
+)
 
-t.test('a UDP sender to a host-mode port reaches the container that replaces the first', async (t) => {
+quickTest('a UDP sender to a host-mode port reaches the container that replaces the first', async (t) => {
   const ports = [{ protocol: 'udp', published: 5142, target: 80 }] as const
   for (const web of [web2, web3]) {
     const local = two.locals.find(({ addresses }) => addresses.includes(web.gateway))!
@@ -413,7 +416,7 @@ t.test('a UDP sender to a host-mode port reaches the container that replaces the
   }
 })
 
-t.test("a container's default gateway is its host", async (t) => {
+quickTest("a container's default gateway is its host", async (t) => {
   await one.host.request({ op: 'serve', name: 'host', port: 9323 })
   for (const gateway of [one.block.address, one.block.addressV6]) {
     for (const protocol of ['tcp', 'udp'] as const) {
@@ -440,7 +443,7 @@ t.test("a container's default gateway is its host", async (t) => {
   }
 })
 
-t.test('with affinity a client reaches one task through all nodes', async (t) => {
+quickTest('with affinity a client reaches one task through all nodes', async (t) => {
   world.change([serviceRecord({ ...onFront, affinity: true }), serviceRecord({ ...onIngress, affinity: true })])
   t.equal(new Set(await asker.place.answerers('10.0.1.2', 80, 9)).size, 1)
   t.equal(new Set(await asker.place.answerers('fd00:1::2', 80, 9)).size, 1)
@@ -449,7 +452,7 @@ t.test('with affinity a client reaches one task through all nodes', async (t) =>
   world.change([serviceRecord(onFront), serviceRecord(onIngress)])
 })
 
-t.test('a port can prefer tasks on the entry node', async (t) => {
+quickTest('a port can prefer tasks on the entry node', async (t) => {
   const preferring = ports.map((port) => ({ ...port, preferLocal: true }))
   world.change([serviceRecord({ ...onIngress, ports: preferring })])
   t.same(count(await client.answerers(one.address, 8080, 4)), { web1: 4 })
@@ -464,7 +467,7 @@ t.test('a port can prefer tasks on the entry node', async (t) => {
   world.change([...placesOf(web1, 'web'), serviceRecord(onIngress)])
 })
 
-t.test('a port that this node does not serve is left to the program that has it', async (t) => {
+quickTest('a port that this node does not serve is left to the program that has it', async (t) => {
   await one.host.request({ op: 'serve', name: 'owner', port: 8099 })
   one.run(one.rules.setServedPorts(one.store.state, { taken: new Set(['8099/tcp']), at: new Map() }))
   t.match(await client.ask(one.address, 8099), /^owner /)
@@ -473,7 +476,7 @@ t.test('a port that this node does not serve is left to the program that has it'
   t.match(await client.ask(one.address, 8099), /^web/)
 })
 
-t.test(
+quickTest(
   'a port that is published on one address is closed on the others, and 127.0.0.1 is open to the host only',
   async (t) => {
     const [second, port] = ['10.78.0.41', 8097]
@@ -499,7 +502,7 @@ t.test(
   },
 )
 
-t.test("containers reach the outside with their node's address, unless their networks are internal", async (t) => {
+quickTest("containers reach the outside with their node's address, unless their networks are internal", async (t) => {
   await client.request({ op: 'serve', name: 'world', port: 9000 })
   t.match(await asker.place.ask('10.78.0.100', 9000), /^world 10\.78\.0\.1 /)
   t.match(await web2.place.ask('10.78.0.100', 9000, { protocol: 'udp' }), /^world 10\.78\.0\.2 /)
@@ -511,7 +514,7 @@ t.test("containers reach the outside with their node's address, unless their net
   t.match(await other.place.ask('10.78.0.100', 9000), /^world/)
 })
 
-t.test('containers reach neither other networks nor protected ports', async (t) => {
+quickTest('containers reach neither other networks nor protected ports', async (t) => {
   t.match(await web1.place.ask(web3.addresses[0], 80), /^web3 10\.0\.1\.11 /, 'within a network')
   const own = [one.address, two.address, one.config.hostLinkAddress, one.addressV6, one.block.address]
   const attempts = [
@@ -532,7 +535,7 @@ t.test('containers reach neither other networks nor protected ports', async (t) 
   t.match(await client.ask(one.address, CONTROL_PORT), /^host1 /, 'the port is open')
 })
 
-t.test(
+quickTest(
   "tasks do not reach the containers of the engine's own networks, except by ports that those publish",
   async (t) => {
     const bridges = ['docker0', 'br-0123456789ab', 'br-lan']
@@ -568,7 +571,7 @@ t.test(
   },
 )
 
-t.test('a container cannot send with the address of another', async (t) => {
+quickTest('a container cannot send with the address of another', async (t) => {
   const rogue = world.container('rog1', one, front, 66)
   for (const local of one.locals.slice(-2)) one.run(one.rules.attach(one.store.state, local))
   t.match(await rogue.place.ask(web1.addresses[0], 80), /^web1 10\.0\.1\.66 /)
@@ -595,7 +598,7 @@ t.test('a container cannot send with the address of another', async (t) => {
   t.match(await rogue.place.probe(web1.addresses[0], 80), /^(TIMEOUT|EHOSTUNREACH)$/, 'a foreign MAC is dropped, too')
 })
 
-t.test('tunnels accept packets from nodes only', async (t) => {
+quickTest('tunnels accept packets from nodes only', async (t) => {
   const before = counted(one.host, 'guarded')
   const attempts = [
     { from: client, to: one },
@@ -617,7 +620,7 @@ t.test('tunnels accept packets from nodes only', async (t) => {
   t.match(await client.ask(one.address, 8080), /^web/)
 })
 
-t.test('traffic of encrypted networks never leaves unencrypted', async (t) => {
+quickTest('traffic of encrypted networks never leaves unencrypted', async (t) => {
   const sealed = endpoint({
     taskId: 'web2',
     networkId: ingress.id,
@@ -637,7 +640,7 @@ t.test('traffic of encrypted networks never leaves unencrypted', async (t) => {
   world.change(placesOf(web2, 'web'), [{ kind: 'overlay-service', id: `sealed/${ingress.id}` }])
 })
 
-t.test('reads the connections of a task that is about to stop, and whether they are active', async (t) => {
+quickTest('reads the connections of a task that is about to stop, and whether they are active', async (t) => {
   const { routed, bridged } = two.rules.addressesOf(two.store.state, 'web2')
   const commands = new Commands({ dataPlane: two.dataPlane.namespace, host: `/run/netns/${two.host.namespace}` })
   const inside = async () =>
@@ -680,7 +683,7 @@ t.test('reads the connections of a task that is about to stop, and whether they 
   t.equal(await socketListing(commands, '/run/netns/nobody'), undefined, 'the namespace does not exist')
 })
 
-t.test('traffic between containers is tracked only for virtual addresses', async (t) => {
+quickTest('traffic between containers is tracked only for virtual addresses', async (t) => {
   for (const node of nodes) node.dataPlane.exec('conntrack', '-F')
   await asker.place.request({ op: 'hold', key: 'direct', host: web2.addresses[0], port: 80 })
   await asker.place.request({ op: 'hold', key: 'direct6', host: web1.addresses[1], port: 80 })
@@ -691,7 +694,7 @@ t.test('traffic between containers is tracked only for virtual addresses', async
   t.match(tracked(), /dst=10\.0\.1\.2 /)
 })
 
-t.test(
+quickTest(
   'a client port can be used for a virtual address and then for a task directly, and the other way round',
   async (t) => {
     for (const protocol of ['tcp', 'udp'] as const) {
@@ -709,7 +712,7 @@ t.test(
   },
 )
 
-t.test('ICMP errors, fragments and echo replies come back through a virtual address', async (t) => {
+quickTest('ICMP errors, fragments and echo replies come back through a virtual address', async (t) => {
   for (const address of onFront.virtualIps) {
     t.equal(await asker.place.ask(address, 81, { protocol: 'udp' }), 'ECONNREFUSED', 'nothing listens at the task')
     t.equal(await asker.place.ask(address, 81), 'ECONNREFUSED')
@@ -718,7 +721,7 @@ t.test('ICMP errors, fragments and echo replies come back through a virtual addr
   }
 })
 
-t.test('the answer to a request through a virtual address may take longer than some minutes', async (t) => {
+quickTest('the answer to a request through a virtual address may take longer than some minutes', async (t) => {
   await asker.place.request({ op: 'hold', key: 'slow', host: '10.0.1.2', port: 80, localPort: 7333 })
   const answer = asker.place.request({ op: 'later', key: 'slow' })
   const kept = () => Promise.all(webs.map(({ place }) => place.request({ op: 'kept' })))
@@ -832,7 +835,7 @@ const SCTP = 132
 const [INIT, INIT_ACK] = [1, 2]
 const INIT_TAG = 1
 
-t.test('a client and a task exchange SCTP packets through a published port of another node', async (t) => {
+quickTest('a client and a task exchange SCTP packets through a published port of another node', async (t) => {
   const port = { protocol: 'sctp', published: 3868, target: 3869, preferLocal: false } as const
   const calls = serviceRecord(service({ serviceId: 'calls', networkId: ingress.id, ports: [port] }))
   world.change([calls, ...placesOf(other, 'calls')])

@@ -1,21 +1,20 @@
-// The page of `swarmctl ui` in headless Chromium, on real containers. soak/page has faults, all actions, ssh, TLS and a large cluster.
+// The page of `swarmctl ui` in headless Chromium, on real containers. soak/page has faults, all actions, ssh and TLS.
 
 import t from 'tap'
 import { STACK_LABEL } from '../../src/api/stack-plan.ts'
 import { Browser, violations } from '../support/browser.ts'
 import { openStream } from '../support/page-stream.ts'
-import { soakTest } from '../support/soak.ts'
+import { IS_SOAK, quickTest, soakTest } from '../support/soak.ts'
 import { startUi } from '../support/start-ui.ts'
-import { sharedCluster } from './support/cluster.ts'
+import { freshCluster } from './support/fresh-cluster.ts'
 import { running } from './support/workload.ts'
 
 const WAIT_MS = 120_000
 const HTML = '<img src=x onerror=alert(1)>'
 
-const cluster = await sharedCluster()
+const cluster = await freshCluster(t, { workers: ['n2'], outside: ['n3'] })
 const manager = cluster.manager()
 const host = ['-H', `unix://${cluster.socket(manager)}`]
-t.teardown(() => cluster.reset('page'))
 
 async function create(name: string, stack: string, script: string): Promise<void> {
   await cluster.api(manager, 'POST', '/services/create', {
@@ -31,13 +30,13 @@ async function create(name: string, stack: string, script: string): Promise<void
 }
 
 await create('page_web', 'page', `echo '${HTML}'; exec pause`)
-await create('page_crash', HTML, `echo 'no database'; exit 3`)
+if (!IS_SOAK) await create('page_crash', HTML, `echo 'no database'; exit 3`)
 const browser = await Browser.start(t)
 const { address } = await startUi(t, host)
 const page = await browser.open(t, address)
 const tile = (name: string) => page.getByRole('list', { name: 'Tasks: n2' }).getByRole('link', { name })
 
-t.test('an update is seen as it happens', async (t) => {
+quickTest('an update is seen as it happens', async (t) => {
   await tile('page_web.1 running').waitFor()
   // The new task waits for its health check, and so the update stands still for the test.
   const held = ['--update-order', 'start-first', '--health-cmd', 'test -e /ready', '--health-interval', '1s']
@@ -49,7 +48,7 @@ t.test('an update is seen as it happens', async (t) => {
   await t.resolves(tile('page_web.1 outdated').waitFor({ state: 'detached' }))
 })
 
-t.test('a failing task is a problem, and its service shows why', async (t) => {
+quickTest('a failing task is a problem, and its service shows why', async (t) => {
   const problem = page.getByRole('region', { name: 'Problems' }).getByRole('listitem').filter({ hasText: 'page_crash' })
   await problem.getByText(/exit.*3/).waitFor()
   t.same(await violations(page), [])
@@ -59,7 +58,7 @@ t.test('a failing task is a problem, and its service shows why', async (t) => {
   t.same(await violations(page), [])
 })
 
-t.test('HTML in a name, a label or a log stays text', async (t) => {
+quickTest('HTML in a name, a label or a log stays text', async (t) => {
   await page.getByRole('navigation', { name: 'Views' }).getByRole('link', { name: HTML }).click()
   await page.getByRole('heading', { level: 1, name: HTML }).waitFor()
   t.equal(await page.locator('img[src=x]').count(), 0)
@@ -70,7 +69,7 @@ t.test('HTML in a name, a label or a log stays text', async (t) => {
   t.equal(await page.locator('img[src=x]').count(), 0)
 })
 
-t.test('the terminal runs a shell in a task of another node', async (t) => {
+quickTest('the terminal runs a shell in a task of another node', async (t) => {
   await page.getByRole('button', { name: /terminal/i }).click()
   const dialog = page.getByRole('dialog', { name: 'Terminal in' })
   await dialog.getByText('#').first().waitFor()
@@ -82,7 +81,7 @@ t.test('the terminal runs a shell in a task of another node', async (t) => {
   await dialog.getByRole('button', { name: 'Close the dialog' }).click()
 })
 
-t.test('a node shows who has reserved its room, and its disks', async (t) => {
+soakTest('a node shows who has reserved its room, and its disks', async (t) => {
   await page.goto(`${address}#/`)
   await page.getByRole('region', { name: 'Nodes' }).getByRole('link', { name: 'n2', exact: true }).click()
   await page.getByRole('heading', { level: 1, name: 'n2' }).waitFor()
@@ -97,7 +96,7 @@ t.test('a node shows who has reserved its room, and its disks', async (t) => {
   t.same(await violations(page), [])
 })
 
-t.test('a job shows its runs', async (t) => {
+soakTest('a job shows its runs', async (t) => {
   await cluster.api(manager, 'POST', '/services/create', {
     Name: 'page_job',
     Labels: { [STACK_LABEL]: 'page' },
@@ -126,7 +125,6 @@ soakTest('a shell follows the size of its terminal, and ends with its socket', a
 
 soakTest('a viewer sees his stack, and is offered no action', async (t) => {
   await cluster.swarmctl(manager, 'user', 'create', '--role', 'viewer', '--stack', 'page', 'pagevera')
-  t.teardown(() => cluster.api(manager, 'DELETE', '/swarmd/users/pagevera'))
   const viewer = await startUi(t, [...host, '--as', 'pagevera'])
   const his = await browser.open(t, viewer.address)
   const name = /^(Scale|Restart|Roll back|Run|Drain|Activate|Deploy)\b|terminal/i

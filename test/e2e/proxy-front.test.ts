@@ -11,7 +11,7 @@ import { labelSites, WEB_ROOT } from '../support/label-sites.ts'
 import { enterOwnNetwork } from '../support/own-network.ts'
 import { ask, realProxy } from '../support/real-proxy.ts'
 import { TASK_PORT } from '../support/recording-tasks.ts'
-import { soakTest } from '../support/soak.ts'
+import { quickTest, soakTest } from '../support/soak.ts'
 
 enterOwnNetwork()
 
@@ -58,7 +58,7 @@ function told(): string {
 
 const SECURE = { 'x-forwarded-proto': 'https', 'x-forwarded-for': CLIENT }
 
-t.test('a trusted proxy names the client and its scheme', { skip }, async (t) => {
+quickTest('a trusted proxy names the client and its scheme', { skip }, async (t) => {
   await behind({})
   t.has(await ask('http://a.test', { from: FRONT, headers: SECURE }), { status: 308 }, 'not without the setting')
   await behind({ [`${HTTP}.trusted-proxies`]: '127.0.1.0/24\n10.9.9.9, 2001:db8::/32' })
@@ -79,7 +79,7 @@ t.test('a trusted proxy names the client and its scheme', { skip }, async (t) =>
   })
 })
 
-t.test('a client can forge nothing, neither directly nor through a proxy that appends', { skip }, async (t) => {
+quickTest('a client can forge nothing, neither directly nor through a proxy that appends', { skip }, async (t) => {
   const forged = {
     'x-real-ip': ADMIN,
     'x-forwarded-host': 'evil.test',
@@ -103,7 +103,7 @@ t.test('a client can forge nothing, neither directly nor through a proxy that ap
   }
 })
 
-t.test('an entry counts in each usual form, and an unreadable one hides all before it', { skip }, async (t) => {
+quickTest('an entry counts in each usual form, and an unreadable one hides all before it', { skip }, async (t) => {
   const proxies = (count: number): string => ', 10.9.9.9'.repeat(count)
   for (const [appended = '', client] of [
     ['[2001:db9::1]:44', '2001:db9::1'],
@@ -188,7 +188,7 @@ soakTest('the PROXY protocol counts from listed ranges only, on both ports', { s
     t.has(await ask('https://a.test', { from }), { status: 200 }, 'without the line')
 })
 
-t.test(
+quickTest(
   'Caddy 2.6 closes a route that allows addresses, since it cannot see the client',
   { skip: !isOld && 'only for Caddy 2.6' },
   async (t) => {

@@ -19,7 +19,7 @@ import { labelSites, WEB_ROOT } from '../support/label-sites.ts'
 import { aConfig, aSecret } from '../support/objects.ts'
 import { enterOwnNetwork } from '../support/own-network.ts'
 import { ask, open, realProxy } from '../support/real-proxy.ts'
-import { soakTest } from '../support/soak.ts'
+import { quickTest, soakTest } from '../support/soak.ts'
 import { authServer, login, routed, WEAK_USERS } from './support/label-cases.ts'
 
 enterOwnNetwork()
@@ -54,7 +54,7 @@ const posing = {
 }
 const good = { cookie: 'session=good' }
 
-t.test('only the proxy names the user, on every route of the service', current, async (t) => {
+quickTest('only the proxy names the user, on every route of the service', current, async (t) => {
   const options = {
     'basic-auth.user-header': 'remote-user',
     'basic-auth.remove-header': 'on',
@@ -72,7 +72,7 @@ t.test('only the proxy names the user, on every route of the service', current, 
   t.same(seen('remote-user'), [])
 })
 
-t.test('forward auth decides, and only its headers reach the task', current, async (t) => {
+quickTest('forward auth decides, and only its headers reach the task', current, async (t) => {
   const options = {
     'forward-auth': 'http://auth:8080/verify',
     'forward-auth.headers': 'Remote-User,Remote-Groups',
@@ -94,7 +94,7 @@ t.test('forward auth decides, and only its headers reach the task', current, asy
   sockets.close()
 })
 
-t.test('no connection is used again if its request could go on to another server', current, async (t) => {
+quickTest('no connection is used again if its request could go on to another server', current, async (t) => {
   const connections: Record<string, number> = {}
   for (const [name, status] of Object.entries({ login: 200, guarded: 200, failing: 500, pages: 200 })) {
     const { server } = await tasks.start(name, (_, response) =>
@@ -116,7 +116,7 @@ t.test('no connection is used again if its request could go on to another server
   t.same(connections, { login: 3, guarded: 1, failing: 3, pages: 3 })
 })
 
-t.test('a connection to the worker ends with its check of a password', current, async (t) => {
+quickTest('a connection to the worker ends with its check of a password', current, async (t) => {
   const worker = new PasswordSockets()
   await worker.open('proxy', PROXY_FOLDER)
   t.teardown(() => worker.close('proxy'))
@@ -154,7 +154,7 @@ soakTest('an auth server can be a host of the proxy, or one outside', current, a
   }
 })
 
-t.test('headers, HSTS and CORS also reach refusals, and a preflight needs no password', current, async (t) => {
+quickTest('headers, HSTS and CORS also reach refusals, and a preflight needs no password', current, async (t) => {
   const options = {
     'basic-auth': 'users',
     redirect: 'off',

@@ -26,7 +26,7 @@ import { aNode, aSecret, aService, aTask, statusOf } from '../support/objects.ts
 import { enterOwnNetwork } from '../support/own-network.ts'
 import { ask, realProxy } from '../support/real-proxy.ts'
 import { serveApi } from '../support/served-api.ts'
-import { soakTest } from '../support/soak.ts'
+import { quickTest, soakTest } from '../support/soak.ts'
 
 enterOwnNetwork()
 t.setTimeout(300_000)
@@ -159,7 +159,7 @@ soakTest('filters, and the last requests of all proxies by time', { skip }, asyn
   t.match(await logs('--tail=10001'), { code: 1, stderr: 'must be a number from 0 to 10000' })
 })
 
-t.test('the metrics have a series for each route, whatever the host', { skip }, async (t) => {
+quickTest('the metrics have a series for each route, whatever the host', { skip }, async (t) => {
   for (let at = 0; at < 20; at++) for (const url of [`https://${at}.wild.test`, `http://${at}.test`]) await ask(url)
   await until(() => counter.counts.reduce((sum, { durations }) => sum + durations.count, 0) === 47)
   const scrape = { state: { kind: 'inactive' }, membership: { routes: counter.counts } } as unknown as Scrape
@@ -177,7 +177,7 @@ t.test('the metrics have a series for each route, whatever the host', { skip }, 
   await until(() => counter.counts.length === 2)
 })
 
-t.test('the answers of a service are counted by task, and those before a release apart', { skip }, async (t) => {
+quickTest('the answers of a service are counted by task, and those before a release apart', { skip }, async (t) => {
   const sinceMs = clock.wallMs() + 1
   await setTimeout(2)
   const before = written().length

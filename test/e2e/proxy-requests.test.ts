@@ -9,7 +9,7 @@ import type { Labels } from '../../src/api/spec.ts'
 import { enterOwnNetwork } from '../support/own-network.ts'
 import { type Asked, ask, open, realProxy } from '../support/real-proxy.ts'
 import { type Application, echo, type Received, type RecordingTask, TASK_PORT } from '../support/recording-tasks.ts'
-import { variants } from '../support/soak.ts'
+import { firstOrRest, quickTest } from '../support/soak.ts'
 
 enterOwnNetwork()
 t.setTimeout(300_000)
@@ -47,7 +47,7 @@ for (const isWarm of [false, true]) {
     ['POST', 1],
     ['DELETE', 1],
   ] as const) {
-    t.test(
+    quickTest(
       `a ${method} that breaks ${isWarm ? 'an open' : 'a new'} connection arrives at most ${most} times`,
       async (t) => {
         for (const fault of ['crash', 'drop']) {
@@ -61,14 +61,14 @@ for (const isWarm of [false, true]) {
   }
 }
 
-t.test('a request that breaks every open connection of a task reaches no other task', async (t) => {
+quickTest('a request that breaks every open connection of a task reaches no other task', async (t) => {
   await fragile('busy', true)
   await times(30, () => ask('http://a.test/'))
   t.equal((await ask('http://a.test/drop-all')).status, 502)
   t.equal(new Set(tasks.received.filter(({ url }) => url === '/drop-all').map(({ task }) => task)).size, 1)
 })
 
-t.test('a request that no task has received finds a task, with its whole body', async (t) => {
+quickTest('a request that no task has received finds a task, with its whole body', async (t) => {
   const [one, two] = await fragile('gone', false)
   one?.crash()
   two?.crash()
@@ -78,7 +78,7 @@ t.test('a request that no task has received finds a task, with its whole body', 
   t.equal(arrivals('/unsent'), 20)
 })
 
-t.test('a service without tasks gets a plain page and one line in the log', async (t) => {
+quickTest('a service without tasks gets a plain page and one line in the log', async (t) => {
   await serve({ none: routed('http://a.test', { timeout: '500ms' }), gone: routed('http://b.test') })
   const before = log().length
   t.has(await ask('http://a.test/nobody'), { status: 503, body: 'The service has no running task.\n' })
@@ -86,7 +86,7 @@ t.test('a service without tasks gets a plain page and one line in the log', asyn
   t.match(log().slice(before), { length: 1, 0: 'no upstreams available' })
 })
 
-t.test('a client sets no forwarded header in any spelling, and removes none', async (t) => {
+quickTest('a client sets no forwarded header in any spelling, and removes none', async (t) => {
   await tasks.start('web')
   await serve({ web: routed('a.test/app,a.test', { 'strip-prefix': 'on' }) })
   const names = [
@@ -134,7 +134,7 @@ const document: Application = ({ url, headers }, response) => {
 }
 const gzip = (more: Labels = {}, method = 'GET'): Asked => ({ method, headers: { 'accept-encoding': 'gzip', ...more } })
 
-t.test('compression keeps tags, ranges and event streams intact', async (t) => {
+quickTest('compression keeps tags, ranges and event streams intact', async (t) => {
   await tasks.start('files', document)
   await serve({ files: routed('a.test') })
   const { headers, body } = await ask('https://a.test/', gzip())
@@ -151,14 +151,14 @@ t.test('compression keeps tags, ranges and event streams intact', async (t) => {
   events.destroy()
 })
 
-t.test('compress=off leaves an answer as it is', async (t) => {
+quickTest('compress=off leaves an answer as it is', async (t) => {
   const before = reloads()
   await serve({ files: routed('a.test', { compress: 'off' }) })
   if (!isOld) t.equal(reloads(), before, "no reload, since most routes from Traefik's labels are like this")
   t.has(await ask('https://a.test/', gzip()), { body: TEXT, headers: { 'content-length': String(TEXT.length) } })
 })
 
-t.test('strip-prefix strips every path that its route matches', async (t) => {
+quickTest('strip-prefix strips every path that its route matches', async (t) => {
   await serve({ web: routed('a.test/api/v1.k', { 'strip-prefix': 'on' }) })
   const starts = [
     '/api/v1.k',
@@ -180,7 +180,7 @@ t.test('strip-prefix strips every path that its route matches', async (t) => {
   }
 })
 
-t.test('a host with a final dot has its routes', async (t) => {
+quickTest('a host with a final dot has its routes', async (t) => {
   await serve({ web: routed('shop.test,*.wild.test') })
   for (const host of ['shop.test.', 'SHOP.test.:443', 'a.wild.test.'])
     t.same((await seen(`https://${host}/`)).headers.host, [host])
@@ -204,7 +204,7 @@ async function tasksOf(visit: (url: string) => Promise<string>, paths: readonly 
 const [blue] = await times(3, () => tasks.start('blue'))
 await times(3, () => tasks.start('green'))
 
-t.test('a client stays on its task of each sticky service of a host', async (t) => {
+quickTest('a client stays on its task of each sticky service of a host', async (t) => {
   await serve({
     blue: routed('http://a.test', { sticky: 'on' }),
     green: routed('http://a.test/green', { sticky: 'on' }),
@@ -218,7 +218,7 @@ t.test('a client stays on its task of each sticky service of a host', async (t) 
   )
 })
 
-for (const [main, canary] of variants([
+for (const [main, canary] of firstOrRest([
   ['on', 'on'],
   ['on', 'off'],
   ['off', 'on'],

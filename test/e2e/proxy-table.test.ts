@@ -24,7 +24,7 @@ import { labelSites, type Services, WEB_ROOT } from '../support/label-sites.ts'
 import { enterOwnNetwork } from '../support/own-network.ts'
 import { ask, isOldCaddy, type RealProxy, realProxy } from '../support/real-proxy.ts'
 import { TASK_PORT } from '../support/recording-tasks.ts'
-import { soakTest, variants } from '../support/soak.ts'
+import { firstOrRest, quickTest, soakTest } from '../support/soak.ts'
 
 enterOwnNetwork()
 t.setTimeout(600_000)
@@ -141,14 +141,14 @@ soakTest(`the table answers as a configuration with all routes does, with the se
   t.ok(compiled.some((line) => line.includes('[200,')))
 })
 
-t.test('without the table, routes of one kind share their handlers', async (t) => {
+quickTest('without the table, routes of one kind share their handlers', async (t) => {
   const { sites } = labelSites({ one: route('a.test,b.test/x,c.test'), two: route('d.test:81') })
   const proxies = (some: readonly Site[]): number =>
     JSON.stringify(caddyConfig(some, '', 'current')).split('"reverse_proxy"').length
   t.equal(proxies(sites), proxies(sites.slice(0, 1)))
 })
 
-for (const hasTable of variants([true, false]))
+for (const hasTable of firstOrRest([true, false]))
   t.test(
     `a certificate also serves its names that have no route, ${hasTable ? 'with' : 'without'} the table`,
     async (t) => {
@@ -179,7 +179,7 @@ for (const hasTable of variants([true, false]))
     },
   )
 
-t.test('with the table', withTable, async (t) => {
+quickTest('with the table', withTable, async (t) => {
   const proxy = await realProxy(t)
   const { tasks, serve, load, reloads } = proxy
   for (const service of SERVICES) await tasks.start(service)

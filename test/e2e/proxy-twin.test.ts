@@ -8,7 +8,7 @@ import { observe, readRecording } from '../proxy-twin/observe.ts'
 import { APPLICATION, SERVICES } from '../proxy-twin/services.ts'
 import { enterOwnNetwork } from '../support/own-network.ts'
 import { realProxy } from '../support/real-proxy.ts'
-import { soakTest } from '../support/soak.ts'
+import { quickTest, soakTest } from '../support/soak.ts'
 
 enterOwnNetwork()
 t.setTimeout(300_000)
@@ -33,7 +33,7 @@ soakTest('the proxy differs from Traefik only in the known ways', { timeout: 300
   if (!isOld) t.same(unused, [], 'every known difference exists')
 })
 
-t.test('docs/reference/traefik.md has the same differences, each with a reason', async (t) => {
+quickTest('docs/reference/traefik.md has the same differences, each with a reason', async (t) => {
   const [, table = ''] =
     /## Differences in requests and answers\n.*?\n\|---[^\n]*\n(.*?)\n(?:\n|$)/s.exec(
       readFileSync('docs/reference/traefik.md', 'utf8'),

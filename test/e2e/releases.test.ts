@@ -8,7 +8,7 @@ import { ReleaseLab, serving } from './support/release-lab.ts'
 
 const PORT = 8080
 
-const cluster = await freshCluster(t, { workers: ['n2', 'n3'] })
+const cluster = await freshCluster(t, { outside: ['n2', 'n3'] })
 const lab = new ReleaseLab(cluster)
 const swarmctl = (...args: string[]): Promise<string> => cluster.swarmctl(lab.manager, ...args)
 

@@ -5,12 +5,12 @@ import { randomBytes } from 'node:crypto'
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { type LabHost, swarmctlProgram } from '../../lab/lab-host.ts'
+import { type LabHost, swarmctlLauncher } from '../../lab/lab-host.ts'
 import { projectRoot } from '../../lab/layout.ts'
 import type { RunResult } from '../../lab/run.ts'
 import type { SwarmdOptions } from '../../lab/state.ts'
-import { soakTest } from '../support/soak.ts'
-import { sharedCluster } from './support/cluster.ts'
+import { quickOrFull, quickTest, soakTest } from '../support/soak.ts'
+import { freshCluster } from './support/fresh-cluster.ts'
 import { startSshServer } from './support/ssh-server.ts'
 import { waitFor } from './support/wait-for.ts'
 
@@ -18,7 +18,7 @@ const DEADLINE_MS = 60_000
 const INPUT_BYTES = 3 * 1024 * 1024
 const CONTAINER = 'remote-cat'
 
-const cluster = await sharedCluster()
+const cluster = await freshCluster(t, { outside: quickOrFull(['n2', 'n3'], []) })
 const [near, other, laptop] = cluster.lab.hosts as [LabHost, LabHost, LabHost]
 const folder = mkdtempSync(join(projectRoot, '.build/remote-'))
 t.teardown(() => rmSync(folder, { recursive: true }))
@@ -30,10 +30,10 @@ function at(argv: readonly string[], environment: Readonly<Record<string, string
 }
 const far = (argv: readonly string[], input: string | Uint8Array = ''): Promise<RunResult> =>
   laptop.exec(at(argv), { input, timeoutMs: DEADLINE_MS })
-const swarmctl = (...args: readonly string[]) => [process.execPath, swarmctlProgram, ...args]
+const swarmctl = (...args: readonly string[]) => [process.execPath, swarmctlLauncher, ...args]
 
 const socket = near.paths.swarmdSocket
-const started = await near.docker(['run', '-d', '--name', CONTAINER, 'hello:1'])
+const started = await near.docker(['run', '-d', '--name', CONTAINER, 'busybox'])
 if (started.code !== 0) throw new Error(started.stderr)
 t.teardown(async () => void (await near.docker(['rm', '-f', CONTAINER])))
 const ssh = await startSshServer({
@@ -51,14 +51,13 @@ await waitFor(
   socket,
 )
 
-t.test('both clients reach swarmd over ssh, each command with one login', async (t) => {
-  const names = cluster.lab.hosts.map(({ name }) => name).toSorted()
+quickTest('both clients reach swarmd over ssh, each command with one login', async (t) => {
   const before = ssh.logins()
   const ours = await far(swarmctl('-H', url, 'node', 'ls', '--format', '{{.Hostname}}'))
-  t.same(ours.stdout.trim().split('\n').toSorted(), names, ours.stderr)
+  t.equal(ours.stdout, `${near.name}\n`, ours.stderr)
   t.equal(ssh.logins() - before, 1, 'the requests of a command share a connection')
   const dockers = await far(['docker', '-H', `${url}${socket}`, 'node', 'ls', '--format', '{{.Hostname}}'])
-  t.same(dockers.stdout.trim().split('\n').toSorted(), names, dockers.stderr)
+  t.equal(dockers.stdout, `${near.name}\n`, dockers.stderr)
 })
 
 soakTest('streams go both ways over ssh, and each side ends its half alone', async (t) => {
@@ -84,7 +83,7 @@ soakTest('streams go both ways over ssh, and each side ends its half alone', asy
   t.match(await far(terminal), { code: 0, stdout: /"code": 7/ })
 })
 
-t.test('cluster create checks its hosts over ssh, and reports all findings at once', async (t) => {
+quickTest('cluster create checks its hosts over ssh, and reports all findings at once', async (t) => {
   const host = `${near.address}:${ssh.port}`
   const logins = [`root@${host}`, host, `stranger@${host}`]
   const { code, stderr } = await far(swarmctl('cluster', 'create', '--dry-run', 'new', ...logins))
@@ -94,7 +93,7 @@ t.test('cluster create checks its hosts over ssh, and reports all findings at on
   t.match(stderr, /^No host was changed/m)
 })
 
-t.test('what ssh says of a refusal reaches the user', async (t) => {
+quickTest('what ssh says of a refusal reaches the user', async (t) => {
   const refused = await far(swarmctl('-H', url.replace('root', 'nobody'), 'node', 'ls'))
   t.equal(refused.code, 1)
   t.match(refused.stderr, /error during connect/)

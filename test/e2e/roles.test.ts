@@ -4,12 +4,12 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { type LabHost, swarmctlProgram } from '../../lab/lab-host.ts'
+import { type LabHost, swarmctlLauncher } from '../../lab/lab-host.ts'
 import { projectRoot } from '../../lab/layout.ts'
 import type { RunResult } from '../../lab/run.ts'
 import { type AuditRecord, isRead } from '../../src/api/audit.ts'
-import { soakTest } from '../support/soak.ts'
-import { sharedCluster } from './support/cluster.ts'
+import { quickOrFull, quickTest, soakTest } from '../support/soak.ts'
+import { freshCluster } from './support/fresh-cluster.ts'
 import { waitFor } from './support/wait-for.ts'
 
 const DEADLINE_MS = 120_000
@@ -17,7 +17,7 @@ const PASSWORD = 'CANARYpassword'
 const ROLES = ['viewer', 'operator', 'deployer'] as const
 type Role = (typeof ROLES)[number]
 
-const cluster = await sharedCluster()
+const cluster = await freshCluster(t, { workers: ['n2'], outside: ['n3'] })
 const [manager, other, laptop] = cluster.lab.hosts as [LabHost, LabHost, LabHost]
 const folder = mkdtempSync(join(projectRoot, '.build/roles-'))
 const file = join(folder, 'stack.yml')
@@ -47,7 +47,7 @@ const far = (argv: readonly string[]): Promise<RunResult> =>
   laptop.exec(['env', `DOCKER_CONFIG=${join(folder, 'docker')}`, ...argv], { timeoutMs: DEADLINE_MS })
 const docker = (role: Role, line: string): Promise<RunResult> => far(['docker', '--context', role, ...line.split(' ')])
 const swarmctl = (role: Role, line: string): Promise<RunResult> =>
-  far([process.execPath, swarmctlProgram, '--context', role, ...line.split(' ')])
+  far([process.execPath, swarmctlLauncher, '--context', role, ...line.split(' ')])
 const env = (): Promise<string> =>
   cluster.docker(manager, 'service', 'inspect', '--format', '{{.Spec.TaskTemplate.ContainerSpec.Env}}', 'shop_web')
 
@@ -58,7 +58,6 @@ await manager.restartSwarmd({
 t.teardown(async () => {
   for (const stack of ['shop', 'blog']) await cluster.reset(stack)
   await other.docker(['volume', 'rm', '--force', 'shop_data', 'blog_data'])
-  await manager.swarmctl(['user', 'rm', ...ROLES])
   await manager.restartSwarmd({})
   rmSync(folder, { recursive: true })
 })
@@ -76,41 +75,44 @@ t.test('a deployer deploys his stack with either client, and no other stack', as
   t.match(await docker('operator', `stack deploy -c ${file} shop`), { code: 1, stderr: /deployer/ })
 })
 
-t.test('cases 7, 8 and 34: a viewer sees his stack, without its passwords and without the other stack', async (t) => {
-  const hasVolume = async (): Promise<boolean> => (await docker('viewer', 'volume ls -q')).stdout === 'shop_data\n'
-  await waitFor('the managers know the volume', hasVolume, DEADLINE_MS)
-  const shows = async (client: typeof docker, line: string, expected: RegExp): Promise<void> => {
-    const { code, stdout, stderr } = await client('viewer', line)
-    t.match(
-      { code, stdout, stderr },
-      { code: 0, stdout: expected, stderr: /^(WARNING: .*\n)*$/ },
-      `${client.name} ${line}`,
-    )
-    t.notMatch(stdout, /blog|CANARY|Q0FOQVJZ|SWMTKN/)
-  }
-  for (const [line, expected] of [
-    ['info', /Is Manager: true/],
-    ['node ls', /Leader/],
-    ['stack ls', /shop +1/],
-    ['stack ps shop', /shop_web\.1 .* Running/],
-    ['stack services shop', /shop_web +replicated +1\/1/],
-    ['service inspect --pretty shop_web', /PASSWORD=<hidden>[\s\S]*Networks: shop_default/],
-    ['config inspect shop_conf', /shop_conf/],
-    ['secret ls', /shop_key/],
-    ['network ls', /shop_default/],
-    ['ps', /shop_web\.1/],
-    [
-      `events --since 0 --until ${Math.floor(Date.now() / 1000) + 1}`,
-      /service create .*shop_web[\s\S]*container start /,
-    ],
-  ] as const)
-    await shows(docker, line, expected)
-  await shows(swarmctl, `why ${other.name}`, /shop_web\.1/)
-  await shows(swarmctl, 'volume ls', /shop_data/)
-  t.match(await docker('viewer', 'service ps blog_web'), { code: 1, stderr: /no such service: blog_web/ })
-  t.match(await docker('viewer', 'service logs shop_web'), { code: 1, stderr: /logs/ })
-  t.match(await docker('viewer', 'service scale -d shop_web=2'), { code: 1, stderr: /operator/ })
-})
+quickTest(
+  'cases 7, 8 and 34: a viewer sees his stack, without its passwords and without the other stack',
+  async (t) => {
+    const hasVolume = async (): Promise<boolean> => (await docker('viewer', 'volume ls -q')).stdout === 'shop_data\n'
+    await waitFor('the managers know the volume', hasVolume, DEADLINE_MS)
+    const shows = async (client: typeof docker, line: string, expected: RegExp): Promise<void> => {
+      const { code, stdout, stderr } = await client('viewer', line)
+      t.match(
+        { code, stdout, stderr },
+        { code: 0, stdout: expected, stderr: /^(WARNING: .*\n)*$/ },
+        `${client.name} ${line}`,
+      )
+      t.notMatch(stdout, /blog|CANARY|Q0FOQVJZ|SWMTKN/)
+    }
+    for (const [line, expected] of [
+      ['info', /Is Manager: true/],
+      ['node ls', /Leader/],
+      ['stack ls', /shop +1/],
+      ['stack ps shop', /shop_web\.1 .* Running/],
+      ['stack services shop', /shop_web +replicated +1\/1/],
+      ['service inspect --pretty shop_web', /PASSWORD=<hidden>[\s\S]*Networks: shop_default/],
+      ['config inspect shop_conf', /shop_conf/],
+      ['secret ls', /shop_key/],
+      ['network ls', /shop_default/],
+      ['ps', /shop_web\.1/],
+      [
+        `events --since 0 --until ${Math.floor(Date.now() / 1000) + 1}`,
+        /service create .*shop_web[\s\S]*container start /,
+      ],
+    ] as const)
+      await shows(docker, line, expected)
+    await shows(swarmctl, `why ${other.name}`, /shop_web\.1/)
+    await shows(swarmctl, 'volume ls', /shop_data/)
+    t.match(await docker('viewer', 'service ps blog_web'), { code: 1, stderr: /no such service: blog_web/ })
+    t.match(await docker('viewer', 'service logs shop_web'), { code: 1, stderr: /logs/ })
+    t.match(await docker('viewer', 'service scale -d shop_web=2'), { code: 1, stderr: /operator/ })
+  },
+)
 
 soakTest('an operator reads logs, scales, restarts and rolls back, and the environment stays', async (t) => {
   t.match(await docker('operator', 'service logs shop_web'), { code: 0, stdout: /shop_web\.1.*started/ })
@@ -122,7 +124,7 @@ soakTest('an operator reads logs, scales, restarts and rolls back, and the envir
   t.match(await env(), `[PASSWORD=${PASSWORD}]`)
 })
 
-t.test('a deployer runs commands in his tasks on any node, and removes his stack', async (t) => {
+quickTest('a deployer runs commands in his tasks on any node, and removes his stack', async (t) => {
   t.match(await docker('deployer', 'service update --env-add A=1 shop_web'), { code: 0 })
   const task = (await docker('deployer', 'ps -q')).stdout.trim()
   t.match(await docker('deployer', `exec ${task} cat /run/secrets/key`), { code: 0, stdout: PASSWORD })
@@ -142,5 +144,6 @@ t.test('no command has read something on the side that its role may not read', a
     .split('\n')
     .map((line) => JSON.parse(line) as AuditRecord)
   const reads = refused.filter((record) => isRead(record) && ROLES.some((role) => role === record.User))
-  t.match(reads.map(({ User, Request }) => `${User} ${Request}`).join(), /^viewer GET \/services\/\w+\/logs[^,]*$/)
+  const expected = quickOrFull(/^viewer GET \/services\/\w+\/logs[^,]*$/, /^$/)
+  t.match(reads.map(({ User, Request }) => `${User} ${Request}`).join(), expected)
 })

@@ -6,7 +6,7 @@ import t from 'tap'
 import { projectRoot } from '../../lab/layout.ts'
 import { must } from '../../lab/run.ts'
 import { damageFile, filesBelow } from '../support/file-damage.ts'
-import { soakTest } from '../support/soak.ts'
+import { quickTest, soakTest } from '../support/soak.ts'
 import { clusterFiles } from './support/cluster-files.ts'
 import { bareLab } from './support/fresh-cluster.ts'
 import { newestRaftFile } from './support/raft-log.ts'
@@ -55,7 +55,7 @@ t.test('after two commands curl gets an answer', async (t) => {
   t.match(await answer(), /^hello version=1 /)
 })
 
-t.test('a restart of swarmd restarts no container and loses no state', async (t) => {
+quickTest('a restart of swarmd restarts no container and loses no state', async (t) => {
   const before = await containers()
   const node = await swarmctl('node', 'ls', '-q')
   await host.restartSwarmd()
@@ -69,7 +69,7 @@ const directory = join(host.paths.swarmdData, 'swarm')
 const damaged = () =>
   waitFor('the damage is told', async () => (await swarmctl('info')).includes('Swarm: error'), WAIT_MS)
 
-t.test('an only manager that has lost writes touches nothing, and the command that it names works', async (t) => {
+soakTest('an only manager that has lost writes touches nothing, and the command that it names works', async (t) => {
   const before = await containers()
   for (const name of ['kept', 'maybe-lost']) await swarmctl('config', 'create', name, '/etc/hostname')
   await host.stopSwarmd()
@@ -128,7 +128,7 @@ soakTest('swarmd stops and starts while its engine hangs', async (t) => {
   t.equal(await containers(), before)
 })
 
-t.test('leave --force leaves nothing, and the machine can start a new swarm', async (t) => {
+quickTest('leave --force leaves nothing, and the machine can start a new swarm', async (t) => {
   await swarmctl('swarm', 'leave', '--force')
   t.equal(await containers(), '')
   t.strictSame(clusterFiles(host.paths.swarmdData), [])

@@ -2,7 +2,7 @@
 
 import t from 'tap'
 import type { ServiceJson } from '../../src/api/docker-json.ts'
-import { soakTest } from '../support/soak.ts'
+import { quickTest, soakTest } from '../support/soak.ts'
 import { freshCluster } from './support/fresh-cluster.ts'
 import { ask, startLoad } from './support/outside.ts'
 import { tasksOf } from './support/workload.ts'
@@ -43,15 +43,15 @@ function untilUpdate(service: string, state: string): Promise<unknown> {
   return cluster.waitFor(`the update is ${state}`, async () => (await stateNow()) === state, WAIT_MS)
 }
 
-await availability('pause', 'n1')
-await availability('pause', 'n3')
-const HEALTH = ['--health-cmd', 'healthy', '--health-interval', '2s', '--health-start-period', '2m']
-await create('web', '--replicas', '2', '-p', `${PORT}:8080`, '--update-monitor', '1s', ...HEALTH, 'hello:1')
-await availability('active', 'n1')
-await availability('active', 'n3')
-await cluster.waitFor('an answer', () => ask(lab, n1.address, PORT).catch(() => undefined), WAIT_MS)
+quickTest('a drain of the node that has all replicas loses no request', async (t) => {
+  await availability('pause', 'n1')
+  await availability('pause', 'n3')
+  const HEALTH = ['--health-cmd', 'healthy', '--health-interval', '2s', '--health-start-period', '2m']
+  await create('web', '--replicas', '2', '-p', `${PORT}:8080`, '--update-monitor', '1s', ...HEALTH, 'hello:1')
+  await availability('active', 'n1')
+  await availability('active', 'n3')
+  await cluster.waitFor('an answer', () => ask(lab, n1.address, PORT).catch(() => undefined), WAIT_MS)
 
-t.test('a drain of the node that has all replicas loses no request', async (t) => {
   const clients = load()
   await availability('drain', 'n2')
   await cluster.waitFor('both run again', async () => (await runningIds('web')).length === 2, WAIT_MS)
@@ -60,7 +60,7 @@ t.test('a drain of the node that has all replicas loses no request', async (t) =
   await availability('active', 'n2')
 })
 
-t.test('a rebalancing moves a replica to an empty node, and loses no request', async (t) => {
+quickTest('a rebalancing moves a replica to an empty node, and loses no request', async (t) => {
   const nodeIds = async () =>
     new Set(
       (await tasksOf(cluster, n1, 'web')).flatMap(({ NodeID, Status }) => (Status.State === 'running' ? NodeID : [])),
@@ -79,7 +79,7 @@ t.test('a rebalancing moves a replica to an empty node, and loses no request', a
   t.strictSame((await clients.stop()).failures, [])
 })
 
-t.test('an update with default settings loses no request', async (t) => {
+quickTest('an update with default settings loses no request', async (t) => {
   const before = await runningIds('web')
   const clients = load()
   await update('--image', 'hello:2', 'web')
@@ -90,7 +90,7 @@ t.test('an update with default settings loses no request', async (t) => {
   t.match(await ask(lab, n1.address, PORT), { version: '2' })
 })
 
-t.test('an update to an image that does not exist stops no task', async (t) => {
+quickTest('an update to an image that does not exist stops no task', async (t) => {
   const before = await runningIds('web')
   const clients = load()
   await update('--image', 'hello:mistyped', '--update-parallelism', '0', 'web')

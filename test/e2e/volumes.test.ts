@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { gzipSync } from 'node:zlib'
 import t from 'tap'
 import type { LabHost } from '../../lab/lab-host.ts'
-import { soakTest } from '../support/soak.ts'
+import { quickOrFull, quickTest, soakTest } from '../support/soak.ts'
 import { freshCluster } from './support/fresh-cluster.ts'
 import { shell, VolumeLab, volumeDirectory } from './support/volume-lab.ts'
 
@@ -45,7 +45,9 @@ t.test('a new service goes to the node that has its volume, and stays there thro
   await lab.until('volume ls shows the whole size', async () =>
     /keep_data +n3 +unused +2\.\d+MiB/.test(await lab.swarmctl('volume ls --filter name=keep')),
   )
-  const flags = '--no-resolve-image --update-monitor 1ms --restart-delay 10ms --health-cmd true --health-interval 1s'
+  // Only the pauses of copies need the health check.
+  const health = quickOrFull('', ' --health-cmd true --health-interval 1s')
+  const flags = `--no-resolve-image --update-monitor 1ms --restart-delay 10ms${health}`
   await lab.swarmctl(
     `service create --detach --name keep ${flags} --label io.swarmctl.pull-policy=never --mount ${mount()} busybox`,
   )
@@ -106,7 +108,7 @@ t.test('a move keeps every attribute of every file, and keeps the old data until
   t.equal(await lab.swarmctl('volume ls --quiet --filter name=keep'), 'n2/keep_data\n')
 })
 
-t.test('a drain takes the volume along', async (t) => {
+soakTest('a drain takes the volume along', async (t) => {
   const before = await inVolume(n2, `echo drained >>big; ${DESCRIBE}`)
   await lab.swarmctl('node update --availability pause n1')
   await lab.swarmctl('node update --availability drain n2')
@@ -115,7 +117,7 @@ t.test('a drain takes the volume along', async (t) => {
   await lab.swarmctl('node update --availability active n2')
 })
 
-t.test('a copy runs the hook, pauses the task, and notices a change that keeps size and time', async (t) => {
+soakTest('a copy runs the hook, pauses the task, and notices a change that keeps size and time', async (t) => {
   const hook = 'copy-hook=test ! -e /data/refuse && echo ran >/tmp/hook'
   await update('--mount-add', mount('copies=1', 'copy-every=1h', 'copy-max-pause=5m', hook))
   const task = await lab.runningOn('keep', n3)
@@ -134,7 +136,7 @@ t.test('a copy runs the hook, pauses the task, and notices a change that keeps s
   t.equal((await lab.runningOn('keep', n3)).ID, task.ID, 'pauses do not make the task unhealthy')
 })
 
-t.test('the task waits for a lost node, then starts from the copy; the lost data is kept', async (t) => {
+soakTest('the task waits for a lost node, then starts from the copy; the lost data is kept', async (t) => {
   const copied = await inVolume(n3, DESCRIBE)
   await inVolume(n3, 'echo late >late')
   await n3.powerOff()
@@ -164,7 +166,7 @@ t.test('the task waits for a lost node, then starts from the copy; the lost data
   await lab.volume(NAME, ({ Copies }) => Copies[0]?.Node === 'n3')
 })
 
-t.test('a backup of a volume in use is restored whole, and a damaged one changes nothing', async (t) => {
+soakTest('a backup of a volume in use is restored whole, and a damaged one changes nothing', async (t) => {
   const before = await inVolume(n2, DESCRIBE)
   writeFileSync(`${archive}.other`, 'other')
   symlinkSync(`${archive}.other`, `${archive}.partial`)
@@ -238,7 +240,7 @@ t.test('rm leaves nothing on the nodes', async (t) => {
     t.equal(await shell(host, `cd ${host.paths.engineData}; find volumes swarmd-volumes -name big`), '')
 })
 
-t.test('a repository brings back what a service has destroyed', async (t) => {
+quickTest('a repository brings back what a service has destroyed', async (t) => {
   const at = (name: string): string => join(n1.paths.dir, `notes-${name}`)
   const [key, wrong, repository] = [at('key'), at('wrong'), at('repository')]
   rmSync(repository, { recursive: true, force: true })

@@ -22,7 +22,7 @@ import { EngineClient } from '../../src/worker/docker/engine-client.ts'
 import { TaskFiles } from '../../src/worker/docker/task-files.ts'
 import type { ObservedContainer } from '../../src/worker/executor.ts'
 import { VolumeContainers } from '../../src/worker/volumes/volume-containers.ts'
-import { soakTest } from '../support/soak.ts'
+import { quickTest, soakTest } from '../support/soak.ts'
 import {
   executorConformance,
   FIXTURE_MEMORY_BYTES,
@@ -151,7 +151,7 @@ async function failure(promise: Promise<unknown>): Promise<string> {
   return promise.then(() => 'it succeeded', errorMessage)
 }
 
-t.test('the Docker executor passes the conformance tests', async (t) => {
+quickTest('the Docker executor passes the conformance tests', async (t) => {
   // It accepts connections and never answers.
   const script = `require('net').createServer().listen(${HANGING_REGISTRY_PORT}, () => console.log('listening'))`
   const [program = '', ...args] = engine.inNetwork([process.execPath, '-e', script])
@@ -161,7 +161,7 @@ t.test('the Docker executor passes the conformance tests', async (t) => {
   await executorConformance(t, bench)
 })
 
-t.test(
+soakTest(
   'hooks share the task’s volumes and secrets, and another process continues one without repeating it',
   async (t) => {
     const sh = (script: string, more = {}) => ({ command: ['/bin/sh', '-c', script], ...more })
@@ -203,7 +203,7 @@ t.test(
   },
 )
 
-t.test('a container has all options of its service', async (t) => {
+quickTest('a container has all options of its service', async (t) => {
   const task = taskOf(
     shell(STEADY, {
       Labels: { own: 'label' },
@@ -312,7 +312,7 @@ t.test('a container has all options of its service', async (t) => {
   await executor.remove(container, never)
 })
 
-t.test('secrets and configs are files in memory with the requested owner and mode', async (t) => {
+quickTest('secrets and configs are files in memory with the requested owner and mode', async (t) => {
   const task = taskOf(
     shell(
       'cd /run/secrets; stat -c "%n %u:%g %a" * /etc/app.conf /plain; cat password /etc/app.conf /plain; touch password 2>/dev/null || echo read-only',
@@ -359,7 +359,7 @@ t.test('secrets and configs are files in memory with the requested owner and mod
   t.strictSame(readdirSync(join(engine.execRoot, 'task-files')), [])
 })
 
-t.test('project files keep their owners and modes, can be run, and are writable on request', async (t) => {
+quickTest('project files keep their owners and modes, can be run, and are writable on request', async (t) => {
   const owner = { uid: 1000, gid: 1001 }
   const pack = String(
     encodePack([
@@ -395,7 +395,7 @@ t.test('project files keep their owners and modes, can be run, and are writable 
   }
 })
 
-t.test('a folder on a disk gets a file system in memory, which containers see as Docker’s', async (t) => {
+quickTest('a folder on a disk gets a file system in memory, which containers see as Docker’s', async (t) => {
   const execRoot = t.testdir()
   const files = new TaskFiles(execRoot)
   await files.put('task', 'file', '')
@@ -404,7 +404,7 @@ t.test('a folder on a disk gets a file system in memory, which containers see as
   t.match(mounts, `\ntmpfs ${execRoot}/task-files tmpfs `)
 })
 
-t.test('a host-mode port without a number gets a free one, which is reported', async (t) => {
+soakTest('a host-mode port without a number gets a free one, which is reported', async (t) => {
   const task = taskOf(
     shell(STEADY),
     {},
@@ -452,39 +452,42 @@ soakTest(
   },
 )
 
-t.test('an option that the engine does not support, or an invalid spec, fails the task with the reason', async (t) => {
-  const message = (spec: ContainerSpec) => failure(executor.prepare(makeResolvedTask(taskOf(spec)), never))
-  t.equal(
-    await message(
-      shell(STEADY, {
-        Mounts: [{ Type: 'bind', Source: '/tmp', Target: '/t', BindOptions: { ReadOnlyNonRecursive: true } }],
-      }),
-    ),
-    'Mounts.BindOptions.ReadOnlyNonRecursive needs a Docker Engine with API 1.44 or later: this node’s has 1.41'.replace(
-      '’',
-      "'",
-    ),
-  )
-  t.match(
-    await message(shell(STEADY, { Mounts: [{ Type: 'bind', Source: '/no/such', Target: '/x' }] })),
-    /bind source path does not exist: \/no\/such/,
-  )
-  t.match(
-    await message(shell(STEADY, { Env: ['A={{.Service.Nmae}}'] })),
-    /^expanding env failed: expanding env "A=.*": template: .*Nmae/,
-  )
-  t.match(
-    await message(shell(STEADY, { Hostname: '{{.Task.Slot' })),
-    /^expanding hostname failed: template: .*unclosed/,
-  )
-  t.equal(await message({}), 'dockerexec: image required')
-  const onOverlay = taskOf(
-    shell(STEADY),
-    {},
-    { attachments: [{ networkId: 'n', addresses: ['10.0.1.2/24'], aliases: [] }] },
-  )
-  t.match(await failure(executor.prepare(makeResolvedTask(onOverlay), never)), /this node has no data plane/)
-})
+quickTest(
+  'an option that the engine does not support, or an invalid spec, fails the task with the reason',
+  async (t) => {
+    const message = (spec: ContainerSpec) => failure(executor.prepare(makeResolvedTask(taskOf(spec)), never))
+    t.equal(
+      await message(
+        shell(STEADY, {
+          Mounts: [{ Type: 'bind', Source: '/tmp', Target: '/t', BindOptions: { ReadOnlyNonRecursive: true } }],
+        }),
+      ),
+      'Mounts.BindOptions.ReadOnlyNonRecursive needs a Docker Engine with API 1.44 or later: this node’s has 1.41'.replace(
+        '’',
+        "'",
+      ),
+    )
+    t.match(
+      await message(shell(STEADY, { Mounts: [{ Type: 'bind', Source: '/no/such', Target: '/x' }] })),
+      /bind source path does not exist: \/no\/such/,
+    )
+    t.match(
+      await message(shell(STEADY, { Env: ['A={{.Service.Nmae}}'] })),
+      /^expanding env failed: expanding env "A=.*": template: .*Nmae/,
+    )
+    t.match(
+      await message(shell(STEADY, { Hostname: '{{.Task.Slot' })),
+      /^expanding hostname failed: template: .*unclosed/,
+    )
+    t.equal(await message({}), 'dockerexec: image required')
+    const onOverlay = taskOf(
+      shell(STEADY),
+      {},
+      { attachments: [{ networkId: 'n', addresses: ['10.0.1.2/24'], aliases: [] }] },
+    )
+    t.match(await failure(executor.prepare(makeResolvedTask(onOverlay), never)), /this node has no data plane/)
+  },
+)
 
 soakTest("with a plugin's volume only the image is prepared, also if the mount names no driver", async (t) => {
   const verbs: string[] = []
@@ -575,7 +578,7 @@ soakTest('a container whose creation was interrupted is created again, or remove
   t.match(await failure(engine.docker('inspect', again)), /No such (object|container)/i)
 })
 
-t.test(
+soakTest(
   'a container that was not started before a reboot has ended by its node, so it counts as no failure',
   async (t) => {
     const Secrets = [{ SecretID: 's1', SecretName: 'password', File: { Name: 'password' } }]
@@ -591,7 +594,7 @@ t.test(
   },
 )
 
-t.test('case 18: a volume that a deployer has named is not mounted if it was made with options', async (t) => {
+quickTest('case 18: a volume that a deployer has named is not mounted if it was made with options', async (t) => {
   await engine.docker('volume', 'create', '-o', 'type=none', '-o', 'o=bind', '-o', `device=${engine.dir}`, 'bound-web')
   const mounting = (Source: string, plainVolumes: readonly string[]): Task =>
     taskOf(shell('echo ran', { Mounts: [{ Type: 'volume', Source, Target: '/data' }] }), {}, { plainVolumes })
@@ -604,7 +607,7 @@ t.test('case 18: a volume that a deployer has named is not mounted if it was mad
   for (const when of ['new', 'existing']) t.equal(await runToEnd(mounting('plain', ['plain'])), 'ran\n', when)
 })
 
-t.test('an image by id, or an existing one by digest, is not pulled', async (t) => {
+soakTest('an image by id, or an existing one by digest, is not pulled', async (t) => {
   const id = (await engine.docker('image', 'inspect', '-f', '{{.Id}}', BOX_IMAGE)).trim()
   t.equal(await runToEnd(taskOf(shell('echo by id', { Image: id }))), 'by id\n')
 })
@@ -631,7 +634,7 @@ soakTest('containers of another node on the same engine are ignored', async (t) 
   await executor.remove(container, never)
 })
 
-t.test('the engine’s description becomes that of the node', async (t) => {
+quickTest('the engine’s description becomes that of the node', async (t) => {
   const description = await executor.describe()
   t.match(description, { Platform: { OS: 'linux', Architecture: /./ }, Engine: { EngineVersion: /^\d+\./ } })
   t.ok((description.Resources?.NanoCPUs ?? 0) >= 1e9)
