@@ -59,6 +59,8 @@ export interface DaemonOptions {
   readonly workerDisk: SimulatedDisk
   /** the managers to contact first */
   readonly managers: readonly ManagerAddress[]
+  /** writes the membership file, which outlives the worker's storage */
+  readonly saveManagers: (managers: readonly ManagerAddress[]) => void
   readonly raftConfig: Partial<RaftConfig>
   readonly clock: Clock
   readonly random: SeededRandom
@@ -315,6 +317,7 @@ export class Daemon {
 
   #onCluster(message: ClusterMessage): void {
     const { role, certificate } = this.#options.files
+    if (message.managers.length > 0) this.#options.saveManagers(message.managers)
     if (message.role !== role || !isWanted(certificate, message)) this.#requestRenewal()
   }
 

@@ -350,6 +350,9 @@ export class SimMachine {
       raftDisk: this.raftDisk,
       workerDisk: this.workerDisk,
       managers: this.#managers,
+      saveManagers: (managers) => {
+        this.#managers = managers
+      },
       raftConfig,
       clock,
       random: random.fork(),
