@@ -1,7 +1,7 @@
 // What the watch of a task's ports costs at rest, and what it still notices.
 
 import t from 'tap'
-import type { TaskStatus } from '../../src/api/objects.ts'
+import type { Task, TaskStatus } from '../../src/api/objects.ts'
 import type { ObservedContainer } from '../../src/worker/executor.ts'
 import { PortWatch } from '../../src/worker/tasks/port-watch.ts'
 import { VirtualClock } from '../sim/world/virtual-clock.ts'
@@ -9,9 +9,9 @@ import { makeTask } from './task-factory.ts'
 
 const MINUTE_MS = 60_000
 
-function watched() {
+function watched(given: Partial<Task> = {}, ports = [80]) {
   const clock = new VirtualClock()
-  const program = { ports: [80], looks: 0 }
+  const program = { ports, looks: 0 }
   const executor = {
     socketCount: () => program.ports.length,
     listeningPorts: async () => {
@@ -20,7 +20,7 @@ function watched() {
     },
   }
   const [container, status] = [{} as ObservedContainer, { state: 'running' } as TaskStatus]
-  const watch = new PortWatch({ task: makeTask({ id: 'a' }), container, status, executor, clock, onChange: () => {} })
+  const watch = new PortWatch({ task: { ...makeTask({ id: 'a' }), ...given }, container, status, executor, clock, onChange: () => {} })
   return { clock, program, ports: () => watch.facts.listeningPorts }
 }
 
@@ -40,6 +40,16 @@ t.test('a new listener is not seen later for that', async (t) => {
   program.ports = [80, 443]
   await clock.advance(MINUTE_MS)
   t.same(ports(), [80, 443])
+})
+
+t.test('the first listener of a task that publishes a port is seen within 2 s, however late it comes', async (t) => {
+  for (const startMs of [20_000, 5 * MINUTE_MS]) {
+    const { clock, program, ports } = watched({ endpoint: { spec: { Ports: [{ TargetPort: 80 }] }, ports: [], virtualIps: [] } }, [])
+    await clock.advance(startMs)
+    program.ports = [80]
+    await clock.advance(2_000)
+    t.same(ports(), [80])
+  }
 })
 
 t.test('a listener that replaces another one is seen soon in the first minute, and in the end later', async (t) => {

@@ -2,7 +2,7 @@
 // its ports, then less often as the task ages. Reading the ports is costly, so it is skipped if nothing seems changed.
 
 import { LIMITS } from '../../api/limits.ts'
-import { closedPorts, LISTEN_MAX_MS, mayBeRandom } from '../../api/listening.ts'
+import { closedPorts, LISTEN_MAX_MS, mayBeRandom, targetPorts } from '../../api/listening.ts'
 import type { Task, TaskStatus } from '../../api/objects.ts'
 import type { Clock, Timer } from '../../lib/time/clock.ts'
 import type { Executor, Listeners, ObservedContainer } from '../executor.ts'
@@ -102,7 +102,9 @@ export class PortWatch {
   get #pace(): (typeof PACE)['waiting'] {
     const isYoung = this.#options.clock.nowMs() - this.#sinceMs < SETUP_MS
     if (this.isWaiting && isYoung) return PACE.waiting
-    return this.isWaiting || this.#lacked.length > 0 ? PACE.closed : PACE.running
+    // Until the first listener is known, an update would not wait for the ports of the new tasks.
+    const isSilent = this.#ports?.length === 0 && targetPorts(this.#task.endpoint?.spec).length > 0
+    return this.isWaiting || isSilent || this.#lacked.length > 0 ? PACE.closed : PACE.running
   }
 
   #lookIn(delayMs: number): void {

@@ -194,8 +194,11 @@ export class Client {
   }
 
   #isSeenListening({ task, listenMs, startMs }: Run): boolean {
-    // Workers poll for listeners, with pauses of half the task's age.
-    return listenMs !== undefined && this.works(task.id) && !this.#isNews(listenMs + (listenMs - startMs) / 2)
+    if (listenMs === undefined || !this.works(task.id)) return false
+    // Workers poll for listeners. The manual states these pauses.
+    const ageMs = listenMs - startMs
+    const pauseMs = task.endpoint?.spec.Ports?.length ? Math.min(ageMs / 20, 2_000) : ageMs / 2
+    return !this.#isNews(listenMs + pauseMs)
   }
 
   #hasBegun({ task, hasPassed, listenMs }: Run): boolean {
