@@ -43,7 +43,10 @@ export function plannedSteps(
   const newest = view.releasesOf(stack).at(-1)
   const failed = failedIn(newest)
   const isRetried = (service: Service): boolean =>
-    failed.has(service.spec.Name ?? '') || isPaused(service.updateStatus?.State) || isInterrupted(view, service)
+    failed.has(service.spec.Name ?? '') ||
+    isPaused(service.updateStatus?.State) ||
+    isInterrupted(view, service) ||
+    isRestoredUndone(view, stack, service)
   const own = specs.map((spec): ReleaseStep => {
     const name = spec.Name ?? ''
     const service = services.get(name)
@@ -118,6 +121,17 @@ function isInterrupted(view: StoreView, { spec, jobStatus, schedule, releaseId =
   return (
     release?.cause === 'deploy' && release.steps.some(({ service, state }) => service === spec.Name && state !== 'done')
   )
+}
+
+/** Whether a rollback has restored, without running it, a spec that no deployment has seen complete. */
+function isRestoredUndone(view: StoreView, stack: string, { spec, jobStatus, schedule }: Service): boolean {
+  if (!jobStatus?.isIdle || schedule) return false
+  const attempts = view.releasesOf(stack).flatMap((release) => {
+    const revision = revisionsIn(view, release).get(spec.Name ?? '')
+    const hasDeployed = release.cause === 'deploy' && revision !== undefined && isSameSpec(revision.spec, spec)
+    return hasDeployed ? release.steps.filter(({ service }) => service === spec.Name) : []
+  })
+  return attempts.length > 0 && attempts.every(({ state }) => state !== 'done')
 }
 
 function failedIn(release: Release | undefined): ReadonlySet<string> {

@@ -140,9 +140,7 @@ export class ReleaseWatch {
     if (imageOf(old?.spec) === imageOf(next.spec)) return
     const completed = [...this.#tasks.values()].filter(({ status }) => status.state === 'complete')
     const migration = this.#asked.get(release.id)?.find(({ Name }) => Name === `${STACK}_migrate`)
-    // The same files run no one-shot service that a rollback has restored.
-    const isRestored = view.byName('service', `${STACK}_migrate`)?.jobStatus?.isIdle && !migration?.Mode?.ReplicatedJob
-    if (old && migration && !isRestored && (name === `${STACK}_web` || name === `${STACK}_worker`)) {
+    if (old && migration && (name === `${STACK}_web` || name === `${STACK}_worker`)) {
       this.#cluster.mark('releases: an update follows a migration')
       // A job runs in each release, a one-shot service once for each spec.
       const isOfRelease = (task: Task): boolean =>
@@ -182,9 +180,7 @@ export class ReleaseWatch {
         violate('a live release is what was asked for', `${release.number}: ${spec.Name} ${why}`)
       if (imageOf(service.spec) !== imageOf(spec)) wrong(`has the image ${imageOf(service.spec)}`)
       if (failsEarly(spec.TaskTemplate)) wrong('cannot run')
-      // The same files run no one-shot service that a rollback has restored.
-      const hasRun = service.jobStatus && (spec.Mode?.ReplicatedJob || !service.jobStatus.isIdle)
-      if (release.cause === 'deploy' && hasRun && !completes(spec.TaskTemplate)) wrong('cannot complete')
+      if (release.cause === 'deploy' && service.jobStatus && !completes(spec.TaskTemplate)) wrong('cannot complete')
     }
   }
 }

@@ -60,6 +60,25 @@ export const RELEASE_SCENARIOS = {
     await expectLive(stage)
   },
 
+  /** The second release leaves the failed migration as it is, so the rollback to it restores one that has never completed. */
+  async 'rollback to a failed migration'(stage: Stage): Promise<void> {
+    const failing = migrated(stage, 'crashy')
+    const fails = async (): Promise<void> => {
+      await stage.ask(stage.pipelines.deployment(failing, {}))
+      const hasFailed = (): boolean => stage.view.releasesOf(STACK).at(-1)?.state === 'failed'
+      await stage.expect('a live release is what was asked for', 'the release fails', TIMEOUT_MS, hasFailed)
+    }
+    if (stage.settings.migration === 'pre_start') return
+    await fails()
+    for (const specs of [[member(stage, 'side', 'good')], migrated(stage, 'once').slice(0, 1)]) {
+      await deploy(stage, specs)
+      await expectLive(stage)
+    }
+    await stage.ask(stage.pipelines.rollback())
+    await expectLive(stage)
+    await fails()
+  },
+
   /** `early` has its volume before the others are planned, so only a move can bring it to them. */
   async 'joined volumes'(stage: Stage): Promise<void> {
     const mounting = (name: string, sources: readonly string[], ReadOnly = false): ServiceSpec => {
