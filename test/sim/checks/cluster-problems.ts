@@ -12,7 +12,7 @@ import { Onsets } from '../../../src/manager/problems/onsets.ts'
 import { Store } from '../../../src/manager/store/store.ts'
 import type { StoreView } from '../../../src/manager/store/types.ts'
 import { lossyBeginning, lossyStepOf } from '../../support/lossy-advice.ts'
-import { isSound } from '../cluster/cluster-programs.ts'
+import { completes, isSound } from '../cluster/cluster-programs.ts'
 import { ClusterViolation } from '../world/cluster-violation.ts'
 import { CHILD_KILLED } from './cluster-causes.ts'
 import type { Client } from './cluster-client.ts'
@@ -134,11 +134,16 @@ function isExplained(store: StoreView, { Kind, Object: { Type, ID } }: ProblemJs
   return wanted === undefined ? tasks.some(({ nodeId }) => !running.has(nodeId)) : running.size < wanted
 }
 
-/** A task may be absent by design if its volume is moving, or if it has completed and is no server with a port and `on-failure`. */
+/**
+ * A task may be absent by design if its volume is moving, or if its program is one-shot work. The servers here exit with 0 only when they
+ * are stopped, which excuses nothing.
+ */
 function isShort(store: StoreView, service: Service): boolean {
   const { id, spec, schedule, jobStatus } = service
-  const mayBeDone = ({ status, spec: { RestartPolicy } }: Task): boolean =>
-    status.state === 'complete' && !(RestartPolicy?.Condition === 'on-failure' && spec.EndpointSpec?.Ports?.length)
+  const mayBeDone = (task: Task): boolean =>
+    task.status.state === 'complete' &&
+    completes(task.spec) &&
+    !(task.spec.RestartPolicy?.Condition === 'on-failure' && spec.EndpointSpec?.Ports?.length)
   if (schedule || jobStatus?.isIdle || store.tasksOfService(id).some(mayBeDone)) return false
   if (store.volumesOfService(spec.Name ?? '').some(({ move }) => move)) return false
   return runningPlaces(store, service).size < (spec.Mode?.Replicated?.Replicas ?? 0)
