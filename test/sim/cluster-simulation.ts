@@ -69,6 +69,8 @@ const CONVERGENCE_MS = 600_000
 const STABLE_LOOKS = 10
 const LOOK_MS = 1_000
 const AVAILABILITY_LOOK_MS = 100
+/** longer than the monitor periods, at whose end a command may exit */
+const AT_REST_MS = 10_000
 /** Mean time between two drains, failures of the registry, or their ends. */
 const DISRUPTION_MS = 10_000
 /** Mean time between two commands to the machines themselves. */
@@ -105,6 +107,7 @@ class ClusterSimulation {
   readonly #clocks: WrongClocks | undefined
   #phase: 'forming' | 'calm' | 'stall' | 'storm' | 'healed' = 'forming'
   #lateMs = 0
+  #changedMs = 0
   #convergedMs = 0
 
   constructor({ seed, drawProfile = drawClusterProfile, profile: given, onTrace }: ClusterSimulationOptions) {
@@ -145,7 +148,8 @@ class ClusterSimulation {
     if (profile.backupEveryMs)
       this.#backups = new BackupOperator({ ...this.#formation, commands, isCalm, random: random.fork() })
     cluster.observers.add((event, view) => {
-      if (profile.hasClient && this.#phase === 'calm') this.#availability.observe(event, view)
+      this.#changedMs = clock.nowMs()
+      if (profile.hasClient) this.#availability.observe(event, view)
     })
   }
 
@@ -323,8 +327,10 @@ class ClusterSimulation {
     if (!this.#pipelines) this.#starting.look(leader.store)
     if (!profile.hasClient) return
     this.#client.look()
-    if (number % 2 === 0) this.#waits.look(leader.store)
-    if (number % 10 === 0) this.#problems.look(leader, clock.wallMs())
+    // These two are costly, and see little that is new while the store is at rest.
+    const slowdown = clock.nowMs() - this.#changedMs > AT_REST_MS ? 10 : 1
+    if (number % (2 * slowdown) === 0) this.#waits.look(leader.store)
+    if (number % (10 * slowdown) === 0) this.#problems.look(leader, clock.wallMs())
   }
 
   #playScenario(): Promise<void> {

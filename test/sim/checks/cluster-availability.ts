@@ -1,6 +1,8 @@
-// Checks that no update, rollback, drain or rebalancing removes more replicas than the service's settings allow, while no fault is active.
-// It counts what serves the client, whatever the managers believe: at each look, and whenever the managers tell a working task to stop.
+// Checks that no update, rollback, drain or rebalancing removes more replicas than the service's settings allow. While no fault is active,
+// it counts what serves the client, whatever the managers believe: at each look, and whenever the managers tell a working task to stop.
+// During faults, managers cannot know that. An update must then still keep its pace, counted by the successors that they have seen running.
 
+import { dataMounts } from '../../../src/api/data-mounts.ts'
 import type { Service, Task } from '../../../src/api/objects.ts'
 import { networkOwnerName } from '../../../src/api/service-labels.ts'
 import { compareTaskStates, type ServiceSpec } from '../../../src/api/spec.ts'
@@ -27,6 +29,8 @@ export class AvailabilityWatch {
   readonly #client: Client
   /** by service, version of its spec and command: the places in which a working task was told to stop */
   readonly #replaced = new Map<string, Set<string>>()
+  /** by service and version of its spec: the places that an update has emptied, until the managers see a task run there */
+  readonly #emptied = new Map<string, Set<string>>()
   /** lowest number of replicas that may run, by service, if it is known */
   readonly #floors = new Map<string, number>()
   /** services that a user is about to change */
@@ -65,12 +69,42 @@ export class AvailabilityWatch {
   /** @throws {ClusterViolation} */
   observe({ old, new: task }: StoreEvent, view: StoreView): void {
     if (task?.kind !== 'task' || old?.kind !== 'task') return
+    const service = view.get('service', task.serviceId)
+    if (service && (isUp(task) || (isWanted(task) && task.status.state === 'complete')))
+      this.#emptiedOf(service).delete(placeOf(task))
     if (!isWanted(old) || task.desiredState !== 'shutdown' || task.status.state !== 'running') return
     // A drain has emptied this place of a global service, so no update is to blame if it is down when its node returns.
     if (isDrained(view, placeOf(task))) for (const places of this.#replaced.values()) places.delete(placeOf(task))
-    const service = view.get('service', task.serviceId)
     const allowance = service && this.#client.works(task.id) && allowanceFor(task, service, view)
-    if (allowance) this.#checkStop(task, service, allowance, view)
+    if (!allowance) return
+    if (this.#client.isCalm()) this.#checkStop(task, service, allowance, view)
+    if (allowance.command === 'update') this.#checkPace(task, service, allowance, view)
+  }
+
+  #emptiedOf({ id, specVersion }: Service): Set<string> {
+    const key = `${id} ${specVersion} ${this.#cluster.rewinds}`
+    const places = this.#emptied.get(key) ?? new Set()
+    this.#emptied.set(key, places)
+    return places
+  }
+
+  #checkPace(task: Task, service: Service, { order, atOnce, tolerated }: Allowance, view: StoreView): void {
+    const isInReach = (nodeId: string): boolean =>
+      view.get('node', nodeId)?.status.state === 'ready' && !isDrained(view, nodeId)
+    const tasks = view.tasksOfService(service.id)
+    const isReplaced = tasks.some((one) => one.origin?.kind === 'update' && one.origin.predecessorId === task.id)
+    if (!isReplaced || !isInReach(task.nodeId)) return
+    if (!this.#client.isCalm()) this.#cluster.mark('client: an update stops a working task during faults')
+    if (tasks.some((one) => placeOf(one) === placeOf(task) && isUp(one))) return
+    const emptied = this.#emptiedOf(service).add(placeOf(task))
+    // The place of a global service goes with its node.
+    const down = [...emptied].filter((place) => task.slot > 0 || isInReach(place))
+    const most = (order === 'stop-first' ? atOnce : 0) + tolerated
+    if (down.length > most)
+      throw new ClusterViolation(
+        'no task stops while too many are down',
+        `update: ${task.serviceName}.${placeOf(task)} is told to stop; without a successor: ${down.join()}, ${most} may be`,
+      )
   }
 
   #checkStop(task: Task, service: Service, { command, order, atOnce, tolerated }: Allowance, view: StoreView): void {
@@ -124,6 +158,10 @@ function isWanted({ desiredState }: Task): boolean {
   return compareTaskStates(desiredState, 'running') <= 0
 }
 
+function isUp(task: Task): boolean {
+  return isWanted(task) && task.status.state === 'running'
+}
+
 function isDrained(view: StoreView, nodeId: string): boolean {
   return view.get('node', nodeId)?.spec.Availability === 'drain'
 }
@@ -135,13 +173,14 @@ function isUnderWay({ updateStatus }: Service): boolean {
 /** undefined if nothing is promised: the user has asked to go on whatever happens, or the task may have no successor. */
 function allowanceFor(task: Task, service: Service, view: StoreView): Allowance | undefined {
   const { spec, rebalance } = service
-  const { ContainerSpec, RestartPolicy, Placement } = spec.TaskTemplate ?? {}
-  // Volumes have their own rules and their own check.
-  if (service.jobStatus || ContainerSpec?.Mounts) return undefined
+  const { RestartPolicy, Placement } = spec.TaskTemplate ?? {}
+  if (service.jobStatus) return undefined
   const tasks = view.tasksOfService(service.id)
   if (isDrained(view, task.nodeId)) {
     const hasHostPort = spec.EndpointSpec?.Ports?.some(({ PublishMode }) => PublishMode === 'host')
     const mayLackRoom = hasHostPort || Placement?.MaxReplicas || Placement?.Constraints
+    // A drain moves volumes without turns, and so stops their replicas together.
+    if (dataMounts(task).some(({ isBind }) => !isBind)) return undefined
     if (spec.Mode?.Global || mayLackRoom || RestartPolicy?.Condition === 'none' || !isSound(spec.TaskTemplate))
       return undefined
     const { order, parallelism } = currentUpdateSettings(service)
