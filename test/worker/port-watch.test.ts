@@ -20,7 +20,14 @@ function watched(given: Partial<Task> = {}, ports = [80]) {
     },
   }
   const [container, status] = [{} as ObservedContainer, { state: 'running' } as TaskStatus]
-  const watch = new PortWatch({ task: { ...makeTask({ id: 'a' }), ...given }, container, status, executor, clock, onChange: () => {} })
+  const watch = new PortWatch({
+    task: { ...makeTask({ id: 'a' }), ...given },
+    container,
+    status,
+    executor,
+    clock,
+    onChange: () => {},
+  })
   return { clock, program, ports: () => watch.facts.listeningPorts }
 }
 
@@ -44,7 +51,10 @@ t.test('a new listener is not seen later for that', async (t) => {
 
 t.test('the first listener of a task that publishes a port is seen within 2 s, however late it comes', async (t) => {
   for (const startMs of [20_000, 5 * MINUTE_MS]) {
-    const { clock, program, ports } = watched({ endpoint: { spec: { Ports: [{ TargetPort: 80 }] }, ports: [], virtualIps: [] } }, [])
+    const { clock, program, ports } = watched(
+      { endpoint: { spec: { Ports: [{ TargetPort: 80 }] }, ports: [], virtualIps: [] } },
+      [],
+    )
     await clock.advance(startMs)
     program.ports = [80]
     await clock.advance(2_000)
