@@ -1,202 +1,183 @@
-// The whole cluster in the simulator: fixed seeds. `make soak` adds new seeds, which are printed, and one seed twice.
+// The whole cluster in the simulator, with fixed seeds. `make soak` runs other ones: those that have found a fault, and those that reach
+// rare branches. test/soak/fresh-seeds.test.ts runs new ones.
 
 import t from 'tap'
-import { SystemRandom } from '../../src/lib/random.ts'
 import { Store } from '../../src/manager/store/store.ts'
 import { aNode, aService, aTask, statusOf } from '../support/objects.ts'
-import { quickOrFull, soakTest, variants } from '../support/soak.ts'
+import { quickOrFull } from '../support/soak.ts'
+import { runUntraced } from '../support/untraced.ts'
 import { ClusterCheckers } from './cluster/cluster-checkers.ts'
-import {
-  type ClusterProfile,
-  drawBackupProfile,
-  drawDataProfile,
-  drawRbacProfile,
-  drawReleaseProfile,
-} from './cluster/cluster-profile.ts'
-import { type ClusterSimulationResult, simulateCluster } from './cluster-simulation.ts'
+import { type ClusterProfile, drawDataProfile } from './cluster/cluster-profile.ts'
+import { simulateCluster } from './cluster-simulation.ts'
+import { SIMULATORS, type Simulator, verdictOf } from './simulators.ts'
 import { ClusterViolation } from './world/cluster-violation.ts'
 
-/** Shorter than the runs of `make sim`, with all other values from the seed. */
-const SHORT: Partial<ClusterProfile> = { managers: 3, workers: 3, calmMs: 8_000, stormMs: 20_000, maxServices: 4 }
-
-const FIXED_SEEDS = variants([4, 119, 134])
-const NEW_SEEDS = 2
-const DATA_SEEDS = [2, 3, ...quickOrFull([], [4, 27, 57, 1024, 1110, 10262, 21256, 30524, 30808, 34565, 41404])]
-const BACKUP_SEEDS = quickOrFull([46], [2, 3, 4, 5, 10, 12, 22, 46])
-const RBAC_SEEDS = quickOrFull([1], [1, 2, 3, 4, 5, 6, 7, 8])
-const RELEASE_SEEDS = Array.from({ length: quickOrFull(1, 30) }, (_, at) => at + 4)
-
-function report(result: ClusterSimulationResult): string {
-  const { failure, lastEvents } = result
-  return failure ? [failure.message, ...lastEvents].join('\n') : 'converged'
+interface Case {
+  readonly simulate: Simulator
+  /** All of these run. */
+  readonly seeds?: readonly number[]
+  /** These run only while a branch is missing, because every change of the product may give a seed another course. */
+  readonly furtherSeeds?: readonly number[]
+  /** the branches that the runs must reach */
+  readonly reaches: readonly string[]
 }
 
-t.test('clusters with fixed seeds keep all guarantees and converge', async (t) => {
-  const seen = new Set<string>()
-  for (const seed of FIXED_SEEDS) {
-    const result = await simulateCluster({ seed, profile: SHORT })
-    t.equal(report(result), 'converged', `seed ${seed}, ${result.entries} entries`)
-    for (const mark of Object.keys(result.marks)) seen.add(mark)
-  }
-  const resumes = ['a session resumes whole', 'a session resumes in part']
-  for (const mark of [
-    ...resumes,
-    'a starting task is looked up',
-    'a plain container is renamed',
-    'a leader gets a new address',
-  ])
-    t.ok(seen.has(mark), `the seeds have reached: ${mark}`)
-})
+/** The scenarios have a file of their own. */
+const CLIENT: Partial<ClusterProfile> = { hasClient: true, scenario: { name: undefined } }
 
-t.test('a cluster whose clocks were wrong converges, and names a wrong clock', async (t) => {
-  for (const seed of variants([1, 2, 3])) {
-    const result = await simulateCluster({ seed, profile: { ...SHORT, setsClocks: true, volumeOperationShare: 0 } })
-    t.equal(report(result), 'converged', `seed ${seed}`)
-    t.ok(result.marks['a wrong clock is named'])
-  }
-})
+/** Shorter than the runs of `make sim`, with all other values from the seed. */
+function short(given: Partial<ClusterProfile> = {}): Simulator {
+  const profile = { ...CLIENT, managers: 3, workers: 3, calmMs: 8_000, stormMs: 20_000, maxServices: 4, ...given }
+  return ({ seed }) => simulateCluster({ seed, profile })
+}
 
-soakTest('clusters with new seeds keep all guarantees and converge', async (t) => {
-  const random = new SystemRandom()
-  for (let run = 0; run < NEW_SEEDS; run++) {
-    const seed = random.below(1_000_000)
-    const result = await simulateCluster({ seed, profile: SHORT })
-    t.equal(report(result), 'converged', `seed ${seed} (SHORT in test/sim/cluster.test.ts)`)
-  }
-})
+function data(profile: Partial<ClusterProfile>): Simulator {
+  return ({ seed }) => simulateCluster({ seed, drawProfile: drawDataProfile, profile })
+}
 
-t.test('the five rules of data hold under an operator who restores, scales, renames and prunes', async (t) => {
-  const seen = new Set<string>()
-  for (const seed of DATA_SEEDS) {
-    const result = await simulateCluster({ seed, drawProfile: drawDataProfile })
-    t.equal(report(result), 'converged', `data:${seed}`)
-    for (const mark of Object.keys(result.marks)) seen.add(mark)
-  }
-  const common = ['move', 'recovery', 'restore', 'rename: done', 'volume prune: done', 'links: data passes']
-  for (const mark of [...common, ...quickOrFull([], ['cluster upgrade: done', 'cluster upgrade --finish: done'])])
-    t.ok(seen.has(mark), `the seeds have reached: ${mark}`)
-})
+function from(first: number): readonly number[] {
+  return Array.from({ length: 30 }, (_, at) => first + at)
+}
 
-t.test('backups bring data back and prune no more than they may, through all faults', async (t) => {
-  const seen = new Set<string>()
-  for (const seed of BACKUP_SEEDS) {
-    const result = await simulateCluster({ seed, drawProfile: drawBackupProfile })
-    t.equal(report(result), 'converged', `backups:${seed}`)
-    for (const mark of Object.keys(result.marks)) seen.add(mark)
-  }
-  const rare = quickOrFull(
-    [],
-    ['a snapshot expires', 'a stale lock is removed', 'a snapshot is marked', 'a replaced key is removed'],
-  )
-  for (const mark of ['a volume is restored', 'a volume is recovered', ...rare])
-    t.ok(seen.has(`backups: ${mark}`), `the seeds have reached: ${mark}`)
-})
+const causes = short({ workers: 1, stormMs: 8_000, hasCauses: true, badImageRate: 0.6 })
+const hooks = short({ stormMs: 10_000, hasHooks: true })
 
-t.test('users stay within their rights and every change has one record, through elections and restores', async (t) => {
-  const seen = new Set<string>()
-  for (const seed of RBAC_SEEDS) {
-    const result = await simulateCluster({ seed, drawProfile: drawRbacProfile })
-    t.equal(report(result), 'converged', `rbac:${seed}`)
-    for (const mark of Object.keys(result.marks)) seen.add(mark)
-  }
-  const rare = quickOrFull([], ['rbac: a label becomes a user', 'restore', 'forced cluster'])
-  for (const mark of ['rbac: a change by a restricted deployer', 'audit: a record is trimmed', ...rare])
-    t.ok(seen.has(mark), `the seeds have reached: ${mark}`)
-})
-
-t.test('a stored cause is true, complete and without secrets', async (t) => {
-  const seen = new Set<string>()
-  for (const seed of quickOrFull([1], [1, 2, 3, 4, 5, 6, 7, 8])) {
-    const result = await simulateCluster({
-      seed,
-      profile: { ...SHORT, workers: 1, stormMs: 8_000, hasCauses: true, badImageRate: 0.6 },
-    })
-    t.equal(report(result), 'converged', `seed ${seed}`)
-    for (const mark of Object.keys(result.marks)) seen.add(mark)
-  }
-  for (const mark of ['a failed task has a failed check', ...quickOrFull([], ['a task is killed for memory'])])
-    t.ok(seen.has(mark), mark)
-})
-
-t.test('workers go on with a storage that is lost or older', async (t) => {
-  const seen = new Set<string>()
-  for (const seed of quickOrFull([1], [1, 2, 3, 4, 5, 6, 7, 8])) {
-    const profile = { ...SHORT, workers: 1, stormMs: 20_000, taskHistory: 0, damagesWorkers: true } as const
-    const result = await simulateCluster({ seed, profile })
-    t.equal(report(result), 'converged', `seed ${seed}`)
-    for (const mark of Object.keys(result.marks)) seen.add(mark)
-  }
-  for (const mark of ["a worker's storage is lost", "a worker's storage is older"]) t.ok(seen.has(mark), mark)
-})
-
-t.test('hooks run in their order, through restarts of workers and engines', async (t) => {
-  const seen = new Set<string>()
-  for (const seed of quickOrFull([4], [1, 2, 3, 4, 5, 6, 7, 8])) {
-    const result = await simulateCluster({ seed, profile: { ...SHORT, stormMs: 10_000, hasHooks: true } })
-    t.equal(report(result), 'converged', `seed ${seed}`)
-    for (const mark of Object.keys(result.marks)) seen.add(mark)
-  }
-  for (const phase of ['pre_start', 'post_start', ...quickOrFull([], ['pre_stop'])])
-    t.ok(seen.has(`hooks: ${phase} 2`), phase)
-})
-
-t.test(
-  'releases keep their order and tell the truth, through overtakes, rollbacks, elections and restores',
-  async (t) => {
-    const seen = new Set<string>()
-    for (const seed of RELEASE_SEEDS) {
-      const result = await simulateCluster({ seed, drawProfile: drawReleaseProfile })
-      t.equal(report(result), 'converged', `releases:${seed}`)
-      for (const mark of Object.keys(result.marks)) seen.add(mark)
-    }
-    const rare = quickOrFull(
-      [],
-      ['take-back live', 'rollback live', 'a deployment is busy', 'a service follows its pre_start'],
-    )
-    for (const mark of ['deploy live', 'deploy overtaken', ...rare])
-      t.ok(seen.has(`releases: ${mark}`), `the seeds have reached: ${mark}`)
+const QUICK: Readonly<Record<string, Case>> = {
+  'a cluster keeps all guarantees and converges': {
+    simulate: short(),
+    seeds: [4],
+    reaches: [
+      'a session resumes whole',
+      'a session resumes in part',
+      'a starting task is looked up',
+      'a plain container is renamed',
+      'a leader gets a new address',
+      'client: an update stops a working task during faults',
+    ],
   },
-)
+  'a cluster whose clocks were wrong converges, and names a wrong clock': {
+    simulate: short({ setsClocks: true, volumeOperationShare: 0 }),
+    seeds: [1],
+    reaches: ['a wrong clock is named'],
+  },
+  'the five rules of data hold under an operator who restores, scales, renames and prunes': {
+    simulate: data(CLIENT),
+    seeds: [2, 3],
+    reaches: ['move', 'recovery', 'restore', 'rename: done', 'volume prune: done', 'links: data passes'],
+  },
+  'backups bring data back and prune no more than they may, through all faults': {
+    simulate: SIMULATORS.backups,
+    seeds: [46],
+    reaches: ['backups: a volume is restored', 'backups: a volume is recovered'],
+  },
+  'users stay within their rights and every change has one record, through elections and restores': {
+    simulate: SIMULATORS.rbac,
+    seeds: [1],
+    reaches: ['rbac: a change by a restricted deployer', 'audit: a record is trimmed'],
+  },
+  'a stored cause is true, complete and without secrets': {
+    simulate: causes,
+    seeds: [1],
+    reaches: ['a failed task has a failed check'],
+  },
+  'workers go on with a storage that is lost or older': {
+    simulate: short({ workers: 1, taskHistory: 0, damagesWorkers: true }),
+    seeds: [1],
+    reaches: ["a worker's storage is lost", "a worker's storage is older"],
+  },
+  'hooks run in their order, through restarts of workers and engines': {
+    simulate: hooks,
+    seeds: [4],
+    reaches: ['hooks: pre_start 2', 'hooks: post_start 2'],
+  },
+  'releases keep their order and tell the truth, through overtakes, rollbacks, elections and restores': {
+    simulate: SIMULATORS.releases,
+    seeds: [4],
+    reaches: ['releases: deploy live', 'releases: deploy overtaken'],
+  },
+  'a restart of swarmd costs no task, and a shutdown is noticed at once': {
+    simulate: data({ rebootsWorker: true, stormMs: 0, rewinds: 0 }),
+    seeds: [2],
+    reaches: ['a worker reboots without other faults'],
+  },
+  'workers follow a new leader at once, and a leader that hears almost none gives up none': {
+    simulate: short({
+      ...{ workers: 5, lateWorkers: 0, calmMs: 3_000, stormMs: 0 },
+      ...{ nodeOperationShare: 0, cutsCables: true, losesMajority: false },
+    }),
+    seeds: [1],
+    reaches: [
+      'workers are cut off one after another',
+      'a spared node is drained',
+      'a worker reaches only one manager',
+      'the leader is cut off without other faults',
+      'a standby connection becomes a session',
+      'most nodes are cut off without other faults',
+    ],
+  },
+}
 
-t.test('a restart of swarmd costs no task, and a shutdown is noticed at once', async (t) => {
-  const result = await simulateCluster({
-    seed: 2,
-    drawProfile: drawDataProfile,
-    profile: { rebootsWorker: true, stormMs: 0, rewinds: 0 },
+const OF_THE_SOAK: Readonly<Record<string, Case>> = {
+  'a node that was removed during a rotation of the root leaves, and the cluster converges': {
+    simulate: ({ seed }) =>
+      simulateCluster({ seed, profile: { managers: 3, workers: 5, calmMs: 8_000, stormMs: 25_000, maxServices: 4 } }),
+    seeds: [104],
+    reaches: ['a removed node has missed a rotation'],
+  },
+  'a worker with a lost storage still knows the present managers': {
+    simulate: SIMULATORS.damage,
+    seeds: [2005],
+    reaches: ["a worker's storage is lost"],
+  },
+  'the seeds of data that have found faults keep the five rules, also through upgrades': {
+    simulate: SIMULATORS.data,
+    seeds: [27, 57, 1024, 1110, 10262, 21256, 30524, 30808, 34565, 41404],
+    furtherSeeds: from(5),
+    reaches: ['cluster upgrade: done', 'cluster upgrade --finish: done'],
+  },
+  'backups expire, and get over locks and replaced keys': {
+    simulate: SIMULATORS.backups,
+    furtherSeeds: [22, 12, 10, 5, 4, ...from(46)],
+    reaches: ['a snapshot expires', 'a stale lock is removed', 'a snapshot is marked', 'a replaced key is removed'].map(
+      (branch) => `backups: ${branch}`,
+    ),
+  },
+  'users stay within their rights through upgrades, restores and forced clusters': {
+    simulate: SIMULATORS.rbac,
+    furtherSeeds: from(2),
+    reaches: ['rbac: a label becomes a user', 'restore', 'forced cluster'],
+  },
+  'a kill for memory is a stored cause': {
+    simulate: causes,
+    furtherSeeds: from(3),
+    reaches: ['a task is killed for memory'],
+  },
+  'pre_stop runs in its order': { simulate: hooks, furtherSeeds: from(5), reaches: ['hooks: pre_stop 2'] },
+  'releases are rolled back, wait for each other and follow their pre_start': {
+    simulate: SIMULATORS.releases,
+    furtherSeeds: from(5),
+    reaches: ['take-back live', 'rollback live', 'a deployment is busy', 'a service follows its pre_start'].map(
+      (branch) => `releases: ${branch}`,
+    ),
+  },
+}
+
+runUntraced(t)
+
+for (const [fact, given] of Object.entries(quickOrFull(QUICK, OF_THE_SOAK))) {
+  t.test(fact, async (t) => {
+    const { simulate, seeds = [], furtherSeeds = [], reaches } = given
+    const missing = new Set(reaches)
+    const run = async (seed: number): Promise<void> => {
+      const outcome = await simulate({ seed })
+      t.equal(verdictOf(outcome), 'passed', `seed ${seed}`)
+      for (const branch of Object.keys(outcome.marks ?? {})) missing.delete(branch)
+    }
+    for (const seed of seeds) await run(seed)
+    for (const seed of furtherSeeds) if (missing.size > 0) await run(seed)
+    t.same([...missing], [], 'the seeds have reached all their branches')
   })
-  t.equal(report(result), 'converged')
-  t.ok(result.marks['a worker reboots without other faults'])
-})
-
-t.test('workers follow a new leader at once, and a leader that hears almost none gives up none', async (t) => {
-  const profile = { ...SHORT, workers: 5, lateWorkers: 0, calmMs: 3_000, stormMs: 0, nodeOperationShare: 0 }
-  const result = await simulateCluster({ seed: 1, profile: { ...profile, cutsCables: true, losesMajority: false } })
-  t.equal(report(result), 'converged')
-  for (const mark of [
-    'workers are cut off one after another',
-    'a spared node is drained',
-    'a worker reaches only one manager',
-    'the leader is cut off without other faults',
-    'a standby connection becomes a session',
-    'most nodes are cut off without other faults',
-  ])
-    t.ok(result.marks[mark], mark)
-})
-
-soakTest('a node that was removed during a rotation of the root leaves, and the cluster converges', async (t) => {
-  const result = await simulateCluster({ seed: 104, profile: { ...SHORT, workers: 5, stormMs: 25_000 } })
-  t.equal(report(result), 'converged')
-  t.ok(result.marks['a removed node has missed a rotation'])
-})
-
-soakTest('a seed repeats its run exactly', async (t) => {
-  const profile = { ...SHORT, stormMs: 10_000, volumeOperationShare: 0.4 }
-  const first = await simulateCluster({ seed: 7, profile })
-  const second = await simulateCluster({ seed: 7, profile })
-  t.equal(second.digest, first.digest)
-  t.equal(second.virtualMs, first.virtualMs)
-  t.not((await simulateCluster({ seed: 8, profile })).digest, first.digest)
-})
+}
 
 t.test('the checkers detect the errors that they are for', async (t) => {
   const broken = (property: string, action: (checkers: ClusterCheckers, store: Store) => void) => {

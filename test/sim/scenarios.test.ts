@@ -1,6 +1,8 @@
 // One short run for each promise to the clients of a service: a scenario with fixed settings on a small cluster, without faults.
 
 import t from 'tap'
+import { quickOrFull } from '../support/soak.ts'
+import { runUntraced } from '../support/untraced.ts'
 import type { ClusterProfile } from './cluster/cluster-profile.ts'
 import { simulateCluster } from './cluster-simulation.ts'
 import type { Scenario } from './scenarios/cluster-scenarios.ts'
@@ -44,9 +46,6 @@ const OF_SERVICES: Cases = {
   'a dead registry stops no task': { name: 'dead registry' },
   'a new task gets traffic when it listens': { name: 'update and rollback', program: 'late', order: 'start-first' },
   'a version that never listens fails its update': { name: 'closed port', hasHealthCheck: true },
-  'also with start-first': { name: 'closed port', order: 'start-first', replicas: 1 },
-  'also as the only replica, and is rolled back': { name: 'closed port', replicas: 1, failureAction: 'rollback' },
-  'a program may need five minutes to listen': { name: 'start of five minutes' },
   'no task waits for its port while no replica serves': { name: 'restart of all replicas' },
   'a drain moves replicas in turns': { name: 'drain', program: 'late', hasHealthCheck: true },
   'a drain keeps to start-first': { name: 'drain', program: 'late', order: 'start-first' },
@@ -66,16 +65,11 @@ const OF_SERVICES: Cases = {
 
 const OF_MACHINES: Cases = {
   'the tasks of a stopped engine lose their traffic, and are replaced': { name: 'stopped engine' },
-  'also those of the only manager': { name: 'stopped engine', victim: 'leader' },
   'containers with live-restore keep serving': { name: 'stopped engine with live-restore' },
   'so do those of a frozen engine': { name: 'frozen engine' },
   'a writer that cannot be stopped gets no second one': { name: 'drain without an engine' },
   'the clone of the only manager does not start': { name: 'clone', victim: 'leader' },
-}
-
-const WITH_ELECTIONS: Cases = {
   'the clone of a worker is refused and named, through elections and restarts': { name: 'clone' },
-  'the clone of a manager stays out of the consensus': { name: 'clone', victim: 'follower' },
 }
 
 const OF_STACKS: Cases = {
@@ -88,19 +82,40 @@ const OF_STACKS: Cases = {
     migration: 'one-shot',
     order: 'start-first',
   },
+  'a restored one-shot service runs if it has never completed': {
+    name: 'rollback to a failed migration',
+    migration: 'one-shot',
+  },
   'a job that completes while its engine is away runs once': { name: 'stopped engine during a migration' },
   'volumes that a service joins come together, and stay so in a drain': { name: 'joined volumes' },
   'an automatic rollback keeps a hotfix': { name: 'automatic rollback after a hotfix', order: 'start-first' },
 }
 
-for (const [fact, given] of Object.entries({ ...OF_SERVICES, ...OF_MACHINES, ...WITH_ELECTIONS, ...OF_STACKS })) {
+/** Second variants, and what needs much virtual time. */
+const OF_THE_SOAK: Cases = {
+  'a version that never listens fails a start-first update': { name: 'closed port', order: 'start-first', replicas: 1 },
+  'also as the only replica of a stop-first one, and is rolled back': {
+    name: 'closed port',
+    replicas: 1,
+    failureAction: 'rollback',
+  },
+  'a program may need five minutes to listen': { name: 'start of five minutes' },
+  'the tasks of the only manager lose their traffic with its engine': { name: 'stopped engine', victim: 'leader' },
+  'the clone of a manager stays out of the consensus': { name: 'clone', victim: 'follower' },
+}
+
+const CASES = quickOrFull({ ...OF_SERVICES, ...OF_MACHINES, ...OF_STACKS }, OF_THE_SOAK)
+
+runUntraced(t)
+
+for (const [fact, given] of Object.entries(CASES)) {
   t.test(fact, async (t) => {
     const scenario = { ...DEFAULTS, ...given }
     const profile = {
       ...ONLY_THE_SCENARIO,
       scenario,
       ...(fact in OF_STACKS && { releaseEveryMs: 60_000 }),
-      ...(fact in WITH_ELECTIONS && { managers: 3, workers: 1 }),
+      ...(scenario.name === 'clone' && scenario.victim !== 'leader' && { managers: 3, workers: 1 }),
     }
     const { failure, lastEvents, marks } = await simulateCluster({ seed: 1, profile })
     t.equal(failure ? [failure.message, ...lastEvents].join('\n') : 'passed', 'passed')

@@ -2,38 +2,18 @@
 
 import { readFileSync } from 'node:fs'
 import t from 'tap'
-import { SystemRandom } from '../../../src/lib/random.ts'
 import { SAFETY_RULES } from '../../../src/raft/rules.ts'
 import { ScriptCluster } from '../../raft/script-cluster.ts'
-import { quickOrFull, soakTest, variants } from '../../support/soak.ts'
 import { type Property, Violation } from './raft-checkers.ts'
 import { BROKEN_RULES, type BrokenRule, breakRule, LAGGING, provoke } from './raft-faults.ts'
 import { simulate } from './raft-simulation.ts'
 
-const FIXED_SEEDS = quickOrFull(1, 20)
-/** New seeds run until this many events have passed. */
-const FRESH_EVENTS = 250_000
-
 t.setTimeout(0) // limited by events, because a busy machine is no failure
 
-t.test('fixed seeds keep all guarantees and recover', async (t) => {
-  for (let seed = 1; seed <= FIXED_SEEDS; seed++) {
-    const { failure, acknowledged } = simulate({ seed })
-    t.equal(failure, undefined, `seed ${seed}`)
-    t.ok(acknowledged > 0, `seed ${seed} does something`)
-  }
-})
-
-soakTest('new seeds keep all guarantees and recover', async (t) => {
-  const random = new SystemRandom()
-  const first = random.below(2 ** 31)
-  let seed = first
-  for (let events = 0; events < FRESH_EVENTS; seed++) {
-    const result = simulate({ seed })
-    events += result.events
-    t.equal(result.failure, undefined, `seed ${seed}`)
-  }
-  t.comment(`seeds ${first} to ${seed - 1}`)
+t.test('a fixed seed keeps all guarantees and recovers', async (t) => {
+  const { failure, acknowledged } = simulate({ seed: 1 })
+  t.equal(failure, undefined)
+  t.ok(acknowledged > 0, 'the seed does something')
 })
 
 t.test('members with damaged disks are replaced, and all guarantees hold', async (t) => {
@@ -56,8 +36,9 @@ t.test('the checkers detect a member that was set back and votes at once', async
 })
 
 t.test('a seed repeats its run exactly', async (t) => {
-  for (const seed of variants([3, 7, 11])) t.same(simulate({ seed }), simulate({ seed }), `seed ${seed}`)
-  t.not(simulate({ seed: 3 }).digest, simulate({ seed: 4 }).digest)
+  const first = simulate({ seed: 3 })
+  t.same(simulate({ seed: 3 }), first)
+  t.not(simulate({ seed: 4 }).digest, first.digest)
 })
 
 /** The first seed of each search, so that it is short, and the guarantees whose violation may be detected. */

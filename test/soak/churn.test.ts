@@ -5,14 +5,14 @@ import t, { type Test } from 'tap'
 import type { StoreObject } from '../../src/api/objects.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import { updateTo } from '../../src/manager/store/types.ts'
+import { type ClusterProfile, drawClusterProfile } from '../sim/cluster/cluster-profile.ts'
+import { SimulatedCluster } from '../sim/cluster/simulated-cluster.ts'
+import { ClusterFaults } from '../sim/faults/cluster-faults.ts'
+import { formCluster } from '../sim/users/cluster-formation.ts'
+import { Previews } from '../sim/users/cluster-previews.ts'
+import { Requests } from '../sim/users/cluster-requests.ts'
 import { heapHolders } from '../support/heap-holders.ts'
-import { soakTest } from '../support/soak.ts'
-import { type ClusterProfile, drawClusterProfile } from './cluster/cluster-profile.ts'
-import { SimulatedCluster } from './cluster/simulated-cluster.ts'
-import { ClusterFaults } from './faults/cluster-faults.ts'
-import { formCluster } from './users/cluster-formation.ts'
-import { Previews } from './users/cluster-previews.ts'
-import { Requests } from './users/cluster-requests.ts'
+import { runUntraced } from '../support/untraced.ts'
 
 /** Longer than the store keeps the revisions of a removed stack. */
 const REST_MS = 630_000
@@ -91,11 +91,13 @@ async function churn(t: Test, { seed, waves, hasFaults, ...given }: Churn): Prom
   )
 }
 
+runUntraced(t)
+
 t.test('nothing is kept of removed stacks', (t) =>
   churn(t, { seed: 1, waves: 1, hasFaults: false, managers: 1, workers: 1 }),
 )
 
-soakTest('nor on followers, nor after faults', { timeout: 600_000 }, (t) =>
+t.test('nor on followers, nor after faults', { timeout: 600_000 }, (t) =>
   churn(t, {
     seed: Number(process.env.SEED ?? 2),
     waves: 4,
