@@ -55,11 +55,6 @@ const QUICK: Readonly<Record<string, Case>> = {
       'client: an update stops a working task during faults',
     ],
   },
-  'a cluster whose clocks were wrong converges, and names a wrong clock': {
-    simulate: short({ setsClocks: true, volumeOperationShare: 0 }),
-    seeds: [1],
-    reaches: ['a wrong clock is named'],
-  },
   'the five rules of data hold under an operator who restores, scales, renames and prunes': {
     simulate: data(CLIENT),
     seeds: [2, 3],
@@ -92,13 +87,21 @@ const QUICK: Readonly<Record<string, Case>> = {
   },
   'releases keep their order and tell the truth, through overtakes, rollbacks, elections and restores': {
     simulate: SIMULATORS.releases,
-    seeds: [4],
+    seeds: [31119],
     reaches: ['releases: deploy live', 'releases: deploy overtaken'],
   },
   'a restart of swarmd costs no task, and a shutdown is noticed at once': {
     simulate: data({ rebootsWorker: true, stormMs: 0, rewinds: 0 }),
     seeds: [2],
     reaches: ['a worker reboots without other faults'],
+  },
+}
+
+const OF_THE_SOAK: Readonly<Record<string, Case>> = {
+  'a cluster whose clocks were wrong converges, and names a wrong clock': {
+    simulate: short({ setsClocks: true, volumeOperationShare: 0 }),
+    seeds: [1],
+    reaches: ['a wrong clock is named'],
   },
   'workers follow a new leader at once, and a leader that hears almost none gives up none': {
     simulate: short({
@@ -115,9 +118,6 @@ const QUICK: Readonly<Record<string, Case>> = {
       'most nodes are cut off without other faults',
     ],
   },
-}
-
-const OF_THE_SOAK: Readonly<Record<string, Case>> = {
   'a node that was removed during a rotation of the root leaves, and the cluster converges': {
     simulate: ({ seed }) =>
       simulateCluster({ seed, profile: { managers: 3, workers: 5, calmMs: 8_000, stormMs: 25_000, maxServices: 4 } }),
@@ -155,7 +155,7 @@ const OF_THE_SOAK: Readonly<Record<string, Case>> = {
   'pre_stop runs in its order': { simulate: hooks, furtherSeeds: from(5), reaches: ['hooks: pre_stop 2'] },
   'releases are rolled back, wait for each other and follow their pre_start': {
     simulate: SIMULATORS.releases,
-    furtherSeeds: from(5),
+    furtherSeeds: from(4),
     reaches: ['take-back live', 'rollback live', 'a deployment is busy', 'a service follows its pre_start'].map(
       (branch) => `releases: ${branch}`,
     ),
