@@ -7,7 +7,7 @@ import { errorMessage } from '../../src/lib/errors.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import { sleep } from '../../src/lib/time/clock.ts'
 import { RollingWorld } from '../support/rolling-world.ts'
-import { quickOrFull } from '../support/soak.ts'
+import { quickOrFull, quickTest } from '../support/soak.ts'
 
 const DAY_MS = 86_400_000
 const SEEDS = quickOrFull(6, 100)
@@ -107,7 +107,7 @@ for (const kind of ['upgrade', 'reboot'] as const) {
   })
 }
 
-t.test('a rollback takes over an upgrade at any moment, and ends the hold', async (t) => {
+quickTest('a rollback takes over an upgrade at any moment, and ends the hold', async (t) => {
   for (let afterMs = 2_000; afterMs < 70_000; afterMs += 3_300) {
     const world = three()
     const upgrade = start(world, 'upgrade')
@@ -117,7 +117,7 @@ t.test('a rollback takes over an upgrade at any moment, and ends the hold', asyn
   }
 })
 
-t.test('a reboot refuses to begin while an upgrade is at a node', async (t) => {
+quickTest('a reboot refuses to begin while an upgrade is at a node', async (t) => {
   const world = three()
   const upgrade = start(world, 'upgrade')
   await world.clock.until(() => world.changed.length > 0, DAY_MS)
@@ -136,7 +136,7 @@ for (const fault of ['bad-package', 'never-connects'] as const) {
   })
 }
 
-t.test('a node that does not come back stops every run, until it is removed', async (t) => {
+quickTest('a node that does not come back stops every run, until it is removed', async (t) => {
   const world = three()
   world.machine('n4').fault = 'never-returns'
   for (const _run of [1, 2])
@@ -148,7 +148,7 @@ t.test('a node that does not come back stops every run, until it is removed', as
   t.equal(await roll(world, 'reboot'), '')
 })
 
-t.test('a replica that does not return stops the next run too, unless it is forced', async (t) => {
+quickTest('a replica that does not return stops the next run too, unless it is forced', async (t) => {
   const world = three()
   world.startsFail = true
   for (const [at, nodeId] of ['n4', 'n1'].entries()) world.replicas[at]!.nodeId = nodeId
@@ -158,14 +158,14 @@ t.test('a replica that does not return stops the next run too, unless it is forc
   t.same(world.changed.slice(0, 3), ['n4', 'n2', 'n3'])
 })
 
-t.test('a replica that was missing before blocks nothing', async (t) => {
+quickTest('a replica that was missing before blocks nothing', async (t) => {
   const world = three()
   world.startsFail = true
   world.replicas[0]!.runs = false
   t.equal(await roll(world, 'upgrade'), '')
 })
 
-t.test('no node reboots with both replicas, or with a running job', async (t) => {
+quickTest('no node reboots with both replicas, or with a running job', async (t) => {
   const world = three()
   for (const replica of world.replicas) replica.nodeId = 'n4'
   world.hasJob = true
@@ -175,7 +175,7 @@ t.test('no node reboots with both replicas, or with a running job', async (t) =>
   t.same(world.changed, [])
 })
 
-t.test('not even --force costs the managers their majority', async (t) => {
+quickTest('not even --force costs the managers their majority', async (t) => {
   const world = three()
   Object.assign(world.machine('n3'), { state: 'off', fault: 'never-returns' })
   const reach = { nodeIds: ['n1', 'n2', 'n4'] }
@@ -183,13 +183,13 @@ t.test('not even --force costs the managers their majority', async (t) => {
   t.same(world.changed, ['n4'])
 })
 
-t.test('the machine on which the client runs reboots last', async (t) => {
+quickTest('the machine on which the client runs reboots last', async (t) => {
   const world = three()
   await roll(world, 'reboot', { reach: { nodeIds: ['n1', 'n2', 'n3', 'n4'], ownNodeId: 'n4' } })
   t.same(world.changed, ['n2', 'n3', 'n1', 'n4'])
 })
 
-t.test('a damaged label counts as no rollout', async (t) => {
+quickTest('a damaged label counts as no rollout', async (t) => {
   for (const text of ['', 'null', '{', '[]', '{"kind":"reboot"}'])
     t.equal(rolloutOf({ Labels: { [ROLLOUT_LABEL]: text } }), undefined, text)
 })

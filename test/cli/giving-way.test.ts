@@ -8,7 +8,7 @@ import { inLongForm } from '../../src/manager/dispatcher/assignments-frame.ts'
 import { DataPlaneIndex } from '../../src/manager/dispatcher/data-plane-index.ts'
 import { routeTable } from '../../src/manager/http/route-table.ts'
 import { PlannedStack } from '../support/planned-stack.ts'
-import { soakTest } from '../support/soak.ts'
+import { quickTest, soakTest } from '../support/soak.ts'
 
 t.setTimeout(300_000)
 
@@ -52,7 +52,7 @@ async function serve(t: Test) {
   return { shop, store, run, must, service, records, behind, giveUp }
 }
 
-t.test('old tasks keep a port until another service serves on it, and the allocator takes nothing', async (t) => {
+quickTest('old tasks keep a port until another service serves on it, and the allocator takes nothing', async (t) => {
   const { shop, run, must, service, records, behind, giveUp } = await serve(t)
   await must('network create -d overlay --subnet 10.9.0.0/24 front')
   await must(`${CREATE} -q --name a -p 8001:80 -p 8002:80 -p 80 --network name=front,ip=10.9.0.2 ok`)
@@ -78,7 +78,7 @@ t.test('old tasks keep a port until another service serves on it, and the alloca
   t.same([behind(8001), behind(8002), running()], ['a', 'a', old])
 })
 
-t.test('after a failed swap, each port, route and alias leads to its old program', async (t) => {
+quickTest('after a failed swap, each port, route and alias leads to its old program', async (t) => {
   const { shop, store, records, behind } = await serve(t)
   const on = (port: number, name: string, image = 'ok') => ({
     image,

@@ -3,7 +3,7 @@
 import t from 'tap'
 import { LEVELS } from '../../src/api/feature-levels.ts'
 import { PlannedStack } from '../support/planned-stack.ts'
-import { soakTest } from '../support/soak.ts'
+import { quickTest, soakTest } from '../support/soak.ts'
 
 t.setTimeout(300_000)
 
@@ -17,7 +17,7 @@ const on = (port: number | string, more: object = {}): object => service({ ports
 const portsOf = (shop: PlannedStack, ...names: readonly string[]): readonly unknown[] =>
   names.map((name) => shop.service(name).endpoint?.ports[0]?.PublishedPort)
 
-t.test('two services swap their ports, whatever depends on what, and a rollback swaps them back', async (t) => {
+quickTest('two services swap their ports, whatever depends on what, and a rollback swaps them back', async (t) => {
   const shop = await PlannedStack.start(t)
   const file = (a: number, b: number) => ({ services: { a: on(a), b: on(b, { depends_on: ['a'] }) } })
   await shop.deploy(file(8001, 8002))
@@ -83,7 +83,7 @@ soakTest('a cluster with an older manager refuses a swap before it changes anyth
   t.equal(shop.releases, 1)
 })
 
-t.test('the plan refuses what the deployment refuses, and neither changes anything', async (t) => {
+quickTest('the plan refuses what the deployment refuses, and neither changes anything', async (t) => {
   const shop = await PlannedStack.start(t)
   const subnet = (subnet: string) => ({ ipam: { config: [{ subnet }] } })
   const at = (ipv4_address: string) => service({ networks: { n: { ipv4_address } } })

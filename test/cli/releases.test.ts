@@ -9,7 +9,7 @@ import { LEVELS } from '../../src/api/feature-levels.ts'
 import { encodeFrame, STREAM } from '../../src/api/logs/log-frames.ts'
 import { CodedError } from '../../src/lib/errors.ts'
 import { type RunOptions, ServedCluster } from '../support/served-cluster.ts'
-import { soakTest } from '../support/soak.ts'
+import { quickTest, soakTest } from '../support/soak.ts'
 import type { Ran } from './compose-run.ts'
 
 t.setTimeout(300_000)
@@ -55,7 +55,7 @@ async function serve(test: Pick<typeof t, 'teardown'>, featureLevel?: number) {
   }
 }
 
-t.test('a deployment prints Docker’s lines, the progress and its release', async (t) => {
+quickTest('a deployment prints Docker’s lines, the progress and its release', async (t) => {
   const { deploy } = await serve(t)
   const { exitCode, stdout, stderr } = await deploy(web('ok'))
   t.same([exitCode, stderr], [0, ''])
@@ -70,7 +70,7 @@ t.test('a deployment prints Docker’s lines, the progress and its release', asy
   )
 })
 
-t.test('an unchanged deployment makes no release and runs no job', async (t) => {
+quickTest('an unchanged deployment makes no release and runs no job', async (t) => {
   const { deploy, store } = await serve(t)
   await deploy(shop())
   const services = store.list('service')
@@ -82,7 +82,7 @@ t.test('an unchanged deployment makes no release and runs no job', async (t) => 
   t.equal(store.releasesOf('shop').length, 1)
 })
 
-t.test('a failed migration holds its dependents back, and its last lines are printed', async (t) => {
+quickTest('a failed migration holds its dependents back, and its last lines are printed', async (t) => {
   const { deploy, served, imageOf } = await serve(t)
   await deploy(shop())
   const lines = [...Array.from({ length: 11 }, (_, at) => `step ${at}`), '\x1b[31mno column\x1b[0m\x1b]0;title\x07']
@@ -107,7 +107,7 @@ t.test('a failed migration holds its dependents back, and its last lines are pri
   t.match((await failing()).stderr, /^shop_migrate: .*\nHeld back.*\nRelease 3 of stack shop has failed\n$/)
 })
 
-t.test('--rollback-on-failure follows the way back, and says that a migration stays', async (t) => {
+quickTest('--rollback-on-failure follows the way back, and says that a migration stays', async (t) => {
   const { deploy, stack, imageOf } = await serve(t)
   await deploy(shop(), '--message=first')
   const { exitCode, stdout, stderr } = await deploy(
@@ -131,7 +131,7 @@ t.test('--rollback-on-failure follows the way back, and says that a migration st
   t.equal((await stack('history --quiet shop')).stdout, '1\n2\n3\n')
 })
 
-t.test('the file can ask for an automatic rollback, and the flag overrides it', async (t) => {
+quickTest('the file can ask for an automatic rollback, and the flag overrides it', async (t) => {
   const { deploy, imageOf } = await serve(t)
   const setting = 'x-swarmctl: {rollback_on_failure: "${BACK:-true}"}'
   t.match(await deploy(web('broken', setting)), {
@@ -159,7 +159,7 @@ soakTest('an automatic rollback that fails is reported', async (t) => {
   })
 })
 
-t.test('at the timeout a release goes on, or is rolled back', async (t) => {
+quickTest('at the timeout a release goes on, or is rolled back', async (t) => {
   const { deploy, served, stack, imageOf } = await serve(t)
   await deploy(web('ok:v1'))
   const late = 'not converged after 2s:\n  shop_web: 0 out of 1 tasks\n'
@@ -176,7 +176,7 @@ t.test('at the timeout a release goes on, or is rolled back', async (t) => {
   t.equal((await stack('inspect --format {{.State}} shop')).stdout, 'live\n')
 })
 
-t.test('an overtaken deployment fails, and names the release that has overtaken it', async (t) => {
+quickTest('an overtaken deployment fails, and names the release that has overtaken it', async (t) => {
   const { deploy, imageOf } = await serve(t)
   await deploy(web('ok:v1'))
   const other = once(() => deploy(web('ok:v3')))
@@ -197,7 +197,7 @@ soakTest('a release that was live succeeds, even if the next one is live before 
   })
 })
 
-t.test('a deployment of other services waits for the running release', async (t) => {
+quickTest('a deployment of other services waits for the running release', async (t) => {
   const { deploy, stack, imageOf } = await serve(t)
   const api = (flags: string) => deploy(web('ok:api').replace('web', 'api'), flags)
   const others = once(async () => [await api('--timeout=1s'), await api('')])
@@ -213,7 +213,7 @@ t.test('a deployment of other services waits for the running release', async (t)
   t.equal((await stack('history --format {{.State}} shop')).stdout, 'superseded\nlive\n')
 })
 
-t.test('a deployment that loses the name of a config to another one gets its own contents', async (t) => {
+quickTest('a deployment that loses the name of a config to another one gets its own contents', async (t) => {
   const { deploy, served, store } = await serve(t)
   await deploy(shop())
   const other = once(() => deploy(shop({ web: 'ok:theirs' }), '-d'))
@@ -227,7 +227,7 @@ t.test('a deployment that loses the name of a config to another one gets its own
   t.ok(store.byName('config', 'shop_conf.2'), 'the other release keeps its own')
 })
 
-t.test('--prune spares an object that another deployment has created meanwhile', async (t) => {
+quickTest('--prune spares an object that another deployment has created meanwhile', async (t) => {
   const { deploy, served, store } = await serve(t)
   const create = (name: string) =>
     served.swarmctl(['config', 'create', '-l', 'com.docker.stack.namespace=shop', name, '-'], { stdin: 'x' })
@@ -237,7 +237,7 @@ t.test('--prune spares an object that another deployment has created meanwhile',
   t.ok(store.byName('config', 'shop_new'))
 })
 
-t.test('the leader cleans up after a release for which nobody waits, and not after a failed one', async (t) => {
+quickTest('the leader cleans up after a release for which nobody waits, and not after a failed one', async (t) => {
   const { deploy, served, store } = await serve(t)
   await deploy(web('ok:v1', 'configs: {unused: {content: a}}'))
   t.match(await deploy(web('broken'), '--prune'), { exitCode: 1 })
@@ -249,7 +249,7 @@ t.test('the leader cleans up after a release for which nobody waits, and not aft
   t.same(store.list('config'), [])
 })
 
-t.test('a deployment that changes no service creates and prunes its other objects', async (t) => {
+quickTest('a deployment that changes no service creates and prunes its other objects', async (t) => {
   const { deploy, store } = await serve(t)
   await deploy(web('ok', 'configs: {old: {content: a}}'))
   t.match(await deploy(web('ok', 'configs: {new: {content: a}}'), '--prune'), {
@@ -262,7 +262,7 @@ t.test('a deployment that changes no service creates and prunes its other object
   )
 })
 
-t.test('configs that are larger than a request are sent ahead of their release', async (t) => {
+quickTest('configs that are larger than a request are sent ahead of their release', async (t) => {
   const { deploy, served, store } = await serve(t)
   const file = join(served.folder, 'large')
   writeFileSync(file, Buffer.alloc(900_000))
@@ -271,13 +271,13 @@ t.test('configs that are larger than a request are sent ahead of their release',
   t.equal(store.count('config'), 4)
 })
 
-t.test('where the leader takes no objects, swarmctl creates and removes them', async (t) => {
+quickTest('where the leader takes no objects, swarmctl creates and removes them', async (t) => {
   const { deploy } = await serve(t, LEVELS.releaseObjects - 1)
   t.match(await deploy(web('ok', 'configs: {old: {content: a}}')), { exitCode: 0, stdout: /Creating config shop_old/ })
   t.match(await deploy(web('ok:v2'), '--prune'), { exitCode: 0, stdout: /is live\nRemoving config shop_old\n$/ })
 })
 
-t.test('the plan shows when a pruned service goes', async (t) => {
+quickTest('the plan shows when a pruned service goes', async (t) => {
   const { deploy, stack } = await serve(t)
   await deploy('services: {a: {image: ok}, db: {image: ok, volumes: ["data:/d"]}}\nvolumes: {data: {}}', '-d')
   const stdin = 'services: {b: {image: ok}, pg: {image: ok, volumes: ["data:/d"]}}\nvolumes: {data: {}}'
@@ -287,7 +287,7 @@ t.test('the plan shows when a pruned service goes', async (t) => {
   )
 })
 
-t.test('a request whose answer is lost makes one release', async (t) => {
+quickTest('a request whose answer is lost makes one release', async (t) => {
   const { deploy, stack, served, store, imageOf } = await serve(t)
   for (const image of ['ok:v1', 'ok:v2']) await deploy(web(image))
   const lost = new Set<string>()
@@ -325,7 +325,7 @@ soakTest('the wait outlasts a new leader and half a minute without a manager', a
   t.ok(cluster.clock.nowMs() >= 30_000)
 })
 
-t.test('Ctrl-C leaves the release running, and a pipeline does not take that for success', async (t) => {
+quickTest('Ctrl-C leaves the release running, and a pipeline does not take that for success', async (t) => {
   const { deploy, stack } = await serve(t)
   const meanwhile = () => void process.listeners('SIGINT').at(-1)?.('SIGINT')
   const background = /Operation continuing in background\.\nUse `swarmctl stack ps shop` to check progress\.\n$/
@@ -338,7 +338,7 @@ t.test('Ctrl-C leaves the release running, and a pipeline does not take that for
   t.equal((await stack('inspect --format {{.State}} shop')).stdout, 'running\n')
 })
 
-t.test('--detach returns when the free steps are applied, and names those that wait', async (t) => {
+quickTest('--detach returns when the free steps are applied, and names those that wait', async (t) => {
   const { deploy, stack, imageOf, store, served } = await serve(t)
   await deploy(shop())
   t.match(await deploy(shop({ web: 'ok:v2', job: 'exit-5000' }), '--detach'), {
@@ -351,7 +351,7 @@ t.test('--detach returns when the free steps are applied, and names those that w
   t.same([store.list('service'), store.list('release'), store.list('config')], [[], [], []])
 })
 
-t.test('--keep-scale keeps the replicas that the file does not state', async (t) => {
+quickTest('--keep-scale keeps the replicas that the file does not state', async (t) => {
   const { deploy, served, store, stack } = await serve(t)
   const file = (more = '') => `services: {a: {image: ok}, b: {image: ok, deploy: {replicas: 1}}}\n${more}`
   const replicas = () =>
@@ -392,7 +392,7 @@ soakTest('a good retry of a failed release succeeds', async (t) => {
   }
 })
 
-t.test('rollback restores an earlier release with its configs', async (t) => {
+quickTest('rollback restores an earlier release with its configs', async (t) => {
   const { deploy, stack, imageOf } = await serve(t)
   await deploy(shop())
   t.match(await stack('rollback shop'), { exitCode: 1, stderr: /no earlier release/ })
@@ -417,7 +417,7 @@ t.test('rollback restores an earlier release with its configs', async (t) => {
   t.match(await stack('rollback blog'), { exitCode: 1, stderr: 'no releases found in stack: blog\n' })
 })
 
-t.test('a rollback that only undoes a scale says so, and the next one returns to the earlier version', async (t) => {
+quickTest('a rollback that only undoes a scale says so, and the next one returns to the earlier version', async (t) => {
   const { served, store, deploy, stack, imageOf } = await serve(t)
   for (const image of ['ok:good', 'ok:bad']) await deploy(web(image))
   await served.swarmctl(['service', 'scale', 'shop_web=2'])
@@ -430,7 +430,7 @@ t.test('a rollback that only undoes a scale says so, and the next one returns to
   t.equal(imageOf('web'), 'ok:good')
 })
 
-t.test('diff and inspect show what releases consist of', async (t) => {
+quickTest('diff and inspect show what releases consist of', async (t) => {
   const { deploy, stack, served } = await serve(t)
   await deploy('services: {a: {image: ok, environment: {A: 1}}, b: {image: ok}}', '-d')
   t.match(await stack('diff shop'), { exitCode: 1, stderr: 'stack shop has only one release\n' })
@@ -458,7 +458,7 @@ t.test('diff and inspect show what releases consist of', async (t) => {
   t.same([await complete('history'), await complete('rollback', 'shop')], ['shop\n', '1\tovertaken\n2\trunning\n'])
 })
 
-t.test('an older cluster gets Docker’s requests, and refuses what needs a release before any change', async (t) => {
+quickTest('an older cluster gets Docker’s requests, and refuses what needs a release before any change', async (t) => {
   const { deploy, stack, store } = await serve(t, LEVELS.releases - 1)
   for (const flag of ['--rollback-on-failure', '--message=x', '--keep-scale'])
     t.match(await deploy(web('ok'), flag), {
@@ -471,7 +471,7 @@ t.test('an older cluster gets Docker’s requests, and refuses what needs a rele
   t.match(await stack('rm shop'), { exitCode: 0, stdout: /^Removing service shop_web/ })
 })
 
-t.test('a message that is too long is refused before any change', async (t) => {
+quickTest('a message that is too long is refused before any change', async (t) => {
   const { deploy, store } = await serve(t)
   t.match(await deploy(web('ok'), `-m ${'x'.repeat(501)}`), {
     exitCode: 1,
@@ -480,7 +480,7 @@ t.test('a message that is too long is refused before any change', async (t) => {
   t.same(store.list('network'), [])
 })
 
-t.test('a failed pre_start step is a migration too, and stack rm takes the job of a running one', async (t) => {
+quickTest('a failed pre_start step is a migration too, and stack rm takes the job of a running one', async (t) => {
   const { deploy, stack, store, served } = await serve(t)
   const file = (step: string) =>
     web('ok:v2').replace('deploy:', `pre_start: [{image: "${step}", command: [a]}], deploy:`)
@@ -496,25 +496,28 @@ t.test('a failed pre_start step is a migration too, and stack rm takes the job o
   t.same([store.list('service'), store.list('network')], [[], []])
 })
 
-t.test('a deployment of one service keeps its dependencies, and names the migration that it leaves out', async (t) => {
-  const { deploy, stack, store } = await serve(t)
-  await deploy(shop())
-  const { exitCode, stderr } = await stack('deploy --resolve-image=never -c - shop web', {
-    stdin: shop({ web: 'ok:v2' }),
-  })
-  t.equal(exitCode, 0)
-  t.match(stderr, 'service web depends on the completion of migrate, which this deployment leaves out')
-  t.equal(store.byName('service', 'shop_web')?.spec.Labels?.['io.swarmctl.depends-on'], 'shop_migrate:completed')
-})
+quickTest(
+  'a deployment of one service keeps its dependencies, and names the migration that it leaves out',
+  async (t) => {
+    const { deploy, stack, store } = await serve(t)
+    await deploy(shop())
+    const { exitCode, stderr } = await stack('deploy --resolve-image=never -c - shop web', {
+      stdin: shop({ web: 'ok:v2' }),
+    })
+    t.equal(exitCode, 0)
+    t.match(stderr, 'service web depends on the completion of migrate, which this deployment leaves out')
+    t.equal(store.byName('service', 'shop_web')?.spec.Labels?.['io.swarmctl.depends-on'], 'shop_migrate:completed')
+  },
+)
 
-t.test('an automatic rollback says that a migration still runs', async (t) => {
+quickTest('an automatic rollback says that a migration still runs', async (t) => {
   const { deploy } = await serve(t)
   await deploy(shop())
   const { stderr } = await deploy(shop({ job: 'exit-600000' }), '--timeout=3s --rollback-on-failure')
   t.match(stderr, /has returned to release 1\.\n.*\nThe job shop_migrate still runs/)
 })
 
-t.test('files without services still make their objects, and prune the stack', async (t) => {
+quickTest('files without services still make their objects, and prune the stack', async (t) => {
   const { deploy, store } = await serve(t)
   await deploy(web('ok'))
   t.equal((await deploy('services: {}\nconfigs: {conf: {content: a}}')).exitCode, 0)

@@ -11,7 +11,7 @@ import { newTask } from '../../src/manager/orchestrator/new-task.ts'
 import { deployerApi, FILE, serviceOf } from '../support/deployer-api.ts'
 import { bind, port } from '../support/deployer-cases.ts'
 import { DOCKER_CLIENTS } from '../support/docker-clients.ts'
-import { quickOrFull, variants } from '../support/soak.ts'
+import { quickOrFull, quickTest, variants } from '../support/soak.ts'
 
 const EXAMPLES = join(import.meta.dirname, '../../../compose-examples')
 const DEPLOY = ['stack', 'deploy', '--detach', '--resolve-image', 'never', '-c']
@@ -43,7 +43,7 @@ t.test(
   },
 )
 
-t.test(
+quickTest(
   'case 16: plan and deploy refuse a stack whose last service breaks a rule, before the first change',
   async (t) => {
     const api = await deployerApi(t)
@@ -74,7 +74,7 @@ networks: { back: {} }`,
   },
 )
 
-t.test('a deployer is told of a hidden network, and that volumes are not his to remove', async (t) => {
+quickTest('a deployer is told of a hidden network, and that volumes are not his to remove', async (t) => {
   const { ci, folder, cluster } = await deployerApi(t)
   const file = join(folder, 'shop.yml')
   writeFileSync(file, 'services: { app: { image: app, networks: [front] } }\nnetworks: { front: { external: true } }')
@@ -83,7 +83,7 @@ t.test('a deployer is told of a hidden network, and that volumes are not his to 
   t.ok(cluster.store.byName('secret', 'shop_key'))
 })
 
-t.test('exceptions are added, listed and taken back; services keep what they have', async (t) => {
+quickTest('exceptions are added, listed and taken back; services keep what they have', async (t) => {
   const { admin, ci, cluster, ...api } = await deployerApi(t)
   const given = ['--network', 'back', '--host', 'Shop.Example.com.', '--port', '8080', '--folder', '/srv/shop/']
   t.match(await admin.swarmctl('stack', 'allow', 'shop', ...given), {
@@ -121,7 +121,7 @@ service shop_app still publishes the port 8080, until an update removes that
   t.equal((await api.update(ci, { ...spec, UpdateConfig: { Parallelism: 2 } })).status, 403)
 })
 
-t.test('case 19, 24: an exception that is malformed or would give the node away is refused', async (t) => {
+quickTest('case 19, 24: an exception that is malformed or would give the node away is refused', async (t) => {
   const api = await deployerApi(t)
   await api.admin.swarmctl(
     'stack',
@@ -240,7 +240,7 @@ t.test('an operator scales, restarts and rolls back with every client, and store
   }
 })
 
-t.test('an operator rebalances his own services, and moves no volume', async (t) => {
+quickTest('an operator rebalances his own services, and moves no volume', async (t) => {
   const api = await deployerApi(t)
   const operator = await api.user('ops', { role: 'operator', stacks: ['shop'] })
   await api.make('service', serviceOf('shop', 'app'))
@@ -250,7 +250,7 @@ t.test('an operator rebalances his own services, and moves no volume', async (t)
   t.equal((await rebalance({ Volumes: true })).status, 403)
 })
 
-t.test('a refused stack rm does not wait for the tasks', async (t) => {
+quickTest('a refused stack rm does not wait for the tasks', async (t) => {
   const api = await deployerApi(t)
   const operator = await api.user('ops', { role: 'operator', stacks: ['shop'] })
   await api.make('service', serviceOf('shop', 'app'))
@@ -263,7 +263,7 @@ t.test('a refused stack rm does not wait for the tasks', async (t) => {
   t.notMatch(stderr, /have not stopped/)
 })
 
-t.test('a plan tells a deployer only about the paths that its stack may bind', async (t) => {
+quickTest('a plan tells a deployer only about the paths that its stack may bind', async (t) => {
   const { admin, ci, cluster } = await deployerApi(t)
   const BindSources = { '/srv/shop': 'missing', '/srv/other': 'missing' } as const
   const BindContents = { '/srv/other': 'its-digest' }

@@ -18,7 +18,7 @@ import { RecordCodec } from '../../src/raft/record-codec.ts'
 import { NO_PEERS } from '../raft/proposer.ts'
 import { TextList } from '../raft/simulated-cluster.ts'
 import { DAMAGES, damageFile, filesBelow } from '../support/file-damage.ts'
-import { quickOrFull } from '../support/soak.ts'
+import { quickOrFull, quickTest } from '../support/soak.ts'
 
 type Files = ReadonlyMap<string, Buffer>
 
@@ -124,16 +124,19 @@ for (const name of whole.keys()) {
   })
 }
 
-t.test('the readable part has all entries before a wrong byte, and the old member cannot start from it', async (t) => {
-  await lay(whole)
-  await damageFile(join(directory, newestLog), 'a wrong byte', undefined, 0.97)
-  await files.salvage('a')
-  await t.rejects(run('a', []), { code: 'RAFT_STATE_LOST', message: /only the readable part/ })
-  t.strictSame(await run('b', [], 'anew'), WRITES.slice(0, -1))
-  t.strictSame(await run('b', []), WRITES.slice(0, -1))
-})
+quickTest(
+  'the readable part has all entries before a wrong byte, and the old member cannot start from it',
+  async (t) => {
+    await lay(whole)
+    await damageFile(join(directory, newestLog), 'a wrong byte', undefined, 0.97)
+    await files.salvage('a')
+    await t.rejects(run('a', []), { code: 'RAFT_STATE_LOST', message: /only the readable part/ })
+    t.strictSame(await run('b', [], 'anew'), WRITES.slice(0, -1))
+    t.strictSame(await run('b', []), WRITES.slice(0, -1))
+  },
+)
 
-t.test('a member whose whole log is gone or older does not start', async (t) => {
+quickTest('a member whose whole log is gone or older does not start', async (t) => {
   const isLog = (name: string): boolean => name.startsWith('raft/')
   const mark = [...whole].filter(([name]) => !isLog(name))
   await lay(new Map([...[...older].filter(([name]) => isLog(name)), ...mark]))
@@ -142,7 +145,7 @@ t.test('a member whose whole log is gone or older does not start', async (t) => 
   await t.rejects(run('a', []), { code: 'RAFT_STATE_LOST', message: /its log is missing/ })
 })
 
-t.test("a log without its key or its member's id is damage, and no new key is made", async (t) => {
+quickTest("a log without its key or its member's id is damage, and no new key is made", async (t) => {
   await lay(whole)
   await t.rejects(files.requireUsable(''), { code: 'RAFT_STATE_LOST', message: /membership.json is older/ })
   await new RecordKeyFile(directory, random, clock).remove()
@@ -152,13 +155,13 @@ t.test("a log without its key or its member's id is damage, and no new key is ma
   t.ok(isSame(await filesBelow(directory), before))
 })
 
-t.test('a damaged key is not called missing', async (t) => {
+quickTest('a damaged key is not called missing', async (t) => {
   await lay(whole)
   const folder = await setAside(withCopy(join(directory, 'raft.key')), 1)
   await t.rejects(run('a', []), { code: 'RAFT_STATE_LOST', message: `a damaged one was set aside in ${folder}` })
 })
 
-t.test('a key that an old file without a checksum has replaced is taken back', async (t) => {
+quickTest('a key that an old file without a checksum has replaced is taken back', async (t) => {
   const keyFile = new RecordKeyFile(directory, random, clock)
   const failedStart = (): Promise<unknown> => run('a', []).catch((error: unknown) => error)
   await lay(whole)

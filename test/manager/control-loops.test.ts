@@ -12,7 +12,7 @@ import { ConstraintEnforcer } from '../../src/manager/orchestrator/constraint-en
 import { encodeNode } from '../../src/manager/render/render.ts'
 import type { Change } from '../../src/manager/store/types.ts'
 import { aNetwork, aService, aTask, statusOf } from '../support/objects.ts'
-import { quickOrFull } from '../support/soak.ts'
+import { quickOrFull, quickTest } from '../support/soak.ts'
 import { imageOf, nanos, replicatedSpec, SmallCluster } from './support/small-cluster.ts'
 
 function counts(values: Iterable<string>): Readonly<Record<string, number>> {
@@ -21,7 +21,7 @@ function counts(values: Iterable<string>): Readonly<Record<string, number>> {
   return result
 }
 
-t.test('a replicated service gets its slots on different nodes', async (t) => {
+quickTest('a replicated service gets its slots on different nodes', async (t) => {
   const cluster = await SmallCluster.start({ nodes: 3 })
   await cluster.create('web', replicatedSpec(6))
   await cluster.untilRunning('web', 6)
@@ -39,7 +39,7 @@ t.test('a replicated service gets its slots on different nodes', async (t) => {
   await cluster.stop()
 })
 
-t.test('a task is created with its node, also with addresses and ports', async (t) => {
+quickTest('a task is created with its node, also with addresses and ports', async (t) => {
   const cluster = await SmallCluster.start({ nodes: 2 })
   await cluster.write([{ kind: 'create', object: aNetwork('net', { spec: { Name: 'net' } }) }])
   const port = (PublishedPort: number) => ({ EndpointSpec: { Ports: [{ TargetPort: 80, PublishedPort }] } })
@@ -66,26 +66,29 @@ t.test('a task is created with its node, also with addresses and ports', async (
   await cluster.stop()
 })
 
-t.test('scaling up fills the lowest free slots; scaling down keeps the nodes even and leaves no history', async (t) => {
-  const cluster = await SmallCluster.start({ nodes: 2 })
-  await cluster.create('web', replicatedSpec(4))
-  await cluster.untilRunning('web', 4)
-  await cluster.scale('web', 2)
-  await cluster.until(() => cluster.tasks('web').length === 2, 'two tasks left')
-  t.same(counts(cluster.running('web').map((task) => task.nodeId)), { n1: 1, n2: 1 })
-  await cluster.scale('web', 5)
-  await cluster.untilRunning('web', 5)
-  t.same(
-    cluster
-      .running('web')
-      .map((task) => task.slot)
-      .sort((a, b) => a - b),
-    [1, 2, 3, 4, 5],
-  )
-  await cluster.stop()
-})
+quickTest(
+  'scaling up fills the lowest free slots; scaling down keeps the nodes even and leaves no history',
+  async (t) => {
+    const cluster = await SmallCluster.start({ nodes: 2 })
+    await cluster.create('web', replicatedSpec(4))
+    await cluster.untilRunning('web', 4)
+    await cluster.scale('web', 2)
+    await cluster.until(() => cluster.tasks('web').length === 2, 'two tasks left')
+    t.same(counts(cluster.running('web').map((task) => task.nodeId)), { n1: 1, n2: 1 })
+    await cluster.scale('web', 5)
+    await cluster.untilRunning('web', 5)
+    t.same(
+      cluster
+        .running('web')
+        .map((task) => task.slot)
+        .sort((a, b) => a - b),
+      [1, 2, 3, 4, 5],
+    )
+    await cluster.stop()
+  },
+)
 
-t.test('an impossibly large number of replicas starts in small steps and can be reduced again', async (t) => {
+quickTest('an impossibly large number of replicas starts in small steps and can be reduced again', async (t) => {
   const cluster = await SmallCluster.start({ nodes: 2 })
   await cluster.create('web', replicatedSpec(2_000_000_000, { image: 'ok:start=3600000:stop=100' }))
   await cluster.until(() => cluster.tasks('web').length >= 1_000, 'tasks on their way')
@@ -96,7 +99,7 @@ t.test('an impossibly large number of replicas starts in small steps and can be 
   await cluster.stop()
 })
 
-t.test('scaling down first removes slots that do not run', async (t) => {
+quickTest('scaling down first removes slots that do not run', async (t) => {
   const cluster = await SmallCluster.start({ nodes: 1 })
   const reservation = { Resources: { Reservations: { NanoCPUs: 2e9 } } }
   await cluster.create('web', replicatedSpec(3, { TaskTemplate: { ContainerSpec: { Image: 'ok' }, ...reservation } }))
@@ -111,7 +114,7 @@ t.test('scaling down first removes slots that do not run', async (t) => {
   await cluster.stop()
 })
 
-t.test('scaling down prefers a running slot to a lower one that waits for its restart', async (t) => {
+quickTest('scaling down prefers a running slot to a lower one that waits for its restart', async (t) => {
   const cluster = await SmallCluster.start({ nodes: 1 })
   const RestartPolicy = { Delay: nanos(60_000) }
   await cluster.create('web', replicatedSpec(2, { TaskTemplate: { ContainerSpec: { Image: 'ok' }, RestartPolicy } }))
@@ -126,7 +129,7 @@ t.test('scaling down prefers a running slot to a lower one that waits for its re
   await cluster.stop()
 })
 
-t.test('a task that fits on no node shows the reason, and is placed after a node changes', async (t) => {
+quickTest('a task that fits on no node shows the reason, and is placed after a node changes', async (t) => {
   const cluster = await SmallCluster.start({ nodes: 2 })
   const Placement = { Constraints: ['node.labels.disk==ssd'] }
   await cluster.setAvailability('n2', 'pause')
@@ -145,7 +148,7 @@ t.test('a task that fits on no node shows the reason, and is placed after a node
   await cluster.stop()
 })
 
-t.test('a task that lacks resources waits until another one ends', async () => {
+quickTest('a task that lacks resources waits until another one ends', async () => {
   const cluster = await SmallCluster.start({ nodes: 1 })
   const spec = (replicas: number) =>
     replicatedSpec(replicas, {
@@ -161,7 +164,7 @@ t.test('a task that lacks resources waits until another one ends', async () => {
   await cluster.stop()
 })
 
-t.test('a failed task is replaced in its slot after the delay', async (t) => {
+quickTest('a failed task is replaced in its slot after the delay', async (t) => {
   const cluster = await SmallCluster.start({ nodes: 1 })
   const RestartPolicy = { Delay: nanos(2_000) }
   await cluster.create(
@@ -180,7 +183,7 @@ t.test('a failed task is replaced in its slot after the delay', async (t) => {
   await cluster.stop()
 })
 
-t.test('setting the clock may end a wait early, but never prolongs it', async (t) => {
+quickTest('setting the clock may end a wait early, but never prolongs it', async (t) => {
   const hourMs = 3_600_000
   for (const [what, jumpMs, elects] of [
     ['an hour back', -hourMs, false],
@@ -210,7 +213,7 @@ t.test('setting the clock may end a wait early, but never prolongs it', async (t
   }
 })
 
-t.test('the restart condition decides whether an exit code causes a restart', async (t) => {
+quickTest('the restart condition decides whether an exit code causes a restart', async (t) => {
   const cluster = await SmallCluster.start({ nodes: 1 })
   const spec = (Image: string, Condition: 'none' | 'on-failure' | 'any') =>
     replicatedSpec(1, { TaskTemplate: { ContainerSpec: { Image }, RestartPolicy: { Condition, Delay: nanos(100) } } })
@@ -226,28 +229,31 @@ t.test('the restart condition decides whether an exit code causes a restart', as
   await cluster.stop()
 })
 
-t.test('after max-attempts restarts a slot stops until the spec changes; a window forgets old attempts', async (t) => {
-  const cluster = await SmallCluster.start({ nodes: 1 })
-  const spec = (RestartPolicy: object) =>
-    replicatedSpec(1, { TaskTemplate: { ContainerSpec: { Image: 'crash=100' }, RestartPolicy } })
-  await cluster.create('three', spec({ Delay: nanos(100), MaxAttempts: 3 }))
-  await cluster.create('window', spec({ Delay: nanos(1_000), MaxAttempts: 2, Window: nanos(2_000) }))
-  await cluster.clock.advance(10_000)
-  t.equal(cluster.tasks('three').length, 4, 'the first and three restarts')
-  t.ok(cluster.tasks('three').every((task) => task.status.state === 'failed' && task.desiredState === 'shutdown'))
-  t.ok(
-    cluster.tasks('window').some((task) => task.desiredState !== 'shutdown'),
-    'still being restarted',
-  )
-  cluster.elect()
-  await cluster.clock.advance(5_000)
-  t.equal(cluster.tasks('three').length, 4, 'the next leader knows')
-  await cluster.setImage('three', 'ok')
-  await cluster.untilRunning('three', 1, 'ok')
-  await cluster.stop()
-})
+quickTest(
+  'after max-attempts restarts a slot stops until the spec changes; a window forgets old attempts',
+  async (t) => {
+    const cluster = await SmallCluster.start({ nodes: 1 })
+    const spec = (RestartPolicy: object) =>
+      replicatedSpec(1, { TaskTemplate: { ContainerSpec: { Image: 'crash=100' }, RestartPolicy } })
+    await cluster.create('three', spec({ Delay: nanos(100), MaxAttempts: 3 }))
+    await cluster.create('window', spec({ Delay: nanos(1_000), MaxAttempts: 2, Window: nanos(2_000) }))
+    await cluster.clock.advance(10_000)
+    t.equal(cluster.tasks('three').length, 4, 'the first and three restarts')
+    t.ok(cluster.tasks('three').every((task) => task.status.state === 'failed' && task.desiredState === 'shutdown'))
+    t.ok(
+      cluster.tasks('window').some((task) => task.desiredState !== 'shutdown'),
+      'still being restarted',
+    )
+    cluster.elect()
+    await cluster.clock.advance(5_000)
+    t.equal(cluster.tasks('three').length, 4, 'the next leader knows')
+    await cluster.setImage('three', 'ok')
+    await cluster.untilRunning('three', 1, 'ok')
+    await cluster.stop()
+  },
+)
 
-t.test('a missing image causes no tight loop: each attempt waits for the delay', async (t) => {
+quickTest('a missing image causes no tight loop: each attempt waits for the delay', async (t) => {
   const cluster = await SmallCluster.start({ nodes: 1 })
   const RestartPolicy = { Delay: nanos(1_000) }
   await cluster.create(
@@ -261,7 +267,7 @@ t.test('a missing image causes no tight loop: each attempt waits for the delay',
   await cluster.stop()
 })
 
-t.test('a node that goes down loses its tasks at once; the old ones stop when it returns', async (t) => {
+quickTest('a node that goes down loses its tasks at once; the old ones stop when it returns', async (t) => {
   const cluster = await SmallCluster.start({ nodes: 3 })
   await cluster.create('web', replicatedSpec(3, { TaskTemplate: { ContainerSpec: { Image: 'ok' } } }))
   await cluster.untilRunning('web', 3)
@@ -280,7 +286,7 @@ t.test('a node that goes down loses its tasks at once; the old ones stop when it
   await cluster.stop()
 })
 
-t.test('tasks stay on a node in state unknown', async (t) => {
+quickTest('tasks stay on a node in state unknown', async (t) => {
   const cluster = await SmallCluster.start({ nodes: 2 })
   await cluster.create('web', replicatedSpec(2))
   await cluster.untilRunning('web', 2)
@@ -295,7 +301,7 @@ t.test('tasks stay on a node in state unknown', async (t) => {
   await cluster.stop()
 })
 
-t.test('drain moves tasks; pause keeps them and assigns no new ones', async (t) => {
+quickTest('drain moves tasks; pause keeps them and assigns no new ones', async (t) => {
   const cluster = await SmallCluster.start({ nodes: 3 })
   await cluster.create('web', replicatedSpec(3))
   await cluster.untilRunning('web', 3)
@@ -333,7 +339,7 @@ for (const when of ['with its creation', 'later'] as const) {
   })
 }
 
-t.test('drain of a start-first service starts the new task before it stops the old one', async (t) => {
+quickTest('drain of a start-first service starts the new task before it stops the old one', async (t) => {
   const cluster = await SmallCluster.start({ nodes: 2 })
   await cluster.create('web', replicatedSpec(2, { UpdateConfig: { Order: 'start-first', Parallelism: 1 } }))
   await cluster.untilRunning('web', 2)
@@ -350,7 +356,7 @@ t.test('drain of a start-first service starts the new task before it stops the o
   await cluster.stop()
 })
 
-t.test('a drain that begins and ends during a start-first update leaves one task in the slot', async (t) => {
+quickTest('a drain that begins and ends during a start-first update leaves one task in the slot', async (t) => {
   const cluster = await SmallCluster.start({ nodes: 1 })
   await cluster.create('web', replicatedSpec(1, { UpdateConfig: { Order: 'start-first', Parallelism: 1 } }))
   await cluster.untilRunning('web', 1)
@@ -364,7 +370,7 @@ t.test('a drain that begins and ends during a start-first update leaves one task
   await cluster.stop()
 })
 
-t.test('removing a node orphans its tasks, and they are replaced elsewhere', async (t) => {
+quickTest('removing a node orphans its tasks, and they are replaced elsewhere', async (t) => {
   const cluster = await SmallCluster.start({ nodes: 2 })
   await cluster.create('web', replicatedSpec(2))
   await cluster.create('agent', { ...replicatedSpec(1), Mode: { Global: {} } })
@@ -380,7 +386,7 @@ t.test('removing a node orphans its tasks, and they are replaced elsewhere', asy
   await cluster.stop()
 })
 
-t.test('tasks are orphaned when their node has been down for a day, even after elections', async (t) => {
+quickTest('tasks are orphaned when their node has been down for a day, even after elections', async (t) => {
   const cluster = await SmallCluster.start({ nodes: 2 })
   await cluster.create('web', replicatedSpec(2))
   await cluster.untilRunning('web', 2)
@@ -394,7 +400,7 @@ t.test('tasks are orphaned when their node has been down for a day, even after e
   await cluster.stop()
 })
 
-t.test('a global service runs on all nodes that meet its constraints', async (t) => {
+quickTest('a global service runs on all nodes that meet its constraints', async (t) => {
   const cluster = await SmallCluster.start({ nodes: 3 })
   const Placement = { Constraints: ['node.hostname != n3'] }
   const spec = replicatedSpec(1, {
@@ -424,7 +430,7 @@ t.test('a global service runs on all nodes that meet its constraints', async (t)
   await cluster.stop()
 })
 
-t.test('a global task whose node cannot run it shows the reason, and starts when the node can', async (t) => {
+quickTest('a global task whose node cannot run it shows the reason, and starts when the node can', async (t) => {
   const cluster = await SmallCluster.start({ nodes: 1 })
   const Resources = { Reservations: { MemoryBytes: 16e9 } }
   await cluster.create('agent', { TaskTemplate: { ContainerSpec: { Image: 'ok' }, Resources }, Mode: { Global: {} } })
@@ -440,7 +446,7 @@ t.test('a global task whose node cannot run it shows the reason, and starts when
   await cluster.stop()
 })
 
-t.test('removing a service removes its tasks, including those that never started', async (t) => {
+quickTest('removing a service removes its tasks, including those that never started', async (t) => {
   const cluster = await SmallCluster.start({ nodes: 2 })
   await cluster.create('web', replicatedSpec(4, { image: 'stop=3000' }))
   await cluster.create('nowhere', replicatedSpec(3, { TaskTemplate: { Placement: { Constraints: ['node.id==x1'] } } }))
@@ -457,7 +463,7 @@ t.test('removing a service removes its tasks, including those that never started
   await cluster.stop()
 })
 
-t.test('a service that is removed during an election loses its tasks too', async () => {
+quickTest('a service that is removed during an election loses its tasks too', async () => {
   const cluster = await SmallCluster.start({ nodes: 2 })
   await cluster.create('web', replicatedSpec(10))
   const removed = cluster.log.propose([{ kind: 'remove', objectKind: 'service', id: 'web' }])
@@ -467,7 +473,7 @@ t.test('a service that is removed during an election loses its tasks too', async
   await cluster.stop()
 })
 
-t.test('a slot keeps as many ended tasks as the history limit allows', async (t) => {
+quickTest('a slot keeps as many ended tasks as the history limit allows', async (t) => {
   const cluster = await SmallCluster.start({ cluster: { spec: { Orchestration: { TaskHistoryRetentionLimit: 2 } } } })
   await cluster.create('web', replicatedSpec(1, { image: 'crash=100' }))
   await cluster.clock.advance(10_000)
@@ -475,7 +481,7 @@ t.test('a slot keeps as many ended tasks as the history limit allows', async (t)
   await cluster.stop()
 })
 
-t.test('hundreds of ended tasks of one slot are removed', async (t) => {
+quickTest('hundreds of ended tasks of one slot are removed', async (t) => {
   const cluster = await SmallCluster.start({ cluster: { spec: { Orchestration: { TaskHistoryRetentionLimit: 2 } } } })
   await cluster.create('web', replicatedSpec(1))
   await cluster.until(() => cluster.tasks('web')[0]?.status.state === 'running', 'a running task')
@@ -488,7 +494,7 @@ t.test('hundreds of ended tasks of one slot are removed', async (t) => {
   await cluster.stop()
 })
 
-t.test('a task that the policy does not restart stays, even without history', async (t) => {
+quickTest('a task that the policy does not restart stays, even without history', async (t) => {
   const cluster = await SmallCluster.start({ cluster: { spec: { Orchestration: { TaskHistoryRetentionLimit: 0 } } } })
   const TaskTemplate = { ContainerSpec: { Image: 'exit=100' }, RestartPolicy: { Condition: 'none' as const } }
   await cluster.create('once', replicatedSpec(1, { TaskTemplate }))
@@ -498,7 +504,7 @@ t.test('a task that the policy does not restart stays, even without history', as
   await cluster.stop()
 })
 
-t.test('max-attempts ends the restarts although the history limit is lower', async (t) => {
+quickTest('max-attempts ends the restarts although the history limit is lower', async (t) => {
   const cluster = await SmallCluster.start({ cluster: { spec: { Orchestration: { TaskHistoryRetentionLimit: 1 } } } })
   const TaskTemplate = { ContainerSpec: { Image: 'crash=100' }, RestartPolicy: { Delay: nanos(100), MaxAttempts: 3 } }
   await cluster.create('web', replicatedSpec(1, { TaskTemplate }))
@@ -507,7 +513,7 @@ t.test('max-attempts ends the restarts although the history limit is lower', asy
   await cluster.stop()
 })
 
-t.test('two services that are created at the same time get different ports without a refusal', async (t) => {
+quickTest('two services that are created at the same time get different ports without a refusal', async (t) => {
   const cluster = await SmallCluster.start()
   const spec = { ...replicatedSpec(0), EndpointSpec: { Ports: [{ TargetPort: 80 }] } }
   await Promise.all([cluster.create('a', spec), cluster.create('b', spec)])
@@ -518,7 +524,7 @@ t.test('two services that are created at the same time get different ports witho
   await cluster.stop()
 })
 
-t.test(
+quickTest(
   'published ports can be requested or chosen from 30000 on, stay, become free again, and conflict with an error',
   async (t) => {
     const cluster = await SmallCluster.start()
@@ -548,7 +554,7 @@ t.test(
   },
 )
 
-t.test('node numbers rise and are reused only after all others', async (t) => {
+quickTest('node numbers rise and are reused only after all others', async (t) => {
   const cluster = await SmallCluster.start({ nodes: 0 })
   t.equal(nextNodeNumber(cluster.store), 1)
   await cluster.addNode('a', { number: 1 })
@@ -559,7 +565,7 @@ t.test('node numbers rise and are reused only after all others', async (t) => {
   await cluster.stop()
 })
 
-t.test('a service that cannot get its ports shows the reason, and gets them when they are free', async (t) => {
+quickTest('a service that cannot get its ports shows the reason, and gets them when they are free', async (t) => {
   const cluster = await SmallCluster.start({ nodes: 1 })
   // services have requested all numbers except one
   const taken = Array.from({ length: 2_767 }, (_, at) => ({ TargetPort: at + 1, PublishedPort: 30_000 + at }))
@@ -582,7 +588,7 @@ t.test('a service that cannot get its ports shows the reason, and gets them when
   await cluster.stop()
 })
 
-t.test('host-mode ports keep tasks on different nodes', async (t) => {
+quickTest('host-mode ports keep tasks on different nodes', async (t) => {
   const cluster = await SmallCluster.start({ nodes: 2 })
   const EndpointSpec = { Ports: [{ TargetPort: 80, PublishedPort: 8080, PublishMode: 'host' as const }] }
   await cluster.create('web', { ...replicatedSpec(3), EndpointSpec })
@@ -593,7 +599,7 @@ t.test('host-mode ports keep tasks on different nodes', async (t) => {
   await cluster.stop()
 })
 
-t.test('a task of a removed service is judged by its own constraints', async (t) => {
+quickTest('a task of a removed service is judged by its own constraints', async (t) => {
   const cluster = await SmallCluster.start({ nodes: 1 })
   await cluster.create('web', replicatedSpec(1))
   await cluster.untilRunning('web', 1)
@@ -604,7 +610,7 @@ t.test('a task of a removed service is judged by its own constraints', async (t)
   t.same(enforcer.reconcile(cluster.store, 'n1', context).transactions, [])
 })
 
-t.test('a task leaves a node that does not meet its constraint any more', async (t) => {
+quickTest('a task leaves a node that does not meet its constraint any more', async (t) => {
   const cluster = await SmallCluster.start({ nodes: 2 })
   const label = (value: string) => (node: { spec: object }) => ({ spec: { ...node.spec, Labels: { zone: value } } })
   await cluster.changeNode('n1', label('a'))
@@ -626,7 +632,7 @@ t.test('a task leaves a node that does not meet its constraint any more', async 
   await cluster.stop()
 })
 
-t.test('a misplaced task with an end point keeps its address until it has stopped', async (t) => {
+quickTest('a misplaced task with an end point keeps its address until it has stopped', async (t) => {
   const cluster = await SmallCluster.start({ nodes: 2 })
   const label = (value: string) => (node: { spec: object }) => ({ spec: { ...node.spec, Labels: { zone: value } } })
   const subnets = [{ subnet: '10.0.1.0/24', gateway: '10.0.1.1', ipRange: '' }]
@@ -646,7 +652,7 @@ t.test('a misplaced task with an end point keeps its address until it has stoppe
   await cluster.stop()
 })
 
-t.test('the number of running replicas excludes tasks on a node that is down', async (t) => {
+quickTest('the number of running replicas excludes tasks on a node that is down', async (t) => {
   const cluster = await SmallCluster.start({ nodes: 3 })
   await cluster.create('web', replicatedSpec(6))
   await cluster.create('agent', { TaskTemplate: { ContainerSpec: { Image: 'ok' } }, Mode: { Global: {} } })
@@ -663,7 +669,7 @@ t.test('the number of running replicas excludes tasks on a node that is down', a
   await cluster.stop()
 })
 
-t.test(
+quickTest(
   'a replicated job completes the requested number of times with limited parallelism, and runs again with --force',
   async (t) => {
     const cluster = await SmallCluster.start({ nodes: 2 })
@@ -698,7 +704,7 @@ t.test(
   },
 )
 
-t.test('a job from an earlier version keeps its numbers, and no run is repeated', async (t) => {
+quickTest('a job from an earlier version keeps its numbers, and no run is repeated', async (t) => {
   const cluster = await SmallCluster.start({ nodes: 2 })
   const Mode = { ReplicatedJob: { MaxConcurrent: 1, TotalCompletions: 3 } }
   const jobStatus = { iteration: 0, lastExecution: formatTime(0) }
@@ -729,7 +735,7 @@ t.test('a job from an earlier version keeps its numbers, and no run is repeated'
   await cluster.stop()
 })
 
-t.test("a job's first slot has one history, on whichever nodes its tasks were", async (t) => {
+quickTest("a job's first slot has one history, on whichever nodes its tasks were", async (t) => {
   const cluster = await SmallCluster.start({ nodes: 4 })
   const Mode = { ReplicatedJob: { MaxConcurrent: 1, TotalCompletions: 1 } }
   const jobStatus = { iteration: 0, lastExecution: formatTime(0) }
@@ -743,7 +749,7 @@ t.test("a job's first slot has one history, on whichever nodes its tasks were", 
   await cluster.stop()
 })
 
-t.test('a failing job is repeated as often as its policy allows', async (t) => {
+quickTest('a failing job is repeated as often as its policy allows', async (t) => {
   const cluster = await SmallCluster.start({ nodes: 1 })
   const RestartPolicy = { Delay: nanos(100), MaxAttempts: 2 }
   const Mode = { ReplicatedJob: { MaxConcurrent: 1, TotalCompletions: 1 } }
@@ -754,7 +760,7 @@ t.test('a failing job is repeated as often as its policy allows', async (t) => {
   await cluster.stop()
 })
 
-t.test('a global job runs once on every node, including one that joins later', async (t) => {
+quickTest('a global job runs once on every node, including one that joins later', async (t) => {
   const cluster = await SmallCluster.start({ nodes: 2 })
   const spec = { ...replicatedSpec(1, { image: 'exit=100' }), Mode: { GlobalJob: {} } }
   await cluster.create('job', spec)
@@ -771,7 +777,7 @@ t.test('a global job runs once on every node, including one that joins later', a
   await cluster.stop()
 })
 
-t.test('five hundred short-lived tasks on a /24 reuse an address as late as possible', async (t) => {
+quickTest('five hundred short-lived tasks on a /24 reuse an address as late as possible', async (t) => {
   const cluster = await SmallCluster.start({ nodes: 3 })
   const subnets = [{ subnet: '10.0.1.0/24', gateway: '10.0.1.1', ipRange: '' }]
   await cluster.write([{ kind: 'create', object: aNetwork('net1', { allocated: { vni: 4096, subnets } }) }])
@@ -806,7 +812,7 @@ t.test('five hundred short-lived tasks on a /24 reuse an address as late as poss
   await cluster.stop()
 })
 
-t.test('a published port that a host already uses is noted on the service, which keeps running', async (t) => {
+quickTest('a published port that a host already uses is noted on the service, which keeps running', async (t) => {
   const cluster = await SmallCluster.start({ nodes: 2 })
   const Ports = [{ Protocol: 'tcp' as const, TargetPort: 80, PublishedPort: 8080, PublishMode: 'ingress' as const }]
   await cluster.create('web', replicatedSpec(1, { EndpointSpec: { Ports } }))
@@ -864,7 +870,7 @@ t.test('a deployment with elections at random moments reaches the same state', a
   }
 })
 
-t.test('the feature level rises to that of the oldest manager and never falls', async (t) => {
+quickTest('the feature level rises to that of the oldest manager and never falls', async (t) => {
   const cluster = await SmallCluster.start({ nodes: 3, cluster: { featureLevel: 2 } })
   const upgrade = async (id: string, featureLevel: number) => {
     await cluster.changeNode(id, () => ({ manager: { raftId: `${id}-1`, address: `${id}:2377`, featureLevel } }))

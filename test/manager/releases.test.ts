@@ -7,7 +7,7 @@ import { STACK_LABEL } from '../../src/api/stack-plan.ts'
 import { removeService } from '../../src/manager/control/services/services.ts'
 import { deployRelease, removeHistory } from '../../src/manager/control/stacks/store-release.ts'
 import { aConfig, aNetwork, aSecret } from '../support/objects.ts'
-import { quickOrFull } from '../support/soak.ts'
+import { quickOrFull, quickTest } from '../support/soak.ts'
 import { after, CALLER, ReleasedStack, shopJob, shopService } from './support/released-stack.ts'
 import { imageOf } from './support/small-cluster.ts'
 import { finishStep, stepped } from './support/stepped-stack.ts'
@@ -20,7 +20,7 @@ const migrated = (migration: string, web: string) => [
 const stepsOf = ({ steps }: Release) => steps.map(({ service, action, state }) => `${service} ${action} ${state}`)
 const ROLLS_BACK = { RollbackOnFailure: true }
 
-t.test('a release is live when all its services run, and the same deployment again writes nothing', async (t) => {
+quickTest('a release is live when all its services run, and the same deployment again writes nothing', async (t) => {
   const shop = await ReleasedStack.start(t)
   await shop.deploy(pair('ok:v1', 'ok:v1'))
   const second = await shop.deploy(pair('ok:v2', 'ok:v1'), { Message: 'two' })
@@ -34,7 +34,7 @@ t.test('a release is live when all its services run, and the same deployment aga
   t.equal(shop.cluster.store.count('revision'), 3, 'releases share the spec of the worker')
 })
 
-t.test('a new login is no release, restarts nothing and keeps the previous spec', async (t) => {
+quickTest('a new login is no release, restarts nothing and keeps the previous spec', async (t) => {
   const shop = await ReleasedStack.start(t)
   await shop.deploy([shopService('web', 'ok:v1')])
   await shop.deploy([shopService('web', 'ok:v2')])
@@ -50,7 +50,7 @@ t.test('a new login is no release, restarts nothing and keeps the previous spec'
   t.equal(shop.history.length, 2)
 })
 
-t.test('a failure rolls all services back, and removes those that the release has added', async (t) => {
+quickTest('a failure rolls all services back, and removes those that the release has added', async (t) => {
   const shop = await ReleasedStack.start(t)
   await shop.deploy([...pair('ok:v1', 'ok:v1'), shopService('old', 'ok')])
   const failed = await shop.deploy([...pair('ok:v2', 'broken'), shopService('new', 'ok')], {
@@ -69,7 +69,7 @@ t.test('a failure rolls all services back, and removes those that the release ha
   t.same(shop.cluster.running(shop.service('worker').id).map(imageOf), ['ok:v1', 'ok:v1'])
 })
 
-t.test('a first release that fails has nothing to return to, and says so', async (t) => {
+quickTest('a first release that fails has nothing to return to, and says so', async (t) => {
   const shop = await ReleasedStack.start(t)
   t.match(await shop.deploy(pair('ok', 'broken'), ROLLS_BACK), {
     state: 'failed',
@@ -78,7 +78,7 @@ t.test('a first release that fails has nothing to return to, and says so', async
   t.same(shop.images, { web: 'ok', worker: 'broken' })
 })
 
-t.test(
+quickTest(
   'a failed migration holds back what depends on it, and no old migration runs in the automatic rollback',
   async (t) => {
     const shop = await ReleasedStack.start(t)
@@ -98,7 +98,7 @@ t.test(
   },
 )
 
-t.test(
+quickTest(
   'an update waits for the new version of a dependency, also through an unchanged service and for a new one',
   async (t) => {
     const shop = await ReleasedStack.start(t)
@@ -118,7 +118,7 @@ t.test(
   },
 )
 
-t.test('a failed release goes on when its service recovers', async (t) => {
+quickTest('a failed release goes on when its service recovers', async (t) => {
   const shop = await ReleasedStack.start(t)
   await shop.deploy([shopService('web', 'ok:v1')])
   t.equal(
@@ -130,7 +130,7 @@ t.test('a failed release goes on when its service recovers', async (t) => {
   t.same(shop.images, { db: 'missing', web: 'ok:v2' })
 })
 
-t.test('the same files again try a failed service again, with a true result', async (t) => {
+quickTest('the same files again try a failed service again, with a true result', async (t) => {
   for (const FailureAction of ['pause', 'rollback'] as const) {
     const shop = await ReleasedStack.start(t)
     const web = (image: string) => [shopService('web', image, { UpdateConfig: { Parallelism: 1, FailureAction } })]
@@ -144,25 +144,28 @@ t.test('the same files again try a failed service again, with a true result', as
   }
 })
 
-t.test('a release ends if a pre_start step waits for an unchanged service that has failed (seed 930015)', async (t) => {
-  const shop = await ReleasedStack.start(t)
-  const web = shopService('web', 'missing')
-  await shop.deploy([web])
-  await shop.deploy([shopService('other', 'ok')])
-  const { release } = await shop.submit([web, stepped('worker', 'ok', after('web:started'))])
-  t.match(await shop.endOf(release), {
-    state: 'failed',
-    steps: [
-      { action: 'keep', state: 'failed' },
-      { state: 'waiting', reason: 'held back, because service web has failed' },
-    ],
-  })
-  shop.cluster.push('missing')
-  await finishStep(shop)
-  await shop.cluster.until(() => shop.history.at(-1)?.state === 'live', 'the recovery')
-})
+quickTest(
+  'a release ends if a pre_start step waits for an unchanged service that has failed (seed 930015)',
+  async (t) => {
+    const shop = await ReleasedStack.start(t)
+    const web = shopService('web', 'missing')
+    await shop.deploy([web])
+    await shop.deploy([shopService('other', 'ok')])
+    const { release } = await shop.submit([web, stepped('worker', 'ok', after('web:started'))])
+    t.match(await shop.endOf(release), {
+      state: 'failed',
+      steps: [
+        { action: 'keep', state: 'failed' },
+        { state: 'waiting', reason: 'held back, because service web has failed' },
+      ],
+    })
+    shop.cluster.push('missing')
+    await finishStep(shop)
+    await shop.cluster.until(() => shop.history.at(-1)?.state === 'live', 'the recovery')
+  },
+)
 
-t.test(
+quickTest(
   'an old crash loop fails a release with its next failure, however short the history (seed 931023)',
   async (t) => {
     const shop = await ReleasedStack.start(t)
@@ -181,7 +184,7 @@ t.test(
   },
 )
 
-t.test('a release fails at its time limit', async (t) => {
+quickTest('a release fails at its time limit', async (t) => {
   const shop = await ReleasedStack.start(t)
   await shop.deploy([shopService('web', 'ok')])
   const failed = await shop.deploy([shopService('web', 'start-100000')], { ...ROLLS_BACK, TimeoutMs: 20_000 })
@@ -189,7 +192,7 @@ t.test('a release fails at its time limit', async (t) => {
   t.equal((await shop.untilRelease(3)).state, 'live')
 })
 
-t.test('of two deployments at once, the later one overtakes, joins or waits', async (t) => {
+quickTest('of two deployments at once, the later one overtakes, joins or waits', async (t) => {
   const shop = await ReleasedStack.start(t)
   await shop.deploy(pair('ok:v1', 'ok:v1'))
   const { release } = await shop.submit(pair('ok:a', 'ok:a'))
@@ -200,7 +203,7 @@ t.test('of two deployments at once, the later one overtakes, joins or waits', as
   t.same(shop.images, { web: 'ok:b', worker: 'ok:a' })
 })
 
-t.test('a service update overtakes a release, and a scale does not', async (t) => {
+quickTest('a service update overtakes a release, and a scale does not', async (t) => {
   const shop = await ReleasedStack.start(t)
   await shop.deploy(pair('ok:v1', 'ok:v1'))
   const { id } = shop.service('web')
@@ -216,7 +219,7 @@ t.test('a service update overtakes a release, and a scale does not', async (t) =
   t.same(shop.summary.slice(2), ['3 scale live', '4 deploy overtaken', '5 change live'])
 })
 
-t.test(
+quickTest(
   'a stack from before releases gets its first one without a restart, and changes by hand can be rolled back',
   async (t) => {
     const shop = await ReleasedStack.start(t)
@@ -234,7 +237,7 @@ t.test(
   },
 )
 
-t.test('a deployment right after a change by hand returns to that change', async (t) => {
+quickTest('a deployment right after a change by hand returns to that change', async (t) => {
   const shop = await ReleasedStack.start(t)
   await shop.deploy(pair('ok:v1', 'ok:v1'))
   await shop.cluster.scale(shop.service('web').id, 3)
@@ -244,7 +247,7 @@ t.test('a deployment right after a change by hand returns to that change', async
   t.equal(shop.cluster.running(shop.service('web').id).length, 3)
 })
 
-t.test('a rollback restarts no service that was only forced to update since', async (t) => {
+quickTest('a rollback restarts no service that was only forced to update since', async (t) => {
   const shop = await ReleasedStack.start(t)
   await shop.deploy(pair('ok:v1', 'ok:v1'))
   await shop.deploy(pair('ok:v2', 'ok:v1'))
@@ -255,7 +258,7 @@ t.test('a rollback restarts no service that was only forced to update since', as
   t.same(shop.taskIds('worker'), tasks)
 })
 
-t.test('ten releases and the last good one are kept, and scaling pushes none out', async (t) => {
+quickTest('ten releases and the last good one are kept, and scaling pushes none out', async (t) => {
   const shop = await ReleasedStack.start(t)
   await shop.deploy([shopService('web', 'ok')])
   for (let replicas = 3; replicas <= 6; replicas++) {
@@ -274,7 +277,7 @@ t.test('ten releases and the last good one are kept, and scaling pushes none out
   t.match(await shop.rollBack(), { state: 'live', restores: 5 })
 })
 
-t.test('the history goes with the stack, and a release that ran creates nothing more', async (t) => {
+quickTest('the history goes with the stack, and a release that ran creates nothing more', async (t) => {
   const shop = await ReleasedStack.start(t)
   await shop.deploy([shopService('db', 'ok')])
   await shop.submit([shopService('db', 'start-9000'), shopService('web', 'ok', after('db:started'))])
@@ -289,7 +292,7 @@ t.test('the history goes with the stack, and a release that ran creates nothing 
   t.equal(shop.history.length, 0)
 })
 
-t.test('a first release that has not created a service yet is not taken for a removed stack', async (t) => {
+quickTest('a first release that has not created a service yet is not taken for a removed stack', async (t) => {
   const shop = await ReleasedStack.start(t)
   await shop.cluster.stop()
   const { release } = await shop.submit(pair('ok:a', 'ok:a'))
@@ -298,7 +301,7 @@ t.test('a first release that has not created a service yet is not taken for a re
   t.equal((await shop.endOf(release)).state, 'live')
 })
 
-t.test('a client has a minute to read the end of a release that leaves no service', async (t) => {
+quickTest('a client has a minute to read the end of a release that leaves no service', async (t) => {
   const shop = await ReleasedStack.start(t)
   await shop.deploy([shopService('db', 'ok')])
   await shop.cluster.write([{ kind: 'remove', objectKind: 'service', id: shop.service('db').id }])
@@ -308,7 +311,7 @@ t.test('a client has a minute to read the end of a release that leaves no servic
   t.same(shop.summary, [])
 })
 
-t.test('the clean-up spares what a rollback of the stack or of one service needs', async (t) => {
+quickTest('the clean-up spares what a rollback of the stack or of one service needs', async (t) => {
   const shop = await ReleasedStack.start(t)
   const CleanUp = ['of-previous-spec', 'of-release', 'unused']
   const configs = CleanUp.map((Name) => aConfig(Name, { spec: { Name, Labels: { [STACK_LABEL]: 'shop' }, Data: '' } }))
@@ -335,7 +338,7 @@ t.test('the clean-up spares what a rollback of the stack or of one service needs
   )
 })
 
-t.test('a refused release changes nothing, and names the service', async (t) => {
+quickTest('a refused release changes nothing, and names the service', async (t) => {
   const shop = await ReleasedStack.start(t)
   await shop.cluster.write([{ kind: 'create', object: aSecret('key') }])
   const file = { Name: 'key', UID: '0', GID: '0', Mode: 0o444 }
@@ -357,7 +360,7 @@ t.test('a refused release changes nothing, and names the service', async (t) => 
   t.equal(shop.cluster.store.index, index)
 })
 
-t.test('a port passes from one service to another in one release, and back', async (t) => {
+quickTest('a port passes from one service to another in one release, and back', async (t) => {
   const shop = await ReleasedStack.start(t)
   await shop.cluster.write([
     { kind: 'create', object: aNetwork('ingress', { spec: { Name: 'ingress', Ingress: true } }) },
@@ -369,7 +372,7 @@ t.test('a port passes from one service to another in one release, and back', asy
   t.equal(shop.cluster.store.servicePublishing('tcp', 80)?.spec.Name, 'a')
 })
 
-t.test('a stack that needs several transactions is deployed and recorded', async (t) => {
+quickTest('a stack that needs several transactions is deployed and recorded', async (t) => {
   const shop = await ReleasedStack.start(t)
   const Mode = { Replicated: { Replicas: 0 } }
   const specs = Array.from({ length: 250 }, (_, at) => shopService(`s${at}`, 'ok', { Mode }))
@@ -401,7 +404,7 @@ t.test('an election at any moment neither repeats a migration nor changes the re
   }
 })
 
-t.test('a release is planned again if the one that it overtakes has changed a service meanwhile', async (t) => {
+quickTest('a release is planned again if the one that it overtakes has changed a service meanwhile', async (t) => {
   const shop = await ReleasedStack.start(t)
   await shop.deploy([shopService('web', 'ok:v1')])
   const [, second] = await shop.request(async (context) => {
