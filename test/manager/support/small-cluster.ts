@@ -2,7 +2,6 @@
 // name says. There is no Raft and no network, but the leader may change at any moment.
 
 import { setMaxListeners } from 'node:events'
-import type { BackupState } from '../../../src/api/backup-archive.ts'
 import { closedPorts } from '../../../src/api/listening.ts'
 import type { Cluster, Node, Service, Task, TaskStatus } from '../../../src/api/objects.ts'
 import type { TaskCause } from '../../../src/api/observe/task-cause.ts'
@@ -14,67 +13,16 @@ import { AwakeClock } from '../../../src/lib/time/awake-clock.ts'
 import { formatTime } from '../../../src/lib/time/clock.ts'
 import { createControlLoops } from '../../../src/manager/control-loops.ts'
 import type { KeyedLoop } from '../../../src/manager/loop/keyed-loop.ts'
-import { decodeEntry, encodeEntry, encodeTransaction } from '../../../src/manager/store/entry.ts'
 import { OWN_FEATURE_LEVEL } from '../../../src/manager/store/own-level.ts'
 import { Store } from '../../../src/manager/store/store.ts'
-import type { Proposer, StoreEvent, Transaction } from '../../../src/manager/store/types.ts'
+import type { StoreEvent, Transaction } from '../../../src/manager/store/types.ts'
 import { withLiveSpecs } from '../../../src/manager/tasks/live-specs.ts'
 import type { ObservedContainer } from '../../../src/worker/executor.ts'
 import { listenWait } from '../../../src/worker/tasks/listen-wait.ts'
 import { StallingClock } from '../../sim/world/stalling-clock.ts'
 import { VirtualClock } from '../../sim/world/virtual-clock.ts'
 import { aCluster, aNode, aService } from '../../support/objects.ts'
-
-const ENTRY_MS = 2
-
-/** Commits after ENTRY_MS, in order. The open proposals of a replaced leader are lost or applied, as the seed decides. */
-class Log implements Proposer {
-  readonly store: Store
-  readonly #clock: VirtualClock
-  readonly #random: SeededRandom
-  #term = 0
-  #index = 0
-  refused = 0
-
-  constructor(store: Store, clock: VirtualClock, random: SeededRandom) {
-    this.store = store
-    this.#clock = clock
-    this.#random = random
-  }
-
-  /** Goes on from the state of a restored cluster. */
-  restore({ index, objects }: BackupState): void {
-    this.#index = index
-    this.store.restore(index, objects)
-  }
-
-  newTerm(): void {
-    this.#term++
-  }
-
-  propose(transaction: Transaction): Promise<number> {
-    const term = this.#term
-    const bytes = encodeTransaction(transaction)
-    return new Promise((resolve, reject) => {
-      this.#clock.setTimer(ENTRY_MS, () => {
-        const dethroned = term !== this.#term
-        if (dethroned && this.#random.below(2) === 0) {
-          reject(new CodedError('PROPOSAL_UNKNOWN', 'the leader changed'))
-          return
-        }
-        const index = ++this.#index
-        const entry = decodeEntry(encodeEntry(this.#clock.wallMs(), undefined, [bytes]))
-        const result = this.store.apply(index, entry.wallMs, entry.transactions)[0]!
-        if (dethroned) reject(new CodedError('PROPOSAL_UNKNOWN', 'the leader changed'))
-        else if (result.kind === 'applied') resolve(index)
-        else {
-          this.refused++
-          reject(new CodedError(result.code, result.message, { retryable: result.code === 'OUT_OF_SEQUENCE' }))
-        }
-      })
-    })
-  }
-}
+import { SmallLog } from './small-log.ts'
 
 /**
  * The behaviour of containers, by image: `ok`, `ok:start=300` (ms until RUNNING), `crash=500` (fails this long after RUNNING), `exit=500`
@@ -93,7 +41,7 @@ export class SmallCluster {
   /** Noticing stalls takes four timers a second, which tests that pass days cannot afford. */
   #awake: AwakeClock | undefined
   readonly store = new Store()
-  readonly log: Log
+  readonly log: SmallLog
   readonly events: StoreEvent[] = []
   /** how far the workers' clocks are ahead */
   workersAheadMs = 0
@@ -113,7 +61,7 @@ export class SmallCluster {
 
   constructor(seed = 1) {
     this.#random = new SeededRandom(seed)
-    this.log = new Log(this.store, this.clock, this.#random.fork())
+    this.log = new SmallLog(this.store, this.clock, this.#random.fork())
     this.store.subscribe((events) => {
       this.events.push(...events)
       for (const event of events) if (event.new?.kind === 'task') this.#work(event.new)
