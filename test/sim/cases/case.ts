@@ -1,0 +1,122 @@
+// A small case: some nodes, one or two services, and the steps that happen to them. It is plain JSON, so that a command can repeat it.
+
+/**
+ * `slow` listens 4 s after its start, and needs 3 s to stop. `broken` exits before it listens. `peers` becomes healthy only when a majority
+ * of its service runs, as a member of etcd does.
+ */
+export type Program = 'good' | 'slow' | 'broken' | 'peers'
+
+export const TRAITS = ['volume', 'bind', 'pod', 'host port', 'constraint', 'health check'] as const
+
+export interface Shape {
+  readonly replicas: number | 'global'
+  readonly order: 'stop-first' | 'start-first'
+  readonly parallelism: number
+  readonly onFailure: 'pause' | 'rollback'
+  readonly program: Program
+  /** Each replica has its own `volume`. A `pod` adds a second service that runs in this one's network. */
+  readonly traits: readonly (typeof TRAITS)[number][]
+}
+
+/** Services, nodes and replicas are numbers that wrap around, so that a step stays valid while the rest of its case shrinks. */
+export type Action =
+  | { readonly kind: 'update'; readonly service: number; readonly program: Program }
+  | { readonly kind: 'rollback'; readonly service: number }
+  | { readonly kind: 'scale'; readonly service: number; readonly replicas: number }
+  | { readonly kind: 'drain' | 'activate' | 'unlabel' | 'label'; readonly node: number }
+  | { readonly kind: 'rebalance'; readonly withVolumes: boolean }
+  | { readonly kind: 'move'; readonly service: number; readonly replica: number; readonly node: number }
+  | { readonly kind: 'crash'; readonly service: number; readonly replica: number }
+  | { readonly kind: 'cut' | 'power off'; readonly node: number; readonly seconds: number }
+  | { readonly kind: 'cut leader'; readonly seconds: number }
+  | { readonly kind: 'election' }
+
+/** A step waits only for its time, so it may overlap with what earlier steps have begun. */
+export interface Step {
+  readonly afterMs: number
+  readonly action: Action
+}
+
+export interface Case {
+  /** decides ids, latencies and the product's own random choices */
+  readonly seed: number
+  readonly nodes: number
+  /** The last node has two volumes that no service uses. */
+  readonly hasLeftovers: boolean
+  readonly services: readonly Shape[]
+  readonly steps: readonly Step[]
+}
+
+export interface NamedService {
+  readonly name: string
+  readonly shape: Shape
+  /** the service in whose network this one runs */
+  readonly owner?: string
+}
+
+export function servicesOf({ services }: Case): readonly NamedService[] {
+  return services.flatMap((shape, at): readonly NamedService[] => {
+    const name = `app_s${at + 1}`
+    if (!shape.traits.includes('pod')) return [{ name, shape }]
+    const traits = shape.traits.filter((trait) => trait === 'pod' || trait === 'constraint')
+    return [
+      { name, shape },
+      { name: `${name}-joiner`, shape: { ...shape, program: 'good', traits }, owner: name },
+    ]
+  })
+}
+
+export function nodesOf({ nodes }: Case): readonly string[] {
+  return Array.from({ length: nodes }, (_, at) => `n${at + 1}`)
+}
+
+export function wrapped<T>(items: readonly T[], number: number): T {
+  return items[number % items.length]!
+}
+
+export function linesOf(given: Case): readonly string[] {
+  const services = given.services.map(({ replicas, program, order, parallelism, onFailure, traits }, at) => {
+    const size = replicas === 'global' ? replicas : `${replicas} ×`
+    return `app_s${at + 1}: ${[`${size} ${program}`, ...traits].join(', ')}; ${order}, ${parallelism} at a time, ${onFailure} on failure`
+  })
+  const steps = given.steps.map(({ afterMs, action }) => `after ${afterMs / 1000} s: ${textOf(given, action)}`)
+  return [
+    `${given.nodes} nodes${given.hasLeftovers ? ', the last one with unused volumes' : ''}`,
+    ...services,
+    ...steps,
+  ]
+}
+
+export function textOf(given: Case, action: Action): string {
+  const service = 'service' in action ? wrapped(servicesOf(given), action.service).name : ''
+  const node = 'node' in action ? wrapped(nodesOf(given), action.node) : ''
+  switch (action.kind) {
+    case 'update':
+      return `update ${service} to a new ${action.program} version`
+    case 'rollback':
+      return `roll ${service} back`
+    case 'scale':
+      return `scale ${service} to ${action.replicas}`
+    case 'drain':
+    case 'activate':
+      return `${action.kind} ${node}`
+    case 'unlabel':
+      return `remove the label of ${node}`
+    case 'label':
+      return `give ${node} its label`
+    case 'rebalance':
+      return action.withVolumes ? 'rebalance with volumes' : 'rebalance'
+    case 'move':
+      return `move volume ${action.replica + 1} of ${service} to ${node}`
+    case 'crash':
+      return `container ${action.replica + 1} of ${service} crashes`
+    case 'cut':
+      return `${node} is cut off for ${action.seconds} s`
+    case 'power off':
+      return `${node} has no power for ${action.seconds} s`
+    case 'cut leader':
+      return `the leader is cut off for ${action.seconds} s`
+    case 'election':
+      return 'a new leader is elected'
+  }
+}

@@ -1,0 +1,277 @@
+// What must hold in every case. Each invariant reads only the scene, and returns how it is broken.
+
+import {
+  allows,
+  type Container,
+  has,
+  hasFailed,
+  latest,
+  nameOf,
+  room,
+  running,
+  type Scene,
+  type Service,
+  serves,
+} from './scene.ts'
+
+export interface Breach {
+  readonly text: string
+  /** the containers that it is about, the judged one first */
+  readonly containers: readonly Container[]
+}
+
+export type Invariant =
+  | { readonly at: 'start' | 'stop'; readonly check: (one: Container, scene: Scene) => Breach | undefined }
+  /** checked when the faults are over, and the cluster has had its time */
+  | { readonly at: 'end'; readonly check: (service: Service, scene: Scene) => Breach | undefined }
+
+/** The leader has heard of an event after this time. */
+const NEWS_MS = 1_000
+/** A decision may be this old when a node acts on it. */
+const LAG_MS = 15_000
+/** A drain stops its tasks anyway when it has made no progress for this long, and a replica leaves the bind data of a silent node. */
+const PATIENCE_MS = 300_000
+
+export const INVARIANTS = {
+  /** A container that answers stops only because the user has asked for something, or because another one has its place. */
+  'no-needless-stop': {
+    at: 'stop',
+    check: (one) => {
+      if (!one.answers || one.reasons.size > 0 || siblings(one).some(({ answers }) => answers)) return undefined
+      return breach('is stopped without a reason', one)
+    },
+  },
+
+  /** The cluster empties only as many places at a time as the update settings allow, for all reasons together. */
+  'stops-take-turns': {
+    at: 'stop',
+    check: (one, scene) => {
+      const { order, parallelism } = one.service.shape
+      if (!emptiesItsPlace(one, scene) || mustGo(one, scene)) return undefined
+      const emptied = latestStops(one.service).filter(
+        (other) => other.place !== one.place && isAwaited(other, one, scene),
+      )
+      // Two containers of a pod cannot overlap, nor can two with one volume on different nodes.
+      const mayOverlap = order === 'start-first' && !has(one.service, 'pod') && !one.reasons.has('move')
+      if (emptied.length < (mayOverlap ? 0 : parallelism)) return undefined
+      return breach(mayOverlap ? 'stops before its successor serves' : 'stops while others are replaced:', one, emptied)
+    },
+  },
+
+  /** A replica whose data is on a silent node cannot be replaced, so it uses up a turn of an update. */
+  'missing-member-holds-update': {
+    at: 'stop',
+    check: (one, scene) => {
+      const { nowMs } = scene
+      const { service, reasons } = one
+      const isUpdate = reasons.size === 1 && reasons.has('update') && !service.updateState.startsWith('rollback')
+      if (!isUpdate || !emptiesItsPlace(one, scene) || !has(service, 'volume') || service.replicas === 'global')
+        return undefined
+      const missing = latest(service).filter(
+        ({ machine, reasons, stopMs }) =>
+          !machine.isReachable && !reasons.has('scale') && stopMs === undefined && nowMs - machine.silentMs > 6_000,
+      )
+      return missing.length < service.shape.parallelism
+        ? undefined
+        : breach('stops while members are missing:', one, missing)
+    },
+  },
+
+  /** No kernel sends connections to a container that gets its signal, unless a node could not be told. */
+  'traffic-leaves-first': {
+    at: 'stop',
+    check: (one, { nowMs, faultMs }) =>
+      one.answers && one.getsTraffic && nowMs - faultMs > LAG_MS
+        ? breach('stops while it gets traffic', one)
+        : undefined,
+  },
+
+  /** While an update is paused, its version takes no place in which the old one served. */
+  'pause-keeps-version': {
+    at: 'start',
+    check: (one, { nowMs }) => {
+      const { pausedMs = nowMs, image, containers } = one.service
+      const before = containers.filter(({ place }) => place === one.place).slice(0, -1)
+      const old = before.at(-1)
+      const isReached = before.some((other) => other.image === image)
+      if (one.image !== image || isReached || old?.servedMs === undefined || old.reasons.has('scale')) return undefined
+      return (old.stopMs ?? old.endMs ?? nowMs) > pausedMs + NEWS_MS
+        ? breach('replaces, in a pause,', one, [old])
+        : undefined
+    },
+  },
+
+  /** A replica that has to find a new node joins no other replica while a node has none. */
+  'replicas-spread': {
+    at: 'start',
+    check: (one, { machines, nowMs }) => {
+      const { service, machine } = one
+      const old = predecessor(one)
+      if (service.owner || old?.machine === machine || !old?.reasons.has('drain')) return undefined
+      const sinceMs = old.machine.drainedMs - LAG_MS
+      const wasUsed = ({ endMs = nowMs }: Container): boolean => endMs > sinceMs
+      const isFree = (other: typeof machine): boolean =>
+        allows(other, service) &&
+        other.unsettledMs < sinceMs &&
+        !service.containers.some((c) => c.machine === other && wasUsed(c))
+      const beside = running(service).filter(
+        (c) => c.machine === machine && c.place !== one.place && c.startMs < old.machine.drainedMs,
+      )
+      return beside.length > 0 && machines.some(isFree)
+        ? breach('avoids a free node, and joins', one, beside)
+        : undefined
+    },
+  },
+
+  /** A replica starts with all that its place has written. It leaves bind data only if it has to leave the node. */
+  'data-follows': {
+    at: 'start',
+    check: (one) => {
+      if (one.missingWrites > 0) return breach(`starts without ${one.missingWrites} writes`, one)
+      const old = predecessor(one)
+      if (!has(one.service, 'bind') || !old || old.machine === one.machine) return undefined
+      const hasToLeave =
+        old.machine.unsettledMs > old.startMs || old.reasons.has('move') || old.reasons.has('rebalance')
+      return hasToLeave ? undefined : breach('leaves the bind data of', one, [old])
+    },
+  },
+
+  /** Two containers have one place at a time only with start-first, or if the node of one could not be told. */
+  'one-at-a-time': {
+    at: 'start',
+    check: (one) => {
+      const isAsked = one.service.shape.order === 'start-first'
+      const others = siblings(one).filter(({ wasSilent }) => !wasSilent || has(one.service, 'volume'))
+      return isAsked || others.length === 0 ? undefined : breach('starts beside', one, others)
+    },
+  },
+
+  /** Nothing starts on a node that the user has ruled out, or where its host port is taken. */
+  'starts-where-allowed': {
+    at: 'start',
+    check: (one, { nowMs }) => {
+      const { machine, service } = one
+      if (!allows(machine, service) && nowMs - machine.unsettledMs > LAG_MS)
+        return breach('starts where it may not', one)
+      const holders = running(service).filter((other) => other !== one && other.machine === machine)
+      return has(service, 'host port') && holders.length > 0 ? breach('needs the port of', one, holders) : undefined
+    },
+  },
+
+  /** In the end, each replica that has room serves the version that was asked for, and nothing else runs. */
+  'service-recovers': {
+    at: 'end',
+    check: (service, scene) => {
+      const all = running(service)
+      const strays = all.filter((one) => !allows(one.machine, service))
+      if (strays.length > 0) return breach('still runs where it may not', strays[0]!, strays.slice(1))
+      const [serving, least, most] = [all.filter(serves), leastOf(service, scene), room(service, scene.machines)]
+      const text = `${service.name} has ${serving.length} serving of ${all.length} containers, and room for ${least}`
+      if (serving.length < least || all.length > most) return { text, containers: all }
+      const old = all.find(({ image }) => image !== service.image)
+      return old && !isBlocked(service, scene) ? breach(`is not updated to ${service.image}`, old) : undefined
+    },
+  },
+} as const satisfies Readonly<Record<string, Invariant>>
+
+export type InvariantName = keyof typeof INVARIANTS
+
+function breach(text: string, one: Container, others: readonly Container[] = []): Breach {
+  return { text: `${nameOf(one)} ${text} ${others.map(nameOf).join(', ')}`.trim(), containers: [one, ...others] }
+}
+
+/** The other containers that run in its place. */
+function siblings(one: Container): readonly Container[] {
+  return running(one.service).filter((other) => other !== one && other.place === one.place)
+}
+
+function successorsOf({ service, place, startMs }: Container): readonly Container[] {
+  return service.containers.filter((other) => other.place === place && other.startMs > startMs)
+}
+
+function predecessor(one: Container): Container | undefined {
+  return one.service.containers.findLast((other) => other !== one && other.place === one.place)
+}
+
+/** Whether its stop costs clients a replica that the user still wants. The turn of a joiner is that of its owner. */
+function emptiesItsPlace(one: Container, { nowMs }: Scene): boolean {
+  const { answers, servedMs = nowMs, reasons, service } = one
+  const isGivenUp =
+    reasons.has('scale') || (service.replicas === 'global' && (reasons.has('drain') || reasons.has('label')))
+  // A silent node delays the signal, so the successor may have failed since.
+  const isReplaced = successorsOf(one).some(
+    (next) =>
+      nowMs - (next.endMs ?? nowMs) < LAG_MS && (next.answers || next.servedMs !== undefined || seemsReady(next, one)),
+  )
+  return (
+    answers &&
+    !siblings(one).some((other) => other.answers) &&
+    nowMs - servedMs > NEWS_MS &&
+    reasons.size > 0 &&
+    !isGivenUp &&
+    !reasons.has('pod') &&
+    !isReplaced
+  )
+}
+
+/** Without a health check, only the ports of the old container tell when its successor is ready, and a node needs time to notice them. */
+function seemsReady(successor: Container, { startMs, servedMs = Infinity }: Container): boolean {
+  return !successor.hasCheck && successor.startMs - servedMs < 2 * (servedMs - startMs) + 2_500
+}
+
+/** Whether it has to leave its node, and either fits nowhere else or has waited long enough. */
+function mustGo({ service, machine, reasons }: Container, scene: Scene): boolean {
+  if (!reasons.has('drain') && !reasons.has('label')) return false
+  return lacksRoom(service, scene) || scene.nowMs - machine.unsettledMs >= PATIENCE_MS - LAG_MS
+}
+
+/** Whether a replica may have found no node lately. */
+function lacksRoom(service: Service, { machines, nowMs }: Scene): boolean {
+  const steady = machines.filter(({ unsettledMs }) => nowMs - unsettledMs > LAG_MS)
+  return service.replicas !== 'global' && room(service, steady) < service.replicas
+}
+
+/** For each place, the last container that served there, if the cluster has stopped it. */
+function latestStops(service: Service): readonly Container[] {
+  const served = service.containers.filter(({ servedMs = Infinity, stopMs = Infinity }) => stopMs - servedMs > NEWS_MS)
+  const last = new Map(served.map((one) => [one.place, one]))
+  return [...last.values()].filter(
+    (one) => one.stopMs !== undefined && !running(service).some((c) => c.place === one.place && c.answers),
+  )
+}
+
+/** Whether `next` has to wait for the place that `stopped` has left. A successor that has failed holds only the update to its version. */
+function isAwaited(stopped: Container, next: Container, scene: Scene): boolean {
+  const { service, reasons } = stopped
+  if (reasons.has('scale') || reasons.has('pod') || mustGo(stopped, scene)) return false
+  if (service.replicas === 'global' && (reasons.has('drain') || reasons.has('label'))) return false
+  const successors = successorsOf(stopped)
+  if (successors.some((one) => seemsReady(one, stopped))) return false
+  const failed = successors.filter(hasFailed)
+  return (
+    failed.length === 0 ||
+    (next.reasons.size === 1 && next.reasons.has('update') && failed.at(-1)!.image === service.image)
+  )
+}
+
+/** The replicas that must serve: those that have room, and whose volume is not on a node that the constraint rules out. */
+function leastOf(service: Service, scene: Scene): number {
+  const owner = scene.services.find(({ name }) => name === service.owner)
+  if (owner) {
+    const owners = running(owner).filter(serves).length
+    if (owner.replicas === 'global') return owners
+    // Any joiner may belong to the replica of the owner that has no room.
+    return owners > 0 && owners >= owner.replicas ? room(service, scene.machines) : 0
+  }
+  if (service.replicas === 'global' || !has(service, 'volume')) return room(service, scene.machines)
+  const stranded = latest(service).filter(({ machine }) => !allows(machine, service) && !machine.isDrained)
+  return Math.min(room(service, scene.machines), service.replicas - stranded.length)
+}
+
+/** Whether an update must wait: for a replica whose volume has no usable node, or, with start-first, for a free host port. */
+function isBlocked(service: Service, { machines }: Scene): boolean {
+  if (has(service, 'volume') && running(service).length < Number(service.replicas)) return true
+  if (service.shape.order !== 'start-first' || !has(service, 'host port')) return false
+  const hasFreeNode = machines.filter((machine) => allows(machine, service)).length > running(service).length
+  return !hasFreeNode || has(service, 'volume') || has(service, 'bind')
+}

@@ -1,0 +1,67 @@
+// The faults that the product still has. Each entry switches an invariant off where the fault breaks it. Whoever mends a fault deletes its
+// entry: cases.test.ts fails for an entry whose fault the generator no longer finds.
+
+import type { InvariantName } from './invariants.ts'
+import { type Container, has, room, type Scene } from './scene.ts'
+
+export interface KnownFault {
+  readonly name: string
+  readonly breaks: readonly InvariantName[]
+  /** A breach is put down to the fault if this is true of a container that it is about. */
+  readonly concerns: (container: Container, scene: Scene) => boolean
+  /** a seed whose case shows the fault, so that the quick test need not search long */
+  readonly seed: number
+}
+
+export const KNOWN_FAULTS: readonly KnownFault[] = [
+  {
+    name: 'silence-restarts-containers',
+    breaks: ['no-needless-stop', 'stops-take-turns', 'pause-keeps-version'],
+    concerns: ({ wasSilent }) => wasSilent,
+    seed: 1034,
+  },
+  {
+    name: 'label-stops-all',
+    breaks: ['stops-take-turns'],
+    concerns: ({ reasons }) => reasons.has('label'),
+    seed: 1932,
+  },
+  {
+    name: 'label-skips-stop-first',
+    breaks: ['one-at-a-time'],
+    concerns: ({ service, reasons }, { machines }) =>
+      reasons.has('label') || (has(service, 'constraint') && machines.some(({ hasLabel }) => !hasLabel)),
+    seed: 20153,
+  },
+  {
+    name: 'moves-take-no-turns',
+    breaks: ['stops-take-turns'],
+    concerns: ({ reasons }) => reasons.has('move'),
+    seed: 516,
+  },
+  {
+    name: 'move-ignores-pause',
+    breaks: ['pause-keeps-version'],
+    concerns: ({ reasons }) => reasons.has('move'),
+    seed: 2170,
+  },
+  {
+    name: 'drain-ignores-spread',
+    breaks: ['replicas-spread'],
+    concerns: ({ service }) => has(service, 'volume'),
+    seed: 1116,
+  },
+  {
+    name: 'update-while-down',
+    breaks: ['missing-member-holds-update'],
+    concerns: () => true,
+    seed: 702,
+  },
+  {
+    name: 'start-first-drain-never-ends',
+    breaks: ['service-recovers'],
+    concerns: ({ service, machine }, { machines }) =>
+      machine.isDrained && service.shape.order === 'start-first' && room(service, machines) < Number(service.replicas),
+    seed: 204,
+  },
+]
