@@ -97,3 +97,14 @@ t.test("a joiner reaches neither another stack's task nor, unasked, the host's n
   const withPort = { ...spec(JOINS), EndpointSpec: { Ports: [{ TargetPort: 80 }] } }
   t.throws(() => checkJoiner(withPort), /cannot have published ports: move that to shop_vpn/)
 })
+
+t.test('a joiner stops waiting for a replica of its owner that is scaled away', async (t) => {
+  const cluster = await start(t)
+  await cluster.create(VPN, spec(IN_STACK, { Placement: { MaxReplicas: 1 } }, 4))
+  await cluster.create(APP, spec(JOINS, {}, 4))
+  await cluster.clock.advance(10_000)
+  t.equal(cluster.running(APP).length, 3, 'the fourth replica of the owner has no node')
+  await cluster.scale(VPN, 3)
+  await cluster.clock.advance(10_000)
+  t.equal(cluster.running(APP).length, 4)
+})

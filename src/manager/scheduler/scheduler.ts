@@ -116,7 +116,7 @@ export class Scheduler implements Controller {
       if (this.#unplaced.has(event.id) || this.#dependent.has(event.id)) yield event.id
       if (service?.kind === 'service') yield* this.#awaited.of(service.spec.Name ?? '')
     } else if (event.objectKind === 'task') {
-      if (next?.kind === 'task' && (old?.kind !== 'task' || old.status.state !== next.status.state)) {
+      if (next?.kind === 'task' && (old?.kind !== 'task' || hasOtherState(old, next))) {
         if (this.#dependent.size > 0) yield* this.#awaited.of(next.serviceName)
       }
       if (next?.kind === 'task' && isWaiting(next)) {
@@ -523,6 +523,10 @@ function left(task: Task, error: string, nowMs: number, wait: TaskWait): readonl
 function combined(first: readonly NodeTest[], second: readonly NodeTest[]): readonly NodeTest[] {
   const refined = (test: NodeTest): readonly NodeTest[] => second.map((other) => (info) => test(info) && other(info))
   return [...first.flatMap((test) => [...refined(test), test]), ...second]
+}
+
+function hasOtherState(old: Task, next: Task): boolean {
+  return old.status.state !== next.status.state || old.desiredState !== next.desiredState
 }
 
 function hasJoiners(view: StoreView, { serviceId }: Task): boolean {
