@@ -2,7 +2,7 @@
 
 /**
  * `slow` listens 4 s after its start, and needs 3 s to stop. `broken` exits before it listens. `peers` becomes healthy only when a majority
- * of its service runs, as a member of etcd does.
+ * of the possible replicas runs, as a member of etcd does.
  */
 export type Program = 'good' | 'slow' | 'broken' | 'peers'
 

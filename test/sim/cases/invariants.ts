@@ -6,6 +6,7 @@ import {
   has,
   hasFailed,
   latest,
+  leastOf,
   nameOf,
   room,
   running,
@@ -54,7 +55,8 @@ export const INVARIANTS = {
       // Two containers of a pod cannot overlap, nor can two with one volume on different nodes.
       const mayOverlap = order === 'start-first' && !has(one.service, 'pod') && !one.reasons.has('move')
       if (emptied.length < (mayOverlap ? 0 : parallelism)) return undefined
-      return breach(mayOverlap ? 'stops before its successor serves' : 'stops while others are replaced:', one, emptied)
+      const text = mayOverlap ? 'stops before its successor serves' : 'stops while others are replaced:'
+      return breach(text, one, [...emptied, ...emptied.flatMap(successorsOf)])
     },
   },
 
@@ -89,8 +91,10 @@ export const INVARIANTS = {
   /** While an update is paused, its version takes no place in which the old one served. */
   'pause-keeps-version': {
     at: 'start',
-    check: (one, { nowMs }) => {
+    check: (one, { nowMs, machines }) => {
       const { pausedMs = nowMs, image, containers } = one.service
+      // A silent node delays the signal of a stop that was decided before the pause.
+      if (machines.some(({ silentMs }) => silentMs < pausedMs && pausedMs - silentMs < LAG_MS)) return undefined
       const before = containers.filter(({ place }) => place === one.place).slice(0, -1)
       const old = before.at(-1)
       const isReached = before.some((other) => other.image === image)
@@ -115,7 +119,8 @@ export const INVARIANTS = {
         other.unsettledMs < sinceMs &&
         !service.containers.some((c) => c.machine === other && wasUsed(c))
       const beside = running(service).filter(
-        (c) => c.machine === machine && c.place !== one.place && c.startMs < old.machine.drainedMs,
+        (c) =>
+          c.machine === machine && c.reasons.size === 0 && c.place !== one.place && c.startMs < old.machine.drainedMs,
       )
       return beside.length > 0 && machines.some(isFree)
         ? breach('avoids a free node, and joins', one, beside)
@@ -216,7 +221,9 @@ function emptiesItsPlace(one: Container, { nowMs }: Scene): boolean {
 
 /** Without a health check, only the ports of the old container tell when its successor is ready, and a node needs time to notice them. */
 function seemsReady(successor: Container, { startMs, servedMs = Infinity }: Container): boolean {
-  return !successor.hasCheck && successor.startMs - servedMs < 2 * (servedMs - startMs) + 2_500
+  const { hasCheck, service } = successor
+  const isEarlyUpdate = Math.abs(service.changedMs - servedMs) < (servedMs - startMs) / 2 + 700
+  return !hasCheck && (isEarlyUpdate || successor.startMs - servedMs < 2 * (servedMs - startMs) + 2_500)
 }
 
 /** Whether it has to leave its node, and either fits nowhere else or has waited long enough. */
@@ -246,7 +253,8 @@ function isAwaited(stopped: Container, next: Container, scene: Scene): boolean {
   if (reasons.has('scale') || reasons.has('pod') || mustGo(stopped, scene)) return false
   if (service.replicas === 'global' && (reasons.has('drain') || reasons.has('label'))) return false
   const successors = successorsOf(stopped)
-  if (successors.some((one) => seemsReady(one, stopped))) return false
+  if (successors.some((one) => one.servedMs !== undefined || one.reasons.has('scale') || seemsReady(one, stopped)))
+    return false
   const failed = successors.filter(hasFailed)
   return (
     failed.length === 0 ||
@@ -254,22 +262,10 @@ function isAwaited(stopped: Container, next: Container, scene: Scene): boolean {
   )
 }
 
-/** The replicas that must serve: those that have room, and whose volume is not on a node that the constraint rules out. */
-function leastOf(service: Service, scene: Scene): number {
-  const owner = scene.services.find(({ name }) => name === service.owner)
-  if (owner) {
-    const owners = running(owner).filter(serves).length
-    if (owner.replicas === 'global') return owners
-    // Any joiner may belong to the replica of the owner that has no room.
-    return owners > 0 && owners >= owner.replicas ? room(service, scene.machines) : 0
-  }
-  if (service.replicas === 'global' || !has(service, 'volume')) return room(service, scene.machines)
-  const stranded = latest(service).filter(({ machine }) => !allows(machine, service) && !machine.isDrained)
-  return Math.min(room(service, scene.machines), service.replicas - stranded.length)
-}
-
-/** Whether an update must wait: for a replica whose volume has no usable node, or, with start-first, for a free host port. */
-function isBlocked(service: Service, { machines }: Scene): boolean {
+/** Whether an update must wait: for a replica whose owner or volume has no usable node, or, with start-first, for a free host port. */
+function isBlocked(service: Service, scene: Scene): boolean {
+  const { machines } = scene
+  if (service.owner && leastOf(service, scene) === 0) return true
   if (has(service, 'volume') && running(service).length < Number(service.replicas)) return true
   if (service.shape.order !== 'start-first' || !has(service, 'host port')) return false
   const hasFreeNode = machines.filter((machine) => allows(machine, service)).length > running(service).length

@@ -21,6 +21,12 @@ export const KNOWN_FAULTS: readonly KnownFault[] = [
     seed: 1034,
   },
   {
+    name: 'global-overlaps-after-silence',
+    breaks: ['one-at-a-time'],
+    concerns: ({ service, wasSilent }) => wasSilent && service.replicas === 'global',
+    seed: 130264,
+  },
+  {
     name: 'label-stops-all',
     breaks: ['stops-take-turns'],
     concerns: ({ reasons }) => reasons.has('label'),
@@ -50,6 +56,13 @@ export const KNOWN_FAULTS: readonly KnownFault[] = [
     breaks: ['replicas-spread'],
     concerns: ({ service }) => has(service, 'volume'),
     seed: 1116,
+  },
+  {
+    name: 'two-drains-make-two-successors',
+    breaks: ['replicas-spread'],
+    concerns: ({ service }, { machines }) =>
+      service.shape.order === 'start-first' && machines.filter(({ drainedMs }) => drainedMs > 0).length > 1,
+    seed: 310003,
   },
   {
     name: 'update-while-down',

@@ -27,6 +27,8 @@ const RULES = Object.entries(INVARIANTS) as readonly (readonly [InvariantName, I
 const LOOK_MS = 1_000
 /** Longer than the monitor period of an update, so that a late stop or rollback is seen. */
 const QUIET_MS = 7_000
+/** Far more than a case needs. A case in which the controllers undo each other's work would otherwise take minutes. */
+const MOST_ENTRIES = 10_000
 /** Longer than the deadline of a drain. */
 const RECOVERY_MS = 480_000
 
@@ -89,6 +91,7 @@ class Run {
     while (!this.#failure && clock.nowMs() - wrongMs < quietMs) {
       if (this.#open > 0) overMs = clock.nowMs()
       await clock.advance(LOOK_MS)
+      if (this.#cluster.store.index > MOST_ENTRIES) this.#error('the leader writes without end')
       const lack = this.#lack()
       if (lack || this.#open > 0) wrongMs = clock.nowMs()
       if (clock.nowMs() - overMs > RECOVERY_MS) this.#failure ??= lack

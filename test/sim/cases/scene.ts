@@ -104,6 +104,23 @@ export function room(service: Service, machines: readonly Machine[]): number {
   return Math.min(service.replicas, has(service, 'host port') || length === 0 ? length : Infinity)
 }
 
+/** The replicas that must serve: those that have room, and whose volume is not on a node that the constraint rules out. */
+export function leastOf(service: Service, scene: Scene): number {
+  const owner = scene.services.find(({ name }) => name === service.owner)
+  if (owner) {
+    const owners = running(owner).filter(serves).length
+    if (owner.replicas === 'global') return owners
+    // Any joiner may belong to the replica of the owner that has no room.
+    return owners > 0 && owners >= owner.replicas ? room(service, scene.machines) : 0
+  }
+  if (service.replicas === 'global' || !has(service, 'volume')) return room(service, scene.machines)
+  const strands = (machine: Machine): boolean => !allows(machine, service) && !machine.isDrained
+  const stranded = latest(service).filter(({ machine, reasons, endMs }) =>
+    reasons.has('move') && endMs !== undefined ? scene.machines.some(strands) : strands(machine),
+  )
+  return Math.min(room(service, scene.machines), service.replicas - stranded.length)
+}
+
 /** The last container of each place. */
 export function latest({ containers }: Service): readonly Container[] {
   return [...new Map(containers.map((container) => [container.place, container])).values()]

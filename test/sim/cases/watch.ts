@@ -8,9 +8,9 @@ import type { CaseNode } from './case-node.ts'
 import {
   type Container,
   latest,
+  leastOf,
   type Machine,
   type Reason,
-  room,
   running,
   type Scene,
   type Service,
@@ -158,7 +158,7 @@ export class Watch {
     const { service, machine, id } = container
     if (this.#joining.has(container) || !machine.isReachable) return
     const peers = running(service).filter((peer) => peer.machine.isReachable && peer.stopMs === undefined)
-    if (2 * new Set(peers.map(({ place }) => place)).size <= room(service, this.scene.machines)) return
+    if (2 * new Set(peers.map(({ place }) => place)).size <= leastOf(service, this.scene)) return
     this.#joining.add(container)
     const { engine } = this.#cluster.nodes.find(({ name }) => name === machine.name)!
     this.#cluster.clock.setTimer(PEER_CHECK_MS, () => engine.setHealth(id, 'healthy'))
