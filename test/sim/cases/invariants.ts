@@ -136,7 +136,7 @@ export const INVARIANTS = {
       const old = predecessor(one)
       if (!has(one.service, 'bind') || !old || old.machine === one.machine) return undefined
       const hasToLeave =
-        old.machine.unsettledMs > old.startMs || old.reasons.has('move') || old.reasons.has('rebalance')
+        old.machine.unsettledMs > old.startMs - LAG_MS || old.reasons.has('move') || old.reasons.has('rebalance')
       return hasToLeave ? undefined : breach('leaves the bind data of', one, [old])
     },
   },

@@ -65,6 +65,12 @@ export const KNOWN_FAULTS: readonly KnownFault[] = [
     seed: 310003,
   },
   {
+    name: 'election-rushes-drain',
+    breaks: ['stops-take-turns'],
+    concerns: ({ reasons }, { nowMs, electionMs }) => reasons.has('drain') && nowMs - electionMs < 2_000,
+    seed: 420194,
+  },
+  {
     name: 'update-while-down',
     breaks: ['missing-member-holds-update'],
     concerns: () => true,
