@@ -354,7 +354,7 @@ soakTest(
 quickTest('an image is copied to the nodes that lack it, without layers that they have', async (t) => {
   // a second layer on top of one that every engine has
   const made = await leader.docker(
-    ['run', '--name', 'seen-made', 'hello:1', 'sh', '-c', 'head -c 300000 /dev/urandom > /new'],
+    ['run', '--name', 'seen-made', 'busybox', 'sh', '-c', 'head -c 300000 /dev/urandom > /new'],
     {
       to: 'engine',
     },
