@@ -108,7 +108,7 @@ t.test('a move keeps every attribute of every file, and keeps the old data until
   t.equal(await lab.swarmctl('volume ls --quiet --filter name=keep'), 'n2/keep_data\n')
 })
 
-soakTest('a drain takes the volume along', async (t) => {
+t.test('a drain takes the volume along', async (t) => {
   const before = await inVolume(n2, `echo drained >>big; ${DESCRIBE}`)
   await lab.swarmctl('node update --availability pause n1')
   await lab.swarmctl('node update --availability drain n2')
@@ -117,7 +117,7 @@ soakTest('a drain takes the volume along', async (t) => {
   await lab.swarmctl('node update --availability active n2')
 })
 
-soakTest('a copy runs the hook, pauses the task, and notices a change that keeps size and time', async (t) => {
+t.test('a copy runs the hook, pauses the task, and notices a change that keeps size and time', async (t) => {
   const hook = 'copy-hook=test ! -e /data/refuse && echo ran >/tmp/hook'
   await update('--mount-add', mount('copies=1', 'copy-every=1h', 'copy-max-pause=5m', hook))
   const task = await lab.runningOn('keep', n3)
@@ -136,7 +136,7 @@ soakTest('a copy runs the hook, pauses the task, and notices a change that keeps
   t.equal((await lab.runningOn('keep', n3)).ID, task.ID, 'pauses do not make the task unhealthy')
 })
 
-soakTest('the task waits for a lost node, then starts from the copy; the lost data is kept', async (t) => {
+t.test('the task waits for a lost node, then starts from the copy; the lost data is kept', async (t) => {
   const copied = await inVolume(n3, DESCRIBE)
   await inVolume(n3, 'echo late >late')
   await n3.powerOff()

@@ -6,9 +6,10 @@ import { join } from 'node:path'
 import t from 'tap'
 import { readBackup } from '../../src/api/backup-archive.ts'
 import { newAgeKey, openAgeFile } from '../../src/lib/crypto/age-file.ts'
-import { expireIdentity } from '../e2e/support/expired-identity.ts'
-import { freshCluster } from '../e2e/support/fresh-cluster.ts'
-import { settled, taskContainers } from '../e2e/support/workload.ts'
+import { SystemClock } from '../../src/lib/time/clock.ts'
+import { expireIdentity } from './support/expired-identity.ts'
+import { freshCluster } from './support/fresh-cluster.ts'
+import { settled, taskContainers } from './support/workload.ts'
 
 const WAIT_MS = 120_000
 const SERVICE = 'backup-web'
@@ -66,8 +67,10 @@ t.test('a cluster is restored from a backup, and the containers of its workers k
   t.equal(before.length, 1)
   await cluster.docker(n2, 'swarm', 'leave')
   await n1.killSwarmd()
+  const startMs = new SystemClock().nowMs()
   const restored = await n2.swarmctl(['swarm', 'init', '--from-backup', file, '-i', keyFile])
   t.match(restored, { code: 0, stdout: `swarm rejoin ${n2.address}:2377` }, restored.stderr)
+  t.comment(`restored after ${Math.round(new SystemClock().nowMs() - startMs)} ms`)
   t.equal((await swarm()).JoinTokens.Worker, token)
   t.equal(await cluster.docker(n2, 'network', 'ls', '-q', '--filter', 'driver=overlay'), ids)
 

@@ -19,7 +19,8 @@ import { LevelRecordStore } from '../../src/raft/level-record-store.ts'
 import { encodeEnvelope } from '../../src/raft/proposal-envelope.ts'
 import { RaftStorage } from '../../src/raft/raft-storage.ts'
 import { RecordCodec } from '../../src/raft/record-codec.ts'
-import { freshCluster, leaveAll } from '../e2e/support/fresh-cluster.ts'
+import { soakTest } from '../support/soak.ts'
+import { freshCluster, leaveAll } from './support/fresh-cluster.ts'
 
 const WAIT_MS = 120_000
 const NEWER_LEVEL = OWN_FEATURE_LEVEL + 1
@@ -98,7 +99,7 @@ t.test('machines are upgraded one by one, no container restarts, and the last ma
   await cluster.docker(n1, 'config', 'create', 'versions-after', '/etc/hostname')
 })
 
-t.test(
+soakTest(
   'then an older build cannot be a manager of this cluster any more, neither a new nor an earlier one',
   async (t) => {
     const says = new RegExp(
@@ -129,7 +130,7 @@ t.test(
   },
 )
 
-t.test('an entry of an unknown format stops a build with an error, and containers keep running', async (t) => {
+soakTest('an entry of an unknown format stops a build with an error, and containers keep running', async (t) => {
   await cluster.docker(n3, 'swarm', 'init', '--advertise-addr', n3.address)
   await cluster.docker(n3, 'service', 'create', '-d', '--no-resolve-image', '--name', 'versions-web', 'busybox')
   const container = await cluster.waitFor('it runs', async () => (await containers())[2], WAIT_MS, n3)
