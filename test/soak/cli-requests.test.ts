@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { PassThrough } from 'node:stream'
 import t from 'tap'
-import type { ServiceSpec } from '../../src/api/spec.ts'
+import type { MountSpec, ServiceSpec } from '../../src/api/spec.ts'
 import { run } from '../../src/cli/run.ts'
 import { createRootCa } from '../../src/lib/net/x509-node.ts'
 import { SystemRandom } from '../../src/lib/random.ts'
@@ -315,10 +315,19 @@ function normalized(requests: readonly Recorded[]): unknown {
 /** Numbers that Go writes for an end point without a value. */
 const OF_NO_ENDPOINT: ReadonlySet<string> = new Set(['IPPrefixLen', 'GlobalIPv6PrefixLen', 'GwPriority'])
 
+/** docker sorts the mounts in every update. swarmctl keeps their order, because an older manager would replace the tasks for another one. */
+function byTarget(mounts: unknown): unknown {
+  return (
+    (mounts as readonly MountSpec[] | null)?.toSorted((a, b) => compareText(a.Target ?? '', b.Target ?? '')) ?? null
+  )
+}
+
 function pruned(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(pruned)
   if (typeof value !== 'object' || value === null) return value
-  const entries = Object.entries(value).map(([key, inner]) => [key, pruned(inner)] as const)
+  const entries = Object.entries(value).map(
+    ([key, inner]) => [key, pruned(key === 'Mounts' ? byTarget(inner) : inner)] as const,
+  )
   return Object.fromEntries(
     entries.filter(([key, inner]) => {
       // A daemon with API 1.44 always checks this; the recorder offers 1.51 to a client that knows only 1.41.
