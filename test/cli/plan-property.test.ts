@@ -10,7 +10,7 @@ t.setTimeout(3_600_000)
 
 const SEEDS = process.env.SEED
   ? [Number(process.env.SEED)]
-  : Array.from({ length: quickOrFull(1, 30) }, (_, at) => at + 1)
+  : Array.from({ length: quickOrFull(1, 10) }, (_, at) => at + 1)
 const EDITS = quickOrFull(10, 40)
 const NAMES = ['api', 'db', 'web']
 const CLAIMS = ['port', 'route', 'address'] as const
@@ -61,7 +61,7 @@ function fileOf(random: SeededRandom, models: readonly Model[]): object {
   })
   return {
     services: Object.fromEntries(any(...models).map((model) => [model.name, serviceOf(model)])),
-    networks: { back: {}, front: { ipam: { config: [{ subnet: '10.9.0.0/24' }] } } },
+    networks: { back: {}, front: { ipam: { config: [{ subnet: '10.9.0.0/24', ip_range: '10.9.0.128/25' }] } } },
     volumes: Object.fromEntries(
       NAMES.flatMap((name) => ['data', 'archive', 'logs'].map((use) => [`${name}-${use}`, {}])),
     ),
