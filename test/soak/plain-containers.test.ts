@@ -46,7 +46,10 @@ for (const host of someOf(lab.hosts)) {
   const scenario = (title: string, run: (t: Test) => Promise<void>) =>
     t.test(`${host.name}: ${title}`, async (t) => {
       t.setTimeout(300_000)
-      t.teardown(() => host.docker(['rm', '-f', 'box']))
+      // The engine can refuse to remove a container at the moment when it restarts it.
+      t.teardown(() =>
+        cluster.waitFor('box is removed', async () => (await host.docker(['rm', '-f', 'box'])).code === 0),
+      )
       await run(t)
     })
   await docker('network create br')
