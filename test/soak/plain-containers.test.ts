@@ -48,7 +48,7 @@ for (const host of someOf(lab.hosts)) {
       t.setTimeout(300_000)
       // The engine can refuse to remove a container at the moment when it restarts it.
       t.teardown(() =>
-        cluster.waitFor('box is removed', async () => (await host.docker(['rm', '-f', 'box'])).code === 0),
+        cluster.waitFor('box is removed', async () => (await host.docker(['rm', '-f', 'box'])).code === 0, 60_000),
       )
       await run(t)
     })
