@@ -363,6 +363,21 @@ t.test('a drain without another node stops the tasks at once, as in Docker', asy
   await cluster.stop()
 })
 
+t.test('a drain takes its turns although the other nodes have not yet found the new leader', async (t) => {
+  const cluster = await onOneNode(spec(3, {}, { TaskTemplate: withImage({}, 'start=5000') }))
+  const fewest = fewestServing(cluster)
+  await cluster.changeNode('n2', ({ status }) => ({ status: { ...status, state: 'unknown' } }))
+  await cluster.setAvailability('n1', 'drain')
+  await cluster.clock.advance(3_000)
+  // The orchestrator of this leader sees the ready node before its scheduler has placed the successors.
+  const readySince = formatTime(cluster.clock.wallMs())
+  await cluster.changeNode('n2', ({ status }) => ({ status: { ...status, state: 'ready' }, readySince }))
+  cluster.elect()
+  await cluster.until(() => onN1(cluster).length === 0 && serving(cluster).length === 3, 'all have moved')
+  t.equal(fewest(), 2)
+  await cluster.stop()
+})
+
 t.test('a drain that is called off leaves the tasks that have not moved alone', async (t) => {
   const cluster = await onOneNode(spec(3, {}, { TaskTemplate: withImage({}, 'start=5000') }))
   await cluster.setAvailability('n1', 'drain')

@@ -5,7 +5,7 @@ import { serves } from '../../api/convergence/slot-task.ts'
 import type { Node, Task } from '../../api/objects.ts'
 import { progressDeadlineMs } from '../../api/service-labels.ts'
 import { parseTime } from '../../lib/time/clock.ts'
-import { endOfWatch } from '../loop/waits.ts'
+import { ageMs, endOfWatch } from '../loop/waits.ts'
 import { currentUpdateSettings } from '../tasks/service-settings.ts'
 import { isRunning, isStarting, newest, type StandingSlot } from '../tasks/slots.ts'
 import { handOver, hasNoNode, isPrepared, preparationOf } from './handover.ts'
@@ -49,12 +49,25 @@ function dueMoves(plan: ServicePlan, slots: readonly StandingSlot[], moves: read
   const movedMs = lastMoveMs(slots)
   const overdue = open.filter(({ old }) => isOverdue(plan, plan.node(old.nodeId), movedMs))
   if (overdue.length > 0) return overdue
+  const lacksNode = ({ successor }: Move): boolean => successor !== undefined && hasNoNode(successor)
+  const decided = open.some(lacksNode) && mayGainNode(plan) ? open.filter((move) => !lacksNode(move)) : open
   const stageOf = ({ successor }: Move) => successor && preparationOf(plan, successor)
   const down = slots.filter((slot) => isComing(slot) || (slot.busy && !moves.some((move) => move.slot === slot))).length
   // A replica that fits on no other node must still stop, but only after the replicas that can move.
-  if (moves.every((move) => stageOf(move) === 'no-node')) return down === 0 ? open : []
+  if (moves.every((move) => stageOf(move) === 'no-node')) return down === 0 ? decided : []
   const turns = Math.max(0, currentUpdateSettings(plan.service).parallelism - down)
-  return open.filter(({ successor }) => successor && isPrepared(plan, successor)).slice(0, turns)
+  return decided.filter(({ successor }) => successor && isPrepared(plan, successor)).slice(0, turns)
+}
+
+/**
+ * Whether the scheduler's "no suitable node" may not last: an active node has not yet found the new leader, or has become ready so lately
+ * that the scheduler may not have tried it.
+ */
+function mayGainNode(plan: ServicePlan): boolean {
+  return plan.nodes().some(({ spec, status, readySince }) => {
+    const isNew = readySince !== undefined && ageMs(parseTime(readySince), plan.nowMs) < POLL_MS
+    return (spec.Availability ?? 'active') === 'active' && (status.state === 'unknown' || isNew)
+  })
 }
 
 /** Whether the slot does not serve now, but may recover without intervention. */
