@@ -378,6 +378,26 @@ t.test('a drain takes its turns although the other nodes have not yet found the 
   await cluster.stop()
 })
 
+t.test('a replica that had no node before an update does not hold up the others', async (t) => {
+  const TaskTemplate = { ContainerSpec: { Image: OLD }, Placement: { MaxReplicas: 1 } }
+  const cluster = await started(spec(2, {}, { TaskTemplate }), 2)
+  await cluster.scale('web', 3)
+  await cluster.clock.advance(1_000)
+  const fewest = fewestServing(cluster)
+  const setStates = async (state: 'unknown' | 'ready'): Promise<void> => {
+    for (const id of ['n1', 'n2']) await cluster.changeNode(id, ({ status }) => ({ status: { ...status, state } }))
+  }
+  // No other replica can begin just after an election, so the one without a node gets the first turn.
+  await setStates('unknown')
+  await cluster.setImage('web', 'ok:v=2')
+  await cluster.clock.advance(100)
+  await setStates('ready')
+  await cluster.clock.advance(30_000)
+  t.equal(fresh(cluster).length, 2)
+  t.equal(fewest(), 1)
+  await cluster.stop()
+})
+
 t.test('a drain that is called off leaves the tasks that have not moved alone', async (t) => {
   const cluster = await onOneNode(spec(3, {}, { TaskTemplate: withImage({}, 'start=5000') }))
   await cluster.setAvailability('n1', 'drain')

@@ -158,7 +158,7 @@ function breaksNewConstraints(task: Task, node: Node, view: StoreView): boolean 
 
 /**
  * Yields the task's service if the change requires a decision. Most changes require none, such as the task's assignment or the pull of its
- * image. Such changes matter only if an old task keeps running until this one is prepared, or if a kept version finds no node.
+ * image. Such changes matter only if an old task keeps running until this one is prepared, or if the task of an update finds no node.
  */
 function* taskConcerns(old: Task | undefined, next: Task | undefined, view: StoreView): Iterable<string> {
   if (!next) {
@@ -167,7 +167,7 @@ function* taskConcerns(old: Task | undefined, next: Task | undefined, view: Stor
   }
   const { serviceId } = next
   if (next.nodeId !== (old?.nodeId ?? '') && isInvalidNode(view.get('node', next.nodeId))) yield serviceId
-  else if (old && next.hasKeptVersion && hasNoNode(next) && old.status !== next.status) yield serviceId
+  else if (old && hasNoNode(next) && old.status !== next.status && isOfUpdate(next)) yield serviceId
   else if (old && (isBeforeTurn(next) ? old.status !== next.status : hasNews(old, next, view))) yield serviceId
   else if (!old || next.status.state === old.status.state || compareTaskStates(next.status.state, 'running') < 0) return
   else if (hasEnded(next) || next.failures || next.turnAt || isReplacement(next, view)) yield serviceId
@@ -181,6 +181,11 @@ function hasNews({ status: old }: Task, { status: next, serviceId }: Task, view:
   if (old.isNotReady !== next.isNotReady || !isDeepStrictEqual(old.nextImage, next.nextImage)) return true
   const isUpdated = view.get('service', serviceId)?.updateStatus !== undefined
   return isUpdated && old.state === next.state && !isDeepStrictEqual(old.listeningPorts, next.listeningPorts)
+}
+
+/** Whether an update has created the task, or a paused one has left it the old version. */
+function isOfUpdate({ origin, hasKeptVersion }: Task): boolean {
+  return origin?.kind === 'update' || hasKeptVersion === true
 }
 
 /** Whether an update or another task in the same slot waits until this task runs. */

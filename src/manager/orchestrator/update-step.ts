@@ -4,6 +4,7 @@
 import { FAILURES_IN_A_LOOP } from '../../api/convergence/failure-series.ts'
 import { isBeforeTurn, serves } from '../../api/convergence/slot-task.ts'
 import { closedText } from '../../api/listening.ts'
+import { writesToMount } from '../../api/object-facts.ts'
 import type { Task, UpdateProgress } from '../../api/objects.ts'
 import { progressDeadlineMs } from '../../api/service-labels.ts'
 import { compareTaskStates } from '../../api/spec.ts'
@@ -197,7 +198,7 @@ export class UpdateStep {
       const abandoned =
         this.#settings.failureAction === 'continue' && isOverdue(this.#plan, made, this.#progressDeadlineMs)
       if (!isLive(made) || abandoned || awaitsTurn(slot, made)) return []
-      this.#places++
+      if (!this.#wasMissing(slot, made)) this.#places++
       this.#unsettled++
       return []
     }
@@ -208,6 +209,15 @@ export class UpdateStep {
       this.#plan.requeueAt(freeMs)
     }
     return made.settledAt === undefined ? [this.#plan.update(made, { settledAt: formatTime(nowMs) })] : []
+  }
+
+  /**
+   * Whether the new task has no node, in a slot where nothing ran when the update reached it. Such a slot takes no turn, because it may
+   * never get a node. A replica with data does: the others may need it.
+   */
+  #wasMissing(slot: StandingSlot, made: Task): boolean {
+    const replacesNothing = made.origin?.kind === 'update' && !made.followsPredecessor && !slot.live.some(isRunning)
+    return this.#plan.preparesFirst && replacesNothing && hasNoNode(made) && !writesToMount(made)
   }
 
   /** Returns the changes that stop surplus tasks in a slot with several tasks or an outdated task. Also queues the slot for its update. */
