@@ -20,7 +20,7 @@ import { SmallLog } from '../../manager/support/small-log.ts'
 import { aCluster, aNode } from '../../support/objects.ts'
 import { SIMULATED_STEPS } from '../machine/simulated-backups.ts'
 import { SimulatedNetwork } from '../world/network.ts'
-import { VirtualClock } from '../world/virtual-clock.ts'
+import type { VirtualClock } from '../world/virtual-clock.ts'
 import { type Case, nodesOf } from './case.ts'
 import { CaseNode, LEADER } from './case-node.ts'
 import { LABELS } from './service-spec.ts'
@@ -29,13 +29,14 @@ const ELECTION_MS = 400
 
 export interface CaseClusterOptions {
   readonly given: Case
+  readonly clock: VirtualClock
   readonly log: (who: string) => Log
   /** called when the leader or a worker has ended by itself */
   readonly fail: (error: unknown) => void
 }
 
 export class CaseCluster {
-  readonly clock = new VirtualClock()
+  readonly clock: VirtualClock
   readonly store = new Store()
   readonly nodes: readonly CaseNode[]
   readonly #options: CaseClusterOptions
@@ -47,10 +48,11 @@ export class CaseCluster {
   #leader: { readonly leadership: Leadership; readonly dispatcher: Dispatcher } | undefined
 
   constructor(options: CaseClusterOptions) {
-    const { clock, store } = this
-    const { given, fail } = options
+    const { store } = this
+    const { given, clock, fail } = options
     const random = new SeededRandom(given.seed)
     const network = new SimulatedNetwork({ clock, random: random.fork() })
+    this.clock = clock
     this.#options = options
     this.#random = random
     this.#network = network

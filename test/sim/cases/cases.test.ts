@@ -4,12 +4,14 @@ import { execFile } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import t from 'tap'
+import { BoundedClock } from './bounded-clock.ts'
 import { KNOWN_FAULTS, type KnownFault } from './known-faults.ts'
 import { runCase } from './run-case.ts'
 import { caseOf, type Finding, report, search, shrink } from './search.ts'
 
 const ROOT = fileURLToPath(new URL('../../../../', import.meta.url))
-const FIXED_CASES = 8
+/** Seed 10 fails if the scheduler ignores where a volume is, and 96 if it ignores constraints. The large ones have found faults. */
+const FIXED_SEEDS = [1, 2, 3, 4, 5, 6, 7, 8, 10, 96, 330267, 410407, 420194]
 /** A change of the generator or of the product may move a fault to a later seed. */
 const SEEDS_FOR_A_FAULT = 2_000
 t.setTimeout(900_000)
@@ -24,8 +26,27 @@ async function firstOf(findings: AsyncIterable<Finding>): Promise<Finding | unde
 }
 
 t.test('the cases of the fixed seeds pass', async (t) => {
-  const finding = await firstOf(search(1, FIXED_CASES, KNOWN_FAULTS))
-  t.equal(finding && report(await shrink(finding, KNOWN_FAULTS), KNOWN_FAULTS), undefined)
+  for (const seed of FIXED_SEEDS) {
+    const finding = await firstOf(search(seed, 1, KNOWN_FAULTS))
+    t.equal(finding && report(finding, KNOWN_FAULTS), undefined, `seed ${seed}`)
+  }
+})
+
+t.test('a livelock ends, whether time passes or not', async (t) => {
+  for (const [delayMs, limit] of [
+    [0, /timers in one second$/],
+    [1_000, /timers$/],
+  ] as const) {
+    const texts: string[] = []
+    const clock = new BoundedClock((text) => texts.push(text))
+    const spin = (): void => {
+      for (let idle = 0; idle < 99; idle++) clock.setTimer(1, () => {}).cancel()
+      clock.setTimer(delayMs, spin)
+    }
+    spin()
+    await clock.advance(86_400_000)
+    t.match(texts, { length: 1, 0: limit })
+  }
 })
 
 t.test('the generator still finds each known fault', async (t) => {

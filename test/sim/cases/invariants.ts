@@ -141,12 +141,17 @@ export const INVARIANTS = {
     },
   },
 
-  /** Two containers have one place at a time only with start-first, or if the node of one could not be told. */
+  /**
+   * Two containers have one place at a time only with start-first. Unless they share a volume, they also may if the node of one could not
+   * be told, or if a scale up fills a place whose scale down still stops one: stop-first is a rule for replacements, as in Docker.
+   */
   'one-at-a-time': {
     at: 'start',
     check: (one) => {
       const isAsked = one.service.shape.order === 'start-first'
-      const others = siblings(one).filter(({ wasSilent }) => !wasSilent || has(one.service, 'volume'))
+      const isGivenUp = ({ wasSilent, reasons, stopMs = Infinity }: Container): boolean =>
+        wasSilent || (reasons.has('scale') && stopMs <= one.service.changedMs)
+      const others = siblings(one).filter((other) => !isGivenUp(other) || has(one.service, 'volume'))
       return isAsked || others.length === 0 ? undefined : breach('starts beside', one, others)
     },
   },

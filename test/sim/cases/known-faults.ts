@@ -40,6 +40,12 @@ export const KNOWN_FAULTS: readonly KnownFault[] = [
     seed: 20153,
   },
   {
+    name: 'label-frees-port-early',
+    breaks: ['starts-where-allowed'],
+    concerns: ({ reasons, stopMs }) => reasons.has('label') && stopMs !== undefined,
+    seed: 400243,
+  },
+  {
     name: 'moves-take-no-turns',
     breaks: ['stops-take-turns'],
     concerns: ({ reasons }) => reasons.has('move'),
@@ -63,12 +69,6 @@ export const KNOWN_FAULTS: readonly KnownFault[] = [
     concerns: ({ service }, { machines }) =>
       service.shape.order === 'start-first' && machines.filter(({ drainedMs }) => drainedMs > 0).length > 1,
     seed: 310003,
-  },
-  {
-    name: 'election-rushes-drain',
-    breaks: ['stops-take-turns'],
-    concerns: ({ reasons }, { nowMs, electionMs }) => reasons.has('drain') && nowMs - electionMs < 2_000,
-    seed: 420194,
   },
   {
     name: 'update-while-down',

@@ -1,4 +1,4 @@
-// Runs generated cases, and prints those that fail. The first failure of each invariant is shrunk.
+// Runs generated cases, and prints each failure at once. After the search, the first failure of each invariant is shrunk.
 
 import { randomInt } from 'node:crypto'
 import { parseArgs } from 'node:util'
@@ -6,7 +6,7 @@ import { errorMessage } from '../../../src/lib/errors.ts'
 import { type Case, linesOf } from './case.ts'
 import { KNOWN_FAULTS, type KnownFault } from './known-faults.ts'
 import { runCase } from './run-case.ts'
-import { caseOf, report, search, shrink } from './search.ts'
+import { caseOf, type Finding, report, search, shrink } from './search.ts'
 
 const USAGE = `usage: main.js [--seed N] [--count N] [--on FAULT]... [--case JSON] [--trace]
   --seed N     the first seed; random by default
@@ -57,18 +57,18 @@ async function passesOne(given: Case, { tolerated, traces }: Request): Promise<b
 
 async function passesAll({ first, count, tolerated }: Request): Promise<boolean> {
   console.log(`running ${count} cases from seed ${first}`)
-  const shown = new Set<string>()
+  const firsts = new Map<string, Finding>()
   let failures = 0
   for await (const finding of search(first, count, tolerated)) {
     const { seed, invariant, text } = finding
     failures++
-    if (shown.has(invariant)) console.log(`seed ${seed} breaks ${invariant}: ${text}`)
-    else console.log(`\n${report(await shrink(finding, tolerated), tolerated)}\n`)
-    shown.add(invariant)
+    console.log(`seed ${seed} breaks ${invariant}: ${text}`)
+    if (!firsts.has(invariant)) firsts.set(invariant, finding)
   }
   const { user, system } = process.cpuUsage()
   const times = `${process.uptime().toFixed(0)} s (${((user + system) / 1e6).toFixed(0)} s of processor time)`
   console.log(`${count} cases from seed ${first} in ${times}: ${failures} failed`)
+  for (const finding of firsts.values()) console.log(`\n${report(await shrink(finding, tolerated), tolerated)}`)
   return failures === 0
 }
 

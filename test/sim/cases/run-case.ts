@@ -3,6 +3,7 @@
 import { CodedError, errorMessage } from '../../../src/lib/errors.ts'
 import { type Log, silentLog } from '../../../src/lib/log.ts'
 import { createService } from '../../../src/manager/control/services/services.ts'
+import { BoundedClock } from './bounded-clock.ts'
 import { type Action, type Case, servicesOf, textOf } from './case.ts'
 import { CaseCluster } from './case-cluster.ts'
 import { type Breach, INVARIANTS, type Invariant, type InvariantName } from './invariants.ts'
@@ -13,8 +14,8 @@ import { serviceSpec } from './service-spec.ts'
 import { Watch } from './watch.ts'
 
 export interface Failure {
-  /** `no-error`: the leader or a worker has logged an error, or has ended */
-  readonly invariant: InvariantName | 'no-error'
+  /** `no-error`: the leader or a worker has logged an error, or has ended. `no-livelock`: see bounded-clock.ts. */
+  readonly invariant: InvariantName | 'no-error' | 'no-livelock'
   readonly text: string
 }
 
@@ -27,8 +28,6 @@ const RULES = Object.entries(INVARIANTS) as readonly (readonly [InvariantName, I
 const LOOK_MS = 1_000
 /** Longer than the monitor period of an update, so that a late stop or rollback is seen. */
 const QUIET_MS = 7_000
-/** Far more than a case needs. A case in which the controllers undo each other's work would otherwise take minutes. */
-const MOST_ENTRIES = 10_000
 /** Longer than the deadline of a drain. */
 const RECOVERY_MS = 480_000
 
@@ -50,7 +49,13 @@ class Run {
   constructor(given: Case, options: RunOptions) {
     this.#given = given
     this.#options = options
-    this.#cluster = new CaseCluster({ given, log: (who) => this.#logOf(who), fail: (error) => this.#error(error) })
+    const clock = new BoundedClock((text) => this.#fail('no-livelock', text))
+    this.#cluster = new CaseCluster({
+      given,
+      clock,
+      log: (who) => this.#logOf(who),
+      fail: (error) => this.#error(error),
+    })
     this.#cluster.start()
     this.#watch = new Watch(
       this.#cluster,
@@ -66,6 +71,11 @@ class Run {
   }
 
   async play(): Promise<Failure | undefined> {
+    await this.#play().catch((error: unknown) => this.#error(error))
+    return this.#failure
+  }
+
+  async #play(): Promise<void> {
     const cluster = this.#cluster
     await cluster.clock.advance(LOOK_MS)
     for (const [at, service] of servicesOf(this.#given).entries())
@@ -73,7 +83,7 @@ class Run {
     await this.#settle(LOOK_MS)
     for (const { afterMs, action } of this.#given.steps) {
       await cluster.clock.advance(afterMs)
-      if (this.#failure) return this.#failure
+      if (this.#failure) return
       void this.#perform(action)
     }
     await this.#settle(QUIET_MS)
@@ -81,7 +91,6 @@ class Run {
     for (const service of services.filter(needsMending))
       void this.#perform({ kind: 'update', service: services.indexOf(service), program: 'good' })
     if (this.#open > 0) await this.#settle(QUIET_MS)
-    return this.#failure
   }
 
   /** Advances until the steps are over, and the services that need no mending have been as they should for a while. */
@@ -91,7 +100,6 @@ class Run {
     while (!this.#failure && clock.nowMs() - wrongMs < quietMs) {
       if (this.#open > 0) overMs = clock.nowMs()
       await clock.advance(LOOK_MS)
-      if (this.#cluster.store.index > MOST_ENTRIES) this.#error('the leader writes without end')
       const lack = this.#lack()
       if (lack || this.#open > 0) wrongMs = clock.nowMs()
       if (clock.nowMs() - overMs > RECOVERY_MS) this.#failure ??= lack
@@ -125,7 +133,6 @@ class Run {
     this.#trace(`STEP ${textOf(this.#given, action)}`)
     this.#open++
     this.#watch.look()
-    if (action.kind === 'election') this.#watch.scene.electionMs = this.#cluster.clock.nowMs()
     const done = perform(this.#cluster, this.#given, action, ++this.#versions)
     this.#watch.look()
     try {
@@ -139,7 +146,11 @@ class Run {
   }
 
   #error(error: unknown): void {
-    this.#failure ??= { invariant: 'no-error', text: `at ${this.#seconds()} s, ${errorMessage(error)}` }
+    this.#fail('no-error', errorMessage(error))
+  }
+
+  #fail(invariant: Failure['invariant'], text: string): void {
+    this.#failure ??= { invariant, text: `at ${this.#seconds()} s, ${text}` }
   }
 
   #logOf(who: string): Log {

@@ -12,6 +12,9 @@ export interface Finding extends Failure {
   readonly given: Case
 }
 
+/** Shrinking ends after this many cases. */
+const MOST_SHRINKS = 150
+
 export function caseOf(seed: number): Case {
   return fc.sample(ANY_CASE, drawing(seed))[0]!
 }
@@ -29,7 +32,9 @@ export async function* search(first: number, count: number, tolerated: readonly 
 export async function shrink(finding: Finding, tolerated: readonly KnownFault[]): Promise<Finding> {
   const { seed, invariant } = finding
   let smallest = finding
+  let runs = 0
   const holds = async (given: Case): Promise<boolean> => {
+    if (++runs > MOST_SHRINKS) return true
     const found = await runCase(given, { tolerated })
     if (found?.invariant !== invariant) return true
     smallest = { ...found, seed, given }
