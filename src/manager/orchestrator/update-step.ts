@@ -4,7 +4,6 @@
 import { FAILURES_IN_A_LOOP } from '../../api/convergence/failure-series.ts'
 import { isBeforeTurn, serves } from '../../api/convergence/slot-task.ts'
 import { closedText } from '../../api/listening.ts'
-import { writesToMount } from '../../api/object-facts.ts'
 import type { Task, UpdateProgress } from '../../api/objects.ts'
 import { progressDeadlineMs } from '../../api/service-labels.ts'
 import { compareTaskStates } from '../../api/spec.ts'
@@ -62,6 +61,7 @@ export class UpdateStep {
   /** number of slots whose successor is prepared beside the old task; limited by `parallelism` too */
   #preparing = 0
   #unsettled = 0
+  #slotsWithData: ReadonlySet<number> | undefined
   /** Why a slot keeps its old task: its successor would get no node or no image. Only the first such reason is kept. */
   #lack: Obstacle | undefined
 
@@ -213,11 +213,13 @@ export class UpdateStep {
 
   /**
    * Whether the new task has no node, in a slot where nothing ran when the update reached it. Such a slot takes no turn, because it may
-   * never get a node. A replica with data does: the others may need it.
+   * never get a node. A slot with volume data does: the others may need it.
    */
   #wasMissing(slot: StandingSlot, made: Task): boolean {
     const replacesNothing = made.origin?.kind === 'update' && !made.followsPredecessor && !slot.live.some(isRunning)
-    return this.#plan.preparesFirst && replacesNothing && hasNoNode(made) && !writesToMount(made)
+    if (!this.#plan.preparesFirst || !replacesNothing || !hasNoNode(made)) return false
+    this.#slotsWithData ??= new Set(this.#plan.slotsWithData())
+    return !this.#slotsWithData.has(slot.slot)
   }
 
   /** Returns the changes that stop surplus tasks in a slot with several tasks or an outdated task. Also queues the slot for its update. */
