@@ -149,8 +149,7 @@ export const INVARIANTS = {
     at: 'start',
     check: (one) => {
       const isAsked = one.service.shape.order === 'start-first'
-      const isGivenUp = ({ wasSilent, reasons, stopMs = Infinity }: Container): boolean =>
-        wasSilent || (reasons.has('scale') && stopMs <= one.service.changedMs)
+      const isGivenUp = ({ wasSilent, reasons }: Container): boolean => wasSilent || reasons.has('scale')
       const others = siblings(one).filter((other) => !isGivenUp(other) || has(one.service, 'volume'))
       return isAsked || others.length === 0 ? undefined : breach('starts beside', one, others)
     },

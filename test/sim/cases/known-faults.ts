@@ -2,7 +2,7 @@
 // entry: cases.test.ts fails for an entry whose fault the generator no longer finds.
 
 import type { InvariantName } from './invariants.ts'
-import { type Container, has, room, type Scene } from './scene.ts'
+import { type Container, has, hasFailed, room, type Scene } from './scene.ts'
 
 export interface KnownFault {
   readonly name: string
@@ -58,6 +58,15 @@ export const KNOWN_FAULTS: readonly KnownFault[] = [
     seed: 2170,
   },
   {
+    name: 'two-moves-need-one-port',
+    breaks: ['service-recovers'],
+    concerns: ({ service }) => {
+      const moved = service.containers.filter(({ reasons }) => reasons.has('move'))
+      return has(service, 'host port') && new Set(moved.map(({ place }) => place)).size > 1
+    },
+    seed: 600702,
+  },
+  {
     name: 'drain-ignores-spread',
     breaks: ['replicas-spread'],
     concerns: ({ service }) => has(service, 'volume'),
@@ -83,4 +92,20 @@ export const KNOWN_FAULTS: readonly KnownFault[] = [
       machine.isDrained && service.shape.order === 'start-first' && room(service, machines) < Number(service.replicas),
     seed: 204,
   },
+  {
+    // With no serving replica to compare it to, a slow task counts as ready before it listens. The update then expects no port of others.
+    name: 'outage-hides-slow-start',
+    breaks: ['stops-take-turns'],
+    concerns: ({ service }, { nowMs }) =>
+      service.containers.some(
+        (one) => one.program === 'slow' && !one.hasCheck && nowMs - one.startMs < 10_000 && startedInOutage(one),
+      ),
+    seed: 600826,
+  },
 ]
+
+/** Whether a container had failed before this one started, and none served at its start. */
+function startedInOutage({ service, startMs }: Container): boolean {
+  const earlier = service.containers.filter(({ servedMs = Infinity }) => servedMs < startMs)
+  return earlier.some(hasFailed) && earlier.every(({ stopMs, endMs = Infinity }) => (stopMs ?? endMs) <= startMs)
+}
