@@ -61,6 +61,7 @@ export class UpdateStep {
   /** number of slots whose successor is prepared beside the old task; limited by `parallelism` too */
   #preparing = 0
   #unsettled = 0
+  #slotsWithData: ReadonlySet<number> | undefined
   /** Why a slot keeps its old task: its successor would get no node or no image. Only the first such reason is kept. */
   #lack: Obstacle | undefined
 
@@ -197,7 +198,7 @@ export class UpdateStep {
       const abandoned =
         this.#settings.failureAction === 'continue' && isOverdue(this.#plan, made, this.#progressDeadlineMs)
       if (!isLive(made) || abandoned || awaitsTurn(slot, made)) return []
-      this.#places++
+      if (!this.#wasMissing(slot, made)) this.#places++
       this.#unsettled++
       return []
     }
@@ -208,6 +209,17 @@ export class UpdateStep {
       this.#plan.requeueAt(freeMs)
     }
     return made.settledAt === undefined ? [this.#plan.update(made, { settledAt: formatTime(nowMs) })] : []
+  }
+
+  /**
+   * Whether the new task has no node, in a slot where nothing ran when the update reached it. Such a slot takes no turn, because it may
+   * never get a node. A slot with volume data does: the others may need it.
+   */
+  #wasMissing(slot: StandingSlot, made: Task): boolean {
+    const replacesNothing = made.origin?.kind === 'update' && !made.followsPredecessor && !slot.live.some(isRunning)
+    if (!this.#plan.preparesFirst || !replacesNothing || !hasNoNode(made)) return false
+    this.#slotsWithData ??= new Set(this.#plan.slotsWithData())
+    return !this.#slotsWithData.has(slot.slot)
   }
 
   /** Returns the changes that stop surplus tasks in a slot with several tasks or an outdated task. Also queues the slot for its update. */

@@ -2,7 +2,7 @@
 // entry: cases.test.ts fails for an entry whose fault the generator no longer finds.
 
 import type { InvariantName } from './invariants.ts'
-import { type Container, has, room, type Scene } from './scene.ts'
+import { type Container, has, hasFailed, room, type Scene } from './scene.ts'
 
 export interface KnownFault {
   readonly name: string
@@ -40,6 +40,12 @@ export const KNOWN_FAULTS: readonly KnownFault[] = [
     seed: 20153,
   },
   {
+    name: 'label-frees-port-early',
+    breaks: ['starts-where-allowed'],
+    concerns: ({ reasons, stopMs }) => reasons.has('label') && stopMs !== undefined,
+    seed: 400243,
+  },
+  {
     name: 'moves-take-no-turns',
     breaks: ['stops-take-turns'],
     concerns: ({ reasons }) => reasons.has('move'),
@@ -50,6 +56,15 @@ export const KNOWN_FAULTS: readonly KnownFault[] = [
     breaks: ['pause-keeps-version'],
     concerns: ({ reasons }) => reasons.has('move'),
     seed: 2170,
+  },
+  {
+    name: 'two-moves-need-one-port',
+    breaks: ['service-recovers'],
+    concerns: ({ service }) => {
+      const moved = service.containers.filter(({ reasons }) => reasons.has('move'))
+      return has(service, 'host port') && new Set(moved.map(({ place }) => place)).size > 1
+    },
+    seed: 600702,
   },
   {
     name: 'drain-ignores-spread',
@@ -65,12 +80,6 @@ export const KNOWN_FAULTS: readonly KnownFault[] = [
     seed: 310003,
   },
   {
-    name: 'election-rushes-drain',
-    breaks: ['stops-take-turns'],
-    concerns: ({ reasons }, { nowMs, electionMs }) => reasons.has('drain') && nowMs - electionMs < 2_000,
-    seed: 420194,
-  },
-  {
     name: 'update-while-down',
     breaks: ['missing-member-holds-update'],
     concerns: () => true,
@@ -83,4 +92,20 @@ export const KNOWN_FAULTS: readonly KnownFault[] = [
       machine.isDrained && service.shape.order === 'start-first' && room(service, machines) < Number(service.replicas),
     seed: 204,
   },
+  {
+    // With no serving replica to compare it to, a slow task counts as ready before it listens. The update then expects no port of others.
+    name: 'outage-hides-slow-start',
+    breaks: ['stops-take-turns'],
+    concerns: ({ service }, { nowMs }) =>
+      service.containers.some(
+        (one) => one.program === 'slow' && !one.hasCheck && nowMs - one.startMs < 10_000 && startedInOutage(one),
+      ),
+    seed: 600826,
+  },
 ]
+
+/** Whether a container had failed before this one started, and none served at its start. */
+function startedInOutage({ service, startMs }: Container): boolean {
+  const earlier = service.containers.filter(({ servedMs = Infinity }) => servedMs < startMs)
+  return earlier.some(hasFailed) && earlier.every(({ stopMs, endMs = Infinity }) => (stopMs ?? endMs) <= startMs)
+}
