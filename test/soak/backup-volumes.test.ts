@@ -20,6 +20,8 @@ t.teardown(async () => {
   await shell(n1, `rm -rf ${folder}`)
 })
 await lab.swarmctl('backup init', ...store.args)
+// On a busy machine, a killed swarmd can take so long to return that its node counts as down.
+await lab.swarmctl('swarm update --dispatcher-heartbeat 2m')
 
 const isPaused = async (): Promise<boolean> => (await n2.docker(['ps', '-q', '--filter=status=paused'])).stdout !== ''
 const localCopies = async (host: LabHost): Promise<number> =>
