@@ -21,9 +21,9 @@ export const KNOWN_FAULTS: readonly KnownFault[] = [
     seed: 1034,
   },
   {
-    name: 'global-overlaps-after-silence',
+    name: 'global-overlaps-on-return',
     breaks: ['one-at-a-time'],
-    concerns: ({ service, wasSilent }) => wasSilent && service.replicas === 'global',
+    concerns: ({ service, wasSilent, reasons }) => (wasSilent || reasons.has('drain')) && service.replicas === 'global',
     seed: 130264,
   },
   {
@@ -80,6 +80,14 @@ export const KNOWN_FAULTS: readonly KnownFault[] = [
     seed: 310003,
   },
   {
+    // The scheduler of a new leader gives all waiting tasks to the first node that has found it.
+    name: 'election-hides-free-nodes',
+    breaks: ['replicas-spread'],
+    concerns: (_, { machines, electionMs }) =>
+      machines.some(({ drainedMs }) => Math.abs(drainedMs - electionMs) < 1_000),
+    seed: 700204,
+  },
+  {
     name: 'update-while-down',
     breaks: ['missing-member-holds-update'],
     concerns: () => true,
@@ -104,8 +112,9 @@ export const KNOWN_FAULTS: readonly KnownFault[] = [
   },
 ]
 
-/** Whether a container had failed before this one started, and none served at its start. */
+/** Whether a fault had left the service without a serving container when this one was created, up to 2 s before its start. */
 function startedInOutage({ service, startMs }: Container): boolean {
-  const earlier = service.containers.filter(({ servedMs = Infinity }) => servedMs < startMs)
-  return earlier.some(hasFailed) && earlier.every(({ stopMs, endMs = Infinity }) => (stopMs ?? endMs) <= startMs)
+  const earlier = service.containers.filter(({ servedMs = Infinity }) => servedMs < startMs - 2_000)
+  const hadFault = earlier.some((one) => hasFailed(one) || one.wasSilent)
+  return hadFault && earlier.every(({ stopMs, endMs = Infinity }) => (stopMs ?? endMs) <= startMs)
 }

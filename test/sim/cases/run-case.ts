@@ -133,6 +133,7 @@ class Run {
     this.#trace(`STEP ${textOf(this.#given, action)}`)
     this.#open++
     this.#watch.look()
+    if (action.kind === 'election') this.#watch.scene.electionMs = this.#cluster.clock.nowMs()
     const done = perform(this.#cluster, this.#given, action, ++this.#versions)
     this.#watch.look()
     try {

@@ -69,6 +69,8 @@ export interface Scene {
   nowMs: number
   /** the last time at which a container crashed, or a node was silent */
   faultMs: number
+  /** when the last election began */
+  electionMs: number
   readonly machines: readonly Machine[]
   readonly services: readonly Service[]
 }

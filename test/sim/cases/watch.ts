@@ -67,7 +67,7 @@ export class Watch {
         containers: [],
       }
     })
-    this.scene = { nowMs: 0, faultMs: -Infinity, machines, services }
+    this.scene = { nowMs: 0, faultMs: -Infinity, electionMs: -Infinity, machines, services }
     for (const node of cluster.nodes) {
       node.engine.onProgram = (task, event) => this.#follow(node, task, event)
       node.kernel.onChange = () => this.look()
