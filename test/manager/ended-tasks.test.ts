@@ -33,6 +33,18 @@ t.test('up starts an ended task again, and leaves running tasks, migrations and 
   }
 })
 
+t.test('a task that up starts again gets no traffic until it listens where the others do', async (t) => {
+  const shop = await ReleasedStack.start(t)
+  const specs = [once('app', 'ok:listens-80', { Mode: { Replicated: { Replicas: 2 } } })]
+  await shop.deploy(specs, UP)
+  await killOne(shop, 'app')
+  await shop.deploy(specs, UP)
+  t.match(
+    running(shop, 'app').filter(({ origin }) => origin?.kind === 'restart'),
+    [{ awaitedPorts: [80] }],
+  )
+})
+
 t.test('up starts a task that a drain or a lost node has ended, also if a label changes', async (t) => {
   for (const how of ['drain', 'loss']) {
     const shop = await ReleasedStack.start(t)

@@ -95,6 +95,18 @@ async function crowded(replicas: number, over: ServiceSpec = {}, image = 'ok', s
   return cluster
 }
 
+t.test('a moved replica gets no traffic until it listens where the others do', async (t) => {
+  const cluster = await crowded(4, { UpdateConfig: { Order: 'start-first' } }, 'ok:listens-80')
+  t.teardown(() => cluster.stop())
+  await cluster.clock.advance(1_000)
+  await rebalance(cluster)
+  await untilOver(cluster)
+  t.match(
+    cluster.running('web').filter(({ nodeId }) => nodeId === 'n3'),
+    [{ awaitedPorts: [80] }],
+  )
+})
+
 // ---- which moves ----
 
 t.test('no task moves to a node with more broken tunnels, and such a node hides no better target', async (t) => {

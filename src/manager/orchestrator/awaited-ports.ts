@@ -40,7 +40,7 @@ export class AwaitedPorts {
   #surveyed: Survey | undefined
   #current: PublicPorts | undefined
 
-  constructor(view: StoreView, service: Service, { routePorts }: ServiceTies) {
+  constructor(view: StoreView, service: Service, { routePorts }: Pick<ServiceTies, 'routePorts'>) {
     this.#view = view
     this.#service = service
     this.#routePorts = routePorts

@@ -8,9 +8,11 @@ import { isEncrypted } from '../../api/object-facts.ts'
 import type { Rebalance, Service } from '../../api/objects.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import { formatTime, parseTime } from '../../lib/time/clock.ts'
+import { routePorts } from '../http/service-routes.ts'
 import { type Controller, type Decision, NOTHING, type ReconcileContext } from '../loop/controller.ts'
 import { packChanges } from '../loop/pack-changes.ts'
 import { endOfWatch } from '../loop/waits.ts'
+import { AwaitedPorts } from '../orchestrator/awaited-ports.ts'
 import { newTask } from '../orchestrator/new-task.ts'
 import {
   isRebalancing,
@@ -217,7 +219,8 @@ class Pass {
   #changesOf(service: Rebalanced, { task, toNodeId, reason }: Move): readonly Change[] {
     const order = moveOrder(service)
     const followsPredecessor = order === 'stop-first' && hasFeature(this.#view.cluster(), 'safeUpdates')
-    const object = newTask(
+    const origin = { kind: 'move', predecessorId: task.id, rebalanceId: service.rebalance.id, detail: reason } as const
+    const successor = newTask(
       service,
       this.#view.cluster(),
       {
@@ -228,10 +231,11 @@ class Pass {
         followsPredecessor,
         desiredState: order === 'start-first' ? 'running' : 'ready',
         failures: task.failures ?? 0,
-        origin: { kind: 'move', predecessorId: task.id, rebalanceId: service.rebalance.id, detail: reason },
+        origin,
       },
       this.#context.nowMs,
     )
+    const object = { ...successor, ...new AwaitedPorts(this.#view, service, { routePorts }).of(origin) }
     if (order === 'start-first' || followsPredecessor) return [{ kind: 'create', object }, unchanged(task)]
     const predecessor = this.#view.get('task', task.id)!
     return [{ kind: 'create', object }, updateTo({ ...predecessor, desiredState: 'shutdown' })]

@@ -3,7 +3,9 @@
 import type { Service, Task } from '../../api/objects.ts'
 import type { ReleaseStep } from '../../api/releases/records.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
+import { routePorts } from '../http/service-routes.ts'
 import type { ReconcileContext } from '../loop/controller.ts'
+import { AwaitedPorts } from '../orchestrator/awaited-ports.ts'
 import { newTask } from '../orchestrator/new-task.ts'
 import type { StoreView, Transaction } from '../store/types.ts'
 import { nodeMeetsExpressions } from '../tasks/constraint.ts'
@@ -44,11 +46,12 @@ export function successorsOf(
   tasks: readonly Task[],
   { nowMs, random }: ReconcileContext,
 ): Transaction {
+  const ports = new AwaitedPorts(view, service, { routePorts })
   return tasks.map(({ id, slot, nodeId }) => {
     const origin = { kind: 'restart', predecessorId: id, detail: 'a release has started the slot again' } as const
     const place = { slot, nodeId: isGlobal(service.spec) ? nodeId : '' }
     const request = { id: random.id(), index: view.index, desiredState: 'ready', origin, ...place } as const
-    return { kind: 'create', object: newTask(service, view.cluster(), request, nowMs) }
+    return { kind: 'create', object: { ...newTask(service, view.cluster(), request, nowMs), ...ports.of(origin) } }
   })
 }
 
