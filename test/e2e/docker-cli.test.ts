@@ -303,6 +303,8 @@ quickTest('nodes can be demoted, leave, be removed, join only with the new token
     await succeeds(OLD, third, 'swarm', 'join', '--token', token?.[1] ?? '', remote),
     'This node joined a swarm as a worker.',
   )
+  // A join waits only 5 s for the first session, which tells the node's name.
+  await until('it has its name', async () => (await role()) === 'worker')
   t.equal(
     await succeeds(NEW, leader, 'node', 'promote', third.name),
     `Node ${third.name} promoted to a manager in the swarm.`,
