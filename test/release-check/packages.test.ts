@@ -39,7 +39,11 @@ t.test('a bare Debian runs a stack from each package', async (t) => {
   await must(['mmdebstrap', '--quiet', '--variant=minbase', 'bookworm', root, await debianMirror()], {
     timeoutMs: LIMIT_MS,
   })
-  const released = [join(projectRoot, 'test/release-check/released-packages.sh'), RELEASED, join(root, 'packages/released')]
+  const released = [
+    join(projectRoot, 'test/release-check/released-packages.sh'),
+    RELEASED,
+    join(root, 'packages/released'),
+  ]
   await must(released, { timeoutMs: LIMIT_MS })
   mkdirSync(join(root, 'packages/filesystem'))
   writeFileSync(join(folder, 'spec'), FILESYSTEM_SPEC)
