@@ -252,7 +252,7 @@ t.test(
       (await containers()).map((ids) => ids.split('\n').filter(Boolean).length),
       [2, 0, 1],
     )
-    const db = '$(docker ps -qf name=db)'
+    const db = '$(docker ps -qf "name=^db[.]")'
     t.equal(await sh(n1, `docker cp ${db}:/data/file - | tar -xO`), 'kept', 'db runs with its data')
     const [volume] = JSON.parse(await sh(n1, 'swarmctl volume inspect data')) as VolumeJson[]
     t.match(volume, { Node: 'n1', Copies: [{ Node: 'n3' }] })
