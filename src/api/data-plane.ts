@@ -135,6 +135,19 @@ export interface AddressedPort extends PublishedPort {
   readonly addresses: readonly string[]
 }
 
+/** How long new connections wait for a service whose last serving task is replaced on purpose. */
+export const HOLD_MAX_MS = 10_000
+
+/** Tells nodes to let new TCP connections to a service wait, because a successor is about to answer them. */
+export interface ConnectionHold {
+  /** A node holds connections for HOLD_MAX_MS after it has first seen this id, and no longer. */
+  readonly id: string
+  /** the successors, whose own connections do not wait */
+  readonly taskIds: readonly string[]
+  /** the container's ports on which no successor answers yet; never empty */
+  readonly ports: readonly number[]
+}
+
 /** A service on one network. Only its record for the ingress network contains the published ports. */
 export interface OverlayService {
   readonly serviceId: string
@@ -158,6 +171,8 @@ export interface OverlayService {
   readonly sharedPorts?: readonly (PublishedPort | AddressedPort)[]
   /** connections from one client address go to the same task as long as the set of tasks stays the same */
   readonly affinity: boolean
+  /** Older nodes ignore it. A service with only routes has a record on the ingress network just while this is set. */
+  readonly hold?: ConnectionHold
 }
 
 export type DataPlaneRecord =

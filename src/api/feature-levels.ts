@@ -105,6 +105,8 @@ export const LEVELS = {
   liveSpecs: 13,
   /** The services of a release swap ports, routes and addresses. An older manager would refuse that transaction. */
   handOver: 13,
+  /** An older leader would let nodes refuse connections while a service's last task is replaced. */
+  heldConnections: 13,
 } as const
 export type Feature = keyof typeof LEVELS
 

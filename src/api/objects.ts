@@ -350,6 +350,8 @@ export interface TaskStatus {
    * earlier if the task waits only for its ports, and stay in the status when the task ends. undefined for jobs, and from older workers.
    */
   readonly listeningPorts?: readonly number[]
+  /** Those of `listeningPorts` on which the task answered within HOLD_MAX_MS after its container's start; undefined if there are none. */
+  readonly quickPorts?: readonly number[]
   /** the awaited or public ports on which the task was still not listening after LISTEN_MAX_MS */
   readonly missedPorts?: readonly number[]
   /** whether the node has the image of the task's successor; read it with `nextImageOn` */
@@ -431,6 +433,8 @@ export interface Task extends Base {
    * leader removes a port when they no longer offer it.
    */
   readonly awaitedPorts?: readonly number[]
+  /** From `turnAt` on, new connections to these TCP ports wait for this task (dispatcher/planned-gaps.ts). From feature level 13 on. */
+  readonly heldPorts?: readonly number[]
   /** Set if the task replaces a version that listened on a published or routed port. Its update waits until it listens on one too. */
   readonly publicPorts?: PublicPorts
   /**

@@ -39,6 +39,10 @@ export function hasClientAffinity(labels: Labels | undefined): boolean {
   return settingValue(SERVICE.affinity, labels) === 'client'
 }
 
+export function holdsInPlannedGap(labels: Labels | undefined): boolean {
+  return settingValue(SERVICE.plannedGap, labels) === 'hold'
+}
+
 export function prefersLocal(
   labels: Labels | undefined,
   port: { readonly protocol: string; readonly published: number },

@@ -48,6 +48,7 @@ import {
   type HostModePort,
   type LocalAttachment,
 } from './records/desired-state.ts'
+import { HoldLimit } from './records/hold-limit.ts'
 import { StateFile } from './records/state-file.ts'
 import { DataPlaneReporter, type ReportBoard } from './report/data-plane-reporter.ts'
 import { forwardProblems } from './report/forward-policy.ts'
@@ -96,6 +97,7 @@ export class NodeDataPlane {
   readonly #encryption: Encryption
   readonly #leftovers: Leftovers
   readonly #paths: PathKeeper
+  readonly #holds: HoldLimit
   /** Ids of end points that a container uses according to the saved state, but whose network links were lost in a reboot. */
   #linkless = new Set<string>()
   #forwardProblems: readonly DataPlaneProblem[] = []
@@ -134,6 +136,12 @@ export class NodeDataPlane {
         if (keys.length > 0 && this.#config) this.#queue.take(keys).catch(() => {})
         this.#report.post()
       },
+    })
+    this.#holds = new HoldLimit({
+      store: () => this.#store,
+      // After a failure, the next audit tries again.
+      onEnd: (key) => void this.#queue.take([key]).catch(() => {}),
+      clock: realClock(clock),
     })
     this.#leftovers = new Leftovers({ engine: this.engine, forget: (endpointId) => this.detach(endpointId) })
     this.#encryption = new Encryption({
@@ -202,6 +210,7 @@ export class NodeDataPlane {
     await Promise.all([this.engine.load(), this.#names.load(), this.#encryption.open()])
     const saved = await this.#stateFile.load()
     if (this.recall.explains(await containerLinks(this.config), saved.state)) this.#store = saved
+    this.#holds.endAll()
     await this.#paths.start()
     if (this.state.self || this.#isRemovalUnfinished()) await this.#queue.take(undefined).catch(() => {})
     await this.refresh()
@@ -220,6 +229,7 @@ export class NodeDataPlane {
     }
     const before = this.state.self
     const keys = this.#paths.follow(this.#store.apply(change))
+    this.#holds.follow(keys)
     this.#complete = true
     const same = JSON.stringify(before) === JSON.stringify(change.self)
     await Promise.all([this.#queue.take(same ? keys : undefined), this.#save(change)])
@@ -336,6 +346,7 @@ export class NodeDataPlane {
   async close(): Promise<void> {
     this.#closed = true
     this.#auditTimer?.cancel()
+    this.#holds.endAll()
     await this.#paths.close()
     await this.#queue.settled()
     this.#names.close()

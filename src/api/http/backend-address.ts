@@ -7,6 +7,10 @@ export type HttpRole = 'proxy' | 'backend'
 /** A service's id plus this suffix is the DNS name that resolves to the virtual addresses of its serving tasks. */
 export const BACKEND_SUFFIX = '.backends.swarmctl'
 
+/** With this prefix, that name resolves only while the service's connections are held, and then to HELD_ADDRESS. */
+export const HELD_PREFIX = 'held.'
+export const HELD_ADDRESS = '127.0.0.1'
+
 /**
  * Returns the virtual address at which the proxy reaches a task: the task's ingress address with the first byte of `backendSubnet`, a /8.
  * The result is unique, because the ingress network is at most a /8 too. The proxy cannot use the real address, because the gateway bridge

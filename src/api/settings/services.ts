@@ -69,6 +69,14 @@ export const SERVICE = {
     byDefault: 'false',
     role: 'deployer',
   }),
+  plannedGap: row({
+    label: 'io.swarmctl.planned-gap',
+    help: 'what new connections get while the last serving task is replaced on purpose: hold lets them wait up to 10 s',
+    format: oneOf('hold', 'refuse'),
+    byDefault: 'hold',
+    level: LEVELS.heldConnections,
+    role: 'deployer',
+  }),
   progressDeadline: row({
     label: 'io.swarmctl.update.progress-deadline',
     help: 'an update fails if a new task does not run within this time; 0s: no limit',

@@ -12,6 +12,7 @@ import type { StoreEvent, StoreView } from '../store/types.ts'
 import { hasEndpoints, isDraining } from '../tasks/serving.ts'
 import { DataPlaneIndex } from './data-plane-index.ts'
 import type { RoutePortsOf } from './data-plane-records.ts'
+import { PlannedGaps } from './planned-gaps.ts'
 import { RecordPacer } from './record-pacer.ts'
 import type { Session } from './session.ts'
 import { Withdrawals } from './withdrawals.ts'
@@ -62,6 +63,7 @@ export class DataPlaneDispatch {
   readonly #heartbeatMs: () => number
   readonly #sessions: ReadonlyMap<string, Session>
   readonly #withdrawals: Withdrawals
+  readonly #gaps: PlannedGaps
   /**
    * When a node announces its stop, all nodes send new connections to tasks on other nodes. This table tracks which nodes have yet to
    * confirm that. It reuses `Withdrawals`, with the id of the stopping node in place of a task id.
@@ -82,6 +84,7 @@ export class DataPlaneDispatch {
   }) {
     this.index = new DataPlaneIndex(options.view, options.smallUpTo, options.routePortsOf)
     this.pacer = new RecordPacer(options.clock, options.sessions)
+    this.#gaps = new PlannedGaps(options.view, options.clock, (serviceId, hold) => this.index.setHold(serviceId, hold))
     this.#view = options.view
     this.#clock = options.clock
     this.#log = options.log
@@ -96,6 +99,7 @@ export class DataPlaneDispatch {
    */
   lead(): void {
     this.index.load()
+    this.#gaps.load()
     const untilMs = this.#clock.nowMs() + returnMs(this.#heartbeatMs())
     for (const { id, status } of this.#view.list('node')) if (status.state !== 'down') this.#away.set(id, untilMs)
     for (const task of this.#view.list('task')) if (isDraining(task)) this.#withdraw(task)
@@ -103,6 +107,7 @@ export class DataPlaneDispatch {
 
   clear(): void {
     this.index.clear()
+    this.#gaps.clear()
     this.#withdrawals.clear()
     this.#bypasses.clear()
     this.#whenBypassed.clear()
@@ -161,11 +166,12 @@ export class DataPlaneDispatch {
   }
 
   /**
-   * Call this regularly: ends withdrawals that have waited too long for a node.
+   * Call this regularly: ends holds that are over, and withdrawals that have waited too long for a node.
    * @param mayRun whether a node without a session still counts as running, although its usual deadline has passed
    */
   expire(nowMs: number, mayRun: (nodeId: string) => boolean): void {
     for (const [nodeId, untilMs] of this.#away) if (untilMs <= nowMs && !mayRun(nodeId)) this.gone(nodeId)
+    this.#gaps.expire()
     this.#bypasses.expire(nowMs)
     const overdue = this.#withdrawals.expire(nowMs)
     if (overdue) this.#log.warn({ ...overdue }, 'stopping tasks although these nodes may still send them connections')
@@ -181,6 +187,7 @@ export class DataPlaneDispatch {
 
   observe(events: readonly StoreEvent[]): void {
     let ingress = false
+    this.#gaps.observe(events)
     for (const event of events) {
       const { old, new: next } = event
       this.index.observe(event)

@@ -4,7 +4,7 @@
 // the nodes that it concerns.
 
 import { isDeepStrictEqual } from 'node:util'
-import type { DataPlaneKey } from '../../api/data-plane.ts'
+import type { ConnectionHold, DataPlaneKey } from '../../api/data-plane.ts'
 import { isBypassed } from '../../api/missing-node.ts'
 import type { Node, StoreObject } from '../../api/objects.ts'
 import { withMember } from '../../api/resumption.ts'
@@ -70,6 +70,8 @@ export class DataPlaneIndex {
   /** The ids of the services that have `liveSpecs`. Only their ports and aliases can be contested. */
   readonly #changing = new Set<string>()
   #concessions: ReadonlyMap<string, readonly Concession[]> = new Map()
+  /** by service id */
+  readonly #holds = new Map<string, ConnectionHold>()
 
   constructor(view: StoreView, smallUpTo?: number, routePortsOf?: RoutePortsOf) {
     this.#routePortsOf = routePortsOf
@@ -87,6 +89,16 @@ export class DataPlaneIndex {
   clear(): void {
     this.#peers.clear()
     this.#changing.clear()
+    this.#holds.clear()
+  }
+
+  setHold(serviceId: string, hold: ConnectionHold | undefined): void {
+    if (isDeepStrictEqual(hold, this.#holds.get(serviceId))) return
+    if (hold) this.#holds.set(serviceId, hold)
+    else this.#holds.delete(serviceId)
+    const service = this.#view.get('service', serviceId)
+    for (const networkId of [this.#view.ingressNetwork()?.id ?? '', ...(service ? networksOfService(service) : [])])
+      this.#refresh(networkId, { kind: 'overlay-service', id: `${serviceId}/${networkId}` })
   }
 
   isHub(nodeId: string): boolean {
@@ -207,7 +219,7 @@ export class DataPlaneIndex {
     else if (name === ownScope(nodeId)) this.#refreshPeer(scope, nodeId)
     else {
       this.#refresh(name, { kind: 'overlay-network', id: name })
-      for (const { id } of this.#view.servicesUsingNetwork(name))
+      for (const id of [...this.#view.servicesUsingNetwork(name).map((service) => service.id), ...this.#holds.keys()])
         this.#refresh(name, { kind: 'overlay-service', id: `${id}/${name}` })
       for (const { id } of this.#view.tasksUsingNetwork(name)) this.#refreshEndpoint(id, name)
     }
@@ -217,7 +229,7 @@ export class DataPlaneIndex {
   #refresh(name: string, key: DataPlaneKey): void {
     const scope = this.#scopes.get(name)
     if (!scope) return
-    const record = deriveRecord(this.#view, key, { concessions: this.#concessions })
+    const record = deriveRecord(this.#view, key, { concessions: this.#concessions, holds: this.#holds })
     this.#put(scope, key, record && recordEntry(record, ''))
   }
 

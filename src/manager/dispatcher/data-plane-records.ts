@@ -2,6 +2,7 @@
 
 import type {
   AddressedPort,
+  ConnectionHold,
   DataPlaneKey,
   DataPlaneRecord,
   OverlayEndpoint,
@@ -47,6 +48,8 @@ export interface RecordFacts {
   readonly routePortsOf?: RoutePortsOf | undefined
   /** by service id */
   readonly concessions?: ReadonlyMap<string, readonly Concession[]>
+  /** by service id */
+  readonly holds?: ReadonlyMap<string, ConnectionHold>
 }
 
 /** Whether the task is not ready yet. Other tasks must still be able to reach it, because it may need them to become ready. */
@@ -84,7 +87,7 @@ export function networksOfService(service: Service): readonly string[] {
 export function deriveRecord(
   view: RecordView,
   { kind, id }: DataPlaneKey,
-  { routePortsOf, concessions }: RecordFacts = {},
+  { routePortsOf, concessions, holds }: RecordFacts = {},
 ): DataPlaneRecord | undefined {
   const [objectId = '', networkId = ''] = id.split('/')
   switch (kind) {
@@ -98,7 +101,7 @@ export function deriveRecord(
     case 'end-point':
       return endpointRecord(view, objectId, networkId, routePortsOf)
     case 'overlay-service':
-      return serviceRecord(view, objectId, networkId, concessions?.get(objectId) ?? [])
+      return serviceRecord(view, objectId, networkId, concessions?.get(objectId) ?? [], holds?.get(objectId))
   }
 }
 
@@ -213,10 +216,13 @@ function serviceRecord(
   serviceId: string,
   networkId: string,
   conceded: readonly Concession[],
+  hold: ConnectionHold | undefined,
 ): DataPlaneRecord | undefined {
   const service = view.get('service', serviceId)
   const network = view.get('network', networkId)
-  if (!service || !network || isNodeLocal(network) || !networksOfService(service).includes(networkId)) return undefined
+  if (!service || !network || isNodeLocal(network)) return undefined
+  const holdsRoutes = hold && service.httpRole === 'backend' && network.spec.Ingress
+  if (!holdsRoutes && !networksOfService(service).includes(networkId)) return undefined
   const { spec } = service
   const aliases = attachmentsOf(service).flatMap(({ Target, Aliases = [] }) => (Target === networkId ? Aliases : []))
   const overlay: OverlayService = {
@@ -232,6 +238,7 @@ function serviceRecord(
     ),
     ports: [],
     affinity: hasClientAffinity(spec.Labels),
+    ...(hold && { hold }),
   }
   return { kind: 'overlay-service', service: network.spec.Ingress ? withPorts(overlay, service, conceded) : overlay }
 }

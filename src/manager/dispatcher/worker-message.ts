@@ -117,6 +117,7 @@ function parseStatus(value: unknown): TaskStatus {
     ...(status.cause !== undefined && { cause: parseCause(status.cause) }),
     ...(status.isNotReady === true && { isNotReady: true }),
     ...(Array.isArray(status.listeningPorts) && { listeningPorts: parsePorts(status.listeningPorts) }),
+    ...(Array.isArray(status.quickPorts) && { quickPorts: parsePorts(status.quickPorts) }),
     ...(Array.isArray(status.missedPorts) && { missedPorts: parsePorts(status.missedPorts) }),
   }
 }

@@ -1,6 +1,6 @@
 // Decides on which TCP ports a new task should listen. It gets no traffic until it listens where the serving replicas do, and its update
 // waits until it listens on a published or routed port. Both are guesses from what the other replicas do now. So a task waits only for what
-// another replica offers meanwhile, and no guess keeps a service down.
+// another replica offers meanwhile, and no guess keeps a service down. Clients wait for the ports that the last start has opened quickly.
 
 import { isDeepStrictEqual } from 'node:util'
 import { hasFeature } from '../../api/feature-levels.ts'
@@ -11,17 +11,19 @@ import { specsEqual } from '../../api/spec-equality.ts'
 import type { StoreView } from '../store/types.ts'
 import { currentUpdateSettings, isJob } from '../tasks/service-settings.ts'
 import { isServing } from '../tasks/serving.ts'
-import { isDown, isRunning } from '../tasks/slots.ts'
+import { isDown, isRunning, newest } from '../tasks/slots.ts'
 import { DirtyTasks } from '../tasks/task-dirty.ts'
 import { startsFirst } from '../tasks/update-run.ts'
 import type { ServiceTies } from './service-ties.ts'
 
-export type ExpectedPorts = Pick<Task, 'awaitedPorts' | 'publicPorts'>
+export type ExpectedPorts = Pick<Task, 'awaitedPorts' | 'publicPorts' | 'heldPorts'>
 
 /** What the serving replicas show about the service's program. */
 interface Survey {
   /** the ports on which all of them listen */
   readonly common: readonly number[]
+  /** the ports that the newest one has opened soon after its start */
+  readonly quick: readonly number[]
   /** those that listen on a published or routed port */
   readonly open: readonly Task[]
   /** whether they all do; in some services only the active replica listens */
@@ -51,14 +53,15 @@ export class AwaitedPorts {
   of({ predecessorId = '' }: TaskOrigin): ExpectedPorts {
     const { spec, httpRole } = this.#service
     if (isJob(spec) || httpRole === 'proxy') return {}
-    const { common, open, areAllOpen, hasOldOpen } = this.#survey()
+    const { common, quick, open, areAllOpen, hasOldOpen } = this.#survey()
     const predecessor = this.#view.get('task', predecessorId)
     const wouldClose = hasOldOpen && (areAllOpen || open.some(({ id }) => id === predecessorId))
     // A restart must not make a version look good that has never opened its port.
     const isRepeated = predecessor !== undefined && mayBeClosed(predecessor) && !this.#isOld(predecessor)
     const mayStandBy = isRepeated ? predecessor.publicPorts?.mayStandBy === true : !areAllOpen
     const publicPorts = wouldClose || isRepeated ? this.#required(mayStandBy) : undefined
-    return { awaitedPorts: common, ...(publicPorts && { publicPorts }) }
+    const mayHold = predecessorId !== '' && hasFeature(this.#view.cluster(), 'heldConnections')
+    return { awaitedPorts: common, ...(publicPorts && { publicPorts }), ...(mayHold && { heldPorts: quick }) }
   }
 
   /** The ports of a task that still lacks them, if it should expect less by now; otherwise undefined. */
@@ -91,8 +94,10 @@ export class AwaitedPorts {
     const same = models.filter((task) => this.#versionOf(task).isSameProgram)
     const [first = [], ...others] = (same.length > 0 ? same : models).map((task) => this.#followingSpec(task))
     const open = models.filter((task) => this.#isOpen(task))
+    const last = newest(models)
     this.#surveyed = {
       common: first.filter((port) => others.every((ports) => ports.includes(port))),
+      quick: last ? this.#followingSpec(last, last.status.quickPorts ?? []) : [],
       open,
       areAllOpen: open.length === models.length,
       hasOldOpen: open.some((task) => this.#isOld(task)),
@@ -119,9 +124,9 @@ export class AwaitedPorts {
   }
 
   /** The ports of the model. If the new spec no longer publishes or routes one of them, its new ports are expected instead. */
-  #followingSpec(model: Task): readonly number[] {
+  #followingSpec(model: Task, reported = model.status.listeningPorts): readonly number[] {
     // A worker of 0.3.0 reports no ports.
-    const ports = model.status.listeningPorts ?? targetPorts(model.endpoint?.spec)
+    const ports = reported ?? targetPorts(model.endpoint?.spec)
     const [before, now] = [this.#versionOf(model).named.ports, this.#namedNow().ports]
     const added = now.filter((port) => !before.includes(port))
     const kept = ports.filter((port) => now.includes(port) || !before.includes(port))

@@ -9,7 +9,7 @@ import {
   type OverlayNetwork,
   type OverlayService,
 } from '../../api/data-plane.ts'
-import { BACKEND_SUFFIX, backendAddress } from '../../api/http/backend-address.ts'
+import { BACKEND_SUFFIX, backendAddress, HELD_ADDRESS, HELD_PREFIX } from '../../api/http/backend-address.ts'
 import { completeRanges, DEFAULT_NODE_RANGES } from '../../api/node-ranges.ts'
 import { type Cidr, containsAddress, formatAddress, parseAddress, parseCidr } from '../../lib/ip/cidr.ts'
 import type { DesiredState } from '../records/desired-state.ts'
@@ -200,6 +200,11 @@ export class NameTable {
    */
   #backends(serviceId: string): Found {
     const ingress = [...this.#zones.values()].find(({ network }) => network?.ingress)
+    if (
+      serviceId.startsWith(HELD_PREFIX) &&
+      ingress?.serviceNodes.get(serviceId.slice(HELD_PREFIX.length))?.record?.hold
+    )
+      return { kind: 'addresses', addresses: named([HELD_ADDRESS], TASK_TTL_SECONDS) }
     const service = ingress?.serviceNodes.get(serviceId)
     const tasks = service ? balanced(service) : []
     const { addresses } = serving(tasks.filter(({ record }) => record.httpRole === 'backend'))

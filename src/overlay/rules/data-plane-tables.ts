@@ -97,6 +97,8 @@ ${memberMaps()}
   map backends { type ipv4_addr : ipv4_addr; }
   # back ends that listen on another port than their route names
   map route_ports { type ipv4_addr . inet_service : verdict; }
+  # a successor, an address of its own node, and a published port on which other clients wait for that successor
+  set self_calls { type ipv4_addr . ipv4_addr . inet_service; }
   # gateway addresses of tasks that are about to stop, with packet counters
   set draining4 { type ipv4_addr; counter; }
   set draining6 { type ipv6_addr; counter; }
@@ -160,6 +162,7 @@ ${memberMaps()}
     ct state established,related accept
     # The back end is gone: a reset lets the proxy try another one at once.
     iifname "${GATEWAY_BRIDGE}" ip saddr @proxies ip daddr ${backendSubnet} goto ${REFUSE_CHAIN}
+    iifname "${GATEWAY_BRIDGE}" ip saddr . ip daddr . tcp dport @self_calls goto ${REFUSE_CHAIN}
     ct state invalid drop
     ${ACCEPT_PROBES}
     iifname "${GATEWAY_BRIDGE}" ip saddr @proxies ct status dnat accept

@@ -379,6 +379,7 @@ export class RuleSet {
       network,
       endpoints,
       selfNumber: state.self?.number ?? 0,
+      hostAddresses: [this.#options.config.hostLinkAddress, ...(state.self ? [state.self.address] : [])],
       ipv4Only: this.#ipv4Only,
       served: this.#served,
       numbers: this.#numbers,

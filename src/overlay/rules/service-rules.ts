@@ -1,6 +1,7 @@
 // Creates the nftables chains that distribute a service's connections over its end points. Clients connect to a virtual address on an
 // overlay, or to a published port on the gateway network. The end points take turns; with client affinity, the client's address decides.
-// Only the first packet of a connection passes these chains, so that established connections stay with their end point.
+// Only the first packet of a connection passes these chains, so that established connections stay with their end point. While a service is
+// held, a chain before them drops that packet. This leaves no trace in conntrack, so the client's next attempt is balanced anew.
 
 import {
   balancedOver,
@@ -25,6 +26,8 @@ const FAMILIES = [4, 6] as const
  */
 const AFFINITY_SEED = '0x5377434c'
 
+const DROP_SYN = 'tcp flags & syn == syn drop'
+
 export interface ServiceView {
   readonly ranges: WithPrefix
   readonly service: OverlayService
@@ -32,6 +35,8 @@ export interface ServiceView {
   /** All end points of the service on this network, including those that do not serve. */
   readonly endpoints: readonly OverlayEndpoint[]
   readonly selfNumber: number
+  /** The addresses at which containers reach their own host. */
+  readonly hostAddresses: readonly string[]
   /** Numbers of the nodes whose tasks cannot have IPv6. */
   readonly ipv4Only: ReadonlySet<number>
   readonly served: ServedPorts
@@ -61,11 +66,24 @@ export function serviceFragment(view: ServiceView): Fragment {
     return `goto ${chain}`
   }
 
+  const { ports: heldPorts = [], taskIds = [] } = service.hold ?? {}
+  const successors = view.endpoints.filter(({ taskId }) => taskIds.includes(taskId))
+  const held = (chain: string, rules: readonly string[], verdict: string): string => {
+    chains.set(`${chain}_held`, [...rules, verdict].join('\n    '))
+    return `goto ${chain}_held`
+  }
+
   // virtual addresses exist on overlays only
   for (const family of network.ingress ? [] : FAMILIES) {
     const virtual = service.virtualIps.filter((address) => familyOf(address) === family)
     if (virtual.length === 0) continue
-    const value = target(`v${family}_${service.serviceId}_${network.id}`, family, serving)
+    const chain = `v${family}_${service.serviceId}_${network.id}`
+    const verdict = target(chain, family, serving)
+    const exempt = successors
+      .flatMap((endpoint) => endpointAddresses(view.ranges, endpoint, network, family))
+      .map((address) => `${family === 4 ? 'ip' : 'ip6'} saddr ${address} ${verdict}`)
+    const drops = heldPorts.map((port) => `tcp dport ${port} ${DROP_SYN}`)
+    const value = service.hold ? held(chain, [...exempt, ...drops], verdict) : verdict
     for (const address of virtual) {
       elements.push({ table: 'dataPlane', set: `vips${family}`, key: `"${bridgeName(network)}" . ${address}`, value })
     }
@@ -81,13 +99,30 @@ export function serviceFragment(view: ServiceView): Fragment {
     const all = own.length > 0 ? own : serving
     const local = all.filter((endpoint) => endpoint.nodeNumber === view.selfNumber)
     const { from, to } = withOneTarget(port.preferLocal && local.length > 0 ? local : all, port)
+    const isHeld = port.protocol === 'tcp' && heldPorts.includes(to.target)
+    if (isHeld) elements.push(...selfCallElements(view, successors, port))
     for (const family of FAMILIES) {
-      const value = target(`p${family}_${port.protocol}_${port.published}`, family, from, to)
+      const chain = `p${family}_${port.protocol}_${port.published}`
+      const verdict = target(chain, family, from, to)
+      const value = isHeld ? held(chain, [DROP_SYN], verdict) : verdict
       elements.push({ table: 'dataPlane', set: `${isShared ? 'shared' : 'ports'}${family}`, key, value })
     }
     elements.push(...publishedElements(port, view.served))
   }
   return { ...EMPTY_FRAGMENT, chains, elements, members }
+}
+
+/** A container's connection to a published port loses its source address on the way through the host, so it is refused as it leaves. */
+function selfCallElements(
+  { selfNumber, hostAddresses }: ServiceView,
+  successors: readonly OverlayEndpoint[],
+  { published }: PublishedPort,
+): readonly SetElement[] {
+  const ipv4 = (addresses: readonly string[]): readonly string[] => addresses.filter((one) => familyOf(one) === 4)
+  return successors
+    .flatMap(({ nodeNumber, addresses }) => (nodeNumber === selfNumber ? ipv4(addresses) : []))
+    .flatMap((from) => ipv4(hostAddresses).map((to) => `${from} . ${to} . ${published}`))
+    .map((key) => ({ table: 'dataPlane', set: 'self_calls', key, value: '' }))
 }
 
 /**

@@ -1,6 +1,7 @@
 // How Caddy passes a request to a task: which task it chooses, when it tries another one, and which responses it compresses.
 
-import { BACKEND_SUFFIX } from '../../api/http/backend-address.ts'
+import { HOLD_MAX_MS } from '../../api/data-plane.ts'
+import { BACKEND_SUFFIX, HELD_PREFIX } from '../../api/http/backend-address.ts'
 import { STICKY_COOKIE } from '../../api/http/route-labels.ts'
 import type { Backend } from '../../api/http/site.ts'
 import { type Peer, type Trust, UNAVAILABLE } from '../../api/routes/route.ts'
@@ -93,10 +94,34 @@ export function forward(to: Backend, dialect: Dialect, { changes, isLastServer }
   if (backend.proxyProtocol && dialect === '2.6') return page(UNAVAILABLE.html)
   // Caddy keeps the body for another attempt only if `try_duration` is set, so the first attempt gets 1 ns.
   const first = reverseProxy(backend, dialect, isLastServer ? POOLED : UNPOOLED, '1ns')
-  const later = reverseProxy(backend, dialect, UNPOOLED, `${Math.min(backend.timeoutMs ?? RETRY_MS, RETRY_MS)}ms`)
+  const tryFor = (mostMs: number): object =>
+    reverseProxy(backend, dialect, UNPOOLED, `${Math.min(backend.timeoutMs ?? mostMs, mostMs)}ms`)
+  const later = onError(holdQuestion(backend), 'held', '^dial ', tryFor(HOLD_MAX_MS), tryFor(RETRY_MS))
   const fail = { handler: 'error', status_code: '{http.error.status_code}', error: '{http.error.message}' }
-  const errors = [...whenMatches('unsent', '{http.error.message}', NOT_CONNECTED, 'yes', [later]), { handle: [fail] }]
-  return [{ handler: 'subroute', routes: [{ handle: [first] }], errors: { routes: errors } }]
+  return [onError(first, 'unsent', NOT_CONNECTED, later, fail)]
+}
+
+/** Runs `attempt`. If it fails, `matched` follows for an error that matches `regex`, and `otherwise` for any other. */
+function onError(attempt: object, name: string, regex: string, matched: object, otherwise: object): object {
+  const routes = [...whenMatches(name, '{http.error.message}', regex, 'yes', [matched]), { handle: [otherwise] }]
+  return { handler: 'subroute', routes: [{ handle: [attempt] }], errors: { routes } }
+}
+
+/**
+ * Asks the node's name server whether the service's connections are held, since a reload for each hold would disturb all routes. The
+ * handler always fails: with a refused dial if the name resolves, because nothing can listen on port 0, and else for lack of upstreams.
+ */
+function holdQuestion({ serviceId }: Backend): object {
+  return {
+    handler: 'reverse_proxy',
+    dynamic_upstreams: {
+      source: 'a',
+      name: `${HELD_PREFIX}${serviceId}${BACKEND_SUFFIX}.`,
+      port: '0',
+      refresh: '100ms',
+    },
+    load_balancing: { try_duration: '1ns', retry_match: ONLY_UNSENT },
+  }
 }
 
 /** The common fields of a handler that sends a request to a server other than the route's tasks. */

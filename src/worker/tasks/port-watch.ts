@@ -1,6 +1,7 @@
 // Tracks the TCP ports on which one running container listens. No event reports a new listener, so it polls: often while the task waits for
 // its ports, then less often as the task ages. Reading the ports is costly, so it is skipped if nothing seems changed.
 
+import { HOLD_MAX_MS } from '../../api/data-plane.ts'
 import { LIMITS } from '../../api/limits.ts'
 import { closedPorts, LISTEN_MAX_MS, mayBeRandom, targetPorts } from '../../api/listening.ts'
 import type { Task, TaskStatus } from '../../api/objects.ts'
@@ -37,8 +38,12 @@ export class PortWatch {
   readonly #options: PortWatchOptions
   #task: Task
   #container: ObservedContainer
+  readonly #startedMs: number
   #sinceMs: number
   #ports: readonly number[] | undefined
+  #quick: readonly number[]
+  /** Whether the task runs, and a port that the next poll finds has opened within HOLD_MAX_MS. */
+  #isInTime = false
   #wait: ListenWait
   #waitsOnlyForPorts = false
   #missed: readonly number[]
@@ -52,8 +57,10 @@ export class PortWatch {
     this.#options = options
     this.#task = task
     this.#container = container
-    this.#sinceMs = clock.nowMs()
+    this.#startedMs = clock.nowMs()
+    this.#sinceMs = this.#startedMs
     this.#ports = status.listeningPorts ?? (isStarting ? [] : undefined)
+    this.#quick = status.quickPorts ?? []
     this.#missed = status.missedPorts ?? []
     this.#wait = isStarting ? listenWait(task, container, NOWHERE, 0) : { kind: 'over', missed: [] }
     this.#lookIn(isStarting && !this.isWaiting ? this.#pace.leastMs : 0)
@@ -75,9 +82,10 @@ export class PortWatch {
     this.#container = container
   }
 
-  get facts(): Pick<TaskStatus, 'listeningPorts' | 'missedPorts'> {
+  get facts(): Pick<TaskStatus, 'listeningPorts' | 'quickPorts' | 'missedPorts'> {
     return {
       ...(this.#ports && { listeningPorts: this.#ports }),
+      ...(this.#quick.length > 0 && { quickPorts: this.#quick }),
       ...(this.#missed.length > 0 && { missedPorts: this.#missed }),
     }
   }
@@ -85,6 +93,8 @@ export class PortWatch {
   /** Call this when the task becomes `running`. Polls quickly again, since the last poll may be old after a long start. */
   hurry(): void {
     this.#sinceMs = this.#options.clock.nowMs()
+    this.#isInTime = this.#quickForMs > 0
+    if (this.#isInTime) this.#quick = this.#ports ?? []
     if (this.#timer) this.#lookIn(this.#pace.leastMs)
   }
 
@@ -99,11 +109,19 @@ export class PortWatch {
     return closedPorts(this.#task.publicPorts, { listeningPorts: this.#ports ?? [], exposedPorts })
   }
 
+  /** For how much longer the start counts as quick. */
+  get #quickForMs(): number {
+    return this.#startedMs + HOLD_MAX_MS - this.#options.clock.nowMs()
+  }
+
   get #pace(): (typeof PACE)['waiting'] {
     const isYoung = this.#options.clock.nowMs() - this.#sinceMs < SETUP_MS
-    if (this.isWaiting && isYoung) return PACE.waiting
+    const mayHoldClients = this.#quickForMs > 0 && this.#task.heldPorts?.some((port) => !this.#ports?.includes(port))
+    if ((this.isWaiting && isYoung) || mayHoldClients) return PACE.waiting
     // Until the first listener is known, an update would not wait for the ports of the new tasks.
-    const isSilent = this.#ports?.length === 0 && targetPorts(this.#task.endpoint?.spec).length > 0
+    const { endpoint, httpRole } = this.#task
+    const isPublic = targetPorts(endpoint?.spec).length > 0 || httpRole === 'backend'
+    const isSilent = this.#ports?.length === 0 && isPublic
     return this.isWaiting || isSilent || this.#lacked.length > 0 ? PACE.closed : PACE.running
   }
 
@@ -137,7 +155,9 @@ export class PortWatch {
   #lookLater(): void {
     const { share, leastMs, mostMs } = this.#pace
     const ageMs = this.#options.clock.nowMs() - this.#sinceMs
-    this.#lookIn(Math.min(mostMs, Math.max(leastMs, Math.round(ageMs * share))))
+    const pauseMs = Math.min(mostMs, Math.max(leastMs, Math.round(ageMs * share)))
+    // One poll falls on the limit, so that it tells a quick start from a slow one.
+    this.#lookIn(this.#isInTime ? Math.min(pauseMs, this.#quickForMs) : pauseMs)
   }
 
   /** @param listeners undefined once the container has exited. The task then keeps waiting, since a busy engine reports the exit later. */
@@ -150,6 +170,8 @@ export class PortWatch {
     const lacked = this.#lacked
     const ports = listeners?.ports.slice(0, LIMITS.listeningPorts)
     if (ports && isNews(ports, this.#ports, lacked)) this.#ports = ports
+    if (this.#isInTime) this.#quick = this.#ports ?? []
+    this.#isInTime &&= this.#quickForMs > 0
     if (this.isWaiting) {
       this.#wait = listenWait(this.#task, this.#container, listeners ?? NOWHERE, ageMs)
       this.#waitsOnlyForPorts ||= ageMs >= QUICK_START_MS && passesCheck(this.#container)

@@ -60,7 +60,7 @@ export interface TaskManagerOptions {
 type Effect = Extract<Step, { kind: 'prepare' | 'start' | 'hooks' | 'remove-steps' | 'drain' | 'stop' | 'remove' }>
 
 /** The parts of a status that may change while its state stays. */
-type Facts = Pick<TaskStatus, 'cause' | 'isNotReady' | 'listeningPorts' | 'missedPorts'>
+type Facts = Pick<TaskStatus, 'cause' | 'isNotReady' | 'listeningPorts' | 'quickPorts' | 'missedPorts'>
 
 interface Entry {
   readonly taskId: string
@@ -615,11 +615,12 @@ export class TaskManager implements ContainerWatcher {
     const cause = statusCause(state, { ...this.#causeView(entry), isFenced: error === ALONE, isNotReady })
     const tellsPorts = state === 'running' || (state === 'starting' && entry.ports?.waitsOnlyForPorts)
     const watch = tellsPorts && this.#leaderKeepsPorts ? entry.ports : undefined
-    const { listeningPorts, missedPorts } = watch?.facts ?? entry.status
+    const { listeningPorts, quickPorts, missedPorts } = watch?.facts ?? entry.status
     return {
       ...(cause && { cause }),
       ...(isNotReady && { isNotReady }),
       ...(listeningPorts && { listeningPorts }),
+      ...(quickPorts && !isTerminal(state) && { quickPorts }),
       ...(missedPorts && !isTerminal(state) && { missedPorts }),
     }
   }
@@ -635,7 +636,14 @@ export class TaskManager implements ContainerWatcher {
       !entry.ports?.waitsOnlyForPorts
     )
       return
-    const { cause: _cause, isNotReady: _ready, listeningPorts: _ports, missedPorts: _missed, ...rest } = status
+    const {
+      cause: _cause,
+      isNotReady: _ready,
+      listeningPorts: _ports,
+      quickPorts: _quick,
+      missedPorts: _missed,
+      ...rest
+    } = status
     const next = { ...rest, ...this.#facts(entry, status) }
     if (isDeepStrictEqual(next, status)) return
     entry.status = later(next)
