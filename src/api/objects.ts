@@ -350,7 +350,7 @@ export interface TaskStatus {
    * earlier if the task waits only for its ports, and stay in the status when the task ends. undefined for jobs, and from older workers.
    */
   readonly listeningPorts?: readonly number[]
-  /** Those of `listeningPorts` on which the task answered within HOLD_MAX_MS after its container's start; undefined if there are none. */
+  /** Those of `listeningPorts` on which the task answered within HOLD_MAX_MS after its container's start. Empty only if it has missed `heldPorts`. */
   readonly quickPorts?: readonly number[]
   /** the awaited or public ports on which the task was still not listening after LISTEN_MAX_MS */
   readonly missedPorts?: readonly number[]

@@ -97,7 +97,7 @@ export class AwaitedPorts {
     const last = newest(models)
     this.#surveyed = {
       common: first.filter((port) => others.every((ports) => ports.includes(port))),
-      quick: last ? this.#followingSpec(last, last.status.quickPorts ?? []) : [],
+      quick: last ? this.#followingSpec(last, quickPortsOf(last)) : [],
       open,
       areAllOpen: open.length === models.length,
       hasOldOpen: open.some((task) => this.#isOld(task)),
@@ -152,4 +152,9 @@ export class AwaitedPorts {
     const routed = this.#service.httpRole ? this.#routePorts(this.#view, labels, published) : { ports: [] }
     return { ...routed, ports: [...new Set([...published, ...routed.ports])] }
   }
+}
+
+/** A successor that is replaced before it has had its time to listen stands for the start before it. */
+function quickPortsOf({ status, turnAt, heldPorts = [] }: Task): readonly number[] {
+  return status.quickPorts ?? (turnAt && status.listeningPorts?.length === 0 ? heldPorts : [])
 }

@@ -23,6 +23,7 @@ export interface PortWatchOptions {
 const PACE = {
   waiting: { share: 1 / 20, leastMs: 20, mostMs: 250 },
   closed: { share: 1 / 20, leastMs: 100, mostMs: 2_000 },
+  opening: { share: 0, leastMs: 500, mostMs: 500 },
   running: { share: 1 / 2, leastMs: 500, mostMs: 300_000 },
 }
 /**
@@ -41,7 +42,7 @@ export class PortWatch {
   readonly #startedMs: number
   #sinceMs: number
   #ports: readonly number[] | undefined
-  #quick: readonly number[]
+  #quick: readonly number[] | undefined
   /** Whether the task runs, and a port that the next poll finds has opened within HOLD_MAX_MS. */
   #isInTime = false
   #wait: ListenWait
@@ -60,7 +61,7 @@ export class PortWatch {
     this.#startedMs = clock.nowMs()
     this.#sinceMs = this.#startedMs
     this.#ports = status.listeningPorts ?? (isStarting ? [] : undefined)
-    this.#quick = status.quickPorts ?? []
+    this.#quick = status.quickPorts
     this.#missed = status.missedPorts ?? []
     this.#wait = isStarting ? listenWait(task, container, NOWHERE, 0) : { kind: 'over', missed: [] }
     this.#lookIn(isStarting && !this.isWaiting ? this.#pace.leastMs : 0)
@@ -85,7 +86,7 @@ export class PortWatch {
   get facts(): Pick<TaskStatus, 'listeningPorts' | 'quickPorts' | 'missedPorts'> {
     return {
       ...(this.#ports && { listeningPorts: this.#ports }),
-      ...(this.#quick.length > 0 && { quickPorts: this.#quick }),
+      ...(this.#quick && { quickPorts: this.#quick }),
       ...(this.#missed.length > 0 && { missedPorts: this.#missed }),
     }
   }
@@ -94,7 +95,7 @@ export class PortWatch {
   hurry(): void {
     this.#sinceMs = this.#options.clock.nowMs()
     this.#isInTime = this.#quickForMs > 0
-    if (this.#isInTime) this.#quick = this.#ports ?? []
+    this.#noteQuick()
     if (this.#timer) this.#lookIn(this.#pace.leastMs)
   }
 
@@ -122,7 +123,15 @@ export class PortWatch {
     const { endpoint, httpRole } = this.#task
     const isPublic = targetPorts(endpoint?.spec).length > 0 || httpRole === 'backend'
     const isSilent = this.#ports?.length === 0 && isPublic
-    return this.isWaiting || isSilent || this.#lacked.length > 0 ? PACE.closed : PACE.running
+    if (this.isWaiting || isSilent || this.#lacked.length > 0) return PACE.closed
+    // An update that follows at once must know the quick ports.
+    return this.#isInTime && !this.#quick && this.#task.attachments.length > 0 ? PACE.opening : PACE.running
+  }
+
+  #noteQuick(): void {
+    if (this.#isInTime && this.#ports?.length) this.#quick = this.#ports
+    this.#isInTime &&= this.#quickForMs > 0
+    if (!this.#isInTime && this.#task.heldPorts?.length) this.#quick ??= []
   }
 
   #lookIn(delayMs: number): void {
@@ -170,8 +179,7 @@ export class PortWatch {
     const lacked = this.#lacked
     const ports = listeners?.ports.slice(0, LIMITS.listeningPorts)
     if (ports && isNews(ports, this.#ports, lacked)) this.#ports = ports
-    if (this.#isInTime) this.#quick = this.#ports ?? []
-    this.#isInTime &&= this.#quickForMs > 0
+    if (this.#isInTime) this.#noteQuick()
     if (this.isWaiting) {
       this.#wait = listenWait(this.#task, this.#container, listeners ?? NOWHERE, ageMs)
       this.#waitsOnlyForPorts ||= ageMs >= QUICK_START_MS && passesCheck(this.#container)
