@@ -3,13 +3,15 @@
 import { createHmac } from 'node:crypto'
 import { once } from 'node:events'
 import type { ServerResponse } from 'node:http'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { gunzipSync } from 'node:zlib'
 import t from 'tap'
+import { HELD_ADDRESS, HELD_PREFIX } from '../../src/api/http/backend-address.ts'
 import type { Labels } from '../../src/api/spec.ts'
 import { enterOwnNetwork } from '../support/own-network.ts'
 import { type Asked, ask, open, realProxy } from '../support/real-proxy.ts'
 import { type Application, echo, type Received, type RecordingTask, TASK_PORT } from '../support/recording-tasks.ts'
-import { firstOrRest, quickTest } from '../support/soak.ts'
+import { firstOrRest, quickTest, soakTest } from '../support/soak.ts'
 
 enterOwnNetwork()
 t.setTimeout(300_000)
@@ -84,6 +86,18 @@ quickTest('a service without tasks gets a plain page and one line in the log', a
   t.has(await ask('http://a.test/nobody'), { status: 503, body: 'The service has no running task.\n' })
   while (!log().at(-1)?.includes('/nobody')) await ask('http://b.test/')
   t.match(log().slice(before), { length: 1, 0: 'no upstreams available' })
+})
+
+soakTest('a request for a held service outlasts one for a service that is just down', async (t) => {
+  tasks.addresses.set(`${HELD_PREFIX}away`, [HELD_ADDRESS])
+  await serve({ away: routed('http://a.test'), down: routed('http://b.test') })
+  const body = isOld ? '' : 'order'
+  const held = seen('http://a.test/', { method: 'POST', body })
+  // Without the hold, the first request must be the first to give up.
+  await sleep(500)
+  t.has(await ask('http://b.test/'), { status: 503 })
+  await tasks.start('away')
+  t.has(await held, { body })
 })
 
 quickTest('a client sets no forwarded header in any spelling, and removes none', async (t) => {

@@ -99,6 +99,22 @@ quickTest('an update to an image that does not exist stops no task', async (t) =
   t.strictSame((await clients.stop()).failures, [])
 })
 
+quickTest('an update of a single replica without a health check loses no request', async (t) => {
+  const program = ['--init', 'hello:1', 'sh', '-c', 'sleep 1; exec node /srv/hello.cjs']
+  await create('one', '-p', `${PORT + 1}:8080`, '--update-monitor', '1s', ...program)
+  const answer = () => ask(lab, n1.address, PORT + 1).catch(() => undefined)
+  const { hostname } = await cluster.waitFor('an answer', answer, WAIT_MS)
+  const clients = startLoad(lab, RATE, [`http://${n1.address}:${PORT + 1}/`])
+  await update('--force', 'one')
+  await cluster.waitFor(
+    'the new task answers',
+    async () => ((await answer()) ?? { hostname }).hostname !== hostname,
+    WAIT_MS,
+  )
+  const { failures, sent } = await clients.stop()
+  t.strictSame(failures, [], `none of ${sent} was lost`)
+})
+
 soakTest('a version that dies after its monitor period is rolled back while old tasks run', async (t) => {
   const settings = ['--replicas', '6', '--init', '--update-failure-action', 'rollback', '--update-monitor', '1s']
   const program = [

@@ -19,6 +19,7 @@ import {
 import { NameTable } from '../../src/overlay/dns/name-table.ts'
 import { type EngineAttachment, EngineNames, parseLink } from '../../src/overlay/driver/engine-names.ts'
 import { type DesiredChange, DesiredStore } from '../../src/overlay/records/desired-state.ts'
+import * as records from './support/records.ts'
 
 const network = (id: string, name: string, subnets: readonly string[]): DataPlaneRecord => ({
   kind: 'overlay-network',
@@ -647,4 +648,13 @@ t.test('a task that only waits for its ports is listed for its own service, and 
   t.same(seenBy('s2'), ['10.0.1.11', '10.0.1.11'])
   world.set(endpoint(late))
   t.same(seenBy('s1'), ['10.0.1.11', '10.0.1.11'], 'one whose health check has not passed is not')
+})
+
+t.test('the proxy can look up whether a service is held', async (t) => {
+  const ingress = { ...records.INGRESS, id: 'in' }
+  const world = new World({ kind: 'overlay-network', network: ingress }, service({ networkId: 'in' }))
+  t.same(world.ask('held.s1.backends.swarmctl'), [])
+  world.set(service({ networkId: 'in', hold: { id: 't2', taskIds: ['t2'], ports: [80] } }))
+  t.same(world.ask('held.s1.backends.swarmctl'), ['127.0.0.1'])
+  t.same(world.ask('s1.backends.swarmctl'), [])
 })

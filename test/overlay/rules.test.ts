@@ -789,3 +789,28 @@ t.test('after changes in any order, the tables equal those of a full load', asyn
     { numRuns: quickOrFull(30, 100) },
   )
 })
+
+t.test('a hold drops the first packet to its TCP ports, except those of the successor', async (t) => {
+  const ports = [published, { ...published, protocol: 'udp' }, { ...published, published: 8081, target: 81 }] as const
+  const services = (more: Partial<OverlayService>) => [
+    service('web', 'front', { virtualIps: ['10.0.1.2', 'fd00:1::2'], ...more }),
+    service('web', 'ingress', { ports, ...more }),
+  ]
+  const next = [
+    endpoint('next', 'front', '10.0.1.11 fd00:1::11', { serving: false }),
+    endpoint('next', 'ingress', '100.64.2.11', { serving: false }),
+  ]
+  const node = new Node([ingress, front, peer(1), ...services({}), ...next])
+  const heldChains = () => Object.fromEntries([...node.kernel.chains].filter(([name]) => name.endsWith('_held')))
+  node.change(services({ hold: { id: 'next', taskIds: ['next'], ports: [80] } }))
+  const drop = 'tcp flags & syn == syn drop'
+  t.strictSame(Object.values(heldChains()), [
+    ['ip saddr 10.0.1.11 goto refuse', `tcp dport 80 ${drop}`, 'goto refuse'],
+    ['ip6 saddr fd00:1::11 goto refuse', `tcp dport 80 ${drop}`, 'goto refuse'],
+    [drop, 'goto refuse'],
+    [drop, 'goto refuse'],
+  ])
+  t.match(Object.keys(heldChains()).slice(2), ['p4_tcp_8080', 'p6_tcp_8080'])
+  node.change(services({}))
+  t.strictSame(heldChains(), {})
+})

@@ -6,6 +6,7 @@ import { AvailabilityWatch } from './checks/cluster-availability.ts'
 import { CauseWatch } from './checks/cluster-causes.ts'
 import { Client } from './checks/cluster-client.ts'
 import { complaints } from './checks/cluster-convergence.ts'
+import { HoldWatch } from './checks/cluster-holds.ts'
 import { HookWatch } from './checks/cluster-hooks.ts'
 import { StartingTasksWatch } from './checks/cluster-names.ts'
 import { checkProblems, ProblemWatch } from './checks/cluster-problems.ts'
@@ -89,6 +90,7 @@ class ClusterSimulation {
   readonly #clientRandom: SeededRandom
   readonly #availability: AvailabilityWatch
   readonly #waits: Waits
+  readonly #holds: HoldWatch
   readonly #problems: ProblemWatch
   readonly #operator: Operator
   readonly #faults: ClusterFaults
@@ -120,6 +122,7 @@ class ClusterSimulation {
     this.#client = new Client(cluster, () => this.#phase === 'calm')
     this.#availability = new AvailabilityWatch(cluster, this.#client)
     this.#waits = new Waits(cluster, this.#client)
+    this.#holds = new HoldWatch(cluster, this.#client)
     this.#problems = new ProblemWatch(this.#client)
     this.#requests = requests
     this.#random = random.fork()
@@ -327,6 +330,7 @@ class ClusterSimulation {
     if (!this.#pipelines) this.#starting.look(leader.store)
     if (!profile.hasClient) return
     this.#client.look()
+    this.#holds.look(leader.store)
     // These two are costly, and see little that is new while the store is at rest.
     const slowdown = clock.nowMs() - this.#changedMs > AT_REST_MS ? 10 : 1
     if (number % (2 * slowdown) === 0) this.#waits.look(leader.store)

@@ -9,7 +9,7 @@ import { makeTask } from './task-factory.ts'
 
 const MINUTE_MS = 60_000
 
-function watched(given: Partial<Task> = {}, ports = [80]) {
+function watched(given: Partial<Task> = {}, ports = [80], state: TaskStatus['state'] = 'running') {
   const clock = new VirtualClock()
   const program = { ports, looks: 0 }
   const executor = {
@@ -19,7 +19,7 @@ function watched(given: Partial<Task> = {}, ports = [80]) {
       return { ports: program.ports, isOnLoopback: false }
     },
   }
-  const [container, status] = [{} as ObservedContainer, { state: 'running' } as TaskStatus]
+  const [container, status] = [{} as ObservedContainer, { state } as TaskStatus]
   const watch = new PortWatch({
     task: { ...makeTask({ id: 'a' }), ...given },
     container,
@@ -28,7 +28,7 @@ function watched(given: Partial<Task> = {}, ports = [80]) {
     clock,
     onChange: () => {},
   })
-  return { clock, program, ports: () => watch.facts.listeningPorts }
+  return { clock, program, watch, ports: () => watch.facts.listeningPorts }
 }
 
 t.test('after its start, a task at rest gets one look in five minutes at most', async (t) => {
@@ -71,4 +71,38 @@ t.test('a listener that replaces another one is seen soon in the first minute, a
   program.ports = [82]
   await clock.advance(10 * MINUTE_MS)
   t.same(ports(), [82])
+})
+
+t.test('a port is quick if the task runs and listens on it within 10 s', async (t) => {
+  for (const [runsMs, listensMs, quick] of [
+    [0, 9_900, [80]],
+    [0, 10_100, undefined],
+    [9_900, 1_000, [80]],
+    [10_100, 1_000, undefined],
+  ] as const) {
+    const { clock, program, watch } = watched({}, [], 'starting')
+    clock.setTimer(runsMs, () => watch.hurry())
+    clock.setTimer(listensMs, () => program.ports.push(80))
+    clock.setTimer(20_000, () => program.ports.push(9090))
+    await clock.advance(MINUTE_MS)
+    t.same(watch.facts, { listeningPorts: [80, 9090], ...(quick && { quickPorts: quick }) })
+  }
+})
+
+t.test('a port for which clients wait is seen at once', async (t) => {
+  const { clock, program, watch, ports } = watched({ heldPorts: [80] }, [], 'starting')
+  watch.hurry()
+  await clock.advance(5_500)
+  program.ports = [80]
+  await clock.advance(250)
+  t.same(ports(), [80])
+})
+
+t.test('a successor says when its start has stopped being quick', async (t) => {
+  const { clock, watch } = watched({ heldPorts: [80] }, [], 'starting')
+  watch.hurry()
+  await clock.advance(9_900)
+  t.equal(watch.facts.quickPorts, undefined)
+  await clock.advance(100)
+  t.strictSame(watch.facts.quickPorts, [])
 })

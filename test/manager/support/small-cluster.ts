@@ -2,6 +2,7 @@
 // name says. There is no Raft and no network, but the leader may change at any moment.
 
 import { setMaxListeners } from 'node:events'
+import { HOLD_MAX_MS } from '../../../src/api/data-plane.ts'
 import { closedPorts } from '../../../src/api/listening.ts'
 import type { Cluster, Node, Service, Task, TaskStatus } from '../../../src/api/objects.ts'
 import type { TaskCause } from '../../../src/api/observe/task-cause.ts'
@@ -311,13 +312,18 @@ export class SmallCluster {
 }
 
 /** `listens=80` in the image: the program listens there, and `listens=0` nowhere. Without it, the worker is too old to tell. */
-function portsOf(task: Task): Pick<TaskStatus, 'listeningPorts' | 'missedPorts'> {
-  const { listens } = behaviourOf(imageOf(task))
+function portsOf(task: Task): Pick<TaskStatus, 'listeningPorts' | 'quickPorts' | 'missedPorts'> {
+  const { listens, start = 0 } = behaviourOf(imageOf(task))
   if (listens === undefined) return {}
   const listeningPorts = listens > 0 ? [listens] : []
   const expected = [...(task.awaitedPorts ?? []), ...closedPorts(task.publicPorts, { listeningPorts })]
   const missedPorts = lacksPublicPort(task) ? [] : [...new Set(expected)].filter((port) => port !== listens)
-  return { listeningPorts, ...(missedPorts.length > 0 && { missedPorts }) }
+  const isQuick = listens > 0 && start < HOLD_MAX_MS
+  return {
+    listeningPorts,
+    ...(isQuick && { quickPorts: listeningPorts }),
+    ...(missedPorts.length > 0 && { missedPorts }),
+  }
 }
 
 /** Whether a real worker would keep the task `starting` for good. */

@@ -9,6 +9,7 @@ import { CodedError } from '../../../src/lib/errors.ts'
 import { type Clock, sleep } from '../../../src/lib/time/clock.ts'
 import type { DataPlane, DataPlaneFacts, DrainOptions } from '../../../src/overlay/control/client.ts'
 import { type DesiredChange, type DesiredState, DesiredStore } from '../../../src/overlay/records/desired-state.ts'
+import { HoldLimit } from '../../../src/overlay/records/hold-limit.ts'
 
 const APPLY_MS = 5
 const POLL_MS = 50
@@ -28,6 +29,7 @@ export const QUIET_REPORT: DataPlaneReport = {
 export class SimulatedDataPlane implements DataPlane {
   readonly #clock: Clock
   readonly #kernel = new DesiredStore()
+  readonly #holds: HoldLimit
   readonly #listeners = new Set<(report: DataPlaneReport) => void>()
   #report = QUIET_REPORT
   #queue: Promise<void> = Promise.resolve()
@@ -39,6 +41,7 @@ export class SimulatedDataPlane implements DataPlane {
 
   constructor(options: { readonly clock: Clock }) {
     this.#clock = options.clock
+    this.#holds = new HoldLimit({ store: () => this.#kernel, onEnd: () => {}, clock: options.clock })
   }
 
   /** The state in the simulated kernel. This is a live view, which later calls change. */
@@ -68,7 +71,7 @@ export class SimulatedDataPlane implements DataPlane {
       await sleep(this.#clock, APPLY_MS)
       if (!change.complete && change.revision <= this.#kernel.state.revision)
         throw new CodedError('DATA_PLANE_ORDER', `revision ${change.revision} is not higher than the last one`)
-      this.#kernel.apply(change)
+      this.#holds.follow(this.#kernel.apply(change))
       this.changes.push(change)
       const { subnet, ipv6Prefix } = completeRanges(change.self?.ranges)
       if (subnet !== this.#report.nodeSubnet || ipv6Prefix !== this.#report.ipv6Prefix)

@@ -1,9 +1,13 @@
 // Scenarios with programs that open their port late or never.
 
+import { HOLD_MAX_MS } from '../../../src/api/data-plane.ts'
+import { isHeld, refusingHost } from '../checks/cluster-holds.ts'
 import { ClusterViolation } from '../world/cluster-violation.ts'
 import { type Stage, TIMEOUT_MS } from './scenario-stage.ts'
 
 const HELD = 'a version that never listens replaces no further replica'
+const NO_REFUSAL = 'a planned gap refuses no connection'
+const LATEST_NEWS_MS = 1_000
 const MINUTE_MS = 60_000
 
 export const LISTENING_SCENARIOS = {
@@ -12,13 +16,13 @@ export const LISTENING_SCENARIOS = {
     const { replicas, order } = stage.settings
     if (!(await establish(stage))) return
     const kept = order === 'start-first' ? replicas : replicas - 1
-    const isHeld = (): boolean =>
+    const isWaiting = (): boolean =>
       stage.client.answering('web').length === kept &&
       /does not listen on port 80/.test(stage.service('web').updateStatus?.Message ?? '')
     for (let attempt = 1; attempt <= (kept > 0 ? 2 : 1); attempt++) {
       await stage.updateTo('web', 'deaf')
       await stage.cluster.advance(1.5 * MINUTE_MS)
-      await stage.expect(HELD, 'the update says why it waits', 0, isHeld)
+      await stage.expect(HELD, 'the update says why it waits', 0, isWaiting)
     }
     await stage.cluster.advance(8 * MINUTE_MS)
     const { code } = await stage.exit('web')
@@ -42,6 +46,55 @@ export const LISTENING_SCENARIOS = {
     await stage.crash('web')
     await stage.expect('a good change succeeds', 'web answers again', TIMEOUT_MS, () => stage.isWhole('web'))
   },
+
+  async 'planned gaps'(stage: Stage): Promise<void> {
+    if (!(await establishAlone(stage))) return
+    const drain = (): Promise<void> => {
+      const nodeId = stage.client.answering('web')[0]!.task.nodeId
+      return stage.changeNodes([stage.view.get('node', nodeId)!], { Availability: 'drain' })
+    }
+    const changes = [() => stage.updateTo('web', 'late'), () => stage.update('web', {}, 'previous')]
+    for (const change of stage.view.list('node').length > 1 ? [...changes, drain] : changes) {
+      const [old] = stage.client.answering('web')
+      await change()
+      await untilHeld(stage)
+      const endMs = stage.cluster.clock.nowMs() + HOLD_MAX_MS - LATEST_NEWS_MS
+      while (stage.cluster.clock.nowMs() < endMs) {
+        const host = refusingHost(stage.cluster, stage.client, 'web')
+        if (host) throw new ClusterViolation(NO_REFUSAL, `${host} refuses connections to web`)
+        await stage.cluster.advance(50)
+      }
+      await stage.expect(NO_REFUSAL, 'a successor answers', TIMEOUT_MS, () =>
+        stage.client.answering('web').some((run) => run !== old),
+      )
+      await stage.cluster.advance(10_000)
+    }
+    await stage.updateTo('web', 'broken')
+    await stage.exit('web')
+  },
+
+  async 'planned gap without a leader'(stage: Stage): Promise<void> {
+    if (!(await establishAlone(stage))) return
+    await stage.force('web')
+    await untilHeld(stage)
+    await stage.expect(NO_REFUSAL, 'all nodes hold', LATEST_NEWS_MS, () => stage.cluster.machines.every(isHeld))
+    await stage.cutOff(stage.cluster.leader()!, async () => {
+      await stage.expect('a hold ends in time', 'no node holds', HOLD_MAX_MS + LATEST_NEWS_MS, () => {
+        return !stage.cluster.machines.some(isHeld)
+      })
+    })
+  },
+}
+
+async function establishAlone(stage: Stage): Promise<boolean> {
+  if (stage.hasNodeWithout('heldConnections')) return false
+  const stopFirst = { Order: 'stop-first', Parallelism: 1 } as const
+  await stage.establish({ ...stage.spec('web', 'late', 1), UpdateConfig: stopFirst, RollbackConfig: stopFirst })
+  return true
+}
+
+function untilHeld(stage: Stage): Promise<void> {
+  return stage.expect(NO_REFUSAL, 'a node holds connections', TIMEOUT_MS, () => stage.cluster.machines.some(isHeld))
 }
 
 /** @returns false if the cluster has a node that is too old for these promises */
