@@ -1,6 +1,6 @@
 /**
- * Counts the requests that are lost while a service is updated or moved, or a machine breaks. The service has several replicas behind a
- * published port, an image from a real registry, and no setting for updates or restarts. Each cluster gets the same stack
+ * Counts the requests that are lost while a service is updated or moved, or a machine breaks. The service has a published port, an
+ * image from a real registry, and by default six replicas and no setting for updates or restarts. Each cluster gets the same stack
  * file from its own client.
  *
  * Docker's published ports need IPVS, which not every kernel has. Without it, Docker's requests come from a container on the
@@ -28,6 +28,8 @@ const CLIENT = `${STACK}-client`
 const REPLICAS = 6
 const GOOD_ROUNDS = 2
 const LISTENS_AFTER_S = 6
+const ALONE_LISTENS_AFTER_S = 2
+const NODE_LABEL = 'web'
 const CRASHES_AFTER_S = 12
 const CRASH_CODE = 42
 /** A request that was sent this close to a crash is lost to the crash itself: no cluster can know of it yet. */
@@ -41,6 +43,9 @@ interface Version {
   readonly image: string
   readonly script: string
   readonly healthcheck?: object
+  readonly replicas: number
+  /** further keys below `deploy` */
+  readonly deploy?: object
 }
 
 interface Stage {
@@ -57,6 +62,8 @@ interface Scenario {
   readonly program?: Partial<Version>
   /** true: the replicas start on one worker */
   readonly isOnOneNode?: boolean
+  /** true: one worker has NODE_LABEL */
+  readonly isLabelled?: boolean
   readonly fault?: MachineFault
   /** Requests are counted until this ends. @returns how long the change took, if that is a figure */
   readonly change: (stage: Stage) => Promise<number | undefined>
@@ -69,6 +76,12 @@ interface Outcome extends Requests {
 }
 
 const GOOD: Scenario = { name: 'a good update', change: (stage) => update(stage, 0) }
+
+const ONE_REPLICA: Scenario = {
+  name: 'one replica',
+  program: { replicas: 1, script: `sleep ${ALONE_LISTENS_AFTER_S}; ${SERVE}` },
+  change: (stage) => update(stage, ALONE_LISTENS_AFTER_S * 1000),
+}
 
 const OTHERS: readonly Scenario[] = [
   {
@@ -97,6 +110,16 @@ const OTHERS: readonly Scenario[] = [
     },
   },
   { name: 'a drain', isOnOneNode: true, change: drain },
+  {
+    name: 'a moved label',
+    isLabelled: true,
+    program: {
+      replicas: 3,
+      script: `sleep ${LISTENS_AFTER_S}; ${SERVE}`,
+      deploy: { placement: { constraints: [`node.labels.${NODE_LABEL}==1`] }, update_config: { order: 'start-first' } },
+    },
+    change: moveLabel,
+  },
   ...MACHINE_FAULTS.map((fault) => ({ name: fault.name, fault, change: (stage: Stage) => suffer(stage, fault) })),
 ]
 
@@ -106,11 +129,12 @@ async function stackCommand({ cluster, leader, registry }: Stage, ...args: reado
   await must(argv, { env: { ...leader.clientEnv(cluster.to), ...registry.loggedIn() } })
 }
 
-async function deploy(stage: Stage, { image, script, healthcheck }: Version): Promise<void> {
+async function deploy(stage: Stage, version: Version): Promise<void> {
+  const { image, script, healthcheck, replicas, deploy: more } = version
   const command = ['sh', '-c', script]
   const reached = lacksBalancer(stage.cluster)
-    ? { deploy: { replicas: REPLICAS, endpoint_mode: 'dnsrr' } }
-    : { deploy: { replicas: REPLICAS }, ports: [`${PORT}:80`] }
+    ? { deploy: { replicas, ...more, endpoint_mode: 'dnsrr' } }
+    : { deploy: { replicas, ...more }, ports: [`${PORT}:80`] }
   const web = { image, command, init: true, healthcheck, ...reached }
   const file = join(stage.cluster.lab.dir, 'n1', `${STACK}.yml`)
   writeFileSync(
@@ -142,13 +166,27 @@ async function drain(stage: Stage): Promise<undefined> {
   const { cluster, leader } = stage
   const [{ NodeID: drained = '' } = {}] = await tasksThatRun(cluster, leader, SERVICE)
   await setAvailability(stage, [drained], 'drain')
-  await until('all replicas run elsewhere', async () => {
-    const tasks = await tasksThatRun(cluster, leader, SERVICE)
-    return tasks.filter(({ NodeID }) => NodeID !== drained).length === REPLICAS
-  })
+  await untilLeft(stage, drained)
   await pause(WATCH_MS.afterwards)
   await setAvailability(stage, [drained], 'active')
   return undefined
+}
+
+async function moveLabel(stage: Stage): Promise<undefined> {
+  const { cluster, leader } = stage
+  const [{ NodeID: from = '' } = {}] = await tasksThatRun(cluster, leader, SERVICE)
+  await changeNodes(stage, [leader.name], { Labels: { [NODE_LABEL]: '1' } })
+  await changeNodes(stage, [from], { Labels: {} })
+  await untilLeft(stage, from)
+  await pause(LISTENS_AFTER_S * 1000 + WATCH_MS.afterwards)
+  return undefined
+}
+
+async function untilLeft({ cluster, leader, first }: Stage, nodeId: string): Promise<void> {
+  await until('all replicas run elsewhere', async () => {
+    const tasks = await tasksThatRun(cluster, leader, SERVICE)
+    return tasks.filter(({ NodeID }) => NodeID !== nodeId).length === first.replicas
+  })
 }
 
 async function suffer({ cluster }: Stage, { begin }: MachineFault): Promise<undefined> {
@@ -156,16 +194,20 @@ async function suffer({ cluster }: Stage, { begin }: MachineFault): Promise<unde
   return undefined
 }
 
-async function setAvailability({ cluster, leader }: Stage, nodes: readonly string[], to: string): Promise<void> {
+function setAvailability(stage: Stage, nodes: readonly string[], to: string): Promise<void> {
+  return changeNodes(stage, nodes, { Availability: to })
+}
+
+async function changeNodes({ cluster, leader }: Stage, nodes: readonly string[], change: object): Promise<void> {
   for (const node of nodes) {
-    await until(`${node} is set to ${to}`, async () => {
+    await until(`${node} has ${JSON.stringify(change)}`, async () => {
       const shown = await cluster.api<{ ID: string; Version: { Index: number }; Spec: object }>(
         leader,
         'GET',
         `/nodes/${node}`,
       )
       const path = `/nodes/${shown.ID}/update?version=${shown.Version.Index}`
-      await cluster.api(leader, 'POST', path, { ...shown.Spec, Availability: to })
+      await cluster.api(leader, 'POST', path, { ...shown.Spec, ...change })
       return true
     })
   }
@@ -183,12 +225,13 @@ async function startClient({ cluster, leader }: Stage, { fault }: Scenario): Pro
 
 /** Deploys the first version, and waits until it answers every request. */
 async function prepare(stage: Stage, scenario: Scenario): Promise<Client> {
-  const { isOnOneNode } = scenario
+  const { isOnOneNode, isLabelled } = scenario
   const { cluster, leader, first } = stage
   const paused = isOnOneNode ? cluster.lab.hosts.slice(0, -1).map(({ name }) => name) : []
   await setAvailability(stage, paused, 'pause')
+  if (isLabelled) await changeNodes(stage, [brokenWorker(cluster).name], { Labels: { [NODE_LABEL]: '1' } })
   await deploy(stage, first)
-  await allRun(cluster, leader, SERVICE, REPLICAS)
+  await allRun(cluster, leader, SERVICE, first.replicas)
   await setAvailability(stage, paused, 'active')
   const client = await startClient(stage, scenario)
   await until('the first version answers', async () => {
@@ -229,10 +272,16 @@ async function play(bench: Bench, cluster: BenchCluster, scenario: Scenario): Pr
   try {
     const version = async (): Promise<Version> => {
       const tag = String(Date.now())
-      return { script: SERVE, ...scenario.program, image: await registry.publish(leader, `web:${tag}`, tag) }
+      return {
+        script: SERVE,
+        replicas: REPLICAS,
+        ...scenario.program,
+        image: await registry.publish(leader, `web:${tag}`, tag),
+      }
     }
     const stage = { cluster, leader, registry, first: await version(), next: await version() }
     const outcome = await observe(stage, scenario, await prepare(stage, scenario))
+    if (scenario.isLabelled) await changeNodes(stage, [leader.name], { Labels: {} })
     if (scenario.fault) {
       await scenario.fault.end(cluster)
       await cluster.whole()
@@ -240,7 +289,7 @@ async function play(bench: Bench, cluster: BenchCluster, scenario: Scenario): Pr
     const { sent, lostAtMs, unavoidable, tookMs } = outcome
     const facts = [
       `${lostAtMs.length} of ${sent} requests lost${unavoidable > 0 ? `, ${unavoidable} of them ${unavoidableText(scenario)}` : ''}`,
-      `${await runningTasks(cluster, leader, SERVICE)} of ${REPLICAS} replicas run`,
+      `${await runningTasks(cluster, leader, SERVICE)} of ${stage.first.replicas} replicas run`,
       ...(tookMs === undefined ? [] : [`${(tookMs / 1000).toFixed(1)} s`]),
     ]
     bench.say(`${cluster.title}, ${scenario.name}: ${facts.join('; ')}`)
@@ -296,12 +345,20 @@ async function run(bench: Bench): Promise<readonly Figure[]> {
     seconds.figure(bench, { name, unit: 's', better: 'lower', target: 1 }),
     ...figuresOf(bench, GOOD, good),
   ]
-  for (const scenario of bench.quick ? [] : OTHERS) {
-    // Both clusters are measured at once, because they mostly wait.
-    const both = sides(bench, 0).map(async (cluster) => [cluster, await play(bench, cluster, scenario)] as const)
-    figures.push(...figuresOf(bench, scenario, await Promise.all(both)))
-  }
+  for (const scenario of bench.quick ? [] : OTHERS) figures.push(...(await runOnce(bench, scenario)))
   return figures
 }
 
+/** Both clusters are measured at once, because they mostly wait. */
+async function runOnce(bench: Bench, scenario: Scenario): Promise<readonly Figure[]> {
+  const both = sides(bench, 0).map(async (cluster) => [cluster, await play(bench, cluster, scenario)] as const)
+  return figuresOf(bench, scenario, await Promise.all(both))
+}
+
 export const lostRequests: Measure = { name: 'requests', minutes: 12, run }
+export const oneReplica: Measure = {
+  name: 'single',
+  partOf: 'requests',
+  minutes: 0.5,
+  run: (bench) => runOnce(bench, ONE_REPLICA),
+}
