@@ -65,6 +65,7 @@ interface Scenario {
   /** true: one worker has NODE_LABEL */
   readonly isLabelled?: boolean
   readonly fault?: MachineFault
+  readonly answerMs?: number
   /** Requests are counted until this ends. @returns how long the change took, if that is a figure */
   readonly change: (stage: Stage) => Promise<number | undefined>
 }
@@ -79,6 +80,8 @@ const GOOD: Scenario = { name: 'a good update', change: (stage) => update(stage,
 
 const ONE_REPLICA: Scenario = {
   name: 'one replica',
+  // A held client may repeat its SYN only after 15 s.
+  answerMs: 20_000,
   program: { replicas: 1, script: `sleep ${ALONE_LISTENS_AFTER_S}; ${SERVE}` },
   change: (stage) => update(stage, ALONE_LISTENS_AFTER_S * 1000),
 }
@@ -241,7 +244,7 @@ async function prepare(stage: Stage, scenario: Scenario): Promise<Client> {
   return client
 }
 
-async function observe(stage: Stage, { change, fault }: Scenario, client: Client): Promise<Outcome> {
+async function observe(stage: Stage, { change, fault, answerMs }: Scenario, client: Client): Promise<Outcome> {
   const { lab } = stage.cluster
   const watching = new AbortController()
   try {
@@ -254,7 +257,7 @@ async function observe(stage: Stage, { change, fault }: Scenario, client: Client
     let tookMs: number | undefined
     let noticedAtMs = 0
     await fault?.before?.(stage.cluster, stage.leader)
-    const requests = await requestsDuring(client, async () => {
+    const requests = await requestsDuring({ ...client, answerMs }, async () => {
       if (fault) noticedAtMs = Date.now() + fault.noticeMs
       tookMs = await change(stage)
     })

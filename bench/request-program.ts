@@ -1,7 +1,7 @@
 /**
  * Sends HTTP requests at a fixed rate until its input ends, each on a new connection to the next URL. It prints "ready"
  * first, and `Requests` as JSON last.
- *   request-program.js PER_SECOND URL...
+ *   request-program.js PER_SECOND ANSWER_MS URL...
  */
 import { Resolver } from 'node:dns/promises'
 import { once } from 'node:events'
@@ -9,8 +9,6 @@ import { get } from 'node:http'
 import { isIP } from 'node:net'
 import type { Requests } from './request-stream.ts'
 
-/** Long enough for a busy machine, and for two repetitions of a lost SYN. */
-const ANSWER_MS = 5000
 const CONTAINERS_NAME_SERVER = '127.0.0.11'
 
 /** One of the name's addresses at this moment, as a load balancer would choose it; undefined if it has none. */
@@ -26,14 +24,14 @@ async function isAnswered(url: string): Promise<boolean> {
   const hostname = await addressOf(new URL(url).hostname)
   if (!hostname) return false
   return new Promise((resolve) => {
-    const request = get(url, { hostname, agent: false, signal: AbortSignal.timeout(ANSWER_MS) }, (answer) => {
+    const request = get(url, { hostname, agent: false, signal: AbortSignal.timeout(Number(answerMs)) }, (answer) => {
       answer.on('close', () => resolve(answer.complete && answer.statusCode === 200)).resume()
     })
     request.on('error', () => resolve(false))
   })
 }
 
-const [perSecond = '', ...urls] = process.argv.slice(2)
+const [perSecond = '', answerMs = '', ...urls] = process.argv.slice(2)
 const lostAtMs: number[] = []
 const answeredAtMs: number[] = []
 const sent: Promise<void>[] = []

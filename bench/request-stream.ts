@@ -10,6 +10,8 @@ export interface Client {
   readonly urls: readonly string[]
   /** default 20 */
   readonly perSecond?: number
+  /** how long a request waits for its answer; default ANSWER_MS */
+  readonly answerMs?: number | undefined
 }
 
 export interface Requests {
@@ -21,11 +23,13 @@ export interface Requests {
 }
 
 const PER_SECOND = 20
+/** Long enough for a busy machine, and for two repetitions of a lost SYN. */
+const ANSWER_MS = 5000
 const program = join(import.meta.dirname, 'request-program.js')
 
 export async function requestsDuring(client: Client, work: () => Promise<void>): Promise<Requests> {
-  const { place, urls, perSecond = PER_SECOND } = client
-  const [command = '', ...args] = [...place, process.execPath, program, String(perSecond), ...urls]
+  const { place, urls, perSecond = PER_SECOND, answerMs = ANSWER_MS } = client
+  const [command = '', ...args] = [...place, process.execPath, program, String(perSecond), String(answerMs), ...urls]
   const child = spawn(command, args, { stdio: ['pipe', 'pipe', 'inherit'] })
   const lines = createInterface(child.stdout)[Symbol.asyncIterator]()
   const nextLine = async (): Promise<string> => {
