@@ -179,6 +179,29 @@ t.test("the manager's core imports nothing about volumes, routes or releases", a
   )
 })
 
+/** Files outside the orchestrator that write a task's desired state. */
+const OTHER_WRITERS = [
+  // the records of plain containers, which belong to no service
+  'src/manager/dispatcher/attachments.ts',
+  // a restored store, before any controller runs on it
+  'src/manager/membership/new-history.ts',
+  'src/manager/membership/restored-cluster.ts',
+]
+
+t.test('only the orchestrator stops and creates the tasks of services', async (t) => {
+  const outside = source.filter(({ path }) => path.startsWith('src/') && !path.startsWith('src/manager/orchestrator/'))
+  const having = (pattern: RegExp): readonly string[] =>
+    outside.filter(({ code }) => pattern.test(code)).map(({ path }) => path)
+  t.same(having(/\.\.\.\w+,[^{}]*\bdesiredState(?!: 'ready')/), OTHER_WRITERS, 'no other file changes a desired state')
+  t.same(having(/\bServicePlan\b/), [])
+  const stores = /kind: 'create', object[^\n]*(newTask|[sS]uccessor)|kind: 'task-status'/
+  t.same(
+    having(stores).filter((path) => !/^src\/manager\/(store|dispatcher|scheduler|allocator)\//.test(path)),
+    ['src/manager/control/cluster/nodes.ts'],
+    'only those who report or place a task write its state, and the removal of its node',
+  )
+})
+
 t.test('time, chance and locale come from src/lib only', async (t) => {
   // The command line runs on a person's machine, but also gets its clock from src/lib.
   const found = source

@@ -35,7 +35,7 @@ export interface ServiceJson extends ObjectJson {
   }
   readonly UpdateStatus?: UpdateStatus
   /** Only swarmd sends this field: why the update cannot stop the next old task. */
-  readonly UpdateWaitsFor?: 'node' | 'image' | 'new-task' | 'port'
+  readonly UpdateWaitsFor?: 'node' | 'image' | 'new-task' | 'port' | 'replica'
   readonly ServiceStatus?: {
     readonly RunningTasks?: number
     readonly DesiredTasks?: number

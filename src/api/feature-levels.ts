@@ -107,6 +107,8 @@ export const LEVELS = {
   handOver: 13,
   /** An older leader would let nodes refuse connections while a service's last task is replaced. */
   heldConnections: 13,
+  /** An older manager cannot tell users that an update waits for a missing replica. */
+  missingReplicas: 13,
 } as const
 export type Feature = keyof typeof LEVELS
 

@@ -304,7 +304,7 @@ export interface UpdateProgress {
   /** Since when the update has been unable to stop the next old task (RFC 3339). */
   readonly waitsSince?: string
   /** What the update has been waiting for since `waitsSince`. Older leaders do not set it, and wait only for a node. */
-  readonly waitsFor?: 'node' | 'image' | 'new-task' | 'port'
+  readonly waitsFor?: 'node' | 'image' | 'new-task' | 'port' | 'replica'
   /** with `port`: the key of the slot whose new task has not opened it */
   readonly waitsForSlot?: string
 }
@@ -341,7 +341,7 @@ export interface TaskStatus {
   readonly cause?: TaskCause
   /** Why the task is pending, as a structured form of `error`. Older leaders write only `error`. */
   readonly wait?: TaskWait
-  /** Set if the leader has rejected the task because the task's node no longer satisfies its requirements. */
+  /** Set if an older leader has rejected the task because the task's node no longer satisfies its requirements. */
   readonly isMisplaced?: true
   /** The task runs but gets no traffic: its health check fails, and the service uses that check for readiness instead of restarts. */
   readonly isNotReady?: true
@@ -446,8 +446,10 @@ export interface Task extends Base {
   readonly createdIndex?: number
   /** The task was created while the old task of its slot still ran, and starts only after that one has ended. */
   readonly followsPredecessor?: true
-  /** With `followsPredecessor`: when the old task was told to stop (RFC 3339). This task's start-up timeouts count from then. */
+  /** When the old task was told to stop for this one (RFC 3339). This task's start-up timeouts count from then. */
   readonly turnAt?: string
+  /** Why the task should leave, unless it is only outdated. An older leader ignores this, and replaces the task by its own rules. */
+  readonly leaving?: Leaving
   /** The task was rejected and immediately retried on another node, so it does not count as a failure. */
   readonly isRetriedElsewhere?: true
   /** the cluster's default log driver when the task was created; undefined if the spec names a log driver */
@@ -499,6 +501,29 @@ export interface TaskPlacement {
   readonly refused?: string
   /** how many tasks of the service were on the chosen node already */
   readonly there: number
+}
+
+/** Why a task should leave, apart from an update. `detail` says it in words. */
+export type MoveReason = { readonly detail: string } & (
+  | {
+      /** `room`: its node has lost resources. `joiner`: its pod needs another node. `release`: it has ended for good, and starts again. */
+      readonly kind: 'drain' | 'label' | 'room' | 'joiner' | 'release'
+    }
+  | {
+      readonly kind: 'volume'
+      /** the move or restore that waits for the task's end; undefined if the data is elsewhere already */
+      readonly moveId?: string
+      /** The task waits for no turn, and neither do the others of its move. */
+      readonly isUrgent?: true
+    }
+  | { readonly kind: 'rebalance'; readonly rebalanceId: string; readonly toNodeId: string }
+)
+
+export type Leaving = MoveReason & {
+  /** RFC 3339 */
+  readonly since: string
+  /** undefined until the orchestrator has looked at it */
+  readonly waitsFor?: 'successor' | 'node' | 'turn'
 }
 
 /** Why managers created a task. The restart policy's limit of attempts counts only tasks with the kind `restart`. */

@@ -11,7 +11,6 @@ import type { LoopOptions } from './loop/loop-options.ts'
 import { TurnBudget } from './loop/turn-budget.ts'
 import { AccessConversion } from './membership/access-conversion.ts'
 import { FeatureLevel } from './membership/feature-level.ts'
-import { ConstraintEnforcer } from './orchestrator/constraint-enforcer.ts'
 import { OrphanController } from './orchestrator/orphan-controller.ts'
 import { PublishedPortsWatch } from './orchestrator/published-ports-watch.ts'
 import { ServiceController } from './orchestrator/service-controller.ts'
@@ -47,7 +46,6 @@ export function createControlLoops(options: ControlLoopOptions): readonly KeyedL
     new ServiceController({ volumes: VOLUME_TIES, routePorts }, allocator, scheduler),
     allocator,
     scheduler,
-    new ConstraintEnforcer(),
     new TaskReaper(),
     new OrphanController(),
     new PublishedPortsWatch(),

@@ -2,13 +2,10 @@
 
 import t from 'tap'
 import { holdsAddresses } from '../../src/api/object-facts.ts'
-import { SeededRandom } from '../../src/lib/random.ts'
 import { compareText } from '../../src/lib/text/compare-text.ts'
 import { formatTime } from '../../src/lib/time/clock.ts'
 import { MAX_INGRESS_NODE_NUMBER, nextNodeNumber } from '../../src/manager/addresses/node-number.ts'
 import { serviceStatus } from '../../src/manager/control/services/services.ts'
-import type { Controller } from '../../src/manager/loop/controller.ts'
-import { ConstraintEnforcer } from '../../src/manager/orchestrator/constraint-enforcer.ts'
 import { encodeNode } from '../../src/manager/render/render.ts'
 import type { Change } from '../../src/manager/store/types.ts'
 import { aNetwork, aService, aTask, statusOf } from '../support/objects.ts'
@@ -599,17 +596,6 @@ quickTest('host-mode ports keep tasks on different nodes', async (t) => {
   await cluster.stop()
 })
 
-quickTest('a task of a removed service is judged by its own constraints', async (t) => {
-  const cluster = await SmallCluster.start({ nodes: 1 })
-  await cluster.create('web', replicatedSpec(1))
-  await cluster.untilRunning('web', 1)
-  await cluster.stop()
-  await cluster.write([{ kind: 'remove', objectKind: 'service', id: 'web' }])
-  const enforcer: Controller = new ConstraintEnforcer()
-  const context = { nowMs: cluster.clock.wallMs(), random: new SeededRandom(1) }
-  t.same(enforcer.reconcile(cluster.store, 'n1', context).transactions, [])
-})
-
 quickTest('a task leaves a node that does not meet its constraint any more', async (t) => {
   const cluster = await SmallCluster.start({ nodes: 2 })
   const label = (value: string) => (node: { spec: object }) => ({ spec: { ...node.spec, Labels: { zone: value } } })
@@ -624,11 +610,11 @@ quickTest('a task leaves a node that does not meet its constraint any more', asy
   await cluster.changeNode('n2', label('a'))
   await cluster.changeNode('n1', label('b'))
   await cluster.until(() => cluster.running('web')[0]?.nodeId === 'n2', 'the move')
-  t.match(cluster.store.get('task', first.id)?.status, {
-    state: 'rejected',
-    message: 'task rejected by constraint enforcer',
-    error: 'assigned node no longer meets constraints',
-  })
+  t.equal(cluster.store.get('task', first.id)?.status.state, 'shutdown')
+  t.equal(
+    cluster.running('web')[0]?.origin?.detail,
+    'node n1 no longer meets constraints (node.labels.zone==a: the node has b)',
+  )
   await cluster.stop()
 })
 

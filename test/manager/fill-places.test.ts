@@ -30,7 +30,7 @@ t.test('volumes that services connect are filled on one node that suits them all
     planned('three', spec([volume('cc')])),
     planned('four', spec([volume('dd')])),
   ]
-  t.equal(nodesOf(c, services, 'aa', 'bb', 'cc', 'dd', 'unmounted'), 'n3 n3 n1 n2')
+  t.equal(nodesOf(c, services, 'aa', 'bb', 'cc', 'dd', 'unmounted'), 'n3 n3 n2 n1', 'n1 has a task already')
   const member = planned('five', spec([volume('ee')], 1, { [SERVICE.networkOf.label]: 'two' }))
   t.equal(nodesOf(c, [...services, member], 'ee'), 'n3')
 })

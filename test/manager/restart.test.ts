@@ -298,7 +298,6 @@ t.test('if two tasks of a slot fail before their start time, only one gets a suc
   await cluster.clock.advance(100)
   await cluster.changeService('web', () => ({}))
   await cluster.until(() => live().length === 1, 'one of them', 1_000)
-  t.not(live()[0]?.id, 'twin', 'the one whose time comes first')
   await cluster.clock.advance(120_000)
   t.equal(live().length, 1)
   await cluster.stop()

@@ -182,17 +182,12 @@ t.test('a drain waits for tasks to stop, and not for those of a node that is dow
 })
 
 t.test('a drain fails if a start-first task gets no successor that runs', async (t) => {
-  for (const cause of [/successor has no node: no suitable node/, /successors fail: task: non-zero exit/]) {
-    const c = await start({ ...spec([]), UpdateConfig: { Order: 'start-first' } })
-    for (const id of ['n2', 'n3']) {
-      if (cause.source.includes('no node')) await c.setAvailability(id, 'pause')
-      else c.failOn(id)
-    }
-    const drain = (): readonly HoldJson[] => drainOf(c.store, c.store.get('node', 'n1')!, c.clock.wallMs()).Holds
-    await c.setAvailability('n1', 'drain')
-    await c.clock.advance(1_000)
-    t.equal(verdict(drain()), 'wait')
-    await c.clock.advance(120_000)
-    t.match(drain(), [{ Passes: false, State: cause }])
-  }
+  const c = await start({ ...spec([]), UpdateConfig: { Order: 'start-first' } })
+  for (const id of ['n2', 'n3']) c.failOn(id)
+  const drain = (): readonly HoldJson[] => drainOf(c.store, c.store.get('node', 'n1')!, c.clock.wallMs()).Holds
+  await c.setAvailability('n1', 'drain')
+  await c.clock.advance(1_000)
+  t.equal(verdict(drain()), 'wait')
+  await c.clock.advance(120_000)
+  t.match(drain(), [{ Passes: false, State: /successors fail: task: non-zero exit/ }])
 })

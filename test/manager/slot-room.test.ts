@@ -31,8 +31,7 @@ t.test('a successor that waits for the end of its predecessor gets its room', (t
       b.desire('beside', 'remove')
       t.equal(b.add('other', 'db', { ...need, ...READY, slot: 2 }), '', 'not one of another slot')
       t.equal(b.add('next', 'db', { ...need, ...slot, ...READY }), 'n1')
-      b.enforce('n1')
-      t.equal(b.task('next').status.state, 'assigned', 'the enforcer leaves it there')
+      t.same(b.overbooked('n1'), [], 'the orchestrator leaves it there')
       b.desire('old', 'shutdown')
       b.report('old', 'shutdown')
       t.equal(b.placeOf('other'), '', 'the room stays taken')
@@ -52,11 +51,7 @@ t.test('the node is charged the larger of the two, also by a new leader', (t) =>
       b.add('next', 'db', { ...cpus(after), ...READY })
       if (elects) b.elect()
       t.same([b.add('large', 'large', cpus(2)), b.add('small', 'small', cpus(1))], ['', 'n1'])
-      b.enforce('n1')
-      t.same(
-        b.store.list('task').filter(({ status }) => status.state === 'rejected'),
-        [],
-      )
+      t.same(b.overbooked('n1'), [])
     }
   }
   t.end()

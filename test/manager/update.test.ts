@@ -252,7 +252,7 @@ t.test('tasks of an interrupted start-first update run only once, even if the ne
   await cluster.untilUpdate('web', 'paused')
   await cluster.clock.advance(10_000)
   const inSlot = cluster.running('web').filter((task) => task.slot === 2)
-  t.same(inSlot.map(imageOf), ['ok:v=2:start=3000'], 'the newer one of two')
+  t.same(inSlot.map(imageOf), ['ok:v=1'], 'the one that has served')
   t.equal(cluster.running('web').length, 2)
   await cluster.stop()
 })

@@ -2,6 +2,7 @@
 
 import { parseTime } from '../../lib/time/clock.ts'
 import { specsEqual } from '../spec-equality.ts'
+import { exitMeaning, exitsOnPurpose } from './exit-meaning.ts'
 import { followsLostNode, isMisplaced } from './older-texts.ts'
 import { hasExited, type SlotTask, startMs } from './slot-task.ts'
 
@@ -24,7 +25,6 @@ export const FAILURES_IN_A_LOOP = 3
 export const SHORT_LIFE_MS = 10 * 60_000
 /** After a series of quick failures, a slot counts as recovered once its task has run for this long. */
 export const RECOVERY_MS = 60_000
-const DEFAULT_DELAY_NS = 5e9
 
 /**
  * Returns the slot's current series of consecutive failures; undefined if the slot has not failed since its last good task.
@@ -88,9 +88,9 @@ function isFailure(task: SlotTask, next: SlotTask | undefined, lifeMs: number): 
   if (!hasExited(task) || isEndedByNode(task) || followsLostNode(next?.origin)) return false
   if (task.status.state !== 'complete') return true
   // A program that exits with 0 after a minute or more, or that has a long restart delay, is meant to run periodically.
-  const { Condition, Delay = DEFAULT_DELAY_NS } = task.spec.RestartPolicy ?? {}
-  const isRestarted = (Condition || 'any') === 'any' && task.desiredState !== 'complete'
-  return isRestarted && Delay / 1e6 < RECOVERY_MS && lifeMs < RECOVERY_MS
+  return (
+    lifeMs < RECOVERY_MS && !exitsOnPurpose(exitMeaning(task.spec, task.desiredState === 'complete', RECOVERY_MS - 1))
+  )
 }
 
 function extended<T extends SlotTask>(

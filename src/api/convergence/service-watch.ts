@@ -293,7 +293,7 @@ export class ServiceWatch {
     })
     const held = isUpdating(service) ? updateWait(service) : undefined
     const lack: Lack | undefined =
-      held?.waitsFor === 'node'
+      held?.waitsFor === 'node' || held?.waitsFor === 'replica'
         ? { why: held.reason, wait: { For: 'node' } }
         : missing.length > waits.length
           ? undefined

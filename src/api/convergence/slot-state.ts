@@ -4,10 +4,10 @@ import { parseTime } from '../../lib/time/clock.ts'
 import type { TaskJson } from '../docker-json.ts'
 import { withCause } from '../observe/task-cause.ts'
 import type { ServiceSpec } from '../spec.ts'
+import { exitMeaning } from './exit-meaning.ts'
 import type { SlotCondition } from './slot-condition.ts'
-import { errorLine, type SlotTask, slotTask } from './slot-task.ts'
+import { errorLine, type SlotTask } from './slot-task.ts'
 
-const DEFAULT_DELAY_NS = 5e9
 const DEFAULT_MONITOR_NS = 5e9
 
 export type Slot = SlotCondition<SlotTask>
@@ -16,20 +16,14 @@ export function monitorNs({ UpdateConfig: config }: ServiceSpec): number {
   return config?.Monitor || DEFAULT_MONITOR_NS
 }
 
-/**
- * Whether the slot's work is done, because its last task has exited with 0. That counts as success only for
- * - jobs;
- * - services with a restart policy that limits the attempts, or that does not restart a task after exit code 0;
- * - services with a restart delay longer than the monitor period (--update-monitor): they run a command periodically.
- */
+/** Whether the slot's work is done, because its last task has exited with 0, as its restart policy expects. */
 export function isDone(spec: ServiceSpec, { serving, ended }: Slot): boolean {
   return !serving && ended?.status.state === 'complete' && !ended.status.cause?.EndedByNode && mayExit(spec)
 }
 
 export function mayExit(spec: ServiceSpec): boolean {
-  const { Condition, Delay = DEFAULT_DELAY_NS, MaxAttempts = 0 } = spec.TaskTemplate?.RestartPolicy ?? {}
   const isJob = spec.Mode?.ReplicatedJob !== undefined || spec.Mode?.GlobalJob !== undefined
-  return isJob || (Condition || 'any') !== 'any' || MaxAttempts > 0 || Delay > monitorNs(spec)
+  return exitMeaning(spec.TaskTemplate, isJob, monitorNs(spec) / 1e6) !== 'unexpected'
 }
 
 export const isServingOrDone = (spec: ServiceSpec, slot: Slot): boolean =>
@@ -45,7 +39,8 @@ export function hasEnded({ Status }: TaskJson): boolean {
 export const newestFirst = (a: TaskJson, b: TaskJson): number =>
   parseTime(b.CreatedAt ?? '') - parseTime(a.CreatedAt ?? '') || (b.Version?.Index ?? 0) - (a.Version?.Index ?? 0)
 
-export const errorOf = (task: TaskJson): string => errorLine(slotTask(task))
+export const errorOf = ({ Status: { Err = '', Cause } }: TaskJson): string =>
+  errorLine({ status: { error: Err, ...(Cause && { cause: Cause }) } })
 
 /** Why the task has ended, in one line. */
 export function reasonOf(task: SlotTask): string {

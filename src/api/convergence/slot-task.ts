@@ -26,6 +26,8 @@ export interface SlotTask
 
 export function slotTask(task: TaskJson): SlotTask {
   const { State, Message = '', Err = '', Cause, Wait, NotReady } = task.Status
+  // The API also shows warnings and notices as the error of a running task.
+  const isNotice = State === 'running' && !Cause?.HealthCheck && !NotReady
   return {
     id: task.ID,
     nodeId: task.NodeID ?? '',
@@ -40,7 +42,7 @@ export function slotTask(task: TaskJson): SlotTask {
     status: {
       state: State,
       message: Message,
-      error: Err,
+      error: isNotice ? '' : Err,
       ...(Cause && { cause: Cause }),
       ...(Wait && { wait: Wait }),
       ...(NotReady && { isNotReady: true }),
@@ -63,11 +65,13 @@ export function hasExited({ status: { state } }: SlotTask): boolean {
   return state === 'complete' || state === 'failed' || state === 'rejected'
 }
 
-/** The shared definition of "running": clients can reach the task. The caller must check that the task's node is not down. */
+/**
+ * Whether the task gets new connections. A running task with an error is unhealthy, and its worker is about to stop it. The caller must
+ * check that the task's node is not down.
+ */
 export function serves(task: SlotTask): boolean {
-  const { state, error, cause, isNotReady } = task.status
-  const isUnhealthy = error !== '' && cause?.HealthCheck !== undefined
-  return state === 'running' && isWanted(task) && task.desiredState !== 'ready' && !isNotReady && !isUnhealthy
+  const { state, error, isNotReady } = task.status
+  return state === 'running' && error === '' && !isNotReady && isWanted(task)
 }
 
 /** When the task was allowed to start, in wall time. Uses only the managers' timestamps, because workers' clocks may be wrong. */
@@ -81,6 +85,6 @@ export function oldestFirst(a: SlotTask, b: SlotTask): number {
 }
 
 /** The task's cause and error in one line; empty if it has neither. Includes the output of a failed health check, if any. */
-export function errorLine({ status }: SlotTask): string {
+export function errorLine({ status }: { readonly status: Pick<TaskStatus, 'error' | 'cause'> }): string {
   return withCause(status.error, status.cause, 'with-output').replaceAll('\n', ' ')
 }

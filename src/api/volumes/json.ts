@@ -40,6 +40,8 @@ export interface VolumeJson {
     readonly Cause: string
     /** a warning that says why the volume's tasks may not work on the target node */
     readonly Warning?: string
+    /** why a task of the volume has not been stopped yet */
+    readonly Wait?: string
   }
   /** An unfinished restore. `Node` is empty until one is chosen, and `Status` says what the restore does or waits for. */
   readonly Restore?: {

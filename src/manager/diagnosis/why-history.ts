@@ -184,6 +184,10 @@ export function whyStopped(view: StoreView, task: Task): string {
   return 'its slot has another task or is not restarted'
 }
 
+export function whyLeaving(view: StoreView, { leaving, nodeId }: Task): string {
+  return leaving?.detail.replace(nodeId, () => nodeName(view, nodeId)) ?? ''
+}
+
 function whyRemoved(service: Service, task: Task): string {
   const iteration = service.jobStatus?.iteration ?? 0
   if (task.jobIteration !== undefined && task.jobIteration !== iteration) return 'the job started a new run'

@@ -11,6 +11,7 @@ import { startsAtLatestMs } from '../orchestrator/restart-supervisor.ts'
 import type { ClusterMap } from '../placement/cluster-map.ts'
 import type { StoreView } from '../store/types.ts'
 import { asJob } from '../tasks/job-runs.ts'
+import { leavingText } from '../tasks/leaving.ts'
 import { backoffText, isBackingOff, ordinal, startsAtMs } from '../tasks/restart-backoff.ts'
 import { shouldRestart } from '../tasks/restart-policy.ts'
 import { isJob, restartSettings } from '../tasks/service-settings.ts'
@@ -27,6 +28,7 @@ import {
   taskEvents,
   type WhyOptions,
   whyCreated,
+  whyLeaving,
   whyStopped,
 } from './why-history.ts'
 import { awaitsNode, placementOf, placementSummary, roomHolders } from './why-placement.ts'
@@ -87,10 +89,11 @@ export function taskObstacles(view: StoreView, task: Task): readonly string[] {
     return [`node ${nodeName(view, task.nodeId)} is down, so its last report may be outdated`]
   if (state === 'running' && task.status.isNotReady)
     return ['it runs, but gets no traffic until its health check succeeds']
+  const service = view.get('service', task.serviceId)
+  const leaving = service && leavingText(service, task)
+  if (leaving) return [`${whyLeaving(view, task)}; the task ${leaving.state}. ${leaving.advice}`]
   if (state === 'running' && node?.spec.Availability === 'drain')
-    return [
-      `node ${nodeName(view, task.nodeId)} is drained; the task runs on until it is its turn and its successor is ready`,
-    ]
+    return [`node ${nodeName(view, task.nodeId)} is drained; the task runs on until its data or its pod moves`]
   const before = compareTaskStates(state, 'running') < 0 && compareTaskStates(state, 'assigned') >= 0
   if (before && task.desiredState === 'ready') return [waitText(view, task)]
   if (state === 'starting' && isClosed(task)) return [`it ${closedText(task)}, so it gets no traffic`]

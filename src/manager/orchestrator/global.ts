@@ -5,12 +5,21 @@ import type { Task } from '../../api/objects.ts'
 import { compareTaskStates } from '../../api/spec.ts'
 import { constraintsOf, nodeMeets } from '../tasks/constraint.ts'
 import { standingTasks } from '../tasks/restart-policy.ts'
-import { hasEnded, isInvalidNode, isRunning, newest, type Slot, type StandingSlot, slotsOf } from '../tasks/slots.ts'
+import {
+  hasEnded,
+  isInvalidNode,
+  isRunning,
+  mayRun,
+  newest,
+  type Slot,
+  type StandingSlot,
+  slotsOf,
+} from '../tasks/slots.ts'
 import { awaitsTurn, dismiss } from './handover.ts'
 import { lastHolder } from './kept-version.ts'
 import { startWhenDue, superviseSlot } from './restart-supervisor.ts'
 import type { ServicePlan } from './service-plan.ts'
-import { stepUpdate } from './update.ts'
+import { stepSlots } from './update.ts'
 import { evaluateUpdate } from './update-failures.ts'
 
 export function reconcileGlobal(plan: ServicePlan, tasks: readonly Task[]): void {
@@ -31,14 +40,16 @@ export function reconcileGlobal(plan: ServicePlan, tasks: readonly Task[]): void
       if (occupied) standing.push(occupied)
       else if (!plan.isFull) {
         const origin = { kind: 'node' } as const
-        plan.add(plan.create({ slot: 0, nodeId: node.id, desiredState: 'running', origin }, lastHolder(slot?.tasks)))
+        // After a short drain, the last task may still be stopping.
+        const desiredState = !plan.startsFirst && slot?.tasks.some(mayRun) ? 'ready' : 'running'
+        plan.add(plan.create({ slot: 0, nodeId: node.id, desiredState, origin }, lastHolder(slot?.tasks)))
       }
     }
   }
   // The slots that are left belong to nodes that no longer exist. All their tasks are removed, even those that have
   // ended.
   for (const slot of slots.values()) stopAll(plan, slot, 'remove')
-  stepUpdate(plan, standing, wanted)
+  stepSlots(plan, standing, wanted)
 }
 
 function occupiedSlot(plan: ServicePlan, slot: Slot): StandingSlot | undefined {
@@ -65,7 +76,7 @@ function settlePaused(plan: ServicePlan, slot: Slot | undefined): void {
   for (const task of live) {
     const waits = awaitsTurn(slot, task) || (live.length > 1 && compareTaskStates(task.status.state, 'assigned') < 0)
     const superfluous = task !== kept && (successor !== undefined || isRunning(task))
-    if (hasEnded(task) || waits || superfluous) plan.add(...dismiss(plan, task))
+    if (hasEnded(task) || waits || superfluous || plan.mustMove(task)) plan.add(...dismiss(plan, task))
     else if (task.followsPredecessor && task.desiredState === 'ready') startWhenDue(plan, slot, task)
   }
 }

@@ -1,4 +1,4 @@
-// Stop-first replacement of a running task, for updates, drains and rebalancing. The successor is created first, with the desired state
+// Stop-first replacement of a running task, whatever its reason. The successor is created first, with the desired state
 // `ready`. Its node pulls the image and creates the container, and only then does the old task stop. So no replica is lost if a successor
 // cannot be prepared.
 
@@ -24,6 +24,7 @@ export function preparationOf(plan: ServicePlan, successor: Task): Preparation {
     return typeof image === 'object' ? 'no-image' : image === 'fetching' ? 'preparing' : 'needs-end'
   }
   if (hasNoNode(successor)) return 'no-node'
+  if (!plan.preparesFirst) return 'prepared'
   const isCreated = compareTaskStates(successor.status.state, 'ready') >= 0 && !hasEnded(successor)
   return isCreated && !isDelayed(plan, successor) ? 'prepared' : 'preparing'
 }
@@ -44,7 +45,7 @@ export function awaitsTurn(slot: Slot, task: Task): boolean {
   return isBeforeTurn(task) && slot.live.some((other) => other !== task && isRunning(other))
 }
 
-/** Stops the old tasks. The restart supervisor starts the successor when they have ended. */
+/** Stops the old tasks. A later pass starts the successor when they have ended. */
 export function handOver(plan: ServicePlan, old: readonly Task[], successor: Task): readonly Change[] {
   const stops = old.flatMap((task) => plan.stop(task, 'shutdown'))
   if (!isBeforeTurn(successor)) return stops

@@ -59,7 +59,10 @@ export function reconcileIdleJob(plan: ServicePlan, tasks: readonly Task[]): voi
   const isOver = currentRun(plan.service)?.outcome !== undefined
   for (const task of currentTasks(plan, tasks).filter(isLive)) {
     const mayFinish =
-      !isOver && compareTaskStates(task.status.state, 'starting') >= 0 && !isInvalidNode(plan.node(task.nodeId))
+      !isOver &&
+      compareTaskStates(task.status.state, 'starting') >= 0 &&
+      !plan.hasLostNode(task) &&
+      !plan.mustMove(task)
     if (!mayFinish && task.status.state !== 'complete') plan.add(...plan.stop(task, 'shutdown'))
   }
 }
@@ -98,7 +101,7 @@ export function reconcileGlobalJob(plan: ServicePlan, tasks: readonly Task[]): v
     if (plan.isFull) return
     const slot = slots.get(node.id)
     slots.delete(node.id)
-    if (isInvalidNode(node)) {
+    if (isInvalidNode(node) || slot?.live.some((task) => plan.reasonToMove(task)?.kind === 'label')) {
       for (const task of slot?.live.filter((one) => one.status.state !== 'complete') ?? []) {
         plan.add(...plan.stop(task, 'shutdown'))
       }

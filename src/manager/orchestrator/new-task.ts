@@ -26,6 +26,7 @@ export interface NewTask {
   readonly failures?: number
   /** True if the slot's old task keeps running until this one is prepared. */
   readonly followsPredecessor?: boolean
+  readonly turnAt?: string
 }
 
 export function newTask(service: Service, cluster: Cluster | undefined, request: NewTask, nowMs: number): Task {
@@ -62,6 +63,7 @@ export function newTask(service: Service, cluster: Cluster | undefined, request:
     origin: detail === undefined ? origin : { ...origin, detail },
     ...(failures > 0 ? { failures } : {}),
     ...(request.followsPredecessor && { followsPredecessor: true }),
+    ...(request.turnAt && { turnAt: request.turnAt }),
     ...(service.httpRole && { httpRole: service.httpRole }),
     ...(standsFor && { standsFor }),
     ...(service.oneOff && { oneOff: service.oneOff.task }),

@@ -20,7 +20,7 @@ export function reconcileOneOff(plan: ServicePlan, oneOff: OneOff, [task]: reado
     const request = { slot: 0, nodeId: '', desiredState: 'ready', origin: { kind: 'job' } } as const
     plan.updateService({ oneOff: { ...oneOff, hasTask: true } }, plan.create(request))
   } else if (task?.desiredState === 'ready' && !hasEnded(task)) {
-    if (plan.hasLostNode(task)) plan.add(...plan.stop(task, 'shutdown'))
+    if (plan.hasLostNode(task) || plan.mustMove(task)) plan.add(...plan.stop(task, 'shutdown'))
     else if (oneOff.mayStart) plan.add(plan.update(task, { desiredState: 'complete' }))
   }
 }

@@ -8,9 +8,10 @@ import type { ReconcileContext } from '../loop/controller.ts'
 import { endOfWatch } from '../loop/waits.ts'
 import type { StoreView } from '../store/types.ts'
 import { updateSettings } from '../tasks/service-settings.ts'
-import { isDown, isLive, isRunning, isStarting, mayRun } from '../tasks/slots.ts'
+import { isDown, isLive, isRunning, mayRun } from '../tasks/slots.ts'
 
 export interface MoveUnderWay {
+  /** the new task or, until the orchestrator has created it, the old one as if it were new on the target node */
   readonly task: Task
   /** the old task, which `task` replaces; undefined if it is no longer in the store */
   readonly predecessor: Task | undefined
@@ -29,9 +30,15 @@ export function isRebalancing(service: Service): service is Service & { readonly
   return service.rebalance?.state === 'running'
 }
 
-/** Whether a rebalancing has created the task, and it is still starting. It will soon replace the slot's running task. */
-export function isMovingIn({ rebalance }: Service, task: Task): boolean {
-  return rebalance?.state === 'running' && task.origin?.rebalanceId === rebalance.id && isStarting(task)
+/**
+ * Returns `stop-first` if the service has this update order, or if the old and the new task could write to the same volume or directory.
+ * Host-mode ports do not matter, because the new task runs on another node.
+ */
+export function moveOrder({ spec }: Service): 'start-first' | 'stop-first' {
+  const shares = (spec.TaskTemplate?.ContainerSpec?.Mounts ?? []).some(
+    (mount) => mount.Type !== 'tmpfs' && !mount.ReadOnly,
+  )
+  return shares || spec.UpdateConfig?.Order === 'stop-first' ? 'stop-first' : 'start-first'
 }
 
 /**
@@ -49,6 +56,13 @@ export function rebalanceProgress(
   let failure: string | undefined
   let nextCheckMs = Number.POSITIVE_INFINITY
   for (const task of view.tasksOfService(service.id)) {
+    const { leaving } = task
+    const isAsked = leaving?.kind === 'rebalance' && leaving.rebalanceId === run.id && isLive(task)
+    if (isAsked && view.tasksOfSlot(service.id, task.slot).filter(isLive).length === 1) {
+      const planned = { ...task, nodeId: leaving.toNodeId, status: { ...task.status, state: 'new' } } as const
+      underWay.push({ task: planned, predecessor: task, stage: 'starting' })
+      continue
+    }
     if (task.origin?.kind !== 'move' || task.origin.rebalanceId !== run.id) continue
     const { state, error } = task.status
     if (state === 'failed' || state === 'rejected' || state === 'complete') {

@@ -6,11 +6,10 @@ import type { Task } from '../../api/objects.ts'
 import { standingTasks } from '../tasks/restart-policy.ts'
 import { replicas } from '../tasks/service-settings.ts'
 import { hasEnded, isRunning, isStarting, type Slot, type StandingSlot, slotsOf } from '../tasks/slots.ts'
-import { stepDrain } from './drain-turns.ts'
 import { lastHolder } from './kept-version.ts'
 import { superviseSlot } from './restart-supervisor.ts'
 import type { ServicePlan } from './service-plan.ts'
-import { stepUpdate } from './update.ts'
+import { stepSlots } from './update.ts'
 import { evaluateUpdate } from './update-failures.ts'
 
 export function reconcileReplicated(plan: ServicePlan, tasks: readonly Task[]): void {
@@ -31,7 +30,7 @@ export function reconcileReplicated(plan: ServicePlan, tasks: readonly Task[]): 
   const filled = addSlots(plan, standing, vacant, wanted)
   const unused = vacant.filter((slot) => !filled.has(slot.slot))
   forget(plan, unused)
-  stepUpdate(plan, stepDrain(plan, kept), wanted)
+  stepSlots(plan, kept, wanted)
 }
 
 function choose(

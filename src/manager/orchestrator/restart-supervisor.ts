@@ -1,4 +1,4 @@
-// Restarts tasks: replaces tasks that have ended or lost their node, starts the successors when their delay is over, and resets the failure
+// Replaces tasks that have ended or lost their node, which needs no turn. Also says when a successor may start, and resets the failure
 // count of tasks that run well.
 
 import { isBeforeTurn, serves } from '../../api/convergence/slot-task.ts'
@@ -9,29 +9,17 @@ import { withCause } from '../../api/observe/task-cause.ts'
 import { drainTimeMs } from '../../api/service-labels.ts'
 import { formatTime, parseTime } from '../../lib/time/clock.ts'
 import { endOfWait, endOfWatch } from '../loop/waits.ts'
-import { unchanged } from '../store/unchanged.ts'
 import { hasLostNetwork } from '../tasks/pods.ts'
-import { failuresWith, RECOVERED_AFTER_MS, restartDelayMs, startsAtMs } from '../tasks/restart-backoff.ts'
+import { failuresWith, RECOVERED_AFTER_MS, restartDelayMs } from '../tasks/restart-backoff.ts'
 import { shouldRestart } from '../tasks/restart-policy.ts'
 import { isGlobal, isJob, stopGraceMs } from '../tasks/service-settings.ts'
-import {
-  dueMs,
-  hasEnded,
-  isDown,
-  isInvalidNode,
-  isLive,
-  isOlder,
-  isRunning,
-  isStarting,
-  mayRun,
-  type Slot,
-} from '../tasks/slots.ts'
+import { dueMs, hasEnded, isDown, isLive, isRunning, mayRun, type Slot } from '../tasks/slots.ts'
 import { isPaused, runOf } from '../tasks/update-run.ts'
-import { awaitsTurn, dismiss, handOver, isDelayed, isPrepared } from './handover.ts'
+import { awaitsTurn, dismiss, handOver, isDelayed } from './handover.ts'
 import type { NewTask } from './new-task.ts'
 import { failsWithOldVersion, hasNodeOnlyWithNewVersion, versionBeforeTry } from './other-version.ts'
-import { isMovingIn } from './rebalance-run.ts'
 import type { ServicePlan } from './service-plan.ts'
+import { inherited, obeysRestartPolicy, originOf } from './successor.ts'
 
 /** Time for the engine to end a container that was killed after its grace period. After that, the successor starts anyway. */
 const KILL_TIMEOUT_MS = 60_000
@@ -41,36 +29,31 @@ export function superviseSlot(plan: ServicePlan, slot: Slot): boolean {
   if (dismissNewVersion(plan, slot)) return true
   let changed = false
   let succeeded = false
-  const delayed: Task[] = []
   for (const task of slot.live) {
     const { done, ended, lostNode } = conditionOf(plan, task)
     if (done) continue
     if (!ended && !lostNode) {
       if (slot.live.length === 1 && hasNodeOnlyWithNewVersion(plan, task)) changed = restart(plan, slot, task, false)
-      else if (task.desiredState === 'ready') changed = startWhenDue(plan, slot, task) || changed
-      else if (!slot.live.some(isBeforeTurn)) changed = recover(plan, task) || changed
-    } else if (leavesInTurn(plan, slot, task)) {
-      changed = prepareMove(plan, slot, task) || changed
-    } else if (!ended && movesFirst(plan, slot, task)) {
-      changed = moveFirst(plan, slot, task) || changed
-    } else if (ended && !lostNode && isDelayed(plan, task) && !plan.retriesElsewhere(task)) {
-      // The task failed before its start time, for example because its image is missing. It is replaced only at its
-      // start time.
-      delayed.push(task)
-    } else {
-      // After an interrupted update, a slot may have two tasks. If the other task continues, this task needs no successor.
-      if (succeeded || slot.live.some((other) => other !== task && makesRestartUnnecessary(plan, other))) {
-        plan.add(...plan.stop(task, 'shutdown'))
-      } else {
-        // If an update begins in this pass, it counts the slots with an outdated task. This slot must be among them, so
-        // its task is replaced only in the next pass.
-        if (plan.isDirty(task) && runOf(plan.service).kind === 'beginning') continue
-        succeeded = restart(plan, slot, task, lostNode)
-      }
-      changed = true
+      else if (task.desiredState !== 'ready')
+        changed = (!slot.live.some(isBeforeTurn) && recover(plan, task)) || changed
+      // The reconciler starts the tasks of services, because it knows which of them their slot needs.
+      else if (isJob(plan.service.spec)) changed = startWhenDue(plan, slot, task) || changed
+      continue
     }
+    // A task that has failed before its start time, for example because its image is missing, is replaced only at that time.
+    if (ended && !lostNode && isDelayed(plan, task) && !plan.retriesElsewhere(task)) continue
+    // After an interrupted update, a slot may have two tasks. If the other task continues, this task needs no successor.
+    if (succeeded || slot.live.some((other) => other !== task && makesRestartUnnecessary(plan, other))) {
+      plan.add(...plan.stop(task, 'shutdown'))
+    } else {
+      // If an update begins in this pass, it counts the slots with an outdated task. This slot must be among them, so
+      // its task is replaced only in the next pass.
+      if (plan.isDirty(task) && runOf(plan.service).kind === 'beginning') continue
+      succeeded = restart(plan, slot, task, lostNode)
+    }
+    changed = true
   }
-  return waitForOne(plan, slot, delayed, succeeded) || changed
+  return changed
 }
 
 /**
@@ -81,7 +64,8 @@ export function superviseSlot(plan: ServicePlan, slot: Slot): boolean {
 function dismissNewVersion(plan: ServicePlan, { live }: Slot): boolean {
   // An update that only waits may go on, and needs its new tasks then.
   const isAtStake = (task: Task): boolean =>
-    hasEnded(task) || (serves(task) && (isPaused(plan.service.updateStatus?.State) || plan.hasLostNode(task)))
+    hasEnded(task) ||
+    (serves(task) && (isPaused(plan.service.updateStatus?.State) || plan.hasLostNode(task) || plan.mustMove(task)))
   if (live.length < 2 || !live.some((task) => isAtStake(task) && plan.keepsVersion(task))) return false
   const unwanted = live.filter((task) => !isRunning(task) && !task.hasKeptVersion && !plan.isDirty(task))
   for (const task of unwanted) plan.add(...dismiss(plan, task))
@@ -89,32 +73,13 @@ function dismissNewVersion(plan: ServicePlan, { live }: Slot): boolean {
 }
 
 /**
- * Keeps a slot from getting several successors. The tasks in `delayed` have failed during their restart delay. Only the one whose delay
- * ends first is kept, to get a successor at that time, unless the slot already has a working task. The others are stopped.
- * @returns whether any task is stopped
- */
-function waitForOne(plan: ServicePlan, slot: Slot, delayed: readonly Task[], succeeded: boolean): boolean {
-  const atMs = (task: Task) => startsAtMs(plan.service, task)
-  const [next, ...others] = delayed.filter((task) => !plan.changesVersion(task)).toSorted((a, b) => atMs(a) - atMs(b))
-  const isTaken = succeeded || slot.live.some((one) => standsInFor(plan, one))
-  const superfluous = isTaken && next ? [next, ...others] : others
-  for (const task of superfluous) plan.add(...plan.stop(task, 'shutdown'))
-  return superfluous.length > 0
-}
-
-/** Whether the task has the version that its slot should have and runs or will run, so that the slot's other tasks need no successor. */
-function standsInFor(plan: ServicePlan, task: Task): boolean {
-  const { done, ended, lostNode } = conditionOf(plan, task)
-  return !done && !ended && !lostNode && !plan.changesVersion(task)
-}
-
-/**
  * Whether this task makes it unnecessary to restart another task of its slot. During a paused update, an old task that still serves is
  * enough, so the failed new task is not restarted beside it.
  */
 function makesRestartUnnecessary(plan: ServicePlan, task: Task): boolean {
-  const outlastsUpdate = isPaused(plan.service.updateStatus?.State) && serves(task) && !plan.hasLostNode(task)
-  return outlastsUpdate || standsInFor(plan, task)
+  const { done, ended, lostNode } = conditionOf(plan, task)
+  if (done || ended || lostNode || plan.mustMove(task)) return false
+  return !plan.changesVersion(task) || (isPaused(plan.service.updateStatus?.State) && serves(task))
 }
 
 interface Condition {
@@ -127,8 +92,10 @@ interface Condition {
 
 function conditionOf(plan: ServicePlan, task: Task): Condition {
   const done = isJob(plan.service.spec) && task.status.state === 'complete'
-  const lostNode = plan.hasLostNode(task) || hasLostNetwork(task) || plan.leavesForJoiner(task)
-  return { done, ended: hasEnded(task), lostNode }
+  const ended = hasEnded(task)
+  // A job serves nobody, so its tasks take no turns.
+  const moves = (ended || isJob(plan.service.spec)) && plan.mustMove(task)
+  return { done, ended, lostNode: moves || plan.hasLostNode(task) || hasLostNetwork(task) }
 }
 
 /** @returns true if the plan resets the task's failure count */
@@ -150,7 +117,9 @@ function recover(plan: ServicePlan, task: Task): boolean {
  * @returns whether the task gets a successor
  */
 function restart(plan: ServicePlan, slot: Slot, task: Task, lostNode: boolean): boolean {
-  const restarts = shouldRestart(plan.service, task, slot.tasks) || plan.leavesForJoiner(task)
+  const move = lostNode && !plan.hasLostNode(task) && !hasLostNetwork(task) ? plan.reasonToMove(task) : undefined
+  const isOwed = move !== undefined && !obeysRestartPolicy(move) && !hasEnded(task)
+  const restarts = isOwed || shouldRestart(plan.service, task, slot.tasks)
   const oldVersion = versionBeforeTry(plan, slot, task)
   const isRetry = !oldVersion && plan.retriesElsewhere(task)
   // A task that has neither ended nor lost its node comes here only because its version finds no node.
@@ -174,13 +143,15 @@ function restart(plan: ServicePlan, slot: Slot, task: Task, lostNode: boolean): 
       startAfter,
       failures,
       followsPredecessor,
-      origin: {
-        kind: 'restart',
-        predecessorId: task.id,
-        ...inherited(plan, task, lostNode || isRetry),
-        ...((lostNode || task.status.cause?.EndedByNode) && { isAfterLostNode: true }),
-        detail: reasonOf(plan, task, lostNode),
-      },
+      origin: move
+        ? originOf(plan, task, move)
+        : {
+            kind: 'restart',
+            predecessorId: task.id,
+            ...inherited(plan, task, lostNode || isRetry),
+            ...((lostNode || task.status.cause?.EndedByNode) && { isAfterLostNode: true }),
+            detail: reasonOf(plan, task, lostNode),
+          },
     },
     triesNew ? undefined : (oldVersion ?? task),
   )
@@ -204,30 +175,9 @@ function backoffAfter(
   return { failures, startAfter: delayMs > 0 ? formatTime(plan.nowMs + delayMs) : '' }
 }
 
-/**
- * Returns the id of the update to which the task's successor belongs, if any. If the task is outdated, its successor has the new spec and
- * belongs to the current update, even if the update has not reached the slot yet. If a task that an update created ends while its
- * predecessor still runs, or ends because of its node before it has run, its successor belongs to the same update, so that the update waits
- * for the successor.
- */
-function inherited(plan: ServicePlan, task: Task, changesNode: boolean): { readonly updateId?: string } {
-  if (plan.isDirty(task)) {
-    if (plan.keepsVersion(task)) return {}
-    const run = runOf(plan.service)
-    return run.kind === 'running' && run.id !== undefined ? { updateId: run.id } : {}
-  }
-  const updateId = task.origin?.updateId
-  const isCutShort = (changesNode || task.status.cause?.EndedByNode) && task.settledAt === undefined
-  return updateId !== undefined && (isCutShort || isBeforeTurn(task)) ? { updateId } : {}
-}
-
 function reasonOf(plan: ServicePlan, task: Task, lostNode: boolean): string {
   if (hasLostNetwork(task)) return `task ${task.joinedTaskId}, whose network it shared, has stopped`
-  if (lostNode && !plan.hasLostNode(task)) return `a service that shares its network cannot run on node ${task.nodeId}`
-  if (lostNode) {
-    const node = plan.node(task.nodeId)
-    return `node ${task.nodeId} ${node ? (isDown(node) ? 'is down' : 'is drained') : 'was removed'}`
-  }
+  if (lostNode) return `node ${task.nodeId} ${plan.node(task.nodeId) ? 'is down' : 'was removed'}`
   const error = withCause(task.status.error, task.status.cause, 'without-output')
   return `task ${task.id} ${task.status.state}${error ? `: ${error}` : ''}`
 }
@@ -251,14 +201,6 @@ export function startsAtLatestMs(successor: Task, predecessors: readonly Task[])
 /** Raises the task's desired state from READY to RUNNING when its delay is over and the previous tasks have stopped. */
 export function startWhenDue(plan: ServicePlan, slot: Slot, task: Task): boolean {
   if (isDelayed(plan, task)) return false
-  // A successor that was prepared for stop-first is discarded if the order has since changed to start-first, because it may have been
-  // placed on resources that the old task still uses.
-  const isOutOfOrder = awaitsTurn(slot, task) && plan.startsFirst && !isMovingIn(plan.service, task)
-  if (isOutOfOrder || isSecondSuccessor(plan, slot, task)) {
-    plan.add(...dismiss(plan, task))
-    return true
-  }
-  if (awaitsTurn(slot, task)) return takeOverMove(plan, slot, task)
   // The successor need not wait for its turn any more: the old task has ended by itself, or something else has stopped it.
   if (isBeforeTurn(task)) {
     plan.add(...handOver(plan, [], task))
@@ -275,80 +217,4 @@ export function startWhenDue(plan: ServicePlan, slot: Slot, task: Task): boolean
   }
   plan.add(plan.update(task, { desiredState: plan.runningState }))
   return true
-}
-
-/**
- * Whether another successor in the slot starts in place of this task. An update, a rebalancing and a volume move may each have created one
- * at the same time, and only one may start.
- */
-function isSecondSuccessor(plan: ServicePlan, slot: Slot, task: Task): boolean {
-  const isAhead = (other: Task): boolean =>
-    isStarting(other) && standsInFor(plan, other) && (other.desiredState !== 'ready' || isOlder(task, other))
-  return (
-    !isJob(plan.service.spec) &&
-    !plan.changesVersion(task) &&
-    slot.live.some((other) => other !== task && isAhead(other))
-  )
-}
-
-/**
- * If a rebalancing has created the successor, stops the old task as soon as the successor is prepared. There is no turn to wait for,
- * because the rebalancer has already limited the number of parallel moves.
- */
-function takeOverMove(plan: ServicePlan, slot: Slot, successor: Task): boolean {
-  const old = slot.live.filter(isRunning)
-  const isPlainMove = isMovingIn(plan.service, successor) && old.every((task) => standsInFor(plan, task))
-  if (!isPlainMove || !isPrepared(plan, successor)) return false
-  plan.add(...handOver(plan, old, successor))
-  return true
-}
-
-/** Whether a task that must leave its node may run on for a while, because the node is only drained and the task will get a successor. */
-function mayOutlastDrain(plan: ServicePlan, slot: Slot, task: Task): boolean {
-  const { service } = plan
-  if (slot.nodeId !== '' || isJob(service.spec) || isDown(plan.node(task.nodeId))) return false
-  return shouldRestart(service, task, slot.tasks)
-}
-
-/** Whether a task on a drained node keeps running until its successor runs, because the service has the update order start-first. */
-function movesFirst(plan: ServicePlan, slot: Slot, task: Task): boolean {
-  return plan.startsFirst && !isBeforeTurn(task) && mayOutlastDrain(plan, slot, task)
-}
-
-/** Whether a task on a drained node keeps running until its successor is prepared and drain-turns.ts lets its slot move. */
-export function leavesInTurn(plan: ServicePlan, slot: Slot, task: Task): boolean {
-  if (!plan.preparesFirst || !isRunning(task) || !plan.hasLostNode(task)) return false
-  if (slot.live.some((other) => other !== task && isRunning(other))) return false
-  return mayOutlastDrain(plan, slot, task) && (!plan.startsFirst || slot.live.some(isBeforeTurn))
-}
-
-function moveFirst(plan: ServicePlan, slot: Slot, task: Task): boolean {
-  const successors = slot.live.filter((one) => one.nodeId === '' || !isInvalidNode(plan.node(one.nodeId)))
-  if (successors.some(isRunning)) {
-    plan.add(...plan.stop(task, 'shutdown'))
-    return true
-  }
-  if (successors.length > 0) return false
-  createBeside(plan, task, { desiredState: plan.runningState })
-  return true
-}
-
-function prepareMove(plan: ServicePlan, slot: Slot, task: Task): boolean {
-  // If an update begins in this pass, wait for the next pass, so that the successor gets the update's id.
-  if (slot.live.length > 1 || (plan.isDirty(task) && runOf(plan.service).kind === 'beginning')) return false
-  createBeside(plan, task, { desiredState: 'ready', followsPredecessor: true })
-  return true
-}
-
-function createBeside(plan: ServicePlan, task: Task, how: Pick<NewTask, 'desiredState' | 'followsPredecessor'>): void {
-  const origin = {
-    kind: 'restart',
-    predecessorId: task.id,
-    ...inherited(plan, task, true),
-    isAfterLostNode: true,
-    detail: reasonOf(plan, task, true),
-  } as const
-  const failures = plan.changesVersion(task) ? 0 : (task.failures ?? 0)
-  const successor = plan.create({ slot: task.slot, nodeId: '', failures, origin, ...how }, task)
-  plan.add(successor, unchanged(task))
 }

@@ -10,8 +10,7 @@ import { type Controller, type Decision, NOTHING, type Problem, type ReconcileCo
 import { packChanges } from '../loop/pack-changes.ts'
 import { serviceProblem } from '../loop/service-problem.ts'
 import type { Scheduler } from '../scheduler/scheduler.ts'
-import { type StoreEvent, type StoreView, type Transaction, updateTo } from '../store/types.ts'
-import { nodeMeetsExpressions } from '../tasks/constraint.ts'
+import { type Change, type StoreEvent, type StoreView, type Transaction, updateTo } from '../store/types.ts'
 import { asJob } from '../tasks/job-runs.ts'
 import { ownerOf } from '../tasks/pods.ts'
 import { isGlobal, isJob, type ServiceKind, serviceKind } from '../tasks/service-settings.ts'
@@ -21,6 +20,7 @@ import { reconcileGlobal } from './global.ts'
 import { hasNoNode } from './handover.ts'
 import { reconcileGlobalJob, reconcileIdleJob, reconcileReplicatedJob, reconcileStepJob } from './jobs.ts'
 import { reconcileOneOff } from './one-off.ts'
+import { partnersOf } from './reasons.ts'
 import { reconcileReplicated } from './replicated.ts'
 import { ServicePlan } from './service-plan.ts'
 import type { ServiceTies } from './service-ties.ts'
@@ -140,20 +140,14 @@ function traitsOf(node: Node): readonly unknown[] {
 }
 
 function* nodeConcerns(nodeId: string, node: Node | undefined, view: StoreView): Iterable<string> {
-  for (const task of view.tasksOfNode(nodeId)) {
-    if (isLive(task) && (!node || isInvalidNode(node) || breaksNewConstraints(task, node, view))) yield task.serviceId
+  for (const task of view.tasksOfNode(nodeId).filter(isLive)) {
+    const constraints = view.get('service', task.serviceId)?.spec.TaskTemplate?.Placement?.Constraints
+    if (!isInvalidNode(node) && !constraints?.length && !task.spec.Resources?.Reservations) continue
+    yield task.serviceId
+    // The owner of a pod moves if a joiner has to.
+    const owner = view.get('task', task.joinedTaskId ?? '')
+    if (owner) yield owner.serviceId
   }
-}
-
-/**
- * Whether the node violates the service's new constraints. The task is then outdated, even if its node still met them at the time of the
- * update.
- */
-function breaksNewConstraints(task: Task, node: Node, view: StoreView): boolean {
-  const service = view.get('service', task.serviceId)
-  if (!service || service.specVersion === task.specVersion) return false
-  const meets = (spec: Task['spec'] | undefined): boolean => nodeMeetsExpressions(node, spec?.Placement?.Constraints)
-  return !meets(service.spec.TaskTemplate) && meets(task.spec)
 }
 
 /**
@@ -166,7 +160,9 @@ function* taskConcerns(old: Task | undefined, next: Task | undefined, view: Stor
     return
   }
   const { serviceId } = next
-  if (next.nodeId !== (old?.nodeId ?? '') && isInvalidNode(view.get('node', next.nodeId))) yield serviceId
+  if (next.leaving && old && isLive(old) && !isLive(next)) yield* partnersOf(view, next).map((one) => one.serviceId)
+  if (next.leaving && next.leaving.since !== old?.leaving?.since) yield serviceId
+  else if (next.nodeId !== (old?.nodeId ?? '') && isInvalidNode(view.get('node', next.nodeId))) yield serviceId
   else if (old && hasNoNode(next) && old.status !== next.status && isOfUpdate(next)) yield serviceId
   else if (old && (isBeforeTurn(next) ? old.status !== next.status : hasNews(old, next, view))) yield serviceId
   else if (!old || next.status.state === old.status.state || compareTaskStates(next.status.state, 'running') < 0) return
@@ -196,9 +192,14 @@ function isReplacement(task: Task, view: StoreView): boolean {
   return (task.slot > 0 ? view.tasksOfSlot(task.serviceId, task.slot) : view.tasksOfNode(task.nodeId)).some(others)
 }
 
+/** Only for a task whose service or job is gone. */
+export function removal(task: Task): Change {
+  return updateTo({ ...task, desiredState: 'remove' })
+}
+
 function removeTasks(tasks: readonly Task[], nowMs: number): Decision {
   const left = tasks.filter((task) => task.desiredState !== 'remove')
-  const units = left.slice(0, MAX_REMOVALS_PER_PASS).map((task) => [updateTo({ ...task, desiredState: 'remove' })])
+  const units = left.slice(0, MAX_REMOVALS_PER_PASS).map((task) => [removal(task)])
   const requeueAtMs = left.length > MAX_REMOVALS_PER_PASS ? nowMs : undefined
   return { transactions: packChanges(units), requeueAtMs }
 }

@@ -4,7 +4,8 @@
 import { isBeforeTurn } from '../../api/convergence/slot-task.ts'
 import { hasFeature } from '../../api/feature-levels.ts'
 import { type NextImageState, nextImageOn } from '../../api/images/next-image.ts'
-import type { Cluster, Node, Service, Task } from '../../api/objects.ts'
+import { isBypassedAsMissing } from '../../api/missing-node.ts'
+import type { Cluster, MoveReason, Node, Service, Task, Volume } from '../../api/objects.ts'
 import { compareTaskStates, type ServiceSpec, type TaskState } from '../../api/spec.ts'
 import type { Random } from '../../lib/random.ts'
 import type { Stall } from '../../lib/time/awake-clock.ts'
@@ -13,22 +14,21 @@ import type { Decision, ReconcileContext } from '../loop/controller.ts'
 import { packChanges } from '../loop/pack-changes.ts'
 import { statusAfter } from '../loop/task-status.ts'
 import { withRejections } from '../placement/rejections.ts'
-import { leavesForJoiner } from '../scheduler/joiner-needs.ts'
 import { hasUntriedNode, needsEndOfPredecessor } from '../scheduler/successor-placement.ts'
 import { type Change, MAX_CHANGES_PER_ENTRY, type StoreView, updateTo } from '../store/types.ts'
 import { unchanged } from '../store/unchanged.ts'
 import { withLiveSpecs } from '../tasks/live-specs.ts'
 import { lossOf, objectChecks } from '../tasks/lost-objects.ts'
 import { isMigration, isRunningMigration, isToBeRepeated } from '../tasks/migrations.ts'
-import { joinersOf } from '../tasks/pods.ts'
 import { shouldRestart } from '../tasks/restart-policy.ts'
-import { isJob } from '../tasks/service-settings.ts'
-import { hasEnded, isDown, isInvalidNode, isLive, isRunning } from '../tasks/slots.ts'
+import { currentUpdateSettings, isJob, serviceKind, type UpdateSettings } from '../tasks/service-settings.ts'
+import { hasEnded, isDown, isLive, isRunning } from '../tasks/slots.ts'
 import { DirtyTasks } from '../tasks/task-dirty.ts'
-import { isPaused, startsFirst, waitsForPort } from '../tasks/update-run.ts'
+import { isPaused, progressOf, startsFirst, waitsForPort } from '../tasks/update-run.ts'
 import { AwaitedPorts, type ExpectedPorts } from './awaited-ports.ts'
 import { asOfTask, isRepeatable } from './kept-version.ts'
 import { type NewTask, newTask } from './new-task.ts'
+import { MoveReasons, movingVolume, partnersOf } from './reasons.ts'
 import type { ServiceTies, VolumeTies } from './service-ties.ts'
 import { SuccessorRoom } from './successor-room.ts'
 
@@ -47,6 +47,11 @@ export class ServicePlan {
   readonly stalls: readonly Stall[]
   readonly steadySinceMs: number | undefined
   readonly room: SuccessorRoom
+  /** those of the rollback while there is one */
+  readonly settings: UpdateSettings
+  /** what the tasks of the current update have in `origin.updateId` */
+  readonly updateId: string
+  readonly #reasons: MoveReasons
   readonly #view: StoreView
   readonly #volumes: VolumeTies
   readonly #cluster: Cluster | undefined
@@ -56,12 +61,14 @@ export class ServicePlan {
   /** by spec version */
   readonly #ports = new Map<number, AwaitedPorts>()
   readonly #units: (readonly Change[])[] = []
+  /** the tasks that this pass writes, as they will be */
+  readonly #written = new Map<string, Task>()
   #changes = 0
   #requeueAtMs: number | undefined
   #serviceWritten = false
   #stopsRunningTask = false
   #startsFirst: boolean | undefined
-  #joiners: readonly Service[] | undefined
+  #slotsWithData: readonly number[] | undefined
 
   constructor(
     view: StoreView,
@@ -74,6 +81,9 @@ export class ServicePlan {
     this.stalls = stalls
     this.steadySinceMs = steadySinceMs
     this.room = new SuccessorRoom(view, service, ties.volumes)
+    this.settings = currentUpdateSettings(service)
+    this.updateId = progressOf(service)?.id ?? `v${service.specVersion}`
+    this.#reasons = new MoveReasons(view, service, ties.volumes)
     this.#view = view
     this.#volumes = ties.volumes
     this.#cluster = view.cluster()
@@ -91,29 +101,45 @@ export class ServicePlan {
     return this.#view.tasksOfService(this.service.id)
   }
 
-  /**
-   * Whether the task has to leave its node now. On a drained node, a task runs on while its volumes or those of its joiners are copied, and
-   * a joiner until the task that it has joined leaves.
-   */
+  /** Whether the node is in touch with the leader and its peers. */
+  isHeard(nodeId: string): boolean {
+    const node = this.node(nodeId)
+    return node?.status.state === 'ready' && !isBypassedAsMissing(node)
+  }
+
+  slotName({ serviceName, slot, nodeId }: Task): string {
+    return `${serviceName}.${slot > 0 ? slot : this.node(nodeId)?.description.Hostname || nodeId}`
+  }
+
+  /** Whether the task's node is down or was removed. */
   hasLostNode(task: Task): boolean {
-    if (task.nodeId === '' || !isInvalidNode(this.node(task.nodeId)) || this.isRunningMigration(task)) return false
-    if (task.joinedTaskId !== undefined) return isDown(this.node(task.nodeId))
-    if (task.status.state !== 'running') return true
-    const joined = this.#joinerServices()
-      .flatMap(({ id }) => this.#view.tasksOfService(id))
-      .filter((one) => one.joinedTaskId === task.id && isRunning(one))
-    return ![task, ...joined].some((one) => this.#volumes.leavesWithVolumes(this.#view, one))
+    return task.nodeId !== '' && isDown(this.node(task.nodeId)) && !this.isRunningMigration(task)
   }
 
-  /** Whether the task has to move to a node on which its joiners can run. */
-  leavesForJoiner(task: Task): boolean {
-    const joiners = this.#joinerServices()
-    return joiners.length > 0 && leavesForJoiner(this.#view, joiners, task, this.#volumes)
+  reasonToMove(task: Task): MoveReason | undefined {
+    return this.#reasons.of(task)
   }
 
-  #joinerServices(): readonly Service[] {
-    this.#joiners ??= joinersOf(this.#view, this.service)
-    return this.#joiners
+  /** Whether the task cannot stay where it is. A rebalancing only prefers another node. */
+  mustMove(task: Task): boolean {
+    const kind = this.#reasons.of(task)?.kind
+    return kind !== undefined && kind !== 'rebalance'
+  }
+
+  /** The replicas of other services that stop together with this one, each with a plan of its service that is only for reading. */
+  partnersOf(task: Task): readonly (readonly [ServicePlan, Task])[] {
+    const context = { nowMs: this.nowMs, random: this.#random }
+    return partnersOf(this.#view, task).flatMap((partner) => {
+      const service = partner.serviceId === task.serviceId ? undefined : this.#view.get('service', partner.serviceId)
+      if (!service || serviceKind(service.spec) !== 'replicated') return []
+      return [[new ServicePlan(this.#view, service, context, this.#ties), partner] as const]
+    })
+  }
+
+  /** Makes the store refuse a stop if the move of volumes has ended meanwhile. */
+  moveChecks(moveId: string | undefined): readonly Change[] {
+    const volume = moveId === undefined ? undefined : movingVolume(this.#view, moveId)
+    return volume ? [unchanged(volume)] : []
   }
 
   /** Whether the task was rejected and should be retried at once on a node that has not rejected the spec yet. */
@@ -154,7 +180,13 @@ export class ServicePlan {
 
   /** The slots that have volume data, the one with the oldest data first. */
   slotsWithData(): readonly number[] {
-    return this.#volumes.slotsWithData(this.#view, this.service)
+    this.#slotsWithData ??= this.#volumes.slotsWithData(this.#view, this.service)
+    return this.#slotsWithData
+  }
+
+  /** The volumes and directories that belong to the task's replica alone. */
+  dataOf(task: Task): readonly Volume[] {
+    return this.slotsWithData().includes(task.slot) ? this.#view.volumesOfSlot(task.serviceName, task.slot) : []
   }
 
   /** Whether a new task starts before the one that it replaces stops. */
@@ -166,6 +198,10 @@ export class ServicePlan {
   /** Whether the cluster's feature level allows a stop-first update to prepare the successor before the old task stops. */
   get preparesFirst(): boolean {
     return hasFeature(this.#cluster, 'safeUpdates')
+  }
+
+  get namesMissingReplica(): boolean {
+    return hasFeature(this.#cluster, 'missingReplicas')
   }
 
   nodes(): readonly Node[] {
@@ -216,6 +252,17 @@ export class ServicePlan {
     if (changes.length === 0) return
     this.#units.push(changes)
     this.#changes += changes.length
+    for (const change of changes)
+      if (change.kind === 'update' && change.object.kind === 'task') this.#written.set(change.object.id, change.object)
+  }
+
+  writes({ id }: Task): boolean {
+    return this.#written.has(id)
+  }
+
+  stops({ id }: Task): boolean {
+    const written = this.#written.get(id)
+    return written !== undefined && !isLive(written)
   }
 
   get isFull(): boolean {
@@ -270,9 +317,8 @@ export class ServicePlan {
 
   /** Ends or shortens the waits for ports that no serving replica offers any more. Call this last in a pass. */
   revisePorts(tasks: readonly Task[]): void {
-    const written = new Set(this.#units.flat().map((change) => (change.kind === 'update' ? change.object.id : '')))
     for (const task of tasks) {
-      if (!isLive(task) || hasEnded(task) || isBeforeTurn(task) || written.has(task.id)) continue
+      if (!isLive(task) || hasEnded(task) || isBeforeTurn(task) || this.writes(task)) continue
       const ports = this.#portsOf(task).revised(task)
       if (ports && !this.isFull) this.add(updateTo(expecting(task, ports)))
     }
@@ -287,6 +333,10 @@ export class ServicePlan {
 
   update(task: Task, change: Partial<Task>): Change {
     return updateTo({ ...task, ...change })
+  }
+
+  withoutLeaving({ leaving: _withdrawn, ...task }: Task): Change {
+    return updateTo(task)
   }
 
   /**

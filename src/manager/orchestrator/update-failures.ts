@@ -2,6 +2,7 @@
 // period counts at once. Failures after that period count only from the second one on, because a single one may have nothing to do with the
 // new version.
 
+import { endsWithExit, exitMeaning, exitsOnPurpose } from '../../api/convergence/exit-meaning.ts'
 import { isEndedByNode } from '../../api/convergence/failure-series.ts'
 import { slotCondition } from '../../api/convergence/slot-condition.ts'
 import { hasExited, isBeforeTurn, serves } from '../../api/convergence/slot-task.ts'
@@ -14,12 +15,7 @@ import { parseTime } from '../../lib/time/clock.ts'
 import { endOfWatch, isFromTheFuture } from '../loop/waits.ts'
 import { loginAfterRollback } from '../tasks/next-login.ts'
 import { shouldRestart } from '../tasks/restart-policy.ts'
-import {
-  currentUpdateSettings,
-  isRollingBack,
-  restartSettings,
-  type UpdateSettings,
-} from '../tasks/service-settings.ts'
+import { currentUpdateSettings, isRollingBack, type UpdateSettings } from '../tasks/service-settings.ts'
 import { dueMs, isDown, isLive, isRunning, isStarting, newest, type StandingSlot, slotKey } from '../tasks/slots.ts'
 import { isUnderWay, progressOf } from '../tasks/update-run.ts'
 import { hasNoNode, isPrepared } from './handover.ts'
@@ -43,7 +39,7 @@ export function evaluateUpdate(plan: ServicePlan, tasks: readonly Task[]): 'go' 
   const settings = currentUpdateSettings(service)
   if (!isUnderWay(service.updateStatus?.State) || !before || settings.failureAction === 'continue') return 'go'
   const withinMs = progressDeadlineMs(service.spec.Labels)
-  const overdue = tasks.find((task) => isMadeBy(before, task) && isOverdue(plan, task, withinMs))
+  const overdue = tasks.find((task) => isMadeBy(before, task) && isOverdue(plan, task))
   if (overdue && withinMs !== undefined) {
     const lack = isClosed(overdue) ? `: it ${closedText(overdue)}` : ''
     const cause = `as task ${overdue.id} did not run within ${withinMs / 1000}s${lack}`
@@ -78,7 +74,7 @@ function withFailure(
     return progress
   if (task.status.state === 'complete' && (plan.isMigration || isOneShot(plan, task))) return progress
   if (isMadeBy(progress, task) && endedEarly(task, monitorMs, plan.nowMs)) return counting(progress, failure)
-  if (task.status.state === 'complete' && exitsOnPurpose(plan)) return progress
+  if (task.status.state === 'complete' && isExitNormal(plan)) return progress
   if (lateFailure) return counting(counting(progress, failure), lateFailure)
   // Count the failure at once if the task is not restarted, or the update would wait for this slot forever.
   const ofSlot = plan.storedTasks().filter((one) => slotKey(one) === failure.slot)
@@ -110,18 +106,15 @@ function endedEarly({ settledAt, status }: Task, monitorMs: number, nowMs: numbe
  * broken version of a server may exit with 0 too. So the previous version must have ended by itself too, or be failing.
  */
 function isOneShot(plan: ServicePlan, task: Task): boolean {
-  if (restartSettings(task.spec).condition === 'any') return false
+  if (!endsWithExit(task.spec)) return false
   const old = plan.storedTasks().filter((one) => one.specVersion !== task.specVersion)
   const last = newest(old.filter((one) => slotKey(one) === slotKey(task)))
   return last !== undefined && (hasFailed(last) || Boolean(last.failures)) && !old.some(serves)
 }
 
 /** Whether exiting with code 0 is normal for the service: its restart policy implies it, or the previous version did the same. */
-function exitsOnPurpose(plan: ServicePlan): boolean {
-  const { service } = plan
-  const { condition, delayMs } = restartSettings(service.spec.TaskTemplate ?? {})
-  if (condition !== 'any' || delayMs > Math.max(currentUpdateSettings(service).monitorMs, restartSettings({}).delayMs))
-    return true
+function isExitNormal(plan: ServicePlan): boolean {
+  if (exitsOnPurpose(exitMeaning(plan.service.spec.TaskTemplate, false, plan.settings.monitorMs))) return true
   return plan.storedTasks().some((task) => task.status.state === 'complete' && hasFailed(task) && plan.isDirty(task))
 }
 
@@ -129,7 +122,8 @@ function exitsOnPurpose(plan: ServicePlan): boolean {
  * Whether the task is not running by the progress deadline, and is not just waiting for its turn. If the deadline is still ahead, the plan
  * schedules another pass for that time.
  */
-export function isOverdue(plan: ServicePlan, task: Task, withinMs: number | undefined): boolean {
+export function isOverdue(plan: ServicePlan, task: Task): boolean {
+  const withinMs = progressDeadlineMs(plan.service.spec.Labels)
   if (withinMs === undefined || !isLive(task) || compareTaskStates(task.status.state, 'running') >= 0) return false
   if (isBeforeTurn(task) && isPrepared(plan, task)) return false
   const sinceMs = dueMs(task)
@@ -198,5 +192,5 @@ function downTask(plan: ServicePlan, { standing, tasks }: StandingSlot): Task | 
   // A task without a node may need resources that the update has yet to free.
   if (!isLive(task) || plan.isDirty(task) || hasNoNode(task)) return undefined
   if (isStarting(task) && task.origin?.kind !== 'restart') return undefined
-  return !isRunning(task) && ended?.status.state === 'complete' && exitsOnPurpose(plan) ? undefined : task
+  return !isRunning(task) && ended?.status.state === 'complete' && isExitNormal(plan) ? undefined : task
 }

@@ -1,7 +1,5 @@
-// The updater: begins an update, shows what it waits for, and ends it. update-step.ts replaces the tasks, and update-failures.ts evaluates
-// them. All its state is in the store, so that a new leader continues where the old leader stopped. A task that an update
-// created stores the update's id and the time at which the task settled. A task settles when the updater sees for the
-// first time that it runs or has ended. The service stores which tasks have failed and when the last slot was done.
+// Begins an update, shows what it waits for, and ends it. reconciler.ts replaces the tasks, and update-failures.ts evaluates them. All
+// state is in the store, so that a new leader continues where the old one stopped.
 
 import { CLOSED_MAX_MS } from '../../api/listening.ts'
 import type { UpdateProgress } from '../../api/objects.ts'
@@ -11,40 +9,35 @@ import { formatTime, parseTime } from '../../lib/time/clock.ts'
 import { endOfWatch } from '../loop/waits.ts'
 import { currentUpdateSettings, isRollingBack } from '../tasks/service-settings.ts'
 import { isRunning, newest, type StandingSlot } from '../tasks/slots.ts'
-import { isPaused, isUnderWay, progressOf } from '../tasks/update-run.ts'
+import { isUnderWay, progressOf } from '../tasks/update-run.ts'
+import { type Obstacle, reconcileSlots } from './reconciler.ts'
 import type { ServicePlan } from './service-plan.ts'
 import { actOnFailure, hasFailed } from './update-failures.ts'
-import { type Obstacle, UpdateStep } from './update-step.ts'
+import { isOutdated, outcomeOf } from './update-outcome.ts'
 
 /**
- * Takes the next steps of an update, if there is one.
- * @param slots all slots that the service keeps
+ * Reconciles the slots, and keeps the record of their update.
+ * @param standing all slots that the service keeps
  * @param wanted how many slots the service should have
  */
-export function stepUpdate(plan: ServicePlan, slots: readonly StandingSlot[], wanted: number): void {
-  const { service } = plan
-  const state = service.updateStatus?.State
-  const step = new UpdateStep(plan, slots)
-  if (isPaused(state)) {
-    step.tidy()
-    return
+export function stepSlots(plan: ServicePlan, standing: readonly StandingSlot[], wanted: number): void {
+  const state = plan.service.updateStatus?.State
+  const progress = isUnderWay(state) ? progressOf(plan.service) : undefined
+  // New tasks need the update's id, so they wait for the next pass. Tasks can also become outdated after the end of an update, for example
+  // when a node returns. They are replaced, but the service's update status stays the same.
+  if (!progress && (state === undefined || isUnderWay(state))) {
+    const outdated = standing.filter((slot) => isOutdated(plan, slot)).length
+    if (state !== undefined) plan.updateService({ updateProgress: newProgress(plan, outdated) })
+    else if (outdated > 0) begin(plan, outdated)
+    if (plan.writesService) return
   }
-  if (!isUnderWay(state)) {
-    if (step.dirty === 0) step.tidy()
-    else if (state === undefined) begin(plan, step.dirty)
-    // Tasks can become outdated after the end of an update, for example when a node returns. They are replaced, but the service's update
-    // status stays the same.
-    else step.advance()
-    return
-  }
-  const progress = progressOf(service)
-  if (!progress) {
-    plan.updateService({ updateProgress: newProgress(plan, step.dirty) })
-    return
-  }
-  step.advance()
-  if (!plan.writesService) showWait(plan, progress, step.obstacle)
-  if (step.isOver && !plan.writesService) finish(plan, progress, step.failing, slots.length, wanted)
+  const { slots, isHeld, obstacle } = reconcileSlots(plan, standing)
+  if (!progress) return
+  const outcomes = slots.map((slot) => outcomeOf(plan, slot))
+  if (!plan.writesService) showWait(plan, progress, obstacle)
+  if (isHeld || outcomes.includes('awaited') || plan.writesService) return
+  const failing = slots.filter((_, at) => outcomes[at] === 'failing')
+  finish(plan, progress, failing, slots.length, wanted)
 }
 
 /** Shows in the update's status what it waits for. At the progress deadline, the wait counts as a failure. */
@@ -60,8 +53,9 @@ function showWait(plan: ServicePlan, progress: UpdateProgress, obstacle: Obstacl
   }
   const withinMs = progressDeadlineMs(service.spec.Labels) ?? (obstacle.kind === 'port' ? CLOSED_MAX_MS : undefined)
   const lacksNode = obstacle.kind === 'node'
-  // The status message says "waits" only if no node fits, and "holds" otherwise, because older clients give up when they read "waits".
-  const message = lacksNode ? updateWaitText(what, obstacle.text) : `${what} holds: ${obstacle.text}`
+  // The status message says "waits" only if a task has no node, and "holds" otherwise, because older clients give up when they read "waits".
+  const message =
+    lacksNode || obstacle.kind === 'replica' ? updateWaitText(what, obstacle.text) : `${what} holds: ${obstacle.text}`
   // Each slot gets the whole time to open its port.
   const isSameWait = waitsFor === undefined || (waitsFor === obstacle.kind && waitsForSlot === obstacle.slot)
   const since = isSameWait ? waitsSince : undefined

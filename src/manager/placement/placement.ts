@@ -131,6 +131,17 @@ interface Ranked {
   readonly active: number
 }
 
+/** The numbers by which `placeTasks` spreads one task, the most important first. Lower is better. */
+export function rankOf(info: NodeInfo, all: readonly NodeInfo[], task: Task): readonly number[] {
+  const spread = spreadOver(spreadLabels(task))
+  const inBranches = spread.map((_, depth) =>
+    all
+      .filter((other) => spread.slice(0, depth + 1).every((valueFor) => valueFor(other) === valueFor(info)))
+      .reduce((sum, other) => sum + other.activeOf(task.serviceId), 0),
+  )
+  return [...inBranches, info.cutPeers, info.activeOf(task.serviceId)]
+}
+
 function ranked(info: NodeInfo, { serviceId, specVersion, nowMs, replaced }: PlacementRequest): Ranked {
   const recent = info.recentFailures(serviceId, specVersion, nowMs)
   const failures = recent >= MAX_FAILURES ? recent : 0

@@ -11,6 +11,7 @@ import { bindDataProblems } from './bind-data.ts'
 import { userCertificateProblems, webCertificateProblems } from './certificates.ts'
 import { channelProblems } from './channels.ts'
 import { jobProblem } from './jobs.ts'
+import { moveHints } from './move-hints.ts'
 import { clockProblems, memoryProblems, nodeFaults } from './node-faults.ts'
 import { absentNodes, bypassedTasks, clonedNodes, noLeader, silentNodes } from './nodes.ts'
 import { pathProblems } from './paths.ts'
@@ -48,7 +49,9 @@ export function* clusterStatus(view: StoreView, facts: ProblemFacts, stacks?: re
   const found = facts.hasLeader
     ? problemsOf(view, facts, evaluated).filter(({ Stack }) => stacks?.includes(Stack) ?? true)
     : [noLeader(view, facts)]
-  const hints = facts.hasLeader ? [...(stacks ? [] : rolloutHints(view)), ...backupHints(view, stacks)] : []
+  const hints = facts.hasLeader
+    ? [...(stacks ? [] : rolloutHints(view)), ...backupHints(view, stacks), ...moveHints(view, counts, nowMs)]
+    : []
   return {
     Problems: firstOfEachKey(found)
       .map((problem) => ({ ...(onsets?.keep(problem, nowMs) ?? problem), Cause: oneLine(problem.Cause) }))

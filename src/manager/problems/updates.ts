@@ -29,6 +29,7 @@ const WAITS = {
     timeoutMs: STARTING_TIMEOUT_MS,
     remedy: 'Remove the cause of its failure',
   },
+  replica: { what: 'a missing replica', timeoutMs: STALLED_TIMEOUT_MS, remedy: 'Bring that replica back' },
   port: { what: 'a new task to listen', timeoutMs: LISTEN_MAX_MS, remedy: 'Correct the program or the port' },
 } as const
 

@@ -1,5 +1,4 @@
-// Rules for rebalancing a service: whether its tasks can be moved at all, whether they can be moved now, and whether
-// the new task starts before the old task stops.
+// Rules for rebalancing a service: whether its tasks can be moved at all, and whether they can be moved now.
 
 import type { Service, Task } from '../../api/objects.ts'
 import type { MountSpec } from '../../api/spec.ts'
@@ -67,22 +66,10 @@ export function movableTasks(view: StoreView, service: Service): readonly Task[]
   const slots = new Map<number, number>()
   for (const { slot } of live) slots.set(slot, (slots.get(slot) ?? 0) + 1)
   return live
-    .filter((task) => isRunning(task) && slots.get(task.slot) === 1 && !isHeldByData(view, task))
+    .filter((task) => isRunning(task) && !task.leaving && slots.get(task.slot) === 1 && !isHeldByData(view, task))
     .filter((task) => !followsBindData(view, service) || claimedDirectories(view, task).length === 0)
     .filter((task) => sharedPaths(view, task).length === 0)
     .map((task) => ({ ...task, spec: template, serviceLabels }))
-}
-
-/**
- * Returns `stop-first` if the service has this update order, or if the old and the new task could write to the same
- * volume or directory. Otherwise returns `start-first`. Host-mode ports do not matter, because the new task runs on
- * another node.
- */
-export function moveOrder({ spec }: Service): 'start-first' | 'stop-first' {
-  const shares = (spec.TaskTemplate?.ContainerSpec?.Mounts ?? []).some(
-    (mount) => mount.Type !== 'tmpfs' && !mount.ReadOnly,
-  )
-  return shares || spec.UpdateConfig?.Order === 'stop-first' ? 'stop-first' : 'start-first'
 }
 
 /** Describes the first two mounts of local disks for a message; empty if the service has no such mounts. */

@@ -1,31 +1,28 @@
 // Applies rebalancings: starts moves up to the limit of simultaneous moves, and ends a rebalancing when no move improves the distribution
-// or a move has failed. A move creates a new task in the same slot on another node. The old task keeps running until the new task runs
-// (start-first) or is prepared (stop-first). The orchestrator then stops the old task. If the rebalancing is stopped before that, the
-// orchestrator stops the new task. All state is in the store. The controller has a single key, because one pass handles all rebalancings.
+// or a move has failed. A move only asks a task to leave for another node, and the orchestrator replaces it in its turn. All state is in
+// the store. The controller has a single key, because one pass handles all rebalancings.
 
-import { hasFeature } from '../../api/feature-levels.ts'
 import { isEncrypted } from '../../api/object-facts.ts'
 import type { Rebalance, Service } from '../../api/objects.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import { formatTime, parseTime } from '../../lib/time/clock.ts'
-import { routePorts } from '../http/service-routes.ts'
 import { type Controller, type Decision, NOTHING, type ReconcileContext } from '../loop/controller.ts'
 import { packChanges } from '../loop/pack-changes.ts'
 import { endOfWatch } from '../loop/waits.ts'
-import { AwaitedPorts } from '../orchestrator/awaited-ports.ts'
-import { newTask } from '../orchestrator/new-task.ts'
 import {
   isRebalancing,
   type MoveUnderWay,
+  moveOrder,
   type RebalanceProgress,
   rebalanceProgress,
 } from '../orchestrator/rebalance-run.ts'
 import { ClusterMap } from '../placement/cluster-map.ts'
 import { type Change, type StoreEvent, type StoreView, updateTo } from '../store/types.ts'
-import { unchanged } from '../store/unchanged.ts'
+import { askToLeave } from '../tasks/leaving.ts'
+import { updateSettings } from '../tasks/service-settings.ts'
 import { withMove } from '../volumes/moves.ts'
 import { Balance, type Move } from './rebalance-moves.ts'
-import { movableTasks, moveOrder, obstacleOf } from './rebalance-rules.ts'
+import { movableTasks, obstacleOf } from './rebalance-rules.ts'
 import { carriedVolumes, movingVolume, volumeFailure } from './rebalance-volumes.ts'
 
 const KEY = 'cluster'
@@ -196,7 +193,11 @@ class Pass {
     }
     const changes: Change[] = []
     let begun = 0
-    while (this.#places < run.atOnce) {
+    // A move that only waits for its turn would keep a place from another service.
+    const parallelism =
+      moveOrder(service) === 'stop-first' ? updateSettings(service.spec.UpdateConfig).parallelism : Infinity
+    const turns = parallelism - underWay.filter(({ stage }) => stage === 'starting').length
+    while (this.#places < run.atOnce && begun < turns) {
       const move = balance.next({ tasks, onto: run.onto, isEncrypted: isEncryptedHere, nowMs })
       if (!move) break
       const carried = carriedVolumes(this.#view, move.task, move.toNodeId)
@@ -205,7 +206,7 @@ class Pass {
       changes.push(
         ...(carried
           ? withMove(carried, { id: random.id(), toNodeId: move.toNodeId, cause: 'rebalance', phase: 'copying' })
-          : this.#changesOf(service, move)),
+          : [this.#asked(service, move)]),
       )
       begun++
       this.#places++
@@ -216,29 +217,9 @@ class Pass {
     } else if (underWay.length === 0) this.#end(service, 'completed', '')
   }
 
-  #changesOf(service: Rebalanced, { task, toNodeId, reason }: Move): readonly Change[] {
-    const order = moveOrder(service)
-    const followsPredecessor = order === 'stop-first' && hasFeature(this.#view.cluster(), 'safeUpdates')
-    const origin = { kind: 'move', predecessorId: task.id, rebalanceId: service.rebalance.id, detail: reason } as const
-    const successor = newTask(
-      service,
-      this.#view.cluster(),
-      {
-        id: this.#context.random.id(),
-        index: this.#view.index,
-        slot: task.slot,
-        nodeId: toNodeId,
-        followsPredecessor,
-        desiredState: order === 'start-first' ? 'running' : 'ready',
-        failures: task.failures ?? 0,
-        origin,
-      },
-      this.#context.nowMs,
-    )
-    const object = { ...successor, ...new AwaitedPorts(this.#view, service, { routePorts }).of(origin) }
-    if (order === 'start-first' || followsPredecessor) return [{ kind: 'create', object }, unchanged(task)]
-    const predecessor = this.#view.get('task', task.id)!
-    return [{ kind: 'create', object }, updateTo({ ...predecessor, desiredState: 'shutdown' })]
+  #asked({ rebalance }: Rebalanced, { task, toNodeId, reason: detail }: Move): Change {
+    const reason = { kind: 'rebalance', rebalanceId: rebalance.id, toNodeId, detail } as const
+    return askToLeave(this.#view.get('task', task.id)!, reason, this.#context.nowMs)
   }
 
   #end(service: Rebalanced, state: 'completed' | 'stopped', message: string): void {

@@ -1,14 +1,11 @@
-// Finds the tasks that have ended for good, because their restart policy gives them no successor, and starts them again for a release.
+// Finds the tasks that have ended for good, because their restart policy gives them no successor, and asks for their start in a release.
 
 import type { Service, Task } from '../../api/objects.ts'
 import type { ReleaseStep } from '../../api/releases/records.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
-import { routePorts } from '../http/service-routes.ts'
-import type { ReconcileContext } from '../loop/controller.ts'
-import { AwaitedPorts } from '../orchestrator/awaited-ports.ts'
-import { newTask } from '../orchestrator/new-task.ts'
 import type { StoreView, Transaction } from '../store/types.ts'
 import { nodeMeetsExpressions } from '../tasks/constraint.ts'
+import { askToLeave } from '../tasks/leaving.ts'
 import { isMigration } from '../tasks/migrations.ts'
 import { looksLikeOneShot, standingTasks } from '../tasks/restart-policy.ts'
 import { isGlobal, replicas } from '../tasks/service-settings.ts'
@@ -39,20 +36,10 @@ export function endedTasks(view: StoreView, service: Service, spec: ServiceSpec,
   return ended.slice(0, Math.max(0, Math.min(missing, MAX_STARTED)))
 }
 
-/** Creates a successor for each task. It begins as READY, so that it waits for a predecessor that is still stopping. */
-export function successorsOf(
-  view: StoreView,
-  service: Service,
-  tasks: readonly Task[],
-  { nowMs, random }: ReconcileContext,
-): Transaction {
-  const ports = new AwaitedPorts(view, service, { routePorts })
-  return tasks.map(({ id, slot, nodeId }) => {
-    const origin = { kind: 'restart', predecessorId: id, detail: 'a release has started the slot again' } as const
-    const place = { slot, nodeId: isGlobal(service.spec) ? nodeId : '' }
-    const request = { id: random.id(), index: view.index, desiredState: 'ready', origin, ...place } as const
-    return { kind: 'create', object: { ...newTask(service, view.cluster(), request, nowMs), ...ports.of(origin) } }
-  })
+export function startAgain(tasks: readonly Task[], nowMs: number): Transaction {
+  return tasks.map((task) =>
+    askToLeave(task, { kind: 'release', detail: 'a release has started the slot again' }, nowMs),
+  )
 }
 
 function hasSucceeded({ status }: Task): boolean {

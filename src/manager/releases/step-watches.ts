@@ -130,11 +130,12 @@ function tasksOf(view: StoreView, service: Service, upToDate = true): readonly T
     .map((task) => taskJson(unquoted(task)))
 }
 
-/** Leaves out completed tasks that have a successor. Otherwise their slot would count as done before the successor has started. */
+/** Leaves out tasks that are about to get a successor, and completed ones that have one. Otherwise their slot would count as done. */
 function withoutEarlierRuns(view: StoreView, service: Service, tasks: readonly TaskJson[]): readonly TaskJson[] {
   const slots = slotsOf(view.tasksOfService(service.id), isGlobal(service.spec))
   const last = new Set(slots.map((slot) => newest(slot.tasks)?.id))
-  return tasks.filter(({ ID, Status }) => Status.State !== 'complete' || last.has(ID))
+  const isAsked = (id: string): boolean => view.get('task', id)?.leaving?.kind === 'release'
+  return tasks.filter(({ ID, Status }) => !isAsked(ID) && (Status.State !== 'complete' || last.has(ID)))
 }
 
 /**

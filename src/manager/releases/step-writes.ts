@@ -12,6 +12,7 @@ import { assert } from '../../lib/errors.ts'
 import { formatTime } from '../../lib/time/clock.ts'
 import { withStepRecord } from '../audit/step-record.ts'
 import type { ReconcileContext } from '../loop/controller.ts'
+import { removal } from '../orchestrator/service-controller.ts'
 import { authorizeChange } from '../rbac/authorize-change.ts'
 import { rightsOf } from '../rbac/rights-of.ts'
 import { visibleView } from '../rbac/scoped-view.ts'
@@ -26,12 +27,12 @@ import {
   type Writer,
 } from '../specs/service-changes.ts'
 import { requireWayBack } from '../specs/way-back.ts'
-import { type StoreView, type Transaction, updateTo } from '../store/types.ts'
+import type { StoreView, Transaction } from '../store/types.ts'
 import { unchanged } from '../store/unchanged.ts'
 import { isMigration, isMigrationIn, withoutRun } from '../tasks/migrations.ts'
 import { loginAfterRollback } from '../tasks/next-login.ts'
 import { hasEnded, isLive } from '../tasks/slots.ts'
-import { endedTasks, successorsOf } from './ended-tasks.ts'
+import { endedTasks, startAgain } from './ended-tasks.ts'
 import { changeSince, differenceOf, revisionsIn } from './history.ts'
 
 /** The most tasks that are marked for removal together with their service. More would not fit into the transaction. */
@@ -80,7 +81,7 @@ export function stepWrite(
   const withdrawn = current && !revision ? withdrawnMigrations(view, current) : []
   const started =
     current && revision && step.startsAgain
-      ? successorsOf(view, current, endedTasks(view, current, revision.spec, step.startsAgain), context)
+      ? startAgain(endedTasks(view, current, revision.spec, step.startsAgain), context.nowMs)
       : []
   // Check the release's version, so that an overtaken release changes nothing more.
   return withStepRecord(view, release, [unchanged(release), ...transaction, ...withdrawn, ...started], context)
@@ -96,7 +97,7 @@ function withdrawnMigrations(view: StoreView, service: Service): Transaction {
     .tasksOfService(service.id)
     .filter((task) => isLive(task) && !hasEnded(task))
     .slice(0, MAX_WITHDRAWN)
-    .map((task) => updateTo({ ...task, desiredState: 'remove' }))
+    .map(removal)
 }
 
 /**

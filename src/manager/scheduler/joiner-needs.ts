@@ -8,6 +8,7 @@ import { diskPressure, type Filter, filtersOfSlot, passes, ready, refusalOf } fr
 import { NodeInfo } from '../placement/node-info.ts'
 import { NO_OWNER } from '../placement/owner-filter.ts'
 import type { StoreView } from '../store/types.ts'
+import { nodeMeetsExpressions } from '../tasks/constraint.ts'
 import { joinersOf, ownerTasksOf } from '../tasks/pods.ts'
 import { isJob } from '../tasks/service-settings.ts'
 import { hasEnded, mayRun, newest, slotsOf } from '../tasks/slots.ts'
@@ -59,7 +60,7 @@ function compatibleNeeds(
 }
 
 /**
- * Whether the owner's task has to move, because a waiting joiner cannot run on its node, and another node suits the whole pod.
+ * Whether the owner's task has to move, because a joiner cannot run on its node, and another node suits the whole pod.
  * @param joiners the joiners of the task's service
  */
 export function leavesForJoiner(
@@ -70,7 +71,9 @@ export function leavesForJoiner(
 ): boolean {
   const node = view.get('node', task.nodeId)
   if (!node || !mayRun(task)) return false
-  if (!joinerTasks(view, joiners, task).some(({ nodeId }) => nodeId === '')) return false
+  const isHomeless = ({ nodeId, spec }: Task): boolean =>
+    nodeId === '' || !nodeMeetsExpressions(node, spec.Placement?.Constraints)
+  if (!joinerTasks(view, joiners, task).some(isHomeless)) return false
   const successor: Task = { ...task, nodeId: '', desiredState: 'ready' }
   if (passes(joinersFilter(view, successor, volumes), nodeInfoOf(node, view))) return false
   const filters = volumes.filtersWithVolumes(view, successor)

@@ -47,7 +47,7 @@ import { type Change, type StoreEvent, type StoreView, type Transaction, updateT
 import { unchanged } from '../store/unchanged.ts'
 import { writtenPaths } from '../tasks/bind-data.ts'
 import { joinersOf, taskToJoin } from '../tasks/pods.ts'
-import { hasEnded, newest } from '../tasks/slots.ts'
+import { hasEnded, isRunning, newest } from '../tasks/slots.ts'
 import { joinersFilter } from './joiner-needs.ts'
 import type { NodeTest, VolumePlacement } from './volume-placement.ts'
 
@@ -63,6 +63,8 @@ const WAIT_TEXT_MS = 60_000
 const SHARED_NAME_MS = 20
 /** How often to check whether the wait for reports on bind sources is over. A report itself ends it at once. */
 const REPORT_POLL_MS = 500
+/** Most workers find a new leader within this time. */
+const NODES_RETURN_MS = 3_000
 
 export class Scheduler implements Controller {
   readonly name = 'scheduler'
@@ -150,7 +152,7 @@ export class Scheduler implements Controller {
       }
     }
     const last = newest(waiting)
-    if (last && awaitsBindReports(view, last, context.nowMs)) {
+    if (last && (awaitsBindReports(view, last, context.nowMs) || awaitsNodes(view, waiting, context))) {
       this.#unplaced.add(serviceId)
       return { transactions: [], requeueAtMs: context.nowMs + REPORT_POLL_MS }
     }
@@ -196,6 +198,7 @@ export class Scheduler implements Controller {
       return transactions
     if (view.tasksOfService(service.id).some(isWaiting) || waitsFor(view, service) || removedWriterWait(view, tasks))
       return transactions
+    if (awaitsNodes(view, tasks, context)) return transactions
     const pass = new Pass(this.#map, this.#volumes, view, context, () => false)
     pass.place(tasks.slice(0, MAX_TASKS_PER_PASS))
     this.#creating.set(service.id, pass.proposed)
@@ -523,6 +526,16 @@ function left(task: Task, error: string, nowMs: number, wait: TaskWait): readonl
 function combined(first: readonly NodeTest[], second: readonly NodeTest[]): readonly NodeTest[] {
   const refined = (test: NodeTest): readonly NodeTest[] => second.map((other) => (info) => test(info) && other(info))
   return [...first.flatMap((test) => [...refined(test), test]), ...second]
+}
+
+/**
+ * Whether nodes are still finding a new leader, and the tasks can wait for them, because their predecessors run. Otherwise they would all
+ * go to the first node that has found it.
+ */
+function awaitsNodes(view: StoreView, tasks: readonly Task[], { nowMs, steadySinceMs }: ReconcileContext): boolean {
+  if (steadySinceMs === undefined || nowMs - steadySinceMs >= NODES_RETURN_MS) return false
+  const canWait = (task: Task): boolean => task.nodeId === '' && tasksInSlotOf(view, task).some(isRunning)
+  return tasks.every(canWait) && view.list('node').some(({ status }) => status.state === 'unknown')
 }
 
 function hasOtherState(old: Task, next: Task): boolean {

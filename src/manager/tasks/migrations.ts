@@ -2,13 +2,14 @@
 // Code that stops, replaces or moves a task first asks this file whether the task is a running migration. Only a user can end a migration:
 // with `service rm`, `service update --force`, a scale-down, or `node rm` for a node that does not return.
 
+import { endsWithExit } from '../../api/convergence/exit-meaning.ts'
 import { dependenciesOf } from '../../api/depends-on.ts'
 import type { Release, Service, Task } from '../../api/objects.ts'
-import type { ServiceSpec, TaskSpec } from '../../api/spec.ts'
+import type { ServiceSpec } from '../../api/spec.ts'
 import { specsEqual } from '../../api/spec-equality.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
 import type { StoreView } from '../store/types.ts'
-import { isJob, restartSettings } from './service-settings.ts'
+import { isJob } from './service-settings.ts'
 import { hasEnded, isLive, mayRun } from './slots.ts'
 
 /**
@@ -24,7 +25,7 @@ export function isMigration(
   run: Pick<Task, 'spec' | 'specVersion'> = { spec: service.spec.TaskTemplate ?? {}, specVersion: service.specVersion },
 ): boolean {
   const { spec, schedule } = service
-  if (schedule || !runsToCompletion(spec, run.spec)) return false
+  if (schedule || !endsWithExit(run.spec, isJob(spec))) return false
   const services = view.list('service')
   if (awaitedBy(services, () => services).has(spec.Name ?? '')) return true
   // Check releases too: dependent services get their new specs only after the migration, and lose them in a rollback.
@@ -40,7 +41,7 @@ export function isMigrationIn(view: StoreView, release: Release, spec: ServiceSp
   const awaited = awaitedBy(release.revisionIds, () =>
     release.revisionIds.flatMap((id) => view.get('revision', id) ?? []),
   )
-  return awaited.has(spec.Name ?? '') && runsToCompletion(spec, spec.TaskTemplate ?? {})
+  return awaited.has(spec.Name ?? '') && endsWithExit(spec.TaskTemplate, isJob(spec))
 }
 
 /**
@@ -91,10 +92,6 @@ export function withoutRun(service: Service): Service {
 export function keepingIdle(current: Service, next: Service): Service {
   const isSame = specsEqual(current.spec.TaskTemplate, next.spec.TaskTemplate)
   return current.jobStatus?.isIdle && !next.jobStatus && isSame ? { ...next, jobStatus: current.jobStatus } : next
-}
-
-function runsToCompletion(spec: ServiceSpec, task: TaskSpec): boolean {
-  return isJob(spec) || restartSettings(task).condition !== 'any'
 }
 
 function awaitedBy(key: object, waiters: () => readonly { readonly spec: ServiceSpec }[]): ReadonlySet<string> {

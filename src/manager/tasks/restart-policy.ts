@@ -1,6 +1,7 @@
 // The restart policy: whether a task that has ended or lost its node gets a successor. The number of earlier restarts
 // is not stored: it is counted from the slot's tasks in the store, so that every leader decides the same.
 
+import { endsWithExit } from '../../api/convergence/exit-meaning.ts'
 import { SHORT_LIFE_MS } from '../../api/convergence/failure-series.ts'
 import { startMs } from '../../api/convergence/slot-task.ts'
 import type { Service, Task } from '../../api/objects.ts'
@@ -71,5 +72,5 @@ export function isShortLived(task: Task): boolean {
 
 /** Whether a task that has exited with 0 has done one-shot work. A server may exit with 0 too, when somebody stops it. */
 export function looksLikeOneShot({ spec }: Service, task: Task): boolean {
-  return restartSettings(task.spec).condition !== 'any' && isShortLived(task) && !spec.EndpointSpec?.Ports?.length
+  return endsWithExit(task.spec) && isShortLived(task) && !spec.EndpointSpec?.Ports?.length
 }

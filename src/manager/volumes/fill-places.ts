@@ -13,6 +13,7 @@ import { compareText } from '../../lib/text/compare-text.ts'
 import { newTask } from '../orchestrator/new-task.ts'
 import { nodeInfoOf } from '../placement/cluster-map.ts'
 import { filtersFor, refusalOf } from '../placement/filters.ts'
+import { asAssigned, rankNodes } from '../scheduler/rank-nodes.ts'
 import type { StoreView } from '../store/types.ts'
 import { isGlobal, serviceKind } from '../tasks/service-settings.ts'
 import { unheardNodes } from './history.ts'
@@ -105,17 +106,16 @@ function chooseNode(
       return chosen.get(mount.name) ?? (claimed ?? view.volumesNamed(mount.name)[0])?.nodeId ?? []
     }),
   )
-  const load = ({ id }: Node): number =>
+  const load = (id: string): number =>
     view.volumesOfNode(id).length + [...chosen.values()].filter((other) => other === id).length
-  const nodes = view
-    .list('node')
-    .filter(({ id }) => homes.length === 0 || homes.includes(id))
-    .sort((a, b) => load(a) - load(b) || compareText(a.id, b.id))
+  const nodes = rankNodes(view, { task: group[0]?.task, amongEquals: [load] }).filter(
+    ({ id }) => homes.length === 0 || homes.includes(id),
+  )
   const node = nodes.find((one) => obstacle(view, group, one) === '')
   if (node) return node.id
   const reasons = nodes.slice(0, 3).map((one) => `${nodeName(view, one.id)}: ${obstacle(view, group, one)}`)
   const which = homes.length === 0 ? 'no node' : 'no node that has the other volumes of its services'
-  throw refusal(name, [`${which} can take it`, ...reasons].join('; '))
+  throw refusal(name, [`${which} can take it`, ...reasons.sort(compareText)].join('; '))
 }
 
 function obstacle(view: StoreView, group: readonly User[], node: Node): string {
@@ -132,7 +132,7 @@ function obstacle(view: StoreView, group: readonly User[], node: Node): string {
     const filters = filtersFor(task).filter(({ dependsOnTasks }) => isNew || !dependsOnTasks)
     const refused = refusalOf(filters, info)
     if (refused) return `${task.serviceName} cannot run there (${refused.detail || refused.reason})`
-    if (isNew) info.put({ ...task, nodeId: node.id, status: { ...task.status, state: 'assigned' } })
+    if (isNew) info.put(asAssigned(task, node.id))
   }
   return ''
 }

@@ -5,6 +5,7 @@ import type { Task, Volume } from '../../api/objects.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import { nodeInfoOf } from '../placement/cluster-map.ts'
 import { filtersOfSlot, refusalOf } from '../placement/filters.ts'
+import { rankNodes } from '../scheduler/rank-nodes.ts'
 import type { StoreView } from '../store/types.ts'
 import { isLive, isRunning } from '../tasks/slots.ts'
 import { nodesInDoubt } from './history.ts'
@@ -80,15 +81,15 @@ function optionsFor(view: StoreView, task: Task): readonly Option[] {
   const restarts = ({ moving }: Option): number => Number(moving.some(({ tasks }) => tasks.some(isRunning)))
   const bytes = ({ moving }: Option): number =>
     moving.flatMap(({ volumes }) => volumes).reduce((sum, { sizeBytes }) => sum + Math.max(1, sizeBytes), 0)
-  return nodeIds
-    .map((toNodeId): Option => {
-      const moving: MovingGroup[] = []
-      for (const [volume] of lackedBy(toNodeId))
-        if (!moving.some(({ volumes }) => volumes.includes(volume)))
-          moving.push(movingGroup(view, groupOf(view, volume)))
-      return { toNodeId, moving, obstacle: obstacleOn(view, task, moving, toNodeId) }
-    })
-    .sort((a, b) => restarts(a) - restarts(b) || bytes(a) - bytes(b) || compareText(a.toNodeId, b.toNodeId))
+  const options = nodeIds.map((toNodeId): Option => {
+    const moving: MovingGroup[] = []
+    for (const [volume] of lackedBy(toNodeId))
+      if (!moving.some(({ volumes }) => volumes.includes(volume))) moving.push(movingGroup(view, groupOf(view, volume)))
+    return { toNodeId, moving, obstacle: obstacleOn(view, task, moving, toNodeId) }
+  })
+  const optionOf = (id: string): Option => options.find(({ toNodeId }) => toNodeId === id)!
+  const first = [(id: string) => restarts(optionOf(id)), (id: string) => bytes(optionOf(id))]
+  return rankNodes(view, { task, first, among: nodeIds }).map(({ id }) => optionOf(id))
 }
 
 function obstacleOn(view: StoreView, task: Task, moving: readonly MovingGroup[], nodeId: string): string {

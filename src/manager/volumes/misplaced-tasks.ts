@@ -13,7 +13,8 @@ import { hasLastingSlot, usersOf } from './volume-users.ts'
 
 /** A task that belongs on the volume's node and runs elsewhere; undefined if there is none. */
 export function misplacedTask(view: StoreView, volume: Volume): Task | undefined {
-  const isElsewhere = (task: Task): boolean => isLive(task) && mayRun(task) && task.nodeId !== volume.nodeId
+  const isElsewhere = (task: Task): boolean =>
+    isLive(task) && mayRun(task) && task.nodeId !== volume.nodeId && task.leaving?.kind !== 'volume'
   const users = usersOf(view, volume)
   for (const { service, slot } of users) {
     for (const task of view.tasksOfSlot(service.id, slot).filter(isElsewhere)) {
@@ -26,8 +27,8 @@ export function misplacedTask(view: StoreView, volume: Volume): Task | undefined
   for (const service of new Set([...sources].flatMap((source) => view.servicesMounting(source)))) {
     if (!service.spec.TaskTemplate?.ContainerSpec?.Mounts?.some(({ ReadOnly }) => ReadOnly)) continue
     const tasks = view.tasksOfService(service.id)
-    // Move one reader at a time, so that the others keep serving and each one gets a node.
-    const reader = tasks.some(isStarting)
+    // One reader at a time, because the node may not have room for all.
+    const reader = tasks.some((task) => isStarting(task) || (isLive(task) && task.leaving))
       ? undefined
       : tasks.find((task) => isElsewhere(task) && shouldRead(view, task, volume))
     if (reader) return reader

@@ -6,20 +6,19 @@ import { keptName } from '../../api/volumes/commands.ts'
 import type { Lineage } from '../../api/volumes/lineage.ts'
 import type { VolumeMove, VolumeProblem } from '../../api/volumes/record.ts'
 import { formatTime } from '../../lib/time/clock.ts'
-import { routePorts } from '../http/service-routes.ts'
 import type { ReconcileContext } from '../loop/controller.ts'
-import { ServicePlan } from '../orchestrator/service-plan.ts'
+import { movingVolume } from '../orchestrator/reasons.ts'
 import type { StoreView, Transaction } from '../store/types.ts'
 import { unchanged } from '../store/unchanged.ts'
-import { asJob } from '../tasks/job-runs.ts'
-import { isOfGlobalService } from '../tasks/service-settings.ts'
+import { askToLeave } from '../tasks/leaving.ts'
 import { isLive } from '../tasks/slots.ts'
 import { removed, updated } from './binding.ts'
 import { NOT_REPLACED, uncovered } from './found-data.ts'
-import { isSilent } from './history.ts'
 import { nodeName } from './volume-texts.ts'
-import { VOLUME_TIES } from './volume-ties.ts'
 import type { VolumeGroup } from './volume-users.ts'
+
+/** The most tasks that one transaction asks to leave. */
+const MAX_ASKED = 100
 
 export function isFromCopy({ cause }: VolumeMove): boolean {
   return cause === 'failover' || cause === 'recovery'
@@ -37,28 +36,32 @@ export function isRetry({ move, problem }: Volume): boolean {
   return move !== undefined && !isFromCopy(move) && problem?.action === 'move' && problem.nodeId !== ''
 }
 
-/** Replaces a task that must follow its volume. The successor waits for the volume. Nothing has failed, so no restart policy applies. */
-export function replaceTask(view: StoreView, group: VolumeGroup, task: Task, context: ReconcileContext): Transaction {
-  const service = asJob(view.get('service', task.serviceId)!)
-  const plan = new ServicePlan(view, service, context, { volumes: VOLUME_TIES, routePorts })
-  const nodeId = isOfGlobalService(view, task) ? task.nodeId : ''
-  const hasSuccessor = view
-    .tasksOfSlot(task.serviceId, task.slot)
-    .some((other) => other.id !== task.id && isLive(other) && (nodeId === '' || other.nodeId === nodeId))
-  const [{ spec, move }] = group
-  const origin = {
-    kind: 'volume',
-    predecessorId: task.id,
-    detail: `the volume ${spec.Name} ${move?.cause === 'restore' ? 'is restored' : move ? 'moves' : 'is on another node'}`,
-  } as const
-  const successor = plan.create({
-    slot: task.slot,
-    nodeId,
-    desiredState: isSilent(view, task.nodeId) ? 'running' : 'ready',
-    failures: task.failures ?? 0,
-    origin,
-  })
-  return [unchanged(group[0]), ...(hasSuccessor ? [] : [successor]), ...plan.stop(task, 'shutdown')]
+/**
+ * Asks tasks to leave, because they must follow their volume. Empty if all have been asked.
+ * @param isUrgent they wait for no turn, because they have the wrong data, or keep a replica that is down from its data
+ */
+export function askToFollow(
+  view: StoreView,
+  [volume]: VolumeGroup,
+  tasks: readonly Task[],
+  isUrgent: boolean,
+  nowMs: number,
+): Transaction {
+  const { spec, move } = volume
+  const detail = `the volume ${spec.Name} ${move?.cause === 'restore' ? 'is restored' : move ? 'moves' : 'is on another node'}`
+  const reason = { kind: 'volume', detail, ...(move && { moveId: move.id }), ...(isUrgent && { isUrgent }) } as const
+  // A task with volumes of two moves leaves for the first one.
+  const isAsked = ({ leaving }: Task): boolean =>
+    leaving?.kind === 'volume' &&
+    (leaving.isUrgent === true || !isUrgent) &&
+    (leaving.moveId === undefined || movingVolume(view, leaving.moveId) !== undefined)
+  const asked = [...new Set(tasks)].filter((task) => isWanted(view, task) && !isAsked(task)).slice(0, MAX_ASKED)
+  return asked.length > 0 ? [unchanged(volume), ...asked.map((task) => askToLeave(task, reason, nowMs))] : []
+}
+
+/** Whether nobody has told the task to stop, or is about to because its service is gone. */
+export function isWanted(view: StoreView, task: Task): boolean {
+  return isLive(task) && view.get('service', task.serviceId) !== undefined
 }
 
 /**

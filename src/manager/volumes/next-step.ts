@@ -1,5 +1,6 @@
 // Decides the next step for a group of volumes from the store alone, so that a new leader continues where the last one has stopped.
 
+import { dataMounts } from '../../api/data-mounts.ts'
 import type { Volume } from '../../api/objects.ts'
 import type { LeftVolume, VolumeMove, VolumeProblem } from '../../api/volumes/record.ts'
 import { backoffMs } from '../../lib/async/backoff.ts'
@@ -18,7 +19,7 @@ import { isSilent, unheardNodes } from './history.ts'
 import { lineStep } from './line-step.ts'
 import { isContested } from './lines.ts'
 import { hasReaders, misplacedTask } from './misplaced-tasks.ts'
-import { abandonMove, isFromCopy, replaceTask, withMove } from './moves.ts'
+import { abandonMove, askToFollow, isFromCopy, isWanted, withMove } from './moves.ts'
 import { movingGroup, suitsAll } from './moving-group.ts'
 import { type KeeperContext, newestUsableCopy, takeoverOf } from './recovery.ts'
 import type { RestoreJob } from './restore-jobs.ts'
@@ -28,6 +29,7 @@ import {
   moveObstacle,
   nodeObstacle,
   receiverObstacle,
+  siblingChecks,
   sourceObstacle,
   targetObstacle,
   targetsOf,
@@ -76,7 +78,9 @@ export function nextVolumeStep(view: StoreView, group: VolumeGroup, context: Kee
     const settled = volume.restore && !volume.restore.isForLoss ? [] : lineStep(view, volume, context)
     if (settled.length > 0) return write(settled)
     const misplaced = misplacedTask(view, volume)
-    if (misplaced) return write(replaceTask(view, [volume], misplaced, context))
+    const writes = misplaced && dataMounts(misplaced).some(({ name, writes }) => writes && name === volume.spec.Name)
+    const asked = askToFollow(view, [volume], misplaced ? [misplaced] : [], writes === true, context.nowMs)
+    if (asked.length > 0) return write(asked)
   }
   const node = view.get('node', nodeId)
   const renaming = renameLeft(view, group, context.nowMs)
@@ -114,14 +118,13 @@ function whileMoving(view: StoreView, group: VolumeGroup, move: VolumeMove, cont
   if (move.phase !== 'copying' && [nodeId, move.toNodeId].some(hasStep)) return REST
   // A reader on the target must stop first, because it would keep using the directory that the move replaces.
   const onTarget = move.phase === 'installing' ? tasksMounting(view, move.toNodeId, namesOf(group)) : []
-  const reader = onTarget.find((task) => isLive(task) && view.get('service', task.serviceId))
-  if (reader) return write(replaceTask(view, group, reader, context))
+  if (onTarget.some((task) => isWanted(view, task))) return ask(askToFollow(view, group, onTarget, true, context.nowMs))
   if (move.phase !== 'copying' && !isDown(view.get('node', nodeId))) {
     const tasks = tasksMounting(view, nodeId, namesOf(group)).filter(
       (task) => !isLive(task) || !isOfGlobalService(view, task),
     )
-    const live = tasks.find((task) => isLive(task) && view.get('service', task.serviceId))
-    if (live) return write(replaceTask(view, group, live, context))
+    if (tasks.some((task) => isWanted(view, task)))
+      return ask(askToFollow(view, group, tasks, move.phase === 'installing', context.nowMs))
     if (tasks.length > 0 && !(isFromCopy(move) && isSilent(view, nodeId))) return REST
   }
   return { kind: 'move', nodeId: move.toNodeId, move }
@@ -148,8 +151,7 @@ function whileSwitching(
   const volumes = [first, ...rest] as const
   if (volumes.some((volume) => jobUsing(view, volume))) return REST
   const tasks = volumes.flatMap((volume) => tasksToStop(view, volume))
-  const live = tasks.find((task) => isLive(task) && view.get('service', task.serviceId))
-  if (live) return write(replaceTask(view, volumes, live, context))
+  if (tasks.some((task) => isWanted(view, task))) return ask(askToFollow(view, volumes, tasks, true, context.nowMs))
   if (tasks.some((task) => !isSilent(view, task.nodeId))) return REST
   if (phase === 'stopping')
     return first.restore.reached === 'stopped' ? REST : { kind: 'restore', step: 'check', nodeId, volumes }
@@ -205,7 +207,8 @@ function whileDrained(view: StoreView, group: VolumeGroup, context: ReconcileCon
   }
   const untilMs = retryAtMs(group[0], 'move', RETRY_MS, nowMs)
   if (untilMs > nowMs) return { kind: 'rest', untilMs }
-  return write(withMove(next.volumes, { id: random.id(), toNodeId: next.toNodeId, cause: 'drain', phase: 'copying' }))
+  const move = { id: random.id(), toNodeId: next.toNodeId, cause: 'drain', phase: 'copying' } as const
+  return write([...withMove(next.volumes, move), ...siblingChecks(view, next.volumes)])
 }
 
 /**
@@ -217,7 +220,7 @@ function drainMove(view: StoreView, group: VolumeGroup): Gathering | undefined {
   const isFree = all.length > group.length && !sourceObstacle(view, all) && !unpinnedWriterObstacle(view, all)
   for (const volumes of isFree ? [all, group] : [group]) {
     let first: string | undefined
-    for (const toNodeId of targetsOf(view, volumes)) {
+    for (const toNodeId of targetsOf(view, volumes, 'move')) {
       if (suitsAll(view, tasks, toNodeId)) return { volumes, toNodeId }
       first ??= toNodeId
     }
@@ -240,7 +243,7 @@ function whileAtHome(view: StoreView, group: VolumeGroup, { nowMs }: ReconcileCo
   if (obstacle) return showing(group, 'copy', `it cannot be copied: ${obstacle}`, nowMs) ?? REST
   if (isUnreported(group)) return REST
   const targets: string[] = []
-  for (const nodeId of targetsOf(view, group)) if (targets.push(nodeId) === wanted) break
+  for (const nodeId of targetsOf(view, group, 'copy')) if (targets.push(nodeId) === wanted) break
   const dueMs = (nodeId: string): number => {
     const copy = wholeCopies(group).find((one) => one.nodeId === nodeId)
     const staleMs = copy ? endOfWait(parseTime(copy.takenAt), everyMs, nowMs) : 0
@@ -367,6 +370,11 @@ function retryAtMs({ problem }: Volume, action: VolumeProblem['action'], delayMs
 
 function isUnreported(group: VolumeGroup): boolean {
   return group.some(({ presence }) => presence === 'expected')
+}
+
+/** The volume rests until the orchestrator has stopped the tasks. */
+function ask(transaction: Transaction): VolumeStep {
+  return transaction.length > 0 ? write(transaction) : REST
 }
 
 function write(transaction: Transaction): VolumeStep {

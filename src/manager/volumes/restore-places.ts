@@ -5,6 +5,7 @@ import { REPOSITORY_ID } from '../../api/backups/records.ts'
 import { dataMounts } from '../../api/data-mounts.ts'
 import type { Node, Task, Volume } from '../../api/objects.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
+import { rankNodes } from '../scheduler/rank-nodes.ts'
 import type { StoreView } from '../store/types.ts'
 import { isOfGlobalService } from '../tasks/service-settings.ts'
 import { isDown, isLive } from '../tasks/slots.ts'
@@ -13,7 +14,7 @@ import { movingGroup, suitsAll } from './moving-group.ts'
 import { neededVolumes } from './needed-volumes.ts'
 import { isRestoring, type Restoring } from './restores.ts'
 import { bySeniority } from './seniority.ts'
-import { cutPeers, receiverObstacle, tasksObstacle } from './targets.ts'
+import { arrivingTasks, receiverObstacle, tasksObstacle } from './targets.ts'
 import { nodeName } from './volume-texts.ts'
 import { closedNodes, groupOf, isInService, isLost, tasksMounting } from './volume-users.ts'
 
@@ -112,20 +113,21 @@ function rankedNodes(
       .flatMap((task) => neededVolumes(view, task).flat())
       .map((other) => other.restore?.toNodeId || (isLost(view, other) ? '' : other.nodeId)),
   )
-  const rankOf = (node: Node): readonly number[] => [
-    Number(isDown(node)),
-    Number(problem?.action === 'restore' && problem.nodeId === node.id),
-    Number(!homes.has(node.id)),
-    Number(!preferred.includes(node.id)),
-    Number((node.spec.Availability ?? 'active') !== 'active'),
-    cutPeers(view, node.id).length,
-    view.volumesOfNode(node.id).length + pending.filter((other) => other.restore.toNodeId === node.id).length,
-  ]
-  return view
-    .list('node')
-    .map((node) => ({ node, rank: rankOf(node) }))
-    .sort((a, b) => a.rank.map((one, at) => one - b.rank[at]!).find(Boolean) ?? compareText(a.node.id, b.node.id))
-    .map(({ node }) => node)
+  const node = (id: string): Node | undefined => view.get('node', id)
+  return rankNodes(view, {
+    task: tasks[0],
+    coming: arrivingTasks(view, [volume]),
+    first: [
+      (id) => Number(isDown(node(id))),
+      (id) => Number(problem?.action === 'restore' && problem.nodeId === id),
+      (id) => Number(!homes.has(id)),
+      (id) => Number(!preferred.includes(id)),
+      (id) => Number((node(id)?.spec.Availability ?? 'active') !== 'active'),
+    ],
+    amongEquals: [
+      (id) => view.volumesOfNode(id).length + pending.filter((other) => other.restore.toNodeId === id).length,
+    ],
+  })
 }
 
 /** @param pending all volumes that are being restored; the tasks of those that come to the node need room there too */

@@ -13,7 +13,7 @@ import { hasReaders } from './misplaced-tasks.ts'
 import { isFromCopy } from './moves.ts'
 import { restoreText } from './restore-step.ts'
 import { isRestoring } from './restores.ts'
-import { sourceObstacle, targetsOf } from './targets.ts'
+import { hasTarget, sourceObstacle } from './targets.ts'
 import { nodeName, nodeReference, toSecond, volumeReference } from './volume-texts.ts'
 import { groupOf, namesOf, tasksMounting, usersOf, type VolumeGroup, wholeCopies } from './volume-users.ts'
 
@@ -117,7 +117,7 @@ function asHolder(view: StoreView, group: VolumeGroup, node: Node, nowMs: number
 
 function whileDrained(view: StoreView, group: VolumeGroup, node: Node, obstacle: string): Finding {
   const Loss = lossOf(view, group, node.id)
-  if (obstacle || targetsOf(view, group).next().done) return stuck(view, group, obstacle)
+  if (obstacle || !hasTarget(view, group)) return stuck(view, group, obstacle)
   const [{ problem }] = group
   if (problem?.action !== 'move' || problem.nodeId === '') return { Passes: true, State: 'about to move', Loss }
   const Advice = ['The managers repeat a failed move; `swarmctl volume check` shows the problems of nodes and volumes']

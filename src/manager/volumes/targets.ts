@@ -6,11 +6,12 @@ import type { Node, Task, Volume } from '../../api/objects.ts'
 import { isFolder } from '../../api/stored-folders.ts'
 import { VOLUMES_LABEL } from '../../api/volumes/labels.ts'
 import type { VolumeSlot } from '../../api/volumes/record.ts'
-import { compareText } from '../../lib/text/compare-text.ts'
 import { type NewTask, newTask } from '../orchestrator/new-task.ts'
 import { nodeInfoOf } from '../placement/cluster-map.ts'
 import { filtersFor, refusalOf, withHome } from '../placement/filters.ts'
-import type { StoreView } from '../store/types.ts'
+import { asAssigned, rankNodes } from '../scheduler/rank-nodes.ts'
+import type { StoreView, Transaction } from '../store/types.ts'
+import { unchanged } from '../store/unchanged.ts'
 import { isOfGlobalService } from '../tasks/service-settings.ts'
 import { isDown, isLive, newest } from '../tasks/slots.ts'
 import { withFolders } from '../tasks/stored-folders.ts'
@@ -22,6 +23,7 @@ import {
   closedNodes,
   groupOfTask,
   isInService,
+  isSlotOf,
   namesOf,
   stays,
   tasksMounting,
@@ -101,6 +103,7 @@ export function targetObstacle(view: StoreView, group: VolumeGroup, nodeId: stri
 export function tasksObstacle(view: StoreView, volumes: readonly Volume[], node: Node, hasData: boolean): string {
   const nodeId = node.id
   const info = nodeInfoOf({ ...withFolders(node, volumes), status: { ...node.status, state: 'ready' } }, view)
+  for (const task of arrivingTasks(view, volumes, nodeId)) info.put(asAssigned(task, nodeId))
   for (const task of futureTasks(view, volumes)) {
     const filters = filtersFor(task, (id) => isEncrypted(view.get('network', id)))
     const refusal = refusalOf(
@@ -109,7 +112,7 @@ export function tasksObstacle(view: StoreView, volumes: readonly Volume[], node:
     )
     if (refusal)
       return `${task.serviceName} cannot run there: ${refusal.reason}${refusal.detail && ` (${refusal.detail})`}`
-    info.put({ ...task, nodeId, status: { ...task.status, state: 'assigned' } })
+    info.put(asAssigned(task, nodeId))
   }
   return ''
 }
@@ -153,30 +156,60 @@ function futureTasks(view: StoreView, volumes: readonly Volume[]): readonly Task
 }
 
 /**
- * Yields the nodes that can take the volumes, the best first: nodes with the newest copy, then those with the fewest broken tunnels, then
- * those without other data under the name, then those with the fewest volumes and copies. A node on which the last copy or move has failed
- * comes last.
+ * Yields the nodes that can take the volumes, in the scheduler's order for their tasks. A node on which the last copy or move has failed
+ * comes last. A copy stays where it is, whereas a move prefers that node only among equals.
  */
-export function* targetsOf(view: StoreView, group: VolumeGroup): Generator<string, undefined> {
+export function* targetsOf(
+  view: StoreView,
+  group: VolumeGroup,
+  purpose: 'copy' | 'move',
+): Generator<string, undefined> {
   const [{ copies, problem }] = group
-  const ranked = view.list('node').map(({ id }) => ({
-    id,
-    generation: copies.find(({ nodeId }) => nodeId === id)?.generation ?? -1,
-    hasFailed: Number(problem?.nodeId === id && !problem.isOfSource),
-    cuts: cutPeers(view, id).length,
-    hasNamesake: Number(namesOf(group).some((name) => view.volumeAt(id, name))),
-    load: view.volumesOfNode(id).length + view.volumesCopiedTo(id).length,
-  }))
-  ranked.sort(
-    (a, b) =>
-      a.hasFailed - b.hasFailed ||
-      b.generation - a.generation ||
-      a.cuts - b.cuts ||
-      a.hasNamesake - b.hasNamesake ||
-      a.load - b.load ||
-      compareText(a.id, b.id),
-  )
+  const hasFailed = (id: string): number => Number(problem?.nodeId === id && !problem.isOfSource)
+  const copyAge = (id: string): number => -(copies.find(({ nodeId }) => nodeId === id)?.generation ?? -1)
+  const hasNamesake = (id: string): number => Number(namesOf(group).some((name) => view.volumeAt(id, name)))
+  const load = (id: string): number => view.volumesOfNode(id).length + view.volumesCopiedTo(id).length
+  const ranked = rankNodes(view, {
+    task: futureTasks(view, group)[0],
+    coming: arrivingTasks(view, group),
+    first: purpose === 'copy' ? [hasFailed, copyAge] : [hasFailed],
+    amongEquals: purpose === 'copy' ? [hasNamesake, load] : [copyAge, hasNamesake],
+  })
   for (const { id } of ranked) if (!targetObstacle(view, group, id)) yield id
+}
+
+export function hasTarget(view: StoreView, group: VolumeGroup): boolean {
+  return view.list('node').some(({ id }) => !targetObstacle(view, group, id))
+}
+
+/** The tasks that other volumes are about to bring to a node, each with that node. */
+export function arrivingTasks(view: StoreView, except: readonly Volume[], toNodeId?: string): readonly Task[] {
+  const own = new Set(except.map(({ id }) => id))
+  const tasks = view.list('volume').flatMap((volume) => {
+    const nodeId = volume.move?.toNodeId ?? (volume.restore?.toNodeId || volume.nodeId)
+    if (own.has(volume.id) || nodeId !== (toNodeId ?? nodeId)) return []
+    return volume.slots.flatMap(({ service, slot }) => {
+      const live = view.tasksOfSlot(view.byName('service', service)?.id ?? '', slot).filter(isLive)
+      const task = newest(live)
+      // After a move, the successor has no node until the scheduler's next pass.
+      const isComing = nodeId === volume.nodeId ? task?.status.wait?.For === 'volume-move' && !task.nodeId : true
+      return task && isComing && !live.some((one) => one.nodeId === nodeId) ? { ...task, nodeId } : []
+    })
+  })
+  const ownSlots = except.flatMap(({ slots }) => slots)
+  return [...new Map(tasks.map((task) => [task.id, task])).values()].filter(
+    (task) => !ownSlots.some((claim) => isSlotOf(task, claim)),
+  )
+}
+
+/** Makes the store refuse a new move if another replica's volume has begun to move meanwhile, perhaps to the same node. */
+export function siblingChecks(view: StoreView, group: VolumeGroup): Transaction {
+  const services = new Set(group.flatMap(({ slots }) => slots.map(({ service }) => service)))
+  const siblings = new Set([...services].flatMap((service) => view.volumesOfService(service)))
+  return [...siblings]
+    .filter((volume) => !volume.move && !group.includes(volume))
+    .slice(0, MAX_GROUP_SIZE)
+    .map(unchanged)
 }
 
 /** Why the volumes cannot move to the node with their tasks; empty if they can. */
@@ -205,5 +238,5 @@ export function unpinnedWriterObstacle(view: StoreView, group: VolumeGroup): str
 export function leavesWithVolumes(view: StoreView, task: Task): boolean {
   const group = groupOfTask(view, task)
   if (!group || sourceObstacle(view, group)) return false
-  return group[0].move !== undefined || !targetsOf(view, group).next().done
+  return group[0].move !== undefined || hasTarget(view, group)
 }

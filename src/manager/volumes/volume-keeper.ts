@@ -11,7 +11,7 @@ import { errorCode, errorMessage } from '../../lib/errors.ts'
 import { sleep } from '../../lib/time/clock.ts'
 import { type Controller, type Decision, NOTHING, type ReconcileContext } from '../loop/controller.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
-import { hasEnded, isDown } from '../tasks/slots.ts'
+import { hasEnded, isDown, isLive } from '../tasks/slots.ts'
 import { usesFolder } from '../tasks/stored-folders.ts'
 import { waitsForVolume } from './gathering.ts'
 import { type JobContext, runJob, storeFailure } from './jobs.ts'
@@ -127,8 +127,11 @@ export class VolumeKeeper implements Controller {
     else if (object?.kind === 'task') {
       const hasSettled =
         old?.kind === 'task' && old.status.state !== object.status.state && object.status.state === 'running'
+      const isStopped = old?.kind === 'task' && isLive(old) && !isLive(object)
       const isScaledAway =
         old?.kind === 'task' && old.desiredState !== object.desiredState && object.desiredState === 'remove'
+      const moveId = isStopped && object.leaving?.kind === 'volume' ? object.leaving.moveId : undefined
+      if (moveId) yield* idsOf(view.list('volume').filter(({ move }) => move?.id === moveId))
       // The restore of a folder also waits for the tasks that bind it under another path.
       if (this.#hasRestores && (!next || hasEnded(object)))
         yield* idsOf(

@@ -1,6 +1,7 @@
 // Decides what happens to a task while the engine does not answer. Then only the kernel shows whether a container runs, and its exit code
 // is unknown. Pure.
 
+import { endsWithExit } from '../../api/convergence/exit-meaning.ts'
 import { writesToMount } from '../../api/object-facts.ts'
 import type { Task, TaskStatus } from '../../api/objects.ts'
 import { compareTaskStates, isTerminal, isToRun } from '../../api/spec.ts'
@@ -54,5 +55,5 @@ export function outcomeWithoutEngine(
 
 /** Whether the exit code decides if the task runs again, as for a job or a migration. */
 export function mayComplete({ jobIteration, spec }: Task): boolean {
-  return jobIteration !== undefined || (spec.RestartPolicy?.Condition || 'any') !== 'any'
+  return endsWithExit(spec, jobIteration !== undefined)
 }

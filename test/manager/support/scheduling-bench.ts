@@ -6,10 +6,11 @@ import type { TaskState } from '../../../src/api/spec.ts'
 import { SeededRandom } from '../../../src/lib/random.ts'
 import { formatTime } from '../../../src/lib/time/clock.ts'
 import type { Controller } from '../../../src/manager/loop/controller.ts'
-import { ConstraintEnforcer } from '../../../src/manager/orchestrator/constraint-enforcer.ts'
+import { isOverbooked } from '../../../src/manager/orchestrator/overbooked.ts'
 import { Scheduler } from '../../../src/manager/scheduler/scheduler.ts'
 import { Store } from '../../../src/manager/store/store.ts'
 import type { Transaction } from '../../../src/manager/store/types.ts'
+import { mayRun } from '../../../src/manager/tasks/slots.ts'
 import { VOLUME_TIES } from '../../../src/manager/volumes/volume-ties.ts'
 import { aCluster, aNode, aService, aTask, statusOf } from '../../support/objects.ts'
 
@@ -86,8 +87,11 @@ export class SchedulingBench {
     this.#schedule()
   }
 
-  enforce(nodeId: string): void {
-    this.#reconcile(new ConstraintEnforcer(), nodeId)
+  /** The ids of the assigned tasks for which the orchestrator finds no room on the node. */
+  overbooked(nodeId: string): readonly string[] {
+    const node = this.store.get('node', nodeId)!
+    const assigned = this.store.tasksOfNode(nodeId).filter(mayRun)
+    return assigned.flatMap((task) => (isOverbooked(this.store, node, task) ? task.id : []))
   }
 
   /** The service that was concerned first comes first. */

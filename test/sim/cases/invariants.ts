@@ -233,6 +233,8 @@ function seemsReady(successor: Container, { startMs, servedMs = Infinity }: Cont
 /** Whether it has to leave its node, and either fits nowhere else or has waited long enough. */
 function mustGo({ service, machine, reasons }: Container, scene: Scene): boolean {
   if (!reasons.has('drain') && !reasons.has('label')) return false
+  // Only a drain takes a volume along.
+  if (reasons.has('label') && has(service, 'volume')) return true
   return lacksRoom(service, scene) || scene.nowMs - machine.unsettledMs >= PATIENCE_MS - LAG_MS
 }
 

@@ -6,7 +6,7 @@ import { dataMounts } from '../../../src/api/data-mounts.ts'
 import type { Service, Task } from '../../../src/api/objects.ts'
 import { networkOwnerName } from '../../../src/api/service-labels.ts'
 import { compareTaskStates, type ServiceSpec } from '../../../src/api/spec.ts'
-import { moveOrder } from '../../../src/manager/rebalance/rebalance-rules.ts'
+import { moveOrder } from '../../../src/manager/orchestrator/rebalance-run.ts'
 import type { Store } from '../../../src/manager/store/store.ts'
 import type { StoreEvent, StoreView } from '../../../src/manager/store/types.ts'
 import { currentUpdateSettings, updateSettings } from '../../../src/manager/tasks/service-settings.ts'
@@ -22,6 +22,8 @@ interface Allowance {
   readonly atOnce: number
   /** replicas whose new tasks may fail */
   readonly tolerated: number
+  /** The successor gets a node only after the stop. */
+  readonly followsVolume?: true
 }
 
 export class AvailabilityWatch {
@@ -107,7 +109,8 @@ export class AvailabilityWatch {
       )
   }
 
-  #checkStop(task: Task, service: Service, { command, order, atOnce, tolerated }: Allowance, view: StoreView): void {
+  #checkStop(task: Task, service: Service, allowance: Allowance, view: StoreView): void {
+    const { command, order, atOnce, tolerated, followsVolume } = allowance
     const key = `${service.id} ${service.specVersion} ${command}`
     const replaced = (this.#replaced.get(key) ?? new Set()).add(placeOf(task))
     this.#replaced.set(key, replaced)
@@ -125,6 +128,7 @@ export class AvailabilityWatch {
         'no task stops while too many are down',
         `${what}; down: ${down.join()}, ${most} may be`,
       )
+    if (followsVolume) return
     const hasImage = ({ nodeId, spec }: Task): boolean =>
       this.#cluster.machineOf(nodeId)?.engine.images.has(spec.ContainerSpec?.Image ?? '') === true
     if (isEmptied && order === 'stop-first' && !wanted.some((one) => placeOf(one) === placeOf(task) && hasImage(one)))
@@ -179,12 +183,17 @@ function allowanceFor(task: Task, service: Service, view: StoreView): Allowance 
   if (isDrained(view, task.nodeId)) {
     const hasHostPort = spec.EndpointSpec?.Ports?.some(({ PublishMode }) => PublishMode === 'host')
     const mayLackRoom = hasHostPort || Placement?.MaxReplicas || Placement?.Constraints
-    // A drain moves volumes without turns, and so stops their replicas together.
-    if (dataMounts(task).some(({ isBind }) => !isBind)) return undefined
     if (spec.Mode?.Global || mayLackRoom || RestartPolicy?.Condition === 'none' || !isSound(spec.TaskTemplate))
       return undefined
     const { order, parallelism } = currentUpdateSettings(service)
-    return { command: 'drain', order, atOnce: parallelism, tolerated: 0 }
+    const volumes = new Set(dataMounts(task).flatMap(({ name, isBind }) => (isBind ? [] : name)))
+    if (volumes.size === 0) return { command: 'drain', order, atOnce: parallelism, tolerated: 0 }
+    // A volume is on one node at a time, so its tasks stop first, and those that share it stop together.
+    const sharing = tasks.filter(
+      (one) => one.nodeId === task.nodeId && dataMounts(one).some(({ name }) => volumes.has(name)),
+    )
+    const atOnce = parallelism - 1 + new Set(sharing.map(placeOf)).size
+    return { command: 'drain', order: 'stop-first', atOnce, tolerated: 0, followsVolume: true }
   }
   if (versionOf(task.spec) === versionOf(spec.TaskTemplate)) {
     const isMoved = tasks.some(({ origin }) => origin?.kind === 'move' && origin.predecessorId === task.id)

@@ -44,7 +44,7 @@ export async function move(context: Context, flags: Flags, [volume = '', node]: 
   if (begun.Move?.Warning) context.stderr.write(`WARNING: ${begun.Move.Warning}: see \`${PROGRAM} status\`\n`)
   let movedMs: number | undefined
   const ended = await follow(context, flags, begun, ({ Move, Problem, Starting, NodeID }) => {
-    if (Move) return Problem ? undefined : PHASES[Move.Phase]
+    if (Move) return Problem ? undefined : Move.Wait ? `waiting: ${Move.Wait}` : PHASES[Move.Phase]
     movedMs ??= context.clock.nowMs()
     const isDue = Starting && NodeID === begun.Move?.NodeID && context.clock.nowMs() < movedMs + START_WITHIN_MS
     return isDue ? 'starting its tasks' : undefined

@@ -12,7 +12,8 @@ import { redactedText, storedObject, wholeView } from '../../rbac/scoped-view.ts
 import { find, findOptional } from '../../store/lookup.ts'
 import { proposeCurrent } from '../../store/propose-current.ts'
 import type { StoreView } from '../../store/types.ts'
-import { isDown, isStarting, mayRun } from '../../tasks/slots.ts'
+import { leavingText } from '../../tasks/leaving.ts'
+import { isDown, isRunning, isStarting, mayRun } from '../../tasks/slots.ts'
 import { updated } from '../../volumes/binding.ts'
 import { abandonMove, isFromCopy, isRetry, withMove } from '../../volumes/moves.ts'
 import { movingGroup } from '../../volumes/moving-group.ts'
@@ -22,6 +23,7 @@ import {
   cutPeers,
   moveObstacle,
   receiverObstacle,
+  siblingChecks,
   sourceObstacle,
   targetObstacle,
   targetsOf,
@@ -100,7 +102,8 @@ export async function moveVolume(context: ControlContext, id: string, node: stri
     const { volumes } = movingGroup(view, group)
     const obstacle = moveObstacle(view, volumes, toNodeId) || unpinnedWriterObstacle(view, volumes)
     if (obstacle) throw refused('move', group, obstacle)
-    return withMove(volumes, { id: context.random.id(), toNodeId, cause: 'user', phase: 'copying' })
+    const begun = withMove(volumes, { id: context.random.id(), toNodeId, cause: 'user', phase: 'copying' })
+    return [...begun, ...siblingChecks(view, volumes)]
   })
 }
 
@@ -152,7 +155,7 @@ export async function copyVolume(context: ControlContext, id: string, node: stri
       ? [find(view, 'node', node).id]
       : reachable.length > 0
         ? reachable
-        : [targetsOf(view, group).next().value ?? '']
+        : [targetsOf(view, group, 'copy').next().value ?? '']
     const obstacle = sourceObstacle(view, group) || copyObstacle(view, first, wanted[0]!)
     if (obstacle) throw refused('copy', group, obstacle)
     const copyRequests = [...new Set([...first.copyRequests, ...wanted])]
@@ -208,7 +211,13 @@ export function volumeRenderer(
       ...(restored && { Restored: restoredJson(view, volume, restored) }),
       ...(move &&
         move.cause !== 'restore' && {
-          Move: { ...on(move.toNodeId), Phase: move.phase, Cause: move.cause, ...moveWarning(view, move.toNodeId) },
+          Move: {
+            ...on(move.toNodeId),
+            Phase: move.phase,
+            Cause: move.cause,
+            ...moveWarning(view, move.toNodeId),
+            ...moveWait(view, volume),
+          },
         }),
       ...(Transfer && { Transfer }),
       ...(usersOf(view, volume).some(({ service, slot }) => view.tasksOfSlot(service.id, slot).some(isStarting)) && {
@@ -260,6 +269,15 @@ function restoredJson(view: StoreView, volume: Volume, restored: VolumeRestored)
     ...(keptOn && { Replaced: { Node: nodeName(view, keptOn), Name: keptAs } }),
     ...(restored.replacedId && { ReplacedSnapshot: restored.replacedId }),
   }
+}
+
+function moveWait(view: StoreView, { nodeId, move }: Volume): { readonly Wait?: string } {
+  const task = view
+    .tasksOfNode(nodeId)
+    .find((one) => isRunning(one) && one.leaving?.kind === 'volume' && one.leaving.moveId === move?.id)
+  const service = task && view.get('service', task.serviceId)
+  const text = service && leavingText(service, task)
+  return text ? { Wait: `${task.serviceName}.${task.slot} ${text.state}. ${text.advice}` } : {}
 }
 
 function moveWarning(view: StoreView, toNodeId: string): { readonly Warning?: string } {

@@ -169,7 +169,7 @@ function unready(view: StoreView, slots: readonly EvaluatedSlot[]): readonly str
 function draining(view: StoreView, slots: readonly EvaluatedSlot[]): readonly string[] {
   const tasks = slots
     .flatMap(({ serving }) => serving ?? [])
-    .filter(({ nodeId }) => view.get('node', nodeId)?.spec.Availability === 'drain')
+    .filter(({ nodeId, leaving }) => leaving?.waitsFor || view.get('node', nodeId)?.spec.Availability === 'drain')
   return few(tasks, (task) => `${slotName(view, task)}: ${taskObstacles(view, task).join('; ')}`)
 }
 

@@ -20,6 +20,7 @@ const HOLDS = {
   node: 'a node fits its successor',
   image: 'the node of its successor has the image',
   'new-task': 'the new task that is down runs again',
+  replica: 'a missing replica with data of its own runs again',
   port: 'the new task listens on a published or routed port',
 } as const
 

@@ -1,5 +1,6 @@
 // What a rollout reads from the managers, and the facts about nodes and services that follow from it. Pure.
 
+import { serves, slotTask } from '../../../../api/convergence/slot-task.ts'
 import type { NodeJson, ServiceJson, SwarmJson, TaskJson } from '../../../../api/docker-json.ts'
 import type { ProblemJson } from '../../../../api/observe/problems.ts'
 import type { RebalanceStatusJson } from '../../../../api/rebalance.ts'
@@ -28,12 +29,7 @@ export function isJob({ Spec, JobStatus }: ServiceJson): boolean {
 
 export function servingTasks(state: ClusterState, service: ServiceJson): readonly TaskJson[] {
   return state.tasks.filter(
-    ({ ServiceID, NodeID, DesiredState, Status }) =>
-      ServiceID === service.ID &&
-      DesiredState === 'running' &&
-      Status.State === 'running' &&
-      !Status.NotReady &&
-      isReady(nodeOf(state, NodeID)),
+    (task) => task.ServiceID === service.ID && serves(slotTask(task)) && isReady(nodeOf(state, task.NodeID)),
   )
 }
 

@@ -1,5 +1,6 @@
 // Says what keeps a cluster from being whole, and why a node must not stop now. Pure.
 
+import { endsWithExit } from '../../../../api/convergence/exit-meaning.ts'
 import type { NodeJson, ServiceJson } from '../../../../api/docker-json.ts'
 import type { ProblemKind } from '../../../../api/observe/problems.ts'
 import type { Rollout } from '../../../../api/rollout.ts'
@@ -118,7 +119,7 @@ function ofReplicas(state: ClusterState, service: ServiceJson): readonly Flaw[] 
 
 /** One-shot work that has completed gets no further task, and lacks nothing. */
 function finishedSlots({ tasks }: ClusterState, { ID, Spec }: ServiceJson): number {
-  if ((Spec.TaskTemplate?.RestartPolicy?.Condition ?? 'any') === 'any') return 0
+  if (!endsWithExit(Spec.TaskTemplate)) return 0
   const own = tasks.filter(({ ServiceID, Slot }) => ServiceID === ID && Slot)
   const oldestFirst = own.toSorted((a, b) => parseTime(a.CreatedAt ?? '') - parseTime(b.CreatedAt ?? ''))
   const lastStates = new Map(oldestFirst.map(({ Slot, Status }) => [Slot, Status.State]))

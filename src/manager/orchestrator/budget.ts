@@ -1,0 +1,121 @@
+// One budget for all voluntary stops of a service: as many slots as its update parallelism may be without their replica at a time.
+
+import { serves } from '../../api/convergence/slot-task.ts'
+import { isClosed } from '../../api/listening.ts'
+import type { Task } from '../../api/objects.ts'
+import { currentUpdateSettings, isRollingBack } from '../tasks/service-settings.ts'
+import { hasEnded, isLive, isRunning, isStarting, mayRun, type Slot } from '../tasks/slots.ts'
+import { isPaused } from '../tasks/update-run.ts'
+import { hasNoNode } from './handover.ts'
+import type { Reason } from './reasons.ts'
+import type { ServicePlan } from './service-plan.ts'
+import type { PhasedSlot } from './slot-phase.ts'
+import { isAbandoned, isInDelay, isOfUpdate } from './update-outcome.ts'
+
+/** Whom a slot keeps from a turn. A move waits only until its deadline. An update has none, so only few missing replicas may hold it. */
+const HOLDS = {
+  /** The slot is being replaced. */
+  turn: { update: true, move: true },
+  /** The update's new task has no node. The next one may find none either. */
+  unplaced: { update: true, move: false },
+  /** The replica is down, and may return by itself. An update replaces it first, or is held by its failures. */
+  down: { update: false, move: true },
+  /** The replica has data of its own on a silent node. The others may need it for a quorum. */
+  'lost-member': { update: true, move: true },
+  /** It has such data, and waits for something that only the user can change. */
+  'stranded-member': { update: true, move: false },
+} as const
+
+type Cost = keyof typeof HOLDS
+type Asker = keyof (typeof HOLDS)[Cost]
+
+export class Budget {
+  readonly parallelism: number
+  readonly #costs = new Map<Slot, Cost>()
+  readonly #taken = { update: 0, move: 0 }
+  readonly #waitsForMembers: boolean
+
+  constructor(plan: ServicePlan, slots: readonly PhasedSlot[]) {
+    const { parallelism, failureAction } = currentUpdateSettings(plan.service)
+    this.parallelism = parallelism
+    this.#waitsForMembers = !isRollingBack(plan.service) && failureAction !== 'continue'
+    for (const slot of slots) this.#book(slot, costOf(plan, slot))
+  }
+
+  /** A slot never waits for itself. */
+  hasTurn(slot: Slot, { kind }: Reason, reserved = 0): boolean {
+    const asker = kind === 'update' ? 'update' : 'move'
+    return this.#taken[asker] - this.#weight(this.#costs.get(slot), asker) + reserved < this.parallelism
+  }
+
+  take(slot: Slot): void {
+    this.#book(slot, 'turn')
+  }
+
+  /** Whether some slot is being replaced, so that the update has no other wait to tell of. */
+  get isInUse(): boolean {
+    return [...this.#costs.values()].some((cost) => !isMember(cost) && HOLDS[cost].update)
+  }
+
+  /** The missing replicas that hold an update. */
+  get members(): readonly Slot[] {
+    return this.#waitsForMembers ? [...this.#costs].flatMap(([slot, cost]) => (isMember(cost) ? slot : [])) : []
+  }
+
+  #book(slot: Slot, cost: Cost | undefined): void {
+    if (!cost) return
+    for (const asker of ['update', 'move'] as const)
+      this.#taken[asker] += this.#weight(cost, asker) - this.#weight(this.#costs.get(slot), asker)
+    this.#costs.set(slot, cost)
+  }
+
+  #weight(cost: Cost | undefined, asker: Asker): number {
+    if (!cost || (asker === 'update' && isMember(cost) && !this.#waitsForMembers)) return 0
+    return Number(HOLDS[cost][asker])
+  }
+}
+
+function isMember(cost: Cost): boolean {
+  return cost === 'lost-member' || cost === 'stranded-member'
+}
+
+function costOf(plan: ServicePlan, slot: PhasedSlot): Cost | undefined {
+  const { phase } = slot
+  if (phase.kind === 'busy' || isInDelay(plan, slot)) return 'turn'
+  if (phase.kind === 'overlapping') return costOfOverlap(plan, phase.task, phase.successor)
+  const { task } = phase
+  if (!isLive(task)) return undefined
+  if (hasNoNode(task)) return costOfUnplaced(plan, slot, task)
+  if (task.nodeId !== '' && !plan.isHeard(task.nodeId) && plan.dataOf(task).length > 0) return 'lost-member'
+  if (serves(task) && !isClosed(task)) return undefined
+  if (phase.kind === 'missing' && isStarting(task) && hasTakenTurn(plan, task)) return 'turn'
+  // The failures of a paused update say nothing about a replica that moves with the old version.
+  const isBroken = isPaused(plan.service.updateStatus?.State) && !plan.isDirty(task) && Boolean(task.failures)
+  return isBroken || (hasEnded(task) && task.origin?.kind !== 'restart') ? undefined : 'down'
+}
+
+function hasTakenTurn(plan: ServicePlan, task: Task): boolean {
+  const isPlanned = task.turnAt !== undefined || task.origin?.kind === 'update' || isOfUpdate(plan, task)
+  return isPlanned && !isAbandoned(plan, task)
+}
+
+/** Only the first attempt takes a turn. The old task serves on, so a successor that keeps failing need not hold the other slots. */
+function costOfOverlap(plan: ServicePlan, old: Task, successor: Task): Cost | undefined {
+  if (isRunning(successor)) return serves(successor) ? undefined : 'turn'
+  if (!isStarting(successor) || isAbandoned(plan, successor)) return undefined
+  if (hasNoNode(successor)) return isOfUpdate(plan, successor) ? 'unplaced' : undefined
+  return hasTakenTurn(plan, successor) || successor.origin?.predecessorId === old.id ? 'turn' : undefined
+}
+
+function costOfUnplaced(plan: ServicePlan, { tasks }: Slot, task: Task): Cost | undefined {
+  const awaitsRoom = task.turnAt !== undefined && tasks.some((one) => mayRun(one) && plan.isHeard(one.nodeId))
+  if (awaitsRoom || task.status.wait?.For === 'volume-move') return 'turn'
+  const data = plan.dataOf(task)
+  if (data.some(({ nodeId }) => !plan.isHeard(nodeId))) return 'lost-member'
+  if (data.length > 0 && task.status.wait?.For === 'volume') return 'stranded-member'
+  // An older leader does not note whether it has stopped a task for this one.
+  const hasStopped = task.turnAt !== undefined || !plan.preparesFirst
+  const hadToGo = tasks.some(({ id, leaving }) => id === task.origin?.predecessorId && leaving)
+  const isUpdate = task.origin?.kind === 'update' && isOfUpdate(plan, task) && !isAbandoned(plan, task)
+  return hasStopped && isUpdate && !hadToGo ? 'unplaced' : undefined
+}

@@ -1,0 +1,151 @@
+// Why a task should leave. Nothing here stops a task: reconciler.ts chooses the moment.
+
+import type { MoveReason, Node, Service, Task, Volume } from '../../api/objects.ts'
+import type { Constraint } from '../../api/validation/constraint.ts'
+import { leavesForJoiner } from '../scheduler/joiner-needs.ts'
+import type { StoreView } from '../store/types.ts'
+import { constraintsOf, nodeMeetsExpressions, unmetConstraint } from '../tasks/constraint.ts'
+import { isRunningMigration } from '../tasks/migrations.ts'
+import { joinersOf } from '../tasks/pods.ts'
+import { serviceKind } from '../tasks/service-settings.ts'
+import { hasEnded, isLive, isRunning, mayRun } from '../tasks/slots.ts'
+import { isOverbooked } from './overbooked.ts'
+import type { VolumeTies } from './service-ties.ts'
+
+export type Reason = MoveReason | { readonly kind: 'update' }
+
+/** Create one instance per service and pass. */
+export class MoveReasons {
+  readonly #view: StoreView
+  readonly #service: Service
+  readonly #volumes: VolumeTies
+  readonly #constraints: readonly Constraint[]
+  readonly #known = new Map<Task, MoveReason | undefined>()
+  #joiners: readonly Service[] | undefined
+
+  constructor(view: StoreView, service: Service, volumes: VolumeTies) {
+    this.#view = view
+    this.#service = service
+    this.#volumes = volumes
+    this.#constraints = constraintsOf(service.spec.TaskTemplate?.Placement?.Constraints)
+  }
+
+  /** The most pressing reason, apart from an update. */
+  of(task: Task): MoveReason | undefined {
+    if (!this.#known.has(task)) this.#known.set(task, this.#find(task))
+    return this.#known.get(task)
+  }
+
+  #find(task: Task): MoveReason | undefined {
+    const { leaving } = task
+    if (!isLive(task)) return leaving?.kind === 'release' ? leaving : undefined
+    const node = this.#view.get('node', task.nodeId)
+    const reason = node && (this.#ofVolume(task) ?? this.#ofNode(task, node) ?? this.#ofRebalancing(task))
+    // The task of a `pre_start` step has its rules in jobs.ts.
+    return reason && (task.standsFor || !isRunningMigration(this.#view, task)) ? reason : undefined
+  }
+
+  #ofVolume(task: Task): MoveReason | undefined {
+    const { leaving } = task
+    if (leaving?.kind !== 'volume') return undefined
+    if (leaving.moveId === undefined) return leaving
+    if (!movingVolume(this.#view, leaving.moveId)) return undefined
+    // The data moves only when all its tasks have ended. A replica that is down for that would wait for a turn that it holds itself.
+    const hasBegun = partnersOf(this.#view, task).some(
+      (one) =>
+        (one.leaving?.kind === 'volume' && one.leaving.isUrgent) ||
+        (one.serviceId === task.serviceId && one.slot !== task.slot && !isRunning(one)),
+    )
+    return hasBegun ? { ...leaving, isUrgent: true } : leaving
+  }
+
+  #ofNode(task: Task, node: Node): MoveReason | undefined {
+    const { Availability = 'active' } = node.spec
+    if (Availability === 'drain')
+      return this.#outlastsDrain(task) ? undefined : { kind: 'drain', detail: `node ${node.id} is drained` }
+    if (!mayRun(task)) return undefined
+    const misfit = Availability === 'active' ? this.#misfit(task, node) : undefined
+    if (misfit) return this.#followsOwner(task) ? undefined : misfit
+    const joiners = this.#joinerServices()
+    return joiners.length > 0 && leavesForJoiner(this.#view, joiners, task, this.#volumes)
+      ? { kind: 'joiner', detail: `a service that shares its network cannot run on node ${node.id}` }
+      : undefined
+  }
+
+  /** A task runs on while its volumes or those of its joiners are copied, and a joiner until the task that it has joined leaves. */
+  #outlastsDrain(task: Task): boolean {
+    if (task.joinedTaskId !== undefined) return true
+    if (task.status.state !== 'running') return false
+    const joined = this.#joinerServices()
+      .flatMap(({ id }) => this.#view.tasksOfService(id))
+      .filter((one) => one.joinedTaskId === task.id && isRunning(one))
+    return [task, ...joined].some((one) => this.#volumes.leavesWithVolumes(this.#view, one))
+  }
+
+  #misfit(task: Task, node: Node): MoveReason | undefined {
+    // The service's constraints count, not the task's: an update of the placement alone keeps the tasks whose nodes meet it.
+    const unmet = unmetConstraint(node, this.#constraints)
+    if (unmet !== undefined && !this.#awaitsUpdate(task, node))
+      return { kind: 'label', detail: `node ${node.id} no longer meets constraints (${unmet})` }
+    return isOverbooked(this.#view, node, task)
+      ? { kind: 'room', detail: `node ${node.id} no longer has the resources that the task has reserved` }
+      : undefined
+  }
+
+  /** Whether the node violates only constraints that an update has added. Unlike a move, an update never stops a task that fits nowhere. */
+  #awaitsUpdate(task: Task, node: Node): boolean {
+    const state = this.#service.updateStatus?.State
+    return (
+      serviceKind(this.#service.spec) === 'replicated' &&
+      state !== 'completed' &&
+      state !== 'rollback_completed' &&
+      nodeMeetsExpressions(node, task.spec.Placement?.Constraints)
+    )
+  }
+
+  #followsOwner({ joinedTaskId = '' }: Task): boolean {
+    const owner = this.#view.get('task', joinedTaskId)
+    const service = owner && this.#view.get('service', owner.serviceId)
+    if (!owner || !service) return false
+    return !isLive(owner) || new MoveReasons(this.#view, service, this.#volumes).of(owner) !== undefined
+  }
+
+  /** A rebalancing makes one attempt for a task. */
+  #ofRebalancing({ id, serviceId, slot, leaving }: Task): MoveReason | undefined {
+    const { rebalance } = this.#service
+    if (rebalance?.state !== 'running') return undefined
+    const made = this.#view
+      .tasksOfSlot(serviceId, slot)
+      .filter(({ origin }) => origin?.rebalanceId === rebalance.id && origin.predecessorId === id)
+    const coming = made.find((one) => isLive(one) && !hasEnded(one))
+    // An older leader creates the successor without a note on the old task.
+    if (coming)
+      return {
+        kind: 'rebalance',
+        rebalanceId: rebalance.id,
+        toNodeId: coming.nodeId,
+        detail: coming.origin?.detail ?? '',
+      }
+    const isAsked = leaving?.kind === 'rebalance' && leaving.rebalanceId === rebalance.id
+    return isAsked && leaving.waitsFor !== 'successor' && made.length === 0 ? leaving : undefined
+  }
+
+  #joinerServices(): readonly Service[] {
+    this.#joiners ??= joinersOf(this.#view, this.#service)
+    return this.#joiners
+  }
+}
+
+/** A volume of the move; undefined if the move is over. */
+export function movingVolume(view: StoreView, moveId: string): Volume | undefined {
+  return view.list('volume').find(({ move }) => move?.id === moveId)
+}
+
+/** The other tasks that the same move of volumes has asked to leave. */
+export function partnersOf(view: StoreView, task: Task): readonly Task[] {
+  const moveOf = ({ leaving }: Task): string | undefined => (leaving?.kind === 'volume' ? leaving.moveId : undefined)
+  const moveId = moveOf(task)
+  return moveId === undefined
+    ? []
+    : view.tasksOfNode(task.nodeId).filter((one) => one.id !== task.id && moveOf(one) === moveId)
+}

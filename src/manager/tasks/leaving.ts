@@ -1,0 +1,54 @@
+// Volumes, rebalancings and releases never stop or create a task of a service. They note on it why it should leave, and the orchestrator
+// chooses the moment. The orchestrator notes there what the task still waits for.
+
+import type { MoveReason, Service, Task } from '../../api/objects.ts'
+import { progressDeadlineMs } from '../../api/service-labels.ts'
+import { SERVICE } from '../../api/settings/services.ts'
+import { formatTime } from '../../lib/time/clock.ts'
+import { type Change, updateTo } from '../store/types.ts'
+import { isRollingBack } from './service-settings.ts'
+
+const PATIENCE_MS = 5 * 60_000
+
+export function askToLeave(task: Task, reason: MoveReason, nowMs: number): Change {
+  return updateTo({ ...task, leaving: { ...reason, since: formatTime(nowMs) } })
+}
+
+/** After this time without progress, a task that must leave its node stops anyway. */
+export function movePatienceMs({ spec: { Labels, TaskTemplate } }: Service): number {
+  return progressDeadlineMs(Labels) ?? PATIENCE_MS + (TaskTemplate?.ContainerSpec?.Healthcheck?.StartPeriod ?? 0) / 1e6
+}
+
+/** @param parallelism 0: no limit */
+export function goOnCommand({ spec }: Service, parallelism: number): string {
+  return `swarmctl service update --update-parallelism ${parallelism} ${spec.Name}`
+}
+
+export interface LeavingText {
+  /** It follows "the task". */
+  readonly state: string
+  /** A sentence without its full stop: how the wait ends, and the command that ends it now. */
+  readonly advice: string
+}
+
+/** What a running task that should leave is waiting for; undefined if it is not waiting. */
+export function leavingText(service: Service, { leaving }: Task): LeavingText | undefined {
+  if (!leaving?.waitsFor) return undefined
+  const { Name } = service.spec
+  const { kind, waitsFor } = leaving
+  const state = `runs on until ${UNTIL[waitsFor]}`
+  if (kind === 'rebalance')
+    return { state, advice: `\`swarmctl service rebalance --stop ${Name}\` leaves it where it is` }
+  const command =
+    waitsFor === 'successor' || isRollingBack(service)
+      ? `swarmctl service update --label-add ${SERVICE.progressDeadline.label}=1s ${Name}`
+      : goOnCommand(service, 0)
+  const limit = `${Math.round(movePatienceMs(service) / 1000)} s`
+  return { state, advice: `It stops after ${limit} without progress, or at once with \`${command}\`` }
+}
+
+const UNTIL = {
+  successor: 'its successor is ready',
+  turn: 'its turn: another replica does not serve',
+  node: 'the other replicas have moved: its successor has no node',
+} as const
