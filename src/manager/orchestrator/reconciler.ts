@@ -98,7 +98,8 @@ class Reconciler {
     const plan = this.#plan
     noteSettled(plan, slot)
     for (const task of slot.surplus) if (!plan.writes(task)) plan.add(...dismiss(plan, task))
-    const next = phase.kind === 'overlapping' ? phase.successor : phase.kind === 'missing' ? phase.task : undefined
+    // After a restore of the managers, even a running task may not have been told to start.
+    const next = phase.kind === 'overlapping' ? phase.successor : 'reason' in phase ? undefined : phase.task
     if (next?.desiredState === 'ready' && !hasEnded(next) && slot.surplus.length === 0) startWhenDue(plan, slot, next)
     const isWithdrawn = isRunning(phase.task) && (!('reason' in phase) || phase.reason.kind === 'update')
     if (phase.task.leaving && isWithdrawn && !plan.writes(phase.task)) plan.add(plan.withoutLeaving(phase.task))

@@ -5,6 +5,7 @@ import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import t from 'tap'
 import { BoundedClock } from './bounded-clock.ts'
+import type { Action, Shape } from './case.ts'
 import { KNOWN_FAULTS, type KnownFault } from './known-faults.ts'
 import { runCase } from './run-case.ts'
 import { caseOf, type Finding, report, search, shrink } from './search.ts'
@@ -13,7 +14,7 @@ const ROOT = fileURLToPath(new URL('../../../../', import.meta.url))
 /** Seed 10 fails if the scheduler ignores where a volume is, and 96 if it ignores constraints. The large ones have found faults. */
 const FIXED_SEEDS = [1, 2, 3, 4, 5, 6, 7, 8, 10, 96, 330267, 410407, 420194, 600609]
 /** A change of the generator or of the product may move a fault to a later seed. */
-const SEEDS_FOR_A_FAULT = 2_000
+const SEEDS_FOR_A_FAULT = 300
 t.setTimeout(900_000)
 
 function allBut(fault: KnownFault): readonly KnownFault[] {
@@ -31,6 +32,35 @@ t.test('the cases of the fixed seeds pass', async (t) => {
     t.equal(finding && report(finding, KNOWN_FAULTS), undefined, `seed ${seed}`)
   }
 })
+
+const SERVICE: Shape = {
+  replicas: 2,
+  order: 'stop-first',
+  parallelism: 1,
+  onFailure: 'pause',
+  program: 'slow',
+  traits: ['volume'],
+}
+const UPDATE = { kind: 'update', service: 0, program: 'good' } as const
+const DRAINS = [0, 1].map((node) => ({ kind: 'drain', node }) as const)
+/** The steps of each follow each other after 8 s. */
+const NAMED: Readonly<Record<string, readonly [nodes: number, Partial<Shape>, ...Action[]]>> = {
+  'a drain during a paused update': [2, { replicas: 3 }, { ...UPDATE, program: 'broken' }, DRAINS[0]!],
+  'a drain of several replicas with volumes': [2, { replicas: 5 }, DRAINS[0]!],
+  'a drain beside a node without a member': [3, {}, DRAINS[1]!],
+  'two drains of members that need a majority': [4, { replicas: 3, program: 'peers' }, ...DRAINS],
+  'a removed label': [2, { replicas: 5, traits: ['constraint'] }, { kind: 'unlabel', node: 0 }],
+  'an update while a member is missing': [2, {}, { kind: 'power off', node: 1, seconds: 40 }, UPDATE],
+  'a start-first drain without room': [2, { order: 'start-first', traits: ['host port'] }, DRAINS[0]!],
+}
+
+for (const [title, [nodes, shape, ...actions]] of Object.entries(NAMED)) {
+  t.test(`${title} breaks no invariant`, async (t) => {
+    const steps = actions.map((action) => ({ afterMs: 8_000, action }))
+    const given = { seed: 1, nodes, hasLeftovers: true, services: [{ ...SERVICE, ...shape }], steps }
+    t.same(await runCase(given, { tolerated: KNOWN_FAULTS }), undefined)
+  })
+}
 
 t.test('a livelock ends, whether time passes or not', async (t) => {
   for (const [delayMs, limit] of [

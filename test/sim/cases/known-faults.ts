@@ -2,7 +2,7 @@
 // entry: cases.test.ts fails for an entry whose fault the generator no longer finds.
 
 import type { InvariantName } from './invariants.ts'
-import { type Container, hasFailed, type Scene } from './scene.ts'
+import type { Container, Scene } from './scene.ts'
 
 export interface KnownFault {
   readonly name: string
@@ -20,27 +20,4 @@ export const KNOWN_FAULTS: readonly KnownFault[] = [
     concerns: ({ wasSilent }) => wasSilent,
     seed: 1034,
   },
-  {
-    name: 'global-overlaps-on-return',
-    breaks: ['one-at-a-time'],
-    concerns: ({ service, wasSilent }) => wasSilent && service.replicas === 'global',
-    seed: 130264,
-  },
-  {
-    // With no serving replica to compare it to, a slow task counts as ready before it listens. The update then expects no port of others.
-    name: 'outage-hides-slow-start',
-    breaks: ['stops-take-turns'],
-    concerns: ({ service }, { nowMs }) =>
-      service.containers.some(
-        (one) => one.program === 'slow' && !one.hasCheck && nowMs - one.startMs < 10_000 && startedInOutage(one),
-      ),
-    seed: 600826,
-  },
 ]
-
-/** Whether a fault had left the service without a serving container when this one was created, up to 2 s before its start. */
-function startedInOutage({ service, startMs }: Container): boolean {
-  const earlier = service.containers.filter(({ servedMs = Infinity }) => servedMs < startMs - 2_000)
-  const hadFault = earlier.some((one) => hasFailed(one) || one.wasSilent)
-  return hadFault && earlier.every(({ stopMs, endMs = Infinity }) => (stopMs ?? endMs) <= startMs)
-}
