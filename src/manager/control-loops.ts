@@ -32,6 +32,7 @@ export interface ControlLoopOptions extends LoopOptions {
   readonly volumeKeeper?: Controller
   /** While this returns true, the loops use only about 5% of the event loop's time. */
   readonly mustYield?: () => boolean
+  readonly hasSession?: (nodeId: string) => boolean
 }
 
 /**
@@ -43,7 +44,7 @@ export function createControlLoops(options: ControlLoopOptions): readonly KeyedL
   const allocator = options.allocator ?? new Allocator()
   const scheduler = new Scheduler(VOLUME_TIES)
   const controllers: readonly Controller[] = [
-    new ServiceController({ volumes: VOLUME_TIES, routePorts }, allocator, scheduler),
+    new ServiceController({ volumes: VOLUME_TIES, routePorts, hasSession: options.hasSession }, allocator, scheduler),
     allocator,
     scheduler,
     new TaskReaper(),

@@ -125,7 +125,9 @@ export class Leadership {
     const keeper = new VolumeKeeper({ ...shared, commands, links, surveyor })
     this.#volumes = { commands, links, surveyor, keeper }
     const mustYield = () => dispatcher.areReturning
-    this.#loops = createControlLoops({ ...shared, allocator: this.#allocator, volumeKeeper: keeper, mustYield })
+    const hasSession = (nodeId: string): boolean => dispatcher.hasSession(nodeId)
+    const allocator = this.#allocator
+    this.#loops = createControlLoops({ ...shared, allocator, volumeKeeper: keeper, mustYield, hasSession })
     const loops = [dispatcher, new RoleManager({ ...shared, consensus }), ...web, surveyor, keeper, ...this.#loops]
     const answers = new AnswerWatch({ ...shared, open: (...stream) => dispatcher.openStream(...stream) })
     const backups = new BackupRunner({ ...shared, commands, links, surveyor, keeper, steps: this.#options.backupSteps })

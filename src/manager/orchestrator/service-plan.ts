@@ -104,7 +104,7 @@ export class ServicePlan {
   /** Whether the node is in touch with the leader and its peers. */
   isHeard(nodeId: string): boolean {
     const node = this.node(nodeId)
-    return node?.status.state === 'ready' && !isBypassedAsMissing(node)
+    return node?.status.state === 'ready' && !isBypassedAsMissing(node) && this.#ties.hasSession?.(nodeId) !== false
   }
 
   slotName({ serviceName, slot, nodeId }: Task): string {

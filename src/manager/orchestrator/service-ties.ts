@@ -1,4 +1,4 @@
-// The orchestrator's interface to volumes and routes. The implementation is injected, so the orchestrator imports neither folder.
+// The orchestrator's interface to volumes, routes and sessions. The implementation is injected, so the orchestrator imports none of them.
 
 import type { PublicPorts, Service, Task, Volume } from '../../api/objects.ts'
 import type { Labels } from '../../api/spec.ts'
@@ -9,6 +9,8 @@ export interface ServiceTies {
   readonly volumes: VolumeTies
   /** The ports of a service's tasks to which the routes in its labels lead, if it publishes these ports. */
   readonly routePorts: (view: StoreView, labels: Labels, published: readonly number[]) => PublicPorts
+  /** A node without a session is still ready for some seconds, in case only its swarmd restarts. undefined: every node has one. */
+  readonly hasSession?: ((nodeId: string) => boolean) | undefined
 }
 
 export interface VolumeTies extends VolumePlacement {

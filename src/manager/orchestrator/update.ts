@@ -10,10 +10,11 @@ import { endOfWatch } from '../loop/waits.ts'
 import { currentUpdateSettings, isRollingBack } from '../tasks/service-settings.ts'
 import { isRunning, newest, type StandingSlot } from '../tasks/slots.ts'
 import { isUnderWay, progressOf } from '../tasks/update-run.ts'
-import { type Obstacle, reconcileSlots } from './reconciler.ts'
+import { reconcileSlots } from './reconciler.ts'
 import type { ServicePlan } from './service-plan.ts'
 import { actOnFailure, hasFailed } from './update-failures.ts'
 import { isOutdated, outcomeOf } from './update-outcome.ts'
+import type { Obstacle } from './update-turns.ts'
 
 /**
  * Reconciles the slots, and keeps the record of their update.

@@ -64,14 +64,17 @@ export const INVARIANTS = {
   'missing-member-holds-update': {
     at: 'stop',
     check: (one, scene) => {
-      const { nowMs } = scene
-      const { service, reasons } = one
+      // A silent node delays the signal, and nobody can know of a silence that has only just begun.
+      const { service, reasons, withdrawnMs = scene.nowMs } = one
       const isUpdate = reasons.size === 1 && reasons.has('update') && !service.updateState.startsWith('rollback')
       if (!isUpdate || !emptiesItsPlace(one, scene) || !has(service, 'volume') || service.replicas === 'global')
         return undefined
       const missing = latest(service).filter(
         ({ machine, reasons, stopMs }) =>
-          !machine.isReachable && !reasons.has('scale') && stopMs === undefined && nowMs - machine.silentMs > 6_000,
+          !machine.isReachable &&
+          !reasons.has('scale') &&
+          stopMs === undefined &&
+          withdrawnMs - machine.silentMs > 6_000,
       )
       return missing.length < service.shape.parallelism
         ? undefined
@@ -133,7 +136,12 @@ export const INVARIANTS = {
     at: 'start',
     check: (one) => {
       if (one.missingWrites > 0) return breach(`starts without ${one.missingWrites} writes`, one)
-      const old = predecessor(one)
+      // The managers may not have heard of a container that was stopped within its first second.
+      const hasRun = ({ startMs, stopMs = Infinity }: Container): boolean => stopMs - startMs > NEWS_MS
+      const old = one.service.containers.findLast(
+        (other) => other !== one && other.place === one.place && hasRun(other),
+      )
+      if (predecessor(one)?.machine === one.machine) return undefined
       if (!has(one.service, 'bind') || !old || old.machine === one.machine) return undefined
       const hasToLeave =
         old.machine.unsettledMs > old.startMs - LAG_MS || old.reasons.has('move') || old.reasons.has('rebalance')

@@ -17,7 +17,8 @@ export const KNOWN_FAULTS: readonly KnownFault[] = [
   {
     name: 'silence-restarts-containers',
     breaks: ['no-needless-stop', 'stops-take-turns', 'pause-keeps-version'],
-    concerns: ({ wasSilent }) => wasSilent,
+    // A node that returns may also finish a start that its silence has interrupted.
+    concerns: ({ wasSilent, machine, startMs }) => wasSilent || Math.abs(startMs - machine.heardMs) < 1_000,
     seed: 1034,
   },
 ]

@@ -18,6 +18,8 @@ export interface Machine {
   drainedMs: number
   /** when it last fell silent */
   silentMs: number
+  /** when its last silence ended */
+  heardMs: number
   /** the last time at which it was silent, or at which its availability or label changed */
   unsettledMs: number
 }
@@ -56,6 +58,8 @@ export interface Container {
   answers: boolean
   /** The kernel of a node that is not silent sends it connections. */
   getsTraffic: boolean
+  /** since when no kernel does so any more */
+  withdrawnMs: number | undefined
   /** when a client first got an answer from it */
   servedMs: number | undefined
   /** when the cluster signalled or killed it */

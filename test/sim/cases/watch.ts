@@ -51,6 +51,7 @@ export class Watch {
       isSilent: false,
       drainedMs: -Infinity,
       silentMs: -Infinity,
+      heardMs: -Infinity,
       unsettledMs: -Infinity,
     }
     const machines = cluster.nodes.map(({ name }): Machine => ({ name, ...settled }))
@@ -85,7 +86,9 @@ export class Watch {
     for (const service of scene.services) this.#lookAtService(service)
     const heard = this.#cluster.nodes.filter((_, at) => scene.machines[at]!.isReachable)
     for (const container of this.#running.values()) {
-      container.getsTraffic = heard.some((node) => node.sendsTo(container.id))
+      const getsTraffic = heard.some((node) => node.sendsTo(container.id))
+      if (getsTraffic !== container.getsTraffic) container.withdrawnMs = getsTraffic ? undefined : scene.nowMs
+      container.getsTraffic = getsTraffic
       container.wasSilent ||= container.machine.isSilent
       this.#noteReasons(container)
       if (container.program === 'peers') this.#findPeers(container)
@@ -109,6 +112,7 @@ export class Watch {
     const isSilent = !isReachable || cluster.isLeaderCutOff
     if (isDrained && !machine.isDrained) machine.drainedMs = this.scene.nowMs
     if (isSilent && !machine.isSilent) machine.silentMs = this.scene.nowMs
+    if (!isSilent && machine.isSilent) machine.heardMs = this.scene.nowMs
     if (isSilent || machine.isSilent) this.scene.faultMs = this.scene.nowMs
     if (isSilent || machine.isSilent || isDrained !== machine.isDrained || hasLabel !== machine.hasLabel)
       machine.unsettledMs = this.scene.nowMs
@@ -203,6 +207,7 @@ export class Watch {
       reasons: new Map(),
       answers: false,
       getsTraffic: false,
+      withdrawnMs: undefined,
       servedMs: undefined,
       stopMs: undefined,
       endMs: undefined,
