@@ -1,13 +1,13 @@
 // When the leader tells the nodes to hold a service's connections, and when it stops.
 
 import t from 'tap'
+import { serves } from '../../src/api/convergence/slot-task.ts'
 import type { ConnectionHold } from '../../src/api/data-plane.ts'
 import { LEVELS } from '../../src/api/feature-levels.ts'
 import type { Cluster } from '../../src/api/objects.ts'
 import { SERVICE } from '../../src/api/settings/services.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
 import { PlannedGaps } from '../../src/manager/dispatcher/planned-gaps.ts'
-import { isServing } from '../../src/manager/tasks/serving.ts'
 import { replicatedSpec, SmallCluster } from './support/small-cluster.ts'
 
 const QUICK = 'ok:listens=80:start=3000'
@@ -29,7 +29,7 @@ async function started(test: Pick<typeof t, 'teardown'>, { image = QUICK, replic
   await cluster.untilRunning('web', replicas)
   cluster.store.subscribe((events) => {
     gaps.observe(events)
-    if (!holds.at(-1) && !cluster.tasks('web').some(isServing)) seen.unheldGaps++
+    if (!holds.at(-1) && !cluster.tasks('web').some(serves)) seen.unheldGaps++
   })
   const untilHeld = () => cluster.until(() => holds.at(-1) !== undefined, 'connections are held')
   return { cluster, gaps, holds, seen, untilHeld }

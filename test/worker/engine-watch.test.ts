@@ -1,10 +1,10 @@
 // What a worker reports while its engine is away. The simulator's scenarios show what clients get from it.
 
 import t from 'tap'
+import { serves } from '../../src/api/convergence/slot-task.ts'
 import { OUTAGE_MS } from '../../src/api/engine-outage.ts'
 import type { Task } from '../../src/api/objects.ts'
 import { sleep } from '../../src/lib/time/clock.ts'
-import { isServing } from '../../src/manager/tasks/serving.ts'
 import type { Behaviour } from '../sim/machine/simulated-engine.ts'
 import { world } from './agent-world.ts'
 import { makeTask } from './task-factory.ts'
@@ -32,7 +32,7 @@ t.test('a restart of the engine ends no task early, and raises no problem', asyn
   const { clock, engine, m1, outage, status, stop } = await worker(SERVER)
   engine.goDown()
   await clock.advance(1_100)
-  t.same([status().state, isServing({ ...SERVER, status: status() }), outage()], ['running', false, 'containers-stop'])
+  t.same([status().state, serves({ ...SERVER, status: status() }), outage()], ['running', false, 'containers-stop'])
   await clock.advance(OUTAGE_MS - 3_000)
   engine.goUp()
   await clock.advance(LONG_MS)

@@ -1,12 +1,12 @@
 // When a worker lets a task have traffic: once it listens where the other replicas do, and with a readiness check only while that passes.
 
 import t from 'tap'
+import { serves } from '../../src/api/convergence/slot-task.ts'
 import type { Assigned } from '../../src/api/dispatcher.ts'
 import { LEVELS } from '../../src/api/feature-levels.ts'
 import type { Task } from '../../src/api/objects.ts'
 import { SERVICE } from '../../src/api/settings/services.ts'
 import { workerNeed } from '../../src/api/worker-needs.ts'
-import { isServing } from '../../src/manager/tasks/serving.ts'
 import type { ObservedContainer } from '../../src/worker/executor.ts'
 import { listenWait } from '../../src/worker/tasks/listen-wait.ts'
 import type { Behaviour } from '../sim/machine/simulated-engine.ts'
@@ -216,9 +216,9 @@ t.test('with a readiness check, a task leaves traffic and returns in the same co
       { afterMs: 30_000, verdict: 'healthy' },
     ],
   })
-  const serves = () => isServing({ ...task, status: status() })
+  const isServed = () => serves({ ...task, status: status() })
   await clock.advance(4_000)
-  t.ok(serves())
+  t.ok(isServed())
   await clock.advance(6_000)
   t.match(status(), {
     state: 'running',
@@ -230,9 +230,9 @@ t.test('with a readiness check, a task leaves traffic and returns in the same co
   await stop()
   const next = startAgent([m1])
   await clock.advance(15_000)
-  t.notOk(serves(), 'neither a restart of the worker nor one of the checks brings it back')
+  t.notOk(isServed(), 'neither a restart of the worker nor one of the checks brings it back')
   await clock.advance(6_000)
-  t.ok(serves())
+  t.ok(isServed())
   t.equal(status().cause, undefined)
   t.match(engine.containers(), [{ state: 'running' }])
   t.equal(workerNeed(task)?.level, LEVELS.readiness)

@@ -4,13 +4,13 @@
 // the nodes that it concerns.
 
 import { isDeepStrictEqual } from 'node:util'
+import { serves } from '../../api/convergence/slot-task.ts'
 import type { ConnectionHold, DataPlaneKey } from '../../api/data-plane.ts'
 import { isBypassed } from '../../api/missing-node.ts'
 import type { Node, StoreObject } from '../../api/objects.ts'
 import { withMember } from '../../api/resumption.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
 import { type Concession, concessions } from '../tasks/contests.ts'
-import { isServing } from '../tasks/serving.ts'
 import { isSameEntry, type RecordEntry, recordEntry } from './assignments-frame.ts'
 import { deriveRecord, networksOfService, type RoutePortsOf } from './data-plane-records.ts'
 import { PeerDirectory } from './peer-directory.ts'
@@ -146,7 +146,7 @@ export class DataPlaneIndex {
         break
       case 'task':
         for (const networkId of concerned(event, attachedTo)) this.#refreshEndpoint(event.id, networkId)
-        if (serves(event.old) !== serves(event.new)) this.#settleContests()
+        if (isServed(event.old) !== isServed(event.new)) this.#settleContests()
         break
       case 'cluster':
       case 'secret':
@@ -283,8 +283,8 @@ function factsOf(node: Node): string {
   return JSON.stringify([node.number, node.status.state === 'down', isBypassed(node), Hostname, Platform])
 }
 
-function serves(object: StoreObject | undefined): boolean {
-  return object?.kind === 'task' && isServing(object)
+function isServed(object: StoreObject | undefined): boolean {
+  return object?.kind === 'task' && serves(object)
 }
 
 function attachedTo(object: StoreObject): readonly string[] {

@@ -1,5 +1,6 @@
 // Derives the data plane records (peers, networks, end points and services) from stored objects. Pure.
 
+import { serves } from '../../api/convergence/slot-task.ts'
 import type {
   AddressedPort,
   ConnectionHold,
@@ -35,7 +36,7 @@ import { addressOnly } from '../addresses/static-addresses.ts'
 import type { StoreView } from '../store/types.ts'
 import type { Concession } from '../tasks/contests.ts'
 import { offeredVirtualIps } from '../tasks/live-specs.ts'
-import { hasEndpoints, isServing, isToStop } from '../tasks/serving.ts'
+import { hasEndpoints, isToStop } from '../tasks/serving.ts'
 import { checkedHosts } from './checked-hosts.ts'
 
 type RecordView = Pick<StoreView, 'get' | 'cluster'>
@@ -169,12 +170,12 @@ function endpointRecord(
     name: task.spec.NetworkAttachmentSpec?.ContainerID ?? taskName(task),
     hostname: hostnameOf(task, node),
     aliases: isAttachment(task) ? attachment.aliases : [],
-    serving: isServing(task) && !lost && !isStoppedAttachment(task),
+    serving: serves(task) && !lost && !isStoppedAttachment(task),
     ...(isStarting(task) &&
       !lost && { starting: true, ...(checksOwnName(task, node, network) && { checksOwnName: true }) }),
     ...(awaitsPorts(task) && !lost && { awaitsPorts: true }),
     encrypted: network.spec.Ingress === true && onEncrypted,
-    ...((isBypassed(node) || (isServing(task) && isClosed(task))) && { leaving: true }),
+    ...((isBypassed(node) || (serves(task) && isClosed(task))) && { leaving: true }),
     ...(network.spec.Ingress && targetsOf(task)),
     ...(network.spec.Ingress && task.httpRole && { httpRole: task.httpRole }),
     ...(routePorts && { routePorts }),

@@ -2,6 +2,7 @@
 // successor may still answer in time. All of this follows from the store and the time, so a new leader continues a hold.
 
 import { isDeepStrictEqual } from 'node:util'
+import { serves } from '../../api/convergence/slot-task.ts'
 import { type ConnectionHold, HOLD_MAX_MS } from '../../api/data-plane.ts'
 import type { Task } from '../../api/objects.ts'
 import { holdsInPlannedGap } from '../../api/service-labels.ts'
@@ -9,7 +10,7 @@ import { isTerminal } from '../../api/spec.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import { type Clock, parseTime } from '../../lib/time/clock.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
-import { isServing, isToStop } from '../tasks/serving.ts'
+import { isToStop } from '../tasks/serving.ts'
 import { dueMs, isDown } from '../tasks/slots.ts'
 
 type OnHold = (serviceId: string, hold: ConnectionHold | undefined) => void
@@ -67,7 +68,7 @@ export class PlannedGaps {
     const service = this.#view.get('service', serviceId)
     if (!service || !holdsInPlannedGap(service.spec.Labels)) return undefined
     const tasks = this.#view.tasksOfService(serviceId)
-    const hasOthers = tasks.some((task) => isServing(task) && !this.#isAwaited(task) && !this.#hasLostNode(task))
+    const hasOthers = tasks.some((task) => serves(task) && !this.#isAwaited(task) && !this.#hasLostNode(task))
     return hasOthers ? undefined : holdFor(tasks.filter((task) => this.#isAwaited(task)))
   }
 
@@ -77,7 +78,7 @@ export class PlannedGaps {
     // The turn is in the future if the clock was set back, or is behind that of the last leader.
     if (!turnAt || !heldPorts?.length || Math.abs(this.#clock.wallMs() - parseTime(turnAt)) >= HOLD_MAX_MS) return false
     if (isToStop(task) || this.#hasLostNode(task)) return false
-    return status.state === 'running' ? isServing(task) : !isTerminal(status.state)
+    return status.state === 'running' ? serves(task) : !isTerminal(status.state)
   }
 
   #hasLostNode({ nodeId }: Task): boolean {
@@ -87,7 +88,7 @@ export class PlannedGaps {
 
 /** Each port is released on its own, so a port that the new version has given up delays no other. */
 function holdFor(successors: readonly Task[]): ConnectionHold | undefined {
-  const serving = successors.filter(isServing)
+  const serving = successors.filter(serves)
   // A worker of 0.3.0 reports no ports.
   const isAnswered = (port: number): boolean =>
     serving.some(({ status }) => status.listeningPorts?.includes(port) ?? true)

@@ -1,5 +1,6 @@
 // The service that runs Caddy, and the reasons why it cannot run.
 
+import { serves } from '../../api/convergence/slot-task.ts'
 import { storedServiceSpec } from '../../api/defaults.ts'
 import { type HttpSettings, httpSettings } from '../../api/http/proxy-settings.ts'
 import { PROXY_FOLDER, PROXY_START_FILE } from '../../api/http/site.ts'
@@ -12,7 +13,7 @@ import { withoutGrpcPrefix } from '../../api/validation/refusal.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import { checkIngress, checkPorts } from '../addresses/port-checks.ts'
 import type { StoreView } from '../store/types.ts'
-import { hasEndpoints, isServing } from '../tasks/serving.ts'
+import { hasEndpoints } from '../tasks/serving.ts'
 
 const FORMER_DEFAULT_IMAGE = 'caddy:2.11'
 
@@ -80,7 +81,7 @@ export function proxyService(view: StoreView): Service | undefined {
 
 /** The nodes whose proxy takes requests. */
 export function proxyNodes(view: StoreView): readonly Node[] {
-  const tasks = view.tasksOfService(proxyService(view)?.id ?? '').filter(isServing)
+  const tasks = view.tasksOfService(proxyService(view)?.id ?? '').filter(serves)
   return tasks.flatMap(({ nodeId }) => view.get('node', nodeId) ?? []).filter(({ status }) => status.state !== 'down')
 }
 

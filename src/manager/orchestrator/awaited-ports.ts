@@ -3,6 +3,7 @@
 // another replica offers meanwhile, and no guess keeps a service down. Clients wait for the ports that the last start has opened quickly.
 
 import { isDeepStrictEqual } from 'node:util'
+import { serves } from '../../api/convergence/slot-task.ts'
 import { hasFeature } from '../../api/feature-levels.ts'
 import { closedPorts, isClosed, mayBeClosed, targetPorts } from '../../api/listening.ts'
 import type { PublicPorts, Service, Task, TaskOrigin } from '../../api/objects.ts'
@@ -10,7 +11,6 @@ import type { EndpointSpec, Labels } from '../../api/spec.ts'
 import { specsEqual } from '../../api/spec-equality.ts'
 import type { StoreView } from '../store/types.ts'
 import { currentUpdateSettings, isJob } from '../tasks/service-settings.ts'
-import { isServing } from '../tasks/serving.ts'
 import { isDown, isRunning, newest } from '../tasks/slots.ts'
 import { DirtyTasks } from '../tasks/task-dirty.ts'
 import { startsFirst } from '../tasks/update-run.ts'
@@ -109,7 +109,7 @@ export class AwaitedPorts {
   #isModel(task: Task): boolean {
     const { listeningPorts, missedPorts } = task.status
     const isLate = isClosed(task) || (missedPorts !== undefined && listeningPorts?.length === 0)
-    return isServing(task) && !isLate && !isDown(this.#view.get('node', task.nodeId))
+    return serves(task) && !isLate && !isDown(this.#view.get('node', task.nodeId))
   }
 
   /** A task keeps the labels that it was created with, so its route may be in those or in the present ones. */

@@ -189,8 +189,8 @@ export function holdingTask(plan: ServicePlan, slots: readonly StandingSlot[]): 
 function downTask(plan: ServicePlan, { standing, tasks }: StandingSlot): Task | undefined {
   if (standing.length === 0 || standing.some(serves)) return undefined
   const { task, ended } = slotCondition(tasks, { nowMs: plan.nowMs, isNodeDown: (id) => isDown(plan.node(id)) })
-  // A task without a node may need resources that the update has yet to free.
-  if (!isLive(task) || plan.isDirty(task) || hasNoNode(task)) return undefined
+  // A task without a node may need resources that the update has yet to free, unless its version has run and failed.
+  if (!isLive(task) || plan.isDirty(task) || (hasNoNode(task) && !task.failures)) return undefined
   if (isStarting(task) && task.origin?.kind !== 'restart') return undefined
   return !isRunning(task) && ended?.status.state === 'complete' && isExitNormal(plan) ? undefined : task
 }

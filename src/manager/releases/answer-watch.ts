@@ -1,6 +1,7 @@
 // While a release runs, gets the response counts of old and new tasks from the proxies, for services whose label limits the increase of 5xx
 // responses.
 
+import { serves } from '../../api/convergence/slot-task.ts'
 import type { StreamRequest } from '../../api/dispatcher.ts'
 import { type AnswerCounts, addressKey, EARLIER, NO_ANSWERS, sumOf } from '../../api/http/answer-counts.ts'
 import type { Release, Task } from '../../api/objects.ts'
@@ -9,7 +10,7 @@ import { CodedError, errorMessage } from '../../lib/errors.ts'
 import { parseTime, sleep } from '../../lib/time/clock.ts'
 import { proxyService } from '../http/proxy-service.ts'
 import type { LoopOptions } from '../loop/loop-options.ts'
-import { hasEndpoints, isServing } from '../tasks/serving.ts'
+import { hasEndpoints } from '../tasks/serving.ts'
 import { type AnswerTally, allowedIncrease, answerTallies, tallyKey } from './error-gate.ts'
 
 export interface AnswerWatchOptions extends Pick<LoopOptions, 'view' | 'subscribe' | 'clock' | 'log'> {
@@ -71,7 +72,7 @@ export class AnswerWatch {
     try {
       while (!scope.signal.aborted && view.get('release', release.id)?.state === 'running') {
         for (const proxy of view.tasksOfService(proxyService(view)?.id ?? '')) {
-          if (known.has(proxy.id) || !isServing(proxy)) continue
+          if (known.has(proxy.id) || !serves(proxy)) continue
           known.add(proxy.id)
           behind.add(proxy.id)
           scope.spawn('proxy', (inner) => this.#follow(release, service, proxy, () => behind.delete(proxy.id), inner))

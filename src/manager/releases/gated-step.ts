@@ -1,5 +1,6 @@
 // Evaluates a step of a release by what its service's clients see (routes and 5xx responses), in addition to the task states.
 
+import { serves } from '../../api/convergence/slot-task.ts'
 import { LIMITS } from '../../api/limits.ts'
 import { CLOSED_MAX_MS, CLOSED_NOTICE_MS, listenWarning, portsText, targetPorts } from '../../api/listening.ts'
 import type { Release, Service, Task } from '../../api/objects.ts'
@@ -12,7 +13,6 @@ import { routeTable } from '../http/route-table.ts'
 import { portOfRoute, routeReader } from '../http/service-routes.ts'
 import { ageMs } from '../loop/waits.ts'
 import type { StoreView } from '../store/types.ts'
-import { isServing } from '../tasks/serving.ts'
 import { isRunning } from '../tasks/slots.ts'
 import { DirtyTasks } from '../tasks/task-dirty.ts'
 import { allowedIncrease, answerTallies, errorGate, tallyKey } from './error-gate.ts'
@@ -79,7 +79,7 @@ function routeGate(view: StoreView, service: Service, before: readonly ServiceSp
   if (service.httpRole !== 'backend') return PASSED
   const tasks = view.tasksOfService(service.id)
   const dirty = new DirtyTasks(service)
-  const serving = tasks.filter(isServing)
+  const serving = tasks.filter(serves)
   const current = serving.filter((task) => !dirty.has(task, view.get('node', task.nodeId)))
   const [first] = current
   if (!first) return PASSED

@@ -1,4 +1,4 @@
-// Which tasks other nodes may reach, and which get new connections.
+// Which tasks other nodes may reach. `serves` in api/convergence/slot-task.ts says which get new connections.
 
 import type { Task } from '../../api/objects.ts'
 import { compareTaskStates, isTerminal, isToRun } from '../../api/spec.ts'
@@ -9,14 +9,6 @@ import { compareTaskStates, isTerminal, isToRun } from '../../api/spec.ts'
  */
 export function hasEndpoints(task: Task): boolean {
   return task.nodeId !== '' && compareTaskStates(task.status.state, 'assigned') >= 0 && !isTerminal(task.status.state)
-}
-
-/**
- * Whether the task gets new connections. A running task with an error is unhealthy, and its worker is about to stop it.
- */
-export function isServing(task: Task): boolean {
-  const { state, error, isNotReady } = task.status
-  return state === 'running' && error === '' && !isNotReady && !isToStop(task)
 }
 
 /** Whether the task still runs but was told to stop. It then gets no new connections. */

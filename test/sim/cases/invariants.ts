@@ -28,6 +28,8 @@ export type Invariant =
 
 /** The leader has heard of an event after this time. */
 const NEWS_MS = 1_000
+/** The leader has noticed a silence after this time. */
+const DETECTION_MS = 7_000
 /** A decision may be this old when a node acts on it. */
 const LAG_MS = 15_000
 /** A drain stops its tasks anyway when it has made no progress for this long, and a replica leaves the bind data of a silent node. */
@@ -74,11 +76,11 @@ export const INVARIANTS = {
           !machine.isReachable &&
           !reasons.has('scale') &&
           stopMs === undefined &&
-          withdrawnMs - machine.silentMs > 6_000,
+          withdrawnMs - machine.silentMs > DETECTION_MS,
       )
       return missing.length < service.shape.parallelism
         ? undefined
-        : breach('stops while members are missing:', one, missing)
+        : breach(`stops while members are missing: ${missing.map(nameOf).join(', ')}`, one)
     },
   },
 

@@ -16,9 +16,15 @@ export interface KnownFault {
 export const KNOWN_FAULTS: readonly KnownFault[] = [
   {
     name: 'silence-restarts-containers',
-    breaks: ['no-needless-stop', 'stops-take-turns', 'pause-keeps-version'],
-    // A node that returns may also finish a start that its silence has interrupted.
-    concerns: ({ wasSilent, machine, startMs }) => wasSilent || Math.abs(startMs - machine.heardMs) < 1_000,
+    breaks: ['no-needless-stop', 'stops-take-turns', 'missing-member-holds-update', 'pause-keeps-version'],
+    concerns: ({ wasSilent }) => wasSilent,
     seed: 1034,
+  },
+  {
+    // A node that returns begins the starts that it was given before, and only then hears that these tasks were replaced.
+    name: 'returning-node-starts-replaced-task',
+    breaks: ['no-needless-stop', 'data-follows', 'one-at-a-time', 'starts-where-allowed'],
+    concerns: ({ machine, startMs }) => Math.abs(startMs - machine.heardMs) < 100,
+    seed: 2001893,
   },
 ]

@@ -1,11 +1,11 @@
 // Hooks in the simulated cluster: the labels that the operator gives services, and the order that must hold in each task.
 
+import { serves } from '../../../src/api/convergence/slot-task.ts'
 import { hookTimeMs } from '../../../src/api/hooks/task-hooks.ts'
 import { SERVICE } from '../../../src/api/settings/services.ts'
 import { isTerminal, type Labels } from '../../../src/api/spec.ts'
 import type { SeededRandom } from '../../../src/lib/random.ts'
 import type { StoreEvent } from '../../../src/manager/store/types.ts'
-import { isServing } from '../../../src/manager/tasks/serving.ts'
 import type { SimulatedCluster } from '../cluster/simulated-cluster.ts'
 import type { SimulatedEngine } from '../machine/simulated-engine.ts'
 import { ClusterViolation } from '../world/cluster-violation.ts'
@@ -44,7 +44,7 @@ export class HookWatch {
   #observe({ new: task }: StoreEvent): void {
     if (task?.kind !== 'task' || hookTimeMs(task.serviceLabels) === 0) return
     if (isTerminal(task.status.state) || task.stopAloneAfterMs !== undefined) this.#excused.add(task.id)
-    if (!isServing(task)) return
+    if (!serves(task)) return
     for (const { engine } of this.#cluster.machines) {
       const outcome = engine.hooksOf(task.id)?.outcome('post_start') ?? 'succeeded'
       if (outcome !== 'succeeded') throw new ClusterViolation('no traffic before post_start', `${task.id}: ${outcome}`)
