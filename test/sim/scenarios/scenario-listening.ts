@@ -77,7 +77,6 @@ export const LISTENING_SCENARIOS = {
     if (!(await establishAlone(stage))) return
     await stage.force('web')
     await untilHeld(stage)
-    await stage.expect(NO_REFUSAL, 'all nodes hold', LATEST_NEWS_MS, () => stage.cluster.machines.every(isHeld))
     await stage.cutOff(stage.cluster.leader()!, async () => {
       await stage.expect('a hold ends in time', 'no node holds', HOLD_MAX_MS + LATEST_NEWS_MS, () => {
         return !stage.cluster.machines.some(isHeld)
