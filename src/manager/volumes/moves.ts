@@ -11,7 +11,7 @@ import { movingVolume } from '../orchestrator/reasons.ts'
 import type { StoreView, Transaction } from '../store/types.ts'
 import { unchanged } from '../store/unchanged.ts'
 import { askToLeave } from '../tasks/leaving.ts'
-import { isLive } from '../tasks/slots.ts'
+import { isDown, isLive } from '../tasks/slots.ts'
 import { removed, updated } from './binding.ts'
 import { NOT_REPLACED, uncovered } from './found-data.ts'
 import { nodeName } from './volume-texts.ts'
@@ -114,7 +114,10 @@ export function abandonMove(
   const { id: stamp, toNodeId: nodeId, phase } = move
   const at = formatTime(nowMs)
   const message = `the move to node ${nodeName(view, nodeId)} has failed: ${reason}`
-  const problem: VolumeProblem | undefined = reason === undefined ? undefined : { action: 'move', nodeId, at, message }
+  // The next attempt would avoid a target that is blamed.
+  const cause = isDown(view.get('node', group[0].nodeId)) && { isOfSource: true }
+  const problem: VolumeProblem | undefined =
+    reason === undefined ? undefined : { action: 'move', nodeId, at, message, ...cause }
   return group.map((volume) => {
     if (phase !== 'installing') return updated(volume, { move: undefined, problem })
     // The target may have turned the copy into a volume already.
