@@ -2,7 +2,7 @@
 
 import { serves } from '../../api/convergence/slot-task.ts'
 import { isClosed } from '../../api/listening.ts'
-import type { Task } from '../../api/objects.ts'
+import type { Task, Volume } from '../../api/objects.ts'
 import { currentUpdateSettings, isRollingBack } from '../tasks/service-settings.ts'
 import { hasEnded, isLive, isRunning, isStarting, mayRun, type Slot } from '../tasks/slots.ts'
 import { isPaused } from '../tasks/update-run.ts'
@@ -20,7 +20,7 @@ const HOLDS = {
   unplaced: { update: true, move: false },
   /** The replica is down, and may return by itself. An update replaces it first, or is held by its failures. */
   down: { update: false, move: true },
-  /** The replica has data of its own on a silent node, or whose move has failed. The others may need it for a quorum. */
+  /** The replica has data of its own on a silent node, or data whose move is tried again. The others may need it for a quorum. */
   'lost-member': { update: true, move: true },
   /** It has such data, and waits for something that only the user can change. */
   'stranded-member': { update: true, move: false },
@@ -111,8 +111,9 @@ function costOfUnplaced(plan: ServicePlan, { tasks }: Slot, task: Task): Cost | 
   const awaitsRoom = task.turnAt !== undefined && tasks.some((one) => mayRun(one) && plan.isHeard(one.nodeId))
   if (awaitsRoom || task.status.wait?.For === 'volume-move') return 'turn'
   const data = plan.dataOf(task)
-  const wasMoving = task.origin?.kind === 'volume' && task.turnAt !== undefined
-  if (data.some(({ nodeId }) => wasMoving || !plan.isHeard(nodeId))) return 'lost-member'
+  const isAway = ({ nodeId, problem }: Volume): boolean =>
+    !plan.isHeard(nodeId) || (problem?.action === 'move' && problem.nodeId !== '')
+  if (data.some(isAway)) return 'lost-member'
   if (data.length > 0 && task.status.wait?.For === 'volume') return 'stranded-member'
   // An older leader does not note whether it has stopped a task for this one.
   const hasStopped = task.turnAt !== undefined || !plan.preparesFirst
