@@ -86,6 +86,17 @@ const ONE_REPLICA: Scenario = {
   change: (stage) => update(stage, ALONE_LISTENS_AFTER_S * 1000),
 }
 
+const MOVED_LABEL: Scenario = {
+  name: 'a moved label',
+  isLabelled: true,
+  program: {
+    replicas: 3,
+    script: `sleep ${LISTENS_AFTER_S}; ${SERVE}`,
+    deploy: { placement: { constraints: [`node.labels.${NODE_LABEL}==1`] }, update_config: { order: 'start-first' } },
+  },
+  change: moveLabel,
+}
+
 const OTHERS: readonly Scenario[] = [
   {
     name: 'a slow listener',
@@ -113,16 +124,6 @@ const OTHERS: readonly Scenario[] = [
     },
   },
   { name: 'a drain', isOnOneNode: true, change: drain },
-  {
-    name: 'a moved label',
-    isLabelled: true,
-    program: {
-      replicas: 3,
-      script: `sleep ${LISTENS_AFTER_S}; ${SERVE}`,
-      deploy: { placement: { constraints: [`node.labels.${NODE_LABEL}==1`] }, update_config: { order: 'start-first' } },
-    },
-    change: moveLabel,
-  },
   ...MACHINE_FAULTS.map((fault) => ({ name: fault.name, fault, change: (stage: Stage) => suffer(stage, fault) })),
 ]
 
@@ -364,4 +365,10 @@ export const oneReplica: Measure = {
   partOf: 'requests',
   minutes: 0.5,
   run: (bench) => runOnce(bench, ONE_REPLICA),
+}
+export const movedLabel: Measure = {
+  name: 'label',
+  partOf: 'requests',
+  minutes: 1,
+  run: (bench) => runOnce(bench, MOVED_LABEL),
 }

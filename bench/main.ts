@@ -2,7 +2,7 @@
  * `make bench`: compares the cluster with the engine's own Swarm mode in one run on equal hosts: two labs of 3 managers and 2 workers
  * each on this machine, measured in turns. Options (make bench ARGS="…"):
  *   --only NAME   standing, idle, command, writes (cold: only its first part), secrets, deploy, update, image,
- *                 requests (single: only its row for one replica), failover,
+ *                 requests (single, label: only its row for one replica, or a moved label), failover,
  *                 loss, power, overlay, dump, start, spread, tables, dns, routes, placement or scale; may be repeated;
  *                 endurance (ten minutes of full load), stack, churn and backups run only if they are named
  *   --runs N      number of runs of each measure (default 5)
@@ -31,7 +31,7 @@ import { endurance } from './endurance.ts'
 import { failover } from './failover.ts'
 import { idle } from './idle.ts'
 import { loss } from './loss.ts'
-import { lostRequests, oneReplica } from './lost-requests.ts'
+import { lostRequests, movedLabel, oneReplica } from './lost-requests.ts'
 import { describeMachine, gitRevision, loadNow } from './machine.ts'
 import type { Bench, Figure, Measure, Product } from './measure.ts'
 import { newImage } from './new-image.ts'
@@ -58,7 +58,7 @@ import { writes } from './writes.ts'
  */
 const MEASURES: readonly Measure[] = [
   ...[standing, idle, command, coldWrites, writes, secrets, deploy],
-  ...[update, newImage, lostRequests, oneReplica, failover, loss, power],
+  ...[update, newImage, lostRequests, oneReplica, movedLabel, failover, loss, power],
   ...[overlay, dump, start, spreading, tables, dns, routes, placement, scale],
   ...[endurance, stack, churn, backups],
 ]
