@@ -144,6 +144,8 @@ export interface ConnectionHold {
   readonly id: string
   /** the successors, whose own connections do not wait */
   readonly taskIds: readonly string[]
+  /** The addresses of successors for which other services hold. They do not wait either, or two that call each other would both hang. */
+  readonly callers?: readonly string[]
   /** the container's ports on which no successor answers yet; never empty */
   readonly ports: readonly number[]
 }

@@ -8,6 +8,7 @@ import {
   type AddressedPort,
   type DataPlaneKey,
   type DataPlaneProblem,
+  HOLD_MAX_MS,
   MAX_REPORTED,
   type PublishedPort,
 } from '../api/data-plane.ts'
@@ -79,6 +80,8 @@ const DRAIN_POLL_MS = 250
  * shorter. It equals Docker's default stop timeout.
  */
 const UNSERVED_MAX_MS = 10_000
+/** The same while new clients wait for the task's successor. A long poll must leave that one the time to start. */
+const UNSERVED_IN_GAP_MS = HOLD_MAX_MS / 2
 /** Maximum number of container names in a problem's message. */
 const NAMED_MAX = 20
 /** If several nodes share a host's network namespace, their VXLAN port numbers are this far apart. */
@@ -301,10 +304,19 @@ export class NodeDataPlane {
       if (traffic.unserved > 0) servedSinceMs = nowMs
       lastPackets = traffic.packets
       const isServed = nowMs - servedSinceMs >= quietMs
-      const longestMs = isServed ? maxMs : Math.max(maxMs, UNSERVED_MAX_MS)
+      const longestMs = isServed
+        ? maxMs
+        : Math.max(maxMs, this.#holdsFor(taskId) ? UNSERVED_IN_GAP_MS : UNSERVED_MAX_MS)
       if (nowMs - quietSinceMs >= quietMs || nowMs - startMs >= longestMs) return
       await sleep(clock, DRAIN_POLL_MS, signal)
     }
+  }
+
+  /** Whether the connections of the task's service are held. */
+  #holdsFor(taskId: string): boolean {
+    const { services, endpoints } = this.state
+    const held = [...services.values()].filter(({ hold }) => hold)
+    return held.some(({ serviceId, networkId }) => endpoints.get(`${taskId}/${networkId}`)?.serviceId === serviceId)
   }
 
   after(delayMs: number): AbortSignal {

@@ -8,6 +8,7 @@ import type { Cluster } from '../../src/api/objects.ts'
 import { SERVICE } from '../../src/api/settings/services.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
 import { PlannedGaps } from '../../src/manager/dispatcher/planned-gaps.ts'
+import { aNetwork } from '../support/objects.ts'
 import { replicatedSpec, SmallCluster } from './support/small-cluster.ts'
 
 const QUICK = 'ok:listens=80:start=3000'
@@ -124,4 +125,34 @@ t.test('the hold goes on if a second update replaces a successor that does not l
     holds.map((hold) => hold?.ports),
     [[80], [80], undefined],
   )
+})
+
+t.test('the hold goes on if a second command replaces a successor that is still starting', async (t) => {
+  const { cluster, seen, untilHeld } = await started(t)
+  await cluster.force('web')
+  await untilHeld()
+  await cluster.clock.advance(1_000)
+  await cluster.setImage('web', `${QUICK}:v=3`)
+  await cluster.untilRunning('web', 1, `${QUICK}:v=3`)
+  t.equal(seen.unheldGaps, 0)
+})
+
+t.test('nothing is held for a successor without a node', async (t) => {
+  const TaskTemplate = { Placement: { Constraints: ['node.id==n1'] } }
+  const { cluster, holds } = await started(t, { spec: { TaskTemplate } })
+  await cluster.setAvailability('n1', 'drain')
+  await cluster.untilRunning('web', 0)
+  t.strictSame(holds, [])
+})
+
+t.test('successors do not wait for each other', async (t) => {
+  const { cluster, holds } = await started(t)
+  const subnets = [{ subnet: '10.0.1.0/24', gateway: '10.0.1.1', ipRange: '' }]
+  await cluster.write([{ kind: 'create', object: aNetwork('net', { allocated: { vni: 4096, subnets } }) }])
+  await cluster.create('api', replicatedSpec(1, { image: QUICK, TaskTemplate: { Networks: [{ Target: 'net' }] } }))
+  await cluster.untilRunning('api', 1)
+  for (const id of ['web', 'api']) await cluster.force(id)
+  await cluster.clock.advance(6_000)
+  const address = cluster.running('api')[0]?.attachments[0]?.addresses[0]?.replace('/24', '')
+  t.strictSame(holds.findLast((hold) => hold?.callers)?.callers, [address])
 })

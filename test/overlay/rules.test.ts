@@ -802,10 +802,10 @@ t.test('a hold drops the first packet to its TCP ports, except those of the succ
   ]
   const node = new Node([ingress, front, peer(1), ...services({}), ...next])
   const heldChains = () => Object.fromEntries([...node.kernel.chains].filter(([name]) => name.endsWith('_held')))
-  node.change(services({ hold: { id: 'next', taskIds: ['next'], ports: [80] } }))
+  node.change(services({ hold: { id: 'next', taskIds: ['next'], callers: ['10.0.1.20'], ports: [80] } }))
   const drop = 'tcp flags & syn == syn drop'
   t.strictSame(Object.values(heldChains()), [
-    ['ip saddr 10.0.1.11 goto refuse', `tcp dport 80 ${drop}`, 'goto refuse'],
+    ['ip saddr 10.0.1.11 goto refuse', 'ip saddr 10.0.1.20 goto refuse', `tcp dport 80 ${drop}`, 'goto refuse'],
     ['ip6 saddr fd00:1::11 goto refuse', `tcp dport 80 ${drop}`, 'goto refuse'],
     [drop, 'goto refuse'],
     [drop, 'goto refuse'],

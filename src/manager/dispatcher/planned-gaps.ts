@@ -15,6 +15,9 @@ import { dueMs, isDown } from '../tasks/slots.ts'
 
 type OnHold = (serviceId: string, hold: ConnectionHold | undefined) => void
 
+/** Each costs every held service a rule. */
+const MAX_CALLERS = 50
+
 export class PlannedGaps {
   readonly #view: StoreView
   readonly #clock: Pick<Clock, 'wallMs'>
@@ -57,11 +60,23 @@ export class PlannedGaps {
   }
 
   #settle(serviceIds: readonly string[]): void {
-    for (const id of new Set(serviceIds)) {
-      const hold = this.#holdOf(id)
+    if (serviceIds.length === 0) return
+    const changed = new Set(serviceIds)
+    const holds = new Map([...this.#watched, ...[...changed].map((id) => [id, this.#holdOf(id)] as const)])
+    const awaited = [...holds.values()].flatMap((hold) => hold?.taskIds ?? []).slice(0, MAX_CALLERS)
+    for (const [id, own] of holds) {
+      const hold = own && this.#withCallers(own, awaited)
       if (!isDeepStrictEqual(hold, this.#watched.get(id))) this.#onChange(id, hold)
       this.#watched.set(id, hold)
     }
+  }
+
+  #withCallers({ callers: _before, ...hold }: ConnectionHold, awaited: readonly string[]): ConnectionHold {
+    const callers = awaited
+      .filter((id) => !hold.taskIds.includes(id))
+      .flatMap((id) => this.#view.get('task', id)?.attachments ?? [])
+      .flatMap(({ addresses }) => addresses.map((cidr) => cidr.split('/')[0]!))
+    return callers.length > 0 ? { ...hold, callers } : hold
   }
 
   #holdOf(serviceId: string): ConnectionHold | undefined {
@@ -78,6 +93,7 @@ export class PlannedGaps {
     // The turn is in the future if the clock was set back, or is behind that of the last leader.
     if (!turnAt || !heldPorts?.length || Math.abs(this.#clock.wallMs() - parseTime(turnAt)) >= HOLD_MAX_MS) return false
     if (isToStop(task) || this.#hasLostNode(task)) return false
+    if (status.state === 'pending' && status.error !== '') return status.wait?.For === 'volume-move'
     return status.state === 'running' ? serves(task) : !isTerminal(status.state)
   }
 

@@ -11,7 +11,7 @@ import type { EndpointSpec, Labels } from '../../api/spec.ts'
 import { specsEqual } from '../../api/spec-equality.ts'
 import type { StoreView } from '../store/types.ts'
 import { currentUpdateSettings, isJob } from '../tasks/service-settings.ts'
-import { isDown, isRunning, newest } from '../tasks/slots.ts'
+import { isDown, isRunning, isStarting, newest } from '../tasks/slots.ts'
 import { DirtyTasks } from '../tasks/task-dirty.ts'
 import { startsFirst } from '../tasks/update-run.ts'
 import type { ServiceTies } from './service-ties.ts'
@@ -60,8 +60,10 @@ export class AwaitedPorts {
     const isRepeated = predecessor !== undefined && mayBeClosed(predecessor) && !this.#isOld(predecessor)
     const mayStandBy = isRepeated ? predecessor.publicPorts?.mayStandBy === true : !areAllOpen
     const publicPorts = wouldClose || isRepeated ? this.#required(mayStandBy) : undefined
+    const heldPorts =
+      predecessor && isStarting(predecessor) && quick.length === 0 ? (predecessor.heldPorts ?? []) : quick
     const mayHold = predecessorId !== '' && hasFeature(this.#view.cluster(), 'heldConnections')
-    return { awaitedPorts: common, ...(publicPorts && { publicPorts }), ...(mayHold && { heldPorts: quick }) }
+    return { awaitedPorts: common, ...(publicPorts && { publicPorts }), ...(mayHold && { heldPorts }) }
   }
 
   /** The ports of a task that still lacks them, if it should expect less by now; otherwise undefined. */
@@ -156,5 +158,5 @@ export class AwaitedPorts {
 
 /** A successor that is replaced before it has had its time to listen stands for the start before it. */
 function quickPortsOf({ status, turnAt, heldPorts = [] }: Task): readonly number[] {
-  return status.quickPorts ?? (turnAt && status.listeningPorts?.length === 0 ? heldPorts : [])
+  return status.quickPorts ?? (turnAt && !status.listeningPorts?.length ? heldPorts : [])
 }

@@ -1,10 +1,12 @@
 // Creates the successor of a task that should leave: its version, its origin, and whether it starts before the old task stops.
 
 import { isBeforeTurn } from '../../api/convergence/slot-task.ts'
+import { HOLD_MAX_MS } from '../../api/data-plane.ts'
 import type { Task, TaskOrigin } from '../../api/objects.ts'
-import { formatTime } from '../../lib/time/clock.ts'
+import { formatTime, parseTime } from '../../lib/time/clock.ts'
+import { ageMs } from '../loop/waits.ts'
 import type { Change } from '../store/types.ts'
-import { isDown, isRunning, mayRun, type Slot } from '../tasks/slots.ts'
+import { isDown, isRunning, isStarting, mayRun, type Slot } from '../tasks/slots.ts'
 import { runOf } from '../tasks/update-run.ts'
 import type { Reason } from './reasons.ts'
 import { moveOrder } from './rebalance-run.ts'
@@ -27,18 +29,25 @@ export function successorOf(plan: ServicePlan, slot: Slot, old: Task, reason: Re
     mayRun(task) && (isUrgent(reason) ? plan.isHeard(task.nodeId) : !isDown(plan.node(task.nodeId)))
   const waits = order === 'prepare-first' || (orderOf(plan, reason) !== 'start-first' && slot.tasks.some(isAwaited))
   const keepsFailures = reason.kind !== 'update' && reason.kind !== 'release' && !plan.changesVersion(old)
+  const turnAt = order === 'stop-first' ? turnAfter(old, plan.nowMs) : undefined
   return plan.create(
     {
       slot: slot.slot,
       nodeId: reason.kind === 'rebalance' ? reason.toNodeId : slot.nodeId,
       desiredState: waits ? 'ready' : 'running',
       followsPredecessor: order === 'prepare-first',
-      ...(order === 'stop-first' && isRunning(old) && { turnAt: formatTime(plan.nowMs) }),
+      ...(turnAt && { turnAt }),
       ...(keepsFailures && { failures: old.failures ?? 0 }),
       origin: originOf(plan, old, reason),
     },
     reason.kind === 'update' ? undefined : old,
   )
+}
+
+/** A successor that is replaced before it runs passes its turn on, while clients still wait for it. */
+function turnAfter(old: Task, nowMs: number): string | undefined {
+  if (isRunning(old)) return formatTime(nowMs)
+  return isStarting(old) && old.turnAt && ageMs(parseTime(old.turnAt), nowMs) < HOLD_MAX_MS ? old.turnAt : undefined
 }
 
 export function isUrgent(reason: Reason): boolean {

@@ -66,7 +66,7 @@ export function serviceFragment(view: ServiceView): Fragment {
     return `goto ${chain}`
   }
 
-  const { ports: heldPorts = [], taskIds = [] } = service.hold ?? {}
+  const { ports: heldPorts = [], taskIds = [], callers = [] } = service.hold ?? {}
   const successors = view.endpoints.filter(({ taskId }) => taskIds.includes(taskId))
   const held = (chain: string, rules: readonly string[], verdict: string): string => {
     chains.set(`${chain}_held`, [...rules, verdict].join('\n    '))
@@ -81,6 +81,7 @@ export function serviceFragment(view: ServiceView): Fragment {
     const verdict = target(chain, family, serving)
     const exempt = successors
       .flatMap((endpoint) => endpointAddresses(view.ranges, endpoint, network, family))
+      .concat(callers.filter((address) => familyOf(address) === family))
       .map((address) => `${family === 4 ? 'ip' : 'ip6'} saddr ${address} ${verdict}`)
     const drops = heldPorts.map((port) => `tcp dport ${port} ${DROP_SYN}`)
     const value = service.hold ? held(chain, [...exempt, ...drops], verdict) : verdict
