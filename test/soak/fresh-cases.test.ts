@@ -17,7 +17,8 @@ async function runFrom(seed: number): Promise<void> {
     execFile(process.execPath, args, (failed, stdout, stderr) => resolve([failed, stdout + stderr])),
   )
   t.comment(output)
-  t.notOk(error, `${half} cases from seed ${seed} pass`)
+  // The runner prints no comments, so a failure carries the seeds and their commands itself.
+  t.same(error ? output.split('\n') : [], [], `${half} cases from seed ${seed} pass`)
 }
 
 await Promise.all([runFrom(firstSeed), runFrom(firstSeed + half)])
