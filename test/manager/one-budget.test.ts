@@ -49,10 +49,10 @@ function watch(c: SmallCluster, id = 'web'): { fewest: number; mostStarting: num
   return seen
 }
 
-/** Two members with a volume each, on n1 and n2. */
-async function members(): Promise<SmallCluster> {
-  const c = await start({ ...spec([OWN_DATA], 2), UpdateConfig: { Parallelism: 1 } }, LEVEL)
-  for (const slot of [1, 2]) await report(c, `n${slot}`, { name: `data-${slot}`, stamp: `s${slot}` })
+/** Members with a volume each, from n1 on. */
+async function members(count = 2): Promise<SmallCluster> {
+  const c = await start({ ...spec([OWN_DATA], count), UpdateConfig: { Parallelism: 1 } }, LEVEL)
+  for (let slot = 1; slot <= count; slot++) await report(c, `n${slot}`, { name: `data-${slot}`, stamp: `s${slot}` })
   return c
 }
 
@@ -90,7 +90,9 @@ t.test('a task that fits nowhere stops, and one whose successor never starts sto
     const nowhere = await labelled({ Order })
     await label(nowhere, 'n2', {})
     await label(nowhere, 'n1', {})
-    await nowhere.clock.advance(10_000)
+    await nowhere.clock.advance(9_000)
+    t.equal(nodesOf(nowhere), 'n1 n1 n1', 'the label may be on its way to another node')
+    await nowhere.clock.advance(3_000)
     t.equal(nodesOf(nowhere), '', Order)
     await nowhere.stop()
 
@@ -112,16 +114,16 @@ t.test('a waiting move names its reason and the command that ends the wait', asy
   await c.clock.advance(40_000)
   const [waiting] = serving(c)
   const text =
-    'runs on until its turn: another replica does not serve. It stops after 300 s without progress, or at once with `swarmctl service update --update-parallelism 0 web`'
+    'runs on until its turn: another replica does not serve. It stops after 300 s without progress. `swarmctl service update --update-parallelism 2 web` lets one more replica stop, also in later updates'
   t.same(taskObstacles(c.store, waiting!), [`node n1 is drained; the task ${text}`])
   const { Holds } = drainOf(c.store, c.store.get('node', 'n1')!, c.clock.wallMs())
   t.equal(Holds.find(({ ID }) => ID === waiting!.id)?.State, `it ${text}`)
   const facts = { nowMs: c.clock.wallMs(), hasLeader: true, reachability: () => 'reachable' as const }
   const hints = atOnce(clusterStatus(c.store, facts)).Hints?.map(({ Summary, Advice }) => `${Summary}. ${Advice}`)
   t.ok(hints?.includes(`web.${waiting!.slot} should leave node n1, and ${text}.`), String(hints))
-  await c.update('web', (now) => ({ ...now, UpdateConfig: { Parallelism: 0 } }))
+  await c.update('web', (now) => ({ ...now, UpdateConfig: { Parallelism: 2 } }))
   await c.clock.advance(2_000)
-  t.equal(nodesOf(c), '')
+  t.equal(nodesOf(c), 'n1')
   await c.stop()
 })
 
@@ -166,6 +168,36 @@ t.test('the update goes on when the member returns, and a rollback does not wait
   await c.rollBack('db')
   await c.clock.advance(10_000)
   t.same(serving(c, 'db').map(imageOf), ['ok'])
+  await c.stop()
+})
+
+t.test('a fix reaches a member that never became healthy, although another one is missing', async (t) => {
+  const c = await members(3)
+  await c.setImage('db', 'ok:start=900000')
+  await c.clock.advance(10_000)
+  await c.takeDown('n3')
+  await c.setImage('db', 'ok:v=2')
+  await c.clock.advance(10_000)
+  t.same(serving(c, 'db').map(imageOf).sort(), ['ok', 'ok:v=2'])
+  await c.stop()
+})
+
+t.test('a drain waits for the broken member of a paused update, and ends if it is taken back', async (t) => {
+  const c = await members()
+  await c.setImage('db', 'broken')
+  await c.untilUpdate('db', 'paused')
+  const [good] = serving(c, 'db')
+  await c.setAvailability('n2', 'drain')
+  await c.write(withMove([record(c, 'n2', 'data-2')], { id: 'm', toNodeId: 'n3', cause: 'drain', phase: 'stopping' }))
+  await keep(c)
+  await c.clock.advance(60_000)
+  await c.setAvailability('n2', 'active')
+  await keep(c)
+  await c.clock.advance(600_000)
+  t.same(
+    serving(c, 'db').map(({ id, leaving }) => [id, leaving]),
+    [[good?.id, undefined]],
+  )
   await c.stop()
 })
 

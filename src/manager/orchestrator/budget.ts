@@ -32,6 +32,7 @@ type Asker = keyof (typeof HOLDS)[Cost]
 export class Budget {
   readonly parallelism: number
   readonly #costs = new Map<Slot, Cost>()
+  readonly #members = new Set<Slot>()
   readonly #taken = { update: 0, move: 0 }
   readonly #waitsForMembers: boolean
 
@@ -42,10 +43,12 @@ export class Budget {
     for (const slot of slots) this.#book(slot, costOf(plan, slot))
   }
 
-  /** A slot never waits for itself. */
+  /** A slot never waits for itself, and one that serves nobody adds nothing to a quorum. */
   hasTurn(slot: Slot, { kind }: Reason, reserved = 0): boolean {
     const asker = kind === 'update' ? 'update' : 'move'
-    return this.#taken[asker] - this.#weight(this.#costs.get(slot), asker) + reserved < this.parallelism
+    const ignored = new Set([slot, ...(slot.live.some(serves) ? [] : this.members)])
+    const freed = [...ignored].reduce((sum, one) => sum + this.#weight(this.#costs.get(one), asker), 0)
+    return this.#taken[asker] - freed + reserved < this.parallelism
   }
 
   take(slot: Slot): void {
@@ -59,7 +62,7 @@ export class Budget {
 
   /** The missing replicas that hold an update. */
   get members(): readonly Slot[] {
-    return this.#waitsForMembers ? [...this.#costs].flatMap(([slot, cost]) => (isMember(cost) ? slot : [])) : []
+    return this.#waitsForMembers ? [...this.#members] : []
   }
 
   #book(slot: Slot, cost: Cost | undefined): void {
@@ -67,6 +70,8 @@ export class Budget {
     for (const asker of ['update', 'move'] as const)
       this.#taken[asker] += this.#weight(cost, asker) - this.#weight(this.#costs.get(slot), asker)
     this.#costs.set(slot, cost)
+    if (isMember(cost)) this.#members.add(slot)
+    else this.#members.delete(slot)
   }
 
   #weight(cost: Cost | undefined, asker: Asker): number {
@@ -89,9 +94,10 @@ function costOf(plan: ServicePlan, slot: PhasedSlot): Cost | undefined {
   if (task.nodeId !== '' && !plan.isHeard(task.nodeId) && plan.dataOf(task).length > 0) return 'lost-member'
   if (serves(task) && !isClosed(task)) return undefined
   if (phase.kind === 'missing' && isStarting(task) && hasTakenTurn(plan, task)) return 'turn'
-  // The failures of a paused update say nothing about a replica that moves with the old version.
+  // The failures of a paused update say nothing about a replica that moves with the old version. But it may be needed for a quorum.
   const isBroken = isPaused(plan.service.updateStatus?.State) && !plan.isDirty(task) && Boolean(task.failures)
-  return isBroken || (hasEnded(task) && task.origin?.kind !== 'restart') ? undefined : 'down'
+  if (isBroken) return plan.dataOf(task).length > 0 ? 'down' : undefined
+  return hasEnded(task) && task.origin?.kind !== 'restart' ? undefined : 'down'
 }
 
 function hasTakenTurn(plan: ServicePlan, task: Task): boolean {

@@ -11,7 +11,7 @@ import type { ServicePlan } from './service-plan.ts'
 const TRIED_MS = 1_000
 
 /** "No suitable node" may be older than the reason to move, and a user who moves a label may remove it first. */
-const SEARCH_MS = 3_000
+const SEARCH_MS = 10_000
 
 export class MoveDeadline {
   readonly #plan: ServicePlan

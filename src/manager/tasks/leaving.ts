@@ -6,7 +6,7 @@ import { progressDeadlineMs } from '../../api/service-labels.ts'
 import { SERVICE } from '../../api/settings/services.ts'
 import { formatTime } from '../../lib/time/clock.ts'
 import { type Change, updateTo } from '../store/types.ts'
-import { isRollingBack } from './service-settings.ts'
+import { currentUpdateSettings, isRollingBack } from './service-settings.ts'
 
 const PATIENCE_MS = 5 * 60_000
 
@@ -19,7 +19,6 @@ export function movePatienceMs({ spec: { Labels, TaskTemplate } }: Service): num
   return progressDeadlineMs(Labels) ?? PATIENCE_MS + (TaskTemplate?.ContainerSpec?.Healthcheck?.StartPeriod ?? 0) / 1e6
 }
 
-/** @param parallelism 0: no limit */
 export function goOnCommand({ spec }: Service, parallelism: number): string {
   return `swarmctl service update --update-parallelism ${parallelism} ${spec.Name}`
 }
@@ -27,7 +26,7 @@ export function goOnCommand({ spec }: Service, parallelism: number): string {
 export interface LeavingText {
   /** It follows "the task". */
   readonly state: string
-  /** A sentence without its full stop: how the wait ends, and the command that ends it now. */
+  /** Without its last full stop: how the wait ends, and the command that ends it now. */
   readonly advice: string
 }
 
@@ -39,12 +38,15 @@ export function leavingText(service: Service, { leaving }: Task): LeavingText | 
   const state = `runs on until ${UNTIL[waitsFor]}`
   if (kind === 'rebalance')
     return { state, advice: `\`swarmctl service rebalance --stop ${Name}\` leaves it where it is` }
-  const command =
-    waitsFor === 'successor' || isRollingBack(service)
-      ? `swarmctl service update --label-add ${SERVICE.progressDeadline.label}=1s ${Name}`
-      : goOnCommand(service, 0)
-  const limit = `${Math.round(movePatienceMs(service) / 1000)} s`
-  return { state, advice: `It stops after ${limit} without progress, or at once with \`${command}\`` }
+  const limit = `It stops after ${Math.round(movePatienceMs(service) / 1000)} s without progress`
+  if (waitsFor === 'successor' || isRollingBack(service)) {
+    const command = `swarmctl service update --label-add ${SERVICE.progressDeadline.label}=1s ${Name}`
+    return { state, advice: `${limit}. \`${command}\` stops all waiting replicas now; remove that label afterwards` }
+  }
+  const { parallelism } = currentUpdateSettings(service)
+  if (parallelism === Infinity) return { state, advice: limit }
+  const command = goOnCommand(service, parallelism + 1)
+  return { state, advice: `${limit}. \`${command}\` lets one more replica stop, also in later updates` }
 }
 
 const UNTIL = {

@@ -1,7 +1,7 @@
 // Decides the next step for a group of volumes from the store alone, so that a new leader continues where the last one has stopped.
 
 import { dataMounts } from '../../api/data-mounts.ts'
-import type { Volume } from '../../api/objects.ts'
+import type { Task, Volume } from '../../api/objects.ts'
 import type { LeftVolume, VolumeMove, VolumeProblem } from '../../api/volumes/record.ts'
 import { backoffMs } from '../../lib/async/backoff.ts'
 import { formatTime, parseTime } from '../../lib/time/clock.ts'
@@ -10,7 +10,7 @@ import { endOfWait } from '../loop/waits.ts'
 import type { StoreView, Transaction } from '../store/types.ts'
 import { isRunningMigration } from '../tasks/migrations.ts'
 import { isOfGlobalService } from '../tasks/service-settings.ts'
-import { isDown, isLive } from '../tasks/slots.ts'
+import { isDown, isLive, isRunning } from '../tasks/slots.ts'
 import { isStoredFolder } from '../tasks/stored-folders.ts'
 import { removed, updated } from './binding.ts'
 import { uncovered } from './found-data.ts'
@@ -171,7 +171,8 @@ function reasonToAbandon(view: StoreView, group: VolumeGroup, move: VolumeMove):
   if (cause === 'failover' && !isDown(source) && group.every(({ presence }) => presence !== 'missing'))
     return 'the node with the volume has returned'
   if (cause === 'failover' && group.some((volume) => isContested(view, volume))) return 'other data may be newer'
-  if (cause === 'drain' && phase === 'copying' && source?.spec.Availability !== 'drain')
+  const awaitsTurn = phase === 'stopping' && tasksMounting(view, group[0].nodeId, namesOf(group)).some(isWaitingToLeave)
+  if (cause === 'drain' && (phase === 'copying' || awaitsTurn) && source?.spec.Availability !== 'drain')
     return 'its node is no longer drained'
   if (phase !== 'installing') return moveObstacle(view, group, toNodeId)
   // In the phase `installing`, the target may already have renamed its own volume of this name, so the usual checks no longer apply. The
@@ -180,6 +181,10 @@ function reasonToAbandon(view: StoreView, group: VolumeGroup, move: VolumeMove):
   // If the target has the only usable copy, wait for it even while it is down.
   const hasOnlyUsableCopy = isFromCopy(move) && target !== undefined && !newestUsableCopy(view, group)
   return isDown(target) && !hasOnlyUsableCopy ? nodeObstacle(target) : ''
+}
+
+function isWaitingToLeave(task: Task): boolean {
+  return isRunning(task) && task.leaving?.waitsFor === 'turn'
 }
 
 function whileLost(view: StoreView, group: VolumeGroup, context: KeeperContext): VolumeStep {
