@@ -3,6 +3,8 @@
 import { serves } from '../../api/convergence/slot-task.ts'
 import { isClosed } from '../../api/listening.ts'
 import type { Task, Volume } from '../../api/objects.ts'
+import { parseTime } from '../../lib/time/clock.ts'
+import { ageMs } from '../loop/waits.ts'
 import { currentUpdateSettings, isRollingBack } from '../tasks/service-settings.ts'
 import { hasEnded, isLive, isRunning, isStarting, mayRun, type Slot } from '../tasks/slots.ts'
 import { isPaused } from '../tasks/update-run.ts'
@@ -20,11 +22,14 @@ const HOLDS = {
   unplaced: { update: true, move: false },
   /** The replica is down, and may return by itself. An update replaces it first, or is held by its failures. */
   down: { update: false, move: true },
-  /** The replica has data of its own on a silent node, or data whose move is tried again. The others may need it for a quorum. */
+  /** The replica has data of its own on a silent node, or data that may soon be usable. The others may need it for a quorum. */
   'lost-member': { update: true, move: true },
   /** It has such data, and waits for something that only the user can change. */
   'stranded-member': { update: true, move: false },
 } as const
+
+/** After a change in a slot, the scheduler and the volumes' loop need a few passes to find what its task really waits for. */
+const SETTLE_MS = 2_000
 
 type Cost = keyof typeof HOLDS
 type Asker = keyof (typeof HOLDS)[Cost]
@@ -120,7 +125,9 @@ function costOfUnplaced(plan: ServicePlan, { tasks }: Slot, task: Task): Cost | 
   const isAway = ({ nodeId, problem }: Volume): boolean =>
     !plan.isHeard(nodeId) || (problem?.action === 'move' && problem.nodeId !== '')
   if (data.some(isAway)) return 'lost-member'
-  if (data.length > 0 && task.status.wait?.For === 'volume') return 'stranded-member'
+  const isNew = ({ meta }: Task): boolean => ageMs(parseTime(meta.updatedAt), plan.nowMs) < SETTLE_MS
+  if (data.length > 0 && task.status.wait?.For === 'volume')
+    return tasks.some(isNew) ? 'lost-member' : 'stranded-member'
   // An older leader does not note whether it has stopped a task for this one.
   const hasStopped = task.turnAt !== undefined || !plan.preparesFirst
   const hadToGo = tasks.some(({ id, leaving }) => id === task.origin?.predecessorId && leaving)
