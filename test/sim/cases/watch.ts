@@ -131,10 +131,11 @@ export class Watch {
   }
 
   #noteReasons(container: Container): void {
-    const { reasons, stopMs, endMs, wasSilent } = container
+    const { reasons, withdrawnMs, stopMs, endMs, wasSilent } = container
     const { nowMs } = this.scene
     for (const reason of this.#reasonsFor(container)) reasons.set(reason, nowMs)
-    const isSpared = stopMs === undefined && endMs === undefined && !wasSilent
+    // Another node's silence delays the signal, but not the end of the traffic.
+    const isSpared = (withdrawnMs ?? stopMs ?? endMs) === undefined && !wasSilent
     if (isSpared && nowMs - (reasons.get('scale') ?? nowMs) > SCALE_MS) reasons.delete('scale')
   }
 
