@@ -166,7 +166,7 @@ export class PortWatch {
     const ageMs = this.#options.clock.nowMs() - this.#sinceMs
     const pauseMs = Math.min(mostMs, Math.max(leastMs, Math.round(ageMs * share)))
     // One poll falls on the limit, so that it tells a quick start from a slow one.
-    this.#lookIn(this.#isInTime ? Math.min(pauseMs, this.#quickForMs) : pauseMs)
+    this.#lookIn(this.#isInTime ? Math.min(pauseMs, Math.ceil(this.#quickForMs)) : pauseMs)
   }
 
   /** @param listeners undefined once the container has exited. The task then keeps waiting, since a busy engine reports the exit later. */
