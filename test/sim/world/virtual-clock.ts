@@ -13,11 +13,14 @@ interface Pending {
 
 /** 2026-01-01T00:00:00Z: simulated runs have realistic dates, the same each time. */
 const WALL_ORIGIN_MS = 1_767_225_600_000
+/** Far more than the largest cluster needs. Without this limit, a timer that keeps setting itself would hang the run in silence. */
+const MOST_TIMERS_AT_ONE_TIME = 200_000
 
 export class VirtualClock implements Clock {
   #nowMs = 0
   #setMs = 0
   #made = 0
+  #firedAtThisTime = 0
   /** a binary heap by (atMs, order) */
   readonly #heap: Pending[] = []
 
@@ -106,8 +109,12 @@ export class VirtualClock implements Clock {
   async #fireNext(limitMs: number): Promise<boolean> {
     const nextMs = this.nextMs()
     if (nextMs === undefined || nextMs > limitMs) return false
+    this.#firedAtThisTime = nextMs === this.#nowMs ? this.#firedAtThisTime + 1 : 1
     this.#nowMs = nextMs
-    this.#pop().fire()
+    const { fire } = this.#pop()
+    // Only once, so that the run can still stop its machines.
+    if (this.#firedAtThisTime === MOST_TIMERS_AT_ONE_TIME) throw new Error(`timers keep the time at ${nextMs} ms`)
+    fire()
     await this.settle()
     return true
   }
