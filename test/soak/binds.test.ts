@@ -42,7 +42,10 @@ async function status(): Promise<string> {
 t.test('a database waits for its folder, stays with it, and says so when it has to leave', async (t) => {
   t.setTimeout(600_000)
   const file = { services: { db: service('/etc/app-db:/data', '/var/run/docker.sock:/var/run/docker.sock') } }
-  t.match(await stack('deploy', file), /bind source \/etc\/app-db does not exist on nodes n1.*n3, so its tasks wait/)
+  // A plan leaves out a node that answers late.
+  const everywhere = /bind source \/etc\/app-db does not exist on nodes n1.*n3, so its tasks wait/
+  await cluster.waitFor('the warning of the plan', async () => everywhere.test(await stack('plan', file)), 300_000)
+  await stack('deploy', file)
   await lab.task('app_db', ({ Status }) => Status.Err?.includes('bind source path does not exist on 3 nodes'))
   t.match(await lab.swarmctl('why app_db'), 'create /etc/app-db there')
   await shell(n3, 'mkdir /etc/app-db')
