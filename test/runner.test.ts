@@ -33,11 +33,13 @@ function project(t: Test, tests: Readonly<Record<string, string>>): string {
 }
 
 /** On a machine that has all but git. The last line has the counts. */
-async function output(options: Pick<RunOptions, 'root' | 'suites' | 'demandsAll'>): Promise<string> {
+async function output(
+  options: Pick<RunOptions, 'root' | 'suites' | 'demandsAll'> & Partial<Pick<RunOptions, 'names'>>,
+): Promise<string> {
   const script = `
     import { runSuites } from '${new URL('runner/run-suites.js', import.meta.url)}'
     const { passed, failed, skipped } = await runSuites({
-      ...${JSON.stringify(options)}, names: [], jobs: 2, signal: new AbortController().signal,
+      names: [], ...${JSON.stringify(options)}, jobs: 2, signal: new AbortController().signal,
       lackOf: (need) => (need === 'git' ? 'git is not installed' : undefined),
       startLab: async () => ({ dir: 'the-lab', down: async () => {} }),
     })
@@ -63,21 +65,29 @@ t.test(
       'soak/stops-early': printing('1..2\nok 1'),
       'soak/skips': printing('1..0 # there is no engine'),
       'soak/skips-each': printing('ok 1 - a case # SKIP no Traefik\n1..1'),
+      'soak/skips-one': printing('ok 1\nok 2 - a case # SKIP no Traefik\n1..2'),
+      'soak/asserts-nothing': printing('# Subtest: a\n    1..0\nok 1 - a\n1..1'),
     })
     const soak = () => output({ root, suites: ['soak'], demandsAll: true })
     const first = await soak()
     t.match(first, /^ok {3}build\/test\/soak\/passes\.test\.js \d+ ms, [1-9]\d* ms of processor time$/m)
     t.match(first, 'crashes.test.js: it ended with exit code 3')
     t.match(first, /it has skipped itself\n\S+skips\.test\.js: there is no engine/)
-    t.match(first, /\n4 passed 5 failed 2 skipped\n$/)
+    t.match(first, /\n5 passed 7 failed 4 skipped\n$/)
 
     write(root, { 'build/test/soak/changes.test.js': PASSES })
     const second = await soak()
     t.same(second.match(/(?<=^ok +)\S+/gm), ['build/test/soak/changes.test.js'])
-    t.match(second, '# soak: 2 of 7 files have passed')
-    t.match(second, /\n3 passed 5 failed 2 skipped\n$/)
+    t.match(second, '# soak: 2 of 9 files have passed')
+    t.match(second, /\n4 passed 7 failed 4 skipped\n$/)
   },
 )
+
+t.test('a name without a file is refused, also beside a good one', PATIENT, async (t) => {
+  const root = project(t, { plain: PASSES })
+  const text = await output({ root, suites: ['unit'], demandsAll: true, names: ['plain', 'typo'] })
+  t.equal(text, 'unit: there is no test file for "typo"\n0 passed 1 failed 0 skipped\n')
+})
 
 t.test('two files really run at the same time', PATIENT, async (t) => {
   const meeting = (own: string, other: string) => `const fs = require('node:fs'); fs.writeFileSync('${own}', '')

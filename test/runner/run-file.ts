@@ -17,7 +17,7 @@ export interface Counts {
 }
 
 export interface Outcome {
-  /** `skipped`: it has asserted nothing */
+  /** `skipped`: it has skipped a case, or asserted nothing */
   readonly kind: 'passed' | 'failed' | 'skipped'
   readonly counts: Readonly<Counts>
   readonly failures: readonly string[]
@@ -85,12 +85,12 @@ export async function runFile(parent: Test, { root, built, node, env, limitMs, s
     failures.push(`not ok ${built}: it ended with ${end}\n`)
     counts.failed++
   }
-  if (failures.length === 0 && results?.plan.skipAll) {
-    skips.push(`${built}: ${results.plan.skipReason}`)
+  if (failures.length + skips.length + counts.passed === 0) {
+    skips.push(`${built}: ${results?.plan.skipReason || 'it asserts nothing'}`)
     counts.skipped++
   }
   return {
-    kind: failures.length > 0 ? 'failed' : counts.passed === 0 && skips.length > 0 ? 'skipped' : 'passed',
+    kind: failures.length > 0 ? 'failed' : skips.length > 0 ? 'skipped' : 'passed',
     counts,
     failures: failures.map((failure) => withSourcePlaces(root, failure)),
     skips,

@@ -9,14 +9,14 @@ import { inputHasher } from './inputs.ts'
 import { type LentLab, pool } from './pool.ts'
 import { readPasses, recordPass } from './record.ts'
 import { type Counts, type Outcome, runFile } from './run-file.ts'
-import { builtPath, inOrder, type Suite, type TestFile, testFiles } from './test-files.ts'
+import { builtPath, hasName, inOrder, type Suite, type TestFile, testFiles } from './test-files.ts'
 
 export interface RunOptions {
   readonly root: string
   readonly suites: readonly Suite[]
   /** only the files whose path contains one of them */
   readonly names: readonly string[]
-  /** a file that is left out is a failure; in the long suites, so is one that skips itself */
+  /** a file that is left out is a failure; in the long suites, so is one that skips a case */
   readonly demandsAll: boolean
   readonly jobs: number
   readonly signal: AbortSignal
@@ -39,8 +39,9 @@ export async function runSuites(options: RunOptions): Promise<Counts> {
   const { root, suites, names, demandsAll, jobs, signal } = options
   const sum: Counts = { cases: 0, passed: 0, failed: 0, skipped: 0 }
   const chosen = testFiles(root, suites, names)
-  if (chosen.length === 0) {
-    console.log(`${suites.join(' and ')}: there is no test file for "${names.join(' ')}"`)
+  const unknown = names.filter((name) => !chosen.some(({ source }) => hasName(source, name)))
+  if (chosen.length === 0 || unknown.length > 0) {
+    console.log(`${suites.join(' and ')}: there is no test file for "${unknown.join(' ')}"`)
     return { ...sum, failed: 1 }
   }
   const long = longSuite(suites)
@@ -100,7 +101,7 @@ export async function runSuites(options: RunOptions): Promise<Counts> {
   const skips = [...outcomes.values()].flatMap((outcome) => outcome.skips)
   if (skips.length > 0) console.log(`\n# skipped by their files\n${skips.join('\n')}`)
   sayLeftOut(lacks)
-  if (long) sayRecord(root, long, hashOf)
+  if (long && names.length === 0) sayRecord(root, long, hashOf)
   return sum
 }
 
@@ -136,8 +137,11 @@ function environment(file: TestFile, long: Suite | undefined, own: NodeJS.Proces
   return file.folder === long ? env : { ...env, NODE_EXTRA_CA_CERTS: undefined }
 }
 
-function sayOutcome(built: string, { kind, wallMs, cpuMs, failures, skips }: Outcome, skipFails: boolean): void {
-  const word = { passed: 'ok  ', failed: 'FAIL', skipped: skipFails ? 'FAIL' : 'skip' }[kind]
+function sayOutcome(built: string, outcome: Outcome, skipFails: boolean): void {
+  const { kind, counts, wallMs, cpuMs, failures, skips } = outcome
+  const word = { passed: 'ok  ', failed: 'FAIL', skipped: skipFails ? 'FAIL' : counts.passed > 0 ? 'ok  ' : 'skip' }[
+    kind
+  ]
   console.log(`${word} ${built} ${wallMs} ms${cpuMs === undefined ? '' : `, ${cpuMs} ms of processor time`}`)
   for (const failure of failures) console.log(`\n${failure}`)
   if (kind === 'skipped' && skipFails) console.log(`\nnot ok it has skipped itself\n${skips.join('\n')}\n`)

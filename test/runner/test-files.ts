@@ -20,6 +20,8 @@ export interface TestFile {
 /** A path of the sources, as tsc names its output. */
 export const builtPath = (source: string): string => join('build', source.replace(/\.ts$/, '.js'))
 
+export const hasName = (source: string, name: string): boolean => (source + builtPath(source)).includes(name)
+
 /** @param names if there are any, only the files whose path contains one of them */
 export function testFiles(root: string, suites: readonly Suite[], names: readonly string[] = []): readonly TestFile[] {
   const texts = new Map<string, string>()
@@ -32,7 +34,7 @@ export function testFiles(root: string, suites: readonly Suite[], names: readonl
   return readdirSync(join(root, 'test'), { recursive: true, encoding: 'utf8' })
     .filter((name) => name.endsWith('.test.ts'))
     .map((name) => join('test', name))
-    .filter((source) => names.length === 0 || names.some((name) => (source + builtPath(source)).includes(name)))
+    .filter((source) => names.length === 0 || names.some((name) => hasName(source, name)))
     .filter((source) => suites.includes(folderOf(source)) || (suites.includes('soak') && hasSoakPart(source)))
     .toSorted()
     .map((source) => {
