@@ -41,6 +41,7 @@ export async function labProblems(labDir: string): Promise<string[]> {
   if (process.platform !== 'linux') return [`Linux is needed, this is ${process.platform}: use a Linux machine or VM`]
   const problems: string[] = []
   if (process.getuid?.() !== 0) return ['root is needed for network namespaces and engines: run it again with sudo']
+  if (isRootlessNamespace()) return ["the machine's own root is needed, and this is a user namespace"]
   if (!hasSysAdmin()) return ['CAP_SYS_ADMIN is needed: this seems to be an unprivileged container']
   for (const [program, debianPackage] of PROGRAMS) {
     if (!findProgram(program)) problems.push(`${program} is not in PATH: apt-get install ${debianPackage}`)
@@ -156,4 +157,9 @@ async function diskProblems(labDir: string): Promise<string[]> {
     rmSync(trial, { recursive: true, force: true })
     if (made && made !== trial) await run(['rmdir', '--ignore-fail-on-non-empty', '--', labDir])
   }
+}
+
+/** As under `unshare -r` and in rootless containers, where root alone is mapped to an ordinary user. */
+function isRootlessNamespace(): boolean {
+  return existsSync('/proc/self/uid_map') && /^ *0 +\d+ +1$/m.test(readFileSync('/proc/self/uid_map', 'utf8'))
 }

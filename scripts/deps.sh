@@ -63,6 +63,8 @@ check_rights() {
     lacks+=("Linux, because this is $(uname -s): use a Linux machine or virtual machine")
   elif [ "$(id -u)" != 0 ]; then
     lacks+=("root, for network namespaces and engines: run it again with sudo")
+  elif grep -qsE '^ *0 +[0-9]+ +1$' /proc/self/uid_map; then
+    lacks+=("the machine's own root, because this is a user namespace: run it with sudo, or in a virtual machine")
   # Bits 12 and 21 are CAP_NET_ADMIN and CAP_SYS_ADMIN.
   elif (((0x$(sed -n 's/^CapEff:\s*//p' /proc/self/status) & 0x201000) != 0x201000)) ||
     ! unshare --net --mount true 2>/dev/null; then

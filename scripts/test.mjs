@@ -70,7 +70,10 @@ if ((await installing) !== 0) {
   goesOn = failed()
 }
 if (goesOn && !interrupted && suites.length > 0) await runSuites()
-if (interrupted) sum.failed ||= 1
+if (interrupted) {
+  console.log('\nThe run was interrupted, which counts as a failure. Files without a line above have not run.')
+  sum.failed ||= 1
+}
 console.log(`\n${sum.cases} test cases with ${sum.passed + sum.failed} assertions, ${sum.skipped} skipped`)
 console.log(`${sum.passed} passed, ${sum.failed} failed`)
 process.exitCode = sum.failed === 0 ? 0 : 1
