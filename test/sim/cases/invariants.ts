@@ -55,7 +55,8 @@ export const INVARIANTS = {
         (other) => other.place !== one.place && isAwaited(other, one, scene),
       )
       // Two containers of a pod cannot overlap, nor can two with one volume on different nodes.
-      const mayOverlap = order === 'start-first' && !has(one.service, 'pod') && !one.reasons.has('move')
+      const movesVolume = one.reasons.has('move') || (one.reasons.has('drain') && has(one.service, 'volume'))
+      const mayOverlap = order === 'start-first' && !has(one.service, 'pod') && !movesVolume
       if (emptied.length < (mayOverlap ? 0 : parallelism)) return undefined
       const text = mayOverlap ? 'stops before its successor serves' : 'stops while others are replaced:'
       return breach(text, one, [...emptied, ...emptied.flatMap(successorsOf)])
@@ -233,10 +234,14 @@ function emptiesItsPlace(one: Container, { nowMs }: Scene): boolean {
   )
 }
 
-/** Without a health check, only the ports of the old container tell when its successor is ready, and a node needs time to notice them. */
-function seemsReady(successor: Container, { startMs, servedMs = Infinity }: Container): boolean {
+/** Without a health check, only the ports of the old containers tell when a successor is ready, and a node needs time to notice them. */
+function seemsReady(successor: Container, old: Container): boolean {
+  const { startMs, servedMs = Infinity } = old
   const { hasCheck, service } = successor
-  const isEarlyUpdate = Math.abs(service.changedMs - servedMs) < (servedMs - startMs) / 2 + 700
+  const models = service.containers.filter((one) => one === old || (one.servedMs ?? Infinity) <= service.changedMs)
+  const isEarlyUpdate = models.some(
+    ({ startMs: fromMs, servedMs: atMs = Infinity }) => Math.abs(service.changedMs - atMs) < (atMs - fromMs) / 2 + 700,
+  )
   return !hasCheck && (isEarlyUpdate || successor.startMs - servedMs < 2 * (servedMs - startMs) + 2_500)
 }
 
