@@ -47,7 +47,7 @@ async function healthyMembers(): Promise<readonly Inside[] | false> {
 async function checkMembers(t: Test, version: string): Promise<void> {
   const members = await cluster.waitFor('all members are healthy', healthyMembers, WAIT_MS)
   t.equal(new Set(members.map(({ host }) => host)).size, MEMBERS.length, 'each member has a node of its own')
-  const key = `key-${written.length}`
+  const key = `key-${String(written.length).padStart(2, '0')}`
   await wordsOf(members[0]!, `etcdctl --endpoints=http://etcd:2379 put ${key} value-of-${key}`)
   written.push(key, `value-of-${key}`)
   for (const [at, member] of members.entries()) {

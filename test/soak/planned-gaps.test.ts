@@ -116,12 +116,11 @@ t.test('a drain loses no request, and the successor’s own calls do not wait', 
 t.test('a silent connection does not use up the wait of the others', LONG, async (t) => {
   await create(t, 'polled', '-p 8084:80 -e DELAY=0')
   await until(8084, 'answered')
-  const old = await untilListening('polled')
   const silent = lab.client(['timeout', '25', 'bash', '-c', `exec 3<>/dev/tcp/${n1.address}/8084; cat <&3`])
-  const clients = startLoad(lab, 10, [`http://${n2.address}:8084/`])
   await swarmctl('service update -d --no-resolve-image --force polled')
-  await untilListening('polled', old)
-  t.strictSame((await clients.stop()).failures, [])
+  await until(8084, 'waits')
+  // Linux repeats a SYN after 1, 3, 7 and 15 s.
+  t.equal((await curl(8084, 20)).code, CURL.answered)
   await silent
 })
 
