@@ -45,7 +45,7 @@ t.test('an update has a step for each slot, in the order of their numbers', asyn
 })
 
 t.test('a slot whose new task is only prepared is still to do', async (t) => {
-  const tasks = [task('a', 1, 0), { ...task('a2', 1, 2), DesiredState: 'ready' as const }]
+  const tasks = [task('a', 1, 0), task('a2', 1, 2)]
   const snapshot = snapshotOf({ a: { Outdated: true }, a2: { State: 'ready', DesiredState: 'ready' } })
   t.same(steps(tasks, { State: 'updating' }, snapshot), ['1: a > a2, to do'])
 })

@@ -79,8 +79,9 @@ export function updateSteps(slots: readonly Slot[], update: UpdateStatus, snapsh
     // In a rollback, the replaced task is the one that the failed update created, so it is simply the second newest.
     const from = update.State?.startsWith('rollback') ? known[1] : known.find((task) => createdMs(task) < startMs)
     const now = conditionOf(newest, snapshot)
-    // The new task is prepared ahead of its turn, which comes only after the update's delay.
-    const isBeforeTurn = newest.DesiredState === 'ready' && from?.DesiredState === 'running' && now.tone === 'busy'
+    // The new task is prepared ahead of its turn, which comes only after the update's delay. The task list shows it as wanted already.
+    const isPrepared = snapshot.tasks.get(newest.ID)?.DesiredState === 'ready'
+    const isBeforeTurn = isPrepared && from?.DesiredState === 'running' && now.tone === 'busy'
     if (isBeforeTurn) return [{ slot: name, from, to: newest, condition: TO_DO }]
     const condition: Condition = isOver || now.tone === 'good' ? { word: 'done', tone: 'good' } : now
     return [{ slot: name, from, to: newest, condition }]
