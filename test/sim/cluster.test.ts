@@ -129,6 +129,11 @@ const OF_THE_SOAK: Readonly<Record<string, Case>> = {
     seeds: [2005],
     reaches: ["a worker's storage is lost"],
   },
+  'an update says why it waits, also if one report brings the state and the ports of its task': {
+    simulate: SIMULATORS.cluster,
+    seeds: [5027],
+    reaches: [],
+  },
   'the seeds of data that have found faults keep the five rules, also through upgrades': {
     simulate: SIMULATORS.data,
     seeds: [27, 57, 1024, 1110, 10262, 21256, 30524, 30808, 34565, 41404],

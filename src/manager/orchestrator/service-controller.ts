@@ -176,7 +176,8 @@ function* taskConcerns(old: Task | undefined, next: Task | undefined, view: Stor
 function hasNews({ status: old }: Task, { status: next, serviceId }: Task, view: StoreView): boolean {
   if (old.isNotReady !== next.isNotReady || !isDeepStrictEqual(old.nextImage, next.nextImage)) return true
   const isUpdated = view.get('service', serviceId)?.updateStatus !== undefined
-  return isUpdated && old.state === next.state && !isDeepStrictEqual(old.listeningPorts, next.listeningPorts)
+  const isOnlyPorts = old.state === next.state || next.state === 'starting'
+  return isUpdated && isOnlyPorts && !isDeepStrictEqual(old.listeningPorts, next.listeningPorts)
 }
 
 /** Whether an update has created the task, or a paused one has left it the old version. */
