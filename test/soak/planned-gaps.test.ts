@@ -1,4 +1,5 @@
 // What clients get while a service's only task is replaced: by its name, its published port and its route, and when nothing may be held.
+// Runs alone: on a busy machine, a start takes longer than the 10 s of a hold.
 
 import t, { type Test } from 'tap'
 import { httpsLoad } from '../../lab/https-load.ts'
