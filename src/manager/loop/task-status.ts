@@ -19,6 +19,6 @@ export function statusAfter(
   const { wait: _outdated, ...status } = task.status
   const beforeMs = parseTime(status.timestamp)
   const sameState = compareTaskStates(next.state, status.state) === 0
-  const atMs = sameState && beforeMs >= nowMs ? beforeMs + 1 : nowMs
+  const atMs = sameState ? Math.max(beforeMs + 1, nowMs) : nowMs
   return { ...status, ...next, error: next.error ?? '', timestamp: formatTime(atMs) }
 }
