@@ -126,8 +126,8 @@ function costOfUnplaced(plan: ServicePlan, { tasks }: Slot, task: Task): Cost | 
     !plan.isHeard(nodeId) || (problem?.action === 'move' && problem.nodeId !== '')
   if (data.some(isAway)) return 'lost-member'
   const isNew = ({ meta }: Task): boolean => ageMs(parseTime(meta.updatedAt), plan.nowMs) < SETTLE_MS
-  if (data.length > 0 && task.status.wait?.For === 'volume')
-    return tasks.some(isNew) ? 'lost-member' : 'stranded-member'
+  if (data.length > 0 && tasks.some(isNew)) return 'lost-member'
+  if (data.length > 0 && task.status.wait?.For === 'volume') return 'stranded-member'
   // An older leader does not note whether it has stopped a task for this one.
   const hasStopped = task.turnAt !== undefined || !plan.preparesFirst
   const hadToGo = tasks.some(({ id, leaving }) => id === task.origin?.predecessorId && leaving)

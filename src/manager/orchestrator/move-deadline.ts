@@ -4,7 +4,7 @@ import type { Leaving, Task } from '../../api/objects.ts'
 import { parseTime } from '../../lib/time/clock.ts'
 import { ageMs, endOfWatch } from '../loop/waits.ts'
 import { movePatienceMs } from '../tasks/leaving.ts'
-import { isRunning, type Slot } from '../tasks/slots.ts'
+import { isLive, isRunning, mayRun, type Slot } from '../tasks/slots.ts'
 import type { ServicePlan } from './service-plan.ts'
 
 /** The scheduler has tried a node that has been ready for this long. */
@@ -32,6 +32,14 @@ export class MoveDeadline {
   /** Whether the scheduler's "no suitable node" for the successor is final. */
   hasSearched({ kind, since }: Leaving, { status }: Task): boolean {
     return (kind === 'drain' && status.timestamp >= since) || ageMs(parseTime(since), this.#plan.nowMs) >= SEARCH_MS
+  }
+
+  /** Whether an earlier successor in the slot is just giving up its node, which the present one may then get. */
+  mayRegainRoom({ tasks }: Slot): boolean {
+    const plan = this.#plan
+    const isLeaving = (task: Task): boolean =>
+      mayRun(task) || ageMs(parseTime(task.meta.updatedAt), plan.nowMs) < TRIED_MS
+    return tasks.some((task) => !isLive(task) && plan.isHeard(task.nodeId) && isLeaving(task))
   }
 
   /** Whether the scheduler's "no suitable node" may not last: an active node has not yet found the new leader, or has only just done so. */
