@@ -118,6 +118,7 @@ export const INVARIANTS = {
       const { service, machine } = one
       const old = predecessor(one)
       if (service.owner || old?.machine === machine || !old?.reasons.has('drain')) return undefined
+      if (old.reasons.has('named node')) return undefined
       const sinceMs = old.machine.drainedMs - LAG_MS
       const wasUsed = ({ endMs = nowMs }: Container): boolean => endMs > sinceMs
       const isFree = (other: typeof machine): boolean =>

@@ -4,7 +4,7 @@
 import type { NamedService, Program } from './case.ts'
 
 /** What the user has asked for that may cost a container its life. `pod`: the container whose network it uses has to go. */
-export type Reason = 'update' | 'scale' | 'drain' | 'label' | 'rebalance' | 'move' | 'pod'
+export type Reason = 'update' | 'scale' | 'drain' | 'label' | 'rebalance' | 'move' | 'named node' | 'pod'
 
 export interface Machine {
   readonly name: string

@@ -147,7 +147,9 @@ export class Watch {
     if (machine.isDrained) yield 'drain'
     if (!machine.hasLabel && shape.traits.includes('constraint')) yield 'label'
     if (store.byName('service', name)?.rebalance?.state === 'running') yield 'rebalance'
-    if (store.volumeAt(machine.name, volumeName(name, place))?.move) yield 'move'
+    const move = store.volumeAt(machine.name, volumeName(name, place))?.move
+    if (move) yield 'move'
+    if (move?.cause === 'user') yield 'named node'
     if (owner && (owner.reasons.size > 0 || owner.stopMs !== undefined || owner.endMs !== undefined)) yield 'pod'
   }
 
