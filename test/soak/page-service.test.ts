@@ -185,12 +185,9 @@ t.test('an update shows its steps, and who has changed what', async (t) => {
   await region(page, 'Changes').getByText('create').waitFor()
   await swarmctl('service', 'update', '-d', '--no-resolve-image', '--image=hello:2', 'web')
   const steps = page.getByRole('list', { name: 'Steps' }).getByRole('listitem')
-  const texts = async (): Promise<readonly string[]> =>
-    (await steps.allInnerTexts()).map((text) => text.replace(/\s+/g, ' ').replace(/^web\.\d /, '')).sort()
-  // The second replica is starting for a moment, while its successor is prepared.
-  const isSettled = async (): Promise<boolean> =>
-    (await texts()).join() === 'done hello:1 → hello:2,to do hello:1 → hello:2'
-  await cluster.waitFor('one step is done, and one is to do', isSettled, WAIT_MS)
+  await steps.filter({ hasText: 'done' }).waitFor()
+  const texts = (await steps.allInnerTexts()).map((text) => text.replace(/\s+/g, ' ').replace(/^web\.\d /, ''))
+  t.same(texts.sort(), ['done hello:1 → hello:2', 'to do hello:1 → hello:2'])
   await region(page, 'Changes').getByText('Image=hello:2').waitFor()
   await button(page, 'Roll back web').waitFor()
   t.same(await violations(page), [])
