@@ -174,7 +174,11 @@ soakTest(
       'io.swarmctl.post-start': JSON.stringify([waiting, sh('cat /data/log; ls /run/secrets; exit 5')]),
     }
     const Secrets = [{ SecretID: 'key', SecretName: 'key', File: { Name: 'env:KEY' } }]
-    const spec = shell(STEADY, { Secrets, Env: ['KEY=plain'], Mounts: [{ Type: 'volume', Target: '/data' }] })
+    const Mounts = [
+      { Type: 'volume', Target: '/data' },
+      { Type: 'tmpfs', Target: '/scratch' },
+    ] as const
+    const spec = shell(STEADY, { Secrets, Env: ['KEY=plain'], Mounts })
     const resolved = makeResolvedTask(taskOf(spec, {}, { serviceLabels }), {
       secrets: [makeSecret('key', 'hunter2\n')],
     })

@@ -71,7 +71,7 @@ export function hookPlan(
         ...body,
         Labels: { ...(body.Labels as object), [NODE_ID_LABEL]: '', [STEP_NODE_LABEL]: task.nodeId },
         HostConfig: {
-          ...sharingVolumes(body.HostConfig as ContainerBody, taskName(task)),
+          ...withoutAnonymousVolumes(body.HostConfig as ContainerBody),
           ...(step.isPrivileged && { Privileged: true }),
         },
       },
@@ -88,10 +88,10 @@ export function hookPlan(
   }
 }
 
-/** Changes a step's HostConfig so that the step shares the anonymous volumes of the task's container, instead of getting new ones. */
-function sharingVolumes(host: ContainerBody, container: string): ContainerBody {
+/** A step gets no anonymous volumes of its own, but those of the task's container (step-containers.ts). */
+function withoutAnonymousVolumes(host: ContainerBody): ContainerBody {
   const mounts = (host.Mounts ?? []) as readonly { readonly Type: string; readonly Source?: string }[]
-  return { ...host, Mounts: mounts.filter(({ Type, Source }) => Type !== 'volume' || Source), VolumesFrom: [container] }
+  return { ...host, Mounts: mounts.filter(({ Type, Source }) => Type !== 'volume' || Source) }
 }
 
 function unpublished(endpoints: ContainerNetworks['endpoints']): ContainerNetworks['endpoints'] {

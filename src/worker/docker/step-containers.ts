@@ -1,8 +1,10 @@
 // The containers of `pre_start` steps. Each has a fixed name, so the next swarmd finds the one that an earlier swarmd has started.
 
+import { posix } from 'node:path'
+import type { ContainerInspectInfo, HostConfig } from 'dockerode'
 import { errorMessage } from '../../lib/errors.ts'
 import { preparationLost, taskFailed } from '../executor.ts'
-import { NODE_ID_LABEL, TASK_ID_LABEL } from './container-body.ts'
+import { type ContainerBody, NODE_ID_LABEL, TASK_ID_LABEL } from './container-body.ts'
 import { isEngineError, unlessGone } from './docker-over.ts'
 import type { EngineClient } from './engine-client.ts'
 import type { HookRun } from './hook-exec.ts'
@@ -48,7 +50,8 @@ async function start({ engine, containerId }: HookRun, step: PlannedStep, keep: 
   // Until it is created, the step needs the task's container, whose volumes it shares.
   let needed = containerId
   try {
-    await docker.createContainer({ ...named, name })
+    const { Mounts } = await docker.getContainer(containerId).inspect()
+    await docker.createContainer({ ...named, HostConfig: sharingVolumes(body, Mounts), name })
     needed = name
     for (const [network, EndpointConfig] of laterEndpoints)
       await docker.getNetwork(encodeURIComponent(network)).connect({ Container: name, EndpointConfig })
@@ -60,6 +63,18 @@ async function start({ engine, containerId }: HookRun, step: PlannedStep, keep: 
     if (!isEngineError(error, 404) && !(await isPruned(engine, needed))) throw error
     throw preparationLost(`pre_start step ${number} could not run: ${errorMessage(error)}`, error)
   }
+}
+
+/** Adds the anonymous volumes of the task's container by name. `VolumesFrom` would fail on Engine 20.10 if that container has a tmpfs mount. */
+function sharingVolumes(body: ContainerBody, mounted: ContainerInspectInfo['Mounts']): ContainerBody {
+  const host = body.HostConfig as HostConfig
+  const own = host.Mounts ?? []
+  const shared = mounted.flatMap(({ Type, Name, Destination, RW }) =>
+    Type === 'volume' && Name && !own.some(({ Target }) => posix.resolve('/', Target) === Destination)
+      ? [{ Type, Source: Name, Target: Destination, ReadOnly: !RW, VolumeOptions: { NoCopy: true } }]
+      : [],
+  )
+  return { ...host, Mounts: [...own, ...shared] }
 }
 
 /** Reads the end of the step's log into `output`. Errors are ignored, because some log drivers cannot be read. */
