@@ -37,6 +37,8 @@ export const TIMES = {
   backAfterElectionMs: 3_000,
   /** When a silence heals, its nodes return within this time of each other, and report on their containers. */
   backAfterSilenceMs: 5_000,
+  /** Nodes that go down within this time of each other count as lost by the same cut. */
+  oneCutMs: 60_000,
   /** A worker restarts no task itself until it has had no session for this long, so that an election changes nothing. */
   restartAloneMs: 5_000,
 

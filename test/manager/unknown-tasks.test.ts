@@ -11,6 +11,7 @@ import { updateTo } from '../../src/manager/store/types.ts'
 import { mayRun } from '../../src/manager/tasks/slots.ts'
 import { updated } from '../../src/manager/volumes/binding.ts'
 import { completeMove } from '../../src/manager/volumes/moves.ts'
+import { listed } from './support/problem-watch.ts'
 import { replicatedSpec, type SmallCluster } from './support/small-cluster.ts'
 import { COPIED, DATA, keep, random, record, report, spec, start } from './support/volume-cluster.ts'
 
@@ -180,6 +181,18 @@ t.test('work that was done during a silence is not done again', async (t) => {
       ['complete'],
     )
   }
+})
+
+t.test('a global job does not count as failed while one of its nodes is silent', async (t) => {
+  const c = await withService(replicatedSpec(1, { ...SLOW_JOB, Mode: { GlobalJob: {} } }))
+  const jobStatus = { iteration: 0, lastExecution: formatTime(c.clock.wallMs()) }
+  await c.write([updateTo({ ...c.store.byName('service', 'db')!, jobStatus })])
+  const finishOthers = async (): Promise<void> => {
+    for (const { id, status } of c.tasks('db').filter(({ nodeId }) => nodeId !== 'n1'))
+      await c.write([{ kind: 'task-status', taskId: id, status: { ...status, state: 'complete' } }])
+    t.notMatch(listed(c).join('\n'), /job-failed/)
+  }
+  t.equal(await afterCut(c, finishOthers), 'stays')
 })
 
 t.test('with an older manager or worker, the task stops as before', async (t) => {

@@ -90,7 +90,7 @@ function verdictOf(plan: ServicePlan, view: StoreView, slot: Slot, task: Task, b
 function wasCutOff(plan: ServicePlan, spare: Task, { unknownSince = '' }: Task): boolean {
   const wasSilent = (node: Node): boolean =>
     isDown(node)
-      ? parseTime(node.downSince) > parseTime(unknownSince) - TIMES.lossWindowMs
+      ? parseTime(node.downSince) > parseTime(unknownSince) - TIMES.oneCutMs
       : (node.readySince ?? '') > unknownSince
   const silent = plan.nodes().filter(wasSilent)
   return 2 * silent.length > plan.nodes().length && !silent.some(({ id }) => id === spare.nodeId)
@@ -123,10 +123,11 @@ function hasLaterWriter(view: StoreView, task: Task): boolean {
   return view
     .tasksOfSlot(serviceId, slot)
     .filter((one) => isOlder(task, one) && one.nodeId !== nodeId)
-    .some((one) => writesToMount(one) && hasStarted(one) && (!hasEnded(one) || one.meta.updatedAt >= unknownSince))
+    .some((one) => writesToMount(one) && mayHaveWritten(one) && (!hasEnded(one) || one.meta.updatedAt >= unknownSince))
 }
 
-function hasStarted(task: Task): boolean {
+/** A task that is starting may have a process, although its worker has not reported a container yet. */
+function mayHaveWritten(task: Task): boolean {
   const { state, container } = task.status
   if (state === 'shutdown' || state === 'orphaned') return container !== undefined && !isBeforeTurn(task)
   return state !== 'rejected' && compareTaskStates(state, 'starting') >= 0

@@ -3,6 +3,7 @@
 import { FAILURES_IN_A_LOOP } from '../../api/convergence/failure-series.ts'
 import type { JobRun } from '../../api/cron/records.ts'
 import { standInOf } from '../../api/hooks/step-job.ts'
+import { isUnknown } from '../../api/object-facts.ts'
 import type { Service } from '../../api/objects.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'
 import { SCHEDULE } from '../../api/settings/schedules.ts'
@@ -40,6 +41,8 @@ function failed(view: StoreView, job: Service): Finding | undefined {
   const { Name = '' } = job.spec
   const tasks = tasksOfIteration(view, job, last.iteration)
   const task = last.outcome === 'failed' ? newest(tasks.filter(({ status }) => status.state === 'failed')) : undefined
+  // A task on a silent node may still be at work, and that node is listed already.
+  if (deployed && !task && tasks.some(isUnknown)) return undefined
   return {
     Kind: 'job-failed',
     Severity: 'warning',
