@@ -27,7 +27,7 @@ export function closedTask(plan: ServicePlan, slots: readonly StandingSlot[]): C
   // The wait for a slot goes on through restarts of its tasks, until a new one there has passed.
   const key = progressOf(plan.service)?.waitsForSlot
   const ofSlot = slots.find(({ tasks }) => tasks.some((task) => slotKey(task) === key))?.tasks ?? []
-  const last = newest(ofSlot.filter(isNew))
+  const last = newest(ofSlot.filter((task) => isNew(task) && task.desiredState !== 'remove'))
   const awaited = last && holds(last) ? last : undefined
   const closed = slots
     .flatMap(({ standing }) => standing.filter(isClosed))

@@ -28,7 +28,7 @@ export function failsWithOldVersion(plan: ServicePlan, task: Task, restarts: boo
 export function hasNodeOnlyWithNewVersion(plan: ServicePlan, task: Task): boolean {
   if (!hasNoNode(task) || (task.status.wait?.For ?? 'node') !== 'node' || !isUnprovenCopy(plan, task)) return false
   plan.requeueAt(plan.nowMs + ROOM_RETRY_MS)
-  return !isDelayed(plan, task) && plan.room.claim(task) === undefined
+  return !isDelayed(plan, task) && !plan.room.fits(task) && plan.room.claim(task) === undefined
 }
 
 /** If the task has tried the new version and failed: the task of the old version, to which the slot returns. */

@@ -56,6 +56,12 @@ export class SuccessorRoom {
     return `no suitable node (${text}) for the successor of ${name}, which keeps running${there ? `; on its node ${hostname}: ${there.reason}${detail}` : ''}${this.#moveAdvice(successor)}`
   }
 
+  /** Whether a node would take this waiting task now. The scheduler's "no node" may be older than the return of a node. */
+  fits(task: Task): boolean {
+    const filters = this.#volumes.filtersWithVolumes(this.#view, task)
+    return [...this.#candidates(task, this.#view.get('node', task.nodeId))].some((info) => passes(filters, info))
+  }
+
   #moveAdvice(successor: Task): string {
     const { volumeFilter, volumeReference } = this.#volumes
     const volume = volumeFilter(this.#view, successor, [])?.needed.find(({ storage }) => storage === 'plain')

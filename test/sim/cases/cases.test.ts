@@ -14,7 +14,8 @@ const ROOT = fileURLToPath(new URL('../../../../', import.meta.url))
 /** Seed 10 fails if the scheduler ignores where a volume is, and 96 if it ignores constraints. The large ones have found faults. */
 const FIXED_SEEDS = [
   1, 2, 3, 4, 5, 6, 7, 8, 10, 96, 1021, 2383, 330267, 410407, 420194, 600609, 2001498, 2002247, 3100812, 5000672,
-  5001311, 5001676, 5002261, 5003589, 115716877, 115719668, 1375594268, 1375595589, 1375601244, 1375603971,
+  5001311, 5001676, 5002261, 5003589, 9000930, 9001415, 115716877, 115719668, 1375594268, 1375595589, 1375601244,
+  1375603971,
 ]
 t.setTimeout(900_000)
 
