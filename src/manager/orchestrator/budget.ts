@@ -131,7 +131,10 @@ function costOfUnplaced(plan: ServicePlan, { tasks }: Slot, task: Task): Cost | 
   if (data.length > 0 && task.status.wait?.For === 'volume') return 'stranded-member'
   // An older leader does not note whether it has stopped a task for this one.
   const hasStopped = task.turnAt !== undefined || !plan.preparesFirst
-  const hadToGo = tasks.some(({ id, leaving }) => id === task.origin?.predecessorId && leaving)
+  // Nothing is lost if the task before it had to go anyway, or had no node either.
+  const hadToGo = tasks.some(
+    ({ id, leaving, nodeId }) => id === task.origin?.predecessorId && (leaving || nodeId === ''),
+  )
   const isUpdate = task.origin?.kind === 'update' && isOfUpdate(plan, task) && !isAbandoned(plan, task)
   return hasStopped && isUpdate && !hadToGo ? 'unplaced' : undefined
 }

@@ -67,7 +67,7 @@ export class ServicePlan {
   #changes = 0
   #requeueAtMs: number | undefined
   #serviceWritten = false
-  #stopsRunningTask = false
+  #isIrreversible = false
   #startsFirst: boolean | undefined
   #slotsWithData: readonly number[] | undefined
 
@@ -310,6 +310,7 @@ export class ServicePlan {
   create(request: Omit<NewTask, 'id'>, before?: Task): Change {
     const kept = before && this.keepsVersion(before) ? asOfTask(this.service, before) : undefined
     const service = kept ?? this.service
+    this.#isIrreversible ||= this.isMigration
     const task = newTask(service, this.#cluster, { id: this.newId(), index: this.#view.index, ...request }, this.nowMs)
     const object: Task = kept ? { ...task, endpoint: kept.endpoint, hasKeptVersion: true } : task
     return { kind: 'create', object: withRejections(this.#view, this.withPorts(object)) }
@@ -351,7 +352,7 @@ export class ServicePlan {
   stop(task: Task, desiredState: 'shutdown' | 'remove', change: Partial<Task> = {}): readonly Change[] {
     if (compareTaskStates(task.desiredState, desiredState) >= 0) return []
     if (desiredState === 'shutdown' && this.isRunningMigration(task)) return []
-    if (isRunning(task)) this.#stopsRunningTask = true
+    if (isRunning(task)) this.#isIrreversible = true
     const unknown = desiredState === 'shutdown' && this.#mayReturn(task) && { unknownSince: formatTime(this.nowMs) }
     const update = this.update(task, { ...change, ...unknown, desiredState })
     if (desiredState === 'remove' || compareTaskStates(task.status.state, 'assigned') >= 0) return [update]
@@ -369,9 +370,9 @@ export class ServicePlan {
 
   decision(): Decision {
     if (this.#units.length > 0) this.requeueAt(this.nowMs)
-    // A stop cannot be taken back, so the store must refuse it if a user has changed the service since this pass read it. A write of the
-    // service has that effect too.
-    const checks = this.#stopsRunningTask && !this.#serviceWritten ? [unchanged(this.service)] : []
+    // Neither a stop nor the start of a migration can be taken back, so the store must refuse them if a user has changed the service since
+    // this pass read it. A write of the service has that effect too.
+    const checks = this.#isIrreversible && !this.#serviceWritten ? [unchanged(this.service)] : []
     const packed = packChanges(this.#units, MAX_CHANGES_PER_ENTRY - checks.length)
     return { transactions: packed.map((changes) => [...checks, ...changes]), requeueAtMs: this.#requeueAtMs }
   }
