@@ -12,6 +12,7 @@ exec env -i container=lab PATH=/usr/sbin:/usr/bin:/sbin:/bin \
     cd "$1"
     mount -t tmpfs -o mode=755 tmpfs dev
     cp -a /dev/{null,zero,full,random,urandom,tty} dev
+    [ ! -c /dev/net/tun ] || cp -a --parents /dev/net/tun .
     ln -s pts/ptmx dev/ptmx
     mkdir dev/pts
     mount -t devpts -o newinstance,ptmxmode=666,mode=620,gid=5 devpts dev/pts

@@ -8,7 +8,7 @@ hosts=$2
 work=$folder.partial
 root=$work/root
 packages=linux-image-amd64,initramfs-tools,zstd,systemd-sysv,udev,dbus,kmod,apparmor,systemd-resolved,openssh-server
-packages+=,docker.io,docker-cli,busybox-static,iproute2,nftables,iptables,conntrack,procps,wireguard-tools,rsync
+packages+=,docker.io,docker-cli,busybox-static,iproute2,nftables,iptables,conntrack,procps,wireguard-tools,rsync,nfs-kernel-server
 
 rm -rf "$work"
 mkdir -p "$work"

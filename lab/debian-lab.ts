@@ -2,6 +2,7 @@
  * A lab of bare Debian 12 machines on one switch, with systemd and sshd and without our package, and a client that can log in to them.
  * They are containers on this kernel. All share the files of debian-root.sh, and each keeps its changes in an overlay.
  */
+
 import { createHash } from 'node:crypto'
 import { chmodSync, copyFileSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
@@ -11,6 +12,7 @@ import { swarmctlLauncher } from './lab-host.ts'
 import * as layout from './layout.ts'
 import * as network from './network.ts'
 import { productNode } from './product-node.ts'
+import { createRouter, publicAddress } from './router.ts'
 import { must, type RunOptions, type RunResult, run } from './run.ts'
 
 export interface DebianLabOptions {
@@ -21,6 +23,8 @@ export interface DebianLabOptions {
   readonly count?: number
   /** Whether the engine and the other dependencies of our package are installed; default true. Otherwise apt has them. */
   readonly engine?: boolean
+  /** Whether the machines have public addresses at two providers (router.ts); default: they share a LAN */
+  readonly isRouted?: boolean
   /** images to load into every engine; default: none */
   readonly images?: ImageSet
 }
@@ -29,6 +33,7 @@ interface Stored {
   readonly name: string
   readonly count: number
   readonly layers: string
+  readonly isRouted: boolean
 }
 
 const FILE = 'machines.json'
@@ -39,23 +44,27 @@ export class DebianLab {
   readonly dir: string
   /** the lower folders of each machine's overlay */
   readonly layers: string
+  readonly isRouted: boolean
   readonly machines: readonly DebianMachine[]
   /** the configuration of the client's `ssh` */
   readonly sshConfig: string
   readonly #home: string
 
-  private constructor(dir: string, { name, count, layers }: Stored) {
+  private constructor(dir: string, { name, count, layers, isRouted }: Stored) {
+    this.isRouted = isRouted
     this.name = name
     this.dir = dir
     this.layers = layers
-    this.machines = layout.planHosts(name, count, 0).map((plan) => new DebianMachine({ name, dir }, plan))
+    this.machines = layout
+      .planHosts(name, count, 0)
+      .map((plan) => new DebianMachine({ name, dir }, plan, isRouted ? publicAddress(plan) : plan.address))
     this.#home = join(dir, 'client')
     this.sshConfig = join(this.#home, '.ssh/config')
   }
 
   /** Starts the lab, after removing an earlier one in the same folder. The first call builds the shared files, which takes a minute. */
   static async up(options: DebianLabOptions): Promise<DebianLab> {
-    const { name, count = 3, engine = true } = options
+    const { name, count = 3, engine = true, isRouted = false } = options
     layout.checkLabName(name)
     if (!Number.isInteger(count) || count < 1 || count > layout.HOSTS_MAX) {
       throw new Error(`a lab can have 1 to ${layout.HOSTS_MAX} machines, not ${count}`)
@@ -68,7 +77,7 @@ export class DebianLab {
     const shared = await sharedFiles()
     const layers = [...(engine ? ['engine'] : []), 'bare'].map((layer) => join(shared, layer)).join(':')
     mkdirSync(dir, { recursive: true })
-    writeFileSync(join(dir, FILE), JSON.stringify({ name, count, layers } satisfies Stored))
+    writeFileSync(join(dir, FILE), JSON.stringify({ name, count, layers, isRouted } satisfies Stored))
     const lab = DebianLab.attach(dir)
     try {
       await lab.#start(join(shared, 'key'))
@@ -132,6 +141,7 @@ export class DebianLab {
     await this.#writeHome(key, hostKeys.join(''))
     await network.createSwitch(this.name)
     await network.connectClient(this.name)
+    if (this.isRouted) await createRouter(this.name)
     await Promise.all(this.machines.map((machine) => machine.powerOn()))
   }
 

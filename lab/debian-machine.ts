@@ -23,11 +23,11 @@ export class DebianMachine {
   readonly disk: string
   readonly #lab: { readonly name: string; readonly dir: string }
 
-  constructor(lab: { readonly name: string; readonly dir: string }, plan: HostPlan) {
+  constructor(lab: { readonly name: string; readonly dir: string }, plan: HostPlan, address: string) {
     this.#lab = lab
     this.plan = plan
     this.name = plan.name
-    this.address = plan.address
+    this.address = address
     this.dir = join(lab.dir, plan.name)
     this.disk = join(this.dir, 'disk')
   }

@@ -23,6 +23,7 @@ options, before "exec":
   --dir DIR                where it lies; default .lab-NAME
   --count N                number of machines; default 3 (up)
   --no-engine              the engine is not installed, but apt has it (up)
+  --router                 public addresses at two providers, with n1 behind a 1:1 NAT (up)
 `
 
 const OPTIONS = {
@@ -30,6 +31,7 @@ const OPTIONS = {
   dir: { type: 'string' },
   count: { type: 'string', default: '3' },
   'no-engine': { type: 'boolean' },
+  router: { type: 'boolean' },
   help: { type: 'boolean', short: 'h' },
 } as const
 
@@ -51,6 +53,7 @@ async function main(argv: readonly string[]): Promise<number> {
         dir,
         count: Number(values.count),
         engine: !values['no-engine'],
+        isRouted: values.router === true,
       })
       for (const { name, address } of lab.machines) say(`${name}  ${address}`)
       return 0

@@ -4,6 +4,7 @@
  *
  *   debian-power.js LAB_DIR MACHINE
  */
+
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, readFileSync, rmSync } from 'node:fs'
@@ -11,6 +12,7 @@ import { join } from 'node:path'
 import { DebianLab } from './debian-lab.ts'
 import { projectRoot } from './layout.ts'
 import { connectHost, inNetns } from './network.ts'
+import { placeAtProvider } from './router.ts'
 import { must } from './run.ts'
 
 // The engine gets a folder of the real disk, because its overlays cannot lie on an overlay.
@@ -26,7 +28,8 @@ const machine = lab.machine(name)
 const reason = join(machine.disk, '.shutdown')
 do {
   await connectHost(lab.name, machine.plan)
-  await must(['ip', '-n', machine.plan.netns, 'route', 'add', 'default', 'dev', 'eth0'])
+  if (lab.isRouted) await placeAtProvider(machine.plan)
+  else await must(['ip', '-n', machine.plan.netns, 'route', 'add', 'default', 'dev', 'eth0'])
   rmSync(reason, { force: true })
   const contained = [join(projectRoot, 'lab/contained.sh'), machine.plan.netns]
   const boot = ['bash', '-euc', MOUNT_AND_BOOT, 'bash', machine.dir, lab.layers, join(projectRoot, 'lab/boot-root.sh')]

@@ -8,12 +8,14 @@ folder=$1
 work=$folder.partial-$$
 root=$work/bare
 offered='docker.io iproute2 nftables iptables conntrack procps wireguard-tools rsync'
+# offered too, but in no layer
+on_demand='wireguard-go ufw'
 trap 'rm -rf "$work"' EXIT
 
 mkdir -p "$work"/{engine,overlay,merged}
 ssh-keygen -q -t ed25519 -N '' -f "$work/key"
 mmdebstrap --quiet --variant=minbase --include=systemd-sysv,dbus,openssh-server,sudo,curl,ca-certificates --dpkgopt=force-unsafe-io \
-  --customize-hook="chroot \"\$1\" apt-get install -qq --download-only --no-install-recommends $offered" \
+  --customize-hook="chroot \"\$1\" apt-get install -qq --download-only --no-install-recommends $offered $on_demand" \
   --customize-hook='mkdir "$1/srv/apt" && cp "$1"/var/cache/apt/archives/*.deb "$1/srv/apt"' \
   bookworm "$root" "$(bash "$(dirname "$0")/debian-mirror.sh")"
 
