@@ -3,7 +3,7 @@
  * each on this machine, measured in turns. Options (make bench ARGS="…"):
  *   --only NAME   standing, idle, command, writes (cold: only its first part), secrets, deploy, update, image,
  *                 requests (single, label: only its row for one replica, or a moved label), failover,
- *                 loss, power, overlay, dump, start, spread, tables, dns, routes, placement or scale; may be repeated;
+ *                 loss, power, overlay, encryption, dump, start, spread, tables, dns, routes, placement or scale; may be repeated;
  *                 endurance (ten minutes of full load), stack, churn, backups and silence (dead: only its last row)
  *                 run only if they are named
  *   --runs N      number of runs of each measure (default 5)
@@ -17,6 +17,7 @@
  *   --profile DIR saves V8's profiles of each step of scale there
  *   --lab NAME    another name for the labs, so that two benches can run at the same time
  */
+
 import { parseArgs } from 'node:util'
 import { contained } from '../lab/contained.ts'
 import { Lab } from '../lab/lab.ts'
@@ -29,6 +30,7 @@ import { command } from './command.ts'
 import { deploy } from './deploy.ts'
 import { dns } from './dns.ts'
 import { dump } from './dump.ts'
+import { encryption } from './encryption.ts'
 import { endurance } from './endurance.ts'
 import { failover } from './failover.ts'
 import { idle } from './idle.ts'
@@ -63,7 +65,7 @@ import { writes } from './writes.ts'
 const MEASURES: readonly Measure[] = [
   ...[standing, idle, command, coldWrites, writes, secrets, deploy],
   ...[update, newImage, lostRequests, oneReplica, movedLabel, failover, loss, power],
-  ...[overlay, dump, start, spreading, tables, dns, routes, placement, scale],
+  ...[overlay, encryption, dump, start, spreading, tables, dns, routes, placement, scale],
   ...[endurance, stack, churn, backups, silence, dead],
 ]
 

@@ -18,15 +18,15 @@ import {
   startEcho,
 } from './traffic.ts'
 
-const NETWORK = 'bench-overlay'
+export const NETWORK = 'bench-overlay'
 const SECRET = 'bench-secret'
-const IPERF_PORT = 5201
+export const IPERF_PORT = 5201
 const ECHO_PORT = 7007
 /**
  * The ports for measurements without an overlay. The published ports cannot be used for them, because they are reserved
  * on the hosts.
  */
-const BARE = { iperf: 5301, echo: 7107 } as const
+export const BARE = { iperf: 5301, echo: 7107 } as const
 /**
  * The length of one sample. The paths are measured in turns with many short samples, so that other load on the machine
  * affects all paths equally.
@@ -44,14 +44,14 @@ interface TaskJson {
 }
 
 /** The container at one end of a measured path. */
-interface End {
+export interface End {
   readonly host: LabHost
   readonly place: Place
   /** the container's own address on a network */
   readonly address: (network: string) => string
 }
 
-interface Pair {
+export interface Pair {
   readonly client: End
   readonly server: End
   /** a second server, on the encrypted network; undefined for Docker */
@@ -98,7 +98,7 @@ async function makeEnd(
   return { host, address, place: await inContainer(host, task.Status.ContainerStatus?.ContainerID ?? '') }
 }
 
-async function makePair(cluster: BenchCluster): Promise<Pair> {
+export async function makePair(cluster: BenchCluster): Promise<Pair> {
   const leader = await cluster.leader()
   const [clientHost, serverHost] = cluster.lab.workers
   if (!clientHost || !serverHost) throw new Error('the lab has fewer than two workers')
@@ -123,7 +123,7 @@ async function makePair(cluster: BenchCluster): Promise<Pair> {
   return { client, server, hidden, virtualIp }
 }
 
-async function removePair(cluster: BenchCluster): Promise<void> {
+export async function removePair(cluster: BenchCluster): Promise<void> {
   await removeServices(cluster)
   const leader = await cluster.leader()
   for (const name of cluster.to === 'swarmd' ? [NETWORK, SECRET] : [NETWORK])
@@ -244,7 +244,7 @@ async function run(bench: Bench): Promise<readonly Figure[]> {
 }
 
 /** Makes a figure from the values with the title `of`, and those with the title `beside` as its reference. */
-function named(values: Values, about: Omit<Figure, 'ours' | 'reference'>, of: string, beside?: string): Figure {
+export function named(values: Values, about: Omit<Figure, 'ours' | 'reference'>, of: string, beside?: string): Figure {
   const ours = values.sample(of)
   if (!ours) throw new Error(`there are no measured values for ${about.name}`)
   const sample = beside === undefined ? undefined : values.sample(beside)

@@ -3,6 +3,7 @@
 // written without a prefix length unless a comment says CIDR.
 
 import { type IpAddress, parseAddress } from '../lib/ip/cidr.ts'
+import type { EncryptionReport, EncryptionStage } from './cluster-encryption.ts'
 import type { HttpRole } from './http/backend-address.ts'
 
 /**
@@ -26,6 +27,8 @@ export interface Peer {
    */
   readonly encryptionKeys: readonly string[]
   readonly encryptionProblem: string
+  /** the cluster's stage of encryption, the same for all nodes; undefined means `off` */
+  readonly encryption?: EncryptionStage
   /** port on which a manager listens for other nodes; undefined for workers, and in records from older managers */
   readonly controlPort?: number
   /** true: the cluster is so large that not every node knows every other */
@@ -231,6 +234,8 @@ export interface DataPlaneReport {
   readonly encryptionKeys: readonly string[]
   /** why the node cannot encrypt; empty if it can */
   readonly encryptionProblem: string
+  /** undefined in the stage `off`, and from older versions */
+  readonly encryption?: EncryptionReport
   /** destinations of the host's routes in CIDR notation, without the routes of the data plane itself */
   readonly routes: readonly string[]
   /** `NodeRanges.subnet` as the data plane knows it; undefined from older versions, and from a data plane that does not work */

@@ -111,6 +111,8 @@ export const LEVELS = {
   missingReplicas: 13,
   /** A task survives the silence of its node. An older leader would stop it when the node returns. */
   unknownTasks: 13,
+  /** An older leader or worker would send the traffic between nodes in clear. */
+  encryption: 13,
 } as const
 export type Feature = keyof typeof LEVELS
 

@@ -4,6 +4,7 @@
 import type { StoredRecord } from './audit.ts'
 import type { RepositoryRecord } from './backups/records.ts'
 import type { CloneRecord } from './clones.ts'
+import type { EncryptionStage } from './cluster-encryption.ts'
 import type { JobRuns, ScheduleState } from './cron/records.ts'
 import type { DataPlaneReport } from './data-plane.ts'
 import type { StandsFor, StepJob } from './hooks/step-job.ts'
@@ -91,6 +92,8 @@ export interface Cluster extends Base {
   readonly unlockKey: string
   /** Whether a slot's tasks by default return to the node that has their volumes. Not set in clusters that an older version created. */
   readonly volumesStay?: boolean
+  /** How far the cluster is in encrypting all traffic between nodes; undefined means `off`. Only the leader's controller writes it. */
+  readonly encryption?: EncryptionStage
   /**
    * Identifies the time since the last restore or `--force-new-cluster`, after which the nodes' disks may be newer than the store. Each
    * such event sets a new `id`. `nodeIds` are the nodes that the store contained at that moment.

@@ -314,6 +314,10 @@ export interface NodeDescription {
   readonly BackupProblem?: string
   /** Only with autolock: a text for users that lists the folders which were set aside earlier and still contain unencrypted keys. */
   readonly ClearKeys?: string
+  /** The state of the engine's own Swarm mode, such as `active`; undefined if that is off. */
+  readonly EngineSwarm?: string
+  /** `ufw` if that guards the machine */
+  readonly Firewall?: string
   /** Why the Docker Engine does not answer; undefined if it does. */
   readonly EngineProblem?: string
   /**

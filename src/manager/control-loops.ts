@@ -10,6 +10,7 @@ import { KeyedLoop } from './loop/keyed-loop.ts'
 import type { LoopOptions } from './loop/loop-options.ts'
 import { TurnBudget } from './loop/turn-budget.ts'
 import { AccessConversion } from './membership/access-conversion.ts'
+import { EncryptionStages } from './membership/encryption-stage.ts'
 import { FeatureLevel } from './membership/feature-level.ts'
 import { OrphanController } from './orchestrator/orphan-controller.ts'
 import { PublishedPortsWatch } from './orchestrator/published-ports-watch.ts'
@@ -58,6 +59,7 @@ export function createControlLoops(options: ControlLoopOptions): readonly KeyedL
     new ProxyController(),
     new CertificateController(),
     new FeatureLevel(),
+    new EncryptionStages(),
     new AccessConversion(),
     new AuditTrimmer(),
     new ScheduleController(),

@@ -1,7 +1,9 @@
 // The main file of swarmd-net, which runs as several processes. `start` runs the holder process: it keeps the sockets open and starts the
 // server process (`serve`), which does the work. `hold` runs a new holder after the old one has died. `open` and `probe` are short-lived
-// processes that open sockets or test connections, often in another network namespace.
+// processes that open sockets or test connections, often in another network namespace. `forward` serves /var/run/docker.sock on
+// request (packaging/docker-socket.sh).
 
+import { once } from 'node:events'
 import { chmod, mkdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
@@ -29,6 +31,7 @@ import {
 } from './process/instance.ts'
 import { NET_HELP, type NetOptions, optionArguments, parseNetCommand } from './process/net-options.ts'
 import { inheritedSockets, runOpener, type SocketSpec } from './process/raw-socket.ts'
+import { socketForwarder } from './process/socket-forwarder.ts'
 
 const program = fileURLToPath(import.meta.url)
 
@@ -48,6 +51,12 @@ async function main(argv: readonly string[]): Promise<void> {
     case 'probe': {
       const targets = JSON.parse(await text(process.stdin)) as ProbeTarget[]
       process.stdout.write(JSON.stringify(await probe(targets, new SystemClock())))
+      return
+    }
+    case 'forward': {
+      const fd = inheritedSockets(process.env, process.pid).get('docker')
+      if (fd === undefined) throw new CodedError('SOCKET_FAILED', 'only swarmd-docker.socket can start this command')
+      await once(socketForwarder(command.swarmd, command.engine).listen({ fd }), 'close')
       return
     }
     case 'start':

@@ -4,6 +4,7 @@
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
+import type { EncryptionStage } from '../api/cluster-encryption.ts'
 import {
   type AddressedPort,
   type DataPlaneKey,
@@ -49,6 +50,7 @@ import {
   EGRESS_NETWORK_ID,
   type HostModePort,
   type LocalAttachment,
+  settledStage,
 } from './records/desired-state.ts'
 import { HoldLimit } from './records/hold-limit.ts'
 import { StateFile } from './records/state-file.ts'
@@ -117,6 +119,8 @@ export class NodeDataPlane {
   readonly #steps = new Mutex()
   #auditTimer: Timer | undefined
   #audits = 0
+  /** The stage of encryption that the kernel has for all peers. */
+  #stage: EncryptionStage = 'off'
   #closed = false
 
   constructor(options: NodeDataPlaneOptions) {
@@ -165,6 +169,9 @@ export class NodeDataPlane {
         ipv6Prefix: this.config.ipv6Prefix,
         encryptionKeys: this.#encryption.publicKeys(),
         encryptionProblem: this.#encryption.problem(),
+        ...(this.#stage !== 'off' && {
+          encryption: { stage: this.#stage, unreached: this.#encryption.unreached().slice(0, MAX_REPORTED) },
+        }),
         ...(this.#paths.report.length > 0 && { brokenPaths: this.#paths.report.slice(0, MAX_REPORTED) }),
         problems: [
           ...this.#ports.problems,
@@ -372,7 +379,13 @@ export class NodeDataPlane {
 
   async #runStep(keys: readonly DataPlaneKey[] | undefined): Promise<void> {
     try {
+      const hasPeers = !keys || keys.some(({ kind }) => kind === 'peer')
+      const stage = (hasPeers && settledStage(this.state)) || this.#stage
       await this.#steps.run(() => this.#applyToKernel(keys))
+      if (stage !== this.#stage) {
+        this.#stage = stage
+        this.#report.post()
+      }
       this.#report.kernelFailed(undefined)
       this.#reportRefusals()
     } catch (error) {

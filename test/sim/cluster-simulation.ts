@@ -13,6 +13,7 @@ import { checkProblems, ProblemWatch } from './checks/cluster-problems.ts'
 import { Waits } from './checks/cluster-waits.ts'
 import { renumberMachine } from './cluster/cluster-addresses.ts'
 import { DataPlaneWatch } from './cluster/cluster-data-plane.ts'
+import { requireSafeStep } from './cluster/cluster-encryption.ts'
 import type { SimMachine } from './cluster/cluster-machine.ts'
 import { type ClusterProfile, drawClusterProfile } from './cluster/cluster-profile.ts'
 import { type Marks, SimulatedCluster } from './cluster/simulated-cluster.ts'
@@ -305,6 +306,7 @@ class ClusterSimulation {
     // After a rewind, managers do not know tasks of lost entries until their nodes return.
     cluster.observers.add((event) => {
       if (cluster.rewinds === 0) watch.observe(event, machines, clock.nowMs())
+      if (cluster.rewinds === 0) requireSafeStep(event, machines)
     })
     cluster.onStopSignal = (taskId) => {
       const store = cluster.leader()?.manager?.store

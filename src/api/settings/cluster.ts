@@ -66,6 +66,13 @@ export const CLUSTER = {
     format: oneOf('refuse', 'allow'),
     byDefault: 'refuse',
   }),
+  encryption: row({
+    label: 'io.swarmctl.encryption',
+    help: 'whether all traffic of containers between nodes goes through WireGuard',
+    format: oneOf('off', 'on'),
+    byDefault: 'off',
+    level: LEVELS.encryption,
+  }),
   transferPort: row({
     label: 'io.swarmctl.transfer-port',
     help: 'the TCP port on which nodes send volumes and images to each other; with off, the leader passes them on',

@@ -157,6 +157,9 @@ export class DataPlaneIndex {
         if (isServed(event.old) !== isServed(event.new)) this.#settleContests()
         break
       case 'cluster':
+        if (encryptionOf(event.old) !== encryptionOf(event.new))
+          for (const { id } of this.#view.list('node')) this.#peerChanged(id)
+        break
       case 'secret':
       case 'config':
       case 'volume':
@@ -177,6 +180,16 @@ export class DataPlaneIndex {
    * other data of the node is only in its peer record.
    */
   #nodeChanged({ id, old, new: next }: StoreEvent): void {
+    this.#peerChanged(id)
+    const before = old?.kind === 'node' ? factsOf(old) : ''
+    const after = next?.kind === 'node' ? factsOf(next) : ''
+    if (before === after) return
+    const tasks = this.#view.tasksOfNode(id)
+    for (const task of tasks) for (const networkId of attachedTo(task)) this.#refreshEndpoint(task.id, networkId)
+    for (const slot of new Set(tasks.filter(serves).map(slotKey))) this.#refreshSilent(slot)
+  }
+
+  #peerChanged(id: string): void {
     for (const nodeId of this.#peers.refresh(id)) {
       const networks = new Set(this.#view.tasksOfNode(nodeId).flatMap(attachedTo))
       for (const name of [ALL_PEERS, HUBS, ownScope(nodeId), ...networks]) {
@@ -184,12 +197,6 @@ export class DataPlaneIndex {
         if (scope) this.#refreshPeer(scope, nodeId)
       }
     }
-    const before = old?.kind === 'node' ? factsOf(old) : ''
-    const after = next?.kind === 'node' ? factsOf(next) : ''
-    if (before === after) return
-    const tasks = this.#view.tasksOfNode(id)
-    for (const task of tasks) for (const networkId of attachedTo(task)) this.#refreshEndpoint(task.id, networkId)
-    for (const slot of new Set(tasks.filter(serves).map(slotKey))) this.#refreshSilent(slot)
   }
 
   #slotChanged({ id, old, new: next }: StoreEvent): void {
@@ -335,4 +342,8 @@ function concerned(
   networks: (object: StoreObject) => readonly string[],
 ): ReadonlySet<string> {
   return new Set([...(old ? networks(old) : []), ...(next ? networks(next) : [])])
+}
+
+function encryptionOf(object: StoreObject | undefined): string | undefined {
+  return object?.kind === 'cluster' ? object.encryption : undefined
 }

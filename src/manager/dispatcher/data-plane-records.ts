@@ -112,6 +112,7 @@ export function peerOf(view: RecordView, node: Node): Peer | undefined {
   const address = node.dataPathAddress || node.status.address
   if (!address || node.number === 0) return undefined
   const { port = 0, mtu = 0, encryptionKeys = [], encryptionProblem = '' } = node.dataPath ?? {}
+  const { encryption } = view.cluster() ?? {}
   const peer = {
     nodeId: node.id,
     hostname: node.description.Hostname ?? '',
@@ -121,6 +122,7 @@ export function peerOf(view: RecordView, node: Node): Peer | undefined {
     mtu,
     encryptionKeys,
     encryptionProblem,
+    ...(encryption && { encryption }),
     ...(node.dataPath?.answersProbes &&
       (node.status.state === 'down' ? { mayAnswerProbes: true } : { answersProbes: true })),
     ...(node.dataPath?.ipv6 && { ipv6: node.dataPath.ipv6 }),

@@ -2,6 +2,7 @@
 // workers where the leader is.
 
 import { isDeepStrictEqual } from 'node:util'
+import { sendsEncrypted } from '../../api/cluster-encryption.ts'
 import {
   DISPATCHER_PROTOCOL_VERSION,
   type ManagerAddress,
@@ -383,6 +384,11 @@ export class Dispatcher {
     if (!node) {
       connection.close(SESSION_CLOSE.removed, 'the node is not part of the cluster')
       throw new CodedError('NODE_REMOVED', 'the node is not part of the cluster')
+    }
+    if (hello.featureLevel < LEVELS.encryption && sendsEncrypted(this.#view.cluster()?.encryption)) {
+      const reason = 'the cluster encrypts all traffic, which this version of swarmd cannot do: upgrade it'
+      connection.close(SESSION_CLOSE.malformed, reason)
+      throw new CodedError('FEATURE_LEVEL', reason)
     }
     const before = this.#sessions.get(nodeId)
     before?.close(SESSION_CLOSE.replaced, 'the node opened another session')

@@ -6,6 +6,7 @@ import {
   MAX_BIND_SOURCES,
   MAX_COMPARED_SOURCES,
 } from '../../api/bind-sources.ts'
+import { ENCRYPTION_STAGES, type EncryptionReport } from '../../api/cluster-encryption.ts'
 import { type DataPlaneReport, MAX_REPORTED } from '../../api/data-plane.ts'
 import { DISPATCHER_PROTOCOL_VERSION, type WorkerMessage } from '../../api/dispatcher.ts'
 import { LIMITS } from '../../api/limits.ts'
@@ -56,7 +57,7 @@ function description(value: unknown): Fields {
     'EngineProblem',
     'CertificateExpires',
   ]
-  return ['Hostname', 'SwarmdVersion', 'ApiAddress', ...problems].reduce(
+  return ['Hostname', 'SwarmdVersion', 'ApiAddress', 'EngineSwarm', 'Firewall', ...problems].reduce(
     withText,
     withRemovedVolumes(withBindContents(withBindSources(withTroubles(fields(value, 'description'))))),
   )
@@ -196,6 +197,14 @@ function within(value: unknown, least: number, most: number, what: string): numb
   return given
 }
 
+function parseEncryption(value: unknown): EncryptionReport {
+  const report = fields(value, 'encryption')
+  const stage = ENCRYPTION_STAGES.find((known) => known === report.stage)
+  if (!stage) throw malformed('stage')
+  const unreached = list(report.unreached, 'unreached', MAX_REPORTED, (id) => text(id, 'nodeId').slice(0, MAX_ID))
+  return { stage, unreached }
+}
+
 /** Parses a data plane's report. An IP route that cannot be parsed is left out; every other invalid field is an error. */
 function parseDataPath(value: unknown): DataPlaneReport {
   const report = fields(value, 'report')
@@ -207,6 +216,7 @@ function parseDataPath(value: unknown): DataPlaneReport {
     routes: list(report.routes, 'routes', MAX_REPORTED, (route) => text(route, 'route')).filter(
       (route) => parseCidr(route) !== undefined,
     ),
+    ...(report.encryption !== undefined && { encryption: parseEncryption(report.encryption) }),
     ...(report.nodeSubnet !== undefined && { nodeSubnet: text(report.nodeSubnet, 'nodeSubnet') }),
     ...(report.ipv6Prefix !== undefined && { ipv6Prefix: text(report.ipv6Prefix, 'ipv6Prefix') }),
     ...(report.takesSparsePeers === true && { takesSparsePeers: true }),

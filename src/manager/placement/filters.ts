@@ -1,6 +1,8 @@
 // The filters that a node has to pass to get a task, with the order and the error texts of Docker Swarm.
 
+import { sendsEncrypted } from '../../api/cluster-encryption.ts'
 import { lacksEngine } from '../../api/engine-outage.ts'
+import { isNodeLocal } from '../../api/node-local-network.ts'
 import { isEncrypted } from '../../api/object-facts.ts'
 import type { Task } from '../../api/objects.ts'
 import type { MountSpec, NodeDescription } from '../../api/spec.ts'
@@ -219,6 +221,13 @@ function ingress({ endpoint, httpRole }: Task): SharedFilter | undefined {
   }
 }
 
+/** Whether the network's packets go through WireGuard, by its own option or by the cluster's setting. */
+export function usesWireguard(view: StoreView, networkId: string): boolean {
+  const network = view.get('network', networkId)
+  if (!network || isNodeLocal(network)) return false
+  return isEncrypted(network) || sendsEncrypted(view.cluster()?.encryption)
+}
+
 function encryption(task: Task, isEncrypted: (networkId: string) => boolean): SharedFilter | undefined {
   if (!task.attachments.some(({ networkId }) => isEncrypted(networkId))) return undefined
   // A node is refused only if it has no encryption keys. If it has keys, an encryption problem that it reports is temporary.
@@ -252,7 +261,7 @@ function version(task: Task): SharedFilter | undefined {
 export function filtersOfSlot(view: StoreView, task: Task): readonly Filter[] {
   const isNext = startsAfterOthers(view, task)
   const roomOn: RoomOn = (info) => info.roomFor(task, isNext)
-  const filters = filtersFor(task, (networkId) => isEncrypted(view.get('network', networkId)), roomOn)
+  const filters = filtersFor(task, (networkId) => usesWireguard(view, networkId), roomOn)
   const [home = [], shared = []] = [bindHomeFilter(view, task), sharedBindFilter(view, task)]
   // A command or job waits for its data even on nodes that its constraints exclude, so that reason comes first.
   const all = (task.oneOff ? [home, shared, filters] : [shared, filters, home]).flat()

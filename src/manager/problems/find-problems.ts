@@ -10,6 +10,7 @@ import { backupHints, backupProblems } from './backups.ts'
 import { bindDataProblems } from './bind-data.ts'
 import { userCertificateProblems, webCertificateProblems } from './certificates.ts'
 import { channelProblems } from './channels.ts'
+import { encryptionHints, encryptionProblems } from './encryption.ts'
 import { jobProblem } from './jobs.ts'
 import { moveHints } from './move-hints.ts'
 import { clockProblems, memoryProblems, nodeFaults } from './node-faults.ts'
@@ -48,7 +49,7 @@ export function* clusterStatus(view: StoreView, facts: ProblemFacts, stacks?: re
   const problems = listed(view, facts, evaluated, stacks)
   const hints = facts.hasLeader
     ? [
-        ...(stacks ? [] : rolloutHints(view)),
+        ...(stacks ? [] : [...rolloutHints(view), ...encryptionHints(view)]),
         ...backupHints(view, stacks),
         ...moveHints(view, counts, nowMs),
         ...(yield* spreadHints(view, whole, nowMs)),
@@ -124,6 +125,7 @@ function problemsOf(
     ...clonedNodes(view),
     ...nodeFaults(view, nowMs),
     ...clockProblems(view),
+    ...encryptionProblems(view, nowMs),
     ...pathProblems(view, nowMs),
     ...memoryProblems(view, nowMs),
     ...ofReplicas.filter(({ Severity }) => Severity === 'critical'),

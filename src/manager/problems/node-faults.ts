@@ -25,6 +25,7 @@ type Fault = Omit<Finding, 'Since' | 'Command'> & { readonly Command?: string }
 
 const FAULTS: Readonly<Record<string, (node: Node, nowMs: number, view: StoreView) => Fault | undefined>> = {
   engine,
+  swarm,
   network,
   firewall,
   proxy,
@@ -65,6 +66,18 @@ function engine({ id, spec, description }: Node, _nowMs: number, view: StoreView
     Summary: 'has a Docker Engine that does not answer, so it can neither start nor stop tasks',
     Cause: description.EngineProblem,
     Advice: `Restart Docker on that node${isDrained ? ', so that its drain can end' : ', or drain the node'}.`,
+  }
+}
+
+function swarm({ description: { EngineSwarm } }: Node): Fault | undefined {
+  if (!EngineSwarm) return undefined
+  return {
+    Kind: 'node-fault',
+    Severity: 'warning',
+    Summary: 'has a Docker Engine with a Swarm of its own, which competes for ports and networks',
+    Cause: 'somebody has run "docker swarm init" or "docker swarm join" on its engine',
+    Advice: 'Run `swarmctl info` on that node: its warning says how to save that Swarm and leave it.',
+    Command: '',
   }
 }
 

@@ -1,5 +1,6 @@
 // Network problems: broken paths between nodes, a firewall that drops forwarded packets, and dead name servers.
 
+import { sendsEncrypted, WIREGUARD_PORTS_TEXT } from '../../api/cluster-encryption.ts'
 import { ADDRESS_GONE, type BrokenPath, FORWARD_DROPPED, UPSTREAM_DNS_DEAD } from '../../api/data-plane.ts'
 import type { Node } from '../../api/objects.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'
@@ -96,7 +97,7 @@ function brokenPaths(view: StoreView, node: Node, breaks: readonly Break[]): Fin
     Severity: 'critical',
     Peers: [...others].map(({ id }) => id).sort(compareText),
     Summary: `the tunnel between node ${name} and ${someOf(names, NAMED_MAX)} does not work`,
-    ...(lostAddress(view, breaks) ?? diagnosis(node, name, breaks)),
+    ...(lostAddress(view, breaks) ?? diagnosis(view, node, name, breaks)),
     Command: command('network', 'check'),
     Since: '',
   }
@@ -116,9 +117,20 @@ function lostAddress(view: StoreView, breaks: readonly Break[]): Pick<Finding, '
 }
 
 /** Describes only the worst fault among the broken paths. A lesser fault is shown once the worst is repaired. */
-function diagnosis(node: Node, name: string, breaks: readonly Break[]): Pick<Finding, 'Cause' | 'Advice'> {
+function diagnosis(
+  view: StoreView,
+  node: Node,
+  name: string,
+  breaks: readonly Break[],
+): Pick<Finding, 'Cause' | 'Advice'> {
   const dead = breaks.filter(({ mtu }) => mtu === 0)
-  if (dead.some(({ encrypted }) => !encrypted))
+  const isPlainDead = dead.some(({ encrypted }) => !encrypted)
+  if (isPlainDead && sendsEncrypted(view.cluster()?.encryption))
+    return {
+      Cause: 'no packet passes through WireGuard',
+      Advice: `Let ${WIREGUARD_PORTS_TEXT} through in both directions between these nodes, and UDP ${node.dataPath?.port} in on their links swc-wg*.`,
+    }
+  if (isPlainDead)
     return {
       Cause: `no packet passes on UDP ${node.dataPath?.port}`,
       Advice: 'Let that port through in both directions, in the firewalls of these nodes and of their network.',
@@ -126,7 +138,8 @@ function diagnosis(node: Node, name: string, breaks: readonly Break[]): Pick<Fin
   if (dead.length > 0)
     return {
       Cause: 'no packet of an encrypted network passes',
-      Advice: 'Let UDP 51833 and 51834 (WireGuard) through in both directions between these nodes.',
+      Advice:
+        'Let UDP 51833 and 51834 (WireGuard) through in both directions between these nodes, and UDP 5789 in on their links swc-wg*.',
     }
   const mtu = breaks.reduce((least, one) => Math.min(least, one.mtu), Number.POSITIVE_INFINITY)
   return {

@@ -1,11 +1,11 @@
 // Plans the moves of a rebalancing, and creates the record that starts it.
 
-import { isEncrypted } from '../../api/object-facts.ts'
 import type { Rebalance, Service } from '../../api/objects.ts'
 import type { Random } from '../../lib/random.ts'
 import { formatTime } from '../../lib/time/clock.ts'
 import { isRebalancing, rebalanceProgress } from '../orchestrator/rebalance-run.ts'
 import type { ClusterMap } from '../placement/cluster-map.ts'
+import { usesWireguard } from '../placement/filters.ts'
 import type { StoreView } from '../store/types.ts'
 import { Balance, type Move } from './rebalance-moves.ts'
 import { movableTasks, obstacleOf } from './rebalance-rules.ts'
@@ -48,7 +48,7 @@ export function* planMoves(
     const moves: Move[] = []
     let tasks = excluded === undefined ? movableTasks(view, service) : []
     while (moves.length < MAX_MOVES) {
-      const move = balance.next({ tasks, onto, isEncrypted: (id) => isEncrypted(view.get('network', id)), nowMs })
+      const move = balance.next({ tasks, onto, isEncrypted: (id) => usesWireguard(view, id), nowMs })
       if (!move) break
       balance.begin(move)
       tasks = tasks.filter((task) => task.id !== move.task.id)

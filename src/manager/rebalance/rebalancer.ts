@@ -2,7 +2,6 @@
 // or a move has failed. A move only asks a task to leave for another node, and the orchestrator replaces it in its turn. All state is in
 // the store. The controller has a single key, because one pass handles all rebalancings.
 
-import { isEncrypted } from '../../api/object-facts.ts'
 import type { Rebalance, Service } from '../../api/objects.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import { formatTime, parseTime } from '../../lib/time/clock.ts'
@@ -17,6 +16,7 @@ import {
   rebalanceProgress,
 } from '../orchestrator/rebalance-run.ts'
 import { ClusterMap } from '../placement/cluster-map.ts'
+import { usesWireguard } from '../placement/filters.ts'
 import { type Change, type StoreEvent, type StoreView, updateTo } from '../store/types.ts'
 import { askToLeave } from '../tasks/leaving.ts'
 import { updateSettings } from '../tasks/service-settings.ts'
@@ -185,7 +185,7 @@ class Pass {
   #begin(service: Rebalanced, { underWay }: RebalanceProgress, balance: Balance): void {
     const { rebalance: run } = service
     const { nowMs, random } = this.#context
-    const isEncryptedHere = (networkId: string) => isEncrypted(this.#view.get('network', networkId))
+    const isEncryptedHere = (networkId: string) => usesWireguard(this.#view, networkId)
     let tasks = movableTasks(this.#view, service)
     if (run.begun > 2 * tasks.length + SPARE_MOVES) {
       this.#end(service, 'stopped', `${run.begun} moves have not spread it evenly: something moves its tasks back`)

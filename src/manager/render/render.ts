@@ -271,6 +271,7 @@ const encodeBareNode = encodedOnce((stored: Node) => {
       Engine: description.Engine ?? {},
       TLSInfo: description.TLSInfo ?? {},
       ...(description.DiskPressure && { DiskPressure: description.DiskPressure }),
+      ...(description.Firewall && { Firewall: description.Firewall }),
       ...(description.SwarmdVersion && { SwarmdVersion: swarmdVersion(stored) }),
     },
     Status: {

@@ -6,7 +6,7 @@
 // New replicas are usually never PENDING, because the orchestrator asks for their nodes before it creates them (`withNodes`).
 
 import { bindSources, overlaps } from '../../api/bind-sources.ts'
-import { isEncrypted, occupiesNode } from '../../api/object-facts.ts'
+import { occupiesNode } from '../../api/object-facts.ts'
 import type { Service, Task, TaskPlacement } from '../../api/objects.ts'
 import type { TaskWait } from '../../api/observe/task-wait.ts'
 import { networkOwnerName } from '../../api/service-labels.ts'
@@ -35,6 +35,7 @@ import {
   refusalOf,
   type SharedFilter,
   Tally,
+  usesWireguard,
 } from '../placement/filters.ts'
 import type { NodeInfo } from '../placement/node-info.ts'
 import type { Shortlist } from '../placement/node-ranking.ts'
@@ -252,7 +253,7 @@ class Pass {
     this.#view = view
     this.#context = context
     this.#nowMs = context.nowMs
-    this.#isEncrypted = (networkId) => isEncrypted(view.get('network', networkId))
+    this.#isEncrypted = (networkId) => usesWireguard(view, networkId)
   }
 
   /** Checks whether a global service's task can run on its node, which the orchestrator has already chosen. */

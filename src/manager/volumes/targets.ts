@@ -1,14 +1,13 @@
 // Decides whether volumes can leave their node, and which nodes can take them: a target has to be able to run the volumes' tasks.
 
 import { dataMounts } from '../../api/data-mounts.ts'
-import { isEncrypted } from '../../api/object-facts.ts'
 import type { Node, Task, Volume } from '../../api/objects.ts'
 import { isFolder } from '../../api/stored-folders.ts'
 import { VOLUMES_LABEL } from '../../api/volumes/labels.ts'
 import type { VolumeSlot } from '../../api/volumes/record.ts'
 import { type NewTask, newTask } from '../orchestrator/new-task.ts'
 import { nodeInfoOf } from '../placement/cluster-map.ts'
-import { filtersFor, refusalOf, withHome } from '../placement/filters.ts'
+import { filtersFor, refusalOf, usesWireguard, withHome } from '../placement/filters.ts'
 import { asAssigned, rankNodes } from '../scheduler/rank-nodes.ts'
 import type { StoreView, Transaction } from '../store/types.ts'
 import { unchanged } from '../store/unchanged.ts'
@@ -105,7 +104,7 @@ export function tasksObstacle(view: StoreView, volumes: readonly Volume[], node:
   const info = nodeInfoOf({ ...withFolders(node, volumes), status: { ...node.status, state: 'ready' } }, view)
   for (const task of arrivingTasks(view, volumes, nodeId)) info.put(asAssigned(task, nodeId))
   for (const task of futureTasks(view, volumes)) {
-    const filters = filtersFor(task, (id) => isEncrypted(view.get('network', id)))
+    const filters = filtersFor(task, (id) => usesWireguard(view, id))
     const refusal = refusalOf(
       withHome(filters, () => hasData),
       info,

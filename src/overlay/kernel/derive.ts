@@ -1,6 +1,7 @@
 // Derives the kernel entries (links, addresses, neighbours, routes) of one record of the desired state. Other state
 // that these entries depend on is passed as DeriveContext.
 
+import type { EncryptionStage } from '../../api/cluster-encryption.ts'
 import {
   endpointMac,
   type OverlayEndpoint,
@@ -54,6 +55,7 @@ export interface DeriveContext {
   readonly block: GatewayBlock | undefined
   /** Smallest MTU that any node reports for its links to other nodes. */
   readonly underlayMtu: number
+  readonly encryption: EncryptionStage
   /**
    * Whether any known container is on an encrypted network. If so, the gateway network has a second
    * tunnel, over WireGuard, for published ports and for probes.
@@ -333,13 +335,13 @@ export function localMtu({ networkId }: Pick<LocalAttachment, 'networkId'>, arou
 }
 
 function networkMtu(network: OverlayNetwork, around: DeriveContext): number {
-  return overlayMtu(network, around.underlayMtu, around.self?.address ?? '')
+  return overlayMtu(network, around.underlayMtu, around.self?.address ?? '', around.encryption)
 }
 
 function gatewayMtu(around: DeriveContext, encrypted = false): number {
   // the gateway network carries IPv6, even if its subnets in the cluster's records are IPv4 only
   const network = { ...NO_NETWORK, encrypted, mtu: around.gateway?.mtu ?? 0 }
-  return overlayMtu(network, around.underlayMtu, around.self?.address ?? '')
+  return overlayMtu(network, around.underlayMtu, around.self?.address ?? '', around.encryption)
 }
 
 /** Drops IPv6 entries if the MTU is too small for IPv6. The kernel would refuse them, and `ip` would skip the rest of its batch. */

@@ -6,7 +6,7 @@ import type { DataPlaneKey, OverlayNetwork, Peer } from '../../api/data-plane.ts
 import { atOnce, type Steps } from '../../lib/async/slices.ts'
 import { SetMap } from '../../lib/collections/set-map.ts'
 import { type DataPlaneConfig, gatewayBlock, gatewayNetwork } from '../records/data-plane-config.ts'
-import { type DesiredState, EMPTY_STATE, type LocalAttachment } from '../records/desired-state.ts'
+import { type DesiredState, EMPTY_STATE, encryptionStage, type LocalAttachment } from '../records/desired-state.ts'
 import {
   type DeriveContext,
   deriveBase,
@@ -151,6 +151,7 @@ export class DesiredKernel {
     return (
       !sameSelf(before.self, after.self) ||
       before.underlayMtu !== after.underlayMtu ||
+      before.encryption !== after.encryption ||
       gatewayChanged(before, after) ||
       before.encryptedGateway !== after.encryptedGateway
     )
@@ -169,6 +170,7 @@ export class DesiredKernel {
       gateway,
       block: self && gateway && gatewayBlock(this.#config, gateway, self.number),
       underlayMtu: underlayMtu(peers.values()),
+      encryption: encryptionStage(this.#state),
       encryptedGateway: this.#encryptedEndpoints.size > 0,
     }
   }

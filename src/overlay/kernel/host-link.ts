@@ -43,6 +43,8 @@ export class HostLink {
   /** The IP families that the host forwards only because of the data plane. They get the guard chain (see forward-chain.ts). */
   readonly #guarded = new Set<IpFamily>()
   #firewallProblem = ''
+  /** Whether the cluster sends all traffic through WireGuard, so that the host's firewall must accept it there. */
+  encryptsAll = false
 
   constructor(commands: Commands, config: DataPlaneConfig) {
     this.#commands = commands
@@ -218,8 +220,18 @@ export class HostLink {
     }
     const hasUserChain = forward.includes(` -j ${USER_CHAIN}\n`) || (await this.#list(family, USER_CHAIN)) !== undefined
     await run(forwardChanges(forward, this.#config.hostLink, hasUserChain))
+    for (const rule of this.encryptsAll ? this.#tunnelRules : []) {
+      const present = await this.#commands.host(TOOLS[family], ['-w', '5', '-C', ...rule])
+      if (present.status !== 0) await run([['-I', ...rule]])
+    }
     // the RETURN rules of GUARD_CHAIN change whenever the host's bridges do, so they are not reported as repairs
     return done.filter((command) => !command.endsWith(' -j RETURN'))
+  }
+
+  /** The owner's rule for the tunnels' port may name a link or addresses, which differ for packets from WireGuard. */
+  get #tunnelRules(): readonly (readonly string[])[] {
+    const ports = [this.#config.dataPathPort, this.#config.encryptedPort]
+    return ports.map((port) => ['INPUT', '-i', 'swc-wg+', '-p', 'udp', '--dport', String(port), '-j', 'ACCEPT'])
   }
 
   /**
@@ -245,11 +257,9 @@ export class HostLink {
     const { hostLink } = this.#config
     await this.#commands.host('ip', ['link', 'del', hostLink])
     for (const tool of Object.values(TOOLS)) {
-      for (const way of ['-i', '-o']) {
-        await this.#commands
-          .host(tool, ['-w', '5', '-D', 'FORWARD', way, hostLink, '-j', 'ACCEPT'])
-          .catch(() => undefined)
-      }
+      const forward = ['-i', '-o'].map((way) => ['FORWARD', way, hostLink, '-j', 'ACCEPT'])
+      for (const rule of [...forward, ...this.#tunnelRules])
+        await this.#commands.host(tool, ['-w', '5', '-D', ...rule]).catch(() => undefined)
     }
   }
 }

@@ -15,7 +15,7 @@ import {
   gatewayIpv6,
   tunnelName,
 } from '../records/data-plane-config.ts'
-import { type DesiredState, EMPTY_STATE, type LocalAttachment } from '../records/desired-state.ts'
+import { type DesiredState, EMPTY_STATE, encryptionStage, type LocalAttachment } from '../records/desired-state.ts'
 import type { Connection } from '../rules/open-connections.ts'
 import type { ServedPorts } from '../rules/published-ports.ts'
 import { isAuditDue } from './audit-due.ts'
@@ -179,6 +179,7 @@ export class KernelDataPlane {
   open(state: DesiredState, locals: readonly LocalAttachment[]): Promise<void> {
     return this.#mutex.run(async () => {
       this.#state = state
+      this.#hostLink.encryptsAll = encryptionStage(state) !== 'off'
       await inSlices(this.#desired.applySteps(state, undefined), this.#clock)
       for (const local of locals) this.#desired.attach(local)
       try {
@@ -209,6 +210,9 @@ export class KernelDataPlane {
       const startedMs = this.#clock.nowMs()
       const before = this.#state.self
       const mtuBefore = this.#desired.surroundings.underlayMtu
+      const encryptedBefore = this.#hostLink.encryptsAll
+      this.#hostLink.encryptsAll = encryptionStage(state) !== 'off'
+      if (this.#hostLink.encryptsAll && !encryptedBefore) await this.#hostLink.openFirewalls(this.#survey)
       this.#state = state
       const change = await inSlices(this.#desired.applySteps(state, changed), this.#clock)
       const wide = changed === undefined || JSON.stringify(before) !== JSON.stringify(state.self)

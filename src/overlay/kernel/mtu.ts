@@ -1,5 +1,6 @@
 // The MTU of overlays: the smallest MTU between nodes, minus the size of the headers that the tunnel adds.
 
+import type { EncryptionStage } from '../../api/cluster-encryption.ts'
 import type { OverlayNetwork, Peer } from '../../api/data-plane.ts'
 
 /** Headers that a VXLAN adds: Ethernet 14, VXLAN 8, UDP 8 and IPv4 20 bytes. */
@@ -23,14 +24,17 @@ export function underlayMtu(peers: Iterable<Peer>): number {
  * MTU of an overlay's bridge, tunnel and containers.
  * @param underlay the smallest MTU between the nodes
  * @param vtep this node's tunnel address
+ * @param stage the cluster's stage of encryption; the MTU falls before the first packet goes through WireGuard
  */
 export function overlayMtu(
   network: Pick<OverlayNetwork, 'mtu' | 'encrypted' | 'subnets'>,
   underlay: number,
   vtep: string,
+  stage: EncryptionStage = 'off',
 ): number {
   if (network.mtu > 0) return network.mtu
-  const overhead = (network.encrypted ? ENCRYPTED_OVERHEAD : VXLAN_OVERHEAD) + (vtep.includes(':') ? IPV6_EXTRA : 0)
+  const isEncrypted = network.encrypted || stage !== 'off'
+  const overhead = (isEncrypted ? ENCRYPTED_OVERHEAD : VXLAN_OVERHEAD) + (vtep.includes(':') ? IPV6_EXTRA : 0)
   const floor = network.subnets.some(({ subnet }) => subnet.includes(':')) ? IPV6_MIN : IPV4_MIN
   return Math.max(underlay - overhead, floor)
 }

@@ -10,7 +10,7 @@ import {
   type Peer,
 } from '../../api/data-plane.ts'
 import { overlayMtu, underlayMtu } from '../kernel/mtu.ts'
-import type { DesiredState } from '../records/desired-state.ts'
+import { type DesiredState, encryptionStage } from '../records/desired-state.ts'
 import { type Findings, NO_FINDINGS } from './path-watch.ts'
 
 type ContactWith = (peer: Peer) => Contact | undefined
@@ -93,6 +93,7 @@ function doubts(
     const bytes = carried.get(`${endpoint.nodeNumber} ${encrypted}`)
     if (!network || bytes === undefined) return undefined
     if (bytes === 0) return 'silent'
-    return bytes < overlayMtu({ ...network, encrypted }, underlay, self.address) ? 'narrow' : undefined
+    const mtu = overlayMtu({ ...network, encrypted }, underlay, self.address, encryptionStage({ self, peers }))
+    return bytes < mtu ? 'narrow' : undefined
   }
 }

@@ -4,7 +4,7 @@ import { hasServed, type OverlayEndpoint, type Peer } from '../../api/data-plane
 import { groupBy } from '../../lib/collections/group-by.ts'
 import { overlayMtu, underlayMtu } from '../kernel/mtu.ts'
 import { gatewayNetwork } from '../records/data-plane-config.ts'
-import type { DesiredState, LocalAttachment } from '../records/desired-state.ts'
+import { type DesiredState, encryptionStage, type LocalAttachment } from '../records/desired-state.ts'
 import { LISTED_MAX } from './path-messages.ts'
 
 /** The gateway network's tunnel to one peer. Probes of this tunnel also test the overlays, which use the same UDP port and route. */
@@ -24,10 +24,11 @@ export function pathsOf({ self, peers, networks, endpoints }: DesiredState): rea
   const gateway = gatewayNetwork(networks.values())
   if (!self || !gateway) return []
   const underlay = underlayMtu(peers.values())
+  const stage = encryptionStage({ self, peers })
   const [plain, sealed] = [false, true].map((encrypted) => ({
     encrypted,
-    mtu: overlayMtu({ ...gateway, encrypted }, underlay, self.address),
-    overheadBytes: underlay - overlayMtu({ mtu: 0, encrypted, subnets: [] }, underlay, self.address),
+    mtu: overlayMtu({ ...gateway, encrypted }, underlay, self.address, stage),
+    overheadBytes: underlay - overlayMtu({ mtu: 0, encrypted, subnets: [] }, underlay, self.address, stage),
   }))
   const [encrypting, used] = [new Set<number>(), new Set<number>()]
   const canEncrypt = Boolean(peers.get(self.nodeId)?.encryptionKeys.length)

@@ -9,6 +9,7 @@ import { compareText } from '../../lib/text/compare-text.ts'
 import { overlayMtu, underlayMtu } from '../kernel/mtu.ts'
 import { gatewayBlock, gatewayNetwork } from '../records/data-plane-config.ts'
 import type { DesiredState, LocalAttachment } from '../records/desired-state.ts'
+import { encryptionStage } from '../records/desired-state.ts'
 
 export interface ProbeTarget {
   readonly subject: Pick<ProbeResult, 'kind' | 'networkId' | 'to'>
@@ -51,7 +52,7 @@ export function planProbes({ request, state, locals, namespace }: ProbePlanInput
     { namespace: '', targets: [...peers.map(hostTarget), ...managerTargets(request, self.nodeId)] },
   ]
   const mtuOf = (network: Parameters<typeof overlayMtu>[0]) =>
-    overlayMtu(network, underlayMtu(state.peers.values()), self.address)
+    overlayMtu(network, underlayMtu(state.peers.values()), self.address, encryptionStage(state))
   if (gateway && wanted(gateway.id)) {
     const mtu = mtuOf(gateway)
     const targets = peers.flatMap((peer) => {

@@ -26,6 +26,8 @@ export type NetCommand =
   | { readonly kind: 'serve'; readonly options: NetOptions; readonly instance: number }
   | { readonly kind: 'open'; readonly sockets: string }
   | { readonly kind: 'probe' }
+  /** systemd starts this one (swarmd-docker.service). */
+  | { readonly kind: 'forward'; readonly swarmd: string; readonly engine: string }
 
 export const NET_HELP = `Usage: swarmd-net [COMMAND] [OPTIONS]
 
@@ -78,6 +80,7 @@ export function parseNetCommand(argv: readonly string[]): NetCommand {
     supervised: text('supervised') === 'true',
   }
   const [command = 'start', argument = '', ...more] = operands
+  if (command === 'forward') return { kind: command, swarmd: argument, engine: more[0] ?? '' }
   if (more.length > 0) throw invalid(`unexpected argument "${more[0]}"`)
   switch (command) {
     case 'start':

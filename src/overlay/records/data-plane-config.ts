@@ -1,6 +1,7 @@
 // Names, numbers and addresses of a node's data plane in the kernel. The code for links and routes, the nftables rules, the name server and
 // the network driver all take them from here, so that they agree.
 
+import { sendsEncrypted } from '../../api/cluster-encryption.ts'
 import { endpointMac, type OverlayNetwork, type Peer } from '../../api/data-plane.ts'
 import { completeRanges, halvesOf, type NodeRanges } from '../../api/node-ranges.ts'
 import { CodedError } from '../../lib/errors.ts'
@@ -85,6 +86,8 @@ export const GATEWAY_TUNNEL_ENCRYPTED = 'vxge'
  */
 const GATEWAY_V6 = 1n << 64n
 const LINK_V6 = 2n << 64n
+/** The same for the WireGuard devices. */
+const WIREGUARD_V6 = 3n << 64n
 /** Link-local address of every bridge. Without one, the kernel sends no neighbour solicitations for packets that it forwards. */
 export const BRIDGE_LINK_LOCAL = 'fe80::1'
 const LINK_LOCAL_V6 = 'fe80::/64'
@@ -306,18 +309,33 @@ export function wireguardAddress(wireguardSubnet: string, nodeNumber: number): s
   return addressAt(wireguardSubnet, nodeNumber)
 }
 
+/** A VXLAN sends only in the family of its node's address. So nodes with IPv6 addresses need this second address to encrypt all traffic. */
+export function wireguardAddressV6({ ipv6Prefix }: WithPrefix, wireguardIpv4: string): string {
+  return embed(ipv6Prefix, WIREGUARD_V6 + (parseAddress(wireguardIpv4)?.value ?? 0n))
+}
+
+/** The subnet of all results of `wireguardAddressV6`. */
+export function wireguardSubnetV6({ ipv6Prefix }: WithPrefix): string {
+  return `${embed(ipv6Prefix, WIREGUARD_V6)}/96`
+}
+
 /** Name of one of a node's WireGuard devices: there are two, `a` and `b`, while the node's keys are rotated. */
 export function wireguardDevice(config: Pick<DataPlaneConfig, 'instance'>, which: 'a' | 'b'): string {
   return `swc-wg${config.instance}${which}`
 }
 
-/** Address and UDP port of a peer's VXLANs, unencrypted or over WireGuard. */
+/**
+ * Address and UDP port of a peer's VXLAN. When the cluster encrypts all traffic, the plain VXLANs stay and only get another address, so
+ * that open connections continue.
+ * @param encrypted whether the VXLAN is one of an encrypted network
+ */
 export function tunnelTarget(
   config: DataPlaneConfig,
   peer: Peer,
   encrypted: boolean,
 ): { readonly address: string; readonly port: number } {
-  return encrypted
-    ? { address: wireguardAddress(config.wireguardSubnet, peer.number), port: encryptedPortOf(peer.port) }
-    : { address: peer.address, port: peer.port }
+  if (!encrypted && !sendsEncrypted(peer.encryption)) return { address: peer.address, port: peer.port }
+  const address = wireguardAddress(config.wireguardSubnet, peer.number)
+  if (encrypted) return { address, port: encryptedPortOf(peer.port) }
+  return { address: peer.address.includes(':') ? wireguardAddressV6(config, address) : address, port: peer.port }
 }

@@ -1,6 +1,7 @@
 // The desired state of this node's data plane: records that swarmd sends to swarmd-net, first all of them, then increments. swarmd-net
 // keeps them on disk (StateFile), so that it can start without swarmd.
 
+import type { EncryptionStage } from '../../api/cluster-encryption.ts'
 import {
   type DataPlaneKey,
   type DataPlaneRecord,
@@ -88,6 +89,17 @@ export const EMPTY_STATE: DesiredState = {
   networks: new Map(),
   endpoints: new Map(),
   services: new Map(),
+}
+
+/** The cluster's stage of encryption, from this node's own record. */
+export function encryptionStage({ self, peers }: Pick<DesiredState, 'self' | 'peers'>): EncryptionStage {
+  return peers.get(self?.nodeId ?? '')?.encryption ?? 'off'
+}
+
+/** The stage of encryption if the records of all peers have it; undefined while a change has reached only some of them. */
+export function settledStage(state: Pick<DesiredState, 'self' | 'peers'>): EncryptionStage | undefined {
+  const stage = encryptionStage(state)
+  return [...state.peers.values()].every(({ encryption = 'off' }) => encryption === stage) ? stage : undefined
 }
 
 /** Stores the desired state. It changes its maps in place, so that the cost of a change does not depend on the size of the state. */

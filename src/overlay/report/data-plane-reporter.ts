@@ -15,7 +15,14 @@ export interface DataPlaneReporterOptions {
   /** Fields of the report that other parts of the data plane provide. */
   readonly parts: () => Pick<
     DataPlaneReport,
-    'port' | 'nodeSubnet' | 'ipv6Prefix' | 'encryptionKeys' | 'encryptionProblem' | 'brokenPaths' | 'problems'
+    | 'port'
+    | 'nodeSubnet'
+    | 'ipv6Prefix'
+    | 'encryptionKeys'
+    | 'encryptionProblem'
+    | 'encryption'
+    | 'brokenPaths'
+    | 'problems'
   >
 }
 

@@ -1,7 +1,7 @@
 // The fixed part of the nftables table in the host's namespace. It redirects published ports to the data plane's namespace, accepts tunnel
 // packets from other nodes only, and lets containers reach the outside but not the host's protected ports and networks.
 
-import { type DataPlaneConfig, ENGINE_GATEWAY_BRIDGE } from '../records/data-plane-config.ts'
+import { type DataPlaneConfig, ENGINE_GATEWAY_BRIDGE, wireguardSubnetV6 } from '../records/data-plane-config.ts'
 import { elementFragment, type Fragment, type SetElement } from './fragment.ts'
 
 /** Counter for connections that are masqueraded because the client has an address of a cluster network. */
@@ -46,6 +46,8 @@ table inet ${name} {
   set tunnels { type inet_service; }
   # the same for VXLANs over WireGuard
   set tunnels_sealed { type inet_service; }
+  # UDP ports that accept no packet in clear, because the cluster encrypts all traffic
+  set encrypted_only { type inet_service; }
   # ports that containers may not reach on any node
   set control { type inet_proto . inet_service; }
   # UDP ports that they may not reach at any address, because this node does not know all nodes
@@ -56,11 +58,14 @@ table inet ${name} {
   map gateway_bridge { type ipv4_addr : ipv4_addr; }
   # WireGuard addresses of the nodes, if this host has Tailscale
   set renamed_sources { type ipv4_addr; flags interval; }
+  set renamed_ports { type inet_service; }
   set subnets4 { type ipv4_addr; flags interval; }
   set subnets6 { type ipv6_addr; flags interval; }
 
   chain raw {
     type filter hook prerouting priority raw; policy accept;
+    udp dport ${config.dataPathPort} iifname "${WIREGUARD_DEVICES}" notrack accept
+    udp dport @encrypted_only iifname != "lo" fib daddr type local counter name "${GUARDED_COUNTER}" drop
     udp dport ${config.dataPathPort} iifname != "${link}" ip saddr @nodes4 notrack accept
     udp dport ${config.dataPathPort} iifname != "${link}" ip6 saddr @nodes6 notrack accept
     udp dport ${config.dataPathPort} fib daddr type local counter name "${GUARDED_COUNTER}" drop
@@ -74,6 +79,8 @@ table inet ${name} {
     type filter hook output priority raw; policy accept;
     # only tunnel packets: the host may have other peers at such addresses
     oifname != "lo" oifname != "${WIREGUARD_DEVICES}" ip daddr ${config.wireguardSubnet} udp dport @tunnels_sealed drop
+    oifname != "lo" oifname != "${WIREGUARD_DEVICES}" ip6 daddr ${wireguardSubnetV6(config)} drop
+    oifname "${WIREGUARD_DEVICES}" udp dport @tunnels notrack
     # tunnels to other nodes on this host (besideAddress in derive.ts): translation would leave a wrong checksum, so it is omitted
     ip daddr ${dataPlaneLinkAddress} udp dport @tunnels udp checksum set 0
     ip daddr ${dataPlaneLinkAddress} udp dport @tunnels_sealed udp checksum set 0
@@ -101,6 +108,7 @@ table inet ${name} {
   chain before_tailscale {
     type filter hook input priority mangle; policy accept;
     ip saddr @renamed_sources udp dport ${config.encryptedPort} ip saddr set ${dataPlaneLinkAddress}
+    iifname "${WIREGUARD_DEVICES}" udp dport @renamed_ports ip saddr set ${dataPlaneLinkAddress}
   }
 
   chain output {
@@ -128,6 +136,8 @@ table inet ${name} {
     ct state established,related accept
     ip daddr @nodes4 meta l4proto . th dport @control counter name "${GUARDED_COUNTER}" drop
     ip6 daddr @nodes6 meta l4proto . th dport @control counter name "${GUARDED_COUNTER}" drop
+    # Other nodes trust what comes through WireGuard, and the host's address would hide the container.
+    oifname "${WIREGUARD_DEVICES}" counter name "${GUARDED_COUNTER}" drop
     udp dport @control_anywhere counter name "${GUARDED_COUNTER}" drop
     ct status dnat accept
     # containers on the engine's own networks
@@ -217,6 +227,7 @@ export function hostLinksFragment(config: DataPlaneConfig, links: HostLinks): Fr
     ...engineBridges.map((name) => element('engine_bridges', `"${name}"`)),
     ...(gatewayBridgeAddress === '' ? [] : [element('gateway_bridge', config.hostLinkAddress, gatewayBridgeAddress)]),
     ...(hasTailscale ? [element('renamed_sources', config.wireguardSubnet)] : []),
+    ...(hasTailscale ? [element('renamed_ports', String(config.dataPathPort))] : []),
     ...(lacksIpv6 ? [{ ...element('without_ipv6', `"${config.dataPlaneLink}"`), table: 'dataPlane' as const }] : []),
   ])
 }

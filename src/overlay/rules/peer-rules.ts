@@ -1,6 +1,7 @@
 // Creates the nftables set elements that depend on the cluster's nodes: the addresses from which tunnel packets are accepted, the nodes
 // to which replies of published ports return, and the control ports that containers may not reach.
 
+import { sendsEncrypted } from '../../api/cluster-encryption.ts'
 import type { OverlayEndpoint, OverlayNetwork, Peer } from '../../api/data-plane.ts'
 import { formatAddress, parseAddress } from '../../lib/ip/cidr.ts'
 import {
@@ -58,11 +59,14 @@ export function peersFragment(view: PeersView): Fragment {
     if (peer.sparse) isSparse = true
     tunnels.add(peer.port)
     sealed.add(encryptedPortOf(peer.port))
+    if (sendsEncrypted(peer.encryption)) sealed.add(peer.port)
+    if (peer.nodeId === self?.nodeId && peer.encryption === 'on')
+      elements.push({ table: 'host', set: 'encrypted_only', key: String(config.dataPathPort), value: '' })
     if (peer.controlPort !== undefined) control.add(peer.controlPort)
   }
   for (const port of tunnels) elements.push({ table: 'host', set: 'tunnels', key: String(port), value: '' })
   for (const port of sealed) elements.push({ table: 'host', set: 'tunnels_sealed', key: String(port), value: '' })
-  for (const port of [...tunnels, ...sealed]) {
+  for (const port of new Set([...tunnels, ...sealed])) {
     elements.push({ table: 'host', set: 'control', key: `udp . ${port}`, value: '' })
     // In a large cluster, this node does not know all nodes, but an unknown node may already accept tunnel packets from this host's
     // address. Containers send from that address too, so they may not reach the tunnel ports at any destination.

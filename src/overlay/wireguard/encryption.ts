@@ -1,26 +1,28 @@
-// Manages this node's WireGuard tunnels for encrypted networks: chooses an implementation, creates keys,
+// Manages this node's WireGuard tunnels, for encrypted networks or all traffic: chooses an implementation, creates keys,
 // configures and repairs devices, peers and routes, and rotates keys without packet loss. If a tunnel fails, a
 // blackhole route discards its packets, so that they never leave unencrypted.
 
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
+import type { EncryptionStage } from '../../api/cluster-encryption.ts'
 import type { Peer } from '../../api/data-plane.ts'
-import { completeRanges, halvesOf } from '../../api/node-ranges.ts'
+import { completeRanges, halvesOf, type NodeRanges } from '../../api/node-ranges.ts'
 import { backoffMs } from '../../lib/async/backoff.ts'
 import { Mutex } from '../../lib/async/mutex.ts'
 import { CodedError, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import type { Clock, Timer } from '../../lib/time/clock.ts'
 import { type Command, hostCommand } from '../kernel/commands.ts'
-import { type DataPlaneConfig, wireguardDevice } from '../records/data-plane-config.ts'
-import type { DesiredState, Self } from '../records/desired-state.ts'
+import { type DataPlaneConfig, wireguardDevice, wireguardSubnetV6 } from '../records/data-plane-config.ts'
+import { type DesiredState, encryptionStage, type Self } from '../records/desired-state.ts'
 import type { TunnelDriver } from './driver.ts'
 import { KernelDriver } from './kernel-driver.ts'
 import { makeKey, readKeys, writeKeys } from './key-file.ts'
-import { blackholeCommands, linkCommands, observeLinks } from './links.ts'
+import { blackholeCommands, linkCommands, type ObservedLinks, observeLinks } from './links.ts'
 import {
   deviceChanges,
   deviceOf,
+  hostCidr,
   type ObservedDevice,
   type OwnKey,
   planTunnels,
@@ -38,7 +40,7 @@ export interface EncryptionOptions {
   readonly config: Pick<DataPlaneConfig, 'instance'>
   /** swarmd-net's state directory; keys, sockets and logs go into `wireguard/` there. */
   readonly stateDirectory: string
-  /** Called when `publicKeys` or `problem` has a new result, which the managers need to know. */
+  /** Called when `publicKeys`, `problem` or `unreached` has a new result, which the managers need to know. */
   readonly changed: () => void
   readonly log: Log
   readonly clock: Clock
@@ -46,7 +48,8 @@ export interface EncryptionOptions {
   readonly hostNamespace?: string
 }
 
-const ROTATION_POLL_MS = 1000
+/** How often handshakes are read while a rotation or the cluster's encryption waits for them. */
+const HANDSHAKE_POLL_MS = 1000
 const RESTART_DELAY_MS = { first: 200, max: 10_000 }
 const SLOTS: readonly Slot[] = ['a', 'b']
 
@@ -65,6 +68,8 @@ export class Encryption {
   #self: Self | undefined
   #peers: readonly Peer[] = []
   #needed = false
+  #stage: EncryptionStage = 'off'
+  #unreached: readonly string[] = []
   /** Whether all WireGuard devices have been removed. */
   #isDown = false
   /** Peers with which each device was last configured, by the device's name. */
@@ -93,6 +98,7 @@ export class Encryption {
       this.#newestAtMs = this.#options.clock.nowMs()
       if (this.#keys.length === 0) await this.#keep([makeKey(1)])
       this.#driver = found
+      this.#missing = ''
     } catch (error) {
       this.#keys = []
       this.#missing = errorMessage(error)
@@ -111,15 +117,20 @@ export class Encryption {
     return this.#missing || this.#failure
   }
 
+  /** The ids of the peers whose first handshake the cluster's encryption waits for. */
+  unreached(): readonly string[] {
+    return this.#unreached
+  }
+
   /**
    * Resolves when the tunnels match `state`, or when changing them has failed (see `problem`). Devices exist
-   * only while there is an encrypted network.
+   * only while something needs them.
    */
   async apply(state: DesiredState): Promise<void> {
     const peers = [...state.peers.values()]
     const needed = isNeeded(state)
     const left = this.#self !== undefined && state.self === undefined
-    const hasMoved = subnetOf(this.#self) !== subnetOf(state.self)
+    const hasMoved = JSON.stringify(this.#self?.ranges) !== JSON.stringify(state.self?.ranges)
     if (hasMoved) this.#isDown = false
     const same =
       !hasMoved &&
@@ -130,6 +141,7 @@ export class Encryption {
     this.#self = state.self
     this.#peers = peers
     this.#needed = needed
+    this.#stage = encryptionStage(state)
     if (left) await this.#mutex.run(() => this.#resetKeys())
     // most changes do not affect the tunnels: then this only waits for a repair that is already running
     await (same ? this.#mutex.idle() : this.#mutex.run(() => this.#reconcile()))
@@ -172,7 +184,7 @@ export class Encryption {
     const links = await observeLinks(encryption.#command, options.config)
     await encryption.#command(
       ['ip', '-batch', '-'],
-      `${blackholeCommands(options.config, links, '', false).join('\n')}\n`,
+      `${blackholeCommands(options.config, links, [], false).join('\n')}\n`,
     )
     await encryption.close()
   }
@@ -211,14 +223,24 @@ export class Encryption {
 
   /** Changes devices, peers and routes to match the plan. Must be called through `#mutex`, so that calls never overlap. */
   async #reconcile(): Promise<readonly string[]> {
+    if (this.#closed) return []
+    if (!this.#driver && this.#needed) {
+      // The owner may have installed WireGuard since the last look.
+      await this.open()
+      this.#options.changed()
+    }
     const driver = this.#driver
-    if (!driver || this.#closed) return []
+    if (!driver) return this.#stage === 'off' ? [] : this.#keepBlackholes().catch(() => [])
     const before = this.problem()
+    const unreachedBefore = this.#unreached.join()
+    // Until the devices have answered, no handshake counts.
+    const others = this.#peers.filter(({ nodeId }) => nodeId !== this.#self?.nodeId)
+    let unreached: readonly string[] = others.map(({ nodeId }) => nodeId)
     const done: string[] = []
     try {
       await this.#rotateKeys()
       if (!this.#self || !this.#needed) await this.#takeDown(driver)
-      else await this.#bringUp(driver, this.#self, done)
+      else unreached = await this.#bringUp(driver, this.#self, done)
       this.#failure = ''
       if (done.length === 0) this.#restarts = 0
     } catch (error) {
@@ -227,8 +249,9 @@ export class Encryption {
       if (before !== this.#failure)
         this.#options.log.error({ error: this.#failure }, 'could not configure the WireGuard tunnels')
     }
-    if (before !== this.problem()) this.#options.changed()
-    if (this.#keys.length > 1) this.#wakeAfter(ROTATION_POLL_MS)
+    this.#unreached = this.#stage === 'handshakes' ? unreached : []
+    if (before !== this.problem() || unreachedBefore !== this.#unreached.join()) this.#options.changed()
+    if (this.#keys.length > 1 || this.#unreached.length > 0) this.#wakeAfter(HANDSHAKE_POLL_MS)
     return done
   }
 
@@ -237,12 +260,28 @@ export class Encryption {
     if (this.#isDown) return
     const { config } = this.#options
     await this.#removeDevices(driver, SLOTS)
-    const stale = blackholeCommands(config, await observeLinks(this.#command, config), subnetOf(this.#self), false)
+    const stale = blackholeCommands(config, await observeLinks(this.#command, config), [subnetOf(this.#self)], false)
     if (stale.length > 0) await this.#ip(stale)
     this.#isDown = true
   }
 
-  async #bringUp(driver: TunnelDriver, self: Self, done: string[]): Promise<void> {
+  /** Without these routes, packets for the tunnels would take the default route whenever a device is missing. @returns the changes */
+  async #keepBlackholes(links?: ObservedLinks): Promise<readonly string[]> {
+    const { config } = this.#options
+    const ranges = this.#rangesV6()
+    const subnets = [subnetOf(this.#self), ...(ranges ? [wireguardSubnetV6(ranges)] : [])]
+    const commands = blackholeCommands(config, links ?? (await observeLinks(this.#command, config)), subnets, true)
+    if (commands.length > 0) await this.#ip(commands)
+    return commands
+  }
+
+  /** undefined unless the tunnels carry IPv6. */
+  #rangesV6(): NodeRanges | undefined {
+    return this.#stage !== 'off' && this.#self?.address.includes(':') ? completeRanges(this.#self.ranges) : undefined
+  }
+
+  /** @returns `Tunnels.unreached` */
+  async #bringUp(driver: TunnelDriver, self: Self, done: string[]): Promise<readonly string[]> {
     const { config } = this.#options
     this.#isDown = false
     const observed = new Map<string, ObservedDevice>()
@@ -254,20 +293,19 @@ export class Encryption {
     this.#noteHandshakes(observed)
     const tunnels = this.#plan(self)
     this.#settledAtMs = tunnels.settled ? (this.#settledAtMs ?? this.#options.clock.nowMs()) : undefined
-    // the blackhole route comes before the devices, so that packets for the tunnels never leave unencrypted
     const links = await observeLinks(this.#command, config)
-    const blackholes = blackholeCommands(config, links, subnetOf(self), true)
-    if (blackholes.length > 0) await this.#ip(blackholes)
-    done.push(...blackholes)
+    done.push(...(await this.#keepBlackholes(links)))
     for (const device of tunnels.devices) {
       let seen = observed.get(device.name)
       if (!seen) {
         await driver.create(device.name, device.mtu)
-        await this.#adjust(device.name)
         this.#configured.delete(device.name)
         seen = { privateKey: '', port: 0, peers: new Map() }
         done.push(`device ${device.name} created`)
       }
+      const lacksIpv6 =
+        tunnels.addressV6 && !links.devices.get(device.name)?.addresses.includes(hostCidr(tunnels.addressV6))
+      if (!observed.has(device.name) || lacksIpv6) await this.#adjust(device.name, tunnels.addressV6 !== undefined)
       await this.#configure(driver, device, seen, done)
     }
     const names = tunnels.devices.map(({ name }) => name)
@@ -279,6 +317,7 @@ export class Encryption {
       const name = wireguardDevice(config, slot)
       if (!names.includes(name) && fresh.devices.has(name)) await this.#removeDevices(driver, [slot])
     }
+    return tunnels.unreached
   }
 
   async #configure(driver: TunnelDriver, device: TunnelDevice, seen: ObservedDevice, done: string[]): Promise<void> {
@@ -289,9 +328,9 @@ export class Encryption {
     done.push(...changes.map(({ kind }) => `${device.name}: ${kind}`))
   }
 
-  /** Disables IPv6 on a device, and loosens its reverse path filter: in a key rotation, requests and replies may use different devices. */
-  async #adjust(name: string): Promise<void> {
-    const settings = `echo 1 >/proc/sys/net/ipv6/conf/${name}/disable_ipv6; echo 2 >/proc/sys/net/ipv4/conf/${name}/rp_filter`
+  /** Switches IPv6 on a device on or off, and loosens its reverse path filter: in a key rotation, requests and replies may use different devices. */
+  async #adjust(name: string, hasIpv6: boolean): Promise<void> {
+    const settings = `echo ${hasIpv6 ? 0 : 1} >/proc/sys/net/ipv6/conf/${name}/disable_ipv6; echo 2 >/proc/sys/net/ipv4/conf/${name}/rp_filter`
     await this.#command(['sh', '-c', settings])
   }
 
@@ -299,6 +338,7 @@ export class Encryption {
     return planTunnels({
       config: this.#options.config,
       subnet: subnetOf(self),
+      ranges: this.#rangesV6(),
       self,
       peers: this.#peers,
       keys: this.#keys,
@@ -380,8 +420,9 @@ function subnetOf(self: Self | undefined): string {
   return halvesOf(completeRanges(self?.ranges)).wireguard
 }
 
-/** Whether this node needs WireGuard: it has an encrypted network, or it forwards published ports to tasks on such a network. */
+/** Whether this node needs WireGuard: the cluster encrypts all traffic, the node has an encrypted network, or it forwards published ports to tasks on such a network. */
 function isNeeded(state: DesiredState): boolean {
+  if (encryptionStage(state) !== 'off') return true
   for (const network of state.networks.values()) if (network.encrypted) return true
   for (const endpoint of state.endpoints.values()) if (endpoint.encrypted) return true
   return false

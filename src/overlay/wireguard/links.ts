@@ -5,7 +5,7 @@
 import type { Command } from '../kernel/commands.ts'
 import type { ListedLink } from '../kernel/host-survey.ts'
 import { type DataPlaneConfig, wireguardDevice } from '../records/data-plane-config.ts'
-import type { Tunnels } from './plan.ts'
+import { hostCidr, type Tunnels } from './plan.ts'
 
 export interface ObservedLinks {
   /** Destinations of this node's blackhole routes. */
@@ -30,8 +30,13 @@ export async function observeLinks(
   config: Pick<DataPlaneConfig, 'instance'>,
 ): Promise<ObservedLinks> {
   const own = [wireguardDevice(config, 'a'), wireguardDevice(config, 'b')]
-  const routesOf = async (...selector: readonly string[]) =>
-    readJson<RouteJson>((await command(['ip', '-j', '-4', 'route', 'show', ...selector])).stdout)
+  const routesOf = async (...selector: readonly string[]): Promise<readonly RouteJson[]> => {
+    const listings = await Promise.all(
+      ['-4', '-6'].map((family) => command(['ip', '-j', family, 'route', 'show', ...selector])),
+    )
+    // The kernel adds routes of its own for IPv6 addresses.
+    return listings.flatMap(({ stdout }) => readJson<RouteJson>(stdout)).filter(({ protocol }) => protocol !== 'kernel')
+  }
   const [listing, blackholes] = await Promise.all([
     command(['ip', '-j', 'address', 'show']),
     routesOf('type', 'blackhole'),
@@ -43,7 +48,7 @@ export async function observeLinks(
   return {
     devices: new Map(
       links.map(({ ifname, mtu, flags, addr_info }) => {
-        const addresses = addr_info.filter(({ family }) => family === 'inet')
+        const addresses = addr_info.filter(({ local }) => !local.startsWith('fe80:'))
         return [
           ifname,
           {
@@ -60,33 +65,34 @@ export async function observeLinks(
 }
 
 /**
- * Returns lines for `ip -batch` that remove this node's blackhole routes, except the one for `subnet`.
- * @param isNeeded whether to add the blackhole route for `subnet` if it is missing
+ * Returns lines for `ip -batch` that remove this node's blackhole routes, except those for `subnets`.
+ * @param isNeeded whether to add the blackhole routes for `subnets` that are missing
  */
 export function blackholeCommands(
   config: Pick<DataPlaneConfig, 'instance'>,
   { blackholes }: ObservedLinks,
-  subnet: string,
+  subnets: readonly string[],
   isNeeded: boolean,
 ): readonly string[] {
   const line = (verb: string, to: string) => `route ${verb} blackhole ${to} metric ${blackholeMetric(config.instance)}`
   return [
-    ...(isNeeded && !blackholes.includes(subnet) ? [line('replace', subnet)] : []),
-    ...blackholes.filter((to) => to !== subnet).map((to) => line('delete', to)),
+    ...subnets.filter((to) => isNeeded && !blackholes.includes(to)).map((to) => line('replace', to)),
+    ...blackholes.filter((to) => !subnets.includes(to)).map((to) => line('delete', to)),
   ]
 }
 
 /** Returns lines for `ip -batch` that change the links and routes to match `tunnels`. */
 export function linkCommands(tunnels: Tunnels, observed: ObservedLinks): readonly string[] {
   const commands: string[] = []
-  const address = `${tunnels.address}/32`
+  const addresses = [tunnels.address, ...(tunnels.addressV6 ? [tunnels.addressV6] : [])].map(hostCidr)
   for (const { name, mtu } of tunnels.devices) {
     const link = observed.devices.get(name)
     if (link?.mtu !== mtu || !link.up) commands.push(`link set ${name} mtu ${mtu} up`)
     // Add the new address before deleting the old ones: a device loses its routes when its last address is deleted.
-    if (!link?.addresses.includes(address)) commands.push(`address replace ${address} dev ${name}`)
+    for (const address of addresses.filter((one) => !link?.addresses.includes(one)))
+      commands.push(`address replace ${address} dev ${name}${address.includes(':') ? ' nodad' : ''}`)
     for (const other of link?.addresses ?? [])
-      if (other !== address) commands.push(`address delete ${other} dev ${name}`)
+      if (!addresses.includes(other)) commands.push(`address delete ${other} dev ${name}`)
   }
   // The routes have no `src`. It would be this node's address, which both devices have. When one device is deleted, the
   // kernel deletes all routes with its address as `src`, even those of the other device.
@@ -100,6 +106,7 @@ export function linkCommands(tunnels: Tunnels, observed: ObservedLinks): readonl
 interface RouteJson {
   readonly dst: string
   readonly metric?: number
+  readonly protocol?: string
 }
 
 function readJson<T>(text: string): readonly T[] {

@@ -3,8 +3,15 @@
 
 import { isIP } from 'node:net'
 import type { Peer } from '../../api/data-plane.ts'
+import { shortAddress } from '../../lib/ip/cidr.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
-import { type DataPlaneConfig, wireguardAddress, wireguardDevice } from '../records/data-plane-config.ts'
+import {
+  type DataPlaneConfig,
+  type WithPrefix,
+  wireguardAddress,
+  wireguardAddressV6,
+  wireguardDevice,
+} from '../records/data-plane-config.ts'
 import { type Announcement, parseAnnouncements } from './rotation.ts'
 
 /** Size of the headers that a tunnel adds: IPv6 (40), UDP (8) and WireGuard (32). */
@@ -41,7 +48,7 @@ export interface OwnKey {
 export interface TunnelPeer {
   /** Where the peer's WireGuard device listens, as `address:port`. */
   readonly endpoint: string
-  /** The peer's WireGuard address, in CIDR notation. */
+  /** The source addresses that the peer may use, in CIDR notation, with commas between them. */
   readonly allowedIp: string
   /** The interval of keepalive packets; 0 if none are sent. */
   readonly keepaliveSeconds: number
@@ -60,12 +67,16 @@ export interface TunnelDevice {
 export interface Tunnels {
   /** This node's WireGuard address. During a rotation both devices have it. */
   readonly address: string
+  /** Its second address, if the plain VXLANs send IPv6 through WireGuard. */
+  readonly addressV6?: string
   /** One device for each of this node's keys, beginning with that of the newest key. */
   readonly devices: readonly TunnelDevice[]
   /** For the WireGuard address of each peer: the name of the device that leads to the peer. */
   readonly routes: ReadonlyMap<string, string>
   /** Whether all peers are reached with the newest key. */
   readonly settled: boolean
+  /** The ids of the peers that have a key, but no session with this node. */
+  readonly unreached: readonly string[]
 }
 
 export interface TunnelsInput {
@@ -73,6 +84,8 @@ export interface TunnelsInput {
   /** Subnet of the nodes' WireGuard addresses. */
   readonly subnet: string
   readonly self: { readonly nodeId: string; readonly number: number }
+  /** Set if the plain VXLANs send IPv6 through WireGuard. */
+  readonly ranges?: WithPrefix | undefined
   readonly peers: Iterable<Peer>
   /** This node's keys, newest first; at most two. */
   readonly keys: readonly OwnKey[]
@@ -87,13 +100,19 @@ const SESSION_SECONDS = 180
  * before traffic moves to this key.
  */
 const ROTATION_KEEPALIVE_SECONDS = 5
+/** The same while the cluster encrypts all traffic. They start the first handshake, and keep the way through a NAT open. */
+const KEEPALIVE_SECONDS = 25
 const DEFAULT_MTU = 1500
 /**
- * The smallest MTU of a WireGuard device, which is the minimum for IPv4. IPv6 would need 1,280, but the devices carry only IPv4 packets.
+ * The smallest MTU of a WireGuard device, which is the minimum for IPv4. Only nodes with IPv6 addresses send IPv6 through it.
  */
 const MTU_MIN = 576
 
-export function planTunnels({ config, subnet, self, peers, keys, handshakeAges }: TunnelsInput): Tunnels {
+export function planTunnels({ config, subnet, ranges, self, peers, keys, handshakeAges }: TunnelsInput): Tunnels {
+  const addressesOf = (number: number): readonly string[] => {
+    const address = wireguardAddress(subnet, number)
+    return ranges ? [address, wireguardAddressV6(ranges, address)] : [address]
+  }
   const others = [...peers]
     .filter((peer) => peer.nodeId !== self.nodeId)
     .sort((a, b) => compareText(a.nodeId, b.nodeId))
@@ -101,52 +120,68 @@ export function planTunnels({ config, subnet, self, peers, keys, handshakeAges }
   const newest = keys[0]?.generation ?? 0
   const mtu = tunnelMtu(others)
   const routes = new Map<string, string>()
+  const unreached: string[] = []
   let settled = true
   for (const { peer, announced } of all) {
     const common = announced.filter(({ generation }) => keys.some((key) => key.generation === generation))
     const chosen = choose(common, handshakeAges)
-    if (chosen) routes.set(wireguardAddress(subnet, peer.number), deviceOf(config, chosen.generation))
+    if (chosen) for (const to of addressesOf(peer.number)) routes.set(to, deviceOf(config, chosen.generation))
+    if (announced.length > 0 && !(chosen && hasSession(chosen, handshakeAges))) unreached.push(peer.nodeId)
     if (announced.length > 0 && chosen?.generation !== newest) settled = false
   }
+  const [address = '', addressV6] = addressesOf(self.number)
   return {
-    address: wireguardAddress(subnet, self.number),
+    address,
+    ...(addressV6 && { addressV6 }),
     devices: keys.map((key) => ({
       name: deviceOf(config, key.generation),
       generation: key.generation,
       privateKey: key.privateKey,
       port: wireguardPort(config, slotOf(key.generation)),
       mtu,
-      peers: peersOf(subnet, key, all, keys.length > 1),
+      peers: peersOf(addressesOf, key, all, keys.length > 1),
     })),
     routes,
     settled,
+    unreached,
   }
 }
 
 /** Returns the newest key with a recent handshake; if there is none, the newest key; `undefined`: `common` is empty. */
 function choose(common: readonly Announcement[], ages: ReadonlyMap<string, number>): Announcement | undefined {
-  const live = common.find(({ publicKey }) => (ages.get(publicKey) ?? SESSION_SECONDS) < SESSION_SECONDS)
-  return live ?? common[0]
+  return common.find((one) => hasSession(one, ages)) ?? common[0]
+}
+
+function hasSession({ publicKey }: Announcement, ages: ReadonlyMap<string, number>): boolean {
+  return (ages.get(publicKey) ?? SESSION_SECONDS) < SESSION_SECONDS
 }
 
 function peersOf(
-  subnet: string,
+  addressesOf: (nodeNumber: number) => readonly string[],
   key: OwnKey,
   all: readonly { readonly peer: Peer; readonly announced: readonly Announcement[] }[],
   rotating: boolean,
 ): ReadonlyMap<string, TunnelPeer> {
   const peers = new Map<string, TunnelPeer>()
+  const taken = new Set<string>()
   for (const { peer, announced } of all) {
     const theirs = announced.find(({ generation }) => generation === key.generation)
     // nodes with copied disks may announce the same key: only the first of these nodes becomes a peer
     if (!theirs || theirs.publicKey === key.publicKey || peers.has(theirs.publicKey)) continue
+    // A plain VXLAN keeps its node's address as the source. WireGuard allows an address to only one peer.
+    const own = peer.encryption && !taken.has(peer.address) ? [shortAddress(peer.address)] : []
+    taken.add(peer.address)
     peers.set(theirs.publicKey, {
       endpoint: isIP(peer.address) === 6 ? `[${peer.address}]:${theirs.port}` : `${peer.address}:${theirs.port}`,
-      allowedIp: `${wireguardAddress(subnet, peer.number)}/32`,
-      keepaliveSeconds: rotating ? ROTATION_KEEPALIVE_SECONDS : 0,
+      allowedIp: [...addressesOf(peer.number), ...own].map(hostCidr).join(','),
+      keepaliveSeconds: rotating ? ROTATION_KEEPALIVE_SECONDS : peer.encryption ? KEEPALIVE_SECONDS : 0,
     })
   }
   return peers
+}
+
+export function hostCidr(address: string): string {
+  return `${address}/${address.includes(':') ? 128 : 32}`
 }
 
 /** MTU of the WireGuard devices. */
@@ -195,10 +230,14 @@ export function deviceChanges(
     const seen = observed.peers.get(publicKey)
     const same =
       seen &&
-      seen.allowedIp === peer.allowedIp &&
+      inOrder(seen.allowedIp) === inOrder(peer.allowedIp) &&
       seen.keepaliveSeconds === peer.keepaliveSeconds &&
       (configured.get(publicKey)?.endpoint ?? seen.endpoint) === peer.endpoint
     if (!same) changes.push({ kind: 'put-peer', publicKey, peer })
   }
   return changes
+}
+
+function inOrder(addresses: string): string {
+  return addresses.split(',').sort().join(',')
 }

@@ -153,7 +153,7 @@ function linesOf(change: DeviceChange): readonly string[] {
         `endpoint=${change.peer.endpoint}`,
         `persistent_keepalive_interval=${change.peer.keepaliveSeconds}`,
         'replace_allowed_ips=true',
-        `allowed_ip=${change.peer.allowedIp}`,
+        ...change.peer.allowedIp.split(',').map((address) => `allowed_ip=${address}`),
       ]
   }
 }
@@ -185,8 +185,6 @@ export function decodeDevice(text: string): ObservedDevice {
         change({ endpoint: value })
         break
       case 'allowed_ip':
-        // A peer should have one address only. Several are joined into one text, which differs from the planned
-        // address, so that the peer is configured again.
         change({ allowedIp: [peers.get(current)?.allowedIp, value].filter(Boolean).join(',') })
         break
       case 'persistent_keepalive_interval':

@@ -14,6 +14,7 @@ export interface EngineInfo extends SecurityInfo {
   readonly ServerVersion: string
   readonly LoggingDriver?: string
   readonly LiveRestoreEnabled?: boolean
+  readonly Swarm?: { readonly LocalNodeState?: string }
   readonly Labels: readonly string[] | null
   readonly Plugins: Readonly<Record<string, readonly string[] | null>> | null
 }
@@ -30,8 +31,10 @@ export function nodeDescription(info: EngineInfo, more: readonly EnginePlugin[] 
   )
   const plugins = [...new Map([...told, ...more].map((one) => [`${one.Type} ${one.Name}`, one])).values()]
   const labels = (info.Labels ?? []).map((label) => cut(label, '='))
+  const swarm = info.Swarm?.LocalNodeState || 'inactive'
   return {
     Hostname: info.Name,
+    ...(swarm !== 'inactive' && { EngineSwarm: swarm }),
     Platform: { Architecture: info.Architecture, OS: info.OSType },
     Resources: { NanoCPUs: info.NCPU * 1e9, MemoryBytes: info.MemTotal },
     Engine: {

@@ -12,6 +12,7 @@ import { issueCertificate } from '../cluster/cluster-certificate.ts'
 import { leftBehind } from '../cluster/cluster-checkers.ts'
 import { dataPlaneComplaints } from '../cluster/cluster-data-plane.ts'
 import { mayWait } from '../cluster/cluster-dependencies.ts'
+import { encryptionComplaints } from '../cluster/cluster-encryption.ts'
 import type { SimMachine } from '../cluster/cluster-machine.ts'
 import { isSound } from '../cluster/cluster-programs.ts'
 import { rangeComplaints } from '../cluster/cluster-ranges.ts'
@@ -34,6 +35,7 @@ export function complaints(machines: readonly SimMachine[], seenOrphans: Set<str
     ...ofContainers(leader, machines, seenOrphans),
     ...dataPlaneComplaints(leader.store, machines),
     ...rangeComplaints(leader.store, machines),
+    ...encryptionComplaints(leader.store),
   ]
 }
 

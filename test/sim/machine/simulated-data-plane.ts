@@ -9,7 +9,12 @@ import { CodedError } from '../../../src/lib/errors.ts'
 import { type Clock, sleep } from '../../../src/lib/time/clock.ts'
 import type { DataPlane, DataPlaneFacts, DrainOptions } from '../../../src/overlay/control/client.ts'
 import { Bypass } from '../../../src/overlay/probe/bypass.ts'
-import { type DesiredChange, type DesiredState, DesiredStore } from '../../../src/overlay/records/desired-state.ts'
+import {
+  type DesiredChange,
+  type DesiredState,
+  DesiredStore,
+  settledStage,
+} from '../../../src/overlay/records/desired-state.ts'
 import { HoldLimit } from '../../../src/overlay/records/hold-limit.ts'
 
 const APPLY_MS = 5
@@ -100,9 +105,19 @@ export class SimulatedDataPlane implements DataPlane {
       const { subnet, ipv6Prefix } = completeRanges(change.self?.ranges)
       if (subnet !== this.#report.nodeSubnet || ipv6Prefix !== this.#report.ipv6Prefix)
         this.say({ nodeSubnet: subnet, ipv6Prefix })
+      this.#reportStage()
     })()
     this.#queue = mine.catch(() => {})
     return mine
+  }
+
+  /** Handshakes succeed at once. */
+  #reportStage(): void {
+    const stage = settledStage(this.state)
+    if (!stage || stage === (this.#report.encryption?.stage ?? 'off')) return
+    const { encryption: _before, ...report } = this.#report
+    this.#report = report
+    this.say(stage === 'off' ? {} : { encryption: { stage, unreached: [] }, encryptionKeys: ['1:51833:key'] })
   }
 
   async facts(): Promise<DataPlaneFacts> {

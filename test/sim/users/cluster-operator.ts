@@ -26,6 +26,7 @@ import { ClusterMap } from '../../../src/manager/placement/cluster-map.ts'
 import { makeJoinToken } from '../../../src/manager/trust/join-token.ts'
 import { noExternalCa } from '../../support/no-external-ca.ts'
 import { drawHookLabels } from '../checks/cluster-hooks.ts'
+import { encryptionSwitch } from '../cluster/cluster-encryption.ts'
 import { imageIn, loginAt, renewedLogin } from '../cluster/cluster-logins.ts'
 import type { ClusterProfile } from '../cluster/cluster-profile.ts'
 import { FAILING_LATE, PROGRAMS, type Registry, SLOW_TO_SERVE } from '../cluster/cluster-programs.ts'
@@ -128,7 +129,7 @@ export class Operator {
     const share = this.#random.float()
     if (share < 0.03) return ROOT_ROTATION
     if (share < 0.06) {
-      const [label, value] = this.#pick(rangeMoves(view))!
+      const [label, value] = share < 0.045 ? this.#pick(rangeMoves(view))! : encryptionSwitch(view)
       return clusterUpdate(`set ${label} to ${value}`, (spec) => ({
         ...spec,
         Labels: { ...spec.Labels, [label]: value },

@@ -68,6 +68,7 @@ export type ClusterProperty =
   | 'nothing stops that is served'
   | 'an end point comes with its peer'
   | 'a port leads to one service'
+  | 'nothing is sent in clear'
   | 'an address is free when nobody has it'
   | 'a task that cannot start has an exit code'
   | 'a removed service holds no network'

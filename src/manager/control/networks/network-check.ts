@@ -1,6 +1,7 @@
 // `swarmctl network check`: which nodes test which connections, and what their answers mean. Pure.
 
 import { isIP } from 'node:net'
+import { sendsEncrypted, WIREGUARD_PORTS_TEXT } from '../../../api/cluster-encryption.ts'
 import { ADDRESS_GONE } from '../../../api/data-plane.ts'
 import type { ManagerAddress } from '../../../api/dispatcher.ts'
 import type {
@@ -11,9 +12,9 @@ import type {
   ProbeResult,
 } from '../../../api/network-check.ts'
 import { MTU_OPTION } from '../../../api/object-checks.ts'
-import { isEncrypted } from '../../../api/object-facts.ts'
 import type { Network, Node, Task } from '../../../api/objects.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
+import { usesWireguard } from '../../placement/filters.ts'
 import { find, nameOf } from '../../store/lookup.ts'
 import type { StoreView } from '../../store/types.ts'
 
@@ -85,7 +86,9 @@ export function checkResult(view: StoreView, checked: readonly CheckedNode[]): N
 function addressCauses(view: StoreView, checked: readonly CheckedNode[]): ReadonlyMap<string, string> {
   const results = checked.flatMap(({ answer }) => ('error' in answer ? [] : answer.results))
   // Only unencrypted networks prove that a node's announced address works, because WireGuard follows a changed address by itself.
-  const plain = results.filter((result) => isUnencryptedProbe(view, result))
+  // A cluster that encrypts all traffic has no other proof.
+  const isEncrypted = sendsEncrypted(view.cluster()?.encryption)
+  const plain = results.filter((result) => (isEncrypted ? result.kind === 'network' : isUnencryptedProbe(view, result)))
   const reached = new Set(plain.filter(({ answered }) => answered > 0).map(({ to }) => to))
   return new Map(
     checked.flatMap(({ node, answer }): readonly (readonly [string, string])[] => {
@@ -96,7 +99,7 @@ function addressCauses(view: StoreView, checked: readonly CheckedNode[]): Readon
       if (!lack) return []
       const { address, others } = lack
       const has = `${nameOf(node)} announces ${address}, but has ${others.join(', ') || 'no address'}`
-      const nat = `behind a NAT, ${address} must lead to it and be the source of its packets, with UDP ${node.dataPath?.port} let through`
+      const nat = `behind a NAT, ${address} must lead to it and be the source of its packets, with ${isEncrypted ? WIREGUARD_PORTS_TEXT : `UDP ${node.dataPath?.port}`} let through`
       return [
         [
           node.id,
@@ -223,7 +226,7 @@ function unreachableHint(
   }
   const host = results.find((one) => one.kind === 'host' && one.to === id)
   const between = results.find((one) => one.to === id && isUnencryptedProbe(view, one))
-  if (isEncrypted(network)) {
+  if (usesWireguard(view, network.id)) {
     return `is UDP 51833 and 51834 (WireGuard) let through between the nodes? ${view.get('node', id)?.dataPath?.encryptionProblem ?? ''}`.trim()
   }
   if (between && between.answered > 0)
@@ -235,5 +238,5 @@ function unreachableHint(
 
 function isUnencryptedProbe(view: StoreView, { kind, networkId }: ProbeResult): boolean {
   const network = view.get('network', networkId)
-  return kind === 'network' && network !== undefined && !isEncrypted(network)
+  return kind === 'network' && network !== undefined && !usesWireguard(view, network.id)
 }

@@ -1,9 +1,10 @@
-// Routes below /swarmd for functions that Docker's API lacks: testing the cluster's networks, and rotating the keys of encrypted networks.
+// Routes below /swarmd for functions that Docker's API lacks: testing the cluster's networks, and the state and keys of their encryption.
 
 import type { ProbeAnswer } from '../../../../api/network-check.ts'
 import { errorCode, errorMessage } from '../../../../lib/errors.ts'
 import { sleep } from '../../../../lib/time/clock.ts'
 import { checkResult, planCheck } from '../../../../manager/control/networks/network-check.ts'
+import { encryptionStatus } from '../../../../manager/membership/encryption-stage.ts'
 import type { NetworkAccess } from '../../cluster-access.ts'
 import { type Call, parameter, sendEmpty, sendJson } from '../../http/call.ts'
 import { leaderRoute, nodeRoute, type Route } from '../../http/router.ts'
@@ -24,6 +25,9 @@ export function networkCheckRoutes(server: Server): readonly Route[] {
   return [
     leaderRoute('GET', '/swarmd/network-check', { action: 'administer', object: 'network' }, (call, state) =>
       check(server, call, state),
+    ),
+    leaderRoute('GET', '/swarmd/encryption', { action: 'administer', object: 'network' }, async (call, state) =>
+      sendJson(call, 200, encryptionStatus(state.view)),
     ),
     nodeRoute('POST', '/swarmd/network-keys/rotate', { action: 'administer', object: 'network' }, (call) =>
       rotate(server, call),
