@@ -40,9 +40,22 @@ refuse_in_swarm() {
   exit 1
 }
 
+give_socket_back() { /usr/libexec/swarmctl/docker-socket engine >/dev/null || echo "/var/run/docker.sock was not given back: restart the engine." >&2; }
+
+name_socket_users() {
+  has_systemd && systemctl is-active --quiet docker.service && command -v docker >/dev/null || return 0
+  users() { timeout 20 docker -H unix:///run/docker.sock ps --filter "$@" --format '{{.Names}}' 2>/dev/null | xargs; }
+  lasting=$(users label=io.swarmctl.cluster-socket --all)
+  [ -z "$lasting" ] || echo "These containers have mounted the socket of swarmd, so create them again: $lasting" >&2
+  running=$(! systemctl is-active --quiet swarmd-docker.socket || users volume=/var/run/docker.sock)
+  [ -z "$running" ] || echo "These containers may lose their Docker socket, so restart them: $running" >&2
+}
+
 stop_units() {
+  give_socket_back
+  name_socket_users
   if has_systemd; then
-    systemctl stop swarmd.service $sockets swarmd-net.service || :
+    systemctl stop swarmd.service $sockets swarmd-net.service swarmd-docker.socket swarmd-docker.service || :
   fi
   # network namespace, links and rules, while there is a program that can remove them
   [ ! -d /var/lib/swarmd/net ] || /usr/bin/swarmd-net remove >/dev/null || echo "The data plane was not removed whole." >&2

@@ -80,6 +80,7 @@ for program in swarmctl swarmd swarmd-net; do
   # The full path of node, because sudo and systemd may have another PATH. For "--" see scripts/bundle.mjs.
   sed "1s|.*|#!$node --|" "dist/$program.mjs" | place_program "$program.mjs"
 done
+place 755 "$libexec/docker-socket" <packaging/docker-socket.sh
 # the licenses, and the manual that "swarmctl cluster" passes on to hosts
 for text in dist/*.txt; do place 644 "$libexec/${text#dist/}" <"$text"; done
 sed "1s|.*|#!$node --|" dist/swarmctl-launcher.cjs | place 755 "$libexec/swarmctl-launcher.cjs"
@@ -97,8 +98,8 @@ done
 echo "installed swarmctl and swarmd below $dest$prefix"
 start="$prefix/bin/swarmd -H unix://$socket"
 if [ -n "$systemd" ] && [ "$(id -u)" = 0 ] || [ -n "$dest" ]; then
-  for name in swarmd.service swarmd-net.service swarmd-net.socket swarmd-net-plugin.socket; do
-    sed "s|@BIN@|$prefix/bin|" "packaging/systemd/$name" | place 644 "$units/$name"
+  for name in swarmd.service swarmd-net.service swarmd-net.socket swarmd-net-plugin.socket swarmd-docker.service swarmd-docker.socket; do
+    sed "s|@BIN@|$prefix/bin|; s|@LIBEXEC@|$libexec|" "packaging/systemd/$name" | place 644 "$units/$name"
   done
 fi
 if [ -n "$systemd" ] && [ "$(id -u)" = 0 ]; then

@@ -23,6 +23,8 @@ if [ -z "$dest" ] && [ -z "${FORCE:-}" ] && [ -n "$(find "$data" -name membershi
   fail "this node is in a swarm (its state is in $data): \"swarmctl swarm leave\" first, or \"make uninstall FORCE=1\""
 fi
 if [ -z "$dest" ] && [ -d /run/systemd/system ] && grep -qx '/etc/systemd/system/swarmd.service' "$manifest"; then
+  "$prefix/libexec/swarmctl/docker-socket" engine >/dev/null || :
+  systemctl stop --quiet swarmd-docker.socket swarmd-docker.service || :
   systemctl disable --quiet --now swarmd.service swarmd-net.socket swarmd-net-plugin.socket || :
   systemctl stop --quiet swarmd-net.service || :
 fi

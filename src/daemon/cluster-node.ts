@@ -32,6 +32,7 @@ import { BindContents } from '../worker/docker/bind-contents.ts'
 import { BindProbe } from '../worker/docker/bind-probe.ts'
 import { BuiltImageSweep } from '../worker/docker/built-image-sweep.ts'
 import { CleanUp } from '../worker/docker/clean-up.ts'
+import type { SocketSource } from '../worker/docker/container-body.ts'
 import { DockerExecutor } from '../worker/docker/docker-executor.ts'
 import { EngineClient } from '../worker/docker/engine-client.ts'
 import { LogLinks } from '../worker/docker/log-links.ts'
@@ -50,6 +51,7 @@ import { ContainerAttachments } from './container-attachments.ts'
 import { disksOf } from './disk/disk-level.ts'
 import { unusedImagesFile, usageFile } from './disk/history-files.ts'
 import { Engine } from './engine/engine.ts'
+import { ENGINE_BEHIND, isEngineBehind } from './engine-behind.ts'
 import { reportingClock } from './identity/clock-report.ts'
 import { CurrentIdentity, certificateOf, type Identity } from './identity/identity.ts'
 import type { IdentityFile } from './identity/identity-file.ts'
@@ -156,13 +158,12 @@ export class ClusterNode {
       dataPlane,
       onInfo: (info) => {
         this.#hasLiveRestore = info.LiveRestoreEnabled === true
-        options.onEngineInfo?.(info)
       },
       beforeRemoval: (container, signal) => this.#logs.beforeRemoval(container, signal),
       endedTasks: () => dataPlane.endedTasks(),
       imageFromPeer: (request, signal) => this.#agent.imageFromPeer(request, signal),
       isRecoveredImage: (image) => this.#recoveredImages.includes(image),
-      dockerSocket: async () => (this.#taskSocket === 'engine' ? undefined : options.dockerSocket()),
+      dockerSocket: () => this.dockerSocket(),
       ...(options.roleSockets && { roleSockets: options.roleSockets }),
       // swarmd finds plugins only on its own machine, and a remote engine has its plugins elsewhere.
       ...(engineAddress.kind === 'unix' && { plugins: () => drivers.list() }),
@@ -494,6 +495,12 @@ export class ClusterNode {
     if (!trust) return digest === '' || own.includes(digest)
     const { issuer, roots } = trust
     return rootDigest(this.#identity.parsed.issuerPem) === issuer && own.join() === roots.join()
+  }
+
+  /** What a container gets in place of /var/run/docker.sock; undefined: that path itself. */
+  async dockerSocket(): Promise<SocketSource | undefined> {
+    if (this.#taskSocket !== 'engine') return this.#options.dockerSocket()
+    return isEngineBehind(this.#options.engine) ? { path: ENGINE_BEHIND, isShared: false } : undefined
   }
 
   #onCluster(message: ClusterMessage): void {

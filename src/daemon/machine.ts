@@ -22,8 +22,6 @@ export interface Machine {
   readonly disk: DiskWatch
   /** Adds this machine's labels and generic resources to the engine's description. */
   readonly describe: (engine: NodeDescription) => NodeDescription
-  /** Called with the engine's answer to `GET /info`, which the node reads regularly. */
-  readonly onEngineInfo?: (info: unknown) => void
   /** Whether metrics are served. If not, the node does not count the requests of its proxy. */
   readonly servesMetrics?: boolean
   /** Serves the API requests that other managers forward to this manager. */

@@ -21,13 +21,15 @@ import { joinHostPort } from './addresses.ts'
 import { ApiServer } from './api/api-server.ts'
 import { AccessGuard } from './api/authorization/access-guard.ts'
 import { refuseEnginesSwarm } from './api/cluster/swarm/swarm-routes.ts'
+import { resumeSocketUsers } from './api/engine/plain-socket.ts'
 import { addressText, type ListenAddress } from './api/http/connections.ts'
 import { lockDirectory } from './directory-lock.ts'
 import { DiskWatch } from './disk/disk-watch.ts'
 import { engineFolders } from './disk/engine-folders.ts'
 import { ReserveFile } from './disk/reserve-file.ts'
 import { Engine } from './engine/engine.ts'
-import { EngineSwarmWatch } from './engine-swarm-watch.ts'
+import { DOCKER_SOCKET, engineBehind, isEngineBehind } from './engine-behind.ts'
+import { hostFirewall } from './host-firewall.ts'
 import { LocalClusterAccess } from './local-cluster-access.ts'
 import type { MetricsServer } from './metrics/metrics-server.ts'
 import { Sampler } from './metrics/sampler.ts'
@@ -71,6 +73,7 @@ function describer(options: DaemonOptions): (engine: NodeDescription) => NodeDes
   const guarded = options.tls.kind === 'cluster' ? options.hosts.findLast(({ kind }) => kind === 'tcp') : undefined
   return (engine) => ({
     ...engine,
+    ...hostFirewall(),
     ...(guarded?.kind === 'tcp' && { ApiAddress: `tcp://${joinHostPort(guarded.host, guarded.port)}` }),
     Engine: { ...engine.Engine, Labels: { ...engine.Engine?.Labels, ...options.engineLabels } },
     ...(options.genericResources.length > 0 && {
@@ -119,8 +122,7 @@ async function run(options: DaemonOptions, log: Log): Promise<void> {
   }
 }
 
-/** How long swarmd's start waits until the engine says whether it is in swarm mode. */
-const ENGINE_ANSWER_MS = 500
+const ENGINE_ANSWER_MS = 2_000
 
 async function serve(options: DaemonOptions, log: Log): Promise<void> {
   const clock = AwakeClock.of(new SystemClock(), LOOKS.relaxed)
@@ -133,7 +135,10 @@ async function serve(options: DaemonOptions, log: Log): Promise<void> {
   })
   const roleSockets = new RoleSockets({
     execRoot: options.execRoot,
-    adminSockets: [engineAddress, ...options.hosts].flatMap((address) => (address.kind === 'unix' ? address.path : [])),
+    adminSockets: [
+      DOCKER_SOCKET,
+      ...[engineAddress, ...options.hosts].flatMap((address) => (address.kind === 'unix' ? address.path : [])),
+    ],
     listen: async (path, identity) => {
       await server.listen({ kind: 'unix', path, identity })
       await chmod(path, 0o666)
@@ -150,8 +155,6 @@ async function serve(options: DaemonOptions, log: Log): Promise<void> {
     clock,
     log,
   })
-  const isMember = (): boolean => cluster.state().kind !== 'inactive'
-  const engineSwarm = new EngineSwarmWatch({ engine: new Engine(engineAddress, clock), isMember, clock, log })
   const swarmd = new Swarmd({
     dataPlane,
     disk,
@@ -164,7 +167,6 @@ async function serve(options: DaemonOptions, log: Log): Promise<void> {
     hostRoutes,
     describe: describer(options),
     servesMetrics: options.metricsAddress !== undefined,
-    onEngineInfo: (info) => engineSwarm.observe(info),
     forwarded: { request: (message, response) => server.handleForwarded(message, response) },
     localApi: () => server.dial(),
     onChange: () => {
@@ -205,6 +207,7 @@ async function serve(options: DaemonOptions, log: Log): Promise<void> {
   const server: ApiServer = new ApiServer({
     cluster,
     engine: engineAddress,
+    plainSocket: async () => (isEngineBehind(options.engine) ? undefined : swarmd.node?.dockerSocket()),
     auditFile: join(options.dataRoot, 'audit', 'audit.log'),
     execFolder: join(options.execRoot, 'execs'),
     supportBundle: () =>
@@ -216,17 +219,13 @@ async function serve(options: DaemonOptions, log: Log): Promise<void> {
   })
   let metrics: MetricsServer | undefined
   const watching = new AbortController()
-  const watched = Promise.all([disk.run(watching.signal), engineSwarm.run(watching.signal)])
+  const watched = [disk.run(watching.signal)]
   const stopped = new Promise<string>((resolve) => {
     for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => resolve(signal))
   })
   try {
     // Metrics are served first, because /readyz shows what the steps below wait for.
     metrics = await serveMetrics(options, sampler, clock, log)
-    // swarmd waits only briefly for the engine to say whether it is in swarm mode. A starting engine answers only when its networks exist,
-    // and some of these need swarmd's network driver.
-    const refused = swarmd.isMember() && refuseSwarmWhereReachable(new Engine(engineAddress, clock), log)
-    if (refused) await Promise.race([refused, sleep(clock, ENGINE_ANSWER_MS)])
     await swarmd.start()
     const group = await groupId(options.group)
     for (const host of options.hosts) {
@@ -236,16 +235,24 @@ async function serve(options: DaemonOptions, log: Log): Promise<void> {
     await listen(server, { kind: 'unix', path: join(options.execRoot, 'cluster.sock'), clusterView: true }, group, log)
     await taskSocket.renew()
     await roleSockets.renew()
-    const refusedLate = Promise.resolve(refused).then(() => new Promise<never>(() => {}))
-    const signal = await Promise.race([stopped, swarmd.fatal, refusedLate])
+    const socketUsers = { engine: new Engine(engineAddress, clock), source: () => taskSocket.source(), clock, log }
+    watched.push(resumeSocketUsers(socketUsers, watching.signal))
+    const signal = await Promise.race([stopped, swarmd.fatal])
     log.info({ signal }, 'stopping')
+  } catch (error) {
+    // A Swarm of the engine's own takes the control port if it begins while swarmd is down.
+    const told = refuseEnginesSwarm(new Engine(engineAddress, clock)).catch((cause: unknown) => {
+      if (errorCode(cause) === 'ENGINE_IN_SWARM_MODE') process.stderr.write(`swarmd: ${errorMessage(cause)}\n`)
+    })
+    await Promise.race([told, sleep(clock, ENGINE_ANSWER_MS)])
+    throw error
   } finally {
     await metrics?.close()
     guard?.close()
     await server.close()
     await swarmd.close()
     watching.abort()
-    await watched
+    await Promise.all(watched)
     await dataPlane.close()
     await rm(options.pidfile, { force: true })
   }
@@ -284,16 +291,6 @@ function newDataPlane(options: DaemonOptions, clock: Clock, log: Log): NetClient
   })
 }
 
-/** Rejects if the engine is in swarm mode. An engine that does not answer yet is accepted; EngineSwarmWatch checks it later. */
-async function refuseSwarmWhereReachable(engine: Engine, log: Log): Promise<void> {
-  try {
-    await refuseEnginesSwarm(engine)
-  } catch (error) {
-    if (errorCode(error) === 'ENGINE_IN_SWARM_MODE') throw error
-    log.warn({ reason: errorMessage(error) }, 'the Docker Engine does not answer yet')
-  }
-}
-
 async function main(): Promise<void> {
   let log = createLog({ level: 'info' })
   try {
@@ -304,7 +301,7 @@ async function main(): Promise<void> {
     nameThisProcess('swarmd')
     const options = await parseOptions(process.argv.slice(2), VERSION)
     log = createLog({ level: options.logLevel, format: options.logFormat })
-    await run(options, log)
+    await run({ ...options, engine: engineBehind(options.engine) }, log)
     process.exit(0)
   } catch (error) {
     const code = errorCode(error)

@@ -10,6 +10,7 @@ import { addressText, type ListenAddress, parseListenAddress } from './api/http/
 import { parsePressure, parseReserve } from './disk/disk-flags.ts'
 import type { PressureLimit } from './disk/disk-level.ts'
 import type { EngineAddress } from './engine/engine.ts'
+import { DOCKER_SOCKET } from './engine-behind.ts'
 import { type ApiTls, apiTls } from './tls-flags.ts'
 
 export interface DaemonOptions {
@@ -41,7 +42,7 @@ export interface DaemonOptions {
 const DEFAULT_HOST = 'unix:///run/swarmd/swarmd.sock'
 /** With TLS and without the flag --host, the API is also served at this address, as by dockerd. */
 const DEFAULT_TLS_HOST = 'tcp://localhost:2376'
-const DEFAULT_ENGINE = 'unix:///var/run/docker.sock'
+const DEFAULT_ENGINE = `unix://${DOCKER_SOCKET}`
 
 const LOG_LEVELS = ['debug', 'info', 'warn', 'error', 'fatal'] as const
 

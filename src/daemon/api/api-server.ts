@@ -61,6 +61,8 @@ export interface ApiServerOptions {
   readonly log: Log
   /** creates a support bundle (.tar.gz) of this node; undefined: the route does not exist */
   readonly supportBundle?: () => Promise<Buffer>
+  /** see ServerContext; undefined: plain containers get the engine's socket */
+  readonly plainSocket?: ServerContext['plainSocket']
   /** the file for this node's audit log; undefined: none is written */
   readonly auditFile?: string
   /** the folder that records which execs have an open stream, so that swarmd knows them after a restart; undefined: none */
@@ -116,6 +118,7 @@ export class ApiServer {
       engine: this.#engine,
       parts: new NetworkParts(this.#engine),
       pluginPlaces: options.pluginPlaces ?? DOCKER_PLACES,
+      plainSocket: options.plainSocket ?? (async () => undefined),
       events: this.#events,
       clock: options.clock,
       random: options.random,

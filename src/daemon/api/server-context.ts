@@ -3,6 +3,7 @@
 import type { Random } from '../../lib/random.ts'
 import type { Clock } from '../../lib/time/clock.ts'
 import type { ControlContext } from '../../manager/control/context.ts'
+import type { SocketSource } from '../../worker/docker/container-body.ts'
 import type { Engine } from '../engine/engine.ts'
 import type { NetworkParts } from '../engine/network-parts.ts'
 import type { PluginPlaces } from '../plugins/find-plugin.ts'
@@ -18,6 +19,8 @@ export interface ServerContext<Access = unknown> {
   readonly engine: Engine
   readonly parts: NetworkParts
   readonly pluginPlaces: PluginPlaces
+  /** What a plain container gets in place of /var/run/docker.sock; undefined: that path itself. */
+  readonly plainSocket: () => Promise<SocketSource | undefined>
   readonly events: EventHub
   readonly clock: Clock
   readonly random: Random

@@ -260,7 +260,11 @@ function hostIps(port: PortConfig, wanted: readonly string[], here: readonly Nod
 const ENGINE_SOCKETS: ReadonlySet<string> = new Set(['/var/run/docker.sock', '/run/docker.sock'])
 
 function isEngineSocket({ Type, Source }: MountSpec): boolean {
-  return Type === 'bind' && ENGINE_SOCKETS.has(Source ?? '')
+  return Type === 'bind' && isEngineSocketPath(Source)
+}
+
+export function isEngineSocketPath(path: string | undefined): boolean {
+  return ENGINE_SOCKETS.has(path ?? '')
 }
 
 export function bindsEngineSocket(spec: ContainerSpec): boolean {

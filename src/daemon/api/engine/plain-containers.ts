@@ -21,6 +21,7 @@ import { nodeRoute, type Route } from '../http/router.ts'
 import type { ServerContext } from '../server-context.ts'
 import { ContainerEgress, publishesOnHost } from './container-egress.ts'
 import { passThrough } from './pass-through.ts'
+import { withClusterSocket } from './plain-socket.ts'
 import { SpareNameServers } from './spare-name-servers.ts'
 
 type Server = ServerContext<NetworkAccess>
@@ -59,7 +60,8 @@ function isUserDefined(mode: string): boolean {
 
 async function create(server: Server, spares: SpareNameServers, call: Call): Promise<void> {
   const attachments = server.cluster.attachments()
-  const body = asObject(parseJson(call.body.toString('utf8')))
+  const sent = asObject(parseJson(call.body.toString('utf8')))
+  const body = await withClusterSocket(sent, server.plainSocket)
   const host = asObject(body.HostConfig)
   const mode = asText(host.NetworkMode)
   const endpoints = asObject(asObject(body.NetworkingConfig).EndpointsConfig)
@@ -71,7 +73,8 @@ async function create(server: Server, spares: SpareNameServers, call: Call): Pro
   const who = { containerName: name, hostname, endpoints }
   const granted = attachments ? await attachAll(server, attachments, found.cluster, who) : []
   if (attachments === undefined || granted.length === 0) {
-    await passThrough(server.engine, call.request, call.response, call.body)
+    if (body === sent) return passThrough(server.engine, call.request, call.response, call.body)
+    passOn(call, await createNamed(server, call, { body, name, isChosen: given === '' }))
     return
   }
   await withAttachments(attachments, granted, async () => {
