@@ -5,7 +5,9 @@ import fc from 'fast-check'
 import t from 'tap'
 import { parseSshUrl, sshArguments } from '../../src/cli/docker/ssh-url.ts'
 
-const FLAGS = ['-o', 'ConnectTimeout=30', '-T', '--']
+const OPTIONS =
+  'ConnectTimeout=30 ServerAliveInterval=10 ServerAliveCountMax=6 ClearAllForwardings=yes RemoteCommand=none'
+const FLAGS = [...OPTIONS.split(' ').flatMap((option) => ['-o', option]), '-T', '--']
 const command = (url: string) => sshArguments(parseSshUrl(url))
 const DIAL = 'swarmctl system dial-stdio'
 
@@ -36,7 +38,7 @@ t.test('the remote shell reads any path as one word', async () => {
   const path = fc.string({ unit: fc.constantFrom(...`ab '"\\$\`(){}[]*?~#;&|<>=!`), minLength: 1, maxLength: 12 })
   fc.assert(
     fc.property(path, (name) => {
-      const [, , , , , line = ''] = command(`ssh://h/${encodeURIComponent(name)}`)
+      const line = command(`ssh://h/${encodeURIComponent(name)}`).at(-1)
       const words = execFileSync('sh', ['-c', `set -f; swarmctl() { printf '%s\\n' "$@"; }; ${line}`]).toString()
       return words === `--host=unix:///${name}\nsystem\ndial-stdio\n`
     }),

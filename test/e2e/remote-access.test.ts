@@ -2,7 +2,7 @@
 
 import { spawn } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { mkdtempSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { type LabHost, swarmctlLauncher } from '../../lab/lab-host.ts'
@@ -150,7 +150,7 @@ soakTest(
   },
 )
 
-soakTest('an engine that enters a swarm of its own is noticed', async (t) => {
+soakTest('an engine that enters a swarm of its own is named, and swarmd starts beside it', async (t) => {
   const address = ['--advertise-addr', laptop.address, '--listen-addr', `${laptop.address}:3377`]
   const begun = await laptop.docker(['swarm', 'init', ...address, '--data-path-port', '7789'])
   t.equal(begun.code, 0, begun.stderr)
@@ -158,7 +158,9 @@ soakTest('an engine that enters a swarm of its own is noticed', async (t) => {
     await laptop.docker(['swarm', 'leave', '--force'])
     await laptop.docker(['network', 'rm', 'docker_gwbridge'])
   })
-  const log = () => readFileSync(laptop.paths.swarmdLog, 'utf8')
-  await waitFor('the log says so', async () => log().includes('has a swarm of its own'), DEADLINE_MS)
+  const isNamed = async () => (await near.swarmctl(['status'])).stdout.includes('with a Swarm of its own')
+  await waitFor('status says so', isNamed, DEADLINE_MS)
+  await laptop.stopSwarmd()
+  await laptop.startSwarmd()
   t.match((await laptop.swarmctl(['info'])).stderr, /WARNING: The Docker Engine at .* is part of a swarm of its own/)
 })

@@ -11,7 +11,8 @@ import type { Clock } from '../../lib/time/clock.ts'
 import { type Address, socketPathOf, type TlsFiles } from './address.ts'
 import { connectionError } from './connection-error.ts'
 import { firstAnswer } from './first-answer.ts'
-import { parseSshUrl, sshArguments } from './ssh-url.ts'
+import { SharedLogin } from './ssh-command.ts'
+import { parseSshUrl, quotedLogin, sshArguments } from './ssh-url.ts'
 
 /**
  * Limit for parallel ssh connections: each one is a local process and a remote login, and ssh servers refuse many
@@ -98,5 +99,10 @@ class SshAgent extends Agent {
 function sshConnection(address: Address): Duplex {
   if (address.connect) return address.connect()
   const advice = 'make sure the URL is valid, and swarmctl is installed on the remote host'
-  return new CommandConnection('ssh', sshArguments(parseSshUrl(address.host)), advice)
+  const target = parseSshUrl(address.host)
+  const open = (options: readonly string[]): CommandConnection =>
+    new CommandConnection('ssh', sshArguments(target, options), advice, ['ssh', ...sshArguments(target)].join(' '))
+  const shared = SharedLogin.of(quotedLogin(target))
+  // A login that the user shares outlasts this command, so the next one starts sooner.
+  return shared && !shared.isSharedByUser ? shared.connect(open) : open([])
 }

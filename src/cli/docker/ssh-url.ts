@@ -2,11 +2,9 @@
 // that ssh cannot read them as options, nor a shell as code.
 
 import { CliError } from '../line/cli-error.ts'
+import { type Login, sshWords } from './ssh-command.ts'
 
-export interface SshTarget {
-  readonly user: string
-  readonly host: string
-  readonly port: string
+export interface SshTarget extends Login {
   /** The daemon's socket on the remote machine. If this is '' or '/', the remote swarmctl selects the daemon. */
   readonly path: string
 }
@@ -28,18 +26,14 @@ export function parseSshUrl(url: string): SshTarget {
 }
 
 /** The arguments of `ssh`. They run `swarmctl system dial-stdio` on the remote machine. */
-export function sshArguments({ user, host, port, path }: SshTarget): readonly string[] {
-  const named = path.replaceAll('/', '') === '' ? [] : [`--host=unix://${path}`]
-  return [
-    ...(user === '' ? [] : ['-l', quoted(user)]),
-    ...(port === '' ? [] : ['-p', port]),
-    '-o',
-    'ConnectTimeout=30',
-    '-T',
-    '--',
-    quoted(host),
-    ['swarmctl', ...named, 'system', 'dial-stdio'].map(quoted).join(' '),
-  ]
+export function sshArguments(target: SshTarget, options: readonly string[] = []): readonly string[] {
+  const named = target.path.replaceAll('/', '') === '' ? [] : [`--host=unix://${target.path}`]
+  const command = ['swarmctl', ...named, 'system', 'dial-stdio'].map(quoted).join(' ')
+  return sshWords(quotedLogin(target), ['ConnectTimeout=30', ...options], command)
+}
+
+export function quotedLogin({ user, host, port }: SshTarget): Login {
+  return { user: quoted(user), host: quoted(host), port }
 }
 
 /**

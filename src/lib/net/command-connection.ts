@@ -1,7 +1,7 @@
 // An HTTP connection whose other end is a program, such as `ssh`. Written data goes to the program's standard input, and read data comes
 // from its standard output. What a login shell prints before the first answer is left out.
 
-import { type ChildProcessByStdio, spawn } from 'node:child_process'
+import { type ChildProcess, type ChildProcessByStdio, spawn } from 'node:child_process'
 import type { Socket } from 'node:net'
 import { Duplex, type Readable, type Writable } from 'node:stream'
 import { CodedError, errorCode } from '../errors.ts'
@@ -10,6 +10,12 @@ import { IS_WINDOWS } from '../files/local-path.ts'
 const MAX_STDERR_CHARACTERS = 4096
 const MAX_GREETING_BYTES = 64 * 1024
 const ANSWER_START = 'HTTP/1.'
+
+/** They share one listener, because Node warns of more than ten. */
+const running = new Set<ChildProcess>()
+const killAll = (): void => {
+  for (const child of running) child.kill()
+}
 
 export class CommandConnection extends Duplex {
   readonly #child: ChildProcessByStdio<Writable, Readable, Readable>
@@ -62,7 +68,8 @@ export class CommandConnection extends Duplex {
       if (this.#greeting?.length) this.push(this.#greeting)
       this.push(null)
     })
-    process.once('exit', this.#kill)
+    if (running.size === 0) process.once('exit', killAll)
+    running.add(child)
   }
 
   #withoutGreeting(chunk: Buffer): Buffer | undefined {
@@ -73,8 +80,6 @@ export class CommandConnection extends Duplex {
     this.#greeting = isWaiting ? output : undefined
     return isWaiting ? undefined : output.subarray(Math.max(start, 0))
   }
-
-  readonly #kill = (): void => void this.#child.kill()
 
   override _read(): void {
     this.#child.stdout.resume()
@@ -89,8 +94,9 @@ export class CommandConnection extends Duplex {
   }
 
   override _destroy(error: Error | null, done: (error: Error | null) => void): void {
-    process.off('exit', this.#kill)
-    this.#kill()
+    running.delete(this.#child)
+    if (running.size === 0) process.off('exit', killAll)
+    this.#child.kill()
     done(error)
   }
 

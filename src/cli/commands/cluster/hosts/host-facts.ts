@@ -52,6 +52,8 @@ export interface HostFacts {
   /** such as `2377/tcp` */
   readonly usedPorts: readonly string[]
   readonly addresses: readonly HostAddress[]
+  /** The address to which ssh connects, if the host does not have it: that of a NAT. */
+  readonly outerAddress?: string | undefined
   /** The bounds of how far the host's clock is ahead of this machine's. */
   readonly clockAheadMs: { readonly least: number; readonly most: number }
 }

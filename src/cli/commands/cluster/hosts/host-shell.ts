@@ -15,13 +15,15 @@ export interface HostShell {
   /** the ssh login, such as `root@n1` */
   readonly login: string
   /**
-   * Runs a POSIX shell script as root, with `set -eu`. Each call is a new login, so a shell stays usable after the host has rebooted.
+   * Runs a POSIX shell script as root, with `set -eu`. Calls share one login. It is made again when needed, as after a reboot.
    * @returns the script's standard output, without what the login has printed
    * @throws {HostError}
    */
   run(script: string, options?: RunOptions): Promise<string>
   /** Returns a new client of this host's swarmd, with the rights of root. */
   client(): ApiClient
+  /** Ends the shared login, with all its connections. */
+  logOut(): void
 }
 
 /**

@@ -2,14 +2,8 @@
 
 import { isIPv6 } from 'node:net'
 import { SWARMD_SOCKET } from '../../../docker/address.ts'
+import type { Login } from '../../../docker/ssh-command.ts'
 import { CliError } from '../../../line/cli-error.ts'
-
-/** An empty user or port leaves the choice to ssh's configuration. */
-export interface Login {
-  readonly user: string
-  readonly host: string
-  readonly port: string
-}
 
 /** Logins also come from the cluster. No part may look like an option to ssh, or like code to the shell of a ProxyCommand. */
 const LOGIN = /^(?:(\w[\w.@-]{0,127})@)?(?:\[([\da-fA-F:.]{2,45})\]|(\w[\w.+-]{0,252}))(?::(\d{1,5}))?$/

@@ -2,9 +2,10 @@
 
 import { Mutex } from '../../../../lib/async/mutex.ts'
 import type { Context } from '../../../command.ts'
+import type { Login } from '../../../docker/ssh-command.ts'
 import { hiddenLine } from '../../../prompts.ts'
 import { HostError, type HostShell, keepHostError } from './host-shell.ts'
-import { type Login, loginText, requireLogin } from './login.ts'
+import { loginText, requireLogin } from './login.ts'
 import { type Elevation, SshShell } from './ssh-shell.ts'
 
 const ANSWER_MS = 10 * 60_000

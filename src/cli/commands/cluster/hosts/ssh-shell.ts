@@ -5,16 +5,17 @@
 
 import { spawn } from 'node:child_process'
 import type { Duplex } from 'node:stream'
-import { errorCode } from '../../../../lib/errors.ts'
+import { CodedError, errorCode } from '../../../../lib/errors.ts'
 import { CommandConnection } from '../../../../lib/net/command-connection.ts'
-import type { Clock } from '../../../../lib/time/clock.ts'
+import { type Clock, sleep } from '../../../../lib/time/clock.ts'
 import { limitText } from '../../../../lib/time/no-progress.ts'
 import { SWARMD_SOCKET } from '../../../docker/address.ts'
 import { ApiClient } from '../../../docker/client.ts'
+import { type Login, SharedLogin, sshWords, UNSHARED } from '../../../docker/ssh-command.ts'
 import { CliError } from '../../../line/cli-error.ts'
 import type { Environment } from '../../../line/flags.ts'
 import { HostError, type HostShell, type RunOptions } from './host-shell.ts'
-import { daemonAddress, type Login, loginText } from './login.ts'
+import { daemonAddress, loginText } from './login.ts'
 
 /** How a login becomes root. With `none`, scripts run as the user who logs in. */
 export type Elevation =
@@ -47,14 +48,6 @@ umask 022
 cd /
 export LC_ALL=C PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin
 `
-/** The last two undo what a user may have configured for interactive logins. */
-const SSH_OPTIONS = [
-  'ConnectTimeout=20',
-  'ServerAliveInterval=10',
-  'ServerAliveCountMax=6',
-  'ClearAllForwardings=yes',
-  'RemoteCommand=none',
-]
 /** The exit code of ssh for its own errors. */
 const SSH_FAILED = 255
 const DEFAULT_TIMEOUT_MS = 120_000
@@ -71,19 +64,27 @@ interface Outcome {
 export class SshShell implements HostShell {
   readonly login: string
   readonly #options: SshOptions
+  /** Never the user's own shared login, which may be older than the user's groups, or hang after a reboot. */
+  readonly #shared: SharedLogin | undefined
 
   constructor(options: SshOptions) {
     this.login = loginText(options.login)
     this.#options = options
+    // A login that needs an answer must not hide that later ones would fail.
+    this.#shared = options.mayAsk ? undefined : SharedLogin.of(options.login)
   }
 
   async run(script: string, { input = [], timeoutMs = DEFAULT_TIMEOUT_MS }: RunOptions = {}): Promise<string> {
+    const pauseMs = this.#shared?.pauseMs ?? 0
+    if (pauseMs > 0) await sleep(this.#options.clock, pauseMs)
     const { code, stdout, stderr } = await this.#ssh([this.#request(script), ...input], timeoutMs)
     const markAt = stdout.indexOf(`${MARK}\n`)
     if (code === 0 && markAt >= 0) return stdout.slice(markAt + MARK.length + 1)
     if (code === SSH_FAILED || code === null) {
       const what = markAt < 0 ? 'ssh cannot log in' : 'the ssh connection broke'
-      throw new HostError('unreachable', this.login, `${what}${lastLines(stderr)}`)
+      const error = new HostError('unreachable', this.login, `${what}${lastLines(stderr)}`)
+      this.#shared?.failed(new CodedError('COMMAND_FAILED', error.message))
+      throw error
     }
     if (markAt >= 0) throw new HostError('failed', this.login, `a command failed with code ${code}${lastLines(stderr)}`)
     if (this.#options.elevation.kind !== 'none') {
@@ -94,14 +95,19 @@ export class SshShell implements HostShell {
 
   client(): ApiClient {
     const { clock } = this.#options
-    const connect = (): Duplex => {
+    const open = (): CommandConnection => {
       const advice = 'make sure that the host is up and that swarmd runs there'
       const connection = new CommandConnection('ssh', this.#arguments(), advice, `ssh ${this.login}`)
       connection.write(this.#request(`exec ${HOST_SWARMCTL} system dial-stdio`))
       return connection
     }
+    const connect = (): Duplex => this.#shared?.connect(open) ?? open()
     const address = { host: daemonAddress(this.login), tls: undefined, contextName: 'default', connect }
     return new ApiClient(address, { apiVersion: undefined, note: () => {}, clock })
+  }
+
+  logOut(): void {
+    this.#shared?.close()
   }
 
   #request(script: string): Buffer {
@@ -112,15 +118,8 @@ export class SshShell implements HostShell {
 
   #arguments(): readonly string[] {
     const { login, elevation, mayAsk } = this.#options
-    return [
-      ...(login.user === '' ? [] : ['-l', login.user]),
-      ...(login.port === '' ? [] : ['-p', login.port]),
-      ...[...SSH_OPTIONS, ...(mayAsk ? [] : ['BatchMode=yes'])].flatMap((option) => ['-o', option]),
-      '-T',
-      '--',
-      login.host,
-      COMMANDS[elevation.kind],
-    ]
+    const options = ['ConnectTimeout=20', ...(mayAsk ? [] : ['BatchMode=yes']), ...(this.#shared?.options ?? UNSHARED)]
+    return sshWords(login, options, COMMANDS[elevation.kind])
   }
 
   #ssh(input: readonly Uint8Array[], timeoutMs: number): Promise<Outcome> {
