@@ -13,6 +13,7 @@ import { findNode, planRemoval } from '../../src/cli/commands/cluster/remove/pla
 import { readContext, saveContext } from '../../src/cli/commands/cluster/saved-context.ts'
 import { chooseAddresses } from '../../src/cli/commands/cluster/setup/choose-addresses.ts'
 import { planSetup, type SetupStep, type Situation } from '../../src/cli/commands/cluster/setup/plan-setup.ts'
+import type { Reach } from '../../src/cli/commands/cluster/setup/reach.ts'
 import { resolveAddress } from '../../src/cli/docker/address.ts'
 import { contextFile, readDockerConfig } from '../../src/cli/docker/docker-config.ts'
 import { Flags } from '../../src/cli/line/flags.ts'
@@ -473,4 +474,80 @@ t.test('swarmctl has a current context of its own, until docker is switched to a
   t.equal(used(), 'colima', 'after "docker context rm"')
   writeFileSync(join(folder, 'swarmctl.json'), '{')
   t.throws(() => used(), /swarmctl.json: delete that file/)
+})
+
+const PORTS = ['2377/tcp', '4789/udp', '51833/udp']
+
+/** The answers of a network in which each host's `addresses` reach each other on all ports but the `closed` ones. */
+function reachOf(hosts: readonly HostFacts[], addresses: readonly string[], closed: readonly string[] = []): Reach {
+  const logins = hosts.map(({ login }) => login)
+  const answers = hosts.flatMap((from, at) =>
+    logins.flatMap((by, to) =>
+      PORTS.filter((port) => at !== to && !closed.includes(port)).map((port) => {
+        const [seenAs, target] = [addresses[at]!, addresses[to]!]
+        const source = from.addresses.some(({ address }) => address === seenAs) ? seenAs : ''
+        return { from: from.login, by, port, source, target, seenAs }
+      }),
+    ),
+  )
+  return { listeners: logins, senders: logins, answers }
+}
+
+function addressesOf({ steps }: ReturnType<typeof planSetup>): readonly string[] {
+  return steps.flatMap((step) => ('address' in step ? step.address : []))
+}
+
+const PUBLIC = ['203.0.113.1', '203.0.113.2']
+const publicHost = (n: number, ...more: readonly HostAddress[]): HostFacts =>
+  host(n, { addresses: [address('eth0', `203.0.113.${n}/24`, true), ...more] })
+
+t.test('the test of addresses corrects the guess', async (t) => {
+  const twins = [1, 2].map((n) => publicHost(n, address('eth1', `10.0.0.${n}/24`)))
+  t.same(addressesOf(plan(twins)), ['10.0.0.1', '10.0.0.2'])
+  t.same(addressesOf(plan(twins, { reach: reachOf(twins, PUBLIC) })), PUBLIC, 'two private networks with one subnet')
+
+  const seconds = [1, 2].map((n) => publicHost(n, address('eth0', `192.168.7.${n}/17`)))
+  const [outer, inner] = [reachOf(seconds, PUBLIC), reachOf(seconds, ['192.168.7.1', '192.168.7.2'])]
+  const reach = { ...outer, answers: [...outer.answers, ...inner.answers] }
+  t.same(addressesOf(plan(seconds, { reach })), ['192.168.7.1', '192.168.7.2'], "a device's second address")
+
+  const nat = [host(1, { outerAddress: PUBLIC[0] }), publicHost(2)]
+  t.same(addressesOf(plan(nat, { reach: reachOf(nat, PUBLIC) })), PUBLIC, 'the address that ssh has used')
+  const jumped = [host(1), publicHost(2)]
+  t.same(
+    addressesOf(plan(jumped, { reach: reachOf(jumped, PUBLIC), advertise: PUBLIC })),
+    PUBLIC,
+    'a named outer address',
+  )
+  const lan = [host(1), host(2)]
+  const closed = plan(lan, { reach: reachOf(lan, ['10.0.0.1', '10.0.0.2'], ['4789/udp']) })
+  t.match(closed.findings[0], 'root@n2: 4789/udp is closed from 10.0.0.2 to 10.0.0.1')
+})
+
+t.test('a new cluster on public addresses encrypts if it can, and an existing one only on request', async (t) => {
+  const hosts = [publicHost(1), publicHost(2)]
+  t.match(plan(hosts).encryption, { setting: 'on', need: 'preferred' })
+  t.match(plan([host(1), host(2)]).encryption, { need: 'none' })
+  t.match(plan(hosts, { encrypt: false }).encryption, { setting: 'off', need: 'none' })
+  const reach = reachOf(hosts, PUBLIC, ['51833/udp'])
+  t.match(plan(hosts, { reach }), { encryption: { need: 'none' }, warnings: [/IN CLEAR.*51833 and 51834/] })
+  t.match(plan(hosts, { reach, encrypt: true }).findings[0], '51833/udp is closed')
+
+  const cluster = clusterOf('prod', [{ ...node(1, 'manager'), Status: { State: 'ready', Addr: PUBLIC[0]! } }])
+  const again = [{ ...hosts[0]!, membership: { kind: 'manager', nodeId: 'id1' } } as const, hosts[1]!]
+  t.match(plan(again, { cluster }), { encryption: { need: 'none' }, warnings: [/not encrypted/] })
+  const installs = (changes: Partial<Situation>): readonly string[] =>
+    plan(again, { cluster, ...changes }).steps.flatMap(({ kind, host }) => (kind === 'wireguard' ? host.hostname : []))
+  t.same([installs({}), installs({ encrypt: true })], [[], ['n1', 'n2']])
+  t.same(installs({ cluster: { ...cluster!, encryption: 'on' } }), ['n2'])
+})
+
+t.test('a second run does not ignore a corrected address', async (t) => {
+  const cluster = clusterOf('prod', [node(1, 'manager')])
+  const member = host(1, { outerAddress: PUBLIC[0], membership: { kind: 'manager', nodeId: 'id1' } })
+  t.match(plan([member], { cluster, advertise: PUBLIC }).findings, [
+    /at 10.0.0.1, but --advertise-addr names 203.0.113.1/,
+  ])
+  for (const advertise of [['eth0'], ['10.0.0.0/8'], ['10.9.9.9']])
+    t.same(plan([member], { cluster, advertise }).findings, [])
 })

@@ -1,5 +1,5 @@
 // The .deb on an emulated Debian 13 with its own kernel, systemd and cgroup v2. It is the only manager, and a lab host is its worker:
-// restarts of each unit, a reload of the firewall, a reboot and a power cut.
+// encryption, NFS, restarts of each unit, a reload of the firewall, a reboot and a power cut.
 
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -10,11 +10,14 @@ import { callApi } from '../../lab/engine-api.ts'
 import { Lab } from '../../lab/lab.ts'
 import { defaultLabDir, projectRoot } from '../../lab/layout.ts'
 import { must } from '../../lab/run.ts'
+import type { EncryptionJson } from '../../src/api/cluster-encryption.ts'
+import { captured } from '../e2e/support/capture.ts'
 import { waitFor } from '../e2e/support/wait-for.ts'
 
 const WAIT_MS = 1_200_000
 const PORT = 8080
 const SERVER = 'trap exit TERM; mkdir /www; hostname >/www/index.html; httpd -f -p 80 -h /www & wait'
+const OWN_IMAGE = '--no-resolve-image -l io.swarmctl.pull-policy=never busybox sh -c'.split(' ')
 
 const name = 'e2ebooted'
 const dir = defaultLabDir(name)
@@ -55,8 +58,7 @@ async function works(port: number = PORT): Promise<true> {
 
 function createService(service: string, port: number): Promise<string> {
   const flags = `--mode global --network sealed -p ${port}:80 --limit-memory 64m --hostname {{.Node.Hostname}}`
-  const image = '--no-resolve-image -l io.swarmctl.pull-policy=never busybox'
-  return swarmctl(`service create -d --name ${service} ${flags} ${image} sh -c`, SERVER)
+  return swarmctl(`service create -d --name ${service} ${flags}`, ...OWN_IMAGE, SERVER)
 }
 
 /** Each step needs the machine as the one before has left it. */
@@ -91,6 +93,43 @@ step('the package forms a cluster with another host, with limits and encryption'
   const inside = await machine.shell(`docker exec ${await containers()} cat /sys/fs/cgroup/memory.max`)
   t.equal(Number(inside), 64 * 2 ** 20)
   t.match(await machine.shell('ip -br link show type wireguard'), 'swc-wg0', "the kernel's WireGuard")
+})
+
+step("the cluster encrypts all traffic, between the kernel's WireGuard and wireguard-go", async (t) => {
+  await swarmctl(
+    'service create -d --name open --mode global -p 8082:80 --hostname {{.Node.Hostname}}',
+    ...OWN_IMAGE,
+    SERVER,
+  )
+  await works(8082)
+  const onTheWire = (): Promise<string> => captured(name, 'udp', () => works(8082))
+  t.match(await onTheWire(), 'booted\n')
+  await swarmctl('swarm update --label-add io.swarmctl.encryption=on')
+  await until('it is on', async () => {
+    const { body } = await callApi(machine.swarmdSocket, { path: '/swarmd/encryption' })
+    return (JSON.parse(body) as EncryptionJson).Stage === 'on'
+  })
+  t.notMatch(await onTheWire(), 'booted\n')
+  await swarmctl('service rm open')
+})
+
+step('a service on an NFS volume is updated with one writer at a time, and keeps its data', async (t) => {
+  await machine.shell(
+    `mkdir /srv/data; echo '/srv/data 127.0.0.1(rw,no_root_squash,no_subtree_check)' >/etc/exports; exportfs -a`,
+  )
+  const mount =
+    'src=data,dst=/data,volume-opt=type=nfs,volume-opt=device=:/srv/data,"volume-opt=o=addr=127.0.0.1,vers=4"'
+  const writer = 'trap "echo stop $V >>/data/log; exit" TERM; echo start $V >>/data/log; sleep 9999 & wait'
+  await swarmctl(
+    `service create --name writer -e V=1 --constraint node.hostname==booted --mount ${mount}`,
+    ...OWN_IMAGE,
+    writer,
+  )
+  await swarmctl('service update --env-add V=2 writer')
+  t.equal(await machine.shell('cat /srv/data/log'), 'start 1\nstop 1\nstart 2\n')
+  t.match(await machine.shell('mount -t nfs4,nfs'), ':/srv/data on /var/lib/docker/volumes/data/_data')
+  await swarmctl('service rm writer')
+  await until('only web runs', async () => !(await containers()).includes('\n'))
 })
 
 step('restarts of our units restart no container, and leave swarmd-net to systemd', async (t) => {

@@ -137,6 +137,7 @@ t.test('two commands lead from nothing to a site with HTTPS', async (t) => {
   if (process.env.IDLE === '1') t.ok(ratio <= MAX_RATIO, `at most ${MAX_RATIO} times the package alone`)
 
   t.match(await must(lab.clientArgv(['docker', 'context', 'ls'])), /^default \*/m, 'docker stays where it was')
+  t.equal(await on('n1', 'docker info -f {{.LiveRestoreEnabled}}'), 'true\n')
   await loadImages(['n1', 'n2', 'n3'])
   await must(lab.clientArgv(['swarmctl', 'up']), { ...LONG, cwd: folder })
   writeFileSync(join(folder, 'ca.pem'), await waitFor('the root certificate', () => swarmctl('route', 'ca'), WAIT_MS))

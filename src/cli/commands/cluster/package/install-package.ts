@@ -22,12 +22,22 @@ if [ -f bin/node ]; then
   chmod 755 dist/node scripts/*.sh
 fi`
 
+/** apt itself waits only for dpkg's lock, but at a machine's first boot others hold the locks of the lists and the downloads too. */
+const APT_GET = `export DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1
+is_locked() { [ -e "$1" ] && grep -q "POSIX.*:$(stat -c %i "$1") " /proc/locks; }
+apt_get() {
+  for second in $(seq 600); do
+    is_locked /var/lib/apt/lists/lock || is_locked /var/cache/apt/archives/lock || break
+    sleep 1
+  done
+  apt-get -q -y -o DPkg::Lock::Timeout=600 -o Dpkg::Options::=--force-confold "$@"
+}`
+
 /**
  * Installs `$file`, with the recommended packages that the host lacks and its sources have. It names them one by one, because their own
  * recommendations can bring a kernel. An existing engine is left alone, because its upgrade would restart containers.
  */
-const WITH_APT = `export DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1
-apt_get() { apt-get -q -y -o DPkg::Lock::Timeout=600 -o Dpkg::Options::=--force-confold "$@"; }
+const WITH_APT = `${APT_GET}
 apt_install() { apt_get install --no-install-recommends --no-remove --allow-downgrades --reinstall "$file" "$@"; }
 has_engine() { command -v dockerd >/dev/null || [ -S /var/run/docker.sock ]; }
 [ "$(dpkg-deb -f "$file" Package)" = swarmctl ] || { echo "$file is no package of swarmctl"; exit 1; }
@@ -44,6 +54,8 @@ if [ -n "$missing" ] || ! apt_install; then
   apt_get update || :
   available=$(apt-cache show --no-all-versions $missing 2>/dev/null | sed -n 's/^Package: //p')
   has_engine || echo "$available" | grep -qx docker.io || { echo "apt finds no docker.io: repair its sources, or install a Docker Engine"; exit 1; }
+  # With this, containers outlast a restart of the engine.
+  has_engine || [ -e /etc/docker/daemon.json ] || echo '{ "live-restore": true }' | install -D -m 644 /dev/stdin /etc/docker/daemon.json
   apt_install $available || { has_engine && apt_install; }
 fi`
 
@@ -97,4 +109,21 @@ export function installScript(path: string): string {
 /** @throws {HostError} */
 export async function installPackage(shell: HostShell, path: string): Promise<void> {
   await shell.run(installScript(path), { timeoutMs: INSTALL_MS })
+}
+
+/** Installs what WireGuard needs on the host, if its sources have that. @returns whether the kernel has WireGuard @throws {HostError} */
+export async function installWireguard(shell: HostShell): Promise<boolean> {
+  const script = `${APT_GET}
+ip link delete swc-wgp 2>/dev/null || :
+if ip link add swc-wgp type wireguard 2>/dev/null; then
+  ip link delete swc-wgp
+  echo kernel
+  program=wg name=wireguard-tools
+else
+  program=wireguard-go name=wireguard-go
+fi
+exec >&2 </dev/null
+with_apt() { apt_get install --no-install-recommends --no-remove $name; }
+command -v $program || with_apt || { apt_get update && with_apt; } || dnf install -y $name || :`
+  return (await shell.run(script, { timeoutMs: INSTALL_MS })).trim() === 'kernel'
 }

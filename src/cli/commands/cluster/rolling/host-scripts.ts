@@ -4,6 +4,7 @@
 
 import { TIMES } from '../../../../api/times.ts'
 import { shellWord } from '../hosts/host-shell.ts'
+import { FIND_SOCKET_TOOL } from '../hosts/socket-holder.ts'
 import { HOST_SWARMCTL } from '../hosts/ssh-shell.ts'
 import { installScript } from '../package/install-package.ts'
 import { BACKUP_FOLDER } from './first-backup.ts'
@@ -61,7 +62,11 @@ ln -sfn "$name" "$dir/last"`
 const RESTORE_AND_WATCH = `restore() {
   case $1 in
   *.deb) for attempt in $(seq 30); do dpkg --force-confold --install "$1" && return; sleep 2; done; return 1 ;;
-  *) tar -C / -xf "$1" && systemctl daemon-reload && { systemctl restart swarmd || :; } ;;
+  *)
+    # A version that knows nothing of its place at /var/run/docker.sock would call itself. A .deb sees to that on its own.
+    ${FIND_SOCKET_TOOL}
+    tar -tf "$1" | grep -q '/docker-socket$' || [ ! -x "$tool" ] || { "$tool" engine && rm "$tool"; }
+    tar -C / -xf "$1" && systemctl daemon-reload && { systemctl restart swarmd || :; } ;;
   esac
 }
 main_pid() { systemctl show --property MainPID --value swarmd; }

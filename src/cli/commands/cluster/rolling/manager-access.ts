@@ -80,7 +80,7 @@ export class ManagerAccess implements Managers {
   }
 }
 
-/** One request after the other, so that they share a connection: each new one is an ssh login. */
+/** One request after the other, so that they share a connection: each new one starts a program on the host. */
 async function readState(client: ApiClient, signal: AbortSignal): Promise<ClusterState> {
   const get = <T>(path: string, query = {}): Promise<T> => client.json<T>('GET', path, { query, signal })
   const ifKnown = <T>(path: string): Promise<T | undefined> =>

@@ -4,12 +4,12 @@ import { groupBy } from '../../../../lib/collections/group-by.ts'
 import { compareVersions } from '../../../docker/client.ts'
 import type { HostFacts } from '../hosts/host-facts.ts'
 import { fileFor, noFileText, type PackageFile } from '../package/package-source.ts'
+import { CONTROL_PORT } from './reach.ts'
 
 const OLDEST_ENGINE = '20.10'
 const OLDEST_GLIBC = '2.28'
 const NEEDED_BYTES = 1024 ** 3
 const MAX_CLOCK_GAP_MS = 30_000
-const CONTROL_PORT = '2377/tcp'
 const PROXY_PORTS = ['80/tcp', '443/tcp']
 
 /**

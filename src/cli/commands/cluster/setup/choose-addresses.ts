@@ -1,9 +1,10 @@
-// Chooses the address that each new host advertises to the other nodes. Pure.
+// Guesses from their devices and routes which address each new host should advertise. tried-addresses.ts corrects that by a test. Pure.
 
+import { isPublicAddress } from '../../../../api/cluster-encryption.ts'
 import { containsAddress, parseAddress, parseCidr } from '../../../../lib/ip/cidr.ts'
 import type { HostAddress, HostFacts } from '../hosts/host-facts.ts'
 
-type Host = Pick<HostFacts, 'login' | 'addresses'>
+type Host = Pick<HostFacts, 'login' | 'addresses' | 'outerAddress'>
 
 export interface AddressChoice {
   /** by login */
@@ -13,7 +14,8 @@ export interface AddressChoice {
 
 /** Devices of container and virtual machine networks, whose addresses no other host reaches. */
 const LOCAL_DEVICE = /^(?:docker|br-[\da-f]{12}$|veth|virbr|lx[cd]br|incusbr|cni|podman|flannel|swc-)/
-const PRIVATE = ['10.0.0.0/8', '172.16.0.0/12', '192.168.0.0/16', '100.64.0.0/10', 'fc00::/7']
+/** A host with many addresses has only this many tested. */
+const MAX_TESTED = 6
 
 /**
  * Prefers a network that all hosts share, a private one first. Without one, a host advertises the address of its default route.
@@ -30,7 +32,7 @@ export function chooseAddresses(
   const findings: string[] = []
   const owners = new Map(members.map((address) => [address, 'a node of the cluster']))
   for (const [at, host] of hosts.entries()) {
-    const address = (wanted.length > 0 ? named(host, wanted) : (shared?.[at] ?? alone(host, members)))?.address
+    const address = wanted.length > 0 ? namedAddress(host, wanted) : (shared?.[at]?.address ?? alone(host, members))
     const owner = owners.get(address ?? '')
     if (address !== undefined && owner === undefined) {
       addresses.set(host.login, address)
@@ -49,11 +51,25 @@ export function chooseAddresses(
   return { addresses, findings }
 }
 
+/** The host's addresses that other hosts may reach, the most likely first. */
+export function ownAddresses(host: Host): readonly string[] {
+  const further = host.addresses.filter(({ device }) => !LOCAL_DEVICE.test(device))
+  return [...new Set([...candidates(host), ...further].map(({ address }) => address))].slice(0, MAX_TESTED)
+}
+
+/** The addresses at which the test looks for the host. One in --advertise-addr that no host has may be the outer address of any. */
+export function candidateAddresses(host: Host, all: readonly Host[], wanted: readonly string[]): readonly string[] {
+  if (wanted.length === 0) return [...ownAddresses(host), ...(host.outerAddress ? [host.outerAddress] : [])]
+  const named = namedAddress(host, wanted)
+  if (named !== undefined) return [named]
+  return wanted.filter((text) => parseAddress(text) && !all.some((one) => namedAddress(one, [text])))
+}
+
 /** The candidates, the best first. Further addresses of a device are left out, because they often move between hosts. */
 function candidates({ addresses }: Host): readonly HostAddress[] {
   const isSix = ({ address }: HostAddress): boolean => address.includes(':')
   const rank = (one: HostAddress): number =>
-    4 * Number(isSix(one)) + 2 * Number(!isIn(PRIVATE, one.address)) + Number(!one.hasDefaultRoute)
+    4 * Number(isSix(one)) + 2 * Number(isPublicAddress(one.address)) + Number(!one.hasDefaultRoute)
   return addresses
     .filter((one) => addresses.find((first) => first.device === one.device && isSix(first) === isSix(one)) === one)
     .filter(({ device }) => !LOCAL_DEVICE.test(device))
@@ -78,15 +94,24 @@ function reaching(host: Host, anchor: string): HostAddress | undefined {
   )
 }
 
-function alone(host: Host, [manager]: readonly string[]): HostAddress | undefined {
+function alone(host: Host, [manager]: readonly string[]): string | undefined {
   const all = candidates(host).filter(({ address }) => !manager || address.includes(':') === manager.includes(':'))
   const near = manager === undefined ? undefined : reaching(host, manager)
-  return near ?? all.find(({ hasDefaultRoute }) => hasDefaultRoute) ?? (all.length === 1 ? all[0] : undefined)
+  const own = (near ?? all.find(({ hasDefaultRoute }) => hasDefaultRoute) ?? (all.length === 1 ? all[0] : undefined))
+    ?.address
+  // A private address is of no use to a manager on the internet.
+  const { outerAddress = '' } = host
+  const isBehindNat = !near && [manager ?? '', outerAddress].every(isPublicAddress) && !isPublicAddress(own ?? '')
+  return isBehindNat ? outerAddress : own
 }
 
-function named({ addresses }: Host, wanted: readonly string[]): HostAddress | undefined {
-  const fitting = (text: string): readonly HostAddress[] =>
-    addresses.filter(({ device, address }) => text === device || text === address || isIn([text], address))
+/** The first address of the host that --advertise-addr names. */
+export function namedAddress({ addresses, outerAddress }: Host, wanted: readonly string[]): string | undefined {
+  const all = [...addresses, ...(outerAddress ? [{ device: undefined, address: outerAddress }] : [])]
+  const fitting = (text: string): readonly string[] =>
+    all
+      .filter(({ device, address }) => text === device || text === address || isIn([text], address))
+      .map(({ address }) => address)
   return wanted.flatMap(fitting)[0]
 }
 

@@ -1,6 +1,8 @@
 // `swarmctl cluster create` and `cluster add` turn hosts into nodes.
 
+import { DEFAULT_DATA_PATH_PORT } from '../../../../api/defaults.ts'
 import { nameProblem } from '../../../../api/remote-access.ts'
+import { SystemRandom } from '../../../../lib/random.ts'
 import { countText } from '../../../../lib/text/count-text.ts'
 import { VERSION } from '../../../../lib/version.ts'
 import type { Command, Context } from '../../../command.ts'
@@ -8,12 +10,15 @@ import { ApiClient, restrictedRole } from '../../../docker/client.ts'
 import { CliError } from '../../../line/cli-error.ts'
 import { type Flag, type Flags, listType, switchType, textType, uintType } from '../../../line/flags.ts'
 import { useContext } from '../../context-use.ts'
+import type { HostFacts } from '../hosts/host-facts.ts'
 import { daemonAddress, loginText, requireLogin } from '../hosts/login.ts'
 import { choosePackages, packageFiles, packageFlag } from '../package/package-source.ts'
 import { readContext, saveContext } from '../saved-context.ts'
+import { type EncryptionPlan, inClearText } from './plan-encryption.ts'
 import { type Goal, planSetup, type SetupPlan } from './plan-setup.ts'
 import { SetupRun, stepText } from './setup-run.ts'
 import { type FoundCluster, findCluster, readCluster, surveyHosts } from './survey.ts'
+import { tryAddresses } from './try-addresses.ts'
 
 const MAX_HOSTS = 100
 const ROLES = ['worker', 'manager']
@@ -23,9 +28,14 @@ const commonFlags: readonly Flag[] = [
     name: 'advertise-addr',
     type: listType,
     help: 'The device, subnet or address by which nodes reach each other; each host takes the first that it has',
-    shownDefault: 'a network that all hosts share',
+    shownDefault: 'addresses that pass a test, private ones first',
   },
   { name: 'dry-run', type: switchType, help: 'Check the hosts and show the steps, but change nothing' },
+  {
+    name: 'docker-socket',
+    type: switchType,
+    help: 'Put swarmd at /var/run/docker.sock, so that docker on the hosts sees the cluster',
+  },
   packageFlag,
 ]
 
@@ -81,13 +91,21 @@ async function setUp(
   const survey = await surveyHosts(context, logins)
   const found = known ?? (await findCluster(clock, survey, contextName))
   const cluster = typeof found === 'string' ? undefined : found
+  const advertise = flags.list('advertise-addr')
+  const dataPort = cluster?.facts.dataPort ?? DEFAULT_DATA_PATH_PORT
+  const isTested = goal.kind === 'create' && survey.failures.length === 0
   const plan = planSetup({
     goal,
     hosts: survey.hosts,
     failures: [...survey.failures, ...(typeof found === 'string' ? [found] : [])],
     cluster: cluster?.facts,
     context: readContext(config.directory, contextName),
-    advertise: flags.list('advertise-addr'),
+    advertise,
+    reach: isTested
+      ? await tryAddresses({ ...survey, dataPort, wanted: advertise, random: new SystemRandom() })
+      : undefined,
+    encrypt: flags.changed('encrypt') ? flags.on('encrypt') : undefined,
+    takesSocket: flags.on('docker-socket'),
     files,
     version: VERSION,
   })
@@ -99,16 +117,25 @@ async function setUp(
     return void stdout.write(dryRunText(plan, contextName))
   }
   const packageOf = await choosePackages(context, flags, installed)
-  const run = new SetupRun({ context, contextName, shells: survey.shells, packageOf, manager: cluster?.client })
+  const { encryption } = plan
+  const run = new SetupRun({
+    context,
+    contextName,
+    shells: survey.shells,
+    packageOf,
+    encryption,
+    manager: cluster?.client,
+  })
   await run.take(plan.steps).catch((error: unknown) => {
     throw error instanceof CliError ? new CliError(`${error.message}\nRun the command again to continue.`) : error
   })
   if (plan.contextLogins.length > 0) {
     await saveContext(config.directory, contextName, plan.contextLogins, await run.clusterId())
   }
+  if (encryption.setting) await run.setEncryption(encryption.setting)
   stdout.write('Checking the network\n')
   const [problems, contextProblems] = await Promise.all([
-    run.check(survey.hosts),
+    checkNetwork(context, run, encryption, survey.hosts),
     goal.kind === 'create' ? switchContext(context, contextName, plan.contextLogins[0]!) : [],
   ])
   if (problems.length + contextProblems.length > 0) {
@@ -120,10 +147,40 @@ async function setUp(
   stdout.write(goal.kind === 'create' ? `The cluster ${contextName} is ready: ${names}\n` : `Ready: ${names}\n`)
 }
 
-function dryRunText({ steps, contextLogins }: SetupPlan, contextName: string): string {
+/** @returns what does not work */
+async function checkNetwork(
+  { stdout, stderr }: Context,
+  run: SetupRun,
+  { need }: EncryptionPlan,
+  hosts: readonly HostFacts[],
+): Promise<readonly string[]> {
+  const problems = await run.check(hosts)
+  if (problems.length > 0 && need === 'preferred') {
+    await run.setEncryption(undefined)
+    const inClear = await run.check(hosts)
+    // If the network fails either way, the cause is not WireGuard.
+    if (inClear.length > 0) await run.setEncryption('on')
+    else stderr.write(`WARNING: ${inClearText(`it does not pass through WireGuard (${problems[0]})`)}\n`)
+    return inClear.length > 0 ? problems : []
+  }
+  if (problems.length > 0 && need === 'ended') {
+    await run.setEncryption('on')
+    return [...problems, 'The network does not work in clear, so the encryption is on again.']
+  }
+  if (problems.length > 0 || need === 'none' || need === 'ended') return problems
+  stdout.write('All traffic between the nodes is encrypted\n')
+  if (run.withoutWireguard.length > 0)
+    stderr.write(
+      `WARNING: the kernel of ${run.withoutWireguard.toSorted().join(', ')} has no WireGuard, so wireguard-go encrypts there. It is several times slower, and a few hundred Mbit/s can take a whole processor\n`,
+    )
+  return []
+}
+
+function dryRunText({ steps, encryption, contextLogins }: SetupPlan, contextName: string): string {
   return [
     ...steps.flatMap((step) => stepText(step) ?? []),
     ...(contextLogins.length > 0 ? [`Save the context ${contextName} with ${contextLogins.join(', ')}`] : []),
+    ...(encryption.setting ? [`Switch the encryption of all traffic between nodes ${encryption.setting}`] : []),
     'Check the network',
     'This was a dry run: nothing was changed.\n',
   ].join('\n')
@@ -153,6 +210,12 @@ export const clusterCreate: Command = {
   swarmctl cluster create --dry-run --advertise-addr 10.0.0.0/24 prod n1 n2 n3`,
   flags: [
     ...commonFlags,
+    {
+      name: 'encrypt',
+      type: switchType,
+      help: 'Encrypt all traffic between nodes, and fail if that does not work',
+      shownDefault: 'a new cluster on public addresses does so if it can',
+    },
     {
       name: 'managers',
       type: uintType,

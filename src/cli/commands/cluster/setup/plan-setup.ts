@@ -1,6 +1,7 @@
 // Decides what `cluster create` and `cluster add` do. The steps follow from the state of the hosts and the cluster, so a second run
 // continues the first. Pure.
 
+import { DEFAULT_DATA_PATH_PORT } from '../../../../api/defaults.ts'
 import type { NodeJson } from '../../../../api/docker-json.ts'
 import { SSH_LABEL } from '../../../../api/settings/written.ts'
 import { compareText } from '../../../../lib/text/compare-text.ts'
@@ -9,7 +10,10 @@ import { leadsTo, nodeName } from '../hosts/node-logins.ts'
 import type { PackageFile } from '../package/package-source.ts'
 import type { SavedContext } from '../saved-context.ts'
 import { checkClocks, checkIdentities, checkNewHost, hostWarnings, withoutRepeats } from './check-hosts.ts'
-import { chooseAddresses } from './choose-addresses.ts'
+import { type AddressChoice, chooseAddresses, namedAddress } from './choose-addresses.ts'
+import { type EncryptionPlan, planEncryption } from './plan-encryption.ts'
+import type { Placed, Reach } from './reach.ts'
+import { triedAddresses } from './tried-addresses.ts'
 
 export type Role = 'manager' | 'worker'
 
@@ -20,6 +24,8 @@ export type Goal =
 export interface ClusterFacts {
   /** undefined if the cluster was set up by hand */
   readonly name: string | undefined
+  /** the value of its setting for encryption */
+  readonly encryption?: string | undefined
   readonly nodes: readonly NodeJson[]
   readonly dataPort: number | undefined
   readonly clockAheadMs: HostFacts['clockAheadMs']
@@ -36,13 +42,19 @@ export interface Situation {
   /** For `create`, the context with the cluster's name; for `add`, the context in use. */
   readonly context: SavedContext | undefined
   readonly advertise: readonly string[]
+  /** the result of the test of addresses; undefined if there was none */
+  readonly reach?: Reach | undefined
+  /** the value of --encrypt; undefined without the flag */
+  readonly encrypt?: boolean | undefined
+  /** whether swarmd is to be put at /var/run/docker.sock */
+  readonly takesSocket?: boolean
   readonly files: readonly PackageFile[]
   /** the version of this swarmctl */
   readonly version: string
 }
 
 export type SetupStep =
-  | { readonly kind: 'install'; readonly host: HostFacts }
+  | { readonly kind: 'install' | 'wireguard' | 'docker-socket'; readonly host: HostFacts }
   /** Saves the context with this one host, so that a later run with other hosts makes no second cluster. */
   | { readonly kind: 'reserve'; readonly host: HostFacts }
   | { readonly kind: 'init'; readonly host: HostFacts; readonly address: string; readonly name: string }
@@ -54,33 +66,45 @@ export interface SetupPlan {
   readonly findings: readonly string[]
   readonly warnings: readonly string[]
   readonly steps: readonly SetupStep[]
+  readonly encryption: EncryptionPlan
   /** The logins that the context has at the end; empty if no context is written. */
   readonly contextLogins: readonly string[]
 }
 
-const DEFAULT_DATA_PORT = 4789
-
 export function planSetup(situation: Situation): SetupPlan {
-  const { cluster, files, advertise } = situation
+  const { cluster, files, encrypt, reach } = situation
   const repeats = withoutRepeats(situation.hosts)
   const hosts = repeats.distinct
   const fresh = hosts.filter(({ membership }) => membership.kind === 'none')
-  const choice = chooseAddresses(fresh, memberAddresses(cluster), advertise)
+  const members = hosts.flatMap((host) => placed(host, nodeOf(cluster, host)?.Status?.Addr))
+  const managers = chooseManagers(situation)
+  const choice = addressesOf(situation, fresh, members, managers)
+  const encryption = planEncryption({
+    asked: encrypt,
+    cluster: cluster && { setting: cluster.encryption },
+    addresses: [...memberAddresses(cluster), ...choice.addresses.values()],
+    placed: fresh.flatMap((host) => placed(host, choice.addresses.get(host.login))),
+    reach,
+  })
   const findings = [
     ...situation.failures,
     ...repeats.findings,
     ...hosts.flatMap((host) => checkMembership(situation, host)),
-    ...fresh.flatMap((host) => checkNewHost(host, files, cluster?.dataPort ?? DEFAULT_DATA_PORT)),
+    ...fresh.flatMap((host) => checkNewHost(host, files, cluster?.dataPort ?? DEFAULT_DATA_PATH_PORT)),
     ...checkIdentities(hosts),
     ...checkClocks(cluster ? fresh : hosts, cluster?.clockAheadMs),
     ...choice.findings,
+    ...members.flatMap((member) => checkAddress(situation, member)),
     ...checkContext(situation),
   ]
-  if (findings.length > 0) return { findings, warnings: [], steps: [], contextLogins: [] }
-  const managers = chooseManagers(situation)
+  if (findings.length > 0) return { findings, warnings: [], steps: [], encryption, contextLogins: [] }
   const contextLogins = contextLoginsOf(situation, managers)
   const steps: readonly SetupStep[] = [
     ...fresh.filter((host) => needsPackage(situation, host)).map((host) => ({ kind: 'install', host }) as const),
+    ...(encryption.need === 'none' || encryption.need === 'ended' ? [] : encryption.setting ? hosts : fresh).map(
+      (host) => ({ kind: 'wireguard', host }) as const,
+    ),
+    ...(situation.takesSocket ? hosts : []).map((host) => ({ kind: 'docker-socket', host }) as const),
     ...membershipSteps(situation, managers, choice.addresses),
     // A stored login stays, because all admins share it, and this one may be an alias of one machine.
     ...hosts
@@ -92,10 +116,51 @@ export function planSetup(situation: Situation): SetupPlan {
   ]
   return {
     findings,
-    warnings: [...fresh.flatMap(hostWarnings), ...clusterWarnings(situation, managers, steps)],
+    warnings: [...fresh.flatMap(hostWarnings), ...clusterWarnings(situation, managers, steps), ...encryption.warnings],
     steps,
+    encryption,
     contextLogins,
   }
+}
+
+function placed(host: HostFacts, address: string | undefined): readonly Placed[] {
+  return address ? [{ host, address }] : []
+}
+
+function addressesOf(
+  { cluster, advertise: wanted, reach, encrypt }: Situation,
+  fresh: readonly HostFacts[],
+  members: readonly Placed[],
+  managers: readonly HostFacts[],
+): AddressChoice {
+  const guess = chooseAddresses(fresh, memberAddresses(cluster), wanted)
+  if (!reach) return guess
+  const dataPort = cluster?.dataPort ?? DEFAULT_DATA_PATH_PORT
+  const encrypts = encrypt ?? (cluster && cluster.encryption === 'on')
+  const logins = managers.map(({ login }) => login)
+  const tried = triedAddresses(guess, { reach, fresh, members, managers: logins, wanted, dataPort, encrypts })
+  // Nodes that are not listed took no part in the test, so it cannot show that another network would do.
+  const isPartial = members.length < (cluster?.nodes.length ?? 0)
+  return isPartial ? { addresses: guess.addresses, findings: guess.findings } : tried
+}
+
+/** A node cannot take another address, so a corrected flag would otherwise have no effect. */
+function checkAddress({ advertise, cluster }: Situation, { host, address }: Placed): readonly string[] {
+  const named = namedAddress(host, advertise)
+  const fits =
+    advertise.includes(address) ||
+    namedAddress(
+      { ...host, outerAddress: undefined, addresses: host.addresses.filter((one) => one.address === address) },
+      advertise,
+    )
+  if (named === undefined || named === address || fits) return []
+  const leave =
+    cluster?.nodes.length === 1
+      ? 'run "swarmctl swarm leave --force" there, which deletes this cluster with its services'
+      : 'take it out with "swarmctl cluster remove"'
+  return [
+    `${host.login}: it is a node at ${address}, but --advertise-addr names ${named}. To change that, first ${leave}`,
+  ]
 }
 
 /** Three managers survive the loss of one. Two survive none, and fail twice as often as one. */

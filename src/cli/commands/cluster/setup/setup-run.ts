@@ -1,23 +1,28 @@
 // Runs the steps of plan-setup.ts.
 
+import type { EncryptionJson } from '../../../../api/cluster-encryption.ts'
 import type { InfoJson, NodeJson, SwarmJson } from '../../../../api/docker-json.ts'
 import type { NetworkCheckJson } from '../../../../api/network-check.ts'
+import { CLUSTER } from '../../../../api/settings/cluster.ts'
 import { CLUSTER_NAME_LABEL } from '../../../../api/settings/written.ts'
 import { poll } from '../../../../lib/async/poll.ts'
 import { assert } from '../../../../lib/errors.ts'
+import { printValue } from '../../../../lib/go-text/template/value.ts'
 import type { Context } from '../../../command.ts'
-import type { ApiClient } from '../../../docker/client.ts'
+import { type ApiClient, orUndefined } from '../../../docker/client.ts'
 import { CliError, ignoreCliError } from '../../../line/cli-error.ts'
 import type { HostFacts } from '../hosts/host-facts.ts'
 import type { HostShell } from '../hosts/host-shell.ts'
 import { inParallel } from '../hosts/in-parallel.ts'
 import { changeNode, nodeName, rememberLogin } from '../hosts/node-logins.ts'
 import { grantSocketAccess } from '../hosts/socket-access.ts'
+import { awaitMember, setDockerSocket } from '../hosts/socket-holder.ts'
 import { isReachable, isReady } from '../node-state.ts'
-import { installPackage, stagePackage } from '../package/install-package.ts'
+import { installPackage, installWireguard, stagePackage } from '../package/install-package.ts'
 import type { HostPackage } from '../package/package-source.ts'
 import { persist } from '../persist.ts'
 import { saveContext } from '../saved-context.ts'
+import type { EncryptionPlan } from './plan-encryption.ts'
 import type { Role, SetupStep } from './plan-setup.ts'
 
 export interface SetupOptions {
@@ -26,6 +31,7 @@ export interface SetupOptions {
   /** by login */
   readonly shells: ReadonlyMap<string, HostShell>
   readonly packageOf: (host: HostFacts) => HostPackage
+  readonly encryption: EncryptionPlan
   /** a client of a manager; undefined if there is no cluster yet */
   readonly manager: ApiClient | undefined
 }
@@ -34,6 +40,9 @@ const POLL_MS = 200
 const READY_MS = 120_000
 /** The data plane of a new node needs a moment, so a problem counts only if it stays. */
 const NETWORK_MS = 20_000
+/** A node that has just got WireGuard finds it within 30 s. */
+const ENCRYPTION_MS = 60_000
+const NOTE_MS = 10_000
 
 /** The line that announces a step; undefined for one that is only bookkeeping. */
 export function stepText(step: SetupStep): string | undefined {
@@ -41,6 +50,10 @@ export function stepText(step: SetupStep): string | undefined {
   switch (step.kind) {
     case 'install':
       return `${login}: install swarmctl${engine ? '' : ' and the Docker Engine'}`
+    case 'wireguard':
+      return `${login}: set up WireGuard`
+    case 'docker-socket':
+      return `${login}: put swarmd at /var/run/docker.sock`
     case 'init':
       return `${login}: start the cluster at ${step.address}`
     case 'join':
@@ -60,6 +73,8 @@ export class SetupRun {
   #manager: ApiClient | undefined
   /** by login */
   readonly #nodeIds = new Map<string, string>()
+  /** The logins of the hosts whose kernels have no WireGuard. */
+  readonly withoutWireguard: string[] = []
   /** by login */
   readonly #clients = new Map<string, ApiClient>()
 
@@ -73,13 +88,13 @@ export class SetupRun {
     const batches: SetupStep[][] = []
     for (const step of steps) {
       const last = batches.at(-1)
-      if (last?.[0] && last[0].kind === step.kind && !changesManagers(last[0])) last.push(step)
+      if (last?.[0] && last[0].kind === step.kind && ![last[0], step].some(changesManagers)) last.push(step)
       else batches.push([step])
     }
     for (const [at, batch] of batches.entries()) {
       // The next host's login and its swarmctl start while this one joins. Its own step reports a failure.
       const [next] = batches[at + 1] ?? []
-      if (next?.kind === 'join' && batch[0]?.kind !== 'install')
+      if (next?.kind === 'join' && batch[0] && !restartsSwarmd(batch[0]))
         void this.#clientOf(next.host).version().catch(ignoreCliError)
       await inParallel(batch, (step) => this.#take(step))
     }
@@ -87,22 +102,60 @@ export class SetupRun {
 
   /** Waits until the hosts are ready as nodes, and tests the network. @returns what does not work */
   async check(hosts: readonly HostFacts[]): Promise<readonly string[]> {
-    const { clock } = this.#options.context
     const ids = hosts.map((host) => this.#nodeId(host))
-    let problems: readonly string[] = []
-    await poll(clock, { everyMs: POLL_MS, withinMs: READY_MS }, async () => {
-      const nodes = await this.#read<readonly NodeJson[]>('/nodes')
-      problems = nodes
+    const unready = async (): Promise<readonly string[]> =>
+      (await this.#read<readonly NodeJson[]>('/nodes'))
         .filter((node) => ids.includes(node.ID) && !hasJoined(node))
-        .map((node) => `node ${nodeName(node)} is not ready: ask "swarmctl why ${nodeName(node)}"`)
-      return problems.length === 0
-    })
+        .map((node) =>
+          isReady(node)
+            ? `node ${nodeName(node)} has not become a manager: the other managers must reach its port 2377/tcp`
+            : `node ${nodeName(node)} is not ready: ask "swarmctl why ${nodeName(node)}"`,
+        )
+    let problems = await this.#untilNone(READY_MS, unready)
+    if (problems.length === 0) problems = await this.#untilNone(ENCRYPTION_MS, () => this.#encryptionProblems())
     if (problems.length > 0) return problems
-    await poll(clock, { everyMs: POLL_MS, withinMs: NETWORK_MS }, async () => {
-      problems = (await this.#read<NetworkCheckJson>('/swarmd/network-check')).Problems
-      return problems.length === 0
-    })
+    return this.#untilNone(
+      NETWORK_MS,
+      async () => (await this.#read<NetworkCheckJson>('/swarmd/network-check')).Problems,
+    )
+  }
+
+  /** Asks for problems until there are none, and names the first if that takes a while. @returns those that remain */
+  async #untilNone(withinMs: number, find: () => Promise<readonly string[]>): Promise<readonly string[]> {
+    const { clock, stderr } = this.#options.context
+    let problems: readonly string[] = []
+    const note = clock.setTimer(NOTE_MS, () => problems[0] && stderr.write(`Waiting: ${problems[0]}\n`))
+    try {
+      await poll(clock, { everyMs: POLL_MS, withinMs }, async () => {
+        problems = await find()
+        return problems.length === 0
+      })
+    } finally {
+      note.cancel()
+    }
     return problems
+  }
+
+  /** Gives the cluster's setting for encryption this value; undefined removes it. */
+  setEncryption(value: string | undefined): Promise<void> {
+    return persist(this.#options.context.clock, async () => {
+      const { Spec, Version } = await this.#cluster().json<SwarmJson>('GET', '/swarm')
+      const { [CLUSTER.encryption.label]: before, ...others } = Spec.Labels ?? {}
+      if (before === value) return
+      const body = { ...Spec, Labels: { ...others, ...(value && { [CLUSTER.encryption.label]: value }) } }
+      await this.#cluster().text('POST', '/swarm/update', { query: { version: printValue(Version?.Index ?? 0) }, body })
+    })
+  }
+
+  /** What keeps the cluster from having the encryption that its setting asks for. */
+  async #encryptionProblems(): Promise<readonly string[]> {
+    const status = await orUndefined(this.#read<EncryptionJson>('/swarmd/encryption'))
+    if (!status) {
+      const isWanted = (await this.#read<SwarmJson>('/swarm')).Spec.Labels?.[CLUSTER.encryption.label] === 'on'
+      return isWanted ? ['this version of swarmd cannot encrypt all traffic'] : []
+    }
+    if (status.Stage === (status.IsWanted ? 'on' : 'off')) return []
+    return [...status.Obstacles, `the encryption is not ${status.IsWanted ? 'on' : 'off'} yet`]
   }
 
   async clusterId(): Promise<string> {
@@ -118,6 +171,11 @@ export class SetupRun {
     switch (step.kind) {
       case 'install':
         return installPackage(shell, await stagePackage(shell, packageOf(host)))
+      case 'wireguard':
+        if (!(await installWireguard(shell))) this.withoutWireguard.push(host.login)
+        return
+      case 'docker-socket':
+        return this.#takeSocket(host, shell)
       case 'reserve':
         return saveContext(context.config.directory, contextName, [host.login])
       case 'init':
@@ -135,12 +193,22 @@ export class SetupRun {
     }
   }
 
+  async #takeSocket({ membership }: HostFacts, shell: HostShell): Promise<void> {
+    const isLocked =
+      membership.kind === 'manager' && (await this.#read<SwarmJson>('/swarm')).Spec.EncryptionConfig?.AutoLockManagers
+    const { UnlockKey = '' } = isLocked ? await this.#read<{ readonly UnlockKey: string }>('/swarm/unlockkey') : {}
+    await setDockerSocket(shell, 'swarmd')
+    if (membership.kind !== 'none') await awaitMember(shell, UnlockKey, this.#options.context.clock)
+  }
+
   async #init(host: HostFacts, address: string, name: string): Promise<void> {
     const client = this.#clientOf(host)
+    const { setting } = this.#options.encryption
     const body = {
       ListenAddr: listenAddress(address),
       AdvertiseAddr: address,
-      Spec: { Labels: { [CLUSTER_NAME_LABEL]: name } },
+      // The setting comes first, so that a run that is interrupted leaves no cluster that sends in clear.
+      Spec: { Labels: { [CLUSTER_NAME_LABEL]: name, ...(setting && { [CLUSTER.encryption.label]: setting }) } },
     }
     this.#nodeIds.set(host.login, await client.json<string>('POST', '/swarm/init', { body }))
     this.#manager = client
@@ -189,7 +257,12 @@ export class SetupRun {
 }
 
 function changesManagers(step: SetupStep): boolean {
+  if (step.kind === 'docker-socket') return step.host.membership.kind === 'manager'
   return step.kind === 'promote' || (step.kind === 'join' && step.role === 'manager')
+}
+
+function restartsSwarmd({ kind }: SetupStep): boolean {
+  return kind === 'install' || kind === 'docker-socket'
 }
 
 function listenAddress(advertised: string): string {

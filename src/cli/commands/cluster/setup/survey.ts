@@ -1,15 +1,19 @@
 // Logs in to the listed hosts and reads their state and the cluster's. It changes nothing.
 
+import { lookup } from 'node:dns/promises'
 import type { InfoJson, NodeJson } from '../../../../api/docker-json.ts'
+import { CLUSTER } from '../../../../api/settings/cluster.ts'
 import { CLUSTER_NAME_LABEL } from '../../../../api/settings/written.ts'
 import { poll } from '../../../../lib/async/poll.ts'
 import { type Clock, parseTime } from '../../../../lib/time/clock.ts'
 import type { Context } from '../../../command.ts'
 import type { ApiClient } from '../../../docker/client.ts'
+import { sshSetting } from '../../../docker/ssh-command.ts'
 import { CliError } from '../../../line/cli-error.ts'
 import { type HostFacts, readFacts } from '../hosts/host-facts.ts'
 import { HostError, type HostShell, keepHostError } from '../hosts/host-shell.ts'
 import { inParallel } from '../hosts/in-parallel.ts'
+import { requireLogin } from '../hosts/login.ts'
 import { ShellOpener } from '../hosts/open-shells.ts'
 import { persist } from '../persist.ts'
 import type { ClusterFacts } from './plan-setup.ts'
@@ -32,7 +36,8 @@ export async function surveyHosts(context: Context, logins: readonly string[]): 
   const opener = new ShellOpener(context)
   const read = async (login: string): Promise<{ readonly shell: HostShell; readonly facts: HostFacts }> => {
     const shell = await opener.open(login)
-    return { shell, facts: await settledFacts(shell, context.clock) }
+    const facts = await settledFacts(shell, context.clock)
+    return { shell, facts: { ...facts, outerAddress: await outerAddressOf(facts) } }
   }
   const answers = await inParallel(logins, (login) => read(login).catch(keepHostError))
   const reached = answers.flatMap((answer) => (answer instanceof HostError ? [] : [answer]))
@@ -41,6 +46,15 @@ export async function surveyHosts(context: Context, logins: readonly string[]): 
     shells: new Map(reached.map(({ shell }) => [shell.login, shell])),
     failures: answers.flatMap((answer) => (answer instanceof HostError ? [answer.message] : [])),
   }
+}
+
+async function outerAddressOf({ login, addresses }: HostFacts): Promise<string | undefined> {
+  const name = sshSetting(requireLogin(login), 'hostname')
+  // A name that only a jump host knows has no address here.
+  const found = name === '' ? [] : await lookup(name, { all: true }).catch(() => [])
+  const isOwn = found.some(({ address }) => addresses.some((own) => own.address === address))
+  const [first] = found.toSorted((a, b) => a.family - b.family)
+  return !first || isOwn || /^(?:127\.|::1$)/.test(first.address) ? undefined : first.address
 }
 
 /** Waits for an installation or a join that a killed run has begun. */
@@ -84,6 +98,7 @@ export async function readCluster(clock: Clock, client: ApiClient): Promise<Clus
   const timeMs = parseTime(SystemTime)
   return {
     name: Swarm?.Cluster?.Spec.Labels?.[CLUSTER_NAME_LABEL],
+    encryption: Swarm?.Cluster?.Spec.Labels?.[CLUSTER.encryption.label],
     nodes,
     dataPort: Swarm?.Cluster?.DataPathPort || undefined,
     clockAheadMs: { least: timeMs - clock.wallMs(), most: timeMs - askedMs },

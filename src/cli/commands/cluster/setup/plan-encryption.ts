@@ -1,0 +1,53 @@
+// Decides whether `cluster create` and `cluster add` encrypt the traffic between nodes. Pure.
+
+import { talkInPublic, WIREGUARD_PORTS_TEXT } from '../../../../api/cluster-encryption.ts'
+import { CLUSTER } from '../../../../api/settings/cluster.ts'
+import { closedWays, type Placed, type Reach, WIREGUARD_PORT } from './reach.ts'
+
+const ENCRYPT_COMMAND = `swarmctl swarm update --label-add ${CLUSTER.encryption.label}=on`
+
+export interface EncryptionFacts {
+  /** the value of --encrypt; undefined without the flag */
+  readonly asked: boolean | undefined
+  /** undefined for a new cluster; `setting` is the value of its label */
+  readonly cluster: { readonly setting: string | undefined } | undefined
+  /** the addresses of all nodes at the end */
+  readonly addresses: readonly string[]
+  readonly placed: readonly Placed[]
+  readonly reach: Reach | undefined
+}
+
+export interface EncryptionPlan {
+  /** the value that the cluster's setting gets; undefined leaves it as it is */
+  readonly setting: 'on' | 'off' | undefined
+  /** `preferred`: if WireGuard does not work, the cluster goes on without it. `ended`: the reverse, for an encrypted cluster. */
+  readonly need: 'none' | 'ended' | 'preferred' | 'required'
+  readonly warnings: readonly string[]
+}
+
+export function planEncryption({ asked, cluster, addresses, placed, reach }: EncryptionFacts): EncryptionPlan {
+  const present = cluster?.setting
+  if (asked !== undefined) {
+    const setting = asked ? 'on' : 'off'
+    return {
+      setting: setting === present ? undefined : setting,
+      need: asked ? 'required' : present === 'on' ? 'ended' : 'none',
+      warnings: [],
+    }
+  }
+  const unchanged = { setting: undefined, need: present === 'on' ? 'required' : 'none', warnings: [] } as const
+  if (present !== undefined || !talkInPublic(addresses)) return unchanged
+  if (cluster) {
+    const hint = `the nodes talk over public addresses, and the traffic between containers is not encrypted. "${ENCRYPT_COMMAND}" encrypts it`
+    return { ...unchanged, warnings: [hint] }
+  }
+  const [closed] = reach
+    ? placed.flatMap((a) => placed.flatMap((b) => (a === b ? [] : closedWays(reach, a, b, WIREGUARD_PORT))))
+    : []
+  if (closed === undefined) return { setting: 'on', need: 'preferred', warnings: [] }
+  return { ...unchanged, warnings: [inClearText(`${WIREGUARD_PORT} is closed ${closed}`)] }
+}
+
+export function inClearText(cause: string): string {
+  return `the traffic between containers crosses public networks IN CLEAR, because ${cause}. Let ${WIREGUARD_PORTS_TEXT} through between all nodes, and run this command again with --encrypt`
+}
