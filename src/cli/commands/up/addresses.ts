@@ -5,12 +5,13 @@ import type { RouteJson } from '../../../api/http/route-json.ts'
 import { addressesOfOpenPort } from '../../../api/publish-addresses.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
 import { type ApiClient, orUndefined } from '../../docker/client.ts'
-import { stackServices } from '../stack/stack-objects.ts'
 
 /** Rows of a service's name, an address, and where that address is open. */
-export async function addressRows(client: ApiClient, stack: string): Promise<readonly (readonly string[])[]> {
-  const [services, info, routes = []] = await Promise.all([
-    stackServices(client, stack),
+export async function addressRows(
+  client: ApiClient,
+  services: readonly ServiceJson[],
+): Promise<readonly (readonly string[])[]> {
+  const [info, routes = []] = await Promise.all([
     client.json<InfoJson>('GET', '/info'),
     orUndefined(client.json<RouteJson[]>('GET', '/swarmd/routes')),
   ])

@@ -1,6 +1,7 @@
 // `swarmctl up`: loads a project as Compose does, and hands it to the deployment of `stack deploy`.
 
 import { mkdirSync } from 'node:fs'
+import type { NodeJson } from '../../../api/docker-json.ts'
 import { isStandInName } from '../../../api/hooks/step-job.ts'
 import { builtImageName } from '../../../api/images/built-image.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
@@ -30,6 +31,7 @@ import { lateWarnings } from './late-warnings.ts'
 import { loadProject } from './load-project.ts'
 import type { MountedPath } from './mounted-paths.ts'
 import { mountsText } from './mounts-text.ts'
+import { portWarnings } from './port-warnings.ts'
 import { runningCompose } from './running-compose.ts'
 import { requireSubpathEngines } from './subpath-engines.ts'
 
@@ -90,7 +92,9 @@ export async function up(context: Context, given: Flags): Promise<void> {
   await deployPrepared(context, flags, { ...prepared, sendImages }, asked)
   if (context.interrupted().aborted) return
   for (const text of await lateWarnings(client, prepared)) context.stderr.write(`${text}\n`)
-  const lines = (await addressRows(client, stack)).map((row) => row.join('\t'))
+  const [services, nodes] = await Promise.all([stackServices(client, stack), client.json<NodeJson[]>('GET', '/nodes')])
+  for (const text of portWarnings(services, nodes)) context.stderr.write(`${text}\n`)
+  const lines = (await addressRows(client, services)).map((row) => row.join('\t'))
   if (lines.length > 0) context.stdout.write(`\n${alignColumns(lines.join('\n'), LISTING).replace(/ +$/gm, '')}\n`)
 }
 
