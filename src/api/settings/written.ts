@@ -101,6 +101,7 @@ export const WRITTEN: readonly Setting[] = [
   ),
   own('io.swarmctl.networks', ['container'], 'how many networks the container needs before it may start'),
   own('io.swarmctl.name-server', ['container'], 'the name server that swarmd has added to a plain container'),
+  own('io.swarmctl.cluster-socket', ['container'], 'that a plain container has the cluster’s Docker socket'),
   own('io.swarmctl.ports', ['container', 'endpoint'], 'the container’s host-mode ports'),
   own('io.swarmctl.secret-variables', ['container'], 'which of the container’s variables hold secrets'),
   own('io.swarmctl.has-pre-stop', ['container'], 'that the container’s task has a `pre_stop` hook'),

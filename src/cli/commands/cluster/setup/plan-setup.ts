@@ -156,10 +156,10 @@ function checkAddress({ advertise, cluster }: Situation, { host, address }: Plac
   if (named === undefined || named === address || fits) return []
   const leave =
     cluster?.nodes.length === 1
-      ? 'run "swarmctl swarm leave --force" there, which deletes this cluster with its services'
+      ? 'save the cluster with "swarmctl swarm backup", then delete it with "swarmctl swarm leave --force" there'
       : 'take it out with "swarmctl cluster remove"'
   return [
-    `${host.login}: it is a node at ${address}, but --advertise-addr names ${named}. To change that, first ${leave}`,
+    `${host.login}: it is a node at ${address}, but --advertise-addr names ${named}. Leave the flag out to keep that address. To change it, first ${leave}`,
   ]
 }
 
