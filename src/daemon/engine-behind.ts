@@ -14,6 +14,7 @@ export function engineBehind(engine: string): string {
     : engine
 }
 
+/** The path can go back to the engine while swarmd runs. */
 export function isEngineBehind(engine: string): boolean {
-  return engine === `unix://${ENGINE_BEHIND}`
+  return engine === `unix://${ENGINE_BEHIND}` && existsSync(MARK)
 }

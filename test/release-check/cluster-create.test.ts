@@ -271,7 +271,12 @@ t.test('a dead manager and the host of the context are removed, but never the ma
 
 t.test('create is killed at each step, and makes one cluster in any order of the hosts', async (t) => {
   await on('n2', 'swarmctl swarm leave --force')
-  await on('n4', "echo 'deploy ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/deploy; docker swarm init")
+  await on('n4', "echo 'deploy ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/deploy")
+  // Docker Swarm refuses an engine with live-restore, which the earlier installation has switched on.
+  await on(
+    'n4',
+    "sed -i '/live-restore/s/true/false/' /etc/docker/daemon.json; systemctl restart docker; docker swarm init",
+  )
   const create = (...hosts: readonly string[]) => [
     'cluster',
     'create',
