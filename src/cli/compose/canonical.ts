@@ -6,8 +6,10 @@ import { groupBy } from '../../lib/collections/group-by.ts'
 import { quote } from '../../lib/go-text/fmt.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import { countPorts, parsePublications } from '../ports.ts'
+import { composeWords } from './compose-words.ts'
 import { given, located, textOf } from './fields.ts'
 import type { Lookup } from './interpolate.ts'
+import { deviceTarget, mountTarget } from './merge.ts'
 import { ComposeError, type Entry, isNull, type MapNode, type Node, type Position, place, type Scalar } from './node.ts'
 import { castText, childShape, chosen, type Shape, scalarShape } from './shape.ts'
 import type { StackSize } from './stack-size.ts'
@@ -37,15 +39,17 @@ const CHANGES: Readonly<Record<string, Change>> = {
   'services.*.build.args': pairsToMap,
   'services.*.build.extra_hosts': hostsToList,
   'services.*.build.labels': pairsToMap,
+  'services.*.command': words,
   'services.*.configs': (node) => eachItem(node, fileReference),
   'services.*.deploy.labels': pairsToMap,
   'services.*.depends_on': (node) =>
     namesToMap(node, (at) => mapNode(at, { condition: 'service_started', required: true })),
-  'services.*.devices': (node) => eachItem(node, device),
+  'services.*.devices': (node, options) => lastOfEach(eachItem(node, device), deviceTarget, options),
   'services.*.develop.watch': (node, { directory }) => eachItem(node, (rule) => watchRule(rule, directory)),
   'services.*.dns': toList,
   'services.*.dns_search': toList,
   'services.*.env_file': (node, options) => eachItem(toList(node), (item) => envFile(item, options)),
+  'services.*.entrypoint': words,
   'services.*.environment': pairsToMap,
   'services.*.extends': (node) => (node.kind === 'scalar' ? mapNode(node.at, { service: textOf(node) }) : node),
   'services.*.extra_hosts': hostsToList,
@@ -55,14 +59,19 @@ const CHANGES: Readonly<Record<string, Change>> = {
   'services.*.networks': (node) => namesToMap(node, (at) => scalarNode(null, at)),
   'services.*.ports': (node, { size }) =>
     node.kind === 'list' ? { ...node, items: node.items.flatMap((item) => ports(item, size)) } : node,
-  'services.*.post_start': (node) => eachItem(node, withEnvironmentMap),
-  'services.*.pre_start': (node) => eachItem(node, withEnvironmentMap),
-  'services.*.pre_stop': (node) => eachItem(node, withEnvironmentMap),
+  'services.*.post_start': steps,
+  'services.*.pre_start': steps,
+  'services.*.pre_stop': steps,
   'services.*.secrets': (node) => eachItem(node, fileReference),
   'services.*.security_opt': (node, { directory }) => eachItem(node, (item) => profilePath(item, directory)),
   'services.*.sysctls': pairsToMap,
   'services.*.tmpfs': toList,
-  'services.*.volumes': (node, options) => eachItem(node, (item) => volume(item, options)),
+  'services.*.volumes': (node, options) =>
+    lastOfEach(
+      eachItem(node, (item) => volume(item, options)),
+      mountTarget,
+      options,
+    ),
   'networks.*.labels': pairsToMap,
   'volumes.*.labels': pairsToMap,
   'secrets.*.labels': pairsToMap,
@@ -157,10 +166,31 @@ function pairsToMap(node: Node): Node {
   return { kind: 'map', entries: new Map(entries), at: node.at }
 }
 
-function withEnvironmentMap(step: Node): Node {
-  const entry = step.kind === 'map' ? step.entries.get('environment') : undefined
-  if (step.kind !== 'map' || !entry) return step
-  return { ...step, entries: new Map(step.entries).set('environment', { ...entry, node: pairsToMap(entry.node) }) }
+function steps(node: Node, options: CanonicalOptions): Node {
+  const withKey = (step: Node, key: string, change: Change): Node => {
+    const entry = step.kind === 'map' ? step.entries.get(key) : undefined
+    if (step.kind !== 'map' || !entry) return step
+    return { ...step, entries: new Map(step.entries).set(key, { ...entry, node: change(entry.node, options) }) }
+  }
+  return eachItem(node, (step) => withKey(withKey(step, 'environment', pairsToMap), 'command', words))
+}
+
+/** Splits the command of a project. That of a stack stays a text, which fields.ts splits by other rules. */
+function words(node: Node, { isProject, warn }: CanonicalOptions): Node {
+  if (!isProject || node.kind !== 'scalar' || isNull(node)) return node
+  const { words, dropped } = located(node, () => composeWords(textOf(node)))
+  if (dropped !== '')
+    warn(`${place(node.at)}: ignoring ${quote(dropped)}, as Compose does: only a shell knows it, as in sh -c "COMMAND"`)
+  return listNode(
+    node,
+    words.map((word) => scalarNode(word, node.at)),
+  )
+}
+
+/** In a project, an item replaces an earlier one with its target, also within one file. */
+function lastOfEach(node: Node, target: (item: Node) => string, { isProject }: CanonicalOptions): Node {
+  if (!isProject || node.kind !== 'list') return node
+  return { ...node, items: [...new Map(node.items.map((item) => [target(item), item])).values()] }
 }
 
 function namesToMap(node: Node, value: (at: Position) => Node): Node {

@@ -2,6 +2,8 @@
 // of a service. If `env_file` has the short form, which is only a path, the file has plain KEY=VALUE lines, as in
 // docker. In all other cases, values can contain quotes, comments and variables.
 
+import { existsSync, statSync } from 'node:fs'
+import { join } from 'node:path'
 import { ValueError } from '../../lib/go-text/strconv.ts'
 import { isOnlyInCommentLines, linesOf, readText } from '../line/text-file.ts'
 import { type Lookup, substitute, TemplateProblem } from './interpolate.ts'
@@ -38,17 +40,26 @@ function countedLines(path: string, size: StackSize): readonly string[] {
 /** Matches a line up to its value, with the names and separators that Compose allows. */
 const HEAD = /^[ \t]*(?:export[ \t]+)?([\w.[\]\u00a1-\uffff-]+)[ \t]*(?:([=:])[ \t]*|$)/
 const NOTHING_MORE = /^[ \t]*(?:#|$)/
-const ESCAPES: Readonly<Record<string, string>> = { n: '\n', r: '\r', t: '\t', '"': '"', '\\': '\\' }
+const ESCAPES: Readonly<Record<string, string>> = {
+  ...{ a: '\x07', b: '\b', f: '\f', n: '\n', r: '\r', t: '\t', v: '\v' },
+  ...{ '"': '"', '\\': '\\', $: '$$' },
+}
 
 /**
- * Reads a `.env` file. Its values can use earlier variables of the file and variables of `lookup`, which take
- * precedence.
+ * Reads a `.env` file as Compose does, and also some lines with quotes that Compose refuses. Values can use the variables of `lookup`,
+ * which take precedence, and those of earlier lines.
+ * @param earlier the variables of earlier files
  * @throws {ValueError}
  */
-export function readDotEnv(path: string, lookup: Lookup, size: StackSize): ReadonlyMap<string, string> {
+export function readDotEnv(
+  path: string,
+  lookup: Lookup,
+  size: StackSize,
+  earlier: ReadonlyMap<string, string> = new Map(),
+): ReadonlyMap<string, string> {
   const variables = new Map<string, string>()
-  const lines = countedLines(path, size)
-  const known = size.counting((name) => lookup(name) ?? variables.get(name))
+  const lines = [...countedLines(path, size)]
+  const known = size.counting((name) => lookup(name) ?? variables.get(name) ?? earlier.get(name))
   for (let i = 0; i < lines.length; i++) {
     const [text, line] = [lines[i]!, i + 1]
     if (NOTHING_MORE.test(text)) continue
@@ -57,8 +68,10 @@ export function readDotEnv(path: string, lookup: Lookup, size: StackSize): Reado
     if (name === undefined || !written) {
       throw new ValueError(`failed to read ${path}: line ${line}: unexpected ${JSON.stringify(text)}`)
     }
-    i = written.lastLine
-    const value = sign === undefined ? lookup(name) : filledIn(path, line, () => expandedValue(written, known))
+    // What follows a closing quote is the next variable.
+    lines[written.lastLine] = written.rest
+    i = written.lastLine - 1
+    const value = sign === undefined ? known(name) : filledIn(path, line, () => expandedValue(written, known))
     if (value !== undefined) variables.set(name, value)
   }
   return variables
@@ -70,9 +83,14 @@ export function readDotEnv(path: string, lookup: Lookup, size: StackSize): Reado
  */
 export function withDotEnv(outer: Lookup, paths: readonly string[], size: StackSize): Lookup {
   const found = new Map<string, string>()
-  const lookup: Lookup = (name) => outer(name) ?? found.get(name)
-  for (const path of paths) for (const [name, value] of readDotEnv(path, lookup, size)) found.set(name, value)
-  return lookup
+  for (const path of paths) for (const [name, value] of readDotEnv(path, outer, size, found)) found.set(name, value)
+  return (name) => outer(name) ?? found.get(name)
+}
+
+/** The folder's `.env`, if it has such a file. Python's virtual environments are often folders of that name. */
+export function dotEnvIn(directory: string): readonly string[] {
+  const path = join(directory, '.env')
+  return existsSync(path) && !statSync(path).isDirectory() ? [path] : []
 }
 
 interface WrittenValue {
@@ -81,6 +99,8 @@ interface WrittenValue {
   readonly text: string
   /** The index of the value's last line. Only a quoted value can span several lines. */
   readonly lastLine: number
+  /** what follows the value on that line */
+  readonly rest: string
 }
 
 /**
@@ -88,34 +108,34 @@ interface WrittenValue {
  * @returns undefined if a quote is not closed, or if words follow a value of several lines
  */
 function writtenValue(start: string, lines: readonly string[], first: number): WrittenValue | undefined {
-  const bare = { quote: '', text: start, lastLine: first }
+  const bare = { quote: '', text: start, lastLine: first, rest: '' }
   const quote = start[0]
   if (quote !== '"' && quote !== "'") return bare
+  const quoted = quotedValue(start, lines, first)
+  if (quoted && (NOTHING_MORE.test(quoted.rest) || HEAD.test(quoted.rest))) return quoted
+  // In 'C:\', the backslash escapes nothing.
+  const [, path] = /^'([^']*)'[ \t]*(?:#|$)/.exec(start) ?? []
+  if (path !== undefined) return { ...bare, quote, text: path }
+  return (quoted ? quoted.lastLine === first : first === lines.length - 1) ? bare : undefined
+}
+
+function quotedValue(start: string, lines: readonly string[], first: number): WrittenValue | undefined {
+  const quote = start[0]!
   const parts: string[] = []
   for (let lastLine = first; lastLine < lines.length; lastLine++) {
     const text = lastLine === first ? start.slice(1) : lines[lastLine]!
-    const end = closingQuote(text, quote)
-    parts.push(end < 0 ? text : text.slice(0, end))
-    if (end < 0) continue
-    if (NOTHING_MORE.test(text.slice(end + 1))) return { quote, text: parts.join('\n'), lastLine }
-    return lastLine === first ? bare : undefined
+    let end = 0
+    while (end < text.length && text[end] !== quote) end += text[end] === '\\' ? 2 : 1
+    parts.push(text.slice(0, end))
+    if (end < text.length) return { quote, text: parts.join('\n'), lastLine, rest: text.slice(end + 1) }
   }
-  return first === lines.length - 1 ? bare : undefined
-}
-
-/** The position of the first quote that no backslash escapes, or -1. In 'C:\' the backslash escapes nothing. */
-function closingQuote(text: string, quote: string): number {
-  const first = text.indexOf(quote)
-  if (quote === "'" && NOTHING_MORE.test(text.slice(first + 1))) return first
-  for (let at = 0; at < text.length; at += text[at] === '\\' ? 2 : 1) if (text[at] === quote) return at
-  return quote === "'" ? first : -1
+  return undefined
 }
 
 function expandedValue({ quote, text }: WrittenValue, lookup: Lookup): string {
-  if (quote === "'") return text.replaceAll("\\'", "'")
-  if (quote === '"') return unquote(text, lookup)
-  const comment = text.search(/(?:^|[ \t])#/)
-  return substitute((comment < 0 ? text : text.slice(0, comment)).trim(), lookup)
+  if (quote === "'") return text.replace(/\\./gs, (pair) => (pair === "\\'" ? "'" : pair))
+  const template = quote === '"' ? unescaped(text) : text.split(' #', 1)[0]!.trimEnd()
+  return substitute(template, lookup, { nestsBraces: true })
 }
 
 function filledIn(path: string, line: number, fill: () => string): string {
@@ -127,8 +147,9 @@ function filledIn(path: string, line: number, fill: () => string): string {
   }
 }
 
-/** Replaces variables and then escape sequences in a value with double quotes. */
-function unquote(text: string, lookup: Lookup): string {
-  const filled = substitute(text.replace(/\\\$/g, '$$$$'), lookup)
-  return filled.replace(/\\([\s\S])/g, (whole, escaped: string) => ESCAPES[escaped] ?? whole)
+function unescaped(text: string): string {
+  return text.replace(/\\(?:0(\d{0,3})|.)/gs, (whole, digits: string | undefined) => {
+    if (digits === undefined) return ESCAPES[whole[1]!] ?? whole
+    return /^[0-3][0-7]{2}$/.test(digits) ? String.fromCharCode(Number.parseInt(digits, 8)) : `\\${digits}`
+  })
 }

@@ -17,29 +17,33 @@ export class TemplateProblem extends Error {}
 /** A required variable is not set, as in ${V:?text}. The message contains the error text of the template. */
 class MissingVariable extends TemplateProblem {}
 
-/**
- * Replaces the variables in `template`. Calls `onUnset` for each variable that has neither a value nor a default.
- * @throws {TemplateProblem | ValueError} the latter if a limit is exceeded
- */
-export function substitute(template: string, lookup: Lookup, onUnset: (name: string) => void = () => {}): string {
-  return new Substitution(template, lookup, onUnset).run()
+export interface Substituting {
+  /** called for each variable that has neither a value nor a default */
+  readonly onUnset?: (name: string) => void
+  /** In Compose, a default such as {"a":1} ends at the brace that matches. In `docker stack deploy`, it ends at the first one. */
+  readonly nestsBraces?: boolean
 }
 
-const PLAIN = /[^$}]+/y
+/** @throws {TemplateProblem | ValueError} the latter if a limit is exceeded */
+export function substitute(template: string, lookup: Lookup, options: Substituting = {}): string {
+  return new Substitution(template, lookup, options).run()
+}
+
+const PLAIN = /[^${}]+/y
 const NAME = /[_a-zA-Z][_a-zA-Z0-9]*/y
 const OPERATOR = /:?[-?+]|\}/y
 
 class Substitution {
   readonly #text: string
   readonly #lookup: Lookup
-  readonly #onUnset: (name: string) => void
+  readonly #options: Substituting
   #at = 0
   #depth = 0
 
-  constructor(text: string, lookup: Lookup, onUnset: (name: string) => void) {
+  constructor(text: string, lookup: Lookup, options: Substituting) {
     this.#text = text
     this.#lookup = lookup
-    this.#onUnset = onUnset
+    this.#options = options
   }
 
   run(): string {
@@ -51,10 +55,12 @@ class Substitution {
    * the whole rest of the text.
    */
   #until(end: string): string {
-    let out = ''
+    let [out, open] = ['', 0]
     while (this.#at < this.#text.length) {
       const char = this.#text[this.#at]!
-      if (end !== '' && char === end) {
+      if (char === '{' && this.#options.nestsBraces) open++
+      // The last brace of the text ends the default, even if it has opened more than it has closed.
+      if (char === end && (open-- === 0 || !this.#text.includes(end, this.#at + 1))) {
         this.#at++
         return out
       }
@@ -103,7 +109,7 @@ class Substitution {
   #word(isUsed: boolean): string {
     if (this.#depth === LIMITS.nesting) throw new ValueError(`more than ${LIMITS.nesting} levels of nested variables`)
     const lookup = isUsed ? this.#lookup : () => 'unused'
-    const inner = new Substitution(this.#text, lookup, isUsed ? this.#onUnset : () => {})
+    const inner = new Substitution(this.#text, lookup, isUsed ? this.#options : { ...this.#options, onUnset: () => {} })
     inner.#at = this.#at
     inner.#depth = this.#depth + 1
     const word = inner.#until('}')
@@ -112,7 +118,7 @@ class Substitution {
   }
 
   #valueOf(name: string, value: string | undefined): string {
-    if (value === undefined) this.#onUnset(name)
+    if (value === undefined) this.#options.onUnset?.(name)
     return value ?? ''
   }
 }
@@ -123,22 +129,22 @@ export function interpolate(
   shape: Shape | undefined,
   path: string,
   lookup: Lookup,
-  onUnset: (name: string) => void,
+  options: Substituting,
 ): Node {
   switch (node.kind) {
     case 'scalar':
-      return typeof node.value === 'string' ? interpolateText(node, node.value, shape, path, lookup, onUnset) : node
+      return typeof node.value === 'string' ? interpolateText(node, node.value, shape, path, lookup, options) : node
     case 'list':
       return {
         ...node,
         items: node.items.map((item) =>
-          interpolate(item, childShape(shape, item, 0), join(path, '[]'), lookup, onUnset),
+          interpolate(item, childShape(shape, item, 0), join(path, '[]'), lookup, options),
         ),
       }
     case 'map': {
       const entries = new Map<string, Entry>()
       for (const [key, entry] of node.entries) {
-        const inner = interpolate(entry.node, childShape(shape, node, key), join(path, key), lookup, onUnset)
+        const inner = interpolate(entry.node, childShape(shape, node, key), join(path, key), lookup, options)
         entries.set(key, { ...entry, node: inner })
       }
       return { ...node, entries }
@@ -154,11 +160,11 @@ function interpolateText(
   shape: Shape | undefined,
   path: string,
   lookup: Lookup,
-  onUnset: (name: string) => void,
+  options: Substituting,
 ): ScalarNode {
   let filled: string
   try {
-    filled = substitute(text, lookup, onUnset)
+    filled = substitute(text, lookup, options)
   } catch (error) {
     if (error instanceof MissingVariable || error instanceof ValueError) throw new ComposeError(node.at, error.message)
     if (!(error instanceof TemplateProblem)) throw error

@@ -177,12 +177,15 @@ function wholeEnvironment(map: MapNode, { lookup, size, isProject }: LoadOptions
   }
   const own = environment(map, 'environment')
   const fromFiles = new Map<string, string>()
-  const known: Lookup = isProject ? (name) => lookup(name) ?? own?.get(name) ?? fromFiles.get(name) : lookup
+  const known: Lookup = isProject ? (name) => lookup(name) ?? own?.get(name) ?? undefined : lookup
   for (const { path, from, format, isPlain, required = true, at } of envFiles(map) ?? []) {
     const whole = absolute(from, path)
     if (!required && !existsSync(whole)) continue
-    const read = isPlain || format === 'raw' ? readEnvFile : readDotEnv
-    const found = located({ at }, () => read(whole, known, size))
+    const isRaw = isPlain || format === 'raw'
+    const earlier = isProject ? fromFiles : undefined
+    const found = located({ at }, () =>
+      isRaw ? readEnvFile(whole, known, size) : readDotEnv(whole, known, size, earlier),
+    )
     for (const [name, value] of found) fromFiles.set(name, value)
   }
   for (const [name, value] of fromFiles) set(name, value)

@@ -1,13 +1,12 @@
 // Loads compose files into one model and collects warnings.
 
-import { existsSync } from 'node:fs'
-import { dirname, join, resolve } from 'node:path'
+import { dirname, resolve } from 'node:path'
 import { ValueError } from '../../lib/go-text/strconv.ts'
 import { orExplain } from '../line/cli-error.ts'
 import type { Environment } from '../line/flags.ts'
 import { fileShape } from './compose-keys.ts'
 import { dependencyWarnings } from './dependencies.ts'
-import { withDotEnv } from './env-file.ts'
+import { dotEnvIn, withDotEnv } from './env-file.ts'
 import { compact, extensions, mapIn, text } from './fields.ts'
 import type { Lookup } from './interpolate.ts'
 import { type LoadOptions, loadFileObject, loadNetwork, loadVolume } from './load-objects.ts'
@@ -23,10 +22,12 @@ export interface LoadSettings {
   /** The base folder for relative paths, normally the result of `projectDirectory`. */
   readonly directory: string
   readonly environment: Environment
-  /** The files of --env-file. If there are none, `.env` in `directory` is read if it exists. `environment` takes precedence over all. */
+  /** The files of variables. A stack without any reads `.env` in `directory`. `environment` takes precedence over all. */
   readonly envFiles: readonly string[]
   /** Active profiles, in addition to those in COMPOSE_PROFILES. */
   readonly profiles?: readonly string[]
+  /** Services whose profiles are active, because the user has named them. */
+  readonly services?: readonly string[]
   readonly skipInterpolation?: boolean
   /** Whether the command builds images (--build). If not, the key `build` causes a warning. */
   readonly isBuilding?: boolean
@@ -61,17 +62,16 @@ export function loadCompose(files: readonly ComposeFile[], settings: LoadSetting
   }
   const project = readProject(files, { directory, skipInterpolation, ...options })
   const active = (options.lookup('COMPOSE_PROFILES') ?? '').split(',').map((name) => name.trim())
-  const { root, disabled } = selectServices(project, [...(settings.profiles ?? []), ...active])
+  const { root, disabled } = selectServices(project, [...(settings.profiles ?? []), ...active], settings.services)
   const model = modelOf(root, options)
   const unordered = dependencyWarnings(model.services, disabled)
   return { model, warnings: [...useWarnings(root, fileShape, settings), ...warnings, ...unordered] }
 }
 
 /** The variables of a Compose file. @throws {CliError} */
-export function variables({ environment, envFiles, directory }: LoadSettings, size: StackSize): Lookup {
+export function variables({ environment, envFiles, directory, isProject }: LoadSettings, size: StackSize): Lookup {
   const own: Lookup = (name) => (Object.hasOwn(environment, name) ? environment[name] : undefined)
-  const implied = join(directory, '.env')
-  const paths = envFiles.length > 0 ? envFiles : existsSync(implied) ? [implied] : []
+  const paths = envFiles.length > 0 || isProject ? envFiles : dotEnvIn(directory)
   return orExplain(() => withDotEnv(own, paths, size))
 }
 

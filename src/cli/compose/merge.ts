@@ -3,27 +3,35 @@
 // earlier ports with the same published port. A volume, secret or config replaces the earlier one with the same target.
 // `!override` replaces the whole value, and `!reset` removes it.
 
+import { resolve } from 'node:path/posix'
+import { groupBy } from '../../lib/collections/group-by.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
-import { text } from './fields.ts'
+import { text, textOf } from './fields.ts'
 import { field, isNull, type MapNode, type Node, scalarText } from './node.ts'
 import { identity } from './validate.ts'
 
-/**
- * Merges `over` into `base`. The result keeps the tags `!reset` and `!override`, because it may still be merged with
- * earlier files. `withoutTags` removes them at the end.
- */
-export function mergeFiles(base: MapNode, over: MapNode): MapNode {
-  return mergeMaps(base, over, [])
-}
+/** Results keep the tags `!reset` and `!override`, because they may still be merged with earlier files. `withoutTags` removes them. */
+export class Merger {
+  readonly #isProject: boolean
 
-export function mergeServices(base: MapNode, over: MapNode): MapNode {
-  return mergeMaps(base, over, ['services', '*'])
-}
+  /** @param isProject see LoadSettings */
+  constructor(isProject: boolean) {
+    this.#isProject = isProject
+  }
 
-/** Merges two definitions of a service, network, volume, secret or config. */
-export function mergeObjects(section: string, base: Node, over: Node): Node {
-  if (over.tag || base.kind !== 'map') return over
-  return over.kind === 'map' ? mergeMaps(base, over, [section, '*']) : base
+  files(base: MapNode, over: MapNode): MapNode {
+    return mergeMaps(base, over, { path: [], isProject: this.#isProject })
+  }
+
+  services(base: MapNode, over: MapNode): MapNode {
+    return mergeMaps(base, over, { path: ['services', '*'], isProject: this.#isProject })
+  }
+
+  /** Merges two definitions of a service, network, volume, secret or config. */
+  objects(section: string, base: Node, over: Node): Node {
+    if (over.tag || base.kind !== 'map') return over
+    return over.kind === 'map' ? mergeMaps(base, over, { path: [section, '*'], isProject: this.#isProject }) : base
+  }
 }
 
 /** Removes values with `!reset`, and all tags, from a merged file. */
@@ -44,7 +52,12 @@ function untagged(node: Node): Node {
   return rest
 }
 
-type Rule = (base: Node, over: Node, path: readonly string[]) => Node
+interface Place {
+  readonly path: readonly string[]
+  readonly isProject: boolean
+}
+
+type Rule = (base: Node, over: Node, place: Place) => Node
 
 const replace: Rule = (_, over) => over
 
@@ -62,19 +75,50 @@ function byKey(key: (item: MapNode) => string): Rule {
 }
 
 const textAt = (item: MapNode, key: string): string => text(item, key) ?? ''
+const byVolumeTarget = byKey((item) => textAt(item, 'target'))
 const fileTarget = byKey((item) => textAt(item, 'target') || textAt(item, 'source'))
 
 /**
- * A port of a later file replaces all ports of earlier files with the same published port, even if they have other
- * addresses.
+ * A port of a later file replaces all ports of earlier files with the same published port. In a project, two on different addresses both
+ * stay, as in Compose.
  */
-const mergePorts: Rule = (base, over, path) => {
+const mergePorts: Rule = (base, over, place) => {
   if (base.kind !== 'list' || over.kind !== 'list') return over
   const isMap = (item: Node): item is MapNode => item.kind === 'map'
-  const replaced = new Set(over.items.filter(isMap).map(portKey))
-  const kept = base.items.filter((item) => !isMap(item) || !replaced.has(portKey(item)))
-  return byKey((item) => `${portKey(item)} ${textAt(item, 'host_ip')}`)({ ...base, items: kept }, over, path)
+  const later = groupBy(over.items.filter(isMap), portKey)
+  const isOnOneAddress = (item: MapNode): boolean => !['', '0.0.0.0', '::'].includes(textAt(item, 'host_ip'))
+  const stays = (item: MapNode): boolean => {
+    const rivals = later.get(portKey(item))
+    return !rivals || (place.isProject && [item, ...rivals].every(isOnOneAddress))
+  }
+  const kept = base.items.filter((item) => !isMap(item) || stays(item))
+  return byKey((item) => `${portKey(item)} ${textAt(item, 'host_ip')}`)({ ...base, items: kept }, over, place)
 }
+
+/** Returns a rule that joins two lists, in which a later item replaces those with its key. */
+function byTarget(target: (item: Node) => string, join: Rule): Rule {
+  return (base, over, place) => {
+    if (base.kind !== 'list' || over.kind !== 'list') return over
+    const later = new Set(over.items.map(target))
+    return join({ ...base, items: base.items.filter((item) => !later.has(target(item))) }, over, place)
+  }
+}
+
+/** `/d` and `/d/` are one place. */
+export function mountTarget(item: Node): string {
+  return resolve('/', text(item, 'target') ?? '')
+}
+
+export function deviceTarget(item: Node): string {
+  const [source = '', target = source] = textOf(item).split(':')
+  return target
+}
+
+const joinLists: Rule = (base, over) =>
+  base.kind === 'list' && over.kind === 'list' ? { ...over, items: joined(base.items, over.items) } : over
+
+const secretTarget = (item: Node): string =>
+  resolve('/run/secrets', text(item, 'target') || (text(item, 'source') ?? ''))
 
 /**
  * Returns a text that is the same for ports that replace each other. It has the protocol and the published port, or
@@ -98,7 +142,7 @@ const RULES: Readonly<Record<string, Rule>> = {
   'services.*.post_start': mergeSteps,
   'services.*.pre_start': mergeSteps,
   'services.*.pre_stop': mergeSteps,
-  'services.*.volumes': byKey((item) => textAt(item, 'target')),
+  'services.*.volumes': byVolumeTarget,
   'services.*.secrets': fileTarget,
   'services.*.configs': fileTarget,
   'services.*.ulimits.*': replace,
@@ -107,27 +151,36 @@ const RULES: Readonly<Record<string, Rule>> = {
   'networks.*.ipam.config': byKey((item) => textAt(item, 'subnet')),
 }
 
-/**
- * Mappings in which null has a meaning, so that a later null replaces an earlier value. In `environment`, for example,
- * null takes the value from swarmctl's environment. Everywhere else a later null is ignored.
- */
-const MEANINGFUL_NULLS = new Set(['environment', 'labels', 'annotations', 'sysctls', 'args'])
-
-function mergeNodes(base: Node, over: Node, path: readonly string[]): Node {
-  if (over.tag || base.tag === 'reset') return over
-  if (isNull(over)) return MEANINGFUL_NULLS.has(path.at(-2) ?? '') ? over : base
-  const rule = RULES[pattern(path)]
-  if (rule) return rule(base, over, path)
-  if (base.kind === 'map' && over.kind === 'map') return mergeMaps(base, over, path)
-  if (base.kind === 'list' && over.kind === 'list') return { ...over, items: joined(base.items, over.items) }
-  return over
+/** Where Compose differs from `docker stack deploy`. */
+const PROJECT_RULES: Readonly<Record<string, Rule>> = {
+  'services.*.devices': byTarget(deviceTarget, joinLists),
+  'services.*.secrets': byTarget(secretTarget, fileTarget),
+  'services.*.volumes': byTarget(mountTarget, byVolumeTarget),
 }
 
-function mergeMaps(base: MapNode, over: MapNode, path: readonly string[]): MapNode {
+/**
+ * Mappings in which null has a meaning, so that a later null replaces an earlier value. In `environment`, for example,
+ * null takes the value from swarmctl's environment. Everywhere else a later null is ignored, except for the commands of a project.
+ */
+const MEANINGFUL_NULLS = new Set(['environment', 'labels', 'annotations', 'sysctls', 'args'])
+const COMMANDS = new Set(['services.*.command', 'services.*.entrypoint'])
+
+function mergeNodes(base: Node, over: Node, place: Place): Node {
+  if (over.tag || base.tag === 'reset') return over
+  const { path, isProject } = place
+  const key = pattern(path)
+  if (isNull(over)) return MEANINGFUL_NULLS.has(path.at(-2) ?? '') || (isProject && COMMANDS.has(key)) ? over : base
+  const rule = (isProject ? PROJECT_RULES[key] : undefined) ?? RULES[key]
+  if (rule) return rule(base, over, place)
+  return base.kind === 'map' && over.kind === 'map' ? mergeMaps(base, over, place) : joinLists(base, over, place)
+}
+
+function mergeMaps(base: MapNode, over: MapNode, place: Place): MapNode {
   const entries = new Map(base.entries)
   for (const [key, entry] of over.entries) {
     const earlier = entries.get(key)
-    entries.set(key, earlier ? { ...entry, node: mergeNodes(earlier.node, entry.node, [...path, key]) } : entry)
+    const inner = { ...place, path: [...place.path, key] }
+    entries.set(key, earlier ? { ...entry, node: mergeNodes(earlier.node, entry.node, inner) } : entry)
   }
   return { kind: 'map', entries, at: over.at }
 }
@@ -152,19 +205,19 @@ function mergeSteps(base: Node, over: Node): Node {
 }
 
 /** A later `disable` removes an earlier test, and a later test removes an earlier `disable`. */
-function mergeHealthchecks(base: Node, over: Node, path: readonly string[]): Node {
+function mergeHealthchecks(base: Node, over: Node, place: Place): Node {
   if (base.kind !== 'map' || over.kind !== 'map') return over
   const disable = field(over, 'disable')
   const gone = disable?.kind === 'scalar' && disable.value === true ? 'test' : field(over, 'test') ? 'disable' : ''
   const kept = new Map([...base.entries].filter(([key]) => key !== gone))
-  return mergeMaps({ ...base, entries: kept }, over, path)
+  return mergeMaps({ ...base, entries: kept }, over, place)
 }
 
 /**
  * If the later file selects another logging driver, its settings replace the earlier ones. Otherwise both are merged.
  */
-function mergeLogging(base: Node, over: Node, path: readonly string[]): Node {
+function mergeLogging(base: Node, over: Node, place: Place): Node {
   if (base.kind !== 'map' || over.kind !== 'map') return over
   const [earlier, later] = [textAt(base, 'driver'), textAt(over, 'driver')]
-  return earlier !== '' && later !== '' && earlier !== later ? over : mergeMaps(base, over, path)
+  return earlier !== '' && later !== '' && earlier !== later ? over : mergeMaps(base, over, place)
 }

@@ -10,10 +10,11 @@ export interface Selected {
   readonly disabled: ReadonlyMap<string, readonly string[]>
 }
 
-/** `*` selects all profiles. */
-export function selectServices(root: MapNode, active: readonly string[]): Selected {
+/** `*` selects all profiles. The profiles of the `named` services are active too. */
+export function selectServices(root: MapNode, given: readonly string[], named: readonly string[] = []): Selected {
   const services = mapIn(root, 'services')
-  if (!services || active.includes('*')) return { root, disabled: new Map() }
+  if (!services || given.includes('*')) return { root, disabled: new Map() }
+  const active = [...given, ...named.flatMap((name) => profilesOf(field(services, name) ?? root))]
   const disabled = new Map<string, readonly string[]>()
   for (const [name, { node }] of services.entries) {
     const profiles = profilesOf(node)

@@ -1,7 +1,6 @@
 // Loads Compose files, and the files that they include or extend, into one tree. Each file is parsed, interpolated,
 // checked and converted to its canonical form with its own base folder and variables. Then all files are merged.
 
-import { existsSync } from 'node:fs'
 import { basename, dirname, isAbsolute, join, resolve } from 'node:path'
 import { LIMITS } from '../../api/limits.ts'
 import { quote } from '../../lib/go-text/fmt.ts'
@@ -10,10 +9,10 @@ import { CliError } from '../line/cli-error.ts'
 import { readText } from '../line/text-file.ts'
 import { absolute, canonical } from './canonical.ts'
 import { fileShape } from './compose-keys.ts'
-import { withDotEnv } from './env-file.ts'
+import { dotEnvIn, withDotEnv } from './env-file.ts'
 import { given, itemsIn, located, mapIn, textOf, textOrTexts } from './fields.ts'
 import { interpolate, type Lookup } from './interpolate.ts'
-import { mergeFiles, mergeObjects, mergeServices, withoutTags } from './merge.ts'
+import { Merger, withoutTags } from './merge.ts'
 import { ComposeError, type Entry, field, type MapNode, type Node, type Position, place } from './node.ts'
 import { isOnlyInYamlComments, parseYaml } from './parse-yaml.ts'
 import type { StackSize } from './stack-size.ts'
@@ -57,10 +56,12 @@ class Project {
   /** Files whose services are extended by services of other files, by path. Each is parsed only once. */
   readonly #extended = new Map<string, MapNode>()
   readonly #texts = new Map<string, string>()
+  readonly #merger: Merger
   #count = 0
 
   constructor(settings: ProjectSettings) {
     this.#settings = settings
+    this.#merger = new Merger(settings.isProject)
   }
 
   read(files: readonly ComposeFile[]): MapNode {
@@ -74,7 +75,7 @@ class Project {
     for (const file of files) {
       const tree = this.#included(this.#tree(file, scope, merged), file, scope, above)
       const whole = this.#extend(tree, file, scope, merged)
-      merged = merged ? mergeFiles(merged, whole) : whole
+      merged = merged ? this.#merger.files(merged, whole) : whole
     }
     return withoutTags(merged!)
   }
@@ -91,9 +92,10 @@ class Project {
     refuseForbidden(findUses(parsed.root, fileShape, ''), isProject)
     const filled = skipInterpolation
       ? parsed.root
-      : interpolate(parsed.root, fileShape, '', size.counting(lookup), (name) =>
-          warn(`The "${name}" variable is not set. Defaulting to a blank string.`),
-        )
+      : interpolate(parsed.root, fileShape, '', size.counting(lookup), {
+          onUnset: (name) => warn(`The "${name}" variable is not set. Defaulting to a blank string.`),
+          nestsBraces: isProject,
+        })
     validate(filled, fileShape)
     const hasVolume = (name: string) =>
       [parsed.root, earlier].some((root) => mapIn(root, 'volumes')?.entries.has(name) ?? false)
@@ -123,7 +125,7 @@ class Project {
     let whole: MapNode = { ...tree, entries }
     for (const item of items ?? []) {
       const chain = [...above, file.path ?? file.name]
-      whole = union(whole, this.#include(item, file, scope, chain), item.at, this.#settings.warn)
+      whole = union(whole, this.#include(item, file, scope, chain), item.at, this.#settings.warn, this.#merger)
     }
     return whole
   }
@@ -143,8 +145,7 @@ class Project {
     const given = map && textOrTexts(map, 'project_directory')?.[0]
     const own = given === undefined ? dirname(files[0]!.path) : absolute(directory, given)
     const envFiles = (map && textOrTexts(map, 'env_file'))?.map((path) => absolute(directory, path))
-    const implied = join(own, '.env')
-    const dotEnvs = envFiles ?? (existsSync(implied) ? [implied] : [])
+    const dotEnvs = envFiles ?? dotEnvIn(own)
     const inside = { directory: own, lookup: located(item, () => withDotEnv(lookup, dotEnvs, this.#settings.size)) }
     return this.#merged(files, inside, chain)
   }
@@ -194,7 +195,7 @@ class Project {
     const resolved = this.#resolve(target, base, source, links)
     this.#settings.size.addTree(resolved)
     const own: MapNode = { ...node, entries: new Map([...node.entries].filter(([key]) => key !== 'extends')) }
-    return resolved.kind === 'map' ? mergeServices(resolved, own) : own
+    return resolved.kind === 'map' ? this.#merger.services(resolved, own) : own
   }
 
   #otherFile(path: string, from: Source, at: Position): Source {
@@ -251,7 +252,13 @@ function findFile(
  * Joins a file with the objects of a file that it includes. If both define an object, such as a service, `own` overrides the included
  * definition, as in Compose.
  */
-function union(own: MapNode, imported: MapNode, includedAt: Position, warn: (message: string) => void): MapNode {
+function union(
+  own: MapNode,
+  imported: MapNode,
+  includedAt: Position,
+  warn: (message: string) => void,
+  merger: Merger,
+): MapNode {
   const whole = new Map(own.entries)
   for (const section of SECTIONS) {
     const added = mapIn(imported, section)
@@ -265,7 +272,7 @@ function union(own: MapNode, imported: MapNode, includedAt: Position, warn: (mes
         warn(
           `${place(entry.keyAt)}: ${section}.${name} overrides that of ${place(other.keyAt)}, which is included at ${place(includedAt)}`,
         )
-        entries.set(name, { ...entry, node: mergeObjects(section, other.node, entry.node) })
+        entries.set(name, { ...entry, node: merger.objects(section, other.node, entry.node) })
       }
     }
     const keyAt = whole.get(section)?.keyAt ?? includedAt

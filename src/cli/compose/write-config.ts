@@ -14,19 +14,23 @@ import type {
 import { compareKeys, writeYaml, type YamlMap, type YamlValue } from './write-yaml.ts'
 
 export function writeConfig(model: ComposeModel): string {
+  return writeYaml(configTree(model))
+}
+
+/** @param isProject whether to keep an empty command or entrypoint, as `docker compose config` does */
+export function configTree(model: ComposeModel, isProject = false): YamlMap {
+  const keys = isProject ? SERVICE.replace(/ (command|entrypoint)\b/g, '$&!') : SERVICE
   const section = <T extends object>(things: ReadonlyMap<string, T>, convert: (thing: T) => YamlValue) =>
     things.size === 0 ? undefined : sorted(things, convert)
-  return writeYaml(
-    entries([
-      ['version', model.version],
-      ['services', sorted(model.services, service)],
-      ['networks', section(model.networks, network)],
-      ['volumes', section(model.volumes, volume)],
-      ['secrets', section(model.secrets, fileObject)],
-      ['configs', section(model.configs, fileObject)],
-      ...extras(model.extensions),
-    ]),
-  )
+  return entries([
+    ['version', model.version],
+    ['services', sorted(model.services, (one) => service(one, keys))],
+    ['networks', section(model.networks, network)],
+    ['volumes', section(model.volumes, volume)],
+    ['secrets', section(model.secrets, fileObject)],
+    ['configs', section(model.configs, fileObject)],
+    ...extras(model.extensions),
+  ])
 }
 
 type Pair = readonly [string, YamlValue | undefined]
@@ -113,8 +117,8 @@ const DURATIONS = new Set([
   'stop_grace_period',
 ])
 
-function service(model: ServiceModel): YamlValue {
-  const pairs = fields({ ...model, build: model.build && writtenBuild(model.build) }, SERVICE).map(
+function service(model: ServiceModel, keys: string): YamlValue {
+  const pairs = fields({ ...model, build: model.build && writtenBuild(model.build) }, keys).map(
     ([key, value]): Pair => {
       if (key === 'networks') return [key, sorted(model.networks ?? new Map(), attachment)]
       if (key === 'depends_on') return [key, dependencies(model.depends_on ?? new Map())]
