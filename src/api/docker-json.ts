@@ -72,7 +72,7 @@ export interface TaskJson extends ObjectJson {
     readonly Restarts?: number
     /** a warning that the task runs, but may not be serving its clients */
     readonly Warning?: string
-    readonly ContainerStatus?: { readonly ContainerID?: string }
+    readonly ContainerStatus?: { readonly ContainerID?: string; readonly ExitCode?: number }
     readonly PortStatus?: { readonly Ports?: readonly PortConfig[] | null }
   }
   readonly JobIteration?: { readonly Index?: number }

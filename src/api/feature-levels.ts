@@ -113,6 +113,8 @@ export const LEVELS = {
   unknownTasks: 13,
   /** An older leader or worker would send the traffic between nodes in clear. */
   encryption: 13,
+  /** An older leader would replace tasks for the volumes of their images, and forget what a volume was filled from. */
+  projectHabits: 13,
 } as const
 export type Feature = keyof typeof LEVELS
 

@@ -93,6 +93,8 @@ export const LIMITS = {
   projectWriteBytes: 64 * MIB,
   /** Volumes that one deployment fills from data folders. */
   filledVolumes: 200,
+  /** Files of a data folder that `up` compares with its volume, and sends one by one. */
+  editedFiles: 10_000,
   /** Ports that ranges in the files of a stack, or on one command line, expand to. More would not fit into a request. */
   expandedPorts: 50_000,
   /** Files and folders of one `stack watch`. */

@@ -28,6 +28,12 @@ export interface OneOffRequest {
   readonly Cmd?: readonly string[]
   /** replaces the entrypoint of the service and of its image; `['']` means none */
   readonly Entrypoint?: readonly string[]
+  /** In place of `Cmd`, the service's own command runs. Older managers know neither this nor the next three. */
+  readonly HasDefaultCmd?: boolean
+  /** adds to the service's variables */
+  readonly Env?: readonly string[]
+  readonly User?: string
+  readonly WorkingDir?: string
   readonly Tty?: boolean
   /** rows and columns */
   readonly ConsoleSize?: readonly number[]

@@ -10,6 +10,10 @@ import type { ContainerSpec, SecretReference } from './spec.ts'
 export const PROJECT_PATH_LABEL = 'io.swarmctl.project-path'
 /** Label of a volume that was filled with data: the path of that data in its project. */
 export const FILLED_FROM_LABEL = 'io.swarmctl.filled-from'
+/** Label of a volume that stands for a `VOLUME` of an image: its path in the container. */
+export const IMAGE_VOLUME_LABEL = 'io.swarmctl.image-volume'
+/** Label of a service whose project stays on one node: that node's host name. */
+export const PROJECT_NODE_LABEL = 'io.swarmctl.project-node'
 /** The first major version of the Docker Engine that mounts a part of a volume. */
 export const SUBPATH_ENGINE = 26
 export const PART_BYTES = MAX_SECRET_BYTES - 1

@@ -26,6 +26,11 @@ export function checksReadiness(labels: Labels | undefined): boolean {
   return settingValue(SERVICE.healthCheck, labels) === 'readiness'
 }
 
+/** How long after its start a task that has never been healthy may fail its health check. */
+export function firstStartMs(labels: Labels | undefined): number {
+  return settingValue(SERVICE.firstStart, labels)
+}
+
 /** The name of the service whose tasks own the network namespace in which this service's tasks run; undefined if they have their own. */
 export function networkOwnerName(labels: Labels | undefined): string | undefined {
   return settingValue(SERVICE.networkOf, labels)

@@ -340,8 +340,8 @@ export interface NodeDescription {
   /** what the node has at the paths that services bind; undefined from older workers */
   readonly BindSources?: BindSourceStates
   /**
-   * The digests of the local paths that services write to; empty for one that is large, unreadable or has just changed. No client may see
-   * them, because a short secret can be guessed from its digest.
+   * The digests of the local paths that services write to; empty for one that is large, unreadable or has just changed, and those of other
+   * empty folders. No client may see them, because a short secret can be guessed from its digest.
    */
   readonly BindContents?: Readonly<Record<string, string>>
   readonly RemovedVolumes?: readonly RemovedVolume[]

@@ -139,6 +139,8 @@ export interface StackPlan {
   readonly Missing: readonly string[]
   /** warnings about labels without effect: `service st_web: label … has no effect` */
   readonly Warnings?: readonly string[]
+  /** The unmounted `VOLUME`s of each service whose image a node has. undefined if the cluster cannot keep them (image-volumes.ts). */
+  readonly ImageVolumes?: Readonly<Record<string, readonly string[]>>
   /** All existing objects that the plan depends on. If one of them has changed, the plan must not be applied. */
   readonly Base: readonly BaseObject[]
 }

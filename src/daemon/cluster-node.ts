@@ -225,7 +225,7 @@ export class ClusterNode {
       volumes: this.volumes,
       backups: this.backups,
       lookAtSources: (paths) => sources.lookAt(paths),
-      digestSources: (paths) => contents.digestsOf(paths),
+      digestSources: (read, unread) => contents.digestsOf(read, unread),
       images: imageCommands(new Engine(engineAddress, clock)),
       peerSockets: tlsPeerSockets(boundHost(membership), credentials, clock),
       usage: this.usage,

@@ -3,7 +3,7 @@
 
 import { setMaxListeners } from 'node:events'
 import type { Duplex } from 'node:stream'
-import { bindSources, MAX_BIND_SOURCES } from '../api/bind-sources.ts'
+import { bindSources, isSystemPath, MAX_BIND_SOURCES } from '../api/bind-sources.ts'
 import type { DataPlaneProblem } from '../api/data-plane.ts'
 import { DEFAULT_DATA_PATH_PORT } from '../api/defaults.ts'
 import type { AttachmentRequest, ImageRequest, ManagerAddress, ManagerMessage } from '../api/dispatcher.ts'
@@ -73,7 +73,10 @@ export interface AgentOptions {
   /** tells what this node has at the paths that services bind; undefined if the node cannot tell */
   readonly lookAtSources?: (paths: readonly string[]) => Promise<BindSourceStates>
   /** returns the node's `BindContents`; undefined if the node cannot tell */
-  readonly digestSources?: (paths: readonly string[]) => Promise<Readonly<Record<string, string>>>
+  readonly digestSources?: (
+    read: readonly string[],
+    unread: readonly string[],
+  ) => Promise<Readonly<Record<string, string>>>
   /** sockets for direct connections to other nodes; undefined: all transfers of this node pass through the leader */
   readonly peerSockets?: PeerSockets | undefined
   /** Measures what the tasks use, such as CPU and memory. The agent runs it. undefined if the node measures no usage. */
@@ -594,7 +597,11 @@ export class Agent {
     const { lookAtSources, digestSources } = this.#options
     if (!lookAtSources) return {}
     const BindSources = await lookAtSources(this.#bindSources())
-    const BindContents = await digestSources?.(this.#comparedSources.filter((path) => BindSources[path] === 'local'))
+    const local = Object.keys(BindSources).filter((path) => BindSources[path] === 'local')
+    const BindContents = await digestSources?.(
+      local.filter((path) => this.#comparedSources.includes(path)),
+      local.filter((path) => !this.#comparedSources.includes(path) && !isSystemPath(path)),
+    )
     return { BindSources, ...(BindContents && Object.keys(BindContents).length > 0 && { BindContents }) }
   }
 

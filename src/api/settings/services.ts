@@ -100,6 +100,22 @@ export const SERVICE = {
     level: LEVELS.readiness,
     role: 'deployer',
   }),
+  firstStart: row({
+    label: 'io.swarmctl.first-start',
+    help: 'how long a task that has never been healthy may fail its health check; `up` sets 10m',
+    format: LONG_DURATION,
+    byDefault: '0s',
+    level: LEVELS.projectHabits,
+    role: 'deployer',
+  }),
+  imageVolumes: row({
+    label: 'io.swarmctl.image-volumes',
+    help: 'whether data in a `VOLUME` of the image outlives the task, in a stack; `up` sets keep',
+    format: oneOf('keep', 'drop'),
+    unset: 'it does only in a volume that `up` has made',
+    level: LEVELS.projectHabits,
+    role: 'deployer',
+  }),
   restartMaxDelay: row({
     label: 'io.swarmctl.restart.max-delay',
     help: 'the longest delay between restarts of a failing task; 0s: the delay does not grow, as in Docker',

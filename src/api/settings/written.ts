@@ -1,7 +1,7 @@
 // The labels and driver options that swarmd and swarmctl write themselves.
 
 import { LEVELS } from '../feature-levels.ts'
-import { FILLED_FROM_LABEL, PROJECT_PATH_LABEL } from '../project-files.ts'
+import { FILLED_FROM_LABEL, IMAGE_VOLUME_LABEL, PROJECT_NODE_LABEL, PROJECT_PATH_LABEL } from '../project-files.ts'
 import { ACCESS_LABEL_PREFIX } from '../remote-access.ts'
 import { SHARED_WITH_LABEL, VERSION_OF_LABEL } from '../stack-plan.ts'
 import { ANY_TEXT } from './formats.ts'
@@ -46,6 +46,24 @@ export const WRITTEN: readonly Setting[] = [
     scopes: ['volume'],
     help: 'the path of a project from which `up` has filled the volume',
     format: ANY_TEXT,
+    role: 'deployer',
+    writer: 'swarmctl',
+  }),
+  row({
+    label: IMAGE_VOLUME_LABEL,
+    scopes: ['volume'],
+    help: 'the `VOLUME` of an image whose data the volume keeps',
+    format: ANY_TEXT,
+    level: LEVELS.projectHabits,
+    role: 'deployer',
+    writer: 'swarmctl',
+  }),
+  row({
+    label: PROJECT_NODE_LABEL,
+    scopes: ['service'],
+    help: 'the node on which `up --node` keeps the service’s project',
+    format: ANY_TEXT,
+    level: LEVELS.projectHabits,
     role: 'deployer',
     writer: 'swarmctl',
   }),

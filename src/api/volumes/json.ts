@@ -1,6 +1,7 @@
 // The answers of `/swarmd/volumes`. Names are in Docker's style, and times in RFC 3339.
 
 import type { Labels, ServiceSpec } from '../spec.ts'
+import type { VolumeSource } from './record.ts'
 
 export interface VolumeJson {
   readonly ID: string
@@ -20,6 +21,10 @@ export interface VolumeJson {
     | 'diverged'
   /** the slots that claim the volume, each as `service.slot` */
   readonly Slots: readonly string[]
+  /** the image with which each service has last used the volume; absent under an older leader, like the next two */
+  readonly Images?: Readonly<Record<string, string>>
+  readonly CreatedAt?: string
+  readonly Source?: VolumeSource
   /** when a task last used the volume; empty if no task is known to have used it */
   readonly UsedAt: string
   /** the volume's size; -1 if unknown */
@@ -121,6 +126,8 @@ export interface VolumeFillsRequest {
   readonly Names?: readonly string[]
   /** the services that it is about to deploy */
   readonly Services?: readonly ServiceSpec[]
+  /** the host name of the node on which a service has run under Compose, by the service's name */
+  readonly Nodes?: Readonly<Record<string, string>>
 }
 
 /** One entry of the answer: a volume to fill on a node, and to claim there for `Slots`. */
@@ -139,4 +146,34 @@ export interface VolumeClaimJson {
   /** the id or host name of the volume's node, which need not have joined the cluster yet */
   readonly Node?: string
   readonly Slots?: readonly { readonly Service?: string; readonly Slot?: number }[]
+}
+
+/** The body of `PUT /swarmd/volumes/{id}/source`. With `IsFill`, the volume has just got all of that data. */
+export type VolumeSourceRequest = Partial<Omit<VolumeSource, 'FilledAt'>> & { readonly IsFill?: boolean }
+
+/** The body of `POST /swarmd/volumes/{id}/compare`. */
+export interface CompareFilesRequest {
+  readonly Files?: readonly { readonly Path?: string; readonly SizeBytes?: number }[]
+  readonly Since?: string
+}
+
+export interface ComparedFilesJson {
+  /** those that the volume has; `Digest` is empty if the size differs, or if the file was not read */
+  readonly Files: readonly {
+    readonly Path: string
+    readonly SizeBytes: number
+    readonly ModifiedMs: number
+    readonly Digest: string
+  }[]
+  /** whether anything in the volume has changed after `Since` */
+  readonly IsChanged: boolean
+}
+
+/** One entry of the answer to `GET /swarmd/path-contents`: a node that has the path. */
+export interface PathContentsJson {
+  readonly NodeID: string
+  readonly Node: string
+  readonly Path: string
+  /** 0 if it is empty; -1 if it is too large to measure quickly, or not on the node's own disk */
+  readonly SizeBytes: number
 }

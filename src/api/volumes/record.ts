@@ -64,6 +64,21 @@ export interface VolumeRecord {
   readonly restored?: VolumeRestored | undefined
   readonly problem?: VolumeProblem | undefined
   readonly backup?: VolumeBackup | undefined
+  readonly source?: VolumeSource | undefined
+}
+
+/** What `up` has last seen of the data that a volume was filled from. Only swarmctl reads it. */
+export interface VolumeSource {
+  /** the absolute path of a folder on the client's machine, or the name of a volume of Compose */
+  readonly Path: string
+  /** stays the same if the folder or its project is renamed */
+  readonly FolderID: string
+  readonly Digest: string
+  readonly Files: number
+  /** by the client's clock (RFC 3339) */
+  readonly SeenAt: string
+  /** when the volume last got all of that data, by the leader's clock; empty if unknown */
+  readonly FilledAt: string
 }
 
 /**
@@ -81,6 +96,8 @@ export interface VolumeSlot {
   readonly stack?: string
   /** When the slot got its claim (RFC 3339). The slots with the oldest claims stay when a service is scaled down. */
   readonly since?: string
+  /** the image of the slot's last task; undefined in a claim that an older swarmd, an import or a fill created */
+  readonly image?: string
   /** Only in `leftBy`: the digest of the directory, if the slot has found the same contents on its new node. */
   readonly contents?: string
 }

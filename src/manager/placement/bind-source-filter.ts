@@ -1,6 +1,6 @@
 // Keeps a task away from nodes that lack the sources of its bind mounts.
 
-import { bindSources } from '../../api/bind-sources.ts'
+import { bindSources, EMPTY_FOLDER, isSystemPath } from '../../api/bind-sources.ts'
 import type { Node, Task } from '../../api/objects.ts'
 import { countText } from '../../lib/text/count-text.ts'
 import { parseTime } from '../../lib/time/clock.ts'
@@ -8,6 +8,7 @@ import { ageMs } from '../loop/waits.ts'
 import type { StoreView } from '../store/types.ts'
 import { isReadyAndActive } from '../tasks/slots.ts'
 import type { SharedFilter } from './filters.ts'
+import type { NodeInfo } from './node-info.ts'
 
 /** How long a task waits for a node's first report on a path. The node then counts as one that cannot tell. */
 const REPORT_WITHIN_MS = 3000
@@ -43,6 +44,20 @@ export function awaitsBindReports(view: StoreView, task: Task, nowMs: number): b
     return isRecent(task.meta.createdAt) || isRecent(node.readySince)
   }
   return view.list('node').some(isAboutToReport)
+}
+
+/**
+ * A test for the nodes whose bind sources are no empty folders, if others have such. An engine leaves an empty folder wherever a container
+ * has once asked for the path. Only the first replica cares, so that the others still spread.
+ */
+export function filledSourcePreference(view: StoreView, task: Task): readonly ((info: NodeInfo) => boolean)[] {
+  const paths = task.slot === 1 ? requiredPaths(task).filter((path) => !isSystemPath(path)) : []
+  const isEmptyOn = ({ description }: Node, path: string): boolean => description.BindContents?.[path] === EMPTY_FOLDER
+  const hasFiles = (node: Node, path: string): boolean =>
+    node.description.BindSources?.[path] === 'local' && !isEmptyOn(node, path)
+  const nodes = paths.length > 0 ? view.list('node') : []
+  const uneven = paths.filter((path) => [isEmptyOn, hasFiles].every((test) => nodes.some((node) => test(node, path))))
+  return uneven.length > 0 ? [({ node }) => !uneven.some((path) => isEmptyOn(node, path))] : []
 }
 
 function requiredPaths(task: Task): readonly string[] {

@@ -19,7 +19,7 @@ import type { Controller, Decision, ReconcileContext } from '../loop/controller.
 import { packChanges } from '../loop/pack-changes.ts'
 import { statusAfter } from '../loop/task-status.ts'
 import { bindHomePreferences } from '../placement/bind-home-filter.ts'
-import { awaitsBindReports } from '../placement/bind-source-filter.ts'
+import { awaitsBindReports, filledSourcePreference } from '../placement/bind-source-filter.ts'
 import { ClusterMap } from '../placement/cluster-map.ts'
 import { waitsFor } from '../placement/dependencies.ts'
 import {
@@ -275,7 +275,8 @@ class Pass {
     this.#replaced = replacedTasks([...this.#view.tasksOfService(first.serviceId), ...unstored])
     const forJoiners = (task: Task): readonly Filter[] => joinersFilter(this.#view, task, this.#volumes)
     const isInPod = networkOwnerName(first.serviceLabels) !== undefined || hasJoiners(this.#view, first)
-    const hasBindData = writtenPaths(first).length > 0 || sharedPaths(this.#view, first).length > 0
+    const avoidsEmpty = group.some((task) => filledSourcePreference(this.#view, task).length > 0)
+    const hasBindData = avoidsEmpty || writtenPaths(first).length > 0 || sharedPaths(this.#view, first).length > 0
     if (isInPod || hasBindData || this.#volumes.trackedMounts(this.#view, first).length > 0) {
       // If a task is put off, so are the later replicas: they must spread around the first one, which has no choice.
       for (const task of group)
@@ -368,7 +369,9 @@ class Pass {
     const filters = filter ? [...others, filter] : others
     const preferred = this.#map.get(filter?.preferredNodeId ?? '')
     const forBinds = isFree
-      ? combined(bindHomePreferences(this.#view, task), sharedBindPreferences(this.#view, task))
+      ? [bindHomePreferences, sharedBindPreferences, filledSourcePreference]
+          .map((preferences) => preferences(this.#view, task))
+          .reduce(combined)
       : []
     const preferences = combined(companions?.preferences ?? [], forBinds)
     const nodes = preferred && passes(filters, preferred) ? [preferred] : this.#preferredNodes(preferences, filters)

@@ -2,6 +2,7 @@
 
 import { sameContainerOptions } from '../../api/container-labels.ts'
 import { sameTaskHooks } from '../../api/hooks/task-hooks.ts'
+import { withoutImageVolumes } from '../../api/image-volumes.ts'
 import type { Node, Service, Task } from '../../api/objects.ts'
 import { sameHostAddresses } from '../../api/publish-addresses.ts'
 import { checksReadiness, networkOwnerName } from '../../api/service-labels.ts'
@@ -70,9 +71,9 @@ function differenceOf({ spec, httpRole }: Service, task: Task): Difference {
   if (hasSocketRole(spec.Labels) !== hasSocketRole(task.serviceLabels)) return 'other'
   if (!sameHostAddresses(spec.EndpointSpec?.Ports, spec.Labels, task.serviceLabels)) return 'other'
   if (!specsEqual(spec.EndpointSpec, task.endpoint?.spec)) return 'other'
-  const wanted = spec.TaskTemplate ?? {}
-  if (specsEqual(wanted, task.spec)) return 'none'
-  return specsEqual(withoutPlacement(wanted), withoutPlacement(task.spec)) ? 'placement' : 'other'
+  const [wanted, own] = [withoutImageVolumes(spec.TaskTemplate ?? {}), withoutImageVolumes(task.spec)]
+  if (specsEqual(wanted, own)) return 'none'
+  return specsEqual(withoutPlacement(wanted), withoutPlacement(own)) ? 'placement' : 'other'
 }
 
 function withoutPlacement({ Placement: _placement, ...rest }: TaskSpec): TaskSpec {

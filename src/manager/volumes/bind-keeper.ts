@@ -168,11 +168,12 @@ class Edits {
     this.#context = context
   }
 
-  claim({ nodeId, serviceId, serviceName: service, serviceLabels, slot }: Task, path: string): void {
+  claim({ nodeId, serviceId, serviceName: service, serviceLabels, slot, spec }: Task, path: string): void {
     const since = formatTime(this.#context.nowMs)
     const volume = this.#atOrNew(nodeId, path)
-    const claim = { service, serviceId, slot, stack: serviceLabels[STACK_LABEL] ?? '', since }
-    if (volume.slots.some((one) => isSame(one, claim) && one.serviceId === serviceId)) return
+    const image = spec.ContainerSpec?.Image ?? ''
+    const claim = { service, serviceId, slot, stack: serviceLabels[STACK_LABEL] ?? '', since, image }
+    if (volume.slots.some((one) => isSame(one, claim) && one.serviceId === serviceId && one.image === image)) return
     const slots = [
       ...without(volume.slots, claim),
       { ...claim, since: volume.slots.find((one) => isSame(one, claim))?.since ?? since },

@@ -108,7 +108,8 @@ export function claimFoundData(view: StoreView, given: Task): Pick<Binding, 'cha
 
 function newClaim(task: Task, since: string): VolumeSlot {
   const { serviceId } = task.standsFor ?? task
-  return { service: task.serviceName, serviceId, slot: task.slot, stack: stackOf(task), since }
+  const image = task.spec.ContainerSpec?.Image ?? ''
+  return { service: task.serviceName, serviceId, slot: task.slot, stack: stackOf(task), since, image }
 }
 
 /**

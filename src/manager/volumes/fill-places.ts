@@ -1,12 +1,13 @@
 // Decides on which node each new volume of a stack is filled from a data folder. The tasks follow their data, so the node must suit every
 // service that mounts the volume, and all volumes of those services must be on it. Pure.
 
+import { bindSources } from '../../api/bind-sources.ts'
 import { type DataMount, dataMounts } from '../../api/data-mounts.ts'
 import { LEVELS } from '../../api/feature-levels.ts'
 import type { Node, Service, Task } from '../../api/objects.ts'
 import { SUBPATH_ENGINE } from '../../api/project-files.ts'
 import { networkOwnerName } from '../../api/service-labels.ts'
-import type { VolumeFillJson } from '../../api/volumes/json.ts'
+import type { PathContentsJson, VolumeFillJson } from '../../api/volumes/json.ts'
 import { labelledToStay, VOLUMES_LABEL } from '../../api/volumes/labels.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
@@ -28,6 +29,13 @@ interface User {
   readonly mounts: readonly DataMount[]
 }
 
+/** Where the services' other data lies. The store knows bind sources only of services that exist. */
+export interface PlaceHints {
+  readonly contents: readonly PathContentsJson[]
+  /** see `VolumeFillsRequest.Nodes` */
+  readonly nodes: Readonly<Record<string, string>>
+}
+
 /**
  * The volumes among `names` that no node has, each with the node to fill it on. A volume that was filled, but never claimed or used, is
  * listed too, with `IsFilled`: the client was interrupted between the two steps.
@@ -38,6 +46,7 @@ export function fillPlaces(
   view: StoreView,
   services: readonly Service[],
   names: readonly string[],
+  hints: PlaceHints = { contents: [], nodes: {} },
 ): readonly VolumeFillJson[] {
   const users = services.map(userOf)
   const chosen = new Map<string, string>()
@@ -48,7 +57,7 @@ export function fillPlaces(
     if (known && (others.length > 0 || known.slots.length > 0 || known.usedAt !== '' || known.lineage?.grants)) continue
     if (own.length === 0) continue
     if (!known) requireFollowers(view, own, name)
-    const nodeId = known?.nodeId ?? chooseNode(view, groupOf(users, own), name, chosen)
+    const nodeId = known?.nodeId ?? chooseNode(view, groupOf(users, own), name, chosen, hints)
     chosen.set(name, nodeId)
     const place = { NodeID: nodeId, Node: nodeName(view, nodeId) }
     fills.push({ Name: name, ...place, IsFilled: known !== undefined, Slots: claimants(own, name) })
@@ -99,6 +108,7 @@ function chooseNode(
   group: readonly User[],
   name: string,
   chosen: ReadonlyMap<string, string>,
+  { contents, nodes: former }: PlaceHints,
 ): string {
   const homes = group.flatMap(({ task, mounts }) =>
     mounts.flatMap((mount) => {
@@ -108,7 +118,15 @@ function chooseNode(
   )
   const load = (id: string): number =>
     view.volumesOfNode(id).length + [...chosen.values()].filter((other) => other === id).length
-  const nodes = rankNodes(view, { task: group[0]?.task, amongEquals: [load] }).filter(
+  const paths = group.flatMap(({ task }) => bindSources(task).map(({ path }) => path))
+  const sizesOn = (id: string): readonly (number | undefined)[] =>
+    paths.map((path) => contents.find(({ NodeID, Path }) => NodeID === id && Path === path)?.SizeBytes)
+  const first = [
+    (id: string): number => sizesOn(id).filter((size) => size === undefined).length,
+    (id: string): number => sizesOn(id).filter((size) => size === 0).length,
+    (id: string): number => group.filter(({ task }) => former[task.serviceName] !== nodeName(view, id)).length,
+  ]
+  const nodes = rankNodes(view, { task: group[0]?.task, first, amongEquals: [load] }).filter(
     ({ id }) => homes.length === 0 || homes.includes(id),
   )
   const node = nodes.find((one) => obstacle(view, group, one) === '')

@@ -2,13 +2,14 @@
 
 import type { DataMount } from '../../api/data-mounts.ts'
 import type { Task, Volume } from '../../api/objects.ts'
+import { IMAGE_VOLUME_LABEL } from '../../api/project-files.ts'
 import type { Lineage } from '../../api/volumes/lineage.ts'
 import type { VolumeSlot } from '../../api/volumes/record.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import type { StoreView } from '../store/types.ts'
 import { mountSettings } from '../tasks/mount-settings.ts'
 import { isOfGlobalService, replicas } from '../tasks/service-settings.ts'
-import { isLive } from '../tasks/slots.ts'
+import { isLive, newest } from '../tasks/slots.ts'
 import { isContested } from './lines.ts'
 import { bySeniority, leftByOthers, leftTo } from './seniority.ts'
 import {
@@ -106,12 +107,12 @@ function forWriter(view: StoreView, task: Task, mount: DataMount, namesakes: rea
   // volume of the same name.
   const hasWritten = (volume: Volume): boolean =>
     hasWriter(view, volume, task) || namesWriter(view, volume.replacement, task)
-  const removedFrom = nodeOfRemoval(view, mount)
-  if (!isFirst) return { kind: 'none', preferredNodeId: removedFrom, passedOver: left ?? namesakes.find(hasWritten) }
+  const likely = nodeOfRemoval(view, mount) ?? nodeOfImageVolume(view, task, mount)
+  if (!isFirst) return { kind: 'none', preferredNodeId: likely, passedOver: left ?? namesakes.find(hasWritten) }
   const [best, ...rest] = free
   if (!best) {
     const passedOver = namesakes.find((volume) => holdsData(view, volume))
-    return { kind: 'none', preferredNodeId: removedFrom ?? nodeOfOtherUser(view, task, mount), passedOver }
+    return { kind: 'none', preferredNodeId: likely ?? nodeOfOtherUser(view, task, mount), passedOver }
   }
   if (rest.length === 0) {
     const passedOver = namesakes.find((volume) => volume.slots.length > 0 && !admits(view, task, volume))
@@ -250,6 +251,12 @@ function nodeOfRemoval(view: StoreView, { name }: DataMount): string | undefined
       ({ id, description }) =>
         description.RemovedVolumes?.some(({ Name }) => Name === name) && !view.volumeAt(id, name)?.slots.length,
     )?.id
+}
+
+/** The slot's last task may have the data of its image's volume, although no record says so yet. */
+function nodeOfImageVolume(view: StoreView, task: Task, { labels }: DataMount): string | undefined {
+  if (!(IMAGE_VOLUME_LABEL in labels)) return undefined
+  return newest(view.tasksOfSlot(task.serviceId, task.slot).filter(({ status }) => status.container))?.nodeId
 }
 
 function byClaims(a: Volume, b: Volume): number {

@@ -4,6 +4,7 @@
 import { setMaxListeners } from 'node:events'
 import { isDeepStrictEqual } from 'node:util'
 import { dataMounts } from '../../api/data-mounts.ts'
+import { isImageVolume } from '../../api/image-volumes.ts'
 import type { Volume } from '../../api/objects.ts'
 import { compareTaskStates } from '../../api/spec.ts'
 import { type Inventory, KEPT_COPY_SUFFIX, keptName } from '../../api/volumes/commands.ts'
@@ -18,10 +19,11 @@ import type { LoopOptions } from '../loop/loop-options.ts'
 import { packChanges } from '../loop/pack-changes.ts'
 import { updateNode } from '../store/node-writer.ts'
 import { proposeCurrent } from '../store/propose-current.ts'
-import type { Change, StoreEvent, StoreView } from '../store/types.ts'
+import { type Change, type StoreEvent, type StoreView, updateTo } from '../store/types.ts'
 import { hasEnded } from '../tasks/slots.ts'
 import { bindVolumes } from './binding.ts'
 import { historyOf, isUnheard } from './history.ts'
+import { withKnownImageVolumes } from './image-volume-tasks.ts'
 import { parseInventory } from './inventory.ts'
 import { type Survey, surveyNode, unboundTasks } from './survey.ts'
 import { hasVolumeRecords, isImported, trackedMounts } from './volume-users.ts'
@@ -67,9 +69,10 @@ export class Surveyor {
     await scope.close()
   }
 
-  /** Brings the node's records up to date. Returns undefined if the node is not ready, or does not support volume commands. */
-  async survey(nodeId: string, maxSizeAgeMs: number, signal: AbortSignal): Promise<Inventory | undefined> {
-    const { view, proposer, commands, clock, random } = this.#options
+  async #claim(nodeId: string): Promise<void> {
+    const { view, clock, random } = this.#options
+    if (withKnownImageVolumes(view, nodeId).length > 0)
+      await proposeCurrent(this.#options, () => withKnownImageVolumes(view, nodeId).map((task) => updateTo(task)))
     for (const task of unboundTasks(view, nodeId)) {
       await proposeCurrent(this.#options, () =>
         unboundTasks(view, nodeId).some(({ id }) => id === task.id)
@@ -77,6 +80,12 @@ export class Surveyor {
           : undefined,
       )
     }
+  }
+
+  /** Brings the node's records up to date. Returns undefined if the node is not ready, or does not support volume commands. */
+  async survey(nodeId: string, maxSizeAgeMs: number, signal: AbortSignal): Promise<Inventory | undefined> {
+    const { view, proposer, commands, clock, random } = this.#options
+    await this.#claim(nodeId)
     const node = view.get('node', nodeId)
     if (node?.status.state !== 'ready') return undefined
     if (node.description.VolumeProblem === undefined) return this.#heard(nodeId).then(() => undefined)
@@ -94,6 +103,7 @@ export class Surveyor {
     const results = await Promise.allSettled(packChanges(units).map((part) => proposer.propose(part)))
     if (isOutdated || results.some(({ status }) => status === 'rejected')) this.#again(nodeId)
     else await this.#heard(nodeId)
+    if (withKnownImageVolumes(view, nodeId).length > 0) await this.#claim(nodeId)
     for (const stray of strays) await this.dropping(() => this.#keep(nodeId, stray, signal))
     for (const { id } of listed.copies)
       if (isDownloadId(id) && !needsDownload(view, nodeId, id))
@@ -200,9 +210,11 @@ function concernedNodes(view: StoreView, { old, new: next }: StoreEvent): readon
     return isPrepared && trackedMounts(view, next).length > 0 ? [next.nodeId] : []
   }
   if (next?.kind === 'service' && old?.kind === 'service' && old.specVersion !== next.specVersion) {
+    const hasImageVolumes = next.spec.TaskTemplate?.ContainerSpec?.Mounts?.some(isImageVolume)
     return view
       .tasksOfService(next.id)
-      .flatMap((task) => (task.nodeId && !hasEnded(task) && dataMounts(task).length > 0 ? [task.nodeId] : []))
+      .filter((task) => task.nodeId && !hasEnded(task) && (hasImageVolumes || dataMounts(task).length > 0))
+      .map(({ nodeId }) => nodeId)
   }
   // When a restore has ended, its download is deleted, and the copies of the replaced data are set aside.
   if (

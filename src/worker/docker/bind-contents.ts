@@ -9,6 +9,7 @@ import { EMPTY_FOLDER } from '../../api/bind-sources.ts'
 import { Mutex } from '../../lib/async/mutex.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import { type Clock, sleep } from '../../lib/time/clock.ts'
+import { isEmpty } from '../volumes/directories.ts'
 
 export const MAX_COMPARED_FILES = 100
 export const MAX_COMPARED_BYTES = 1024 * 1024
@@ -44,8 +45,12 @@ export class BindContents {
     this.#onChange = onChange
   }
 
-  /** The value of `NodeDescription.BindContents` for these paths. Answers within a second, never rejects, and stops watching all others. */
-  async digestsOf(paths: readonly string[]): Promise<Readonly<Record<string, string>>> {
+  /**
+   * The value of `NodeDescription.BindContents`. Answers within a second, never rejects, and stops watching all other paths.
+   * @param unread paths whose files are not read, so that they get a digest only as an empty folder
+   */
+  async digestsOf(read: readonly string[], unread: readonly string[] = []): Promise<Readonly<Record<string, string>>> {
+    const paths = [...read, ...unread]
     for (const [path, source] of this.#sources) {
       if (paths.includes(path)) continue
       withdraw(source)
@@ -53,19 +58,22 @@ export class BindContents {
     }
     if (paths.length === 0) return {}
     const over = new AbortController()
-    const looks = Promise.all(paths.map((path) => this.#begin(path)))
+    const looks = Promise.all(paths.map((path) => this.#begin(path, read.includes(path) ? entriesOf : emptyFolderOf)))
     await Promise.race([looks, sleep(this.#clock, ANSWER_WITHIN_MS, over.signal)])
     over.abort()
     return Object.fromEntries(
-      [...this.#sources].flatMap(([path, { digest }]) => (digest === undefined ? [] : [[path, digest]])),
+      paths.flatMap((path) => {
+        const digest = this.#sources.get(path)?.digest
+        return digest === undefined || (digest !== EMPTY_FOLDER && !read.includes(path)) ? [] : [[path, digest]]
+      }),
     )
   }
 
-  #begin(path: string): Promise<void> {
+  #begin(path: string, list: typeof entriesOf): Promise<void> {
     const source: Source = this.#sources.get(path) ?? { changedMs: -Infinity, watchers: [] }
     this.#sources.set(path, source)
     source.look ??= this.#queue
-      .run(() => this.#look(path, source))
+      .run(() => this.#look(path, source, list))
       .catch(() => withdraw(source))
       .finally(() => {
         source.look = undefined
@@ -73,8 +81,8 @@ export class BindContents {
     return source.look
   }
 
-  async #look(path: string, source: Source): Promise<void> {
-    const entries = await entriesOf(path)
+  async #look(path: string, source: Source, list: typeof entriesOf): Promise<void> {
+    const entries = await list(path)
     const outline = outlineOf(entries)
     if (source.outline !== undefined && source.outline !== outline) this.#changed(source)
     source.outline = outline
@@ -89,7 +97,7 @@ export class BindContents {
     for (const entry of entries.filter(({ stats }, at) => at === 0 || stats.isDirectory()))
       source.watchers.push(watch(entry.path, { persistent: false }, onEvent).on('error', onEvent))
     const digest = await digestOf(entries)
-    const isSame = outlineOf(await entriesOf(path)) === outline && source.changedMs === changedMs
+    const isSame = outlineOf(await list(path)) === outline && source.changedMs === changedMs
     if (isSame && this.#sources.get(path) === source) source.digest = digest
     else withdraw(source)
   }
@@ -120,6 +128,12 @@ async function entriesOf(source: string): Promise<readonly Entry[]> {
       if (paths.push(join(path, name)) > MAX_COMPARED_FILES + 1) return []
   }
   return entries.sort((a, b) => compareText(a.path, b.path))
+}
+
+async function emptyFolderOf(source: string): Promise<readonly Entry[]> {
+  const path = await realpath(source)
+  const stats = await lstat(path, { bigint: true })
+  return stats.isDirectory() && (await isEmpty(path)) ? [{ path, stats }] : []
 }
 
 function outlineOf(entries: readonly Entry[]): string {

@@ -59,6 +59,7 @@ import { numbered } from './free-port.ts'
 import { hookPlan } from './hook-plan.ts'
 import { type AskPeers, ImageFetcher } from './image-fetcher.ts'
 import { ImagePuller } from './image-puller.ts'
+import { withKeptVolumes } from './image-volumes.ts'
 import { routeIngressReplies } from './ingress-replies.ts'
 import { isPruned } from './is-pruned.ts'
 import { Limiter } from './limiter.ts'
@@ -304,11 +305,12 @@ export class DockerExecutor implements Executor {
   /** Creates the container with its files and networks, or returns the existing one of this task. */
   async #make(
     resolved: ResolvedTask,
-    spec: ContainerSpec,
+    expanded: ContainerSpec,
     networks: ContainerNetworks | undefined,
   ): Promise<ObservedContainer> {
     const { task } = resolved
-    await requirePlainVolumes(this.#engine, task, spec)
+    await requirePlainVolumes(this.#engine, task, expanded)
+    const spec = await withKeptVolumes(this.#engine, task, expanded)
     const hasBegunSteps = resolved.isFetched && (await this.#hooks.hasBegunSteps(task.id))
     if (hasBegunSteps && (await hasAnonymousVolume(this.#engine, spec)))
       throw taskFailed('the container was removed, and with it the anonymous volumes that pre_start has filled')

@@ -41,6 +41,8 @@ export interface TaskView {
   readonly awaitsPorts?: boolean
   /** true if a failing health check only takes the task out of load balancing, instead of stopping it */
   readonly checksReadiness?: boolean
+  /** true while a container that has never been healthy may still fail its health check */
+  readonly isInFirstStart?: boolean
   /** the state of the task whose network namespace this task has joined; undefined if it has its own */
   readonly owner?: OwnerState | undefined
 }
@@ -258,8 +260,8 @@ export function isUnhealthy(view: TaskView, container: ObservedContainer): boole
   return failsLiveness(view, container) || (view.unhealthy && container.hasPreStop === true)
 }
 
-function failsLiveness({ checksReadiness }: TaskView, { health }: ObservedContainer): boolean {
-  return health === 'unhealthy' && !checksReadiness
+function failsLiveness({ checksReadiness, isInFirstStart }: TaskView, { health }: ObservedContainer): boolean {
+  return health === 'unhealthy' && !checksReadiness && !isInFirstStart
 }
 
 export function exitError(container: ObservedContainer, unhealthy: boolean): string {

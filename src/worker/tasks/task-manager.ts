@@ -7,7 +7,7 @@ import { LEVELS } from '../../api/feature-levels.ts'
 import { type HookPhase, taskHooks } from '../../api/hooks/task-hooks.ts'
 import type { NextImageReport, Task, TaskStatus } from '../../api/objects.ts'
 import type { NodeStatusJson } from '../../api/observe/own-restarts.ts'
-import { checksReadiness, drainTimeMs } from '../../api/service-labels.ts'
+import { checksReadiness, drainTimeMs, firstStartMs } from '../../api/service-labels.ts'
 import { type BindSourceStates, compareTaskStates, isTerminal, isToRun } from '../../api/spec.ts'
 import { TIMES } from '../../api/times.ts'
 import { backoffMs, jitteredMs } from '../../lib/async/backoff.ts'
@@ -640,6 +640,7 @@ export class TaskManager implements ContainerWatcher {
   #decide(entry: Entry): Step {
     if (this.#isHeld || (!entry.task && !this.#confirmed)) return { kind: 'rest' }
     const waits = entry.task !== undefined && entry.status.state === 'preparing'
+    const patienceMs = firstStartLeftMs(entry, this.#options.clock.wallMs())
     const view: TaskView = {
       assigned: entry.assigned,
       desired: desiredOf(entry),
@@ -658,13 +659,15 @@ export class TaskManager implements ContainerWatcher {
       hasTriedStart: entry.hasTriedStart,
       awaitsPorts: entry.ports?.isWaiting === true,
       checksReadiness: checksReadiness(entry.task?.serviceLabels),
+      isInFirstStart: patienceMs > 0,
       owner: this.#ownerState(entry),
     }
     const { task, outage } = entry
     const { clock } = this.#options
     const isExcluded = (): boolean => this.#exclusion(entry) !== undefined
     const times = { aloneSinceMs: this.#alone?.sinceMs, nowMs: clock.nowMs(), wallMs: clock.wallMs() }
-    return (task && restartStep(view, { task, isExcluded, outage, ...times })) ?? nextStep(view)
+    const step = (task && restartStep(view, { task, isExcluded, outage, ...times })) ?? nextStep(view)
+    return step.kind === 'rest' && patienceMs > 0 ? { kind: 'rest', forMs: patienceMs } : step
   }
 
   /** The client of a one-off command is attached to the first container, so a second one would run unseen. */
@@ -1013,4 +1016,12 @@ function failsReadiness({ task, status, container }: Entry): boolean {
   if (!checksReadiness(task?.serviceLabels)) return false
   const health = typeof container === 'object' && container.state === 'running' ? container.health : undefined
   return health === 'unhealthy' || (status.isNotReady === true && !status.restartPhase && health !== 'healthy')
+}
+
+/** How much longer the container may fail its health check, because it has not passed it since its start. */
+function firstStartLeftMs({ task, status, container, unhealthy }: Entry, wallMs: number): number {
+  if (typeof container !== 'object' || container.state !== 'running' || container.health !== 'unhealthy') return 0
+  if (unhealthy || (status.state !== 'starting' && status.restartPhase !== 'starting')) return 0
+  const limitMs = firstStartMs(task?.serviceLabels)
+  return Math.min(limitMs, limitMs - (wallMs - parseTime(container.startedAt ?? status.timestamp)))
 }

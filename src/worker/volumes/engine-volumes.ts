@@ -11,7 +11,7 @@ import type { Labels } from '../../api/spec.ts'
 import { isFolder } from '../../api/stored-folders.ts'
 import { type Command, type Inventory, keptName, type SourceVolume } from '../../api/volumes/commands.ts'
 import type { CopySettings } from '../../api/volumes/labels.ts'
-import { captured, granted, type Lineage, unpacked } from '../../api/volumes/lineage.ts'
+import { captured, firstLineage, granted, type Lineage, unpacked } from '../../api/volumes/lineage.ts'
 import type { RequiredVolume } from '../../api/volumes/record.ts'
 import { Scope, untilAborted } from '../../lib/async/scope.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
@@ -26,6 +26,7 @@ import { type BusyParts, copyParts, prepareCopy } from './busy-parts.ts'
 import { ChangedFiles, markTime } from './changed-files.ts'
 import { CopyStore, type FilledCopy } from './copy-store.ts'
 import {
+  isEmpty,
   measureTree,
   namesIn,
   type Room,
@@ -36,6 +37,7 @@ import {
   syncDisk,
   withDiskReserve,
 } from './directories.ts'
+import { editedPaths, keepReplaced, writeEdits } from './edited-files.ts'
 import { HostFolders } from './host-folders.ts'
 import { KeyedMutex } from './keyed-mutex.ts'
 import { LocalCopies, type LocalCopiesOptions, type Moment, type MomentRequest } from './local-copies.ts'
@@ -87,6 +89,7 @@ interface Disk {
 /** swarmd's directory within the engine's data directory. The number is the version of its layout. */
 const DIRECTORY = 'swarmd-volumes/1'
 const PAUSED_PREFIX = 'paused-'
+const EDIT_PAUSE_MS = 30_000
 
 export class EngineVolumes implements NodeVolumes {
   readonly pauseGate: PauseGate
@@ -463,6 +466,35 @@ export class EngineVolumes implements NodeVolumes {
         return this.#catalog.install(name, unpacked(name, branching), files, labels, keepAs)
       }
       return (await this.#mutex.run(`hold/${name}`, () => this.#mutex.run('catalog', install))) ? keepAs : ''
+    })
+  }
+
+  /**
+   * Writes the files of a tar stream into the volume, while its containers are paused. The files that they replace are in a volume of their
+   * own before the first one changes.
+   * @returns the name of that volume; empty if no file was replaced
+   */
+  edit(volume: RequiredVolume, input: Readable, signal: AbortSignal): Promise<string> {
+    const { name } = volume
+    const { clock, random } = this.#options
+    return this.#withScratch(async (scratch, disk) => {
+      const [edits, replaced] = [join(scratch, 'edits'), join(scratch, 'replaced')]
+      for (const folder of [edits, replaced]) await mkdir(folder, { mode: 0o755 })
+      await withDiskReserve(disk.scratch, clock, signal, (sparing) => readArchive(edits, input, sparing))
+      const paths = await editedPaths(edits)
+      const paused = (work: () => Promise<void>): Promise<number> =>
+        this.pauseGate.pause([name], () => this.#whileStill([volume], EDIT_PAUSE_MS, work))
+      return this.#mutex.run(`hold/${name}`, async () => {
+        const directory = await this.directoryOf(volume)
+        await paused(() => keepReplaced(directory, paths, replaced))
+        const keptAs = (await isEmpty(replaced)) ? '' : keptName(name, 'replaced', this.#now())
+        const keep = (): Promise<boolean> =>
+          this.#catalog.install(keptAs, firstLineage(keptAs, random.id()), replaced, {}, `${keptAs}-earlier`)
+        if (keptAs) await this.#mutex.run('catalog', keep)
+        await paused(() => writeEdits(directory, paths, edits))
+        await syncDisk(directory)
+        return keptAs
+      })
     })
   }
 

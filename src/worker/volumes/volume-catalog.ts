@@ -13,6 +13,7 @@ import { isFolder } from '../../api/stored-folders.ts'
 import type { Command, FoundVolume } from '../../api/volumes/commands.ts'
 import { KEPT_LABEL } from '../../api/volumes/labels.ts'
 import { chosen, isOlder, type Lineage } from '../../api/volumes/lineage.ts'
+import { isAnonymousName } from '../../api/volumes/project-names.ts'
 import { type RequiredVolume, stampsMatch, type VolumeStorage } from '../../api/volumes/record.ts'
 import { CodedError } from '../../lib/errors.ts'
 import type { Random } from '../../lib/random.ts'
@@ -37,8 +38,6 @@ interface EngineVolume {
 
 /** A volume of the engine. Its `directory` is empty if swarmd cannot read the volume's files. */
 export type CatalogVolume = Omit<FoundVolume, 'sizeBytes'> & { readonly directory: string }
-
-const ANONYMOUS = /^[0-9a-f]{64}$/
 
 export interface CatalogOptions {
   readonly engine: EngineClient
@@ -67,7 +66,7 @@ export class VolumeCatalog {
   async list(signal: AbortSignal): Promise<readonly CatalogVolume[]> {
     const { Volumes }: { Volumes: readonly EngineVolume[] | null } = await this.#engine.docker(signal).listVolumes()
     const found: CatalogVolume[] = []
-    for (const listed of (Volumes ?? []).filter(({ Name }) => !ANONYMOUS.test(Name))) {
+    for (const listed of (Volumes ?? []).filter(({ Name }) => !isAnonymousName(Name))) {
       if (lacksDirectory(listed)) continue
       const volume = listed.Labels?.[KEPT_LABEL] === undefined ? listed : await this.#protect(listed)
       const directory = isReadable(volume) ? volume.Mountpoint : ''
@@ -92,7 +91,7 @@ export class VolumeCatalog {
       const taskId = Labels?.[TASK_ID_LABEL]
       if (!taskId) continue
       for (const { Name = '', Destination: path, RW } of Mounts) {
-        const volume = RW && ANONYMOUS.test(Name) ? await this.#find(Name) : undefined
+        const volume = RW && isAnonymousName(Name) ? await this.#find(Name) : undefined
         if (volume && isReadable(volume) && !(await isEmpty(volume.Mountpoint))) found.push({ taskId, path })
       }
     }

@@ -14,6 +14,7 @@ import { useVolume } from '../../../src/manager/control/volumes/volume-choice.ts
 import { claimVolume } from '../../../src/manager/control/volumes/volume-claims.ts'
 import { planVolumeFills } from '../../../src/manager/control/volumes/volume-fills.ts'
 import { pruneVolumes, removeVolume, surveyAll } from '../../../src/manager/control/volumes/volume-maintenance.ts'
+import { rememberSource } from '../../../src/manager/control/volumes/volume-source.ts'
 import { copyVolume, moveVolume, recoverVolume, stopMove } from '../../../src/manager/control/volumes/volumes.ts'
 import { find } from '../../../src/manager/store/lookup.ts'
 import { proposeCurrent } from '../../../src/manager/store/propose-current.ts'
@@ -72,7 +73,11 @@ export class DataCommands {
     return this.command('up', subject, async (context) => {
       // A simulated cluster begins like an upgraded one, which refuses claims.
       await proposeCurrent(context, (view) => [updateTo({ ...view.cluster()!, volumesStay: true })])
-      const fills = await planVolumeFills(context, { Names: mounts.map(({ name }) => name), Services: [spec] })
+      const fills = await planVolumeFills(
+        context,
+        { Names: mounts.map(({ name }) => name), Services: [spec] },
+        async () => [],
+      )
       for (const { Name, NodeID, Slots } of fills) {
         const machine = this.#cluster.machineOf(NodeID)
         if (!machine) throw new CodedError('CONFLICT', 'the node has left')
@@ -80,6 +85,8 @@ export class DataCommands {
         await surveyAll(context, 0)
         await claimVolume(context, { Name, Node: NodeID, Slots })
         this.checker.filled(Name, machine, NodeID)
+        const volume = context.view.volumesOfNode(NodeID).find(({ spec }) => spec.Name === Name)
+        if (volume) await rememberSource(context, volume.id, { Path: `/project/${Name}`, IsFill: true })
       }
       await createService(context, spec, '')
     })

@@ -25,7 +25,7 @@ export function dataComplaints(cluster: SimulatedCluster, view: StoreView, claim
     [...machine.volumes.running.values()].flatMap((task) => {
       const running = { cluster, view, machine, task }
       const who = `${task.serviceName}.${task.slot} on ${machine.host}`
-      const found = [strayReader(running), wrongSurvivor(running, claims), staleCopy(running)]
+      const found = [strayReader(running), wrongSurvivor(running, claims), staleCopy(running), forgottenImage(running)]
       return found.flatMap((complaint) => (complaint ? [`${who} ${complaint}`] : []))
     }),
   )
@@ -48,6 +48,17 @@ function wrongSurvivor({ view, machine, task }: Running, claims: Claims): string
     slot === 1 && first !== undefined && first.wallMs + START_TAKES_MS < ownSinceMs
   const lost = dataMounts({ ...task, slot: 1 }).find(({ name }) => claims.named(name).some(isOlder))
   return lost && `is the only replica, and does not have the first one's ${lost.name}`
+}
+
+/** After `down`, only the volume's record can tell `up` which image has written the data. */
+function forgottenImage({ view, task }: Running): string | undefined {
+  const claims = view
+    .volumesOfNode(task.nodeId)
+    .filter(({ spec }) => dataMounts(task).some(({ name, writes }) => writes && name === spec.Name))
+    .flatMap(({ slots }) => slots.filter(({ serviceId, slot }) => serviceId === task.serviceId && slot === task.slot))
+  const image = task.spec.ContainerSpec?.Image
+  const wrong = claims.find((claim) => claim.image !== undefined && claim.image !== image)
+  return wrong && `runs ${image}, but its volume remembers ${wrong.image}`
 }
 
 function staleCopy({ cluster, view, machine, task }: Running): string | undefined {

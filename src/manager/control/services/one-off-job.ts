@@ -60,10 +60,15 @@ export function oneOffJob(
 
 function taskSpec({ spec }: Service, request: OneOffRequest, nodeId: string | undefined): TaskSpec {
   const { TaskTemplate: template = {} } = spec
+  const { Args = [], Env = [] } = template.ContainerSpec ?? {}
+  const variables = new Map([...Env, ...(request.Env ?? [])].map((one) => [one.split('=', 1)[0], one]))
   const container: ContainerSpec = {
     ...template.ContainerSpec,
     ...(request.Entrypoint?.length && { Command: request.Entrypoint }),
-    Args: request.Cmd ?? [],
+    Args: request.Cmd ?? (request.Entrypoint?.length ? [] : Args),
+    ...(request.Env?.length && { Env: [...variables.values()] }),
+    ...(request.User && { User: request.User }),
+    ...(request.WorkingDir && { Dir: request.WorkingDir }),
     TTY: request.Tty ?? false,
     OpenStdin: request.OpenStdin ?? false,
     Healthcheck: { Test: ['NONE'] },

@@ -26,7 +26,7 @@ import { oneOffJob } from './one-off-job.ts'
 export async function createOneOff(context: ControlContext, input: string, request: OneOffRequest): Promise<string> {
   const { clock, objectId: id, rights = ADMIN } = context
   requireLevel(context.view.cluster(), LEVELS.oneOffs, 'swarmctl run')
-  if (!request.Cmd?.length) throw refusal('Cmd is required')
+  if (!request.Cmd?.length && !request.HasDefaultCmd) throw refusal('Cmd is required')
   await proposeCurrent(context, (view) => {
     if (view.get('service', id)) return undefined
     const service = find(view, 'service', input)

@@ -1,8 +1,6 @@
-// Finds the `VOLUME`s of an image that a service does not mount. Only a node that has the image knows them.
+// Finds the nodes that can tell the `VOLUME`s of a service's image.
 
-import { resolve } from 'node:path/posix'
 import type { Node } from '../../../api/objects.ts'
-import { packedMounts } from '../../../api/project-files.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import { STACK_LABEL } from '../../../api/stack-plan.ts'
 import type { StoreView } from '../../store/types.ts'
@@ -32,15 +30,4 @@ export function nodesWithImage(
   const holders = new Set(running.map(({ nodeId }) => nodeId))
   const holder = candidates.find(({ id }) => holders.has(id))
   return holder ? [holder] : isAdmin ? candidates : []
-}
-
-/** A mount above or below such a path does not count, because the engine still creates a volume at the path itself. */
-export function unmountedVolumes(spec: ServiceSpec, volumes: readonly string[]): readonly string[] {
-  const container = spec.TaskTemplate?.ContainerSpec ?? {}
-  const targets = [
-    ...(container.Mounts ?? []).map(({ Target = '' }) => Target),
-    ...packedMounts(container).map(({ path }) => path),
-  ]
-  const mounted = new Set(targets.map((path) => resolve('/', path)))
-  return volumes.map((path) => resolve('/', path)).filter((path) => !mounted.has(path))
 }

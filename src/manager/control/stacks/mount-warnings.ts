@@ -2,7 +2,9 @@
 
 import { type BindSource, commonBindSources, isSystemPath } from '../../../api/bind-sources.ts'
 import { writtenMounts } from '../../../api/data-mounts.ts'
+import { SCRATCH, unmountedVolumes } from '../../../api/image-volumes.ts'
 import type { Node } from '../../../api/objects.ts'
+import { SERVICE } from '../../../api/settings/services.ts'
 import type { BindSourceStates, Driver, ServiceSpec } from '../../../api/spec.ts'
 import { STACK_LABEL, type StackPlan, type WantedStack } from '../../../api/stack-plan.ts'
 import { copySettings, labelledToStay, VOLUMES_LABEL } from '../../../api/volumes/labels.ts'
@@ -16,14 +18,14 @@ import type { StoreView } from '../../store/types.ts'
 import { nodeMeetsExpressions } from '../../tasks/constraint.ts'
 import { isGlobal, isJob, replicas, serviceKind } from '../../tasks/service-settings.ts'
 import { isReadyAndActive } from '../../tasks/slots.ts'
-import { imageOf, nodesWithImage, unmountedVolumes } from './image-volumes.ts'
+import { imageOf, nodesWithImage } from './image-volumes.ts'
 
 /** What a node has, as far as it has answered. */
 export interface NodeFindings {
   readonly sources: BindSourceStates
   /** the driver of each existing volume, by the volume's name */
   readonly drivers: ReadonlyMap<string, Driver>
-  /** the `VOLUME`s of each image, by the image's name */
+  /** the `VOLUME`s of each image that the node has, by the image's name */
   readonly imageVolumes: ReadonlyMap<string, readonly string[]>
 }
 
@@ -34,8 +36,6 @@ export interface NodeQuestions {
   readonly images: readonly string[]
 }
 
-/** Targets whose files are usually not meant to last. */
-const SCRATCH = /(^|[/._-])(node_modules|vendor|venv|te?mp|cache|run|logs?)([/._-]|$)/
 const NAMED_NODES = 3
 
 /**
@@ -158,10 +158,24 @@ function anonymousVolumes(spec: ServiceSpec): readonly string[] {
     )
 }
 
+/** The `VOLUME`s that each service leaves unmounted, by the service's name. A service whose image no node has shown is left out. */
+export function imageVolumesOf(
+  specs: readonly ServiceSpec[],
+  findings: ReadonlyMap<string, NodeFindings>,
+): NonNullable<StackPlan['ImageVolumes']> {
+  const entries = specs.flatMap((spec) => {
+    const known = [...findings.values()].map(({ imageVolumes }) => imageVolumes.get(imageOf(spec)))
+    const declared = known.flatMap((paths) => paths ?? [])
+    if (isJob(spec) || !known.some(Boolean)) return []
+    return [[spec.Name ?? '', unmountedVolumes(spec.TaskTemplate?.ContainerSpec ?? {}, spec.Labels, declared)] as const]
+  })
+  return Object.fromEntries(entries)
+}
+
 function volumesOfImage(spec: ServiceSpec, findings: ReadonlyMap<string, NodeFindings>): readonly string[] {
-  const declared = [...findings.values()].flatMap(({ imageVolumes }) => imageVolumes.get(imageOf(spec)) ?? [])
-  return unmountedVolumes(spec, isJob(spec) ? [] : declared)
-    .filter((path) => !SCRATCH.test(path))
+  if (spec.Labels?.[SERVICE.imageVolumes.label] !== undefined) return []
+  return Object.values(imageVolumesOf([spec], findings))
+    .flat()
     .map(
       (path) =>
         `its image keeps ${printable(path)} in an anonymous volume, so each restart and update begins without that data. Mount a named volume there, or a tmpfs if the data need not last`,

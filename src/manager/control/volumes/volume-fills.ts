@@ -1,10 +1,11 @@
 // Answers where the new volumes of a deployment are to be filled. Changes nothing but the records, which it refreshes first.
 
+import { commonBindSources, isSystemPath } from '../../../api/bind-sources.ts'
 import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
 import { LIMITS } from '../../../api/limits.ts'
 import { ADMIN } from '../../../api/rbac/rights.ts'
 import { invalidArgument } from '../../../api/validation/refusal.ts'
-import type { VolumeFillJson, VolumeFillsRequest } from '../../../api/volumes/json.ts'
+import type { PathContentsJson, VolumeFillJson, VolumeFillsRequest } from '../../../api/volumes/json.ts'
 import { CodedError } from '../../../lib/errors.ts'
 import { newService } from '../../specs/service-changes.ts'
 import { isDown } from '../../tasks/slots.ts'
@@ -18,7 +19,8 @@ const SIZE_AGE_MS = 3_600_000
 /** @throws {CodedError} FAILED_PRECONDITION, INVALID_ARGUMENT, CONFLICT */
 export async function planVolumeFills(
   context: MaintenanceContext,
-  { Names = [], Services = [] }: VolumeFillsRequest,
+  { Names = [], Services = [], Nodes: nodes = {} }: VolumeFillsRequest,
+  askForContents: (paths: readonly string[]) => Promise<readonly PathContentsJson[]>,
 ): Promise<readonly VolumeFillJson[]> {
   const { view, clock, rights = ADMIN } = context
   requireLevel(view.cluster(), LEVELS.projectFiles, 'filling a volume')
@@ -35,5 +37,6 @@ export async function planVolumeFills(
   }
   const writer = { wallMs: clock.wallMs(), rights }
   const services = Services.map((spec, at) => newService(writer, `planned-${at}`, spec, ''))
-  return fillPlaces(view, services, Names)
+  const paths = Services.flatMap(commonBindSources).flatMap(({ path }) => (isSystemPath(path) ? [] : path))
+  return fillPlaces(view, services, Names, { contents: await askForContents([...new Set(paths)]), nodes })
 }

@@ -48,10 +48,10 @@ export async function askNodes(
         )
         return answer?.status === 200 ? tryJson(answer.body) : {}
       }
-      const volumesOf = async (image: string): Promise<[string, readonly string[]]> => {
+      const volumesOf = async (image: string): Promise<readonly (readonly [string, readonly string[]])[]> => {
         const [answer] = await engines.ask([node], `/images/${encodeURIComponent(image)}/json`, IMAGE_WITHIN_MS)
-        const { Config } = asObject(answer?.status === 200 ? tryJson(answer.body) : {})
-        return [image, Object.keys(asObject(asObject(Config).Volumes))]
+        if (answer?.status !== 200) return []
+        return [[image, Object.keys(asObject(asObject(asObject(tryJson(answer.body)).Config).Volumes))]]
       }
       const [sources, listed, declared] = await Promise.all([
         get(
@@ -69,7 +69,11 @@ export async function askNodes(
         ])
       return [
         node.id,
-        { sources: asObject(sources) as BindSourceStates, drivers: new Map(drivers), imageVolumes: new Map(declared) },
+        {
+          sources: asObject(sources) as BindSourceStates,
+          drivers: new Map(drivers),
+          imageVolumes: new Map(declared.flat()),
+        },
       ]
     })
   return new Map(await Promise.all(asked))

@@ -5,7 +5,7 @@ import type { Duplex } from 'node:stream'
 import { finished } from 'node:stream/promises'
 import type { Task } from '../../../../api/objects.ts'
 import type { OneOffOutputJson, OneOffRequest } from '../../../../api/one-off.ts'
-import { flag, list, object, texts, uint32 } from '../../../../api/validation/decode.ts'
+import { flag, list, object, text, texts, uint32 } from '../../../../api/validation/decode.ts'
 import { RecentMap } from '../../../../lib/collections/recent-map.ts'
 import { CodedError } from '../../../../lib/errors.ts'
 import { createOneOff, findOneOff, oneOffJson, renewOneOff } from '../../../../manager/control/services/one-offs.ts'
@@ -28,6 +28,10 @@ import { containerIdOf } from '../../view/task-containers.ts'
 const decoder = object<OneOffRequest>({
   Cmd: texts,
   Entrypoint: texts,
+  HasDefaultCmd: flag,
+  Env: texts,
+  User: text,
+  WorkingDir: text,
   Tty: flag,
   ConsoleSize: list(uint32, 0),
   OpenStdin: flag,

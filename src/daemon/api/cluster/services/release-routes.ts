@@ -12,7 +12,12 @@ import { ANY_STACK } from '../../../../api/stack-plan.ts'
 import { refusal } from '../../../../api/validation/refusal.ts'
 import { checkCount } from '../../../../api/validation/sizes.ts'
 import type { ControlContext } from '../../../../manager/control/context.ts'
-import { authorizedSpecs, mountWarnings, nodeQuestions } from '../../../../manager/control/stacks/mount-warnings.ts'
+import {
+  authorizedSpecs,
+  imageVolumesOf,
+  mountWarnings,
+  nodeQuestions,
+} from '../../../../manager/control/stacks/mount-warnings.ts'
 import { isSentAsRelease, plannedRequest } from '../../../../manager/control/stacks/planned-request.ts'
 import { cleanUpJson, historyJson, releaseJson } from '../../../../manager/control/stacks/release-json.ts'
 import {
@@ -153,5 +158,6 @@ async function sendPlan(
   const specs = stack === ANY_STACK ? [] : authorizedSpecs(wanted, plan)
   const findings = await askNodes(engines, nodeQuestions(view, specs, call.rights.role === 'admin'))
   const Warnings = [...(answer.Warnings ?? []), ...mountWarnings(view, specs, findings)]
-  sendJson(call, 200, { ...answer, ...(Warnings.length > 0 && { Warnings }) })
+  const images = hasFeature(view.cluster(), 'projectHabits') && { ImageVolumes: imageVolumesOf(specs, findings) }
+  sendJson(call, 200, { ...answer, ...images, ...(Warnings.length > 0 && { Warnings }) })
 }

@@ -1,13 +1,27 @@
-// A volume as a tar stream, for `volume backup`, `volume restore` and the fills of `up`. A manager finds the volume's node and passes the
+// A volume's files, for `volume backup`, `volume restore`, and the fills and edits of `up`. A manager finds the volume's node and passes the
 // request on to `/swarmd/node-volumes` there.
 
 import { isVolumeName } from '../../../../api/data-mounts.ts'
 import { LEVELS } from '../../../../api/feature-levels.ts'
+import { LIMITS } from '../../../../api/limits.ts'
 import type { Volume } from '../../../../api/objects.ts'
 import type { Labels } from '../../../../api/spec.ts'
-import { count, type Decoder, decodeBody, flag, labels, object, text } from '../../../../api/validation/decode.ts'
+import {
+  count,
+  type Decoder,
+  decodeBody,
+  flag,
+  labels,
+  list,
+  object,
+  taskCount,
+  text,
+} from '../../../../api/validation/decode.ts'
 import { refusal } from '../../../../api/validation/refusal.ts'
+import { checkCount } from '../../../../api/validation/sizes.ts'
+import type { CompareFilesRequest } from '../../../../api/volumes/json.ts'
 import { parseLineage } from '../../../../api/volumes/lineage.ts'
+import { isAnonymousName } from '../../../../api/volumes/project-names.ts'
 import { CodedError } from '../../../../lib/errors.ts'
 import { findVolume, matchingVolumes, requireVolumeRecords } from '../../../../manager/control/volumes/volumes.ts'
 import { find } from '../../../../manager/store/lookup.ts'
@@ -15,11 +29,12 @@ import type { StoreView } from '../../../../manager/store/types.ts'
 import { isDown } from '../../../../manager/tasks/slots.ts'
 import { nodeName } from '../../../../manager/volumes/volume-texts.ts'
 import { isLost, lineageOf, settingsOf } from '../../../../manager/volumes/volume-users.ts'
+import { compareFiles } from '../../../../worker/volumes/edited-files.ts'
 import { Engine } from '../../../engine/engine.ts'
 import { parseJson } from '../../../engine/engine-json.ts'
 import type { StreamAccess, VolumeAccess } from '../../cluster-access.ts'
 import { passThrough } from '../../engine/pass-through.ts'
-import { type Call, parameter, sendJson } from '../../http/call.ts'
+import { type Call, decodeJson, parameter, sendJson } from '../../http/call.ts'
 import { callerHeader } from '../../http/passed-headers.ts'
 import { managerRoute, nodeRoute, type Route } from '../../http/router.ts'
 import type { ServerContext } from '../../server-context.ts'
@@ -47,6 +62,11 @@ const optionsDecoder: Decoder<ArchiveOptions> = object<ArchiveOptions>({
   IsFill: flag,
 })
 
+const compareDecoder = object<CompareFilesRequest>({
+  Files: list(object<NonNullable<CompareFilesRequest['Files']>[number]>({ Path: text, SizeBytes: taskCount })),
+  Since: text,
+})
+
 interface Place {
   readonly nodeId: string
   readonly name: string
@@ -55,6 +75,8 @@ interface Place {
 
 export function volumeArchiveRoutes(server: Server): readonly Route[] {
   const [path, onNode] = ['/swarmd/volumes/{id}/archive', '/swarmd/node-volumes/{id}/archive']
+  const editing = { action: 'administer', object: 'volume', recorded: true, streamsBody: true } as const
+  const comparing = { ...editing, recorded: false } as const
   return [
     managerRoute('GET', path, { action: 'administer', object: 'volume', recorded: true }, (call, { view }) =>
       passOn(server, call, view, backupPlace),
@@ -71,6 +93,19 @@ export function volumeArchiveRoutes(server: Server): readonly Route[] {
       { action: 'administer', object: 'volume', recorded: true, streamsBody: true },
       (call, { view }) => passOn(server, call, view, (_, input) => fillPlace(view, input, parameter(call, 'labels'))),
     ),
+    managerRoute('PUT', '/swarmd/volumes/{id}/edits', editing, (call, { view }) =>
+      passOn(server, call, view, editPlace, 'edits'),
+    ),
+    managerRoute('POST', '/swarmd/volumes/{id}/compare', comparing, (call, { view }) =>
+      passOn(server, call, view, editPlace, 'compare'),
+    ),
+    nodeRoute('PUT', '/swarmd/node-volumes/{id}/edits', editing, (call) => edit(server, call)),
+    nodeRoute(
+      'POST',
+      '/swarmd/node-volumes/{id}/compare',
+      { action: 'administer', object: 'volume', recorded: false },
+      (call) => compare(server, call),
+    ),
     nodeRoute('GET', onNode, { action: 'administer', object: 'volume', recorded: true }, (call) =>
       backUp(server, call),
     ),
@@ -81,6 +116,9 @@ export function volumeArchiveRoutes(server: Server): readonly Route[] {
 }
 
 function backupPlace(view: StoreView, input: string): Place {
+  const [node = '', name = ''] = input.split(/\/(.*)/)
+  // Anonymous volumes have no records.
+  if (isAnonymousName(name)) return { nodeId: find(view, 'node', node).id, name, options: {} }
   const volume = findVolume(view, input)
   if (volume.presence === 'missing')
     throw new CodedError('VOLUME_MISSING', `the volume ${volume.spec.Name} is missing on its node`)
@@ -125,12 +163,24 @@ function fillPlace(view: StoreView, input: string, labelsJson: string): Place {
   return { nodeId: node.id, name, options: { Labels: decodeBody(labels, labelsJson || '{}'), IsFill: true } }
 }
 
+function editPlace(view: StoreView, input: string): Place {
+  const { nodeId, spec, stamp, move } = findVolume(view, input)
+  if (move) throw new CodedError('CONFLICT', `the volume ${spec.Name} is moving: try again when it has arrived`)
+  return { nodeId, name: spec.Name, options: { Stamp: stamp } }
+}
+
 function replacing(volume: Volume): ArchiveOptions {
   const lineage = lineageOf(volume)
   return { Stamp: volume.stamp, Labels: volume.spec.Labels, ...(lineage && { Lineage: JSON.stringify(lineage) }) }
 }
 
-async function passOn(server: Server, call: Call, view: StoreView, placeOf: typeof backupPlace): Promise<void> {
+async function passOn(
+  server: Server,
+  call: Call,
+  view: StoreView,
+  placeOf: typeof backupPlace,
+  part = 'archive',
+): Promise<void> {
   requireVolumeRecords(view)
   const { nodeId, name, options } = placeOf(view, call.id)
   const node = view.get('node', nodeId)
@@ -139,7 +189,7 @@ async function passOn(server: Server, call: Call, view: StoreView, placeOf: type
   if (node?.description.VolumeProblem === undefined)
     throw new CodedError('CONFLICT', `the swarmd of ${shown} is too old for this`)
   const engine = new Engine({ kind: 'dialed', name: shown, dial: () => server.cluster.dialNode(nodeId) }, server.clock)
-  call.request.url = `/swarmd/node-volumes/${checkedName(name)}/archive?options=${encodeURIComponent(JSON.stringify(options))}`
+  call.request.url = `/swarmd/node-volumes/${checkedName(name)}/${part}?options=${encodeURIComponent(JSON.stringify(options))}`
   Object.assign(call.request.headers, callerHeader(call.caller))
   await passThrough(engine, call.request, call.response, call.method === 'GET' ? call.body : undefined)
 }
@@ -171,4 +221,18 @@ async function restore(server: Server, call: Call): Promise<void> {
     .nodeVolumes()
     .restore({ name: checkedName(call.id), stamp }, { labels: Labels, lost, isFill }, call.request, call.signal)
   sendJson(call, 200, { KeptAs })
+}
+
+function volumeOf(call: Call): { readonly name: string; readonly stamp: string } {
+  return { name: checkedName(call.id), stamp: optionsOf(call).Stamp ?? '' }
+}
+
+async function compare(server: Server, call: Call): Promise<void> {
+  const request = decodeJson(call, compareDecoder)
+  checkCount('files in a comparison', LIMITS.editedFiles, request.Files?.length ?? 0)
+  sendJson(call, 200, await compareFiles(await server.cluster.nodeVolumes().directoryOf(volumeOf(call)), request))
+}
+
+async function edit(server: Server, call: Call): Promise<void> {
+  sendJson(call, 200, { KeptAs: await server.cluster.nodeVolumes().edit(volumeOf(call), call.request, call.signal) })
 }

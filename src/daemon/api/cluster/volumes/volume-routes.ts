@@ -1,10 +1,10 @@
 // `/swarmd/volumes`: the volumes of all nodes. `{id}` is an id, a name, or `node/name`. docker-volume-routes.ts has Docker's `/volumes`.
 
 import type { Action } from '../../../../api/rbac/rights.ts'
-import { list as listOf, object, taskCount, text } from '../../../../api/validation/decode.ts'
+import { flag, labels, list as listOf, object, taskCount, text } from '../../../../api/validation/decode.ts'
 import { refusal } from '../../../../api/validation/refusal.ts'
 import { serviceSpecDecoder } from '../../../../api/validation/service-decoder.ts'
-import type { VolumeClaimJson, VolumeFillsRequest } from '../../../../api/volumes/json.ts'
+import type { VolumeClaimJson, VolumeFillsRequest, VolumeSourceRequest } from '../../../../api/volumes/json.ts'
 import { beginsWithOne, equalsOne, hasLabels, parseFilters } from '../../../../manager/control/filters.ts'
 import { checkVolumes } from '../../../../manager/control/volumes/volume-check.ts'
 import { useVolume } from '../../../../manager/control/volumes/volume-choice.ts'
@@ -16,6 +16,7 @@ import {
   removeVolume,
   surveyAll,
 } from '../../../../manager/control/volumes/volume-maintenance.ts'
+import { rememberSource } from '../../../../manager/control/volumes/volume-source.ts'
 import {
   copyVolume,
   findVolume,
@@ -25,12 +26,14 @@ import {
   stopMove,
   volumeRenderer,
 } from '../../../../manager/control/volumes/volumes.ts'
-import type { VolumeAccess } from '../../cluster-access.ts'
+import type { StreamAccess, VolumeAccess } from '../../cluster-access.ts'
 import { type Call, decodeJson, flagParameter, parameter, sendEmpty, sendJson, sendList } from '../../http/call.ts'
 import { leaderRoute, type Route } from '../../http/router.ts'
 import type { ManagerState } from '../../node-state.ts'
 import { controlOf, type ServerContext } from '../../server-context.ts'
+import { ClusterEngines } from '../../view/cluster-engines.ts'
 import { dockerVolumeRoutes } from './docker-volume-routes.ts'
+import { askForContents, pathContentsRoutes } from './path-contents.ts'
 
 /** Sizes are cached this long, because measuring a volume reads all its directories. */
 const SIZE_AGE_MS = 5_000
@@ -40,9 +43,22 @@ const claimDecoder = object<VolumeClaimJson>({
   Node: text,
   Slots: listOf(object<NonNullable<VolumeClaimJson['Slots']>[number]>({ Service: text, Slot: taskCount })),
 })
-const fillsDecoder = object<VolumeFillsRequest>({ Names: listOf(text), Services: listOf(serviceSpecDecoder) })
+const fillsDecoder = object<VolumeFillsRequest>({
+  Names: listOf(text),
+  Services: listOf(serviceSpecDecoder),
+  Nodes: labels,
+})
+const sourceDecoder = object<VolumeSourceRequest>({
+  Path: text,
+  FolderID: text,
+  Digest: text,
+  Files: taskCount,
+  SeenAt: text,
+  IsFill: flag,
+})
 
-export function volumeRoutes(server: ServerContext<VolumeAccess>): readonly Route[] {
+export function volumeRoutes(server: ServerContext<StreamAccess & VolumeAccess>): readonly Route[] {
+  const engines = new ClusterEngines(server.cluster, server.clock)
   const route = (
     method: string,
     path: string,
@@ -58,6 +74,7 @@ export function volumeRoutes(server: ServerContext<VolumeAccess>): readonly Rout
     })
   return [
     ...dockerVolumeRoutes(server),
+    ...pathContentsRoutes(server),
     route('GET', '/swarmd/volumes', 'read', list),
     route('GET', '/swarmd/volumes/{id}', 'read', async (call, context) => show(call, context, call.id)),
     route('POST', '/swarmd/volumes/{id}/move', 'administer', move),
@@ -77,8 +94,18 @@ export function volumeRoutes(server: ServerContext<VolumeAccess>): readonly Rout
       sendEmpty(call, 204)
     }),
     route('POST', '/swarmd/volume-fills', 'administer', async (call, context) =>
-      sendJson(call, 200, await planVolumeFills(context, decodeJson(call, fillsDecoder))),
+      sendJson(
+        call,
+        200,
+        await planVolumeFills(context, decodeJson(call, fillsDecoder), (paths) =>
+          askForContents(engines, context.view, paths),
+        ),
+      ),
     ),
+    route('PUT', '/swarmd/volumes/{id}/source', 'administer', async (call, context) => {
+      await rememberSource(context, call.id, decodeJson(call, sourceDecoder))
+      sendEmpty(call, 204)
+    }),
     route('DELETE', '/swarmd/volumes/{id}', 'administer', async (call, context) => {
       await removeVolume(context, call.id, flagParameter(call, 'force'))
       sendEmpty(call, 204)

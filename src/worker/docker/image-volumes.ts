@@ -1,0 +1,66 @@
+// Mounts named volumes at the `VOLUME`s of a task's image (api/image-volumes.ts).
+
+import { mkdir, rename } from 'node:fs/promises'
+import type Docker from 'dockerode'
+import { imageVolumeMount, unmountedVolumes, withImageVolumes } from '../../api/image-volumes.ts'
+import type { Task } from '../../api/objects.ts'
+import { IMAGE_VOLUME_LABEL } from '../../api/project-files.ts'
+import { SERVICE } from '../../api/settings/services.ts'
+import { settingValue } from '../../api/settings/setting.ts'
+import type { ContainerSpec, MountSpec } from '../../api/spec.ts'
+import { STACK_LABEL } from '../../api/stack-plan.ts'
+import { isAnonymousName, slotVolumeName } from '../../api/volumes/project-names.ts'
+import { isEmpty } from '../volumes/directories.ts'
+import { unlessGone } from './docker-over.ts'
+import type { EngineClient } from './engine-client.ts'
+
+/**
+ * A spec that says nothing about these volumes, as after a rollback to an older release, gets those that exist, and creates none.
+ * @param spec with its templates expanded
+ */
+export async function withKeptVolumes(engine: EngineClient, task: Task, spec: ContainerSpec): Promise<ContainerSpec> {
+  const { serviceName, serviceLabels, slot, standsFor } = task
+  const stack = serviceLabels[STACK_LABEL] ?? ''
+  const choice = settingValue(SERVICE.imageVolumes, serviceLabels)
+  if (standsFor || slot === 0 || choice === 'drop' || !serviceName.startsWith(`${stack}_`))
+    return withImageVolumes(spec, [])
+  const docker = engine.docker()
+  const image = await docker
+    .getImage(spec.Image ?? '')
+    .inspect()
+    .catch(unlessGone)
+  const mounts: MountSpec[] = []
+  for (const path of unmountedVolumes(spec, serviceLabels, Object.keys(image?.Config?.Volumes ?? {}))) {
+    const wanted = imageVolumeMount(stack, serviceName, path)
+    const mount = { ...wanted, Source: slotVolumeName(wanted.Source ?? '', slot) }
+    const found = await docker.getVolume(encodeURIComponent(mount.Source)).inspect().catch(unlessGone)
+    // The name alone must not give a task another stack's data, or a volume with options.
+    if (found && (found.Labels?.[STACK_LABEL] !== stack || Object.keys(found.Options ?? {}).length > 0)) continue
+    if (choice === 'keep') mounts.push(await withEarlierData(docker, task, mount))
+    else if (found?.Labels?.[IMAGE_VOLUME_LABEL] !== undefined) mounts.push(mount)
+  }
+  return withImageVolumes(spec, mounts)
+}
+
+/**
+ * Moves the data of the predecessor's anonymous volume into the named one. The predecessor may still run: its mount follows the directory.
+ * If the directory cannot be moved, the task mounts the anonymous volume itself, as Compose does.
+ */
+async function withEarlierData(docker: Docker, task: Task, mount: MountSpec & { Source: string }): Promise<MountSpec> {
+  const filters = { label: [`com.docker.swarm.service.id=${task.serviceId}`] }
+  const [last] = (await docker.listContainers({ all: true, filters }))
+    .filter(({ State, Names }) => State !== 'created' && Names[0]?.startsWith(`/${task.serviceName}.${task.slot}.`))
+    .sort((a, b) => b.Created - a.Created)
+  const { Name = '' } = last?.Mounts.find(({ Destination }) => Destination === mount.Target) ?? {}
+  const earlier = isAnonymousName(Name) ? await docker.getVolume(Name).inspect().catch(unlessGone) : undefined
+  if (!earlier) return mount
+  try {
+    if (await isEmpty(earlier.Mountpoint)) return mount
+    await docker.createVolume({ Name: mount.Source, Labels: { ...mount.VolumeOptions?.Labels } })
+    await rename(earlier.Mountpoint, (await docker.getVolume(encodeURIComponent(mount.Source)).inspect()).Mountpoint)
+  } catch {
+    return { ...mount, Source: Name }
+  }
+  await mkdir(earlier.Mountpoint)
+  return mount
+}

@@ -1,0 +1,119 @@
+// Compares files of a volume with those of the folder that it was filled from, and writes edited files into it. A container decides what
+// lies in the volume, so no link in it is followed.
+
+import { constants, type Stats } from 'node:fs'
+import { chmod, copyFile, lchown, lstat, mkdir, readdir, readlink, rm, symlink } from 'node:fs/promises'
+import { dirname, join } from 'node:path'
+import type { ComparedFilesJson, CompareFilesRequest } from '../../api/volumes/json.ts'
+import { CodedError } from '../../lib/errors.ts'
+import { fileDigest } from '../../lib/files/file-digest.ts'
+import { parseTime } from '../../lib/time/clock.ts'
+import { hasChangedSince, orIfAbsent } from './directories.ts'
+
+/** One comparison reads this much at most. Further files are compared by their size and time. */
+const READ_BYTES = 256 * 1024 * 1024
+
+export async function compareFiles(
+  directory: string,
+  { Files = [], Since = '' }: CompareFilesRequest,
+): Promise<ComparedFilesJson> {
+  const found: ComparedFilesJson['Files'][number][] = []
+  let leftBytes = READ_BYTES
+  for (const { Path = '', SizeBytes: wantedBytes = 0 } of Files) {
+    const stats = await entryIn(directory, Path)
+    if (!stats) continue
+    const isRead = stats.size === wantedBytes && stats.size <= leftBytes
+    if (isRead) leftBytes -= stats.size
+    const Digest = isRead ? await fileDigest(join(directory, Path)).catch(() => '') : ''
+    found.push({ Path, SizeBytes: stats.size, ModifiedMs: Math.floor(stats.mtimeMs), Digest })
+  }
+  return { Files: found, IsChanged: await hasChangedSince(directory, parseTime(Since) || 0) }
+}
+
+/** The files and links below `edits`, as relative paths. */
+export async function editedPaths(edits: string, below = ''): Promise<readonly string[]> {
+  const paths: string[] = []
+  for (const entry of await readdir(join(edits, below), { withFileTypes: true })) {
+    const path = join(below, entry.name)
+    if (entry.isDirectory()) paths.push(...(await editedPaths(edits, path)))
+    else if (entry.isFile() || entry.isSymbolicLink()) paths.push(path)
+  }
+  return paths
+}
+
+/**
+ * Copies what the edits will replace to `kept`. No container may run meanwhile.
+ * @throws {CodedError} CONFLICT if a file would replace a folder, or a folder something else
+ */
+export async function keepReplaced(directory: string, paths: readonly string[], kept: string): Promise<void> {
+  for (const path of paths) {
+    await requireFits(directory, path)
+    if (!(await entryIn(directory, path))) continue
+    await mkdir(dirname(join(kept, path)), { recursive: true })
+    await copyEntry(join(directory, path), join(kept, path))
+  }
+}
+
+/**
+ * No container may run meanwhile. A file that exists is written in place, so that it keeps its owner, and a mount of that single file
+ * shows the change. A new one belongs to the owner of its folder.
+ */
+export async function writeEdits(directory: string, paths: readonly string[], edits: string): Promise<void> {
+  for (const path of paths) await requireFits(directory, path)
+  for (const path of paths) {
+    const [from, to] = [join(edits, path), join(directory, path)]
+    const [edit, old] = [await lstat(from), await entryIn(directory, path)]
+    const { uid, gid } = old ?? (await madeFolder(dirname(to)))
+    const isInPlace = old?.isFile() === true && edit.isFile()
+    if (!isInPlace) await rm(to, { force: true })
+    await copyEntry(from, to)
+    await lchown(to, uid, gid)
+    if (isInPlace) await chmod(to, old.mode)
+  }
+}
+
+async function madeFolder(path: string): Promise<Stats> {
+  const found = await orIfAbsent(lstat(path), undefined)
+  if (found) return found
+  const parent = await madeFolder(dirname(path))
+  await mkdir(path, { mode: parent.mode })
+  await lchown(path, parent.uid, parent.gid)
+  return parent
+}
+
+async function copyEntry(from: string, to: string): Promise<void> {
+  if ((await lstat(from)).isSymbolicLink()) await symlink(await readlink(from), to)
+  else await copyFile(from, to, constants.COPYFILE_FICLONE)
+}
+
+async function requireFits(directory: string, path: string): Promise<void> {
+  const along = await statsAlong(directory, path)
+  const last = along.at(-1)
+  const isWhole = along.length === path.split('/').length
+  if (last && (isWhole ? !isFileOrLink(last) : !last.isDirectory()))
+    throw new CodedError(
+      'CONFLICT',
+      `${path} cannot be written, because the volume has another kind of file there or above it: move that away with \`swarmctl exec\``,
+    )
+}
+
+async function entryIn(directory: string, path: string): Promise<Stats | undefined> {
+  const stats = (await statsAlong(directory, path))[path.split('/').length - 1]
+  return stats && isFileOrLink(stats) ? stats : undefined
+}
+
+/** What lies at each part of the path, as far as folders lead. */
+async function statsAlong(directory: string, path: string): Promise<readonly Stats[]> {
+  const along: Stats[] = []
+  let place = directory
+  for (const part of path.split('/')) {
+    if (['', '.', '..'].includes(part) || along.at(-1)?.isDirectory() === false) break
+    place = join(place, part)
+    const stats = await orIfAbsent(lstat(place), undefined)
+    if (!stats) break
+    along.push(stats)
+  }
+  return along
+}
+
+const isFileOrLink = (stats: Stats): boolean => stats.isFile() || stats.isSymbolicLink()
