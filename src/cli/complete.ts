@@ -100,7 +100,9 @@ async function flagsOrOperands(
     return values.map((candidate) => ({ ...candidate, value: `${inline[0]}${candidate.value}` }))
   }
   if (!current.startsWith('-')) return operands
-  return [...flags, { name: 'help', help: 'Print usage' }].map(({ name, help }) => ({ value: `--${name}`, help }))
+  return [...flags.filter(({ isHidden }) => !isHidden), { name: 'help', help: 'Print usage' }].map(
+    ({ name, help }) => ({ value: `--${name}`, help }),
+  )
 }
 
 async function flagValues({ complete: choice }: Flag, typed: string, names: Names): Promise<readonly Candidate[]> {

@@ -35,12 +35,12 @@ Run '${PROGRAM} COMMAND --help' for more information on a command.
 `
 }
 
-export function groupHelp(group: GroupEntry, commands: readonly Command[]): string {
+export function groupHelp(group: GroupEntry, commands: readonly Command[], flags: readonly Flag[] = []): string {
   const width = Math.max(11, ...commands.map(({ name }) => name.length))
-  return `Usage:  ${PROGRAM} ${group.name} COMMAND
+  return `Usage:  ${PROGRAM} ${group.name} ${flags.length > 0 ? '[OPTIONS] ' : ''}COMMAND
 
 ${group.summary}
-
+${flags.length > 0 ? `\nOptions:\n${flagUsages(flags)}\n` : ''}
 Commands:
 ${commands.map((command) => `  ${command.name.padEnd(width)} ${command.summary}`).join('\n')}
 
@@ -54,7 +54,7 @@ export function commandHelp(path: string, command: Command): string {
     ? `\n\nAliases:\n  ${[path, ...command.aliases.map((alias) => `${parent} ${alias}`)].join(', ')}`
     : ''
   const examples = command.examples ? `\n\nExamples:\n${command.examples}` : ''
-  const options = command.flags.length === 0 ? '' : `\n\nOptions:\n${flagUsages(command.flags)}`
+  const options = command.flags.every(({ isHidden }) => isHidden) ? '' : `\n\nOptions:\n${flagUsages(command.flags)}`
   return `Usage:  ${usageLine(path, command)}\n\n${command.summary}${aliases}${examples}${options}\n`
 }
 
@@ -81,7 +81,7 @@ export function usageLine(path: string, command: Command): string {
 }
 
 function flagUsages(flags: readonly Flag[]): string {
-  const sorted = flags.toSorted((a, b) => compareText(a.name, b.name))
+  const sorted = flags.filter(({ isHidden }) => !isHidden).toSorted((a, b) => compareText(a.name, b.name))
   const heads = sorted.map((flag) => {
     const letter = flag.short ? `-${flag.short}, ` : '    '
     return `  ${letter}--${flag.name}${flag.type.isSwitch ? '' : ` ${flag.type.name}`}`

@@ -3,6 +3,7 @@
 
 import yargs, { type Argv } from 'yargs'
 import type { Command } from './command.ts'
+import type { Flag } from './line/flags.ts'
 
 export interface GroupEntry {
   readonly name: string
@@ -12,6 +13,10 @@ export interface GroupEntry {
   load(): Promise<readonly Command[]>
   /** Loads only the group's `ls` command. For groups whose `ls` is used far more often than their other commands. */
   loadList?(): Promise<Command>
+  /** For a group with flags before its commands, which all have these flags too. */
+  loadFlags?(): Promise<readonly Flag[]>
+  /** What to do instead of commands that users may expect in the group, by their names. */
+  loadAdvice?(): Promise<Readonly<Record<string, string>>>
 }
 
 export interface TopEntry {
@@ -32,6 +37,14 @@ export const groups: readonly GroupEntry[] = [
     summary: 'Set up and maintain the machines of a cluster over ssh',
     section: 'Management Commands',
     load: async () => (await import('./commands/cluster/commands.ts')).clusterCommands,
+  },
+  {
+    name: 'compose',
+    summary: "Run a project with Docker Compose's commands",
+    section: 'Management Commands',
+    load: async () => (await import('./commands/compose/commands.ts')).composeCommands,
+    loadFlags: async () => (await import('./commands/compose/flags.ts')).composeFlags,
+    loadAdvice: async () => (await import('./commands/compose/commands.ts')).COMPOSE_ADVICE,
   },
   {
     name: 'config',

@@ -122,12 +122,21 @@ async function find(first: string, rest: readonly string[]): Promise<Found> {
   const { group, commands } = found
   const [second] = rest
   const groupPath = `${PROGRAM} ${group.name}`
-  if (second === undefined) return { kind: 'group', help: groupHelp(group, commands), helpWanted: false }
-  if (second === '--help' || second === '-h') {
-    return { kind: 'group', help: groupHelp(group, commands), helpWanted: true }
+  const own = (await group.loadFlags?.()) ?? []
+  if (second === undefined) return { kind: 'group', help: groupHelp(group, commands, own), helpWanted: false }
+  if (second.startsWith('-')) {
+    const { flags, operands, helpWanted } = withUsage(
+      () => parse(rest, own, {}, { stopAtOperand: true }),
+      groupPath,
+      `${groupPath} COMMAND`,
+    )
+    const [name, ...others] = operands
+    if (helpWanted || name === undefined) return { kind: 'group', help: groupHelp(group, commands, own), helpWanted }
+    const passed = flags.names().flatMap((flag) => flags.list(flag).map((value) => `--${flag}=${value}`))
+    if (passed.length > 0) return await find(first, [name, ...passed, ...others])
   }
-  // a group has no flags except --help, so `parse` throws the error for an unknown flag here
-  if (second.startsWith('-')) withUsage(() => parse(rest, [], {}), groupPath, `${groupPath} COMMAND`)
+  const advice = Object.entries((await group.loadAdvice?.()) ?? {}).find(([name]) => name === second)?.[1]
+  if (advice) throw new CliError(`${groupPath} has no command ${second}: ${advice}`)
   const hint = engineHint(first, rest) ?? commandsNear(second, commands)
   throw new CliError(
     `${PROGRAM}: unknown command: ${groupPath} ${second}${hint}\n\nUsage:  ${groupPath}\n\nRun '${groupPath} --help' for more information`,

@@ -10,7 +10,7 @@ import type { Command, Context } from '../command.ts'
 import { type ApiClient, DaemonError, isUnknownOpenRoute } from '../docker/client.ts'
 import { BROKEN_PIPE, CliError, ignoreCliError } from '../line/cli-error.ts'
 import { type Flags, switchType, textType } from '../line/flags.ts'
-import { type Attachment, commandOf, copyStreams, streamsOf } from './attached.ts'
+import { type Attachment, commandOf, copyStreams, type Streams, streamsOf } from './attached.ts'
 
 /** The exit code if the command did not start or its outcome is unknown, as in `docker run`. */
 const NOT_RUN = 125
@@ -28,16 +28,25 @@ interface Run extends Attachment {
 
 async function run(context: Context, flags: Flags, operands: readonly string[]): Promise<void> {
   const [service, Cmd] = commandOf(context, operands)
-  const streams = streamsOf(context, flags)
   const entrypoint = flags.maybe('entrypoint')
+  const command = { Cmd, ...(entrypoint !== undefined && { Entrypoint: [entrypoint] }) }
+  await runOneOff(context, service, streamsOf(context, flags), command)
+}
+
+/** @throws {CliError} with the command's exit code */
+export async function runOneOff(
+  context: Context,
+  service: string,
+  streams: Streams,
+  command: OneOffRequest,
+): Promise<void> {
   const { rows = 0, columns = 0 } = context.stdout
   const client = await context.client()
   const id = await create(client, service, {
-    Cmd,
+    ...command,
     Tty: streams.isTerminal,
     ...(streams.isTerminal && rows > 0 && { ConsoleSize: [rows, columns] }),
     OpenStdin: streams.isInteractive,
-    ...(entrypoint !== undefined && { Entrypoint: [entrypoint] }),
   })
   const over = new AbortController()
   const running: Run = { ...streams, client, context, path: `/swarmd/one-offs/${id}`, signal: over.signal }

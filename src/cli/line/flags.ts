@@ -27,6 +27,8 @@ export interface Flag {
   readonly short?: string
   readonly type: FlagType
   readonly help: string
+  /** The flag is accepted, but help and completion leave it out. */
+  readonly isHidden?: true
   /** The default that help shows. It has no effect: a command applies its own defaults. */
   readonly shownDefault?: string
   /** The lowest API version of the daemon that supports the flag. */

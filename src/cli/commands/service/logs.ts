@@ -35,7 +35,20 @@ interface Target {
 const LOGS_CUT =
   'the connection to the daemon was lost, or your rights have changed, or the leader has changed: run the command again'
 
-export async function logs(context: Context, flags: Flags, operands: readonly string[]): Promise<void> {
+/** How `swarmctl compose logs` differs. */
+export interface LogStyle {
+  /** what stands before each line */
+  readonly prefixOf?: (slot: string, node: string) => string
+  /** gets the standard error of the tasks */
+  readonly stderr?: Context['stdout']
+}
+
+export async function logs(
+  context: Context,
+  flags: Flags,
+  operands: readonly string[],
+  style: LogStyle = {},
+): Promise<void> {
   if (flags.on('ignore-case') && !flags.changed('grep')) throw new CliError('--ignore-case needs --grep')
   if (flags.on('earlier') && flags.on('no-kept')) throw new CliError('--earlier and --no-kept exclude each other')
   const client = await context.client()
@@ -71,9 +84,9 @@ export async function logs(context: Context, flags: Flags, operands: readonly st
       for await (const chunk of body) context.stdout.write(chunk as Buffer)
       return
     }
-    const format = raw ? undefined : new LineFormat(client, flags, width)
+    const format = raw ? undefined : new LineFormat(client, flags, width, style.prefixOf)
     for await (const { stream, line } of frames(body)) {
-      const out = stream === STDERR ? context.stderr : context.stdout
+      const out = stream === STDERR ? (style.stderr ?? context.stderr) : context.stdout
       out.write(format ? await format.apply(line) : line)
     }
   } catch (error) {
@@ -191,7 +204,10 @@ export class LineFormat {
   readonly #names: NameResolver
   readonly #prefixes = new Map<string, Promise<string>>()
 
-  constructor(client: ApiClient, flags: Flags, width: number) {
+  readonly #prefixOf: LogStyle['prefixOf']
+
+  constructor(client: ApiClient, flags: Flags, width: number, prefixOf?: LogStyle['prefixOf']) {
+    this.#prefixOf = prefixOf
     this.#client = client
     this.#flags = flags
     this.#width = width
@@ -221,12 +237,13 @@ export class LineFormat {
       .map(([key, value]) => `${key}=${value}`)
       .sort()
       .join(',')
-    const head = [
+    const parts = [
       time === undefined ? '' : `${time} `,
       await this.#prefix({ node, service, task, keptName, keptSlot }),
-      '    | ',
-      this.#flags.on('details') ? `${rest} ` : '',
-    ].join('')
+    ]
+    const head = [...(this.#prefixOf ? parts.toReversed() : parts), this.#flags.on('details') ? `${rest} ` : ''].join(
+      '',
+    )
     return Buffer.concat([Buffer.from(head), message])
   }
 
@@ -246,9 +263,10 @@ export class LineFormat {
       keptName !== undefined && !this.#flags.on('no-resolve') ? keptName : this.#names.service(service),
       keptSlot ?? this.#slotOf(task),
     ])
+    if (this.#prefixOf) return this.#prefixOf(slot, nodeName)
     const id = this.#flags.on('no-trunc') ? task : task.slice(0, 12)
     const suffix = this.#flags.on('no-task-ids') ? '' : `.${id}`
-    return `${serviceName}.${slot}${suffix}@${nodeName}${' '.repeat(Math.max(0, this.#width - slot.length))}`
+    return `${serviceName}.${slot}${suffix}@${nodeName}${' '.repeat(Math.max(0, this.#width - slot.length))}    | `
   }
 
   /** The task's slot, or '?' if the task is gone: in a crash loop, a task may be deleted from the store before its lines arrive. */

@@ -1,0 +1,26 @@
+// `swarmctl compose logs`.
+
+import type { Context } from '../../command.ts'
+import type { Flags } from '../../line/flags.ts'
+import { logs as serviceLogs } from '../service/logs.ts'
+import { withFlags } from './flags.ts'
+import { deployedServices, type ProjectService } from './services.ts'
+
+export async function logs(context: Context, flags: Flags, names: readonly string[]): Promise<void> {
+  await printLogs(context, flags, (await deployedServices(context, flags, names)).services)
+}
+
+/** As in Compose, both streams of a container go to standard output. */
+export async function printLogs(context: Context, flags: Flags, services: readonly ProjectService[]): Promise<void> {
+  const width = Math.max(0, ...services.map(({ key }) => `${key}-1`.length))
+  const index = flags.int('index')
+  const print = ({ key, service: { Spec } }: ProjectService): Promise<void> => {
+    const raw = flags.on('no-log-prefix') || Spec.TaskTemplate?.ContainerSpec?.TTY === true
+    const prefixOf = (slot: string, node: string): string =>
+      `${`${key}-${slot === '0' ? node : slot}`.padEnd(width)}  | `
+    const target = index ? `${Spec.Name}.${index}` : (Spec.Name ?? '')
+    return serviceLogs(context, withFlags(flags, { raw }), [target], { prefixOf, stderr: context.stdout })
+  }
+  if (flags.on('follow')) await Promise.all(services.map(print))
+  else for (const service of services) await print(service)
+}

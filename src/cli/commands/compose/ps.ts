@@ -1,0 +1,110 @@
+// `swarmctl compose ps` lists the newest task of each replica.
+
+import { newestFirst } from '../../../api/convergence/slot-state.ts'
+import type { NodeJson, ServiceJson, TaskJson } from '../../../api/docker-json.ts'
+import { isTerminal } from '../../../api/spec.ts'
+import { STACK_IMAGE_LABEL } from '../../../api/stack-plan.ts'
+import { groupBy } from '../../../lib/collections/group-by.ts'
+import { quote } from '../../../lib/go-text/fmt.ts'
+import { humanDuration } from '../../../lib/go-text/units.ts'
+import { compareText } from '../../../lib/text/compare-text.ts'
+import { parseTime } from '../../../lib/time/clock.ts'
+import type { Context } from '../../command.ts'
+import { CliError } from '../../line/cli-error.ts'
+import type { Flags } from '../../line/flags.ts'
+import { printListing, row } from '../../output/listing.ts'
+import { plannedFilters } from '../stack/stack-objects.ts'
+import { deployedServices } from './services.ts'
+
+type Replica = Readonly<
+  Record<'ID' | 'Name' | 'Image' | 'Project' | 'Service' | 'Node' | 'State' | 'Health' | 'Status' | 'Ports', string>
+> & { readonly ExitCode: number }
+
+const SHORT_ID = 12
+
+export async function ps(context: Context, flags: Flags, names: readonly string[]): Promise<void> {
+  const states = statesOf(flags)
+  const { stack, services } = await deployedServices(context, flags, names)
+  const client = await context.client()
+  const [tasks, nodes] = await Promise.all([
+    client.json<readonly TaskJson[]>('GET', '/tasks', { filters: plannedFilters(stack) }),
+    client.json<readonly NodeJson[]>('GET', '/nodes'),
+  ])
+  const replicas = services
+    .flatMap(({ key, service }) =>
+      newestOfSlots(tasks.filter(({ ServiceID }) => ServiceID === service.ID)).map((task): Replica => {
+        const node = nodes.find(({ ID }) => ID === task.NodeID)
+        const Node = node?.Description?.Hostname ?? ''
+        const { ContainerID = '' } = task.Status.ContainerStatus ?? {}
+        return {
+          ID: flags.on('no-trunc') || flags.on('quiet') ? ContainerID : ContainerID.slice(0, SHORT_ID),
+          Name: `${service.Spec.Name}.${task.Slot || Node}`,
+          Image: service.Spec.Labels?.[STACK_IMAGE_LABEL] ?? '',
+          ...{ Project: stack, Service: key, Node, Ports: portsText(service) },
+          ...stateOf(task, node, context.clock.wallMs()),
+        }
+      }),
+    )
+    .filter(({ State }) => (states.length > 0 ? states.includes(State) : flags.on('all') || State !== 'exited'))
+    .sort((a, b) => compareText(a.Name, b.Name))
+  if (flags.on('services'))
+    return void context.stdout.write([...new Set(replicas.map(({ Service }) => `${Service}\n`))].join(''))
+  const fields = ['Name', 'Image', 'Service', 'Node', 'Status', 'Ports']
+  printListing(context, {
+    format: flags.text('format'),
+    quiet: flags.on('quiet'),
+    table: fields.map((field) => `{{.${field}}}`).join('\t'),
+    headers: Object.fromEntries(
+      [...fields, 'ID', 'Project', 'State', 'Health'].map((field) => [field, field.toUpperCase()]),
+    ),
+    rows: replicas
+      .filter(({ ID }) => ID !== '' || !flags.on('quiet'))
+      .map((replica) => row('*formatter.ContainerContext', replica)),
+  })
+}
+
+function statesOf(flags: Flags): readonly string[] {
+  const filtered = flags.list('filter').map((text) => {
+    if (!text.startsWith('status=')) throw new CliError(`unknown filter ${quote(text)}: use status=STATE`)
+    return text.slice('status='.length)
+  })
+  return [...flags.list('status'), ...filtered]
+}
+
+/** In an update, the old task counts while it still runs. */
+function newestOfSlots(tasks: readonly TaskJson[]): readonly TaskJson[] {
+  const kept = tasks.filter(({ DesiredState }) => DesiredState !== 'remove').toSorted(newestFirst)
+  return [...groupBy(kept, ({ Slot, NodeID }) => String(Slot || NodeID)).values()].map(
+    (own) =>
+      own.find(({ Status, DesiredState }) => Status.State === 'running' && DesiredState === 'running') ?? own[0]!,
+  )
+}
+
+function stateOf(
+  { Status, Spec, Failures }: TaskJson,
+  node: NodeJson | undefined,
+  nowMs: number,
+): Pick<Replica, 'State' | 'Health' | 'Status' | 'ExitCode'> {
+  const age = humanDuration(nowMs - parseTime(Status.Timestamp ?? ''))
+  const { ExitCode = 0 } = Status.ContainerStatus ?? {}
+  const [check = 'NONE'] = Spec?.ContainerSpec?.Healthcheck?.Test ?? []
+  const other = (State: string, text: string): ReturnType<typeof stateOf> => ({
+    State,
+    Health: '',
+    Status: text,
+    ExitCode,
+  })
+  if (isTerminal(Status.State)) return other('exited', `Exited (${ExitCode}) ${age} ago`)
+  if (node?.Status?.State === 'down') return other('dead', 'Its node is down')
+  if (Status.State !== 'running' && Status.State !== 'starting')
+    return Failures ? other('restarting', 'Restarting') : other('created', Status.Err || 'Created')
+  const Health =
+    check === 'NONE' ? '' : Status.State === 'starting' ? 'starting' : Status.NotReady ? 'unhealthy' : 'healthy'
+  return { State: 'running', Health, Status: `Up ${age}${Health && ` (${Health})`}`, ExitCode }
+}
+
+function portsText({ Endpoint }: ServiceJson): string {
+  return (Endpoint?.Ports ?? [])
+    .map(({ PublishedPort = '*', TargetPort, Protocol = 'tcp' }) => `${PublishedPort}->${TargetPort}/${Protocol}`)
+    .join(', ')
+}

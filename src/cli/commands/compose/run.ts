@@ -1,0 +1,108 @@
+// `swarmctl compose exec` and `run`.
+
+import type { TaskJson } from '../../../api/docker-json.ts'
+import { withoutImageVolumes } from '../../../api/image-volumes.ts'
+import { SERVICE } from '../../../api/settings/services.ts'
+import { SETTING_PREFIX } from '../../../api/settings/setting.ts'
+import type { ServiceSpec } from '../../../api/spec.ts'
+import { quote } from '../../../lib/go-text/fmt.ts'
+import { SystemRandom } from '../../../lib/random.ts'
+import type { Context } from '../../command.ts'
+import { composeWords } from '../../compose/compose-words.ts'
+import { CliError, ignoreCliError, orExplain } from '../../line/cli-error.ts'
+import type { Flags } from '../../line/flags.ts'
+import type { Streams } from '../attached.ts'
+import { execCommand } from '../exec.ts'
+import { runOneOff } from '../run.ts'
+import { withSpecs } from '../stack/desired-stack.ts'
+import { planProject } from '../up/plan-project.ts'
+import { deployProject } from '../up/up.ts'
+import { withFlags } from './flags.ts'
+import { deployedServices } from './services.ts'
+import { buildMode, upFlags } from './up.ts'
+
+/** The settings that make a service get traffic, or run something by itself. */
+const ACTIVE = /^(http|publish|network\.|schedule|pre-start|depends-on)/
+const ID_CHARACTERS = 5
+const ROOM_FOR_NAME = 53
+
+/** As in Compose, input is passed on, and a terminal is used if there is one. */
+function streamsOf({ stdin, stdout }: Context, flags: Flags): Streams {
+  const isOff = flags.on('no-tty') || flags.on('no-TTY') || flags.text('tty') === 'false'
+  return {
+    isInteractive: flags.text('interactive') !== 'false',
+    isTerminal: !isOff && stdin.isTTY === true && stdout.isTTY === true,
+  }
+}
+
+export async function exec(context: Context, flags: Flags, [name = '', ...words]: readonly string[]): Promise<void> {
+  const [found] = (await deployedServices(context, flags, [name])).services
+  if (!found) throw new CliError(`service ${quote(name)} is not running`)
+  const { Name = '', Mode } = found.service.Spec
+  const slot = flags.int('index') || ((Mode?.Replicated?.Replicas ?? 0) > 1 ? await lowestSlot(context, Name) : 0)
+  const { isInteractive: interactive, isTerminal: tty } = streamsOf(context, flags)
+  await execCommand.run(context, withFlags(flags, { interactive, tty }), [slot ? `${Name}.${slot}` : Name, ...words])
+}
+
+async function lowestSlot(context: Context, service: string): Promise<number> {
+  const filters = { service: { [service]: true }, 'desired-state': { running: true } } as const
+  const tasks = await (await context.client()).json<readonly TaskJson[]>('GET', '/tasks', { filters })
+  const slots = tasks.flatMap(({ Slot, Status }) => (Status.State === 'running' ? (Slot ?? []) : []))
+  return slots.length > 0 ? Math.min(...slots) : 1
+}
+
+/**
+ * The command runs as the file has the service now. If the cluster has another version of it or none, a service without replicas stands in
+ * for it meanwhile.
+ */
+export async function run(context: Context, flags: Flags, [name = '', ...Cmd]: readonly string[]): Promise<void> {
+  const entrypoint = flags.maybe('entrypoint')
+  const Entrypoint = entrypoint === undefined ? undefined : orExplain(() => composeWords(entrypoint)).words
+  // Standard output belongs to the command.
+  const aside = Object.create(context, { stdout: { value: context.stderr } }) as Context
+  const given = withFlags(upFlags(flags), { quiet: true })
+  const choice = { builds: buildMode(flags), services: [name] }
+  const needed =
+    !flags.on('no-deps') &&
+    (await planProject(aside, given, { ...choice, extent: 'dependencies', isOnlyMissing: true }))
+  if (needed) await deployProject(aside, needed)
+  const planned = (await planProject(aside, given, { ...choice, extent: 'services' }))!
+  const { Actions, ImageVolumes } = planned.prepared.plan
+  if (!ImageVolumes) throw new CliError('compose run needs a newer swarmd on every manager: use `swarmctl run`')
+  const { Name, Action, Changes } = Actions.find(({ Kind }) => Kind === 'service')!
+  const isDeployed = Action !== 'create' && !Changes.some(({ Path }) => Path.startsWith('TaskTemplate'))
+  const service = isDeployed
+    ? Name
+    : `${Name.slice(0, ROOM_FOR_NAME)}-run-${new SystemRandom().id().slice(0, ID_CHARACTERS)}`
+  try {
+    if (!isDeployed)
+      await deployProject(aside, planned, (desired) => withSpecs(desired, (spec) => standIn(spec, service)))
+    await runOneOff(context, service, streamsOf(context, flags), {
+      ...(Cmd.length > 0 ? { Cmd } : { HasDefaultCmd: true }),
+      ...(Entrypoint && { Entrypoint: Entrypoint.length > 0 ? Entrypoint : [''] }),
+      Env: flags.list('env'),
+      User: flags.text('user'),
+      WorkingDir: flags.text('workdir'),
+    })
+  } finally {
+    if (!isDeployed) await (await context.client()).text('DELETE', `/services/${service}`).catch(ignoreCliError)
+  }
+}
+
+function standIn({ Labels = {}, TaskTemplate: task = {} }: ServiceSpec, Name: string): ServiceSpec {
+  const isKept = (label: string): boolean =>
+    label.startsWith(SETTING_PREFIX)
+      ? !ACTIVE.test(label.slice(SETTING_PREFIX.length))
+      : label.startsWith('com.docker.')
+  const Networks = (task.Networks ?? []).map(({ Aliases: _, ...network }) => network)
+  return {
+    Name,
+    Labels: {
+      ...Object.fromEntries(Object.entries(Labels).filter(([label]) => isKept(label))),
+      [SERVICE.imageVolumes.label]: 'drop',
+    },
+    TaskTemplate: { ...withoutImageVolumes(task), Networks },
+    Mode: { Replicated: { Replicas: 0 } },
+    EndpointSpec: { Mode: 'dnsrr' },
+  }
+}
