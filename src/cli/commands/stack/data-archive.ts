@@ -1,16 +1,18 @@
 // Reads a data folder of a project as a tar stream. The machine's own tar does that, because it keeps hard links, large user ids and any
-// bytes in names. The flags are those that GNU tar and the tar of macOS share.
+// bytes in names. It may be GNU's, that of macOS, or BusyBox's.
 
-import { spawn } from 'node:child_process'
+import { spawn, spawnSync } from 'node:child_process'
 import { accessSync, constants, readdirSync, statSync } from 'node:fs'
 import { basename, dirname } from 'node:path'
-import type { Writable } from 'node:stream'
+import type { Readable, Writable } from 'node:stream'
+import { pipeline } from 'node:stream/promises'
 import { errorCode, errorMessage } from '../../../lib/errors.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { PROGRAM } from '../../line/program.ts'
 
 const COMPLAINT_CHARACTERS = 400
+const FORMAT = ['--format=pax', '--numeric-owner']
 
 /** False only if nothing is there for certain. A path in a folder that the user cannot enter may hold data. */
 export function mayExist(path: string): boolean {
@@ -19,15 +21,6 @@ export function mayExist(path: string): boolean {
     return true
   } catch (error) {
     return errorCode(error) !== 'ENOENT'
-  }
-}
-
-/** False only for a folder that is empty for certain. */
-export function holdsData(path: string): boolean {
-  try {
-    return readdirSync(path).length > 0
-  } catch {
-    return true
   }
 }
 
@@ -57,12 +50,11 @@ function checkFolder(folder: Buffer): void {
  */
 export function writeDataArchive(path: string, output: Writable, signal: AbortSignal): Promise<void> {
   const what = statSync(path).isDirectory() ? ['-C', path, '.'] : ['-h', '-C', dirname(path), `./${basename(path)}`]
-  const child = spawn('tar', ['-c', '-f', '-', '--format=pax', '--numeric-owner', ...what], {
-    stdio: ['ignore', 'pipe', 'pipe'],
-    // Without COPYFILE_DISABLE, the tar of macOS adds files of its own.
-    env: { PATH: process.env.PATH, COPYFILE_DISABLE: '1' },
-    signal,
-  })
+  // Without COPYFILE_DISABLE, the tar of macOS adds files of its own.
+  const env = { PATH: process.env.PATH, COPYFILE_DISABLE: '1' }
+  // BusyBox has one format, and no flag for it.
+  const format = spawnSync('tar', [...FORMAT, '--version'], { env, stdio: 'ignore' }).status === 0 ? FORMAT : []
+  const child = spawn('tar', ['-c', '-f', '-', ...format, ...what], { stdio: ['ignore', 'pipe', 'pipe'], env, signal })
   let complaint = ''
   child.stderr.on('data', (chunk: Buffer) => {
     complaint = (complaint + chunk.toString()).slice(0, COMPLAINT_CHARACTERS)
@@ -79,4 +71,14 @@ export function writeDataArchive(path: string, output: Writable, signal: AbortSi
       resolve()
     })
   })
+}
+
+/** Like `writeDataArchive`, for the archive of a volume that an engine sends. @throws {CliError} */
+export async function passArchive(archive: Readable, volume: string, output: Writable): Promise<void> {
+  try {
+    await pipeline(archive, output, { end: false })
+  } catch (error) {
+    throw new CliError(`cannot read all of the volume ${volume}, so nothing was filled from it: ${errorMessage(error)}`)
+  }
+  output.end()
 }

@@ -176,6 +176,11 @@ export async function prepareStack(
   return { stack, desired, plan: await makePlan(client, stack, wantedStack(desired)), warnings, sendImages: built.send }
 }
 
+export async function replanned(client: ApiClient, prepared: Prepared, desired: DesiredStack): Promise<Prepared> {
+  if (desired === prepared.desired) return prepared
+  return { ...prepared, desired, plan: await makePlan(client, prepared.stack, wantedStack(desired)) }
+}
+
 /** Reads a plan from a file and checks that the cluster's objects have not changed since the plan was made. */
 async function asPlanned(
   context: Context,

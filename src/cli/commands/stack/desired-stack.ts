@@ -82,6 +82,15 @@ export function desiredStack(
   }
 }
 
+export function withSpecs(desired: DesiredStack, change: (spec: ServiceSpec) => ServiceSpec): DesiredStack {
+  return { ...desired, services: desired.services.map((service) => ({ ...service, Spec: change(service.Spec) })) }
+}
+
+export function withImage(spec: ServiceSpec, Image: string): ServiceSpec {
+  const { TaskTemplate: task } = spec
+  return { ...spec, TaskTemplate: { ...task, ContainerSpec: { ...task?.ContainerSpec, Image } } }
+}
+
 export function chosen({ services }: ComposeModel, only: readonly string[]): ComposeModel['services'] {
   for (const name of only) {
     if (services.has(name)) continue

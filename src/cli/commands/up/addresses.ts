@@ -1,8 +1,9 @@
 // Says where clients reach a stack: at its HTTP routes and its published ports.
 
-import type { InfoJson, ServiceJson } from '../../../api/docker-json.ts'
+import type { InfoJson, NetworkJson, NodeJson, ServiceJson, TaskJson } from '../../../api/docker-json.ts'
 import type { RouteJson } from '../../../api/http/route-json.ts'
 import { addressesOfOpenPort } from '../../../api/publish-addresses.ts'
+import type { PortConfig } from '../../../api/spec.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
 import { type ApiClient, orUndefined } from '../../docker/client.ts'
 
@@ -10,27 +11,68 @@ import { type ApiClient, orUndefined } from '../../docker/client.ts'
 export async function addressRows(
   client: ApiClient,
   services: readonly ServiceJson[],
+  nodes: readonly NodeJson[],
 ): Promise<readonly (readonly string[])[]> {
-  const [info, routes = []] = await Promise.all([
+  const [info, routes = [], networks] = await Promise.all([
     client.json<InfoJson>('GET', '/info'),
     orUndefined(client.json<RouteJson[]>('GET', '/swarmd/routes')),
+    client.json<readonly NetworkJson[]>('GET', '/networks', { filters: { scope: { swarm: true } } }),
   ])
-  return services
-    .toSorted((a, b) => compareText(a.Spec.Name ?? '', b.Spec.Name ?? ''))
-    .flatMap((service) =>
-      [
-        ...routes.filter(({ ServiceID }) => ServiceID === service.ID).map(({ URL }) => [URL, '']),
-        ...portRows(service, info.Swarm?.NodeAddr ?? ''),
-      ].map((row) => [service.Spec.Name ?? '', ...row]),
-    )
+  const rows: (readonly string[])[] = []
+  for (const service of services.toSorted((a, b) => compareText(a.Spec.Name ?? '', b.Spec.Name ?? ''))) {
+    const { ID, Spec, Endpoint } = service
+    // The list of networks leaves out `host`.
+    const isOnHost = Spec.TaskTemplate?.Networks?.some(({ Target }) => !networks.some(({ Id }) => Id === Target))
+    const isLocal = isOnHost || Endpoint?.Ports?.some(({ PublishMode }) => PublishMode === 'host')
+    const places = isLocal ? await placesOf(client, service, nodes) : []
+    const own = [
+      ...routes.filter(({ ServiceID }) => ServiceID === ID).map(({ URL }) => [URL, '']),
+      ...portRows(service, info.Swarm?.NodeAddr ?? '', places),
+      ...places.flatMap(({ name, address, isOnHost }) =>
+        isOnHost ? [[address, `only on ${name}, in the host's network`]] : [],
+      ),
+    ]
+    rows.push(...own.map((row) => [Spec.Name ?? '', ...row]))
+  }
+  return rows
 }
 
-function portRows({ Spec, Endpoint }: ServiceJson, nodeAddress: string): readonly (readonly string[])[] {
+interface Place {
+  readonly name: string
+  readonly address: string
+  readonly isOnHost: boolean
+  readonly ports: readonly PortConfig[]
+}
+
+async function placesOf(client: ApiClient, { ID }: ServiceJson, nodes: readonly NodeJson[]): Promise<readonly Place[]> {
+  type Attached = TaskJson & { readonly NetworksAttachments?: readonly { Network?: { Spec?: { Name?: string } } }[] }
+  const filters = { service: { [ID]: true }, 'desired-state': { running: true } } as const
+  const tasks = await client.json<readonly Attached[]>('GET', '/tasks', { filters })
+  return tasks.flatMap(({ NodeID, Status, NetworksAttachments = [] }) => {
+    const node = nodes.find((one) => one.ID === NodeID)
+    const isOnHost = NetworksAttachments.some(({ Network }) => Network?.Spec?.Name === 'host')
+    const ports = Status.PortStatus?.Ports ?? []
+    return node ? { name: node.Description?.Hostname ?? '', address: node.Status?.Addr ?? '', isOnHost, ports } : []
+  })
+}
+
+function portRows(
+  { Spec, Endpoint }: ServiceJson,
+  nodeAddress: string,
+  places: readonly Place[],
+): readonly (readonly string[])[] {
   return (Endpoint?.Ports ?? []).flatMap((port) => {
-    const number = `${port.PublishedPort ?? '*'}${(port.Protocol ?? 'tcp') === 'tcp' ? '' : `/${port.Protocol}`}`
-    const at = (address: string): string => `${address.includes(':') ? `[${address}]` : address}:${number}`
+    const { Protocol = 'tcp', TargetPort } = port
+    const at = (address: string, number = port.PublishedPort): string =>
+      `${address.includes(':') ? `[${address}]` : address}:${number ?? '*'}${Protocol === 'tcp' ? '' : `/${Protocol}`}`
     const only = addressesOfOpenPort(Spec, port)
-    if (port.PublishMode === 'host') return [[at(only[0] ?? '*'), 'on the nodes of its tasks']]
+    if (port.PublishMode === 'host') {
+      const bound = ({ ports }: Place): number | undefined =>
+        port.PublishedPort ??
+        ports.find((one) => one.TargetPort === TargetPort && one.Protocol === Protocol)?.PublishedPort
+      if (places.length === 0) return [[at(only[0] ?? '*'), 'on the nodes of its tasks']]
+      return places.map((place) => [at(only[0] ?? place.address, bound(place)), `only on ${place.name}`])
+    }
     return only.length === 0
       ? [[at(nodeAddress), 'and on every other node']]
       : only.map((address) => [at(address), 'only on this address of the nodes'])

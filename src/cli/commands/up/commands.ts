@@ -6,13 +6,30 @@ import { type Flag, Flags, listType, quietFlag, switchType, textType } from '../
 import { registryAuthFlag, resolveImageFlag } from '../stack/commands.ts'
 import { detachFlag, timeoutFlag } from '../stack/release/release-flags.ts'
 import { removeStacks } from '../stack/remove.ts'
-import { checkedName, findProject } from './find-project.ts'
+import { projectName } from './find-project.ts'
 import { up } from './up.ts'
 
-const projectFlags: readonly Flag[] = [
+export const projectFlags: readonly Flag[] = [
   { name: 'env-file', type: listType, help: 'File of variables for the Compose files (default ".env")' },
   { name: 'file', short: 'f', type: listType, help: 'Compose file (default "compose.yaml" and its override file)' },
   { name: 'project-name', short: 'p', type: textType, help: 'Name of the project and its stack' },
+]
+
+/** The flags that say which data a project runs on, and where. */
+export const dataFlags: readonly Flag[] = [
+  { name: 'leave-volume', type: listType, help: 'Let a service go on without the data of this volume, which is kept' },
+  { name: 'node', type: textType, help: 'Keep all services on this node from now on ("" ends that)', complete: 'node' },
+  {
+    name: 'send',
+    type: listType,
+    help: 'Send the changes in this data folder to its volume, and keep what they replace',
+  },
+  {
+    name: 'take-volumes',
+    type: switchType,
+    help: "Copy Compose's volumes from this machine's engine, which is no node",
+  },
+  { name: 'use-volume', type: listType, help: 'Go on with this volume, although its folder or original has changed' },
 ]
 
 export const upCommand: Command = {
@@ -21,16 +38,14 @@ export const upCommand: Command = {
   summary: 'Run a Compose project on the cluster',
   examples: `  swarmctl up --dry-run    # what each mount counts as, and what would change
   swarmctl up
+  swarmctl up --send ./config    # after an edit in a folder that counts as data
   swarmctl up -f compose.yaml -f production.yaml -p shop --profile mail`,
   flags: [
     ...projectFlags,
     detachFlag,
     { name: 'dry-run', type: switchType, help: 'Show the plan, and build and change nothing' },
-    {
-      name: 'leave-volume',
-      type: listType,
-      help: 'Let a service go on without the data of this volume, which is kept',
-    },
+    ...dataFlags,
+    { name: 'no-build', type: switchType, help: 'Run the image that a service names, and not a build of the checkout' },
     { name: 'profile', type: listType, help: 'Run the services of this profile too ("*" for all)' },
     quietFlag('Suppress progress output'),
     { ...resolveImageFlag, shownDefault: '"changed"' },
@@ -50,8 +65,6 @@ export const downCommand: Command = {
   flags: projectFlags,
   operands: { min: 0, max: 0 },
   run: async (context, flags) => {
-    const given = flags.text('project-name')
-    const stack = given === '' ? (await findProject(context, flags)).name : checkedName(given)
-    await removeStacks(context, new Flags(new Map()), [stack])
+    await removeStacks(context, new Flags(new Map()), [await projectName(context, flags)])
   },
 }

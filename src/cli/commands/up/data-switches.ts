@@ -5,6 +5,7 @@ import { join, resolve } from 'node:path/posix'
 import { packedMounts } from '../../../api/project-files.ts'
 import type { MountSpec, ServiceSpec } from '../../../api/spec.ts'
 import type { VolumeJson } from '../../../api/volumes/json.ts'
+import { fileVolume, firstVolumeName, folderVolume, isVolumeInside } from '../../../api/volumes/project-names.ts'
 import { pathBelow } from '../../../lib/files/local-path.ts'
 import { quote } from '../../../lib/go-text/fmt.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
@@ -13,7 +14,6 @@ import { scopedName } from '../../compose/names.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { PROGRAM } from '../../line/program.ts'
 import { isFile, type MountedPath } from './mounted-paths.ts'
-import { fileVolume, firstVolumeName, folderVolume, isVolumeInside } from './volume-names.ts'
 
 /** A project that is about to be deployed, and what the cluster has of it. */
 export interface DataChange {

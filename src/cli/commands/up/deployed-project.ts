@@ -10,9 +10,14 @@ import { CliError } from '../../line/cli-error.ts'
 import { PROGRAM } from '../../line/program.ts'
 import type { Deployed } from './mounted-paths.ts'
 
-/** @throws {CliError} if the daemon is a Docker Engine, which has neither releases nor volumes that follow their tasks */
-export async function clusterVolumes(client: ApiClient): Promise<readonly VolumeJson[]> {
-  const volumes = await orUndefined(client.json<readonly VolumeJson[]>('GET', '/swarmd/volumes'))
+/**
+ * @param refresh asks the nodes first, for an admin
+ * @throws {CliError} if the daemon is a Docker Engine, which has neither releases nor volumes that follow their tasks
+ */
+export async function clusterVolumes(client: ApiClient, refresh = false): Promise<readonly VolumeJson[]> {
+  const volumes = await orUndefined(
+    client.json<readonly VolumeJson[]>('GET', '/swarmd/volumes', { query: { refresh: refresh || undefined } }),
+  )
   if (!volumes) throw new CliError(`${PROGRAM} up needs a current swarmd: upgrade it, or use ${PROGRAM} stack deploy`)
   return volumes
 }

@@ -1,10 +1,11 @@
 // Finds the files, the name and the variables of a project, by the rules of `docker compose`.
 
 import { existsSync } from 'node:fs'
-import { basename, delimiter, dirname, join, relative } from 'node:path'
+import { basename, delimiter, dirname, join, relative, resolve } from 'node:path'
 import { quote } from '../../../lib/go-text/fmt.ts'
 import type { Context } from '../../command.ts'
 import { fileShape } from '../../compose/compose-keys.ts'
+import { dotEnvIn } from '../../compose/env-file.ts'
 import { text } from '../../compose/fields.ts'
 import { interpolate, type Lookup } from '../../compose/interpolate.ts'
 import { type LoadSettings, projectDirectory, variables } from '../../compose/load.ts'
@@ -18,6 +19,10 @@ import { readComposeFiles } from '../stack/compose-input.ts'
 export interface FoundProject {
   /** The project's name, which is also the name of its stack. */
   readonly name: string
+  /** false if the name is that of the project's folder */
+  readonly isNamed: boolean
+  /** reads a switch such as COMPOSE_IGNORE_ORPHANS */
+  isOn(variable: string): boolean
   readonly files: readonly ComposeFile[]
   readonly settings: LoadSettings
 }
@@ -31,31 +36,55 @@ const OVERRIDE_NAMES = [
   'docker-compose.override.yaml',
 ]
 
-/** @throws {CliError} */
-export async function findProject(context: Context, flags: Flags): Promise<FoundProject> {
-  const workingDirectory = process.cwd()
-  const envFiles = flags.list('env-file')
-  const lookupIn = (directory: string): Lookup =>
-    variables({ environment: context.environment, envFiles, directory }, new StackSize())
-  const names = flags.changed('file') ? flags.list('file') : fileNames(workingDirectory, lookupIn(workingDirectory))
-  const directory = projectDirectory(names)
+/**
+ * @param services those that the user has named
+ * @throws {CliError}
+ */
+export async function findProject(
+  context: Context,
+  flags: Flags,
+  services: readonly string[] = [],
+): Promise<FoundProject> {
+  const given = flags.text('project-directory')
+  const start = resolve(given)
+  const inStart = { directory: start, environment: context.environment, isProject: true }
+  const names = flags.changed('file')
+    ? flags.list('file')
+    : fileNames(start, variables({ ...inStart, envFiles: envFiles(context, flags, [start]) }, new StackSize()))
+  const directory = given === '' ? projectDirectory(names) : start
   const files = await readComposeFiles(context, names)
   // The `.env` that has named the files also sets their variables, and takes precedence over the one beside them.
-  const folders = flags.changed('file') ? [directory] : [...new Set([directory, workingDirectory])]
-  const dotEnvs = envFiles.length > 0 ? envFiles : folders.map((one) => join(one, '.env')).filter(existsSync)
-  const settings = { directory, environment: context.environment, envFiles: dotEnvs }
+  const folders = flags.changed('file') ? [directory] : [...new Set([directory, start])]
+  const settings = { ...inStart, directory, envFiles: envFiles(context, flags, folders), services }
   const lookup = variables(settings, new StackSize())
-  const given = flags.text('project-name') || lookup('COMPOSE_PROJECT_NAME')
-  const name = given ? checkedName(given) : derivedName(nameInFiles(files, lookup) || basename(directory))
+  const named = flags.text('project-name') || lookup('COMPOSE_PROJECT_NAME')
+  const written = named || nameInFiles(files, lookup)
+  const name = named ? checkedName(named) : derivedName(written || basename(directory))
   const profiles = flags.list('profile')
   // Unlike in `stack deploy`, --profile replaces COMPOSE_PROFILES.
   const own = { COMPOSE_PROJECT_NAME: name, ...(profiles.length > 0 && { COMPOSE_PROFILES: profiles.join(',') }) }
   const environment = { ...context.environment, ...own }
-  return { name, files, settings: { ...settings, environment, isProject: true, isBuilding: true } }
+  const isOn = (variable: string): boolean => isTrue(lookup(variable))
+  return { name, isNamed: Boolean(written), isOn, files, settings: { ...settings, environment, isBuilding: true } }
 }
 
-/** @throws {CliError} */
-export function checkedName(name: string): string {
+function envFiles({ environment }: Context, flags: Flags, folders: readonly string[]): readonly string[] {
+  const named = flags.changed('env-file') ? flags.list('env-file') : environment.COMPOSE_ENV_FILES?.split(',')
+  if (named?.some(Boolean)) return named.filter(Boolean)
+  return isTrue(environment.COMPOSE_DISABLE_ENV_FILE) ? [] : folders.flatMap(dotEnvIn)
+}
+
+function isTrue(text = ''): boolean {
+  return /^(1|t|true|y)$/i.test(text.trim())
+}
+
+/** With --project-name, no file is needed. @throws {CliError} */
+export async function projectName(context: Context, flags: Flags): Promise<string> {
+  const given = flags.text('project-name')
+  return given === '' ? (await findProject(context, flags)).name : checkedName(given)
+}
+
+function checkedName(name: string): string {
   if (name !== '' && normalized(name) === name) return name
   throw new CliError(
     `invalid project name ${quote(name)}: use only lowercase letters, digits, hyphens and underscores, and begin with a letter or digit`,
@@ -68,7 +97,7 @@ function derivedName(source: string): string {
   return name
 }
 
-function normalized(name: string): string {
+export function normalized(name: string): string {
   return name
     .toLowerCase()
     .replace(/[^a-z0-9_-]/g, '')
@@ -85,7 +114,7 @@ function fileNames(workingDirectory: string, lookup: Lookup): readonly string[] 
         .filter(existsSync)
         .slice(0, 1)
     const main = firstOf(FILE_NAMES)
-    if (main.length > 0) return [...main, ...firstOf(OVERRIDE_NAMES)].map((path) => relative(workingDirectory, path))
+    if (main.length > 0) return [...main, ...firstOf(OVERRIDE_NAMES)].map((path) => relative(process.cwd(), path))
     if (folder === dirname(folder)) {
       throw new CliError(
         `no compose.yaml or docker-compose.yml is in ${workingDirectory} or above it: change to the project's folder, or name the file with --file`,
@@ -99,10 +128,7 @@ function nameInFiles(files: readonly ComposeFile[], lookup: Lookup): string | un
   const names = files.map((file) => {
     const { root } = parseYaml(file.text, file.name)
     const entries = new Map([...root.entries].filter(([key]) => key === 'name'))
-    return text(
-      interpolate({ ...root, entries }, fileShape, '', lookup, () => {}),
-      'name',
-    )
+    return text(interpolate({ ...root, entries }, fileShape, '', lookup, { nestsBraces: true }), 'name')
   })
   return names.findLast(Boolean)
 }

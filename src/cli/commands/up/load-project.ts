@@ -18,7 +18,10 @@ export interface LoadedProject {
 }
 
 /** @throws {ComposeError | CliError} */
-export function loadProject({ name: stack, files, settings }: FoundProject, deployed: Deployed): LoadedProject {
+export function loadProject(
+  { name: stack, files, settings }: Pick<FoundProject, 'name' | 'files' | 'settings'>,
+  deployed: Deployed,
+): LoadedProject {
   const loaded = loadCompose(files, settings)
   const warnings = [...loaded.warnings]
   const warn = (text: string): void => void warnings.push(text)

@@ -4,6 +4,7 @@
 import { existsSync, lstatSync, readdirSync, realpathSync, statSync } from 'node:fs'
 import { dirname, isAbsolute, posix, relative, resolve } from 'node:path'
 import { isVolumeName } from '../../../api/data-mounts.ts'
+import { fileVolume, folderVolume } from '../../../api/volumes/project-names.ts'
 import { groupBy } from '../../../lib/collections/group-by.ts'
 import { errorMessage } from '../../../lib/errors.ts'
 import { IS_WINDOWS, isInFolder, pathBelow, resolveSource, slashed } from '../../../lib/files/local-path.ts'
@@ -14,7 +15,6 @@ import type { ComposeModel, VolumeMountModel } from '../../compose/model.ts'
 import { ComposeError } from '../../compose/node.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { mountKind, type PathFacts, type Verdict } from './mount-kind.ts'
-import { fileVolume, folderVolume } from './volume-names.ts'
 
 export interface Project {
   readonly stack: string

@@ -4,7 +4,6 @@ import type { ComposeModel, FileObjectModel, ServiceModel } from '../../compose/
 import { withDefaultTag } from '../../docker/reference.ts'
 
 export function withProjectDefaults(stack: string, model: ComposeModel): ComposeModel {
-  const all = [...model.services.values()]
   const builders = new Map(
     [...model.services].flatMap(([key, { build, image }]) =>
       build ? [[withDefaultTag(image || `${stack}-${key}`), build] as const] : [],
@@ -15,14 +14,15 @@ export function withProjectDefaults(stack: string, model: ComposeModel): Compose
     const build = service.build ?? builders.get(withDefaultTag(service.image ?? ''))
     return [key, withLiteralVariables(withRestart(build ? { ...service, build } : service))]
   })
+  return withUsedObjects({ ...model, services: new Map(services) })
+}
+
+/** Compose reads only the secrets and configs that a service uses; the files of an inactive profile may be missing. */
+export function withUsedObjects(model: ComposeModel): ComposeModel {
+  const all = [...model.services.values()]
   const secrets = all.flatMap(({ secrets = [], build }) => [...secrets, ...(build?.secrets ?? [])])
   const configs = all.flatMap(({ configs = [], credential_spec }) => [...configs, { source: credential_spec?.config }])
-  return {
-    ...model,
-    services: new Map(services),
-    secrets: used(model.secrets, secrets),
-    configs: used(model.configs, configs),
-  }
+  return { ...model, secrets: used(model.secrets, secrets), configs: used(model.configs, configs) }
 }
 
 /**
@@ -46,7 +46,6 @@ function withLiteralVariables(service: ServiceModel): ServiceModel {
   return { ...escaped(service), ...(service.pre_start && { pre_start: service.pre_start.map(escaped) }) }
 }
 
-/** Compose reads only the secrets and configs that a service uses; the files of an inactive profile may be missing. */
 function used(
   objects: ReadonlyMap<string, FileObjectModel>,
   references: readonly { readonly source?: string | undefined }[],

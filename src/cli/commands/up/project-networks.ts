@@ -1,5 +1,6 @@
 // Gives a project's networks, names and ports on a cluster the meaning that they have on one host.
 
+import { ENCRYPTED_OPTION, MTU_OPTION, VXLAN_IDS_OPTION } from '../../../api/object-checks.ts'
 import { quote } from '../../../lib/go-text/fmt.ts'
 import { cut } from '../../../lib/go-text/strconv.ts'
 import { networksOf } from '../../compose/convert-objects.ts'
@@ -7,8 +8,8 @@ import type { ComposeModel, NetworkModel, ServiceModel } from '../../compose/mod
 import { scopedName } from '../../compose/names.ts'
 import { ComposeError, place } from '../../compose/node.ts'
 
-const BRIDGE_OPTIONS = 'com.docker.network.bridge.'
-const DEFAULT_ADDRESS_OPTION = `${BRIDGE_OPTIONS}host_binding_ipv4`
+const OVERLAY_OPTIONS = [ENCRYPTED_OPTION, MTU_OPTION, VXLAN_IDS_OPTION]
+const DEFAULT_ADDRESS_OPTION = 'com.docker.network.bridge.host_binding_ipv4'
 
 /** @throws {ComposeError} for a link that cannot resolve */
 export function withProjectNetworks(stack: string, model: ComposeModel, warn: (text: string) => void): ComposeModel {
@@ -28,7 +29,7 @@ export function withProjectNetworks(stack: string, model: ComposeModel, warn: (t
 function clusterNetwork(fullName: string, network: NetworkModel): NetworkModel {
   const name = fullName.replaceAll('.', '-')
   if (network.driver && network.driver !== 'bridge') return { ...network, name }
-  const options = [...(network.driver_opts ?? [])].filter(([option]) => !option.startsWith(BRIDGE_OPTIONS))
+  const options = [...(network.driver_opts ?? [])].filter(([option]) => OVERLAY_OPTIONS.includes(option))
   return { ...network, name, driver: 'overlay', driver_opts: new Map(options) }
 }
 

@@ -25,7 +25,7 @@ export function withValidNames(stack: string, model: ComposeModel, warn: (text: 
   return { ...model, services: new Map(services) }
 }
 
-function validKey(stack: string, key: string): string {
+export function validKey(stack: string, key: string): string {
   const room = LONGEST_DNS_NAME - scopedName(stack, '').length
   if (key.length <= room && /^[\w-]*[a-zA-Z0-9]$/.test(key)) return key
   const hash = createHash('sha256').update(key).digest('hex').slice(0, HASH_CHARACTERS)

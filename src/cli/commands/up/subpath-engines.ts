@@ -2,12 +2,12 @@
 
 import type { NodeJson } from '../../../api/docker-json.ts'
 import { SUBPATH_ENGINE } from '../../../api/project-files.ts'
+import { firstVolumeName } from '../../../api/volumes/project-names.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import type { ApiClient } from '../../docker/client.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { PROGRAM } from '../../line/program.ts'
 import type { DataChange } from './data-switches.ts'
-import { firstVolumeName } from './volume-names.ts'
 
 /** @throws {CliError} */
 export async function requireSubpathEngines(client: ApiClient, { wanted, volumes }: DataChange): Promise<void> {

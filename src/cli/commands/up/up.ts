@@ -1,182 +1,164 @@
-// `swarmctl up`: loads a project as Compose does, and hands it to the deployment of `stack deploy`.
+// `swarmctl up`: brings a planned project's data and images to the cluster, and hands it to the deployment of `stack deploy`.
 
-import { mkdirSync } from 'node:fs'
-import type { NodeJson } from '../../../api/docker-json.ts'
-import { isStandInName } from '../../../api/hooks/step-job.ts'
-import { builtImageName } from '../../../api/images/built-image.ts'
+import { Writable } from 'node:stream'
+import { PROJECT_PATH_LABEL } from '../../../api/project-files.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
-import { STACK_IMAGE_LABEL } from '../../../api/stack-plan.ts'
-import { errorMessage } from '../../../lib/errors.ts'
+import { printable } from '../../../lib/text/escape-units.ts'
 import type { Context } from '../../command.ts'
-import type { ComposeModel, ServiceModel } from '../../compose/model.ts'
-import { scopedName } from '../../compose/names.ts'
-import { modelForBuilds } from '../../images/build-stack.ts'
-import { CliError } from '../../line/cli-error.ts'
-import { Flags } from '../../line/flags.ts'
-import { PROGRAM } from '../../line/program.ts'
+import { ignoreCliError } from '../../line/cli-error.ts'
+import type { Flags } from '../../line/flags.ts'
 import { alignColumns, LISTING } from '../../output/table.ts'
-import { deployPrepared, prepareStack, requireManager, reviewPlan } from '../stack/deploy.ts'
-import type { DesiredStack } from '../stack/desired-stack.ts'
-import { type DataFolder, fillVolumes, planFills } from '../stack/fill-volumes.ts'
+import { deployPrepared, type Prepared, replanned, reviewPlan } from '../stack/deploy.ts'
+import { type DesiredStack, withImage, withSpecs } from '../stack/desired-stack.ts'
 import { planText } from '../stack/plan-text.ts'
-import { type ProjectMount, withProjectFiles } from '../stack/project-files.ts'
 import { releaseFlags } from '../stack/release/release-flags.ts'
 import { stackServices } from '../stack/stack-objects.ts'
 import { addressRows } from './addresses.ts'
+import { adoptionWarnings, type Known, withPlannedHabits } from './compose-habits.ts'
+import { type DataPlan, planData } from './data-plan.ts'
 import { refuseDataSwitch } from './data-switches.ts'
-import { clusterVolumes, deployedProject } from './deployed-project.ts'
-import { newVolumesText, unfilledWarnings, withFillLabels } from './empty-volumes.ts'
-import { findProject } from './find-project.ts'
-import { lateWarnings } from './late-warnings.ts'
-import { loadProject } from './load-project.ts'
-import type { MountedPath } from './mounted-paths.ts'
-import { mountsText } from './mounts-text.ts'
+import { clusterVolumes } from './deployed-project.ts'
+import { keepStopped } from './installation.ts'
+import { imageFate } from './kept-images.ts'
+import { hostnames, socketWarnings } from './one-node.ts'
+import { type PlannedProject, planProject } from './plan-project.ts'
 import { portWarnings } from './port-warnings.ts'
-import { runningCompose } from './running-compose.ts'
 import { requireSubpathEngines } from './subpath-engines.ts'
 
-/** Stands in the plan for an image that has never been built. */
-const NO_FINGERPRINT = '0'.repeat(25)
-
 export async function up(context: Context, given: Flags): Promise<void> {
-  const asked = releaseFlags(given)
-  const isDryRun = given.on('dry-run')
-  const project = await findProject(context, given)
-  const { name: stack, settings } = project
+  releaseFlags(given)
+  const planned = await planProject(context, given, { builds: given.on('no-build') ? 'never' : 'always' })
+  if (planned) await upPlanned(context, planned)
+}
+
+/** Deploys the project, and says where it can be reached. @returns false after a dry run or Ctrl-C */
+export async function upPlanned(context: Context, planned: PlannedProject): Promise<boolean> {
+  const prepared = await deployProject(context, planned)
+  if (planned.flags.on('dry-run') || context.interrupted().aborted) return false
+  const { stack, desired } = prepared
+  const { pulled, nodes } = planned
+  const left = Object.entries(pulled.read())
+  if (left.length > 0)
+    pulled.write(Object.fromEntries(left.filter(([name]) => !desired.services.some(({ Spec }) => Spec.Name === name))))
+  await followUp(context, planned, prepared)
   const client = await context.client()
-  await requireManager(client)
-  const clash = await runningCompose(client, stack)
-  if (clash && !isDryRun) throw new CliError(`${clash}. Nothing was changed.`)
-  if (clash) context.stderr.write(`${clash}\n`)
-  const current = (await stackServices(client, stack)).map(({ Spec }) => Spec)
-  const volumes = await clusterVolumes(client)
-  const { model, paths, warnings } = loadProject(project, deployedProject(stack, current, volumes))
-  if (model.services.size === 0) throw new CliError('no service is selected: add one, or enable one with --profile')
-  const unbuilt = isDryRun ? servicesWith(stack, model, ({ build }) => build !== undefined) : []
-  const flags = deployFlags(given)
-  const prepared = await prepareStack(context, client, flags, {
-    stack,
-    only: [],
-    files: isDryRun ? modelForBuilds(stack, model) : model,
-    warnings: [...warnings, ...orphanWarnings(stack, model, current)],
-    complete: (desired) => ({
-      ...withProjectFiles(
-        withDeployedImages(desired, unbuilt, current),
-        { stack, root: settings.directory },
-        travellingMounts(stack, paths),
-      ),
-      startsEnded: true,
-      alwaysResolved: given.changed('resolve-image')
-        ? []
-        : servicesWith(stack, model, ({ pull_policy }) => pull_policy === 'always'),
-    }),
-  })
-  const change = { stack, paths, wanted: prepared.desired.services.map(({ Spec }) => Spec), current, volumes }
-  refuseDataSwitch(change, given.list('leave-volume'))
+  const services = await stackServices(client, stack)
+  for (const text of portWarnings(services, nodes)) context.stderr.write(`${text}\n`)
+  const lines = (await addressRows(client, services, nodes)).map((row) => row.join('\t'))
+  if (lines.length > 0) context.stdout.write(`\n${alignColumns(lines.join('\n'), LISTING).replace(/ +$/gm, '')}\n`)
+  return true
+}
+
+/** @param finish changes the services after their data and images are settled */
+export async function deployProject(
+  context: Context,
+  planned: PlannedProject,
+  finish = (desired: DesiredStack): DesiredStack => desired,
+): Promise<Prepared> {
+  const { project, flags, paths, current, volumes, nodes, installation, prepared: first } = planned
+  const client = await context.client()
+  const complete = withPlannedHabits(first.desired, first.plan, knownOf(planned))
+  const wanted = complete.services.map(({ Spec }) => Spec)
+  const change = { stack: project.name, paths, wanted, current, volumes }
+  refuseDataSwitch(change, flags.list('leave-volume'))
   await requireSubpathEngines(client, change)
-  if (!isDryRun) createInnerFolders(paths)
-  const fills = withFillLabels(change, await planFills(client, prepared.desired, dataFolders(stack, paths)))
-  context.stdout.write(mountsText(stack, paths, fills) + newVolumesText(change))
-  for (const text of unfilledWarnings(change)) context.stderr.write(`${text}\n`)
-  if (isDryRun) {
+  const mayLook = planned.isAdmin && first.plan.ImageVolumes !== undefined
+  const data = await planData({ context, flags, project, change, installation, nodeCount: nodes.length, mayLook })
+  const images = await withKeptImages(context, planned, complete, data)
+  const prepared = await replanned(client, { ...first, warnings: images.warnings }, finish(images.desired))
+  context.stdout.write(data.text + images.text)
+  const home = [...wanted.flatMap(data.homesOf), ownNode(planned)].find(Boolean) ?? ''
+  for (const text of [
+    ...data.warnings,
+    ...emptiedWarnings(planned, prepared),
+    ...adoptionWarnings(prepared.desired, prepared.plan, current),
+    ...socketWarnings(wanted, nodes.length, home),
+  ])
+    context.stderr.write(`${text}\n`)
+  if (flags.on('dry-run')) {
     await reviewPlan(context, prepared)
     context.stdout.write(planText(prepared.plan))
-    if (unbuilt.length > 0)
-      context.stdout.write(`A dry run builds nothing. The build may change: ${unbuilt.join(', ')}\n`)
-    return
+    if (planned.skipped.length > 0)
+      context.stdout.write(`A dry run builds nothing. The build may change: ${planned.skipped.join(', ')}\n`)
+    return prepared
   }
   const sendImages = async (): Promise<void> => {
     await prepared.sendImages()
-    await fillVolumes(context, client, fills)
+    await data.apply()
+    await keepStopped(context, installation)
   }
-  await deployPrepared(context, flags, { ...prepared, sendImages }, asked)
-  if (context.interrupted().aborted) return
-  for (const text of await lateWarnings(client, prepared)) context.stderr.write(`${text}\n`)
-  const [services, nodes] = await Promise.all([stackServices(client, stack), client.json<NodeJson[]>('GET', '/nodes')])
-  for (const text of portWarnings(services, nodes)) context.stderr.write(`${text}\n`)
-  const lines = (await addressRows(client, services)).map((row) => row.join('\t'))
-  if (lines.length > 0) context.stdout.write(`\n${alignColumns(lines.join('\n'), LISTING).replace(/ +$/gm, '')}\n`)
+  await deployPrepared(context, flags, { ...prepared, sendImages }, releaseFlags(flags))
+  return prepared
 }
 
-/** The flags of the `stack deploy` that `up` stands for. Like Compose, it builds, and asks no registry about an unchanged image. */
-function deployFlags(given: Flags): Flags {
-  const values = new Map<string, readonly string[]>([
-    ['build', [String(!given.on('dry-run'))]],
-    ['resolve-image', ['changed']],
-  ])
-  for (const name of given.names()) values.set(name, given.list(name))
-  return new Flags(values)
+function knownOf({ project, volumes, installation }: PlannedProject): Known {
+  return { stack: project.name, volumes, containers: installation.containers }
 }
 
-function servicesWith(
-  stack: string,
-  { services }: ComposeModel,
-  has: (service: ServiceModel) => boolean,
-): readonly string[] {
-  return [...services].flatMap(([key, service]) => (has(service) ? scopedName(stack, key) : []))
+function ownNode({ nodes, info }: PlannedProject): string {
+  return nodes.find(({ ID }) => ID === info.Swarm?.NodeID)?.Description?.Hostname ?? ''
 }
 
-/** A dry run plans the services in `unbuilt` with the images that they have. */
-function withDeployedImages(
+async function withKeptImages(
+  context: Context,
+  planned: PlannedProject,
   desired: DesiredStack,
-  unbuilt: readonly string[],
-  current: readonly ServiceSpec[],
-): DesiredStack {
-  const services = desired.services.map((service) => {
-    const { Name = '', Labels, TaskTemplate: task } = service.Spec
-    if (!unbuilt.includes(Name)) return service
-    const before = current.find((spec) => spec.Name === Name)?.TaskTemplate
-    const Image =
-      before?.ContainerSpec?.Image ??
-      builtImageName({ repository: task?.ContainerSpec?.Image ?? '', fingerprints: [NO_FINGERPRINT] })
-    const Platforms = before?.Placement?.Platforms
-    const TaskTemplate = {
-      ...task,
-      ContainerSpec: { ...task?.ContainerSpec, Image },
-      Placement: { ...task?.Placement, ...(Platforms && { Platforms }) },
-    }
-    return { ...service, Spec: { ...service.Spec, Labels: { ...Labels, [STACK_IMAGE_LABEL]: Image }, TaskTemplate } }
-  })
-  return { ...desired, services }
-}
-
-/** As in Compose, services that the files no longer have stay, because they may belong to a profile. */
-function orphanWarnings(stack: string, { services }: ComposeModel, current: readonly ServiceSpec[]): readonly string[] {
-  const wanted = new Set([...services.keys()].map((key) => scopedName(stack, key)))
-  const names = current.map(({ Name = '' }) => Name).filter((name) => !wanted.has(name) && !isStandInName(name))
-  if (names.length === 0) return []
-  return [
-    `These services are not selected in the project, and keep running: choose their profile with --profile, or remove them with ${PROGRAM} service rm ${names.sort().join(' ')}`,
-  ]
-}
-
-function travellingMounts(stack: string, paths: readonly MountedPath[]): readonly ProjectMount[] {
-  return paths
-    .filter(({ kind, found }) => kind === 'files' && found !== 'nothing')
-    .flatMap(({ path: source, uses }) =>
-      uses.map(({ service, mount: { target = '', read_only: isReadOnly = false } }) => ({
-        service: scopedName(stack, service),
-        source,
-        target,
-        isReadOnly,
-      })),
-    )
-}
-
-function dataFolders(stack: string, paths: readonly MountedPath[]): readonly DataFolder[] {
-  return paths.flatMap(({ path, volume }) =>
-    volume?.folder === path ? { volume: scopedName(stack, volume.name), path } : [],
-  )
-}
-
-/** The engine mounts a folder inside a volume only if it exists. Compose creates such folders in the project too. */
-function createInnerFolders(paths: readonly MountedPath[]): void {
-  for (const { path, name, found, volume } of paths) {
-    if (found !== 'nothing' || !volume || volume.folder === path || !volume.isNew) continue
-    try {
-      mkdirSync(path, { recursive: true })
-    } catch (error) {
-      throw new CliError(`cannot create the mounted folder ${name}: ${errorMessage(error)}. Create it yourself`)
-    }
+  data: DataPlan,
+): Promise<{ readonly desired: DesiredStack; readonly warnings: Prepared['warnings']; readonly text: string }> {
+  const { flags, current, installation, volumes, isAdmin } = planned
+  const nodes = isAdmin ? [ownNode(planned), ...hostnames(planned.nodes)] : []
+  const site = { client: await context.client(), installation, volumes, data, nodes }
+  const resolve = flags.text('resolve-image')
+  const isNew = ({ Name }: ServiceSpec): boolean => resolve !== 'never' && !current.some((one) => one.Name === Name)
+  const kept = new Map<string | undefined, string>()
+  const lines: string[] = []
+  for (const { Spec } of desired.services.filter(({ Spec }) => isNew(Spec))) {
+    const isPulled = resolve === 'always' || desired.alwaysResolved?.includes(Spec.Name ?? '') === true
+    const fate = await imageFate(site, Spec, isPulled)
+    if (fate.kept) kept.set(Spec.Name, fate.kept)
+    if (fate.line) lines.push(`${fate.line}\n`)
   }
+  const pinned = withSpecs(desired, (spec) => (kept.has(spec.Name) ? withImage(spec, kept.get(spec.Name)!) : spec))
+  return {
+    desired: kept.size > 0 ? pinned : desired,
+    warnings: new Map([...planned.prepared.warnings].filter(([name]) => !kept.has(name))),
+    text: lines.length > 0 ? `${lines.join('')}\n` : '',
+  }
+}
+
+/** A checkout may lack files that a build step makes. */
+function emptiedWarnings({ paths }: PlannedProject, { desired, plan }: Prepared): readonly string[] {
+  const rotated = new Set(plan.Actions.flatMap(({ Action, Base }) => (Action === 'rotate' ? (Base ?? []) : [])))
+  const changed = desired.secrets.flatMap(
+    ({ Name = '', Labels }) => (rotated.has(Name) && Labels?.[PROJECT_PATH_LABEL]) || [],
+  )
+  return paths
+    .filter(
+      ({ kind, found, name }) =>
+        kind === 'files' && found === 'empty folder' && changed.includes(name.replace(/^\.\//, '')),
+    )
+    .map(({ name }) => `${printable(name)} is empty here, so the services lose the files that they have there`)
+}
+
+/**
+ * Only now do the nodes have the images. The deployment has succeeded, so a plan that fails only means that nothing more is known.
+ * The release for the images' volumes replaces no task.
+ */
+async function followUp(context: Context, planned: PlannedProject, deployed: Prepared): Promise<void> {
+  const { flags, isAdmin } = planned
+  if (deployed.plan.Release?.Outcome === 'unchanged') return
+  const client = await context.client()
+  const now = await replanned(client, deployed, { ...deployed.desired, startsEnded: false }).catch(ignoreCliError)
+  if (!now) return
+  const desired = flags.on('detach') ? now.desired : withPlannedHabits(now.desired, now.plan, knownOf(planned))
+  for (const text of now.plan.Warnings ?? [])
+    if (!deployed.plan.Warnings?.includes(text)) context.stderr.write(`${text}\n`)
+  if (desired === now.desired) return
+  const next = { ...(await replanned(client, now, desired)), warnings: new Map(), sendImages: async () => {} }
+  const silent = { ...context, stdout: new Writable({ write: (_chunk, _encoding, done) => done() }) }
+  const asked = { ...releaseFlags(flags), quiet: true, message: 'keeps the volumes of the images' }
+  await deployPrepared(silent, flags, { ...next, plan: { ...next.plan, Warnings: [] } }, asked)
+  // The survey ties the running tasks to these volumes.
+  if (isAdmin) await clusterVolumes(client, true)
+  context.stdout.write('A further release keeps the data in the volumes of the images, and has restarted nothing\n')
 }

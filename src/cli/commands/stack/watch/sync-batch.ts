@@ -27,13 +27,19 @@ export interface SyncBatch {
   readonly written: readonly { readonly target: string; readonly header: Partial<Headers>; readonly data?: Buffer }[]
 }
 
+type Paths = Pick<Copy, 'source' | 'target'>
+
 export interface Owner {
   readonly uid: number
   readonly gid: number
 }
 
+/** tar-stream garbles larger numbers in a plain header. */
+const LARGEST_ID = 0o777777
+const LATEST_SECONDS = 2 ** 31 - 1
+
 /** @throws {CliError} */
-export function requireSyncSize(copies: readonly Copy[]): void {
+export function requireSyncSize(copies: readonly Paths[]): void {
   const bytes = copies.reduce((sum, { source }) => sum + (statsOf(source)?.size ?? 0), 0)
   if (bytes <= LIMITS.syncBytes) return
   throw new CliError(
@@ -42,7 +48,7 @@ export function requireSyncSize(copies: readonly Copy[]): void {
 }
 
 /** @throws {CliError} if the files are too large */
-export function readBatch(copies: readonly Copy[], warn: (text: string) => void): SyncBatch {
+export function readBatch(copies: readonly Paths[], warn: (text: string) => void): SyncBatch {
   const reachable = copies.filter(({ source }) => !isBehindLink(source))
   requireSyncSize(reachable)
   const deleted: string[] = []
@@ -70,7 +76,12 @@ export function readBatch(copies: readonly Copy[], warn: (text: string) => void)
 export function archiveOf({ written }: SyncBatch, owner: Owner): Promise<Buffer> {
   const archive = pack()
   const whole = buffer(archive)
-  for (const { target, header, data } of written) archive.entry({ ...header, ...owner, name: target.slice(1) }, data)
+  for (const { target, header, data } of written) {
+    const seconds = Math.floor((header.mtime?.getTime() ?? 0) / 1000)
+    const fits = Math.max(owner.uid, owner.gid) <= LARGEST_ID && seconds >= 0 && seconds <= LATEST_SECONDS
+    const numbers = fits ? owner : { mtime: new Date(0), pax: { ...owner, mtime: seconds } }
+    archive.entry({ ...header, ...numbers, name: target.slice(1) }, data)
+  }
   archive.finalize()
   return whole
 }

@@ -1,0 +1,118 @@
+// Gives services what they have under Compose without a key in the file: time for a slow first start, and lasting data in the `VOLUME`s of
+// their images. Neither replaces a task. But any new release runs jobs again, so a deployed service gets them only with its next change, or
+// if it has such data. Pure.
+
+import { dependenciesOf } from '../../../api/depends-on.ts'
+import { releaseSteps } from '../../../api/hooks/pre-start.ts'
+import { imageVolumeMount, isImageVolume, unmountedVolumes, withImageVolumes } from '../../../api/image-volumes.ts'
+import { IMAGE_VOLUME_LABEL } from '../../../api/project-files.ts'
+import { SERVICE } from '../../../api/settings/services.ts'
+import { VOLUME } from '../../../api/settings/volumes.ts'
+import type { Labels, ServiceSpec } from '../../../api/spec.ts'
+import { specsEqual } from '../../../api/spec-equality.ts'
+import type { StackPlan } from '../../../api/stack-plan.ts'
+import type { VolumeJson } from '../../../api/volumes/json.ts'
+import { firstVolumeName, isAnonymousName } from '../../../api/volumes/project-names.ts'
+import { printable } from '../../../lib/text/escape-units.ts'
+import { PROGRAM } from '../../line/program.ts'
+import { type DesiredStack, withSpecs } from '../stack/desired-stack.ts'
+import { hasChanges } from '../stack/plan-text.ts'
+import type { ComposeContainer } from './installation.ts'
+
+export interface Known {
+  readonly stack: string
+  readonly volumes: readonly VolumeJson[]
+  readonly containers: readonly ComposeContainer[]
+}
+
+const FIRST_START: Labels = { [SERVICE.firstStart.label]: '10m' }
+const KEEPS: Labels = { [SERVICE.imageVolumes.label]: 'keep' }
+
+/** Adds what earlier runs of `up` have given the deployed services, so that the plan shows only changes of the files. */
+export function withDeployedHabits(
+  stack: string,
+  desired: DesiredStack,
+  current: readonly ServiceSpec[],
+): DesiredStack {
+  return withSpecs(desired, (spec) => {
+    const before = current.find(({ Name }) => Name === spec.Name)
+    const has = before?.Labels?.[SERVICE.firstStart.label] !== undefined
+    if (!before || !(has || pathsIn(before).length > 0)) return spec
+    return withHabits(stack, desired, spec, pathsIn(before))
+  })
+}
+
+/** @param plan of `desired`; the result is `desired` itself if no service gets anything */
+export function withPlannedHabits(desired: DesiredStack, plan: StackPlan, known: Known): DesiredStack {
+  const { ImageVolumes: ofImages, Actions } = plan
+  if (!ofImages) return desired
+  const next = withSpecs(desired, (spec) => {
+    const declared = Object.hasOwn(ofImages, spec.Name ?? '') ? ofImages[spec.Name ?? ''] : undefined
+    const complete = withHabits(known.stack, desired, spec, declared ?? guessedPaths(spec, known))
+    const isChanged = Actions.some(
+      ({ Kind, Name, Action }) => Kind === 'service' && Name === spec.Name && Action !== 'none',
+    )
+    const isDue = !specsEqual(pathsIn(complete), pathsIn(spec)) && releaseSteps(spec.Labels).length === 0
+    return isChanged || isDue ? complete : spec
+  })
+  if (specsEqual(next.services, desired.services)) return desired
+  return hasChanges(plan) ? next : { ...next, services: next.services.filter(({ Spec }) => !isJob(Spec)), prune: false }
+}
+
+/** A node gives the anonymous volume of a running task its name only when it replaces that task itself. */
+export function adoptionWarnings(
+  { services }: DesiredStack,
+  plan: StackPlan,
+  current: readonly ServiceSpec[],
+): readonly string[] {
+  return services.flatMap(({ Spec }) => {
+    const before = current.find(({ Name }) => Name === Spec.Name)
+    const isReplaced = plan.Actions.some(({ Kind, Name, Tasks }) => Kind === 'service' && Name === Spec.Name && Tasks)
+    if (!before || isReplaced || SERVICE.imageVolumes.label in (before.Labels ?? {})) return []
+    return pathsIn(Spec).map(
+      (path) =>
+        `service ${Spec.Name} keeps the data in ${printable(path)} from its next update on. Before you drain its node, run \`${PROGRAM} service update --force ${Spec.Name}\``,
+    )
+  })
+}
+
+function isJob({ Mode }: ServiceSpec): boolean {
+  return Mode?.ReplicatedJob !== undefined || Mode?.GlobalJob !== undefined
+}
+
+function pathsIn({ TaskTemplate }: ServiceSpec): readonly string[] {
+  return (TaskTemplate?.ContainerSpec?.Mounts ?? []).filter(isImageVolume).map(({ Target = '' }) => Target)
+}
+
+/** Until a node has the image, the volumes of its last version count. */
+function guessedPaths(spec: ServiceSpec, { stack, volumes, containers }: Known): readonly string[] {
+  const isOwn = (name: string, path: string): boolean =>
+    name === firstVolumeName(imageVolumeMount(stack, spec.Name ?? '', path).Source ?? '')
+  const { mounts = [] } = containers.find(({ service }) => service === spec.Name) ?? {}
+  return [
+    ...pathsIn(spec),
+    ...volumes.flatMap(({ Name, Labels: { [IMAGE_VOLUME_LABEL]: path } }) => (path && isOwn(Name, path) ? path : [])),
+    ...mounts.flatMap(({ Name = '', Destination }) => (isAnonymousName(Name) ? Destination : [])),
+  ]
+}
+
+function withHabits(stack: string, desired: DesiredStack, spec: ServiceSpec, declared: readonly string[]): ServiceSpec {
+  if (isJob(spec)) return spec
+  const { Name = '', TaskTemplate: { ContainerSpec: container = {} } = {} } = spec
+  const labels = { ...FIRST_START, ...(mayKeepData(desired, spec) && KEEPS), ...spec.Labels }
+  const keeps = labels[SERVICE.imageVolumes.label] === 'keep'
+  const paths = keeps ? unmountedVolumes(container, labels, declared) : []
+  const ContainerSpec = withImageVolumes(
+    container,
+    paths.map((path) => imageVolumeMount(stack, Name, path)),
+  )
+  const Labels = { ...(paths.length > 0 && { [VOLUME.volumes.label]: 'stay' }), ...labels }
+  return { ...spec, Labels, TaskTemplate: { ...spec.TaskTemplate, ContainerSpec } }
+}
+
+/** With start-first, two tasks would write to the volume. A migration must not wait for a node because of data that it does not need. */
+function mayKeepData({ services }: DesiredStack, { Name, Mode, UpdateConfig }: ServiceSpec): boolean {
+  const needs = services.flatMap(({ Spec }) => dependenciesOf(Spec.Labels))
+  const isMigration = needs.some(({ service, condition }) => service === Name && condition === 'completed')
+  return Mode?.Replicated !== undefined && UpdateConfig?.Order !== 'start-first' && !isMigration
+}

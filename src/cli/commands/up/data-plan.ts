@@ -1,0 +1,265 @@
+// Plans what happens to a project's data before its release is stored, and carries that out.
+
+import { mkdirSync } from 'node:fs'
+import { resolve } from 'node:path'
+import { commonBindSources, isSystemPath } from '../../../api/bind-sources.ts'
+import { writtenVolumes } from '../../../api/data-mounts.ts'
+import { FILLED_FROM_LABEL, PROJECT_NODE_LABEL } from '../../../api/project-files.ts'
+import type { ServiceSpec } from '../../../api/spec.ts'
+import type { ComparedFilesJson, PathContentsJson, VolumeJson } from '../../../api/volumes/json.ts'
+import { errorMessage } from '../../../lib/errors.ts'
+import { printable } from '../../../lib/text/escape-units.ts'
+import type { Context } from '../../command.ts'
+import { scopedName } from '../../compose/names.ts'
+import { ignoreDaemonError } from '../../docker/client.ts'
+import { CliError } from '../../line/cli-error.ts'
+import type { Flags } from '../../line/flags.ts'
+import { PROGRAM } from '../../line/program.ts'
+import { mayExist, requireReadable, writeDataArchive } from '../stack/data-archive.ts'
+import { type DataSource, fillVolumes, planFills, rememberSource, replaceVolume } from '../stack/fill-volumes.ts'
+import { volumePath } from '../volume/transfers.ts'
+import type { DataChange } from './data-switches.ts'
+import type { FoundProject } from './find-project.ts'
+import { changeText, type FilledFolder, folderChange } from './folder-changes.ts'
+import { type FolderState, readFolder, seenFolder } from './folder-state.ts'
+import { type Installation, runningText } from './installation.ts'
+import { hasContents, type MountedPath } from './mounted-paths.ts'
+import { mountsText } from './mounts-text.ts'
+import { earlierFills } from './renamed-project.ts'
+import { sendEdits } from './send-edits.ts'
+import * as takeOver from './take-over.ts'
+import { type VolumeOrigin, volumeMounts, volumeOrigins } from './volume-origins.ts'
+
+export interface DataSite {
+  readonly context: Context
+  readonly flags: Flags
+  readonly project: FoundProject
+  readonly change: DataChange
+  readonly installation: Installation
+  readonly nodeCount: number
+  /** whether the user is an admin of a cluster that can compare and remember data */
+  readonly mayLook: boolean
+}
+
+export interface DataPlan {
+  readonly text: string
+  readonly warnings: readonly string[]
+  /** Where the data that a new service writes to has lain: host names, or '' for this machine. Empty if it has no data yet. */
+  homesOf(spec: ServiceSpec): readonly string[]
+  /** whether the service gets other data than it has last had in the cluster */
+  isRefilled(spec: ServiceSpec): boolean
+  apply(): Promise<void>
+}
+
+interface Draft {
+  readonly warnings: string[]
+  readonly refusals: string[]
+  /** data for volumes that the cluster lacks */
+  readonly sources: DataSource[]
+  readonly steps: (() => Promise<void>)[]
+  /** by volume name: where the data that it is about to get lies, as in `homesOf` */
+  readonly coming: Map<string, string>
+  /** by absolute path */
+  readonly states: Map<string, FolderState>
+}
+
+/** Changes nothing. @throws {CliError} if the user has to choose between data */
+export async function planData(site: DataSite): Promise<DataPlan> {
+  const { context, flags, change, installation } = site
+  const { paths, wanted, current, volumes } = change
+  const client = await context.client()
+  const draft: Draft = { warnings: [], refusals: [], sources: [], steps: [], coming: new Map(), states: new Map() }
+  const fresh = wanted.filter(({ Name }) => !current.some((spec) => spec.Name === Name))
+  const origins = volumeOrigins(change, installation, flags.on('take-volumes'))
+  const originals = takeOver.originalsOf(origins)
+  const contents = await contentsOf(site, [
+    ...fresh.flatMap(bindPaths),
+    ...originals.flatMap((one) => takeOver.directoryOf(one) ?? []),
+  ])
+  const sizeOf = await takeOver.sizesOf(context, installation, originals, contents)
+  requireDataPaths(site)
+  for (const path of paths) await planFolder(site, path, draft)
+  planCopies(site, origins, sizeOf, draft)
+  if (draft.refusals.length > 0) throw new CliError(`${draft.refusals.join('\n\n')}\n\nNothing was changed.`)
+  const onNodes = installation.containers.filter(({ node }) => node !== '').toReversed()
+  const formerNodes = Object.fromEntries(onNodes.map(({ service, node }) => [service, node]))
+  const fills = await planFills(client, wanted, draft.sources, formerNodes)
+  const filledBinds = (spec: ServiceSpec): readonly PathContentsJson[] =>
+    contents.filter(
+      ({ Path, SizeBytes }) =>
+        SizeBytes !== 0 && commonBindSources(spec).some((one) => one.holdsData && one.path === Path),
+    )
+  return {
+    text:
+      mountsText(change.stack, paths, { fills, states: draft.states, volumes, contents }) +
+      takeOver.originsText(origins, sizeOf),
+    warnings: [...draft.warnings, ...takeOver.originWarnings(origins, sizeOf, site.nodeCount)],
+    homesOf: (spec) => [
+      ...writtenVolumes(spec).flatMap((name) => draft.coming.get(name) ?? []),
+      ...volumes
+        .filter((one) => one.SizeBytes !== 0 && writtenVolumes(spec).includes(one.Name))
+        .map(({ Node }) => Node),
+      ...filledBinds(spec).map(({ Node }) => Node),
+    ],
+    isRefilled: (spec) => writtenVolumes(spec).some((name) => draft.coming.has(name)),
+    apply: async () => {
+      createInnerFolders(paths)
+      for (const step of draft.steps) await step()
+      await fillVolumes(context, fills, site.mayLook)
+      // A folder of the same name on another node may be an old copy.
+      for (const spec of fresh.filter(({ Mode }) => Mode?.Replicated)) {
+        for (const { Path, Node } of filledBinds(spec).filter(({ Node }) => Node === formerNodes[spec.Name ?? ''])) {
+          const body = { Name: Path, Node, Slots: [{ Service: spec.Name, Slot: 1 }] }
+          await client.text('POST', '/swarmd/volume-claims', { body }).catch(ignoreDaemonError)
+        }
+      }
+    },
+  }
+}
+
+function bindPaths(spec: ServiceSpec): readonly string[] {
+  return commonBindSources(spec).flatMap(({ path }) => (isSystemPath(path) ? [] : path))
+}
+
+async function contentsOf(
+  { context, mayLook }: DataSite,
+  paths: readonly string[],
+): Promise<readonly PathContentsJson[]> {
+  if (!mayLook || paths.length === 0) return []
+  const query = new URLSearchParams([...new Set(paths)].map((path): [string, string] => ['path', path]))
+  return await (await context.client()).json('GET', `/swarmd/path-contents?${query.toString()}`)
+}
+
+function isNamedBy(given: string, { name, path }: MountedPath): boolean {
+  return given === name || resolve(given) === path
+}
+
+function requireDataPaths({ flags, change: { paths } }: DataSite): void {
+  const folders = paths.filter(({ path, volume }) => volume?.folder === path)
+  for (const given of flags.list('send')) {
+    if (folders.some((path) => isNamedBy(given, path))) continue
+    const names = folders.map(({ name }) => printable(name)).join(', ') || 'none'
+    throw new CliError(`--send: ${printable(given)} has no volume of its own. These paths have one: ${names}`)
+  }
+}
+
+async function planFolder(site: DataSite, mounted: MountedPath, draft: Draft): Promise<void> {
+  const { context, flags, project, change } = site
+  const { path, name, volume: own } = mounted
+  const volume = scopedName(change.stack, own?.name ?? '')
+  const mounts = (spec: ServiceSpec): boolean => volumeMounts(spec).some(({ Source }) => Source === volume)
+  if (own?.folder !== path || !change.wanted.some(mounts) || !mayExist(path)) return
+  const state = readFolder(path, context.clock.wallMs())
+  draft.states.set(path, state)
+  const hasData = hasContents(mounted) && state.files.length > 0
+  const source: DataSource = {
+    volume,
+    origin: printable(path),
+    hasData: hasContents(mounted),
+    labels: hasContents(mounted) ? { [FILLED_FROM_LABEL]: name } : {},
+    seen: seenFolder(state),
+    check: () => requireReadable(path),
+    write: (output, signal) => writeDataArchive(path, output, signal),
+  }
+  draft.sources.push(source)
+  const namesakes = change.volumes.filter(({ Name }) => Name === volume)
+  const record = namesakes.find(({ Source, Labels }) => Source ?? FILLED_FROM_LABEL in Labels) ?? namesakes[0]
+  if (!hasData) return
+  if (record) {
+    // Whoever names the volume of a path knows where its data is from.
+    if (own.isNamed && record.Source?.FolderID !== state.id) return
+    const folder = { name, state, volume: record, isStopped: !change.current.some(mounts) }
+    return await planEdits(
+      site,
+      folder,
+      source,
+      flags.list('send').some((given) => isNamedBy(given, mounted)),
+      draft,
+    )
+  }
+  draft.coming.set(volume, '')
+  for (const { volume, isRenamed, text } of earlierFills(project, name, state, change.volumes))
+    if (!flags.list('leave-volume').includes(volume)) (isRenamed ? draft.refusals : draft.warnings).push(text)
+}
+
+async function planEdits(
+  { context, flags, mayLook }: DataSite,
+  folder: FilledFolder,
+  source: DataSource,
+  sends: boolean,
+  draft: Draft,
+): Promise<void> {
+  const { volume, state, isStopped } = folder
+  const client = await context.client()
+  const change = await folderChange(folder, async (body) =>
+    mayLook
+      ? await client
+          .json<ComparedFilesJson>('POST', `${volumePath(volume.ID)}/compare`, { body })
+          .catch(ignoreDaemonError)
+      : undefined,
+  )
+  const remember = (): Promise<void> => rememberSource(client, volume.ID, source.seen)
+  const text = changeText(folder, change)
+  if (change.kind === 'none' || text === undefined || flags.list('use-volume').includes(volume.Name)) {
+    if (mayLook && (change.kind !== 'none' || change.isNews)) draft.steps.push(remember)
+  } else if (change.kind === 'deleted') draft.warnings.push(text)
+  else if (!sends) (isStopped ? draft.refusals : draft.warnings).push(text)
+  else if (change.kind === 'files') draft.steps.push(() => sendEdits(context, volume, state, change.edits), remember)
+  else if (!isStopped) draft.refusals.push(text)
+  else {
+    source.check()
+    draft.coming.set(volume.Name, '')
+    draft.steps.push(() => replaceVolume(context, volume, source, mayLook))
+  }
+}
+
+function planCopies(site: DataSite, origins: readonly VolumeOrigin[], sizeOf: takeOver.SizeOf, draft: Draft): void {
+  const { context, flags, change, installation, mayLook } = site
+  const used = flags.list('use-volume')
+  draft.refusals.push(...takeOver.originRefusals(origins, change.current.length === 0 && installation.isComplete, used))
+  for (const origin of origins) {
+    if (origin.kind === 'in place') draft.refusals.push(...elsewhere(change.wanted, origin.records))
+    if (origin.kind === 'outdated' && mayLook) {
+      const seen = takeOver.seenOriginal(context, origin.original)
+      draft.steps.push(async () => rememberSource(await context.client(), origin.record.ID, seen))
+    }
+    if (origin.kind !== 'copy') continue
+    const { name, original, replaces } = origin
+    const source = takeOver.copySource(context, installation, name, original)
+    if (original.node !== '' && !mayLook)
+      draft.warnings.push(
+        `${name} starts without the data of ${source.origin}, because only an upgraded cluster can copy it`,
+      )
+    else if (replaces) draft.steps.push(() => replaceVolume(context, replaces, source, mayLook))
+    else draft.sources.push(source)
+    if (sizeOf(original) !== 0) draft.coming.set(name, original.node)
+  }
+  const running = runningText(
+    change.stack,
+    installation.containers.filter(({ node }) => node === ''),
+  )
+  const takesLocal = origins.some((one) => one.kind === 'copy' && one.original.node === '')
+  if (running && [...draft.coming.values()].includes('')) (takesLocal ? draft.refusals : draft.warnings).push(running)
+}
+
+/** A task whose constraint excludes the node of an unclaimed volume would start on a new one. */
+function elsewhere(wanted: readonly ServiceSpec[], records: readonly VolumeJson[]): readonly string[] {
+  const node = wanted[0]?.Labels?.[PROJECT_NODE_LABEL]
+  const [record] = records
+  if (!node || !record || records.some(({ Node }) => Node === node)) return []
+  return [
+    `volume ${record.Name} is on ${record.Node}: choose that node, or run \`${PROGRAM} volume move ${record.Name} ${node}\``,
+  ]
+}
+
+/** The engine mounts a folder inside a volume only if it exists. Compose creates such folders in the project too. */
+function createInnerFolders(paths: readonly MountedPath[]): void {
+  for (const { path, name, found, volume } of paths) {
+    if (found !== 'nothing' || !volume || volume.folder === path || !volume.isNew) continue
+    try {
+      mkdirSync(path, { recursive: true })
+    } catch (error) {
+      throw new CliError(`cannot create the mounted folder ${name}: ${errorMessage(error)}. Create it yourself`)
+    }
+  }
+}

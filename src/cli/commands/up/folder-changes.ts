@@ -1,0 +1,125 @@
+// Finds out whether a data folder has changes that its volume lacks. The folder is out of date as soon as a service writes to the volume,
+// so a difference counts only if the folder's file has changed since `up` last saw it.
+
+import { closeSync, openSync, readSync } from 'node:fs'
+import { LIMITS } from '../../../api/limits.ts'
+import { FILLED_FROM_LABEL } from '../../../api/project-files.ts'
+import type { ComparedFilesJson, CompareFilesRequest, VolumeJson } from '../../../api/volumes/json.ts'
+import { fileDigest } from '../../../lib/files/file-digest.ts'
+import { printable } from '../../../lib/text/escape-units.ts'
+import { someOf } from '../../../lib/text/some-of.ts'
+import { parseTime } from '../../../lib/time/clock.ts'
+import { PROGRAM } from '../../line/program.ts'
+import type { FolderFile, FolderState } from './folder-state.ts'
+
+export interface FilledFolder {
+  /** as the project names it */
+  readonly name: string
+  readonly state: FolderState
+  readonly volume: VolumeJson
+  /** whether no deployed service mounts the volume */
+  readonly isStopped: boolean
+}
+
+export type FolderChange =
+  /** With `isNews`, the volume should remember the folder as it is now. */
+  | { readonly kind: 'none'; readonly isNews: boolean }
+  | { readonly kind: 'deleted' }
+  /** `files` can be sent one by one. `all` replaces the volume, because a mix of two databases is none. */
+  | {
+      readonly kind: 'files' | 'all'
+      readonly edits: readonly FolderFile[]
+      readonly volumeHas: 'changed' | 'not changed' | 'unknown' | 'other data'
+    }
+
+/** Resolves with undefined if the volume's node cannot be asked. */
+export type Compare = (request: CompareFilesRequest) => Promise<ComparedFilesJson | undefined>
+
+const NAMED_FILES = 5
+const SNIFFED_BYTES = 8_192
+
+export async function folderChange(
+  { state, volume, isStopped }: FilledFolder,
+  compare: Compare,
+): Promise<FolderChange> {
+  const { Source: source, CreatedAt = '', Labels } = volume
+  if (source?.Digest === state.digest) return { kind: 'none', isNews: false }
+  const wasFilled = FILLED_FROM_LABEL in Labels
+  const filledAt = source?.FilledAt || (wasFilled ? CreatedAt : '')
+  const seenMs = parseTime(source?.SeenAt ?? filledAt) || 0
+  const isSameFolder = source?.FolderID === state.id
+  // A file that was moved here keeps its time. But in a copy of the folder, every file has a new ctime.
+  const newer = state.files.filter((file) => Math.max(file.modifiedMs, isSameFolder ? file.changedMs : 0) > seenMs)
+  const isNews = state.isReadable && (isSameFolder || !source)
+  const hasLost = isSameFolder && state.isReadable && state.files.length < source.Files
+  const rest: FolderChange = hasLost ? { kind: 'deleted' } : { kind: 'none', isNews }
+  if (newer.length === 0) return rest
+  const isListed = state.isReadable && newer.length <= LIMITS.editedFiles
+  const Files = (isListed ? newer : []).map(({ path: Path, sizeBytes: SizeBytes }) => ({ Path, SizeBytes }))
+  const compared = await compare({ Files, Since: filledAt })
+  if (!compared && !source && wasFilled) return { kind: 'none', isNews: false }
+  const theirs = new Map(compared?.Files.map((file) => [file.Path, file]))
+  const edits: FolderFile[] = []
+  for (const file of newer) if (!(await isSame(state, file, theirs.get(file.path)))) edits.push(file)
+  if (edits.length === 0) return rest
+  const ownSinceMs = isSameFolder ? seenMs : parseTime(filledAt) || 0
+  const clashes = (file: FolderFile): boolean =>
+    (theirs.get(file.path)?.ModifiedMs ?? 0) > ownSinceMs && isBinary(state, file)
+  const fits = compared && isListed && edits.reduce((sum, file) => sum + file.sizeBytes, 0) <= LIMITS.syncBytes
+  // If nothing in the volume can be lost, the whole folder also brings its deletions.
+  const isSpare = isStopped && isSameFolder && compared?.IsChanged === false
+  return {
+    kind: fits && !isSpare && !edits.some(clashes) ? 'files' : 'all',
+    edits,
+    volumeHas: filledAt === '' ? 'other data' : !compared ? 'unknown' : compared.IsChanged ? 'changed' : 'not changed',
+  }
+}
+
+async function isSame(
+  state: FolderState,
+  file: FolderFile,
+  other: ComparedFilesJson['Files'][number] | undefined,
+): Promise<boolean> {
+  if (other?.SizeBytes !== file.sizeBytes) return false
+  // Some archives keep times in whole seconds.
+  if (other.Digest === '') return Math.floor(other.ModifiedMs / 1000) === Math.floor(file.modifiedMs / 1000)
+  return other.Digest === (await fileDigest(state.sourceOf(file)).catch(() => ''))
+}
+
+function isBinary(state: FolderState, file: FolderFile): boolean {
+  const start = Buffer.alloc(SNIFFED_BYTES)
+  try {
+    const opened = openSync(state.sourceOf(file), 'r')
+    const length = readSync(opened, start)
+    closeSync(opened)
+    return start.subarray(0, length).includes(0)
+  } catch {
+    return true
+  }
+}
+
+/** What has not arrived, and the ways to go on; undefined if nothing is missing. */
+export function changeText({ name, volume, isStopped }: FilledFolder, change: FolderChange): string | undefined {
+  if (change.kind === 'none') return undefined
+  const shown = printable(name)
+  const goOn = `To go on with the volume as it is, add: --use-volume ${volume.Name}`
+  if (change.kind === 'deleted')
+    return `Files that you have deleted in ${shown} are still in the volume ${volume.Name}: delete them there with \`${PROGRAM} exec\`.\n${goOn}`
+  const files = printable(
+    someOf(
+      change.edits.map(({ path }) => path),
+      NAMED_FILES,
+    ),
+  )
+  const state = {
+    changed: ' The volume has changed too.',
+    'not changed': ' The volume has not changed since it was filled.',
+    unknown: '',
+    'other data': ' It was never filled from there.',
+  }[change.volumeHas]
+  const send =
+    change.kind === 'files'
+      ? 'To send these files, and keep those that they replace in another volume,'
+      : `To replace ALL data of the volume with ${shown}, and keep the present data in another volume,${isStopped ? '' : ` first run \`${PROGRAM} down\`, and then`}`
+  return `The volume ${volume.Name} lacks changes in ${shown}: ${files}.${state}\n${send} add: --send ${shown}\n${goOn}`
+}

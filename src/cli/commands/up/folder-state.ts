@@ -1,0 +1,94 @@
+// Looks at a project's data folder, or at a single file that is data, so that a later look can tell whether it has changed.
+
+import { createHash } from 'node:crypto'
+import { lstatSync, readdirSync, readFileSync, readlinkSync, realpathSync, type Stats, statSync } from 'node:fs'
+import { basename, dirname } from 'node:path'
+import type { VolumeSourceRequest } from '../../../api/volumes/json.ts'
+import { formatTime } from '../../../lib/time/clock.ts'
+
+export interface FolderFile {
+  /** in the volume, with slashes */
+  readonly path: string
+  readonly sizeBytes: number
+  readonly modifiedMs: number
+  readonly changedMs: number
+  readonly isLink: boolean
+}
+
+export interface FolderState {
+  readonly path: string
+  readonly id: string
+  /** Files and links. A folder that cannot be read stands here too, and its time tells of changes in it. */
+  readonly files: readonly FolderFile[]
+  readonly isReadable: boolean
+  readonly sizeBytes: number
+  readonly digest: string
+  readonly seenMs: number
+  /** where a file lies on this machine */
+  sourceOf(file: FolderFile): string
+}
+
+/** Up to this size the digest is of the contents, so that it is the same in every checkout. Above it, it is of sizes and times. */
+const READ = { files: 1_000, bytes: 16 * 1024 * 1024 }
+/** Git changes these by itself. */
+const IGNORED = new Set(['.git', '.gitkeep', '.gitignore'])
+
+export function readFolder(path: string, seenMs: number): FolderState {
+  const stats = statSync(path)
+  const real = realpathSync(path)
+  const files: FolderFile[] = []
+  const isReadable = !stats.isDirectory() || collect(real, '', stats, files)
+  if (!stats.isDirectory()) files.push(fileOf(basename(path), stats))
+  const sourceOf = (file: FolderFile): string => (stats.isDirectory() ? `${real}/${file.path}` : real)
+  const sizeBytes = files.reduce((sum, file) => sum + file.sizeBytes, 0)
+  const isSmall = files.length <= READ.files && sizeBytes <= READ.bytes
+  const digest = (isSmall && contentsDigest(files, sourceOf)) || outlineDigest(files)
+  // An editor gives a single file a new inode.
+  const { ino, birthtimeMs } = stats.isDirectory() ? stats : statSync(dirname(path))
+  return { path, id: `${ino}-${Math.floor(birthtimeMs)}`, files, isReadable, sizeBytes, digest, seenMs, sourceOf }
+}
+
+export function seenFolder({ path, id, digest, files, seenMs }: FolderState): VolumeSourceRequest {
+  return { Path: path, FolderID: id, Digest: digest, Files: files.length, SeenAt: formatTime(seenMs) }
+}
+
+/** @returns false if a folder could not be read */
+function collect(root: string, below: string, own: Stats, files: FolderFile[]): boolean {
+  let isReadable = true
+  try {
+    for (const name of readdirSync(`${root}/${below}`)) {
+      const path = below + name
+      const stats = IGNORED.has(name) ? undefined : lstatSync(`${root}/${path}`, { throwIfNoEntry: false })
+      if (stats?.isDirectory()) isReadable = collect(root, `${path}/`, stats, files) && isReadable
+      else if (stats?.isFile() || stats?.isSymbolicLink()) files.push(fileOf(path, stats))
+    }
+    return isReadable
+  } catch {
+    files.push(fileOf(below || '.', own))
+    return false
+  }
+}
+
+function fileOf(path: string, stats: Stats): FolderFile {
+  const { size: sizeBytes, mtimeMs: modifiedMs, ctimeMs: changedMs } = stats
+  return { path, sizeBytes, modifiedMs, changedMs, isLink: stats.isSymbolicLink() }
+}
+
+/** undefined if a file cannot be read. */
+function contentsDigest(files: readonly FolderFile[], sourceOf: FolderState['sourceOf']): string | undefined {
+  const hash = createHash('sha256')
+  try {
+    for (const file of files) {
+      const contents = file.isLink ? readlinkSync(sourceOf(file), 'buffer') : readFileSync(sourceOf(file))
+      hash.update(`${file.path}\0${contents.length}\0`).update(contents)
+    }
+    return hash.digest('base64url')
+  } catch {
+    return undefined
+  }
+}
+
+function outlineDigest(files: readonly FolderFile[]): string {
+  const lines = files.map(({ path, sizeBytes, modifiedMs }) => `${path}\0${sizeBytes}\0${Math.floor(modifiedMs)}`)
+  return createHash('sha256').update(lines.join('\0')).digest('base64url')
+}

@@ -1,0 +1,169 @@
+// Reads what Docker Compose has left of a project: on the nodes, and on this machine's engine, which may be no node.
+
+import type { NodeJson } from '../../../api/docker-json.ts'
+import type { Labels } from '../../../api/spec.ts'
+import { printable } from '../../../lib/text/escape-units.ts'
+import { someOf } from '../../../lib/text/some-of.ts'
+import { parseTime } from '../../../lib/time/clock.ts'
+import type { Context } from '../../command.ts'
+import { scopedName } from '../../compose/names.ts'
+import { type ApiClient, ignoreDaemonError, restrictedRole } from '../../docker/client.ts'
+import { CLUSTER_VIEW, MISSING_HEADER, NODE_LABEL } from '../../docker/cluster-view.ts'
+import { anyOf } from '../../line/flags.ts'
+import { localEngine } from './local-engine.ts'
+import { validKey } from './service-names.ts'
+
+export interface ComposeContainer {
+  readonly id: string
+  readonly name: string
+  /** the host name of its node; empty on this machine's engine, if that is no node */
+  readonly node: string
+  /** the name of its service in the cluster */
+  readonly service: string
+  readonly isRunning: boolean
+  readonly endedMs: number
+  /** With `restart: always`, an engine that starts also starts a stopped container. */
+  readonly startsWithEngine: boolean
+  /** as the Compose file had it */
+  readonly image: string
+  readonly imageId: string
+  readonly mounts: readonly { readonly Name?: string; readonly Source: string; readonly Destination: string }[]
+}
+
+export interface EngineVolume {
+  readonly name: string
+  /** as in ComposeContainer */
+  readonly node: string
+  readonly hasOptions: boolean
+}
+
+export interface Installation {
+  /** in the order of the replicas, those of nodes first */
+  readonly containers: readonly ComposeContainer[]
+  readonly volumes: readonly EngineVolume[]
+  /** false if a node has not listed its volumes */
+  readonly isComplete: boolean
+  readonly local?: ApiClient | undefined
+}
+
+interface Listed {
+  readonly Id: string
+  readonly Labels?: Labels | null
+}
+
+interface Inspected {
+  readonly Name: string
+  readonly Image: string
+  readonly State: { readonly Running: boolean; readonly FinishedAt: string }
+  readonly Config: { readonly Image: string }
+  readonly HostConfig: { readonly RestartPolicy?: { readonly Name?: string } }
+  readonly Mounts: ComposeContainer['mounts'] | null
+}
+
+interface ListedVolume {
+  readonly Name: string
+  readonly CreatedAt?: string
+  readonly Driver: string
+  readonly Labels?: Labels | null
+  readonly Options?: Labels | null
+}
+
+const LABEL = 'com.docker.compose'
+const NAMED_NODES = 3
+
+/** @param isStarting whether a service is about to be created. Otherwise only running containers on the nodes matter. */
+export async function readInstallation(context: Context, stack: string, isStarting: boolean): Promise<Installation> {
+  const client = await context.client()
+  const nothing = { containers: [], volumes: [], isComplete: false }
+  // Only an admin may list containers, and a refusal would be audited on every `up`.
+  if (await restrictedRole(client)) return nothing
+  const onNodes = await containersOf(client, stack, isStarting, [])
+  if (!isStarting) return { ...nothing, containers: onNodes }
+  const [nodes, answer, local] = await Promise.all([
+    client.json<readonly NodeJson[]>('GET', '/nodes'),
+    client.answer('GET', '/volumes', { headers: CLUSTER_VIEW }).catch(ignoreDaemonError),
+    localEngine(context),
+  ])
+  const ofNodes = volumesIn(answer?.body)
+  const identity = ({ Name, CreatedAt }: ListedVolume): string => `${withoutNode(Name)} ${CreatedAt}`
+  const known = new Set(ofNodes.map(identity))
+  const own = volumesIn(await local?.text('GET', '/volumes').catch(ignoreDaemonError))
+  const areReady = nodes.length > 0 && nodes.every(({ Status }) => Status?.State === 'ready')
+  return {
+    containers: [...onNodes, ...(local ? await containersOf(local, stack, true, onNodes) : [])],
+    volumes: [...ofNodes, ...own.filter((one) => !known.has(identity(one)))].map((one) => ({
+      name: withoutNode(one.Name),
+      node: one.Labels?.[NODE_LABEL] ?? '',
+      hasOptions: one.Driver !== 'local' || Object.keys(one.Options ?? {}).length > 0,
+    })),
+    isComplete: answer !== undefined && !answer.headers[MISSING_HEADER] && areReady,
+    local,
+  }
+}
+
+const withoutNode = (name: string): string => name.slice(name.indexOf('/') + 1)
+
+function volumesIn(body = '{}'): readonly ListedVolume[] {
+  return (JSON.parse(body) as { readonly Volumes?: readonly ListedVolume[] | null }).Volumes ?? []
+}
+
+async function containersOf(
+  client: ApiClient,
+  stack: string,
+  all: boolean,
+  known: readonly ComposeContainer[],
+): Promise<readonly ComposeContainer[]> {
+  // A task can inherit the project's label from an image that Compose has built, but not the second one.
+  const filters = { label: anyOf([`${LABEL}.project=${stack}`, `${LABEL}.config-hash`]) }
+  const headers = CLUSTER_VIEW
+  const listed = await client
+    .json<readonly Listed[]>('GET', '/containers/json', { headers, filters, query: { all: all ? '1' : undefined } })
+    .catch(ignoreDaemonError)
+  const numberOf = ({ Labels }: Listed): number => Number(Labels?.[`${LABEL}.container-number`]) || 0
+  const found = (listed ?? [])
+    .filter(({ Id }) => !known.some(({ id }) => id === Id))
+    .toSorted((a, b) => numberOf(a) - numberOf(b))
+    .map(async ({ Id: id, Labels }): Promise<readonly ComposeContainer[]> => {
+      const one = await client.json<Inspected>('GET', `/containers/${id}/json`, { headers }).catch(ignoreDaemonError)
+      if (!one) return []
+      const key = Labels?.[`${LABEL}.oneoff`] === 'True' ? undefined : Labels?.[`${LABEL}.service`]
+      const container = {
+        id,
+        name: one.Name.slice(1),
+        node: Labels?.[NODE_LABEL] ?? '',
+        service: key === undefined ? '' : scopedName(stack, validKey(stack, key)),
+        isRunning: one.State.Running,
+        endedMs: parseTime(one.State.FinishedAt) || 0,
+        startsWithEngine: one.HostConfig.RestartPolicy?.Name === 'always',
+        image: one.Config.Image,
+        imageId: one.Image,
+        mounts: one.Mounts ?? [],
+      }
+      return [container]
+    })
+  return (await Promise.all(found)).flat()
+}
+
+export function placeText({ node }: { readonly node: string }): string {
+  return node === '' ? "this machine's engine" : printable(node)
+}
+
+/** Says where Compose runs the project, and what to do; undefined if it runs none of these containers. */
+export function runningText(stack: string, containers: readonly ComposeContainer[]): string | undefined {
+  const places = [...new Set(containers.filter(({ isRunning }) => isRunning).map(placeText))].sort()
+  if (places.length === 0) return undefined
+  return `Docker Compose still runs the project ${stack} on ${someOf(places, NAMED_NODES)}, so its data is not at rest. First run \`docker compose stop\` there`
+}
+
+/** After a reboot, such a container would write to the same volumes as its task. */
+export async function keepStopped(context: Context, { containers }: Installation): Promise<void> {
+  const client = await context.client()
+  for (const { id, name, node, startsWithEngine } of containers) {
+    if (!startsWithEngine || node === '') continue
+    const body = { RestartPolicy: { Name: 'unless-stopped' } }
+    await client.text('POST', `/containers/${id}/update`, { headers: CLUSTER_VIEW, body })
+    context.stdout.write(
+      `Setting ${printable(name)} on ${printable(node)} to unless-stopped, so that no reboot starts it\n`,
+    )
+  }
+}

@@ -1,0 +1,114 @@
+// Keeps a service that starts on existing data on the image that it had. Compose pulls no image that it has, so a tag such as `latest` may
+// stand for a much newer version in the registry, which could not read the data or would convert it.
+
+import { parseBuiltImage } from '../../../api/images/built-image.ts'
+import { isImageId } from '../../../api/images/image-id.ts'
+import { pullPolicy } from '../../../api/service-labels.ts'
+import type { ServiceSpec } from '../../../api/spec.ts'
+import { STACK_IMAGE_LABEL } from '../../../api/stack-plan.ts'
+import type { VolumeJson } from '../../../api/volumes/json.ts'
+import { printable } from '../../../lib/text/escape-units.ts'
+import { type ApiClient, ignoreDaemonError } from '../../docker/client.ts'
+import { CLUSTER_VIEW } from '../../docker/cluster-view.ts'
+import { displayImage, parseReference, withDefaultTag, withDigest } from '../../docker/reference.ts'
+import { PROGRAM } from '../../line/program.ts'
+import type { DataPlan } from './data-plan.ts'
+import type { Installation } from './installation.ts'
+
+export interface ImageSite {
+  readonly client: ApiClient
+  readonly installation: Installation
+  readonly volumes: readonly VolumeJson[]
+  readonly data: Pick<DataPlan, 'homesOf' | 'isRefilled'>
+  /** host names; empty for a user who may not ask the nodes */
+  readonly nodes: readonly string[]
+}
+
+export interface ImageFate {
+  /** the image that the service keeps; undefined if it gets the one in its spec */
+  readonly kept?: string
+  readonly line?: string
+}
+
+interface Inspected {
+  readonly Id: string
+  readonly RepoDigests?: readonly string[] | null
+  /** only with containerd's image store, which forgets the digests of an image whose tag has moved */
+  readonly Descriptor?: { readonly digest?: string }
+}
+
+const SHOWN_DIGEST = 'sha256:'.length + 12
+
+/**
+ * @param spec of a service that is about to be created, with the registry's digest if that was asked
+ * @param isPulled whether the user has asked for the registry's image
+ */
+export async function imageFate(site: ImageSite, spec: ServiceSpec, isPulled: boolean): Promise<ImageFate> {
+  const wanted = spec.TaskTemplate?.ContainerSpec?.Image ?? ''
+  const tag = withDefaultTag(spec.Labels?.[STACK_IMAGE_LABEL] ?? '')
+  if (parseBuiltImage(wanted) || parseReference(tag)?.digest !== '' || pullPolicy(spec.Labels) === 'never') return {}
+  const container = site.installation.containers.find(({ service }) => service === spec.Name)
+  const head = `Image of ${spec.Name}: ${printable(tag)}`
+  if (container && withDefaultTag(container.image) !== tag)
+    return { line: `${head} replaces ${printable(container.image)}, as the file says` }
+  const hasData = site.data.homesOf(spec).length > 0
+  const had = hasData || container ? await formerImage(site, spec, tag) : undefined
+  if (had === undefined)
+    return hasData ? { line: `${head} is the registry's, because nothing shows which image has written the data` } : {}
+  if (had === wanted) return { kept: had, line: `${head} stays as it was` }
+  const newer = wanted.includes('@')
+  if (!hasData || isPulled)
+    return { line: `${head} ${newer ? `changes to ${shortId(wanted)}` : 'may change, as each node pulls it'}` }
+  // Without a digest, the image exists only on its engine, and stays unless the registry has another one.
+  if (!had.includes('@') && !newer) return {}
+  const offer = newer
+    ? ` The registry has ${shortId(wanted)}, which \`${PROGRAM} compose pull\` brings to the next up`
+    : ''
+  return { kept: had, line: `${head} stays at ${shortId(had)}, which has written its data.${offer}` }
+}
+
+function shortId(image: string): string {
+  return image.slice(image.indexOf('@') + 1).slice(0, SHOWN_DIGEST)
+}
+
+/** The image with its digest, or its id on a node if it has none. */
+async function formerImage(site: ImageSite, spec: ServiceSpec, tag: string): Promise<string | undefined> {
+  const { installation, volumes, data, nodes } = site
+  const ran = volumes
+    .toSorted((a, b) => Date.parse(b.UsedAt) - Date.parse(a.UsedAt))
+    .flatMap(({ Images }) => Images?.[spec.Name ?? ''] || [])[0]
+  if (ran && !data.isRefilled(spec)) {
+    if (isImageId(ran)) return ran
+    if (ran.includes('@')) return displayImage(ran) === tag ? ran : undefined
+  }
+  const homes = data.homesOf(spec)
+  const container = installation.containers.find(
+    ({ service, node }) => service === spec.Name && (node !== '' || homes.includes('')),
+  )
+  const places = container
+    ? [[container.node, container.imageId] as const]
+    : [...new Set([...homes, ...nodes])].map((node) => [node, tag] as const)
+  for (const [node, image] of places) {
+    const found = await inspect(site, node, image)
+    const repository = parseReference(tag)?.familiarName
+    const named = found?.RepoDigests?.map(parseReference).find((one) => one?.familiarName === repository)
+    const digest = named?.digest ?? (container && found?.Descriptor?.digest)
+    if (digest) return withDigest(tag, digest)
+    if (found && node !== '' && (container || homes.includes(node))) return found.Id
+  }
+  return undefined
+}
+
+function inspect(
+  { client, installation, nodes }: ImageSite,
+  node: string,
+  image: string,
+): Promise<Inspected | undefined> {
+  const asked =
+    node === ''
+      ? installation.local?.json<Inspected>('GET', `/images/${image}/json`)
+      : nodes.includes(node)
+        ? client.json<Inspected>('GET', `/images/${node}/${image}/json`, { headers: CLUSTER_VIEW })
+        : undefined
+  return asked?.catch(ignoreDaemonError) ?? Promise.resolve(undefined)
+}

@@ -1,0 +1,204 @@
+// Loads a project as Compose does, builds its images, and plans its release. Nothing changes in the cluster.
+
+import type { InfoJson, NodeJson } from '../../../api/docker-json.ts'
+import type { ServiceSpec } from '../../../api/spec.ts'
+import type { VolumeJson } from '../../../api/volumes/json.ts'
+import { firstVolumeName } from '../../../api/volumes/project-names.ts'
+import type { Context } from '../../command.ts'
+import type { ComposeModel } from '../../compose/model.ts'
+import { scopedName } from '../../compose/names.ts'
+import { type ApiClient, ignoreDaemonError, restrictedRole } from '../../docker/client.ts'
+import { CLUSTER_VIEW } from '../../docker/cluster-view.ts'
+import { displayImage, withDefaultTag } from '../../docker/reference.ts'
+import { registryAuth } from '../../docker/registry-auth.ts'
+import { CliError } from '../../line/cli-error.ts'
+import { anyOf, Flags } from '../../line/flags.ts'
+import { resolveImage } from '../service/image-digest.ts'
+import { type Prepared, prepareStack, requireManager } from '../stack/deploy.ts'
+import { type DesiredStack, withImage, withSpecs } from '../stack/desired-stack.ts'
+import { type ProjectMount, withProjectFiles } from '../stack/project-files.ts'
+import { stackServices } from '../stack/stack-objects.ts'
+import { withDeployedHabits } from './compose-habits.ts'
+import { clusterVolumes, deployedProject } from './deployed-project.ts'
+import { type FoundProject, findProject } from './find-project.ts'
+import { type Installation, readInstallation, runningText } from './installation.ts'
+import { loadProject } from './load-project.ts'
+import type { MountedPath } from './mounted-paths.ts'
+import { onNode, projectNode } from './one-node.ts'
+import { type BuildMode, planBuilds, withDeployedImages } from './project-builds.ts'
+import { type Pulled, PulledImages } from './pulled-images.ts'
+import { keyOf, orphans, orphanWarnings, withDependencies, withScale } from './selection.ts'
+import { volumeMounts } from './volume-origins.ts'
+
+/** What the commands of `swarmctl compose` ask for beyond the flags of `up`. */
+export interface ProjectChoice {
+  readonly builds: BuildMode
+  /** as the user has named them; empty: all */
+  readonly services?: readonly string[]
+  /** which are deployed: those with their dependencies, those alone, or the dependencies alone */
+  readonly extent?: 'both' | 'services' | 'dependencies'
+  /** leaves deployed services as they are */
+  readonly isOnlyMissing?: boolean
+  readonly scale?: ReadonlyMap<string, number>
+}
+
+export interface PlannedProject {
+  readonly project: FoundProject
+  /** of the `stack deploy` that `up` stands for */
+  readonly flags: Flags
+  readonly paths: readonly MountedPath[]
+  readonly current: readonly ServiceSpec[]
+  readonly volumes: readonly VolumeJson[]
+  readonly nodes: readonly NodeJson[]
+  readonly info: InfoJson
+  readonly isAdmin: boolean
+  readonly installation: Installation
+  readonly prepared: Prepared
+  readonly pulled: PulledImages
+  /** the services that a dry run has not built */
+  readonly skipped: readonly string[]
+}
+
+/** @returns undefined if `choice` leaves no service to deploy */
+export async function planProject(
+  context: Context,
+  given: Flags,
+  choice: ProjectChoice,
+): Promise<PlannedProject | undefined> {
+  const isDryRun = given.on('dry-run')
+  const project = await findProject(context, given, choice.services)
+  const { name: stack, settings } = project
+  const client = await context.client()
+  const info = await requireManager(client)
+  const current = (await stackServices(client, stack)).map(({ Spec }) => Spec)
+  const [known, nodes, role] = await Promise.all([
+    clusterVolumes(client),
+    client.json<readonly NodeJson[]>('GET', '/nodes'),
+    restrictedRole(client),
+  ])
+  const loaded = loadProject(project, deployedProject(stack, current, known))
+  if (loaded.model.services.size === 0)
+    throw new CliError('no service is selected: add one, or enable one with --profile')
+  const isDeployed = (key: string): boolean => current.some(({ Name }) => Name === scopedName(stack, key))
+  const selected = selectedKeys(stack, loaded.model, choice).filter((key) => !choice.isOnlyMissing || !isDeployed(key))
+  if (selected.length === 0) return undefined
+  const installation = await readInstallation(context, stack, !selected.every(isDeployed))
+  const clash = runningText(
+    stack,
+    installation.containers.filter(({ node }) => node !== ''),
+  )
+  if (clash && !isDryRun) throw new CliError(`${clash}. Nothing was changed.`)
+  if (clash) context.stderr.write(`${clash}\n`)
+  const node = projectNode(given.maybe('node'), current, nodes)
+  const builds = await planBuilds(withScale(stack, loaded.model, choice.scale ?? new Map()), {
+    ...{ stack, mode: choice.builds, isDryRun, selected, current },
+    exists: (image) => imageExists(context, image, role === undefined),
+  })
+  const { model } = builds
+  const isWhole = selected.length === model.services.size
+  const isQuiet = !isWhole || given.on('prune') || project.isOn('COMPOSE_IGNORE_ORPHANS')
+  const pulled = new PulledImages(context, info.Swarm?.Cluster?.ID ?? '', stack)
+  const flags = deployFlags(
+    given,
+    selected.some((key) => model.services.get(key)?.build),
+  )
+  const prepared = await prepareStack(context, client, flags, {
+    stack,
+    only: isWhole ? [] : selected,
+    files: model,
+    warnings: [
+      ...loaded.warnings,
+      ...builds.warnings,
+      ...orphanWarnings(isQuiet ? [] : orphans(stack, model, current)),
+    ],
+    complete: (desired) => {
+      const placed = onNode(withDeployedImages(desired, builds.unbuilt, current), node)
+      const packed = withProjectFiles(
+        placed,
+        { stack, root: settings.directory },
+        travellingMounts(stack, loaded.paths),
+      )
+      const alwaysResolved = given.changed('resolve-image') ? [] : alwaysPulled(stack, model)
+      const complete = withDeployedHabits(stack, { ...packed, startsEnded: true, alwaysResolved }, current)
+      return withPulled(complete, pulled.read(), current)
+    },
+  })
+  const volumes = await withUnsurveyed(client, known, installation, prepared.desired)
+  const facts = { current, volumes, nodes, info, isAdmin: role === undefined, installation }
+  return { ...facts, project, flags, paths: loaded.paths, prepared, pulled, skipped: builds.skipped }
+}
+
+function selectedKeys(
+  stack: string,
+  model: ComposeModel,
+  { services = [], extent = 'both' }: ProjectChoice,
+): readonly string[] {
+  if (services.length === 0) return [...model.services.keys()]
+  const named = [...new Set(services.map((name) => keyOf(stack, model, name)))]
+  if (extent === 'services') return named
+  return withDependencies(model, named).filter((key) => extent === 'both' || !named.includes(key))
+}
+
+/** Like Compose, `up` asks no registry about an unchanged image. */
+function deployFlags(given: Flags, builds: boolean): Flags {
+  const own = given.names().map((name) => [name, given.list(name)] as const)
+  return new Flags(new Map([['resolve-image', ['changed']], ...own, ['build', [String(builds)]]]))
+}
+
+function alwaysPulled(stack: string, { services }: ComposeModel): readonly string[] {
+  return [...services].flatMap(([key, { pull_policy }]) => (pull_policy === 'always' ? scopedName(stack, key) : []))
+}
+
+function withPulled(desired: DesiredStack, pulled: Pulled, current: readonly ServiceSpec[]): DesiredStack {
+  const imageOf = (spec: ServiceSpec | undefined): string => spec?.TaskTemplate?.ContainerSpec?.Image ?? ''
+  const names = [...(desired.alwaysResolved ?? [])]
+  const next = withSpecs(desired, (spec) => {
+    const { Name = '' } = spec
+    const pull = Object.hasOwn(pulled, Name) ? pulled[Name] : undefined
+    const deployed = imageOf(current.find((one) => one.Name === Name))
+    if (!pull || displayImage(pull.image) !== withDefaultTag(imageOf(spec)) || ![pull.before, ''].includes(deployed))
+      return spec
+    names.push(Name)
+    return withImage(spec, pull.image)
+  })
+  return { ...next, alwaysResolved: names }
+}
+
+async function imageExists(context: Context, image: string, isAdmin: boolean): Promise<boolean> {
+  const client = await context.client()
+  const request = { headers: CLUSTER_VIEW, filters: { reference: anyOf([withDefaultTag(image)]) } }
+  const listed = isAdmin
+    ? await client.json<readonly unknown[]>('GET', '/images/json', request).catch(ignoreDaemonError)
+    : []
+  if (listed?.length) return true
+  const options = { query: true, registryAuth: await registryAuth(context, image) }
+  const { spec } = await resolveImage(context, client, withImage({}, image), options)
+  return spec.TaskTemplate?.ContainerSpec?.Image?.includes('@') === true
+}
+
+/** The leader surveys a node every ten minutes, so it may not know a volume that Compose has just written. */
+async function withUnsurveyed(
+  client: ApiClient,
+  known: readonly VolumeJson[],
+  { volumes }: Installation,
+  { services }: DesiredStack,
+): Promise<readonly VolumeJson[]> {
+  const names = new Set(
+    services.flatMap(({ Spec }) => volumeMounts(Spec)).map(({ Source = '' }) => firstVolumeName(Source)),
+  )
+  const isThere = volumes.some(({ name, node }) => node !== '' && names.has(name))
+  return isThere ? await clusterVolumes(client, true) : known
+}
+
+function travellingMounts(stack: string, paths: readonly MountedPath[]): readonly ProjectMount[] {
+  return paths
+    .filter(({ kind, found }) => kind === 'files' && found !== 'nothing')
+    .flatMap(({ path: source, uses }) =>
+      uses.map(({ service, mount: { target = '', read_only: isReadOnly = false } }) => ({
+        service: scopedName(stack, service),
+        source,
+        target,
+        isReadOnly,
+      })),
+    )
+}

@@ -1,0 +1,111 @@
+// Decides which of a project's services are built, and which run an image that exists.
+
+import { builtImageName, builtRepository, parseBuiltImage } from '../../../api/images/built-image.ts'
+import type { ServiceSpec } from '../../../api/spec.ts'
+import { STACK_IMAGE_LABEL } from '../../../api/stack-plan.ts'
+import { printable } from '../../../lib/text/escape-units.ts'
+import type { ComposeModel, ServiceModel } from '../../compose/model.ts'
+import { scopedName } from '../../compose/names.ts'
+import { CliError } from '../../line/cli-error.ts'
+import { type DesiredStack, withSpecs } from '../stack/desired-stack.ts'
+import { withUsedObjects } from './project-defaults.ts'
+
+/**
+ * - `always`, and `never` with --no-build, are those of `up`, which prefers the image that the file names
+ * - `missing`, `asked` with --build, and `kept` with --no-build, are those of Compose, which prefers the last build
+ */
+export type BuildMode = 'always' | 'never' | 'missing' | 'asked' | 'kept'
+
+export interface BuildChoice {
+  readonly stack: string
+  readonly mode: BuildMode
+  readonly isDryRun: boolean
+  /** the keys of the services that are deployed now */
+  readonly selected: readonly string[]
+  readonly current: readonly ServiceSpec[]
+  /** whether a node or the registry has the image */
+  exists(image: string): Promise<boolean>
+}
+
+export interface ProjectBuilds {
+  /** has `build` only where that is to happen */
+  readonly model: ComposeModel
+  /** the services that keep their built image */
+  readonly unbuilt: readonly string[]
+  /** those of them that only a dry run leaves out */
+  readonly skipped: readonly string[]
+  readonly warnings: readonly string[]
+}
+
+/** Stands in the plan for an image that has never been built. */
+const NO_FINGERPRINT = '0'.repeat(25)
+
+/** @throws {CliError} if a service needs a build, and must not get one */
+export async function planBuilds(model: ComposeModel, choice: BuildChoice): Promise<ProjectBuilds> {
+  const { stack, mode, isDryRun, selected } = choice
+  const services = new Map(model.services)
+  const [unbuilt, skipped, warnings]: [string[], string[], string[]] = [[], [], []]
+  for (const [key, service] of model.services) {
+    const { build, pull_policy, ...rest } = service
+    if (!build || !selected.includes(key)) continue
+    const name = scopedName(stack, key)
+    const source = await sourceOf(name, service, choice)
+    if (source === 'image')
+      services.set(key, { ...rest, ...(pull_policy && pull_policy !== 'build' && { pull_policy }) })
+    else if (source === 'deployed' || isDryRun) {
+      services.set(key, { ...rest, image: builtRepository(stack, key) })
+      unbuilt.push(name)
+    }
+    if (source === 'build' && isDryRun) skipped.push(name)
+    if (source === 'build' && mode === 'always' && service.image && pull_policy !== 'build' && !isBuilt(name, choice))
+      warnings.push(
+        `service ${name} runs a build of this checkout, not the image ${printable(service.image)}. To run that image, add --no-build`,
+      )
+  }
+  return { model: withUsedObjects({ ...model, services }), unbuilt, skipped, warnings }
+}
+
+function isBuilt(name: string, { current }: BuildChoice): boolean {
+  return current.some(
+    ({ Name, TaskTemplate }) => Name === name && parseBuiltImage(TaskTemplate?.ContainerSpec?.Image ?? ''),
+  )
+}
+
+async function sourceOf(
+  name: string,
+  { image, pull_policy }: ServiceModel,
+  choice: BuildChoice,
+): Promise<'build' | 'image' | 'deployed'> {
+  const { mode, current, exists } = choice
+  if (mode === 'always' || mode === 'asked' || (mode === 'missing' && pull_policy === 'build')) return 'build'
+  if (image && mode === 'never') return 'image'
+  if (isBuilt(name, choice)) return 'deployed'
+  const runsIt = current.some(({ Name, Labels }) => Name === name && Labels?.[STACK_IMAGE_LABEL] === image)
+  if (image && (mode === 'kept' || runsIt || (await exists(image)))) return 'image'
+  if (mode === 'missing') return 'build'
+  throw new CliError(`service ${name} has no image but its build, and is not deployed: leave out --no-build`)
+}
+
+/** Gives the services in `unbuilt` the images that they have. */
+export function withDeployedImages(
+  desired: DesiredStack,
+  unbuilt: readonly string[],
+  current: readonly ServiceSpec[],
+): DesiredStack {
+  return withSpecs(desired, (spec) => {
+    const { Name = '', Labels, TaskTemplate: task } = spec
+    if (!unbuilt.includes(Name)) return spec
+    const before = current.find((one) => one.Name === Name)?.TaskTemplate
+    const deployed = before?.ContainerSpec?.Image ?? ''
+    const Image = parseBuiltImage(deployed)
+      ? deployed
+      : builtImageName({ repository: task?.ContainerSpec?.Image ?? '', fingerprints: [NO_FINGERPRINT] })
+    const Platforms = before?.Placement?.Platforms
+    const TaskTemplate = {
+      ...task,
+      ContainerSpec: { ...task?.ContainerSpec, Image },
+      Placement: { ...task?.Placement, ...(Platforms && { Platforms }) },
+    }
+    return { ...spec, Labels: { ...Labels, [STACK_IMAGE_LABEL]: Image }, TaskTemplate }
+  })
+}

@@ -1,0 +1,47 @@
+// Remembers the images that `compose pull` has found, until an `up` on the same machine deploys them. Compose keeps them in its engine.
+
+import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+import { tryJson } from '../../../lib/encoding/try-json.ts'
+import { errorMessage } from '../../../lib/errors.ts'
+import type { Context } from '../../command.ts'
+import { CliError } from '../../line/cli-error.ts'
+
+export interface PulledImage {
+  /** with its digest */
+  readonly image: string
+  /** The image that the service had then; empty if it was not deployed. The pull is void once somebody has deployed another. */
+  readonly before: string
+}
+
+/** by the service's name */
+export type Pulled = Readonly<Record<string, PulledImage>>
+
+export class PulledImages {
+  readonly #path: string
+
+  constructor({ config }: Context, clusterId: string, stack: string) {
+    this.#path = join(config.directory, 'swarmctl', 'pulled', `${encodeURIComponent(clusterId)}-${stack}.json`)
+  }
+
+  read(): Pulled {
+    try {
+      const found = Object.entries((tryJson(readFileSync(this.#path, 'utf8')) ?? {}) as Pulled)
+      return Object.fromEntries(found.filter(([, one]) => typeof one?.image === 'string'))
+    } catch {
+      return {}
+    }
+  }
+
+  /** @throws {CliError} */
+  write(pulled: Pulled): void {
+    try {
+      if (Object.keys(pulled).length > 0) {
+        mkdirSync(dirname(this.#path), { recursive: true })
+        writeFileSync(this.#path, JSON.stringify(pulled))
+      } else rmSync(this.#path, { force: true })
+    } catch (error) {
+      throw new CliError(`cannot remember the pulled images: ${errorMessage(error)}`)
+    }
+  }
+}

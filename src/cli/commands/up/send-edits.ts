@@ -1,0 +1,30 @@
+// Sends the edited files of a data folder to its volume, while the services keep running.
+
+import type { VolumeJson } from '../../../api/volumes/json.ts'
+import { countText } from '../../../lib/text/count-text.ts'
+import type { Context } from '../../command.ts'
+import { CliError } from '../../line/cli-error.ts'
+import { naming } from '../stack/created-objects.ts'
+import { archiveOf, readBatch } from '../stack/watch/sync-batch.ts'
+import { volumePath } from '../volume/transfers.ts'
+import type { FolderFile, FolderState } from './folder-state.ts'
+
+/** @throws {CliError} */
+export async function sendEdits(
+  context: Context,
+  { ID, Name, Node }: VolumeJson,
+  state: FolderState,
+  edits: readonly FolderFile[],
+): Promise<void> {
+  const copies = edits.map((file) => ({ source: state.sourceOf(file), target: `/${file.path}` }))
+  const batch = readBatch(copies, (text) => {
+    throw new CliError(`${text}. Nothing was sent`)
+  })
+  const request = { body: await archiveOf(batch, { uid: 0, gid: 0 }), lasts: 'long' } as const
+  const sending = (await context.client()).json<{ KeptAs: string }>('PUT', `${volumePath(ID)}/edits`, request)
+  const { KeptAs } = await naming(`failed to send files to volume ${Name}`, sending)
+  const kept = KeptAs && `; what they replace is kept in ${Node}/${KeptAs}`
+  context.stdout.write(
+    `Sent ${countText(edits.length, 'file')} to volume ${Name}${kept}. No task is restarted for them\n`,
+  )
+}
