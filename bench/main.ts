@@ -4,7 +4,7 @@
  *   --only NAME   standing, idle, command, writes (cold: only its first part), secrets, deploy, update, image,
  *                 requests (single, label: only its row for one replica, or a moved label), failover,
  *                 loss, power, overlay, encryption, dump, start, spread, tables, dns, routes, placement or scale; may be repeated;
- *                 endurance (ten minutes of full load), stack, churn, backups and silence (dead: only its last row)
+ *                 endurance (ten minutes of full load), stack, project, churn, backups and silence (dead: only its last row)
  *                 run only if they are named
  *   --runs N      number of runs of each measure (default 5)
  *   --quick       a first impression in about five minutes
@@ -45,6 +45,7 @@ import { overlay } from './overlay.ts'
 import { placement } from './placement.ts'
 import { power } from './power.ts'
 import { Profiler } from './profiler.ts'
+import { project } from './project.ts'
 import { lastResults, type Results, saveResults, table } from './results.ts'
 import { routes } from './routes.ts'
 import { scale } from './scale.ts'
@@ -66,7 +67,7 @@ const MEASURES: readonly Measure[] = [
   ...[standing, idle, command, coldWrites, writes, secrets, deploy],
   ...[update, newImage, lostRequests, oneReplica, movedLabel, failover, loss, power],
   ...[overlay, encryption, dump, start, spreading, tables, dns, routes, placement, scale],
-  ...[endurance, stack, churn, backups, silence, dead],
+  ...[endurance, stack, project, churn, backups, silence, dead],
 ]
 
 /** Time limits of the whole bench. A measure in progress may take longer than its share. */

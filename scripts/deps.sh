@@ -180,7 +180,6 @@ lab_programs() {
     from_conda ntfy 2.21.0 "the test of notifications with a real ntfy server is skipped"
     have prometheus-alertmanager || need_unpacked prometheus-alertmanager prometheus-alertmanager
     from_conda oauth2-proxy 7.15.1 "the test of forward auth with a real server is skipped"
-    from_conda docker-compose 5.5.1 "the comparison with Docker Compose is skipped"
     from_conda restic 0.18.1 "backups are tested only with Debian's restic"
     from_conda seaweedfs 4.18 "the tests with an S3 server are skipped"
     have rclone || need_unpacked rclone rclone # an append-only store
@@ -210,6 +209,7 @@ lab_programs() {
     need socat socat
     need sysctl procps
     need tcpdump tcpdump
+    from_conda docker-compose 5.5.1 "the tests with Docker Compose are skipped"
     have promtool || need_unpacked promtool promtool
     have pebble || need_unpacked pebble pebble # an ACME server for tests
   fi

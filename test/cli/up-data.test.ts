@@ -4,9 +4,6 @@
 import { join } from 'node:path'
 import t from 'tap'
 import type { Labels } from '../../src/api/spec.ts'
-import { deployedProject } from '../../src/cli/commands/up/deployed-project.ts'
-import { withFillLabels } from '../../src/cli/commands/up/empty-volumes.ts'
-import { loadProject } from '../../src/cli/commands/up/load-project.ts'
 import { newVolume } from '../../src/manager/volumes/binding.ts'
 import { aNode } from '../support/objects.ts'
 import { project } from './up-project.ts'
@@ -144,22 +141,8 @@ t.test('the plan names empty volumes, and warns of data that never reached its v
   write({ 'pg/rows': 'real' })
   t.match(await up(), {
     exitCode: 0,
-    stderr: /^\.\/pg has data, but .* never filled .*volume rm.* myshop_dir-pg;.*\n$/,
+    stderr: /^The volume myshop_dir-pg lacks changes in .\/pg: rows\. It was never filled .*\n.* --send .\/pg\n/,
   })
-})
-
-t.test('a fill is recorded only if it brings data', async (t) => {
-  const { root } = await project(t, { 'pg/rows': 'real', 'bare/.gitkeep': '' })
-  const files = [{ name: 'compose.yaml', text: db('./pg:/d', './bare:/b') }]
-  const settings = { directory: root, environment: {}, envFiles: [], isProject: true }
-  const { paths } = loadProject({ name: 'myshop', files, settings }, deployedProject('myshop', [], []))
-  const place = { volume: 'v', node: 'n1', nodeId: 'n1', isFilled: false, labels: {}, slots: [] }
-  const fills = ['pg', 'bare'].map((name) => ({ ...place, path: join(root, name) }))
-  const labelled = withFillLabels({ stack: 'myshop', paths, wanted: [], current: [], volumes: [] }, fills)
-  t.strictSame(
-    labelled.map(({ labels }) => labels),
-    [FILLED, {}],
-  )
 })
 
 t.test('a part of a volume is refused before the release if its engine is too old', async (t) => {

@@ -49,7 +49,10 @@ export async function project(test: Pick<typeof t, 'teardown'>, files: Files) {
         [],
       )
       const { paths, warnings } = loadProject({ name: 'myshop', files, settings }, deployed)
-      return { table: mountsText('myshop', paths, []), warnings }
+      return {
+        table: mountsText('myshop', paths, { fills: [], states: new Map(), volumes: [], contents: [] }),
+        warnings,
+      }
     },
     container: (name: string) => spec(name).TaskTemplate!.ContainerSpec!,
     names: () =>

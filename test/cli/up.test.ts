@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import t from 'tap'
 import { packedMounts } from '../../src/api/project-files.ts'
 import { expandText } from '../../src/api/task-template.ts'
-import { anonymousVolume, folderVolume } from '../../src/cli/commands/up/volume-names.ts'
+import { anonymousVolume, folderVolume } from '../../src/api/volumes/project-names.ts'
 import { type Files, project } from './up-project.ts'
 
 const WEB = 'services:\n  web: {image: nginx}\n'

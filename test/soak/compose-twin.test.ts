@@ -17,7 +17,7 @@ import { type Entry, type Lines, onBoth, type Side, TwinProject, UP } from './tw
 
 const composeProgram = fromConda('docker-compose')
 if (!composeProgram) {
-  t.plan(0, 'there is no Docker Compose: run "scripts/deps.sh --soak"')
+  t.plan(0, 'there is no Docker Compose: run "scripts/deps.sh --tests"')
   process.exit(0)
 }
 
@@ -303,16 +303,78 @@ volumes: {named: }
 
   await project.down()
   project.write({ 'store/late': 'late' })
-  await project.up()
+  await project.must('compose', UP.compose)
+  t.match(await project.attempt('swarmctl', UP.swarmctl), { code: 1, stderr: /lacks changes in .\/store: late/ })
+  await project.must('swarmctl', [...UP.swarmctl, '--send', './store'])
   differs(
     t,
-    'a late file, and an anonymous volume after down',
+    'an anonymous volume after down',
     await project.inside('app', 'ls /store/late /cache/rows /named/rows 2>/dev/null'),
     {
       compose: ['/named/rows', '/store/late'],
-      swarmctl: ['/cache/rows', '/named/rows'],
+      swarmctl: ['/cache/rows', '/named/rows', '/store/late'],
     },
   )
+})
+
+const DAILY = String.raw`
+  say() { out=$(shift; "$@"); code=$?; echo "$1: $(xargs -d '\n' <<<"$out") ($code)"; }
+  running() { $COMPOSE ps --services | sort; }
+  logged() { until $COMPOSE logs "$@" | grep -q ready; do sleep 1; done; $COMPOSE logs "$@" | grep ready; }
+  say services eval '$COMPOSE config --services | sort'
+  say volumes $COMPOSE config --volumes
+  $COMPOSE up -d --pull never web >&2; say 'with its dependency' running
+  $COMPOSE up -d --pull never >&2; say all running
+  say states $COMPOSE ps --format '{{.Service}} {{.State}}'
+  say logs logged db
+  say 'bare logs' logged --no-log-prefix --tail 1 web
+  echo row | $COMPOSE exec -T db tee /rows/a >&2
+  say exec $COMPOSE exec -T -u 70 -w /rows -e MORE=more db sh -c 'id -u; pwd; echo $MORE $STAGE; cat a'
+  $COMPOSE exec -T db sh -c 'exit 3'; echo "exec ends with $?"
+  say run $COMPOSE run --rm --pull never -e STAGE=once db sh -c 'echo $STAGE; cat /rows/a'
+  say 'its own command' $COMPOSE run --rm --pull never tool
+  say 'another entrypoint' $COMPOSE run --rm --pull never --no-deps --entrypoint 'echo x' web y
+  $COMPOSE run --rm --pull never tool sh -c 'exit 4'; echo "run ends with $?"
+  $COMPOSE restart db >&2; say 'starts after restart' $COMPOSE exec -T db sh -c 'until [ $(wc -l < /rows/starts) = 2 ]; do sleep 1; done; echo 2'
+  $COMPOSE pull >&2; echo "pull ends with $?"
+  STAGE=next $COMPOSE up -d --pull never db >&2; say changed $COMPOSE exec -T db sh -c 'echo $STAGE'
+  $COMPOSE up -d --pull never --no-deps --scale web=2 web >&2; say scaled eval '$COMPOSE ps -q web | wc -l'
+  $COMPOSE logs nothing; echo "an unknown service ends with $?"
+  $COMPOSE down >&2; say 'after down' running
+  $COMPOSE up -d --pull never db >&2; say 'kept rows' $COMPOSE exec -T db cat /rows/a
+  $COMPOSE exec -T db touch /folder/written
+  $COMPOSE down -v >&2; $COMPOSE up -d --pull never db >&2
+  say 'after down -v' $COMPOSE exec -T db sh -c 'find /folder /rows/a -type f 2>/dev/null | sort'
+  $COMPOSE down -v >&2`
+
+t.test('one script of the daily commands prints the same', LONG, async (t) => {
+  const project = new TwinProject(places, 'daily')
+  const says = (text: string): string => `command: [sh, -c, "${text}; exec pause"]`
+  project.write({
+    '.env': 'STAGE=first\n',
+    'folder/seed': 'seed\n',
+    'compose.yaml': `services:
+  db: {${BOX}, environment: [STAGE], volumes: [rows:/rows, ./folder:/folder], ${says('echo >> /rows/starts; echo db is ready')}}
+  web: {${BOX}, depends_on: [db], ${says('echo web is ready')}}
+  worker: {${BOX}}
+  tool: {${BOX}, profiles: [tools], command: echo by default}
+volumes: {rows: }
+`,
+  })
+  alike(t, 'the script', await project.script(DAILY), [
+    'with its dependency: db web ',
+    'states: db running web running worker running',
+    'logs: db-1  | db is ready',
+    'exec: 70 /rows more first row',
+    'exec ends with 3',
+    'run: once row',
+    'its own command: by default',
+    'run ends with 4',
+    'changed: next',
+    'scaled: 2',
+    'kept rows: row',
+    'after down -v: /folder/seed /folder/written (',
+  ])
 })
 
 t.test('the same names lead to the same services', LONG, async (t) => {

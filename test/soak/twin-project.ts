@@ -58,14 +58,31 @@ export class TwinProject {
 
   /** Runs the side's client in its copy of the project. */
   attempt(side: Side, words: readonly string[], variables: readonly string[] = []): Promise<RunResult> {
-    const { laptop, manager, composeProgram } = this.#places
-    const client =
-      side === 'compose'
-        ? [composeProgram]
-        : [productNode, swarmctlLauncher, '-H', `unix://${manager.paths.swarmdSocket}`]
+    return this.#run(side, [...variables, ...this.#client(side), ...words])
+  }
+
+  /** The lines that a shell script prints, in which `$COMPOSE` is `docker compose` or `swarmctl compose`. */
+  script(text: string): Promise<Lines> {
+    return onBoth(async (side) => {
+      const words = [...this.#client(side), ...(side === 'swarmctl' ? ['compose'] : [])]
+      const { stdout, stderr } = await this.#run(side, [`COMPOSE=${words.join(' ')}`, 'bash', '--norc', '-c', text])
+      process.stderr.write(stderr)
+      return stdout.trimEnd().split('\n')
+    })
+  }
+
+  #client(side: Side): readonly string[] {
+    const { manager, composeProgram } = this.#places
+    return side === 'compose'
+      ? [composeProgram]
+      : [productNode, swarmctlLauncher, '-H', `unix://${manager.paths.swarmdSocket}`]
+  }
+
+  #run(side: Side, words: readonly string[]): Promise<RunResult> {
+    const { laptop } = this.#places
     // The classic builder needs no plugin, and asks no registry about a base image that the engine has.
     const env = { ...laptop.clientEnv('engine'), DOCKER_BUILDKIT: '0' }
-    return laptop.exec(['env', '-C', this.path(side), ...variables, ...client, ...words], { env })
+    return laptop.exec(['env', '-C', this.path(side), ...words], { env, timeoutMs: 600_000 })
   }
 
   /** @throws if the client fails, with its output */

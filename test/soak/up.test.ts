@@ -138,7 +138,7 @@ t.test('up builds an image, and a dry run knows the built one', LONG, async (t) 
   t.match(await up(), /is unchanged since release 1\n/)
 })
 
-t.test("up refuses beside Compose, warns about an image's volume, and starts a stopped task", LONG, async (t) => {
+t.test("up refuses beside Compose, keeps an image's volume, and starts a stopped task", LONG, async (t) => {
   await swarmctl('node', 'update', '--availability', 'active', 'n2')
   write('db/Dockerfile', 'FROM busybox\nVOLUME /rows\nCMD ["httpd", "-f", "-h", "/etc"]\n')
   write(
@@ -150,20 +150,20 @@ t.test("up refuses beside Compose, warns about an image's volume, and starts a s
   const docker = async (...words: readonly string[]) => (await lab.host('n2').docker(words)).stdout.trim()
   const labels = ['-l', 'com.docker.compose.project=db', '-l', 'com.docker.compose.config-hash=1']
   const old = await docker('run', '-d', '--pull', 'never', '--network', 'none', ...labels, 'busybox', 'sleep', '300')
-  t.match(await up(), { code: 1, stderr: /runs the project db on n2.*docker compose down/ })
+  t.match(await up(), { code: 1, stderr: /runs the project db on n2.*docker compose stop/ })
   t.notMatch(await swarmctl('service', 'ls'), 'db_db')
-  t.match(await up('--dry-run'), { code: 0, stderr: /docker compose down/ })
+  t.match(await up('--dry-run'), { code: 0, stderr: /docker compose stop/ })
   await docker('kill', old)
 
-  const warning = /db_db: its image keeps \/rows in an anonymous volume/g
-  t.equal((await up()).stderr.match(warning)?.length, 1)
+  t.notMatch((await up()).stderr, /anonymous volume/)
+  await inside('db_db', 'echo row > /rows/a')
   await docker('kill', await docker('ps', '-q', '-f', 'name=db_db'))
   await cluster.waitFor(
     'the plan starts db',
     async () => (await up('--dry-run')).stdout.includes('starts its ended'),
     60_000,
   )
-  const { code, stderr } = await up()
-  t.same([code, stderr.match(warning)?.length], [0, 1])
+  t.match(await up(), { code: 0 })
+  t.equal(await inside('db_db', 'cat /rows/a'), 'row\n')
   t.equal((await get('passwd', 8083)).code, 0)
 })

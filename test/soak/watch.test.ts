@@ -91,7 +91,7 @@ function watch(t: Test, argv: readonly string[], env: NodeJS.ProcessEnv) {
     })
   }
   t.teardown(() => {
-    if (child.exitCode === null) process.kill(-child.pid!, 'SIGKILL')
+    if (child.exitCode === null && child.signalCode === null) process.kill(-child.pid!, 'SIGKILL')
   })
   return {
     output: (): string => output,

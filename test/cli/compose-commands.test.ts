@@ -1,0 +1,55 @@
+// `swarmctl compose` against swarmd's API with a real store. soak/compose-twin.test.ts runs it beside Docker Compose.
+
+import t from 'tap'
+import { aNode } from '../support/objects.ts'
+import { project } from './up-project.ts'
+
+const FILE = `services:
+  web: {image: web, depends_on: [db], deploy: {replicas: 0}}
+  db: {image: db, deploy: {replicas: 0}}
+  proxy: {image: proxy, volumes: ["/var/run/docker.sock:/s:ro"], deploy: {replicas: 0}}
+`
+const UP = ['up', '-d', '--pull', 'never']
+
+t.test('up takes short names and their dependencies, and down removes one service', async (t) => {
+  const { run, names } = await project(t, { 'compose.yaml': FILE })
+  t.match(await run('compose', ...UP, 'wbe'), { exitCode: 1, stderr: /^no such service: wbe.*web/s })
+  t.match(await run('compose', '-f', 'compose.yaml', '-p', 'other', ...UP, '--no-deps', 'web', 'db'), { exitCode: 0 })
+  t.match(await run('compose', ...UP, 'web'), { exitCode: 0 })
+  t.strictSame(names(), ['myshop_db', 'myshop_web', 'other_db', 'other_web'])
+  t.match(await run('compose', 'down', 'web'), { exitCode: 0 })
+  t.strictSame(names(), ['myshop_db', 'other_db', 'other_web'])
+})
+
+t.test('a word or a flag without meaning here names what to do instead, and changes nothing', async (t) => {
+  const { run, names } = await project(t, { 'compose.yaml': FILE })
+  const others =
+    'attach bridge build commit cp create events export images kill ls pause port publish push rm scale start stats stop top unpause version volumes wait watch'
+  for (const word of others.split(' '))
+    t.match(await run('compose', word, 'web'), { exitCode: 1, stderr: /`(swarmctl|docker)/ }, word)
+  t.match(await run('compose', 'up', '--exit-code-from', 'web'), { exitCode: 1, stderr: /`swarmctl compose run`/ })
+  t.match(await run('compose', '--dry-run', 'down'), { exitCode: 1, stderr: /only with up/ })
+  t.strictSame(names(), [])
+})
+
+t.test('a service on the Docker socket is named, and --node keeps the project together from then on', async (t) => {
+  const { up, cluster, spec } = await project(t, { 'compose.yaml': FILE })
+  cluster.apply(
+    ['n1', 'n2'].map((Hostname) => ({ kind: 'create', object: aNode(Hostname, { description: { Hostname } }) })),
+  )
+  t.match((await up()).stderr, /myshop_proxy binds the Docker socket, .* add --node \S+/)
+  t.match(await up('--node', 'n3'), { exitCode: 1, stderr: /no node has the host name "n3"/ })
+  await up('--node', 'n2')
+  t.notMatch((await up()).stderr, /Docker socket/)
+  t.strictSame(spec('myshop_db').TaskTemplate?.Placement?.Constraints, ['node.hostname==n2'])
+  await up('--node', '')
+  t.notOk(spec('myshop_db').TaskTemplate?.Placement?.Constraints?.length)
+})
+
+t.test('a new service gets ten minutes for its first start under up, and none under stack deploy', async (t) => {
+  const { up, run, spec } = await project(t, { 'compose.yaml': FILE })
+  await up()
+  await run('stack', 'deploy', '-d', '--resolve-image', 'never', '-c', 'compose.yaml', 'plain')
+  const settings = ['myshop_db', 'plain_db'].map((name) => spec(name).Labels?.['io.swarmctl.first-start'])
+  t.strictSame(settings, ['10m', undefined])
+})
