@@ -63,7 +63,7 @@ interface SourceFile {
   readonly code: string
   /** paths of the project's imported files, including types and dynamic imports */
   readonly imports: readonly string[]
-  /** the ones that are loaded with the file, in which a circle would exist at run time */
+  /** the ones that are loaded with the file at run time */
   readonly loads: readonly string[]
 }
 
@@ -106,7 +106,7 @@ t.test('imports go only downward', async (t) => {
   t.same(upward, [])
 })
 
-t.test('no file imports itself through others', async (t) => {
+t.test('no file imports itself through others, not even for types', async (t) => {
   const byPath = new Map(source.map((file) => [file.path, file]))
   const done = new Set<string>()
   const cycles: string[] = []
@@ -114,7 +114,7 @@ t.test('no file imports itself through others', async (t) => {
     const at = trail.indexOf(path)
     if (at >= 0) cycles.push([...trail.slice(at), path].join(' → '))
     if (at >= 0 || done.has(path)) return
-    for (const target of byPath.get(path)?.loads ?? []) visit(target, [...trail, path])
+    for (const target of byPath.get(path)?.imports ?? []) visit(target, [...trail, path])
     done.add(path)
   }
   for (const file of source) visit(file.path, [])

@@ -11,6 +11,7 @@ import type { SitesMessage } from './http/site.ts'
 import type { NextImage } from './images/next-image.ts'
 import type { KeptQuery } from './logs/kept-logs.ts'
 import type { LogOptions } from './logs/log-options.ts'
+import type { ManagerAddress } from './manager-address.ts'
 import type { ProbeRequest } from './network-check.ts'
 import type { CommandNote, NodeCommand } from './node-command.ts'
 import type { NodeRanges } from './node-ranges.ts'
@@ -85,12 +86,6 @@ export type AttachmentAnswer =
   | { readonly kind: 'detached' }
   /** `message` is for the user. It is Docker's text if Docker has the same error. */
   | { readonly kind: 'refused'; readonly code: string; readonly message: string }
-
-export interface ManagerAddress {
-  readonly nodeId: string
-  /** host:port on which the manager listens for other nodes */
-  readonly address: string
-}
 
 /** A worker's request to get a task's image from another node. Only a manager with LEVELS.safeUpdates knows the optional fields. */
 export interface ImageRequest {

@@ -1,7 +1,7 @@
 // `swarmctl network check`: managers send requests to nodes, and each node tests its connections to the others. A node
 // tests from three places: its host, its data plane (for connections between nodes), and a container on each network.
 
-import type { ManagerAddress } from './dispatcher.ts'
+import type { ManagerAddress } from './manager-address.ts'
 
 export interface ProbeRequest {
   /** network ids; empty: all networks with containers on the node */

@@ -1,7 +1,7 @@
 // When swarmd stops, it is not yet known whether it only restarts or its machine shuts down. So swarmd-net acts as a witness: it watches
 // the engine and the containers, and reports to the leader on a `/session` connection that has no `hello`.
 
-import type { ManagerAddress } from './dispatcher.ts'
+import type { ManagerAddress } from './manager-address.ts'
 
 export const MAX_STOPPING_TASKS = 1_000
 

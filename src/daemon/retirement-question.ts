@@ -1,7 +1,7 @@
 // `/retirement` on the control port: before a worker leaves the cluster, it asks whether services still need the volumes on it. Any manager
 // with a current store can answer, so the worker need not know the leader, and only one manager must be new enough to know the path.
 
-import type { ManagerAddress } from '../api/dispatcher.ts'
+import type { ManagerAddress } from '../api/manager-address.ts'
 import type { HoldJson } from '../api/retirement.ts'
 import type { TransferJson } from '../api/volumes/json.ts'
 import { CodedError, errorMessage } from '../lib/errors.ts'

@@ -2,7 +2,7 @@
 
 import { PassThrough } from 'node:stream'
 import t, { type Test } from 'tap'
-import type { ManagerAddress } from '../../src/api/dispatcher.ts'
+import type { ManagerAddress } from '../../src/api/manager-address.ts'
 import type { Node, Task } from '../../src/api/objects.ts'
 import type { HoldJson } from '../../src/api/retirement.ts'
 import type { Labels } from '../../src/api/spec.ts'

@@ -5,11 +5,11 @@ import {
   type AssignedKey,
   DISPATCHER_PROTOCOL_VERSION,
   type HeartbeatPace,
-  type ManagerAddress,
   type ManagerMessage,
   type StreamFrame,
   type WorkerMessage,
 } from '../../src/api/dispatcher.ts'
+import type { ManagerAddress } from '../../src/api/manager-address.ts'
 import type { TaskStatus } from '../../src/api/objects.ts'
 import { decode, encode } from '../../src/lib/encoding/codec.ts'
 import { type CloseInfo, type Connection, RELAY_PATH } from '../../src/lib/net/connection.ts'

@@ -46,8 +46,10 @@ import {
   upgradeRequest,
   withoutHeaders,
 } from './http/raw-request.ts'
+import type { RequestName } from './http/request-name.ts'
 import { RoutePlaces } from './http/route-places.ts'
-import { isOwnPath, type RequestName, type Route } from './http/router.ts'
+import type { RoutedRequest } from './http/router.ts'
+import { isOwnPath, type Route } from './http/router.ts'
 import type { ServerContext } from './server-context.ts'
 import { ClusterEngines } from './view/cluster-engines.ts'
 import { ClusterView } from './view/cluster-view.ts'
@@ -249,7 +251,7 @@ export class ApiServer {
   }
 
   /** Passes on a request that takes over its connection (attach, exec), and returns the status of the response. */
-  async #directRaw(authorized: AuthorizedRequest, request: RawRequest): Promise<number> {
+  async #directRaw(authorized: RoutedRequest, request: RawRequest): Promise<number> {
     if (authorized.route?.place === 'raw') {
       if (headerOf(request, 'upgrade') === undefined) throw upgradeRequired()
       return authorized.route.handle(authorized, request)
@@ -264,7 +266,7 @@ export class ApiServer {
     return this.#outsidePause(authorized, () => passRaw(this.#engine, request, body))
   }
 
-  #outsidePause<T>(authorized: AuthorizedRequest, pass: () => Promise<T>): Promise<T> {
+  #outsidePause<T>(authorized: RoutedRequest, pass: () => Promise<T>): Promise<T> {
     return outsidePause({ engine: this.#engine, gate: this.#options.cluster.pauseGate?.() }, authorized, pass)
   }
 
@@ -289,7 +291,7 @@ export class ApiServer {
 
   /** Passes a request to its handler. Only an admin's request can get the view of all nodes' containers, or go to an engine unchanged. */
   async #direct(
-    authorized: AuthorizedRequest,
+    authorized: RoutedRequest,
     request: IncomingMessage,
     response: ServerResponse,
     version: number,
@@ -325,7 +327,7 @@ export class ApiServer {
   }
 
   async #answer(
-    authorized: AuthorizedRequest,
+    authorized: RoutedRequest,
     route: Route,
     request: IncomingMessage,
     response: ServerResponse,

@@ -13,7 +13,7 @@ import { BackupCommands } from '../links/backup-commands.ts'
 import { isJob } from '../tasks/service-settings.ts'
 import { isDown, isRunning } from '../tasks/slots.ts'
 import { eachNode } from './each-node.ts'
-import type { StepContext } from './run-steps.ts'
+import type { StepContext } from './step-context.ts'
 
 const ANSWER_WITHIN_MS = 60_000
 /** The list is part of the repository's record. */

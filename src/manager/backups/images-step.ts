@@ -14,7 +14,7 @@ import { type Holder, type ImageChoice, imageChoices } from './image-choices.ts'
 import { listSnapshots } from './list-snapshots.ts'
 import { accessOf, changeRepository, originOf } from './repository.ts'
 import { knows } from './repository-nodes.ts'
-import type { StepContext } from './run-steps.ts'
+import type { StepContext } from './step-context.ts'
 import { usedImages } from './used-images.ts'
 
 /** The tags of a state's snapshot name each image, and their number is limited. */

@@ -10,7 +10,7 @@ import { nodeName } from '../volumes/volume-texts.ts'
 import { coverageOf } from './coverage.ts'
 import { eachNode } from './each-node.ts'
 import { repositoryOf } from './repository.ts'
-import type { StepContext } from './run-steps.ts'
+import type { StepContext } from './step-context.ts'
 
 const ANSWER_WITHIN_MS = 60_000
 

@@ -10,7 +10,7 @@ import { updated } from '../volumes/binding.ts'
 import { lineageOf } from '../volumes/volume-users.ts'
 import { coverageOf } from './coverage.ts'
 import { backupOf, changeRepository } from './repository.ts'
-import type { StepContext } from './run-steps.ts'
+import type { StepContext } from './step-context.ts'
 
 const NAMED = 5
 const VOLUMES_AT_ONCE = 50

@@ -6,7 +6,7 @@ import { someOf } from '../../lib/text/some-of.ts'
 import { formatTime, parseTime } from '../../lib/time/clock.ts'
 import { toSecond } from '../volumes/volume-texts.ts'
 import { changeRepository } from './repository.ts'
-import type { StepContext } from './run-steps.ts'
+import type { StepContext } from './step-context.ts'
 
 const NAMED = 3
 

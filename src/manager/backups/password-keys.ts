@@ -7,7 +7,7 @@ import { CodedError, errorMessage } from '../../lib/errors.ts'
 import { BackupCommands } from '../links/backup-commands.ts'
 import { accessOf, changeRepository } from './repository.ts'
 import { onRepositoryNode } from './repository-nodes.ts'
-import type { StepContext } from './run-steps.ts'
+import type { StepContext } from './step-context.ts'
 
 /** @throws {CodedError} REPOSITORY_PASSWORD */
 export async function requirePasswordKey(context: StepContext): Promise<void> {

@@ -16,9 +16,9 @@ import { expiredSnapshots, type Retention } from './expired-snapshots.ts'
 import { listWithRelatives } from './list-snapshots.ts'
 import { accessOf, backupOf, changeRepository, damageOf, requireRepository, snapshotsOf } from './repository.ts'
 import { onRepositoryNode } from './repository-nodes.ts'
-import type { StepContext } from './run-steps.ts'
 import { snapshotsInUse } from './snapshots-in-use.ts'
 import { removeStaleLocks } from './stale-locks.ts'
+import type { StepContext } from './step-context.ts'
 
 /** The ids of one command must fit into a message and a command line. */
 const IDS_AT_ONCE = 1_000

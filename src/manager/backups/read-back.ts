@@ -9,7 +9,7 @@ import { ageMs } from '../loop/waits.ts'
 import { endDamage } from './repair.ts'
 import { accessOf, changeRepository } from './repository.ts'
 import { onRepositoryNode } from './repository-nodes.ts'
-import type { StepContext } from './run-steps.ts'
+import type { StepContext } from './step-context.ts'
 
 export const PARTS = 30
 /** A little less than a day, so that each daily run reads. Stores charge for what is read. */

@@ -11,8 +11,8 @@ import type { StoreView } from '../store/types.ts'
 import { listSnapshots } from './list-snapshots.ts'
 import { accessOf, changeRepository, damageOf } from './repository.ts'
 import { onRepositoryNode } from './repository-nodes.ts'
-import type { StepContext } from './run-steps.ts'
 import { snapshotsInUse } from './snapshots-in-use.ts'
+import type { StepContext } from './step-context.ts'
 
 const NAMED = 10
 const IDS_AT_ONCE = 1_000

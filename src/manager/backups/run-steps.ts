@@ -1,22 +1,11 @@
 // The steps of a run that follow its volumes.
 
-import type { BackupRun, StepName } from '../../api/backups/records.ts'
-import type { Repository } from '../../api/objects.ts'
-import type { Links } from '../links/links.ts'
-import type { NodeCommands } from '../links/node-commands.ts'
-import type { LoopOptions } from '../loop/loop-options.ts'
+import type { StepName } from '../../api/backups/records.ts'
 import { imagesStep } from './images-step.ts'
 import { pruneSnapshots } from './prune-snapshots.ts'
 import { readBack } from './read-back.ts'
 import { stateStep } from './state-step.ts'
-
-export interface StepContext extends Omit<LoopOptions, 'subscribe'> {
-  readonly commands: NodeCommands
-  readonly links: Links
-  readonly repository: Repository
-  readonly run: BackupRun
-  readonly signal: AbortSignal
-}
+import type { StepContext } from './step-context.ts'
 
 /**
  * Resolves with a short text about what the step did, which is empty if it had nothing to do. A step may be repeated, after a failure or by

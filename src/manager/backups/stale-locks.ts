@@ -8,7 +8,7 @@ import type { StoreView } from '../store/types.ts'
 import { eachNode } from './each-node.ts'
 import { accessOf } from './repository.ts'
 import { onRepositoryNode, resticNodes } from './repository-nodes.ts'
-import type { StepContext } from './run-steps.ts'
+import type { StepContext } from './step-context.ts'
 
 const STALE_MS = 30 * 60_000
 

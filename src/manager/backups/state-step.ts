@@ -9,8 +9,8 @@ import { BackupCommands } from '../links/backup-commands.ts'
 import { removeReplacedKeys, requirePasswordKey } from './password-keys.ts'
 import { accessOf, originOf, snapshotsOf } from './repository.ts'
 import { onRepositoryNode } from './repository-nodes.ts'
-import type { StepContext } from './run-steps.ts'
 import { sealedBackup } from './sealed-backup.ts'
+import type { StepContext } from './step-context.ts'
 
 /** Stays below the limit for a snapshot's tags. Images come first, because nothing else keeps their snapshots. */
 const MAX_USES = 1_900

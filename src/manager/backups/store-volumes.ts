@@ -15,7 +15,7 @@ import { volumeToStore } from '../volumes/volume-to-store.ts'
 import type { VolumeGroup } from '../volumes/volume-users.ts'
 import { labelsInEffect } from './coverage.ts'
 import { accessOf, backupOf, originOf, repositoryOf, snapshotsOf } from './repository.ts'
-import type { StepContext } from './run-steps.ts'
+import type { StepContext } from './step-context.ts'
 
 const FAILURE_LOG = 'could not back up volumes'
 

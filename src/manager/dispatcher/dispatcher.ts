@@ -5,13 +5,13 @@ import { isDeepStrictEqual } from 'node:util'
 import { sendsEncrypted } from '../../api/cluster-encryption.ts'
 import {
   DISPATCHER_PROTOCOL_VERSION,
-  type ManagerAddress,
   SESSION_CLOSE,
   type StreamRequest,
   type WorkerMessage,
 } from '../../api/dispatcher.ts'
 import { runsNothing } from '../../api/engine-outage.ts'
 import { LEVELS } from '../../api/feature-levels.ts'
+import type { ManagerAddress } from '../../api/manager-address.ts'
 import type { Node } from '../../api/objects.ts'
 import { restMs, TIMES, timesAt } from '../../api/times.ts'
 import type { Tunnel } from '../../api/tunnel.ts'

@@ -5,12 +5,12 @@ import {
   type AssignedKey,
   DISPATCHER_PROTOCOL_VERSION,
   type HeartbeatPace,
-  type ManagerAddress,
   type ManagerMessage,
   SESSION_CLOSE,
   type StreamRequest,
 } from '../../api/dispatcher.ts'
 import { LEVELS } from '../../api/feature-levels.ts'
+import type { ManagerAddress } from '../../api/manager-address.ts'
 import { type Holdings, OBJECTS, type UpdateSummary } from '../../api/resumption.ts'
 import { encode, encodeTransient } from '../../lib/encoding/codec.ts'
 import { errorCode } from '../../lib/errors.ts'

@@ -20,7 +20,7 @@ import {
 } from '../tasks/bind-data.ts'
 import { nodeMeetsExpressions } from '../tasks/constraint.ts'
 import { isDown, isLive, mayRun } from '../tasks/slots.ts'
-import type { Filter } from './filters.ts'
+import type { Filter } from './filter.ts'
 import type { NodeInfo } from './node-info.ts'
 
 interface Home {

@@ -7,7 +7,7 @@ import { parseTime } from '../../lib/time/clock.ts'
 import { ageMs } from '../loop/waits.ts'
 import type { StoreView } from '../store/types.ts'
 import { isReadyAndActive } from '../tasks/slots.ts'
-import type { SharedFilter } from './filters.ts'
+import type { SharedFilter } from './filter.ts'
 import type { NodeInfo } from './node-info.ts'
 
 /** How long a task waits for a node's first report on a path. The node then counts as one that cannot tell. */

@@ -1,7 +1,8 @@
 // Keeps the nodes that pass a list of filters sorted by load between scheduler passes. A pass then looks only at the nodes that have
 // changed, and at as many of the best nodes as it has tasks.
 
-import { type Filter, firstRefusing, Tally } from './filters.ts'
+import type { Filter } from './filter.ts'
+import { firstRefusing, Tally } from './filters.ts'
 import type { NodeInfo } from './node-info.ts'
 import type { Spread } from './placement.ts'
 

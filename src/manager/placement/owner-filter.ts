@@ -5,7 +5,7 @@ import { networkOwnerName } from '../../api/service-labels.ts'
 import { countText } from '../../lib/text/count-text.ts'
 import type { StoreView } from '../store/types.ts'
 import { ownerTasksOf, taskToJoin, usesHostNetwork } from '../tasks/pods.ts'
-import type { Filter } from './filters.ts'
+import type { Filter } from './filter.ts'
 
 export const NO_OWNER = 'no task to share the network with'
 

@@ -15,7 +15,7 @@ import { slotOf } from '../tasks/mount-settings.ts'
 import { isGlobal, isJob } from '../tasks/service-settings.ts'
 import { isDown, isLive } from '../tasks/slots.ts'
 import { closedText } from './bind-home-filter.ts'
-import type { Filter } from './filters.ts'
+import type { Filter } from './filter.ts'
 import type { NodeInfo } from './node-info.ts'
 
 /** A bind mount of the task, and one of another service with files in common. */

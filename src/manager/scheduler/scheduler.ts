@@ -22,18 +22,17 @@ import { bindHomePreferences } from '../placement/bind-home-filter.ts'
 import { awaitsBindReports, filledSourcePreference } from '../placement/bind-source-filter.ts'
 import { ClusterMap } from '../placement/cluster-map.ts'
 import { waitsFor } from '../placement/dependencies.ts'
+import type { Filter, SharedFilter } from '../placement/filter.ts'
 import {
   diskPressure,
   type Explanation,
   explain,
-  type Filter,
   filtersFor,
   filtersOfSlot,
   firstRefusing,
   firstReportedCause,
   passes,
   refusalOf,
-  type SharedFilter,
   Tally,
   usesWireguard,
 } from '../placement/filters.ts'

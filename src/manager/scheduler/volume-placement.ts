@@ -3,7 +3,7 @@
 import type { DataMount, SlotSpec } from '../../api/data-mounts.ts'
 import type { Task, Volume } from '../../api/objects.ts'
 import type { ReconcileContext } from '../loop/controller.ts'
-import type { Filter } from '../placement/filters.ts'
+import type { Filter } from '../placement/filter.ts'
 import type { NodeInfo } from '../placement/node-info.ts'
 import type { Change, StoreView } from '../store/types.ts'
 

@@ -3,9 +3,11 @@
 
 import type { DataPlaneProblem, DataPlaneReport } from '../../api/data-plane.ts'
 import type { ProbeAnswer, ProbeRequest } from '../../api/network-check.ts'
+import type { WitnessCommand } from '../../api/witness.ts'
+import type { TlsCredentials } from '../../lib/net/tls.ts'
+import type { EngineLocation } from '../driver/engine-api.ts'
 import type { DesiredChange } from '../records/desired-state.ts'
 import type { KernelCounters } from '../report/statistics.ts'
-import type { WitnessCall } from './control-protocol.ts'
 
 /** Statistics of the data plane. The counters can restart at 0, for example when swarmd-net restarts. */
 export interface DataPlaneStatistics {
@@ -14,6 +16,14 @@ export interface DataPlaneStatistics {
   /** The counters of the data plane's nftables rules; `undefined` if the caller did not ask for them. */
   readonly kernel: KernelCounters | undefined
   readonly problems: readonly DataPlaneProblem[]
+}
+
+export interface WitnessCall {
+  readonly order: WitnessCommand
+  /** The node's certificate and key. swarmd-net keeps them in memory only. */
+  readonly credentials: TlsCredentials
+  readonly engine: EngineLocation
+  readonly hasLiveRestore: boolean
 }
 
 /** What swarmd must know about the data plane when it creates containers and networks on the engine. */

@@ -4,11 +4,9 @@
 
 import type { DataPlaneReport } from '../../api/data-plane.ts'
 import type { ProbeAnswer, ProbeRequest } from '../../api/network-check.ts'
-import type { WitnessCommand } from '../../api/witness.ts'
-import type { TlsCredentials } from '../../lib/net/tls.ts'
 import type { EngineLocation } from '../driver/engine-api.ts'
 import type { DesiredChange } from '../records/desired-state.ts'
-import type { DataPlaneFacts, DataPlaneStatistics, DrainOptions } from './client.ts'
+import type { DataPlaneFacts, DataPlaneStatistics, DrainOptions, WitnessCall } from './client.ts'
 
 export const CONTROL_FILE = 'control.sock'
 
@@ -25,14 +23,6 @@ export interface VersionAnswer {
 export interface ReportAnswer {
   readonly serial: number
   readonly report: DataPlaneReport
-}
-
-export interface WitnessCall {
-  readonly order: WitnessCommand
-  /** The node's certificate and key. swarmd-net keeps them in memory only. */
-  readonly credentials: TlsCredentials
-  readonly engine: EngineLocation
-  readonly hasLiveRestore: boolean
 }
 
 export interface ControlCalls {

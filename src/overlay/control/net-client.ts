@@ -10,6 +10,7 @@ import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import { type Clock, sleep } from '../../lib/time/clock.ts'
 import { type DesiredChange, DesiredStore } from '../records/desired-state.ts'
+import type { WitnessCall } from './client.ts'
 import {
   type DataPlane,
   type DataPlaneFacts,
@@ -19,7 +20,7 @@ import {
   type WitnessControl,
 } from './client.ts'
 import { ANSWER_TIMEOUT_MS, askVersion, callControl } from './control-client.ts'
-import { type ControlCalls, type VersionAnswer, WITNESS_ANSWER_MS, type WitnessCall } from './control-protocol.ts'
+import { type ControlCalls, type VersionAnswer, WITNESS_ANSWER_MS } from './control-protocol.ts'
 import { readEndedTasks } from './ended-tasks.ts'
 
 export interface NetClientOptions {

@@ -2,11 +2,11 @@
 
 import {
   DISPATCHER_PROTOCOL_VERSION,
-  type ManagerAddress,
   type ManagerMessage,
   SESSION_CLOSE,
   type WorkerMessage,
 } from '../../api/dispatcher.ts'
+import type { ManagerAddress } from '../../api/manager-address.ts'
 import { TIMES, timesAt } from '../../api/times.ts'
 import type { WitnessReport } from '../../api/witness.ts'
 import { backoffMs } from '../../lib/async/backoff.ts'

@@ -1,12 +1,8 @@
 // Detects that this machine is a clone of another node (api/clones.ts), and reports that to the managers.
 
 import { CLONE_REPORT_MS } from '../../api/clones.ts'
-import {
-  DISPATCHER_PROTOCOL_VERSION,
-  type ManagerAddress,
-  type ManagerMessage,
-  type WorkerMessage,
-} from '../../api/dispatcher.ts'
+import { DISPATCHER_PROTOCOL_VERSION, type ManagerMessage, type WorkerMessage } from '../../api/dispatcher.ts'
+import type { ManagerAddress } from '../../api/manager-address.ts'
 import { unlessAborted } from '../../lib/async/scope.ts'
 import { withinTime } from '../../lib/async/within-time.ts'
 import { encode } from '../../lib/encoding/codec.ts'

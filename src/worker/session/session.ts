@@ -4,11 +4,11 @@
 import { setMaxListeners } from 'node:events'
 import {
   DISPATCHER_PROTOCOL_VERSION,
-  type ManagerAddress,
   type ManagerMessage,
   SESSION_CLOSE,
   type WorkerMessage,
 } from '../../api/dispatcher.ts'
+import type { ManagerAddress } from '../../api/manager-address.ts'
 import { expanded } from '../../api/record-rows.ts'
 import { type PeriodTimes, restMs, TIMES, timesAt } from '../../api/times.ts'
 import { encode } from '../../lib/encoding/codec.ts'

@@ -2,7 +2,8 @@
 // named "call" (manager/standbys.ts).
 
 import { isDeepStrictEqual } from 'node:util'
-import { type ManagerAddress, SESSION_CLOSE, STANDBY_CALL } from '../../api/dispatcher.ts'
+import { SESSION_CLOSE, STANDBY_CALL } from '../../api/dispatcher.ts'
+import type { ManagerAddress } from '../../api/manager-address.ts'
 import { TIMES } from '../../api/times.ts'
 import { backoffMs } from '../../lib/async/backoff.ts'
 import { CodedError } from '../../lib/errors.ts'

@@ -2,7 +2,8 @@
 // The machine may be about to shut down, so traffic is moved to tasks on other nodes. No container is touched.
 
 import { setMaxListeners } from 'node:events'
-import type { ManagerAddress, WorkerMessage } from '../../api/dispatcher.ts'
+import type { WorkerMessage } from '../../api/dispatcher.ts'
+import type { ManagerAddress } from '../../api/manager-address.ts'
 import { writesToMount } from '../../api/object-facts.ts'
 import type { Task } from '../../api/objects.ts'
 import { drainTimeMs } from '../../api/service-labels.ts'

@@ -2,7 +2,7 @@
 // with simplified certificates.
 
 import type { BackupState } from '../../../src/api/backup-archive.ts'
-import type { ManagerAddress } from '../../../src/api/dispatcher.ts'
+import type { ManagerAddress } from '../../../src/api/manager-address.ts'
 import { ContainerAttachments } from '../../../src/daemon/container-attachments.ts'
 import { Scope } from '../../../src/lib/async/scope.ts'
 import { CodedError, errorCode } from '../../../src/lib/errors.ts'

@@ -2,7 +2,7 @@
 // power together with the machine.
 
 import type { BackupState } from '../../../src/api/backup-archive.ts'
-import type { ManagerAddress } from '../../../src/api/dispatcher.ts'
+import type { ManagerAddress } from '../../../src/api/manager-address.ts'
 import { errorCode, errorMessage } from '../../../src/lib/errors.ts'
 import type { Log } from '../../../src/lib/log.ts'
 import type { Connection, DialOptions } from '../../../src/lib/net/connection.ts'

@@ -2,7 +2,7 @@
 // identities replace the sockets, HTTPS and certificates of src/daemon, with the same rules.
 
 import type { BackupState } from '../../../src/api/backup-archive.ts'
-import type { ManagerAddress } from '../../../src/api/dispatcher.ts'
+import type { ManagerAddress } from '../../../src/api/manager-address.ts'
 import { Scope } from '../../../src/lib/async/scope.ts'
 import { CodedError } from '../../../src/lib/errors.ts'
 import type { Log } from '../../../src/lib/log.ts'

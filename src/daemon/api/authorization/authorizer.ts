@@ -10,6 +10,7 @@ import { requireAction } from '../../../manager/rbac/require-action.ts'
 import { scopedView, visibleView } from '../../../manager/rbac/scoped-view.ts'
 import type { StateAccess } from '../cluster-access.ts'
 import type { AuthorizedRequest, IncomingRequest } from '../http/authorized-request.ts'
+import type { RoutedRequest } from '../http/router.ts'
 import type { ManagerState } from '../node-state.ts'
 import { requireRightsUnchanged, rightsFor, skipsRoleCheck } from './admission.ts'
 import { CURRENT_MS, cutOff, isCurrent } from './is-current.ts'
@@ -23,7 +24,7 @@ export interface AuthorizerOptions extends TrailOptions {
   readonly log: Log
 }
 
-type Entered = Omit<AuthorizedRequest, 'rights' | 'state' | 'confirm' | 'require'> & { readonly trail: Trail }
+type Entered = Omit<RoutedRequest, 'rights' | 'state' | 'confirm' | 'require'> & { readonly trail: Trail }
 
 /**
  * How long an admin's request waits for this manager's store to be up to date. After that, it is authorized from the possibly stale store,
@@ -48,7 +49,7 @@ export class Authorizer {
    */
   async enter(
     incoming: IncomingRequest,
-    serve: (authorized: AuthorizedRequest) => Promise<number>,
+    serve: (authorized: RoutedRequest) => Promise<number>,
     { isRaw = false } = {},
   ): Promise<void> {
     // The spread comes last for speed: if an object literal begins with a spread, V8 creates new hidden classes for the fields after it.
@@ -59,7 +60,7 @@ export class Authorizer {
       if (needsCurrentStore(request)) await this.#awaitCurrentStore(request)
       const authorized = this.#admit(request)
       const status = await (needsRightsWatch(authorized)
-        ? this.#open.during(authorized, serve, isRaw)
+        ? this.#open.during(authorized, () => serve(authorized), isRaw)
         : serve(authorized))
       this.#ended(request, { kind: 'answered', status })
     } catch (error) {
@@ -89,11 +90,11 @@ export class Authorizer {
     return rightsFor(request, cluster.state(), clock.wallMs())
   }
 
-  #admit(request: Entered): AuthorizedRequest {
+  #admit(request: Entered): RoutedRequest {
     const rights = this.#rights(request)
     requireAction(request.caller, rights, request.name.action, { path: request.name.path })
     const checks = skipsRoleCheck(request) ? [] : [() => requireRightsUnchanged(request, rights, this.#rights(request))]
-    const authorized: AuthorizedRequest = {
+    const authorized: RoutedRequest = {
       rights,
       state: () => {
         const state = this.#options.cluster.state()
@@ -137,7 +138,7 @@ function needsCurrentStore(request: Entered): boolean {
  * Whether the request must be watched, so that it ends when its caller loses a right. Writes for the leader are not watched: they are
  * checked again just before they run, and admins who lower their own role must still get the answer.
  */
-function needsRightsWatch(authorized: AuthorizedRequest): boolean {
+function needsRightsWatch(authorized: RoutedRequest): boolean {
   return !skipsRoleCheck(authorized) && (authorized.route?.place !== 'leader' || authorized.method === 'GET')
 }
 

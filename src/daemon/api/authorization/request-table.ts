@@ -1,7 +1,9 @@
 // Classifies every request: as a route of swarmd, as a known request for the engine, or as an unknown one that only admins may send.
 
 import type { NamedRequest } from '../http/authorized-request.ts'
-import { decodePart, type RequestName, type Route, Router } from '../http/router.ts'
+import type { RequestName } from '../http/request-name.ts'
+import type { Routed } from '../http/router.ts'
+import { decodePart, type Route, Router } from '../http/router.ts'
 
 /** The known requests that go to an engine. */
 const ENGINE_REQUESTS: readonly RequestName[] = [
@@ -37,7 +39,7 @@ export class RequestTable {
   }
 
   /** Finds the request's row in the table. `path` has no version and no query, and is still percent-encoded. */
-  find(method: string, path: string): NamedRequest {
+  find(method: string, path: string): NamedRequest & Routed {
     const match = this.#router.match(method, path)
     if (match) return { name: match.route, id: match.id, route: match.route }
     // An engine decodes the whole path before it looks for a route.

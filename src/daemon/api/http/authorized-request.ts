@@ -6,7 +6,7 @@ import type { Rights } from '../../../api/rbac/rights.ts'
 import type { Proposer } from '../../../manager/store/types.ts'
 import type { Target } from '../../engine/api-version.ts'
 import type { ClusterState, ManagerState } from '../node-state.ts'
-import type { RequestName, Route } from './router.ts'
+import type { RequestName } from './request-name.ts'
 
 export interface AuthorizedRequest extends IncomingRequest, NamedRequest {
   /** the caller's rights when the request was admitted */
@@ -36,8 +36,6 @@ export interface NamedRequest {
   readonly name: RequestName
   /** the value of `{id}`, decoded; '' if the path has no `{id}` */
   readonly id: string
-  /** swarmd's route for the request; undefined if swarmd does not answer the request itself */
-  readonly route: Route | undefined
 }
 
 /** What the API server knows about a connection before its first request. */

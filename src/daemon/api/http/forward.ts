@@ -1,7 +1,7 @@
 // Forwards a follower's request to the leader over mutual TLS, and the response to the client.
 
 import type { IncomingMessage } from 'node:http'
-import type { ManagerAddress } from '../../../api/dispatcher.ts'
+import type { ManagerAddress } from '../../../api/manager-address.ts'
 import { CodedError, errorMessage } from '../../../lib/errors.ts'
 import type { Clock } from '../../../lib/time/clock.ts'
 import { findOptional } from '../../../manager/store/lookup.ts'
@@ -54,7 +54,7 @@ export function forward(
         ...(call.body.length > 0 || call.method === 'POST' ? { 'content-length': String(call.body.length) } : {}),
       },
     })
-    let deadlineMs = clock.nowMs() + (call.authorized.route?.isSlow ? SLOW_ANSWER_MS : ANSWER_MS)
+    let deadlineMs = clock.nowMs() + (call.authorized.name.isSlow ? SLOW_ANSWER_MS : ANSWER_MS)
     let replacedMs: number | undefined
     const look = (): void => {
       const nowMs = clock.nowMs()

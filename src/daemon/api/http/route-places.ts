@@ -122,7 +122,7 @@ export class RoutePlaces {
 /** Makes a follower refuse settings that are too new for the cluster: an older leader would store the label and ignore it. */
 function requireKnownSettings(view: StoreView, call: Call): void {
   if ((view.cluster()?.featureLevel ?? 0) >= OWN_FEATURE_LEVEL) return
-  const path = call.authorized.route?.path
+  const { path } = call.authorized.name
   if (path !== '/services/create' && path !== '/services/{id}/update') return
   const stored = path === '/services/create' ? undefined : findOptional(view, 'service', call.id)
   requireServiceLabelLevels(view, decodeJson(call, serviceSpecDecoder), stored?.spec)

@@ -3,7 +3,7 @@
 import { isIP } from 'node:net'
 import { sendsEncrypted, WIREGUARD_PORTS_TEXT } from '../../../api/cluster-encryption.ts'
 import { ADDRESS_GONE } from '../../../api/data-plane.ts'
-import type { ManagerAddress } from '../../../api/dispatcher.ts'
+import type { ManagerAddress } from '../../../api/manager-address.ts'
 import type {
   NetworkCheckJson,
   NetworkProbeJson,
