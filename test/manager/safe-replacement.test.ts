@@ -440,6 +440,7 @@ t.test('a scale neither resumes a paused update nor takes away its way back', as
   const { updateStatus, previousSpec } = shop.service('web')
   t.equal(updateStatus?.State, 'paused')
   t.has(previousSpec, { Mode, TaskTemplate: { ContainerSpec: { Image: OLD } } })
+  await t.resolves(cluster.untilRunning('web', 4), 'the new replica gets the version that works')
 })
 
 /** A service `web` outside a stack, and a function that updates it through the API. */

@@ -84,12 +84,16 @@ function addSlots(
   const starting = standing.filter((slot) => slot.standing.some(isStarting)).length
   if (standing.length >= wanted) return filled
   const holders = new Map(vacant.map((one) => [one.slot, lastHolder(one.tasks)]))
+  // A paused update does not spread to a new replica. But the new version may have written the data that a slot returns to.
+  const old = standing.flatMap((slot) => slot.standing).find((task) => isRunning(task) && plan.keepsVersion(task))
+  const withData = new Set(old && plan.slotsWithData())
   for (const slot of slotNumbers(plan)) {
     if (standing.length + filled.size >= wanted || plan.isFull) break
     if (used.has(slot) || filled.has(slot)) continue
     if (plan.isCrowded(starting + filled.size)) break
     filled.add(slot)
-    plan.add(plan.create({ slot, nodeId: '', desiredState: 'running', origin: { kind: 'replica' } }, holders.get(slot)))
+    const model = holders.get(slot) ?? (withData.has(slot) ? undefined : old)
+    plan.add(plan.create({ slot, nodeId: '', desiredState: 'running', origin: { kind: 'replica' } }, model))
   }
   return filled
 }
