@@ -2,6 +2,7 @@
 // secrets and configs.
 
 import { createHash } from 'node:crypto'
+import { commonBindSources } from '../../../api/bind-sources.ts'
 import { writtenVolumes } from '../../../api/data-mounts.ts'
 import type { ServiceJson } from '../../../api/docker-json.ts'
 import { PRE_START_LABEL, type PreStartJson, preStartSteps } from '../../../api/hooks/pre-start.ts'
@@ -117,15 +118,20 @@ export function renameWarnings(wanted: readonly ServiceSpec[], current: readonly
   const surplus = current.filter(({ Name = '' }) => !isStandInName(Name) && !wanted.some((spec) => spec.Name === Name))
   return surplus.flatMap((old) =>
     added.flatMap((next) =>
-      writtenVolumes(next)
-        .filter((name) => writtenVolumes(old).includes(name))
+      writtenData(next)
+        .filter((name) => writtenData(old).includes(name))
         .slice(0, 1)
         .map(
           (name) =>
-            `${old.Name} is no longer in the file but stays, so it shares the volume ${name} with ${next.Name}. Two writers damage most databases: --prune removes ${old.Name} first`,
+            `${old.Name} is no longer in the file but stays, so it shares the ${name} with ${next.Name}. Two writers damage most databases: --prune removes ${old.Name} first`,
         ),
     ),
   )
+}
+
+function writtenData(spec: ServiceSpec): readonly string[] {
+  const folders = commonBindSources(spec).flatMap(({ holdsData, path }) => (holdsData ? `folder ${path}` : []))
+  return [...writtenVolumes(spec).map((name) => `volume ${name}`), ...folders]
 }
 
 export interface ImageChoice {

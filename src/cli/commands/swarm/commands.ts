@@ -34,6 +34,7 @@ import {
   updateSwarm,
 } from './flags.ts'
 import { importCommand } from './import/command.ts'
+import { OLD_MANAGERS } from './old-managers.ts'
 
 /** The default of --await-nodes, in nanoseconds like the durations of flags. */
 const DEFAULT_AWAIT_NS = 10 * 60 * 1e9
@@ -106,7 +107,10 @@ async function init(context: Context, flags: Flags): Promise<void> {
   })
   await warnAboutLabels(context, 'cluster', flags.list('label-add'))
   context.stdout.write(`Swarm initialized: current node (${nodeId}) is now a manager.\n\n`)
-  if (body.ForceNewCluster) await warnOfRestoredUsers(context, client)
+  if (body.ForceNewCluster) {
+    context.stderr.write(`${OLD_MANAGERS}\n\n`)
+    await warnOfRestoredUsers(context, client)
+  }
   await printJoinCommands(context, client, nodeId, ['worker'])
   context.stdout.write(
     `To add a manager to this swarm, run '${PROGRAM} swarm join-token manager' and follow the instructions.\n`,
@@ -163,6 +167,8 @@ Their tasks start elsewhere only then, or when the wait for them is over.
 To tell a node that still runs where the manager is, run there:
 
     ${PROGRAM} swarm rejoin ${node.ManagerStatus?.Addr ?? ''}
+
+${OLD_MANAGERS}
 
 `,
   )

@@ -1,6 +1,7 @@
 // `swarmctl up`: brings a planned project's data and images to the cluster, and hands it to the deployment of `stack deploy`.
 
 import { Writable } from 'node:stream'
+import type { TaskJson } from '../../../api/docker-json.ts'
 import { PROJECT_PATH_LABEL } from '../../../api/project-files.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
@@ -12,12 +13,13 @@ import { deployPrepared, type Prepared, replanned, reviewPlan } from '../stack/d
 import { type DesiredStack, withImage, withSpecs } from '../stack/desired-stack.ts'
 import { planText } from '../stack/plan-text.ts'
 import { releaseFlags } from '../stack/release/release-flags.ts'
-import { stackServices } from '../stack/stack-objects.ts'
+import { plannedFilters, stackServices } from '../stack/stack-objects.ts'
 import { addressRows } from './addresses.ts'
 import { adoptionWarnings, type Known, withPlannedHabits } from './compose-habits.ts'
 import { type DataPlan, planData } from './data-plan.ts'
 import { refuseDataSwitch } from './data-switches.ts'
 import { clusterVolumes } from './deployed-project.ts'
+import { endedWarnings } from './ended-services.ts'
 import { keepStopped } from './installation.ts'
 import { imageFate } from './kept-images.ts'
 import { hostnames, socketWarnings } from './one-node.ts'
@@ -43,7 +45,9 @@ export async function upPlanned(context: Context, planned: PlannedProject): Prom
   await followUp(context, planned, prepared)
   const client = await context.client()
   const services = await stackServices(client, stack)
-  for (const text of portWarnings(services, nodes)) context.stderr.write(`${text}\n`)
+  const tasks = await client.json<readonly TaskJson[]>('GET', '/tasks', { filters: plannedFilters(stack) })
+  for (const text of [...portWarnings(services, nodes), ...endedWarnings(services, tasks)])
+    context.stderr.write(`${text}\n`)
   const lines = (await addressRows(client, services, nodes)).map((row) => row.join('\t'))
   if (lines.length > 0) context.stdout.write(`\n${alignColumns(lines.join('\n'), LISTING).replace(/ +$/gm, '')}\n`)
   return true
