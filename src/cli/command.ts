@@ -22,6 +22,8 @@ export interface Command {
   readonly usage: string
   readonly summary: string
   readonly examples?: string
+  /** Commands for similar jobs, in the form of `examples`. */
+  readonly seeAlso?: string
   readonly flags: readonly Flag[]
   readonly operands: Operands
   /** All words after the first operand are operands too, even if they look like flags (`exec web ls -l`). */

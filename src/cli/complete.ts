@@ -1,14 +1,12 @@
 // Shell completion. The scripts that `swarmctl completion` prints call `swarmctl __complete WORD…`, which prints
 // possible completions of the last word. The daemon supplies the names of services, nodes and other objects.
 
-import { readdirSync } from 'node:fs'
-import { join } from 'node:path'
 import type { NetworkJson, SecretJson, ServiceJson } from '../api/docker-json.ts'
 import type { ReleaseJson } from '../api/releases/json.ts'
 import { STACK_LABEL } from '../api/stack-plan.ts'
 import type { Command, Context } from './command.ts'
+import { localContexts } from './docker/current-context.ts'
 import { nodeNames } from './docker/names.ts'
-import { readObject } from './docker/read-object.ts'
 import { CliError } from './line/cli-error.ts'
 import { type Flag, Flags, globalFlags, type LabelChoice, type ObjectKind } from './line/flags.ts'
 import { findCommand, groups, topCommands } from './registry.ts'
@@ -145,7 +143,7 @@ async function objectNames(
   first: string | undefined,
   context: Context,
 ): Promise<readonly Candidate[]> {
-  if (kind === 'context') return contextNames(context.config.directory)
+  if (kind === 'context') return localContexts(context.config.directory).map(({ name }) => ({ value: name }))
   try {
     const client = await context.client()
     if (kind === 'node') {
@@ -170,20 +168,4 @@ async function objectNames(
     if (error instanceof CliError) return []
     throw error
   }
-}
-
-function contextNames(directory: string): Candidate[] {
-  const folder = join(directory, 'contexts', 'meta')
-  const names: Candidate[] = [{ value: 'default' }]
-  let entries: string[]
-  try {
-    entries = readdirSync(folder)
-  } catch {
-    return names // no context was ever created
-  }
-  for (const id of entries) {
-    const { Name } = readObject(join(folder, id, 'meta.json')) as { Name?: string }
-    if (Name) names.push({ value: Name })
-  }
-  return names
 }

@@ -4,29 +4,27 @@ import { compareText } from '../lib/text/compare-text.ts'
 import type { Command } from './command.ts'
 import { type Flag, globalFlags } from './line/flags.ts'
 import { PROGRAM } from './line/program.ts'
-import { type GroupEntry, groups, topCommands } from './registry.ts'
+import { type GroupEntry, groups, TOPICS, topCommands } from './registry.ts'
 
 const WIDTH = 79
 
 export function rootHelp(): string {
-  const names = [...groups, ...topCommands].map(({ name }) => name.length)
-  const line = (entry: { name: string; summary: string }) =>
-    `  ${entry.name.padEnd(Math.max(...names) + 2)}${entry.summary}`
-  const section = (title: string) =>
-    `${title}:\n${groups
-      .filter((group) => group.section === title)
-      .map(line)
-      .join('\n')}`
+  const entries = [...groups, ...topCommands].toSorted((a, b) => compareText(a.name, b.name))
+  const width = Math.max(...entries.map(({ name }) => name.length)) + 2
+  const sections = TOPICS.map((title) => {
+    const own = entries.filter(({ topic }) => topic === title)
+    return `${title} Commands:\n${own.map(({ name, summary }) => `  ${name.padEnd(width)}${summary}`).join('\n')}`
+  })
   return `Usage:  ${PROGRAM} [OPTIONS] COMMAND
 
 A Docker-Swarm-compatible cluster manager
 
-${section('Swarm Commands')}
+Getting started:
+  ${PROGRAM} cluster create prod root@HOST...   # make a cluster of your servers
+  ${PROGRAM} up                                 # run this folder's Compose project
+  ${PROGRAM} status                             # see what is wrong, and what to do
 
-${section('Management Commands')}
-
-Commands:
-${topCommands.map(line).join('\n')}
+${sections.join('\n\n')}
 
 Global Options:
 ${flagUsages(globalFlags)}
@@ -55,11 +53,12 @@ export function commandHelp(path: string, command: Command): string {
     : ''
   const examples = command.examples ? `\n\nExamples:\n${command.examples}` : ''
   const options = command.flags.every(({ isHidden }) => isHidden) ? '' : `\n\nOptions:\n${flagUsages(command.flags)}`
-  return `Usage:  ${usageLine(path, command)}\n\n${command.summary}${aliases}${examples}${options}\n`
+  const others = command.seeAlso ? `\n\nSee also:\n${command.seeAlso}` : ''
+  return `Usage:  ${usageLine(path, command)}\n\n${command.summary}${aliases}${examples}${others}${options}\n`
 }
 
 /**
- * All help pages in one text, from which scripts/man-page.mjs makes the man page: first the page of the program, then a
+ * All help pages in one text, from which scripts/bundle-manual.mjs makes the man page: first the page of the program, then a
  * page for each command, below a line with its name. Form feeds separate the pages.
  */
 export async function manual(): Promise<string> {

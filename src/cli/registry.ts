@@ -5,11 +5,14 @@ import yargs, { type Argv } from 'yargs'
 import type { Command } from './command.ts'
 import type { Flag } from './line/flags.ts'
 
+/** The headings of `swarmctl --help`, in their order. */
+export const TOPICS = ['Deploy', 'Observe', 'Data', 'Machine', 'Access', 'Other'] as const
+type Topic = (typeof TOPICS)[number]
+
 export interface GroupEntry {
   readonly name: string
   readonly summary: string
-  /** The heading in `swarmctl --help`. */
-  readonly section: 'Swarm Commands' | 'Management Commands'
+  readonly topic: Topic
   load(): Promise<readonly Command[]>
   /** Loads only the group's `ls` command. For groups whose `ls` is used far more often than their other commands. */
   loadList?(): Promise<Command>
@@ -22,6 +25,7 @@ export interface GroupEntry {
 export interface TopEntry {
   readonly name: string
   readonly summary: string
+  readonly topic: Topic
   load(): Promise<Command>
 }
 
@@ -29,19 +33,19 @@ export const groups: readonly GroupEntry[] = [
   {
     name: 'backup',
     summary: 'Back up the cluster to a repository, and restore from it',
-    section: 'Management Commands',
+    topic: 'Data',
     load: async () => (await import('./commands/backup/commands.ts')).backupCommands,
   },
   {
     name: 'cluster',
     summary: 'Set up and maintain the machines of a cluster over ssh',
-    section: 'Management Commands',
+    topic: 'Machine',
     load: async () => (await import('./commands/cluster/commands.ts')).clusterCommands,
   },
   {
     name: 'compose',
     summary: "Run a project with Docker Compose's commands",
-    section: 'Management Commands',
+    topic: 'Deploy',
     load: async () => (await import('./commands/compose/commands.ts')).composeCommands,
     loadFlags: async () => (await import('./commands/compose/flags.ts')).composeFlags,
     loadAdvice: async () => (await import('./commands/compose/commands.ts')).COMPOSE_ADVICE,
@@ -49,93 +53,93 @@ export const groups: readonly GroupEntry[] = [
   {
     name: 'config',
     summary: 'Manage Swarm configs',
-    section: 'Swarm Commands',
+    topic: 'Deploy',
     load: async () => (await import('./commands/payload.ts')).configCommands,
   },
   {
     name: 'context',
-    summary: 'Manage who reaches the cluster from afar',
-    section: 'Management Commands',
+    summary: 'Choose a cluster, and manage remote access to it',
+    topic: 'Access',
     load: async () => (await import('./commands/context.ts')).contextCommands,
   },
   {
     name: 'image',
-    summary: 'Bring images to the nodes',
-    section: 'Management Commands',
+    summary: 'Copy images to the nodes, without a registry',
+    topic: 'Deploy',
     load: async () => (await import('./commands/image.ts')).imageCommands,
   },
   {
     name: 'job',
     summary: 'Run jobs and show their runs',
-    section: 'Swarm Commands',
+    topic: 'Deploy',
     load: async () => (await import('./commands/job.ts')).jobCommands,
   },
   {
     name: 'network',
     summary: 'Manage networks',
-    section: 'Management Commands',
+    topic: 'Deploy',
     load: async () => (await import('./commands/network.ts')).networkCommands,
   },
   {
     name: 'node',
     summary: 'Manage Swarm nodes',
-    section: 'Swarm Commands',
+    topic: 'Machine',
     load: async () => (await import('./commands/node.ts')).nodeCommands,
     loadList: async () => (await import('./commands/node-list.ts')).nodeListCommand,
   },
   {
     name: 'notify',
-    summary: 'Manage where the cluster tells of its problems',
-    section: 'Management Commands',
+    summary: 'Send alerts to a chat, a phone or a webhook',
+    topic: 'Observe',
     load: async () => (await import('./commands/notify.ts')).notifyCommands,
   },
   {
     name: 'route',
     summary: 'Show the HTTP routes of services',
-    section: 'Swarm Commands',
+    topic: 'Deploy',
     load: async () => (await import('./commands/route.ts')).routeCommands,
   },
   {
     name: 'secret',
     summary: 'Manage Swarm secrets',
-    section: 'Swarm Commands',
+    topic: 'Deploy',
     load: async () => (await import('./commands/payload.ts')).secretCommands,
   },
   {
     name: 'service',
     summary: 'Manage Swarm services',
-    section: 'Swarm Commands',
+    topic: 'Deploy',
     load: async () => (await import('./commands/service/commands.ts')).serviceCommands,
     loadList: async () => (await import('./commands/service/listing.ts')).serviceListCommand,
   },
   {
     name: 'stack',
     summary: 'Manage Swarm stacks',
-    section: 'Swarm Commands',
+    topic: 'Deploy',
     load: async () => (await import('./commands/stack/commands.ts')).stackCommands,
   },
   {
     name: 'swarm',
     summary: 'Manage Swarm',
-    section: 'Swarm Commands',
+    topic: 'Machine',
     load: async () => (await import('./commands/swarm/commands.ts')).swarmCommands,
   },
   {
     name: 'system',
-    summary: 'Connect other machines to the daemon',
-    section: 'Management Commands',
+    summary: 'Internal commands for connections over ssh',
+    topic: 'Other',
     load: async () => [(await import('./commands/dial-stdio.ts')).dialStdioCommand],
   },
   {
     name: 'user',
     summary: 'Manage users and their roles',
-    section: 'Management Commands',
+    topic: 'Access',
     load: async () => (await import('./commands/user.ts')).userCommands,
   },
   {
     name: 'volume',
     summary: 'Manage the volumes of all nodes',
-    section: 'Management Commands',
+    topic: 'Data',
     load: async () => (await import('./commands/volume/commands.ts')).volumeCommands,
   },
 ]
@@ -144,81 +148,97 @@ export const topCommands: readonly TopEntry[] = [
   {
     name: 'audit',
     summary: 'Show who has changed what in the cluster',
+    topic: 'Access',
     load: async () => (await import('./commands/audit.ts')).auditCommand,
   },
   {
     name: 'completion',
     summary: 'Generate the autocompletion script for the specified shell',
+    topic: 'Other',
     load: async () => (await import('./commands/completion.ts')).completionCommand,
   },
   {
     name: 'down',
     summary: 'Remove a Compose project from the cluster, and keep its data',
+    topic: 'Deploy',
     load: async () => (await import('./commands/up/commands.ts')).downCommand,
   },
   {
     name: 'exec',
     summary: 'Execute a command in a running task or container of any node',
+    topic: 'Deploy',
     load: async () => (await import('./commands/exec.ts')).execCommand,
   },
   {
     name: 'info',
     summary: 'Display system-wide information',
+    topic: 'Machine',
     load: async () => (await import('./commands/info.ts')).infoCommand,
   },
   {
     name: 'logs',
     summary: 'Fetch the logs of a service or task',
+    topic: 'Observe',
     load: async () => (await import('./commands/service/commands.ts')).logsCommand,
   },
   {
     name: 'port-forward',
     summary: 'Forward a local port to a task of a service',
+    topic: 'Access',
     load: async () => (await import('./commands/port-forward.ts')).portForwardCommand,
   },
   {
     name: 'ps',
     summary: 'List containers of all nodes',
+    topic: 'Observe',
     load: async () => (await import('./commands/containers.ts')).psCommand,
   },
   {
     name: 'run',
     summary: 'Run a one-off command in a new container of a service',
+    topic: 'Deploy',
     load: async () => (await import('./commands/run.ts')).runCommand,
   },
   {
     name: 'stats',
     summary: 'Show the CPU, memory and traffic of services, stacks or nodes',
+    topic: 'Observe',
     load: async () => (await import('./commands/stats/stats.ts')).statsCommand,
   },
   {
     name: 'status',
     summary: 'Show what is wrong now, and what to do',
+    topic: 'Observe',
     load: async () => (await import('./commands/status/command.ts')).statusCommand,
   },
   {
     name: 'support-bundle',
     summary: 'Save the state of the node as an archive, without secrets',
+    topic: 'Observe',
     load: async () => (await import('./commands/support-bundle.ts')).supportBundleCommand,
   },
   {
     name: 'ui',
     summary: 'Show the cluster in a web browser',
+    topic: 'Observe',
     load: async () => (await import('./ui/command.ts')).uiCommand,
   },
   {
     name: 'up',
     summary: 'Run a Compose project on the cluster',
+    topic: 'Deploy',
     load: async () => (await import('./commands/up/commands.ts')).upCommand,
   },
   {
     name: 'version',
     summary: 'Show the version information',
+    topic: 'Other',
     load: async () => (await import('./commands/version.ts')).versionCommand,
   },
   {
     name: 'why',
     summary: 'Explain the state of a task, a service or a node',
+    topic: 'Observe',
     load: async () => (await import('./commands/why.ts')).whyCommand,
   },
 ]

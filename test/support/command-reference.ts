@@ -48,7 +48,7 @@ function sectionBlocks({ name, summary, commands }: Section): readonly string[] 
 }
 
 function commandBlocks(heading: string, path: string, command: Command): readonly string[] {
-  const { summary, aliases = [], examples, flags } = command
+  const { summary, aliases = [], examples, seeAlso, flags } = command
   return [
     `${heading} ${path}`,
     asText(summary),
@@ -56,6 +56,7 @@ function commandBlocks(heading: string, path: string, command: Command): readonl
     ...(aliases.length > 0 ? [`Aliases: ${aliases.map((alias) => `\`${alias}\``).join(', ')}`] : []),
     ...(flags.length > 0 ? [flagTable(flags)] : []),
     ...(examples ? ['Examples:', code(examples)] : []),
+    ...(seeAlso ? ['See also:', code(seeAlso)] : []),
   ]
 }
 

@@ -4,9 +4,11 @@ import { existsSync, rmSync } from 'node:fs'
 import { errorMessage } from '../../lib/errors.ts'
 import { writeFileDurably } from '../../lib/files/durable-file.ts'
 import type { Command, Context } from '../command.ts'
-import { type ContextChoice, choiceFile, currentContext } from '../docker/current-context.ts'
+import { type ContextChoice, choiceFile, currentContext, localContexts } from '../docker/current-context.ts'
 import { contextFile } from '../docker/docker-config.ts'
 import { CliError } from '../line/cli-error.ts'
+import type { Flags } from '../line/flags.ts'
+import { printListing, row } from '../output/listing.ts'
 
 /** Makes an existing context the current one of swarmctl, and says so. With `default`, swarmctl follows docker again. @throws {CliError} */
 export async function useContext({ config, environment, stdout, stderr }: Context, name: string): Promise<void> {
@@ -27,18 +29,35 @@ export async function useContext({ config, environment, stdout, stderr }: Contex
   }
 }
 
+/** Lists what `context use` can select. */
+export function listLocalContexts(context: Context, flags: Flags): void {
+  const current = currentContext(context.config)
+  printListing(context, {
+    format: flags.text('format'),
+    quiet: flags.on('quiet'),
+    table: '{{.Name}}{{if .Current}} *{{end}}\t{{.DockerEndpoint}}',
+    headers: { Name: 'NAME', DockerEndpoint: 'DOCKER ENDPOINT' },
+    rows: localContexts(context.config.directory).map(({ name, host }) =>
+      row('*formatter.clientContextContext', { ID: name, Name: name, Current: name === current, DockerEndpoint: host }),
+    ),
+  })
+}
+
 export const contextUse: Command = {
   name: 'use',
   usage: 'CONTEXT',
   summary: "Set the current context of swarmctl, but not docker's",
   examples: `  swarmctl context use staging
   swarmctl context use default       # follow "docker context use" again`,
+  seeAlso: '  swarmctl context ls --local    # the contexts to choose from',
   flags: [],
   operands: { min: 1, max: 1 },
   completeOperand: 'context',
   run: async (context, _flags, [name = '']) => {
     if (name !== 'default' && !existsSync(contextFile(context.config.directory, name))) {
-      throw new CliError(`context ${JSON.stringify(name)} does not exist: "docker context ls" lists the contexts`)
+      throw new CliError(
+        `context ${JSON.stringify(name)} does not exist: "swarmctl context ls --local" lists the contexts`,
+      )
     }
     await useContext(context, name)
   },

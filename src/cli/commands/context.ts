@@ -27,11 +27,11 @@ import { contextFile, contextTlsFolder, MANAGERS_KEY } from '../docker/docker-co
 import { CliError } from '../line/cli-error.ts'
 import { durationType, type Flags, formatFlag, listType, quietFlag, switchType } from '../line/flags.ts'
 import { printListing, row } from '../output/listing.ts'
-import { contextUse } from './context-use.ts'
+import { contextUse, listLocalContexts } from './context-use.ts'
 import { accessText, rightsText, stacksText, warnOfUnreachableManagers, withUpgradeAdvice } from './rbac-shared.ts'
 
 const PATH = '/swarmd/access'
-const LACK = 'gives no access from afar'
+const LACK = 'does not support remote access'
 
 async function exportContext(context: Context, flags: Flags, [name = '', file]: readonly string[]): Promise<void> {
   if (existsSync(contextFile(context.config.directory, name))) {
@@ -256,7 +256,7 @@ export const contextCommands: readonly Command[] = [
   {
     name: 'export',
     usage: '[OPTIONS] NAME [FILE|-]',
-    summary: 'Write a docker context with a certificate for a user; an unknown name becomes an admin',
+    summary: 'Write a context file that gives a user access; a new name becomes an admin',
     examples: `  swarmctl context export alice       # writes alice.dockercontext
   docker context import prod alice.dockercontext       # on the other machine
   docker --context prod node ls
@@ -284,11 +284,15 @@ export const contextCommands: readonly Command[] = [
     name: 'ls',
     aliases: ['list'],
     usage: '[OPTIONS]',
-    summary: 'List who has access to the cluster, and until when',
-    examples: '  swarmctl context ls\n  docker context ls      # the contexts of this machine',
-    flags: [formatFlag, quietFlag('Only show names')],
+    summary: 'List who has access to the cluster, or with --local the contexts of this machine',
+    examples: '  swarmctl context ls\n  swarmctl context ls --local',
+    flags: [
+      formatFlag,
+      { name: 'local', type: switchType, help: 'List the contexts that "context use" can select' },
+      quietFlag('Only show names'),
+    ],
     operands: { min: 0, max: 0 },
-    run: list,
+    run: async (context, flags) => (flags.on('local') ? listLocalContexts(context, flags) : await list(context, flags)),
   },
   {
     name: 'revoke',

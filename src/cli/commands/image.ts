@@ -94,7 +94,7 @@ export const imageCommands: readonly Command[] = [
   {
     name: 'push',
     usage: '[OPTIONS] IMAGE [IMAGE...]',
-    summary: 'Bring images of this machine to the nodes that lack them, without a registry',
+    summary: 'Copy local images to the nodes that lack them, without a registry',
     examples: `  docker build -t shop:7 . && swarmctl image push shop:7
   swarmctl image push --node worker1 --node worker2 shop:7`,
     flags: [

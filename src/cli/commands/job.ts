@@ -146,8 +146,8 @@ export const jobCommands: readonly Command[] = [
     operands: { min: 0, max: 0 },
     run: list,
   },
-  jobAction('pause', 'Keep the schedule of one or more jobs from starting runs'),
-  jobAction('resume', 'End the pause of one or more jobs'),
+  jobAction('pause', 'Pause the schedule of one or more jobs'),
+  jobAction('resume', 'Resume the schedule of one or more jobs'),
   {
     name: 'run',
     usage: '[OPTIONS] JOB',

@@ -190,7 +190,7 @@ const ownCommands: readonly Command[] = [
   {
     name: 'check',
     usage: '[OPTIONS] [NETWORK]',
-    summary: 'Try whether nodes reach each other on overlay networks',
+    summary: 'Test whether nodes reach each other on overlay networks',
     examples: '  swarmctl network check\n  swarmctl network check --format json my_net',
     flags: [formatFlag],
     operands: { min: 0, max: 1 },

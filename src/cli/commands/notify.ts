@@ -185,7 +185,7 @@ export const notifyCommands: readonly Command[] = [
   {
     name: 'mute',
     usage: '[OPTIONS] [CHANNEL...]',
-    summary: 'Hold back the messages of some or all channels for a time',
+    summary: 'Mute some or all channels for a time',
     examples: '  swarmctl notify mute --for 2h',
     flags: [{ name: 'for', type: positiveDurationType, help: 'How long to be quiet', shownDefault: '1h' }],
     operands: { min: 0, max: undefined },
@@ -216,7 +216,7 @@ export const notifyCommands: readonly Command[] = [
   {
     name: 'unmute',
     usage: '[CHANNEL...]',
-    summary: 'Let some or all channels send again',
+    summary: 'Unmute some or all channels',
     examples: '  swarmctl notify unmute',
     flags: [],
     operands: { min: 0, max: undefined },

@@ -182,7 +182,7 @@ export const serviceRebalanceCommand: Command = {
 export const nodeRebalanceCommand: Command = {
   name: 'rebalance',
   usage: '[OPTIONS] [NODE...]',
-  summary: 'Move tasks of all services onto one or more nodes with room, or evenly over all',
+  summary: 'Spread the tasks of all services evenly, or move some to the given nodes',
   examples: `  # A node has joined: what would come to it?
   ${PROGRAM} node rebalance --dry-run worker4
 

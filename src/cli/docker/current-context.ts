@@ -1,8 +1,9 @@
 // swarmctl can have a current context of its own, so that it works on a cluster while `docker build` and `docker ps` stay on this machine.
 // docker drops unknown fields from config.json, so the choice has its own file.
 
-import { existsSync } from 'node:fs'
+import { existsSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
+import { compareText } from '../../lib/text/compare-text.ts'
 import { CliError } from '../line/cli-error.ts'
 import { contextFile, type DockerConfig } from './docker-config.ts'
 import { readObject } from './read-object.ts'
@@ -11,6 +12,11 @@ export interface ContextChoice {
   readonly context: string
   /** docker's current context at the time of the choice */
   readonly dockerContext: string
+}
+
+interface ContextMeta {
+  readonly Name?: string
+  readonly Endpoints?: { readonly docker?: { readonly Host?: string } }
 }
 
 /** @param directory ~/.docker or the value of --config */
@@ -32,8 +38,18 @@ export function currentContext({ directory, currentContext: dockers = 'default' 
   return dockers === dockerContext || isLocalEngine(directory, dockers) ? context : dockers
 }
 
+/** The contexts of this machine, beginning with `default`, which has no file. */
+export function localContexts(directory: string): readonly { readonly name: string; readonly host: string }[] {
+  const folder = join(directory, 'contexts', 'meta')
+  const stored = (existsSync(folder) ? readdirSync(folder) : []).flatMap((id) => {
+    const { Name, Endpoints } = readObject(join(folder, id, 'meta.json')) as ContextMeta
+    return Name ? { name: Name, host: Endpoints?.docker?.Host ?? '' } : []
+  })
+  return [{ name: 'default', host: '' }, ...stored.sort((a, b) => compareText(a.name, b.name))]
+}
+
 function isLocalEngine(directory: string, name: string): boolean {
   if (name === 'default') return true
-  const meta = readObject(contextFile(directory, name)) as { Endpoints?: { docker?: { Host?: string } } }
+  const meta = readObject(contextFile(directory, name)) as ContextMeta
   return /^npipe:|^unix:.*\/docker\.sock$/.test(meta.Endpoints?.docker?.Host ?? '')
 }

@@ -9,6 +9,7 @@ import { PROGRAM } from '../../line/program.ts'
 import { askBackups } from './ask-backups.ts'
 import { leftOutText } from './left-out-text.ts'
 import { REPOSITORY_FLAGS, readRepositoryFlags } from './repository-flags.ts'
+import { WHICH_BACKUP } from './which-command.ts'
 
 async function init(context: Context, flags: Flags, [address = '']: readonly string[]): Promise<void> {
   const Access = await readRepositoryFlags(context, flags, address, true)
@@ -45,6 +46,7 @@ export const initCommand: Command = {
   name: 'init',
   usage: '[OPTIONS] REPOSITORY',
   summary: 'Set the restic repository for daily backups, or change its credentials',
+  seeAlso: WHICH_BACKUP,
   examples: `  swarmctl backup init s3:https://s3.example.com/shop \\
     --password-file key --env-file s3.env
   swarmctl backup init sftp:backup@store.example.com:/srv/shop \\

@@ -14,8 +14,10 @@ import { type Flags, switchType, textType } from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'
 import { warnOfRestoredUsers, withUpgradeAdvice } from '../rbac-shared.ts'
 import { availability, joinFlags, listenAddress, printJoinCommands, printUnlockKey } from '../swarm/commands.ts'
+import { OLD_MANAGERS } from '../swarm/old-managers.ts'
 import { parseMoment } from './parse-moment.ts'
 import { passwordOf, REPOSITORY_FLAGS, readRepositoryFlags } from './repository-flags.ts'
+import { WHICH_RESTORE } from './which-command.ts'
 
 const MAX_NAMED_VOLUMES = 10
 
@@ -41,6 +43,7 @@ async function recover(context: Context, flags: Flags, [address = '']: readonly 
   context.stdout.write('Reading the repository. This may take some minutes.\n')
   const recovered = await follow(context, client, body)
   context.stdout.write(report(recovered))
+  if (!recovered.Rehearsal) context.stderr.write(`${OLD_MANAGERS}\n\n`)
   await warnOfRestoredUsers(context, client)
   await printJoinCommands(context, client, recovered.NodeID, ['worker'])
   await printUnlockKey(context, client)
@@ -98,7 +101,8 @@ function section(title: string, lines: readonly string[]): string {
 export const recoverCommand: Command = {
   name: 'recover',
   usage: '[OPTIONS] REPOSITORY',
-  summary: 'Bring the whole cluster back from its repository, on a new machine',
+  summary: 'Restore the whole cluster from its repository, on a new machine',
+  seeAlso: WHICH_RESTORE,
   examples: `  swarmctl backup recover s3:https://s3.example.com/shop \\
     --password-file key --env-file s3.env
 

@@ -24,6 +24,7 @@ import { transferText } from '../volume/transfers.ts'
 import { askBackups } from './ask-backups.ts'
 import { clusterFlag, clusterOf } from './cluster-flag.ts'
 import { parseMoment } from './parse-moment.ts'
+import { WHICH_RESTORE } from './which-command.ts'
 
 const POLL_MS = 300
 /** The command waits this long for the tasks to start again. It succeeds even if they do not. */
@@ -183,7 +184,8 @@ function actionOf({ Restore, Transfer, Starting }: VolumeJson): string | undefin
 export const restoreCommand: Command = {
   name: 'restore',
   usage: '[OPTIONS] STACK|[NODE/]VOLUME',
-  summary: 'Bring back the data of a volume or stack, and keep the data that it replaces',
+  summary: 'Restore the data of a volume or stack, and keep the replaced data',
+  seeAlso: WHICH_RESTORE,
   examples: `  # Download while the service runs, then stop it, switch, and start it again
   ${PROGRAM} backup restore shop_data --at '2 hours ago'
 

@@ -11,6 +11,7 @@ import {
   switchType,
   textType,
 } from '../../line/flags.ts'
+import { WHICH_RESTORE } from '../backup/which-command.ts'
 import { openFlags } from '../backup-file.ts'
 import { buildFlag } from './builds.ts'
 import { composeFlags, readCompose } from './compose-input.ts'
@@ -224,7 +225,8 @@ export const stackCommands: readonly Command[] = [
   {
     name: 'restore',
     usage: '--from FILE [OPTIONS] STACK',
-    summary: 'Create again what is missing of a stack, as a backup of the swarm has it',
+    summary: 'Recreate the missing objects of a stack from a "swarm backup" file',
+    seeAlso: WHICH_RESTORE,
     examples: `  swarmctl stack restore --from swarm.age shop
   swarmctl swarm backup --snapshot 120034 > earlier.age   # an earlier state
   swarmctl stack restore --from earlier.age shop`,
@@ -272,7 +274,7 @@ function watchCommand(deployFlags: readonly Flag[]): Command {
   return {
     name: 'watch',
     usage: '[OPTIONS] STACK [SERVICE...]',
-    summary: 'Deploy a stack, then bring changed files to its tasks and show its logs',
+    summary: 'Deploy a stack, then sync changed files to its tasks and show its logs',
     examples: `  swarmctl stack watch -c compose.yml shop
   swarmctl stack watch -c compose.yml --no-up shop web    # web already runs`,
     flags: [

@@ -73,7 +73,7 @@ export const exceptionCommands: readonly Command[] = [
   {
     name: 'disallow',
     usage: 'OPTIONS STACK',
-    summary: 'Take exceptions of a stack back; its services keep running',
+    summary: 'Revoke exceptions of a stack; its services keep running',
     examples: '  swarmctl stack disallow shop --port 8080',
     flags: FLAGS,
     operands: { min: 1, max: 1 },

@@ -15,6 +15,7 @@ import type { ApiClient } from '../../docker/client.ts'
 import { BROKEN_PIPE, CliError } from '../../line/cli-error.ts'
 import { type Flags, formatFlag, quietFlag, switchType, textType, uintType } from '../../line/flags.ts'
 import { printListing, row } from '../../output/listing.ts'
+import { WHICH_BACKUP } from '../backup/which-command.ts'
 import { openBackup, openFlags, passphrase } from '../backup-file.ts'
 
 const WAYS = ['recipient', 'passphrase-file', 'unlock-key']
@@ -128,7 +129,8 @@ function titleOf(file: string): string {
 export const backupCommand: Command = {
   name: 'backup',
   usage: '[OPTIONS] | inspect FILE',
-  summary: 'Write the state of the swarm to a sealed file, or look into one',
+  summary: 'Save the cluster state, without volumes, to an encrypted file',
+  seeAlso: WHICH_BACKUP,
   examples: `  swarmctl swarm backup > swarm.age             # asks for a passphrase
   swarmctl swarm backup --recipient age1… -o swarm.age
   swarmctl swarm backup --snapshot 120034 > earlier.age

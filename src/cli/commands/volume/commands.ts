@@ -22,6 +22,7 @@ import { inspect } from '../../output/inspect.ts'
 import { joinLabels, printListing, renderListing, row } from '../../output/listing.ts'
 import { any, int, string, stringMap, strings, struct } from '../../output/shapes/shape.ts'
 import { confirm } from '../../prompts.ts'
+import { WHICH_BACKUP, WHICH_RESTORE } from '../backup/which-command.ts'
 import { removeAll } from '../shared.ts'
 import { backUp, restore } from './archives.ts'
 import { copy, move, volumePath } from './transfers.ts'
@@ -174,7 +175,8 @@ export const volumeCommands: readonly Command[] = [
   {
     name: 'backup',
     usage: '[OPTIONS] [NODE/]VOLUME',
-    summary: 'Write a volume as a tar archive, while its tasks run',
+    summary: 'Export one volume as a tar archive, while its tasks run',
+    seeAlso: WHICH_BACKUP,
     examples: `  ${PROGRAM} volume backup shop_data | gzip > shop_data.tar.gz`,
     flags: [{ name: 'output', short: 'o', type: textType, help: 'Write to a file, instead of STDOUT' }],
     operands: { min: 1, max: 1 },
@@ -248,6 +250,7 @@ export const volumeCommands: readonly Command[] = [
     name: 'restore',
     usage: '[OPTIONS] [NODE/]VOLUME',
     summary: 'Replace or create a volume from a tar archive',
+    seeAlso: WHICH_RESTORE,
     examples: `  ${PROGRAM} service scale shop_db=0
   ${PROGRAM} volume restore -i shop_data.tar.gz shop_data
   ${PROGRAM} service scale shop_db=1`,
@@ -275,7 +278,7 @@ export const volumeCommands: readonly Command[] = [
   {
     name: 'use',
     usage: '[NODE/]VOLUME',
-    summary: 'Go on with this data, where volumes have diverged or a kept volume is the better one',
+    summary: 'Choose which of several versions of a volume its service uses',
     examples: `  ${PROGRAM} volume use n3/shop_data
   ${PROGRAM} volume use n2/shop_data.lost-20260301-120000`,
     flags: [],

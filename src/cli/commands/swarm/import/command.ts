@@ -92,7 +92,7 @@ function unreadSecrets(unread: ReadonlyMap<string, string>): CliError {
 export const importCommand: Command = {
   name: 'import',
   usage: '[OPTIONS]',
-  summary: 'Read a running Docker Swarm into a file, or make what such a file says',
+  summary: 'Export a Docker Swarm to a file, or import such a file',
   examples: `  swarmctl swarm import --output swarm.yml   # from Docker's own Swarm
   swarmctl swarm import --apply swarm.yml    # into this cluster, after a look
   swarmctl swarm import --apply swarm.yml --only stack=shop`,
