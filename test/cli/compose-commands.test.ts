@@ -53,3 +53,36 @@ t.test('a new service gets ten minutes for its first start under up, and none un
   const settings = ['myshop_db', 'plain_db'].map((name) => spec(name).Labels?.['io.swarmctl.first-start'])
   t.strictSame(settings, ['10m', undefined])
 })
+
+t.test('config lists the parts of a project, and writes a file', async (t) => {
+  const { run, write } = await project(t, {
+    'compose.yaml': `services:
+      web: {image: "web:$TAG", volumes: [rows:/rows], networks: [front]}
+      mail: {image: mail, profiles: [extra]}
+volumes: {rows: }
+networks: {front: }`,
+    '.env': 'TAG=1',
+  })
+  const printed = async (...flags: readonly string[]): Promise<string> =>
+    (await run('compose', 'config', ...flags)).stdout
+  const lists = []
+  for (const flag of ['--services', '--images', '--volumes', '--networks', '--profiles', '--quiet'])
+    lists.push(await printed(flag))
+  t.strictSame(lists, ['web\n', 'web:1\n', 'rows\n', 'front\n', 'extra\n', ''])
+  t.match(JSON.parse(await printed('--format', 'json', '--no-interpolate')), {
+    services: { web: { image: 'web:$TAG' } },
+  })
+  await printed('--output', 'whole.yaml')
+  write({ '.env': 'TAG=2' })
+  t.equal((await run('compose', '-f', 'whole.yaml', 'config', '--images')).stdout, 'web:1\n')
+})
+
+t.test('up --no-build runs the image that stands beside a build', async (t) => {
+  const { up, container } = await project(t, {
+    'compose.yaml': 'services: {app: {image: "app:7", build: .}}',
+    Dockerfile: '',
+  })
+  t.match((await up('--dry-run')).stderr, /myshop_app runs a build of this checkout, not the image app:7.* --no-build/)
+  t.match(await up('--no-build'), { exitCode: 0 })
+  t.equal(container('myshop_app').Image, 'app:7')
+})

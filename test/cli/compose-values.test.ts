@@ -45,7 +45,7 @@ function valuesOf(output: string): unknown {
     key,
     environment: Object.entries(one.environment ?? {})
       .filter(([, value]) => value !== null)
-      .sort(),
+      .sort(([a], [b]) => a.localeCompare(b)),
     command: one.command ?? undefined,
     entrypoint: one.entrypoint ?? undefined,
     dependencies: dependencyTexts((one.depends_on ?? []) as never).sort(),
@@ -180,7 +180,8 @@ const service = fc.record(
       { cache: { condition: 'service_started' } },
     ),
     devices: some('/dev/a:/dev/x', '/dev/b:/dev/x:r', '/dev/c'),
-    ports: some('80:80', '127.0.0.1:80:80', '81:80', '80:80/udp'),
+    // No host can bind a port on all addresses and on one as well, so such a pair is left out.
+    ports: some('127.0.0.1:80:80', '127.0.0.2:80:80', '81:80', '81:80/udp'),
     volumes: some('/a:/d', '/b:/d/', '/c:/e:ro', 'named:/e', '/d'),
   },
   { requiredKeys: [] },

@@ -85,6 +85,7 @@ const WITHOUT_REQUEST = [
   'backup init',
   'cluster create',
   'completion',
+  'compose config',
   'context import',
   'context use',
   'route import',
@@ -96,6 +97,10 @@ const WITHOUT_REQUEST = [
 /** All other commands get an `x` for each operand that they need. */
 const OPERANDS: Readonly<Record<string, string>> = {
   'backup recover': '/x',
+  ...Object.fromEntries(['down', 'logs', 'ps', 'restart'].map((word) => [`compose ${word}`, '--project-name x'])),
+  ...Object.fromEntries(['pull', 'up'].map((word) => [`compose ${word}`, `--file ${stackFile} --project-name x`])),
+  'compose exec': '--project-name x x true',
+  'compose run': `--file ${stackFile} --project-name x x`,
   'config create': 'x -',
   'context export': 'x -',
   down: '-p x',

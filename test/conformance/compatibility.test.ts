@@ -192,9 +192,14 @@ const plain = (help: string) => help.replaceAll('swarmctl', 'docker').replace(/\
 /** Flags by command, and those before the command. */
 const commands = new Map<string, readonly Flag[]>()
 for (const group of groups)
-  for (const { name, flags } of await group.load()) commands.set(`${group.name} ${name}`, flags)
+  for (const { name, flags } of await group.load()) commands.set(`${group.name} ${name}`, ownFlags(group.name, flags))
 for (const top of topCommands) commands.set(top.name, (await top.load()).flags)
 commands.set('Before the command', globalFlags)
+
+/** `swarmctl compose` hides the flags of Docker Compose that it only accepts or refuses. */
+function ownFlags(group: string, flags: readonly Flag[]): readonly Flag[] {
+  return group === 'compose' ? flags.filter(({ isHidden }) => !isHidden) : flags
+}
 
 /** By command and flag: short form, type and help. */
 const docker = JSON.parse(read('test/conformance/docker-commands-28.2.2.json')) as Record<

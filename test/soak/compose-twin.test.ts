@@ -317,10 +317,12 @@ volumes: {named: }
   )
 })
 
-const DAILY = String.raw`
+const HELPERS = String.raw`
   say() { out=$(shift; "$@"); code=$?; echo "$1: $(xargs -d '\n' <<<"$out") ($code)"; }
   running() { $COMPOSE ps --services | sort; }
   logged() { until $COMPOSE logs "$@" | grep -q ready; do sleep 1; done; $COMPOSE logs "$@" | grep ready; }
+`
+const DAILY = `${HELPERS}
   say services eval '$COMPOSE config --services | sort'
   say volumes $COMPOSE config --volumes
   $COMPOSE up -d --pull never web >&2; say 'with its dependency' running
@@ -374,6 +376,56 @@ volumes: {rows: }
     'scaled: 2',
     'kept rows: row',
     'after down -v: /folder/seed /folder/written (',
+  ])
+})
+
+const FLAGS = `${HELPERS}
+  UP="$COMPOSE up --detach --pull never"
+  id() { $COMPOSE ps --quiet --no-trunc "$@"; }
+  replaces() { before=$(id app); $UP "$@" >&2; [ "$(id app)" = "$before" ] && echo no || echo yes; }
+  $UP --no-build app >&2; echo "without an image: $?"
+  $UP --wait --wait-timeout 300 --scale web=2 >&2
+  echo second > text; say 'without --build' replaces app; say built $COMPOSE exec --no-tty app cat /text
+  say 'with --build' replaces --build app; say built $COMPOSE exec --no-tty app cat /text
+  say forced replaces --force-recreate app
+  STAGE=next say 'left alone' replaces --no-recreate app
+  echo third > text; say run $COMPOSE run --rm --build --no-tty --user 70 --workdir /etc --env A=b app sh -c 'cat /text; id -u; pwd; echo $A' | grep -o 'third.*'
+  $COMPOSE exec --index 2 --privileged web sh -c 'echo second is ready > /proc/1/fd/1' >&2
+  $COMPOSE exec --detach --user 70 --workdir /tmp --env A=b --index 1 web sh -c 'echo $A > mark' >&2
+  say detached $COMPOSE exec -T web sh -c 'until [ -s /tmp/mark ]; do sleep 1; done; stat -c %u /tmp/mark; cat /tmp/mark'
+  say 'one replica' logged --index 2 --since 1h web
+  say 'with times' eval '$COMPOSE logs --timestamps --no-log-prefix web | grep -c "^20.*Z second is ready"'
+  say 'long ago' $COMPOSE logs --until 2020-01-01 web
+  say followed eval 'timeout 120 grep -m1 -o "second is ready" < <(timeout 20 $COMPOSE logs --follow web)'
+  until [ -n "$(id --all --status exited once)" ]; do sleep 1; done
+  say ended $COMPOSE ps --all --filter status=exited --format '{{.Service}} {{.ExitCode}}'
+  sed -i /once/d compose.yaml; $UP --remove-orphans >&2; say 'without the orphan' eval '$COMPOSE ps --all --services | sort'
+  $COMPOSE down --volumes >&2`
+
+t.test('and so does one of their flags', LONG, async (t) => {
+  const project = new TwinProject(places, 'flags')
+  project.write({
+    Dockerfile: 'FROM busybox\nCOPY text /text\n',
+    text: 'first\n',
+    'compose.yaml': `services:
+  app: {build: ., environment: [STAGE], deploy: {update_config: {monitor: 1s}}}
+  web: {${BOX}}
+  once: {${BOX}, command: [sleep, "20"]}
+`,
+  })
+  alike(t, 'the script', await project.script(FLAGS), [
+    'without an image: 1',
+    'without --build: no',
+    'built: second',
+    'forced: yes',
+    'left alone: no',
+    'third 70 /etc b',
+    'detached: 70 b',
+    'one replica: web-2  | second is ready',
+    'with times: 1',
+    'followed: second is ready',
+    'ended: once 0',
+    'without the orphan: app web (',
   ])
 })
 

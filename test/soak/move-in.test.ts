@@ -55,6 +55,15 @@ t.test('data keeps its image until a pull, and a service without data gets the n
   await user.type('swarmctl compose up -d')
   t.equal(await versions(), '17 17')
   t.match(await user.type('swarmctl compose up -d'), /is unchanged/)
+
+  const more = `{absent: {image: "${registry.address}/absent", depends_on: [db]}, built: {image: "${registry.address}/built", build: .}}`
+  user.write({ 'compose.override.yaml': `services: ${more}` })
+  t.match(await user.attempt('swarmctl compose pull --ignore-buildable'), {
+    code: 1,
+    stderr: /^(?!.*built).*absent: /s,
+  })
+  t.match(await user.type('swarmctl compose pull --include-deps --ignore-pull-failures absent'), /db: is up to date/)
+  t.equal(await user.type('swarmctl compose pull --policy missing db; swarmctl compose pull --quiet web'), '')
 })
 
 t.test('volumes of an engine that is no node move only on request, and again after a trial', OPTIONS, async (t) => {
@@ -84,7 +93,10 @@ t.test(
     user.write({ 'db/rows': 'real\0' })
     const refusal = { code: 1, stderr: /volume has changed too.*--send .\/db.*--use-volume trial_dir-db/s }
     t.match(await user.attempt('swarmctl compose up -d'), refusal)
-    await user.type('swarmctl compose up -d --send ./db')
+    t.match(await user.attempt('swarmctl compose run db true'), refusal)
+    t.equal((await user.attempt('swarmctl compose run --use-volume trial_dir-db db cat /d/rows')).stdout, 'trial\0')
+    user.write({ 'db/rows': 'real\0\0' })
+    await user.type('swarmctl up --resolve-image never --send ./db')
     t.equal(await read(), 'real')
     t.match(await user.type('swarmctl volume ls'), /trial_dir-db\S* +n\d +kept/, "the trial's data is kept")
 
@@ -92,6 +104,10 @@ t.test(
     renameSync(user.folder, `${user.folder}-renamed`)
     user.folder += '-renamed'
     t.match(await user.attempt('swarmctl compose up -d'), { code: 1, stderr: /add "name: trial"/ })
+    t.match(await user.attempt('swarmctl compose up --dry-run --leave-volume trial_dir-db --node n2'), {
+      code: 0,
+      stdout: /on n2, filled/,
+    })
     await user.type('echo "\nname: trial" >> compose.yaml; swarmctl compose up -d')
     t.equal(await read(), 'newest')
   },
