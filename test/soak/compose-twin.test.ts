@@ -429,6 +429,46 @@ t.test('and so does one of their flags', LONG, async (t) => {
   ])
 })
 
+const DEPLOY_SCRIPT = `${HELPERS}
+  UP="$COMPOSE up -d --pull never"; RUN="$COMPOSE run --rm --pull never"
+  texts() { for s in app worker; do $COMPOSE exec -T $s cat /text; done; }
+  $UP db >&2; say 'beside a build' running
+  say 'after a slow migration' $RUN app cat /rows/migrated | grep -o 'done.*'
+  $UP >&2; echo second > text; $RUN --build --no-deps app true >&2; $UP >&2; say 'the build of a run' texts
+  echo edited > conf; $COMPOSE restart db >&2; say 'a restart' $COMPOSE exec -T db cat /conf
+  for n in 1 2; do $COMPOSE up --pull never backup >&2; done; say backups $COMPOSE exec -T db grep -c . /rows/backups
+  $COMPOSE down worker >&2; say 'one service less' running
+  $COMPOSE --profile '*' down -v >&2; CODE=3 $RUN app echo ran >&2; echo "a failed migration: $?"
+  $COMPOSE down -v >&2`
+
+t.test('and one of a deployment with builds and one-shot services', LONG, async (t) => {
+  const project = new TwinProject(places, 'deploy')
+  const built = 'image: "localhost:1/app", deploy: {update_config: {monitor: 1s}}'
+  const once = (script: string): string => `${BOX}, volumes: [rows:/rows], command: [sh, -c, "${script}"]`
+  project.write({
+    Dockerfile: 'FROM busybox\nCOPY text /text\n',
+    text: 'first\n',
+    conf: 'first\n',
+    'compose.yaml': `services:
+  db: {${BOX}, volumes: [rows:/rows, ./conf:/conf:ro]}
+  migrate: {${once('sleep 8; echo done > /rows/migrated; exit ${CODE:-0}')}}
+  backup: {${once('echo run >> /rows/backups')}, profiles: [job]}
+  app: {${built}, build: ., volumes: [rows:/rows], depends_on: {migrate: {condition: service_completed_successfully}}}
+  worker: {${built}, pull_policy: never}
+volumes: {rows: }
+`,
+  })
+  alike(t, 'the script', await project.script(DEPLOY_SCRIPT), [
+    'beside a build: db (0)',
+    'done (0)',
+    'the build of a run: second second',
+    'a restart: edited',
+    'backups: 2',
+    'one service less: app db (0)',
+    'a failed migration: 1',
+  ])
+})
+
 t.test('the same names lead to the same services', LONG, async (t) => {
   const project = new TwinProject(places, 'names')
   // Unknown names go to a machine of the lab, which refuses the query at once.

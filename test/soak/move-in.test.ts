@@ -80,6 +80,40 @@ t.test('volumes of an engine that is no node move only on request, and again aft
   t.match(await user.attempt('swarmctl compose up -d'), { code: 1, stderr: /Compose has run on .*--use-volume/s })
   await user.type('swarmctl compose up -d --take-volumes')
   t.equal(await user.type(`swarmctl ${read}`), 'row row row row')
+
+  await user.type(`swarmctl compose down; docker compose start; docker ${write}; docker compose down`)
+  t.match(await user.attempt('swarmctl compose up -d'), { code: 1, stderr: /Compose may have run on/ })
+  t.match(await user.type('swarmctl compose up -d --use-volume away_rows'), /is newer, add --take-volumes/)
+})
+
+t.test('a forgotten --take-volumes or -p is named, and can be made up for', OPTIONS, async (t) => {
+  const user = installation(t, 'late', laptop)
+  user.write({ 'compose.yaml': `services: {db: {${BOX}, volumes: [rows:/a]}}\nvolumes: {rows: }` })
+  await user.type('docker compose -p prod create')
+  t.match(await user.type('swarmctl compose up --dry-run'), /as the project prod.* add -p prod/)
+  await user.type(
+    `docker compose up -d; docker ${inDb('echo row > /a/rows')}; docker compose stop; swarmctl compose up -d`,
+  )
+  t.match(await user.attempt('swarmctl compose up -d --take-volumes'), {
+    code: 1,
+    stderr: /late_rows\. First run `swarmctl down`/,
+  })
+  await user.type('swarmctl down; swarmctl compose up -d --take-volumes')
+  t.match(await user.type('swarmctl compose up -d --take-volumes'), /is unchanged/)
+  t.equal(await user.type(`swarmctl ${inDb('cat /a/rows')}`), 'row')
+})
+
+t.test("Compose's volume and a namesake that has moved away need a choice", OPTIONS, async (t) => {
+  const user = installation(t, 'back', n2)
+  user.write({ 'compose.yaml': `services: {db: {${BOX}, volumes: [rows:/a]}}\nvolumes: {rows: }` })
+  await user.type(
+    `docker compose up -d; docker ${inDb('echo first > /a/rows')}; docker compose stop; swarmctl compose up -d`,
+  )
+  await user.type('swarmctl volume move back_rows n1; swarmctl down')
+  await user.type(`docker compose start; docker ${inDb('echo second > /a/rows')}; docker compose stop`)
+  t.match(await user.attempt('swarmctl compose up -d'), { code: 1, stderr: /volume use n2\/back_rows/ })
+  await user.type('swarmctl volume use n2/back_rows; swarmctl compose up -d')
+  t.equal(await user.type(`swarmctl ${inDb('cat /a/rows')}`), 'second')
 })
 
 t.test(

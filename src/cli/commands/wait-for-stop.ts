@@ -37,10 +37,11 @@ export async function waitForStop(
   const reader = new RetryingReader(context.clock)
   // The number of remaining tasks is shown only on a terminal, so that scripts read the same lines as from docker.
   const display = context.stdout.isTTY ? progress : undefined
+  const isAwaited = ({ ServiceID }: TaskJson): boolean => of === 'stack' || services.some(({ ID }) => ID === ServiceID)
   let isShown = false
   let awaited: ReadonlySet<string> | undefined
   const end = await poll<StopEnd>(context.clock, { everyMs: POLL_MS, signal: context.interrupted() }, async () => {
-    const ids = await reader.read(() => tasksLeft(client, filters))
+    const ids = await reader.read(() => tasksLeft(client, filters, isAwaited))
     if (ids === undefined) return undefined
     awaited ??= new Set(ids)
     const left = ids.filter((id) => awaited?.has(id)).length
@@ -62,9 +63,13 @@ function stopMs({ Spec: { TaskTemplate, Labels } }: ServiceJson): number {
   )
 }
 
-async function tasksLeft(client: ApiClient, filters: Filters): Promise<readonly string[]> {
+async function tasksLeft(
+  client: ApiClient,
+  filters: Filters,
+  isAwaited: (task: TaskJson) => boolean,
+): Promise<readonly string[]> {
   const tasks = (await client.json<TaskJson[]>('GET', '/tasks', { filters })).filter(
-    ({ Status }) => !hasEnded(Status.State),
+    (task) => isAwaited(task) && !hasEnded(task.Status.State),
   )
   if (tasks.length === 0) return []
   const nodes = await client.json<NodeJson[]>('GET', '/nodes')

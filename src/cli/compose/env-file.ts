@@ -56,6 +56,7 @@ export function readDotEnv(
   lookup: Lookup,
   size: StackSize,
   earlier: ReadonlyMap<string, string> = new Map(),
+  onUnset: (name: string) => void = () => {},
 ): ReadonlyMap<string, string> {
   const variables = new Map<string, string>()
   const lines = [...countedLines(path, size)]
@@ -71,7 +72,7 @@ export function readDotEnv(
     // What follows a closing quote is the next variable.
     lines[written.lastLine] = written.rest
     i = written.lastLine - 1
-    const value = sign === undefined ? known(name) : filledIn(path, line, () => expandedValue(written, known))
+    const value = sign === undefined ? known(name) : filledIn(path, line, () => expandedValue(written, known, onUnset))
     if (value !== undefined) variables.set(name, value)
   }
   return variables
@@ -81,9 +82,18 @@ export function readDotEnv(
  * Adds the variables of the `.env` files at `paths` to those of `outer`, which take precedence.
  * @throws {ValueError}
  */
-export function withDotEnv(outer: Lookup, paths: readonly string[], size: StackSize): Lookup {
+export function withDotEnv(
+  outer: Lookup,
+  paths: readonly string[],
+  size: StackSize,
+  warn?: (text: string) => void,
+): Lookup {
   const found = new Map<string, string>()
-  for (const path of paths) for (const [name, value] of readDotEnv(path, outer, size, found)) found.set(name, value)
+  for (const path of paths) {
+    const onUnset = (name: string): void =>
+      warn?.(`${path}: the "${name}" variable is not set. For a dollar sign, use single quotes`)
+    for (const [name, value] of readDotEnv(path, outer, size, found, onUnset)) found.set(name, value)
+  }
   return (name) => outer(name) ?? found.get(name)
 }
 
@@ -132,10 +142,10 @@ function quotedValue(start: string, lines: readonly string[], first: number): Wr
   return undefined
 }
 
-function expandedValue({ quote, text }: WrittenValue, lookup: Lookup): string {
+function expandedValue({ quote, text }: WrittenValue, lookup: Lookup, onUnset: (name: string) => void): string {
   if (quote === "'") return text.replace(/\\./gs, (pair) => (pair === "\\'" ? "'" : pair))
   const template = quote === '"' ? unescaped(text) : text.split(' #', 1)[0]!.trimEnd()
-  return substitute(template, lookup, { nestsBraces: true })
+  return substitute(template, lookup, { nestsBraces: true, onUnset })
 }
 
 function filledIn(path: string, line: number, fill: () => string): string {

@@ -55,7 +55,7 @@ export function loadCompose(files: readonly ComposeFile[], settings: LoadSetting
   const { directory, skipInterpolation = false, isProject = false } = settings
   const size = new StackSize()
   const options: LoadOptions = {
-    lookup: variables(settings, size),
+    lookup: variables(settings, size, isProject ? (message) => void warnings.add(message) : undefined),
     warn: (message) => void warnings.add(message),
     size,
     isProject,
@@ -69,10 +69,14 @@ export function loadCompose(files: readonly ComposeFile[], settings: LoadSetting
 }
 
 /** The variables of a Compose file. @throws {CliError} */
-export function variables({ environment, envFiles, directory, isProject }: LoadSettings, size: StackSize): Lookup {
+export function variables(
+  { environment, envFiles, directory, isProject }: LoadSettings,
+  size: StackSize,
+  warn?: (text: string) => void,
+): Lookup {
   const own: Lookup = (name) => (Object.hasOwn(environment, name) ? environment[name] : undefined)
   const paths = envFiles.length > 0 || isProject ? envFiles : dotEnvIn(directory)
-  return orExplain(() => withDotEnv(own, paths, size))
+  return orExplain(() => withDotEnv(own, paths, size, warn))
 }
 
 function modelOf(root: MapNode, options: LoadOptions): ComposeModel {

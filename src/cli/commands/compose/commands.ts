@@ -11,8 +11,10 @@ import { down } from './down.ts'
 import { accepted, composeCommand, switchFlag } from './flags.ts'
 import { logs } from './logs.ts'
 import { ps } from './ps.ts'
+import { pull } from './pull.ts'
+import { restart } from './restart.ts'
 import { exec, run } from './run.ts'
-import { pull, restart, up } from './up.ts'
+import { up } from './up.ts'
 
 const SERVICES = { usage: '[OPTIONS] [SERVICE...]', operands: { min: 0, max: undefined } } as const
 const IN_THE_FILE = 'set that in the Compose file'
@@ -65,7 +67,7 @@ export const composeCommands: readonly Command[] = [
       ...accepted('remove-orphans', 'timeout=/t'),
     ],
     instead: {
-      'rmi=': 'nodes remove unused builds by themselves, and `docker image prune` there removes other images',
+      'rmi=': 'leave it out, because nodes clean up unused images by themselves',
     },
     run: down,
   }),

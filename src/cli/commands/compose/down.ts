@@ -39,7 +39,7 @@ async function removeServices(context: Context, flags: Flags, names: readonly st
   const removals = services.map(({ ID, Spec }) => ({ kind: 'service', id: ID, name: Spec.Name ?? '' }) as const)
   if (!(await removeEach(context, await context.client(), removals)))
     throw new CliError('failed to remove some services')
-  const awaited = { of: 'stack', services, filters: plannedFilters(stack) } as const
+  const awaited = { of: 'service', services, filters: plannedFilters(stack) } as const
   const end = await waitForStop(context, awaited, new ProgressDisplay(context.stdout))
   if (end.kind === 'stuck') throw new CliError(end.message)
 }

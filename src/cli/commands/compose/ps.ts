@@ -2,6 +2,7 @@
 
 import { newestFirst } from '../../../api/convergence/slot-state.ts'
 import type { NodeJson, ServiceJson, TaskJson } from '../../../api/docker-json.ts'
+import { addressAndPort, addressesOfOpenPort } from '../../../api/publish-addresses.ts'
 import { isTerminal } from '../../../api/spec.ts'
 import { STACK_IMAGE_LABEL } from '../../../api/stack-plan.ts'
 import { groupBy } from '../../../lib/collections/group-by.ts'
@@ -103,8 +104,12 @@ function stateOf(
   return { State: 'running', Health, Status: `Up ${age}${Health && ` (${Health})`}`, ExitCode }
 }
 
-function portsText({ Endpoint }: ServiceJson): string {
+function portsText({ Spec, Endpoint }: ServiceJson): string {
   return (Endpoint?.Ports ?? [])
-    .map(({ PublishedPort = '*', TargetPort, Protocol = 'tcp' }) => `${PublishedPort}->${TargetPort}/${Protocol}`)
+    .flatMap((port) => {
+      const { PublishedPort = '*', TargetPort, Protocol = 'tcp' } = port
+      const only = addressesOfOpenPort(Spec, port).map((address) => addressAndPort(address, PublishedPort))
+      return (only.length > 0 ? only : [PublishedPort]).map((from) => `${from}->${TargetPort}/${Protocol}`)
+    })
     .join(', ')
 }

@@ -18,6 +18,7 @@ import { withSpecs } from '../stack/desired-stack.ts'
 import { planProject } from '../up/plan-project.ts'
 import { deployProject } from '../up/up.ts'
 import { withFlags } from './flags.ts'
+import { awaitCompletions } from './one-shot.ts'
 import { deployedServices } from './services.ts'
 import { buildMode, upFlags } from './up.ts'
 
@@ -66,9 +67,10 @@ export async function run(context: Context, flags: Flags, [name = '', ...Cmd]: r
     !flags.on('no-deps') &&
     (await planProject(aside, given, { ...choice, extent: 'dependencies', isOnlyMissing: true }))
   if (needed) await deployProject(aside, needed)
-  const planned = (await planProject(aside, given, { ...choice, extent: 'services' }))!
+  const planned = (await planProject(aside, given, { ...choice, extent: 'services', isOneOff: true }))!
   const { Actions, ImageVolumes } = planned.prepared.plan
   if (!ImageVolumes) throw new CliError('compose run needs a newer swarmd on every manager: use `swarmctl run`')
+  if (!flags.on('no-deps')) await awaitCompletions(context, planned.prepared.desired.services[0]!.Spec)
   const { Name, Action, Changes } = Actions.find(({ Kind }) => Kind === 'service')!
   const isDeployed = Action !== 'create' && !Changes.some(({ Path }) => Path.startsWith('TaskTemplate'))
   const service = isDeployed

@@ -1,30 +1,26 @@
-// `swarmctl compose up`, `restart` and `pull`.
+// `swarmctl compose up`.
 
-import { STACK_IMAGE_LABEL } from '../../../api/stack-plan.ts'
 import { quote } from '../../../lib/go-text/fmt.ts'
-import { printable } from '../../../lib/text/escape-units.ts'
+import { sleep } from '../../../lib/time/clock.ts'
 import type { Context } from '../../command.ts'
-import { loadCompose } from '../../compose/load.ts'
 import { scopedName } from '../../compose/names.ts'
-import { registryAuth } from '../../docker/registry-auth.ts'
 import { CliError } from '../../line/cli-error.ts'
 import type { Flags } from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'
-import { resolveImage } from '../service/image-digest.ts'
-import { requireManager } from '../stack/deploy.ts'
-import { withImage } from '../stack/desired-stack.ts'
 import { removeEach, stackServices } from '../stack/stack-objects.ts'
 import { waitForServices } from '../stack/wait.ts'
 import { findProject } from '../up/find-project.ts'
 import { type ProjectChoice, planProject } from '../up/plan-project.ts'
-import { PulledImages } from '../up/pulled-images.ts'
-import { orphans, withDependencies } from '../up/selection.ts'
+import { orphans } from '../up/selection.ts'
 import { validKey } from '../up/service-names.ts'
 import { upPlanned } from '../up/up.ts'
 import { withFlags } from './flags.ts'
 import { printLogs } from './logs.ts'
+import { completed, untilAllCompleted } from './one-shot.ts'
 import { deployedServices, type ProjectService, wholeModel } from './services.ts'
 
+/** The end of a task can be known before its last lines have arrived. */
+const LAST_LINES_MS = 2_000
 const RESOLVING: Readonly<Record<string, string | undefined>> = { always: 'always', never: 'never' }
 
 /** The flags of `swarmctl up` for those of Compose. Compose pulls with the user's login, and so do the nodes. */
@@ -65,14 +61,38 @@ export async function up(context: Context, flags: Flags, services: readonly stri
     isOnlyMissing: flags.on('no-recreate'),
     scale,
   })
-  if (planned && !(await upPlanned(context, planned))) return
+  const untouched =
+    planned?.prepared.plan.Actions.filter(
+      ({ Kind, Action, Tasks }) => Kind === 'service' && Action !== 'create' && !Tasks,
+    ) ?? []
+  const isNamed = (name: string): boolean =>
+    services.some((one) => name === scopedName(planned!.project.name, validKey(planned!.project.name, one)))
+  const names = untouched
+    .map(({ Name }) => Name)
+    .filter((name) => isNamed(name) || (services.length === 0 && flags.on('force-recreate')))
+  // Whoever names a service that has done its work wants it to run again.
+  const again = flags.on('force-recreate') ? names : await completed(context, names)
+  if (planned && !(await upPlanned(context, planned, again))) return
   const deployed = await deployedServices(context, flags, services)
-  const isUntouched = ({ service }: ProjectService): boolean =>
-    planned?.prepared.plan.Actions.some(({ ID, Tasks }) => ID === service.ID && !Tasks) === true
-  if (flags.on('force-recreate')) await replaceTasks(context, deployed.stack, deployed.services.filter(isUntouched))
-  if (flags.on('detach') || flags.on('wait') || flags.on('dry-run')) return
-  await printLogs(context, withFlags(flags, { follow: true }), deployed.services)
-  context.stderr.write(`The project keeps running. To stop it: ${PROGRAM} compose down\n`)
+  await replaceTasks(
+    context,
+    deployed.stack,
+    deployed.services.filter(({ service }) => again.includes(service.Spec.Name ?? '')),
+  )
+  if (!flags.on('detach') && !flags.on('wait') && !flags.on('dry-run')) await attach(context, flags, deployed.services)
+}
+
+/** Follows the logs until Ctrl-C, or until all these services have done their work. */
+async function attach(context: Context, flags: Flags, services: readonly ProjectService[]): Promise<void> {
+  const done = new AbortController()
+  const signal = AbortSignal.any([context.interrupted(), done.signal])
+  const following = Object.create(context, { interrupted: { value: () => signal } }) as Context
+  const names = services.map(({ service }) => service.Spec.Name ?? '')
+  const waiting = untilAllCompleted(context, names, signal).then(() => sleep(context.clock, LAST_LINES_MS, signal))
+  const ended = [printLogs(following, withFlags(flags, { follow: true }), services), waiting]
+  await Promise.all(ended.map((one) => one.finally(() => done.abort())))
+  if (context.interrupted().aborted)
+    context.stderr.write(`The project keeps running. To stop it: ${PROGRAM} compose down\n`)
 }
 
 function scaleOf(flags: Flags): ReadonlyMap<string, number> {
@@ -108,13 +128,11 @@ async function removeOrphans(context: Context, flags: Flags): Promise<void> {
     throw new CliError('failed to remove some services')
 }
 
-export async function restart(context: Context, flags: Flags, names: readonly string[]): Promise<void> {
-  noteTimeout(context, flags)
-  const { stack, services } = await deployedServices(context, flags, names)
-  await replaceTasks(context, stack, services)
-}
-
-async function replaceTasks(context: Context, stack: string, services: readonly ProjectService[]): Promise<void> {
+export async function replaceTasks(
+  context: Context,
+  stack: string,
+  services: readonly ProjectService[],
+): Promise<void> {
   const client = await context.client()
   for (const { service } of services) {
     const { ID, Version, Spec } = service
@@ -124,45 +142,4 @@ async function replaceTasks(context: Context, stack: string, services: readonly 
   }
   const deployed = services.map(({ service: { ID, Spec } }) => ({ id: ID, name: Spec.Name ?? '', before: Spec }))
   if (deployed.length > 0) await waitForServices(context, stack, deployed, { quiet: false, timeoutMs: 0 })
-}
-
-/** Finds the registry's digests for the next `up`. Each node downloads its images then, before it stops a task. */
-export async function pull(context: Context, flags: Flags, names: readonly string[]): Promise<void> {
-  const project = await findProject(context, flags, names)
-  const { name: stack } = project
-  const { model } = loadCompose(project.files, project.settings)
-  const unknown = names.find((name) => !model.services.has(name))
-  if (unknown !== undefined) throw new CliError(`no such service: ${unknown}`)
-  const keys =
-    names.length === 0 ? [...model.services.keys()] : flags.on('include-deps') ? withDependencies(model, names) : names
-  const client = await context.client()
-  const store = new PulledImages(context, (await requireManager(client)).Swarm?.Cluster?.ID ?? '', stack)
-  const current = await stackServices(client, stack)
-  const pulled = { ...store.read() }
-  const failures: string[] = []
-  for (const key of keys) {
-    const { image, build, pull_policy } = model.services.get(key)!
-    const name = scopedName(stack, validKey(stack, key))
-    const deployed = current.find(({ Spec }) => Spec.Name === name)?.Spec
-    const isThere = flags.text('policy') === 'missing' && deployed?.Labels?.[STACK_IMAGE_LABEL] === image
-    if (!image || isThere || ['never', 'build'].includes(pull_policy ?? '') || (build && flags.on('ignore-buildable')))
-      continue
-    const options = { query: true, registryAuth: await registryAuth(context, image) }
-    const { spec, warning } = await resolveImage(context, client, withImage({}, image), options)
-    if (warning !== undefined) {
-      const text = `${key}: the registry did not give out ${printable(image)}: check the name, and \`docker login\``
-      if (build || flags.on('ignore-pull-failures')) context.stderr.write(`${text}\n`)
-      else failures.push(text)
-      continue
-    }
-    const [found, before] = [spec, deployed].map((one) => one?.TaskTemplate?.ContainerSpec?.Image ?? '') as [
-      string,
-      string,
-    ]
-    pulled[name] = { image: found, before }
-    if (!flags.on('quiet'))
-      context.stderr.write(`${key}: ${found === before ? 'is up to date' : `the next up runs ${found}`}\n`)
-  }
-  store.write(pulled)
-  if (failures.length > 0) throw new CliError(failures.join('\n'))
 }

@@ -51,6 +51,8 @@ export interface StackSource {
   /** the services to deploy; empty: all */
   readonly only: readonly string[]
   readonly files: ComposeModel
+  /** Whoever deploys a part of a project has chosen its dependencies already. */
+  readonly isProject?: true
   /** what the files have and a deployment ignores */
   readonly warnings: readonly string[]
   /** adds what Compose's model has no keys for */
@@ -154,7 +156,7 @@ export async function prepareStack(
     hasDependencies ? (await stackServices(client, stack)).map(({ Spec }) => Spec.Name ?? '') : [],
   )
   const asked = complete(desiredStack(stack, model, { only, existing, prune: flags.on('prune'), keepsScale }))
-  for (const text of skippedJobWarnings(model, only)) context.stderr.write(`${text}\n`)
+  for (const text of skippedJobWarnings(model, source.isProject ? [] : only)) context.stderr.write(`${text}\n`)
   const info = await requireManager(client)
   const { services, warning } = withoutHostAccess(asked.services, info.Swarm?.Cluster?.Spec)
   if (warning !== undefined) {

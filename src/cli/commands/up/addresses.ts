@@ -1,6 +1,6 @@
 // Says where clients reach a stack: at its HTTP routes and its published ports.
 
-import type { InfoJson, NetworkJson, NodeJson, ServiceJson, TaskJson } from '../../../api/docker-json.ts'
+import type { InfoJson, NodeJson, ServiceJson, TaskJson } from '../../../api/docker-json.ts'
 import type { RouteJson } from '../../../api/http/route-json.ts'
 import { addressesOfOpenPort } from '../../../api/publish-addresses.ts'
 import type { PortConfig } from '../../../api/spec.ts'
@@ -13,24 +13,20 @@ export async function addressRows(
   services: readonly ServiceJson[],
   nodes: readonly NodeJson[],
 ): Promise<readonly (readonly string[])[]> {
-  const [info, routes = [], networks] = await Promise.all([
+  const [info, routes = []] = await Promise.all([
     client.json<InfoJson>('GET', '/info'),
     orUndefined(client.json<RouteJson[]>('GET', '/swarmd/routes')),
-    client.json<readonly NetworkJson[]>('GET', '/networks', { filters: { scope: { swarm: true } } }),
   ])
   const rows: (readonly string[])[] = []
   for (const service of services.toSorted((a, b) => compareText(a.Spec.Name ?? '', b.Spec.Name ?? ''))) {
     const { ID, Spec, Endpoint } = service
-    // The list of networks leaves out `host`.
-    const isOnHost = Spec.TaskTemplate?.Networks?.some(({ Target }) => !networks.some(({ Id }) => Id === Target))
+    const isOnHost = Spec.TaskTemplate?.Networks?.some(({ Target }) => Target === 'host')
     const isLocal = isOnHost || Endpoint?.Ports?.some(({ PublishMode }) => PublishMode === 'host')
     const places = isLocal ? await placesOf(client, service, nodes) : []
     const own = [
       ...routes.filter(({ ServiceID }) => ServiceID === ID).map(({ URL }) => [URL, '']),
       ...portRows(service, info.Swarm?.NodeAddr ?? '', places),
-      ...places.flatMap(({ name, address, isOnHost }) =>
-        isOnHost ? [[address, `only on ${name}, in the host's network`]] : [],
-      ),
+      ...(isOnHost ? places.map(({ name, address }) => [address, `only on ${name}, in the host's network`]) : []),
     ]
     rows.push(...own.map((row) => [Spec.Name ?? '', ...row]))
   }
@@ -40,19 +36,16 @@ export async function addressRows(
 interface Place {
   readonly name: string
   readonly address: string
-  readonly isOnHost: boolean
   readonly ports: readonly PortConfig[]
 }
 
 async function placesOf(client: ApiClient, { ID }: ServiceJson, nodes: readonly NodeJson[]): Promise<readonly Place[]> {
-  type Attached = TaskJson & { readonly NetworksAttachments?: readonly { Network?: { Spec?: { Name?: string } } }[] }
   const filters = { service: { [ID]: true }, 'desired-state': { running: true } } as const
-  const tasks = await client.json<readonly Attached[]>('GET', '/tasks', { filters })
-  return tasks.flatMap(({ NodeID, Status, NetworksAttachments = [] }) => {
+  const tasks = await client.json<readonly TaskJson[]>('GET', '/tasks', { filters })
+  return tasks.flatMap(({ NodeID, Status }) => {
     const node = nodes.find((one) => one.ID === NodeID)
-    const isOnHost = NetworksAttachments.some(({ Network }) => Network?.Spec?.Name === 'host')
     const ports = Status.PortStatus?.Ports ?? []
-    return node ? { name: node.Description?.Hostname ?? '', address: node.Status?.Addr ?? '', isOnHost, ports } : []
+    return node ? { name: node.Description?.Hostname ?? '', address: node.Status?.Addr ?? '', ports } : []
   })
 }
 

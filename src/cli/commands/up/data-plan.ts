@@ -79,6 +79,7 @@ export async function planData(site: DataSite): Promise<DataPlan> {
   const sizeOf = await takeOver.sizesOf(context, installation, originals, contents)
   requireDataPaths(site)
   for (const path of paths) await planFolder(site, path, draft)
+  draft.warnings.push(...paths.flatMap((path) => leftOnNodes(site, path)))
   planCopies(site, origins, sizeOf, draft)
   if (draft.refusals.length > 0) throw new CliError(`${draft.refusals.join('\n\n')}\n\nNothing was changed.`)
   const onNodes = installation.containers.filter(({ node }) => node !== '').toReversed()
@@ -238,8 +239,50 @@ function planCopies(site: DataSite, origins: readonly VolumeOrigin[], sizeOf: ta
     change.stack,
     installation.containers.filter(({ node }) => node === ''),
   )
-  const takesLocal = origins.some((one) => one.kind === 'copy' && one.original.node === '')
-  if (running && [...draft.coming.values()].includes('')) (takesLocal ? draft.refusals : draft.warnings).push(running)
+  const takesLocal = origins.some(isLocalCopy)
+  if (running && takesLocal) draft.refusals.push(running)
+  else if (running && [...draft.coming.values()].includes(''))
+    draft.warnings.push(
+      `WARNING: Docker Compose still runs the project ${change.stack} on this machine, so the copy of a database's folder may be damaged. For a clean copy, run \`docker compose stop\` first`,
+    )
+  const ifStopped = flags.on('take-volumes') ? volumeOrigins({ ...change, current: [] }, installation, true) : []
+  const inUse = ifStopped.filter(
+    (one) => isLocalCopy(one) && !isCopied(one) && !origins.some(({ name }) => name === one.name),
+  )
+  if (inUse.length > 0)
+    draft.refusals.push(
+      `--take-volumes cannot replace volumes that are in use: ${inUse.map(({ name }) => name).join(', ')}. First run \`${PROGRAM} down\`; their present data will be kept`,
+    )
+}
+
+function isLocalCopy(origin: VolumeOrigin): boolean {
+  return origin.kind === 'copy' && origin.original.node === ''
+}
+
+/** Whether an earlier `up` has copied the original, and nothing shows that it has changed since. */
+function isCopied(origin: VolumeOrigin): boolean {
+  return origin.kind === 'copy' && !origin.original.container && origin.replaces?.Source?.Path === origin.original.name
+}
+
+/** A checkout lacks the data folder that Compose has written on a node. */
+function leftOnNodes({ change, installation }: DataSite, mounted: MountedPath): readonly string[] {
+  const { name, uses, volume } = mounted
+  if (!volume?.isNew || hasContents(mounted)) return []
+  const places = uses.flatMap(({ service, mount: { target } }) =>
+    installation.containers
+      .filter((one) => one.node !== '' && one.service === scopedName(change.stack, service))
+      .flatMap(({ node, mounts }) =>
+        mounts.flatMap(({ Name, Source, Destination }) =>
+          !Name && Destination === target && Source !== mounted.path ? `${Source} on ${node}` : [],
+        ),
+      ),
+  )
+  return places
+    .slice(0, 1)
+    .map(
+      (place) =>
+        `${printable(name)} starts empty, although Compose had it at ${printable(place)}. To take that data, run the first up there`,
+    )
 }
 
 /** A task whose constraint excludes the node of an unclaimed volume would start on a new one. */

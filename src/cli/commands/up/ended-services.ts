@@ -5,14 +5,18 @@ import { dependenciesOf } from '../../../api/depends-on.ts'
 import type { ServiceJson, TaskJson } from '../../../api/docker-json.ts'
 import { PROGRAM } from '../../line/program.ts'
 
-export function endedWarnings(services: readonly ServiceJson[], tasks: readonly TaskJson[]): readonly string[] {
+export function endedWarnings(
+  services: readonly ServiceJson[],
+  tasks: readonly TaskJson[],
+  except: readonly string[],
+): readonly string[] {
   const needs = services.flatMap(({ Spec }) => dependenciesOf(Spec.Labels))
   return services
     .filter(({ ID, Spec: { Name, Mode, TaskTemplate } }) => {
       const isAwaited = needs.some(({ service, condition }) => service === Name && condition === 'completed')
       const [last] = tasks.filter(({ ServiceID }) => ServiceID === ID).sort(newestFirst)
       const mayServe = Boolean(Mode?.Replicated?.Replicas) && TaskTemplate?.RestartPolicy?.Condition === 'on-failure'
-      return mayServe && !isAwaited && last?.Status.State === 'complete'
+      return mayServe && !isAwaited && !except.includes(Name ?? '') && last?.Status.State === 'complete'
     })
     .map(
       ({ Spec: { Name } }) =>

@@ -10,6 +10,7 @@ import { scopedName } from '../../compose/names.ts'
 import { type ApiClient, ignoreDaemonError, restrictedRole } from '../../docker/client.ts'
 import { CLUSTER_VIEW, MISSING_HEADER, NODE_LABEL } from '../../docker/cluster-view.ts'
 import { anyOf } from '../../line/flags.ts'
+import type { FoundProject } from './find-project.ts'
 import { localEngine } from './local-engine.ts'
 import { validKey } from './service-names.ts'
 
@@ -142,6 +143,28 @@ async function containersOf(
       return [container]
     })
   return (await Promise.all(found)).flat()
+}
+
+/** Compose may have run the project's folder under another name, from its flag -p. */
+export async function otherNameWarnings(
+  context: Context,
+  { name, isNamed, settings }: FoundProject,
+  { containers, local }: Installation,
+): Promise<readonly string[]> {
+  if (isNamed || containers.length > 0) return []
+  const filters = { label: anyOf([`${LABEL}.project.working_dir=${settings.directory}`]) }
+  const request = { headers: CLUSTER_VIEW, filters, query: { all: '1' } }
+  const lists = [await context.client(), local].map(
+    async (client) =>
+      (await client?.json<readonly Listed[]>('GET', '/containers/json', request).catch(ignoreDaemonError)) ?? [],
+  )
+  const names = new Set((await Promise.all(lists)).flat().map(({ Labels }) => Labels?.[`${LABEL}.project`] ?? name))
+  return [...names]
+    .filter((other) => other !== name)
+    .map(
+      (other) =>
+        `Compose knows this folder as the project ${printable(other)}. To take over its data, add -p ${printable(other)}`,
+    )
 }
 
 export function placeText({ node }: { readonly node: string }): string {

@@ -21,11 +21,11 @@ import { stackServices } from '../stack/stack-objects.ts'
 import { withDeployedHabits } from './compose-habits.ts'
 import { clusterVolumes, deployedProject } from './deployed-project.ts'
 import { type FoundProject, findProject } from './find-project.ts'
-import { type Installation, readInstallation, runningText } from './installation.ts'
+import { type Installation, otherNameWarnings, readInstallation, runningText } from './installation.ts'
 import { loadProject } from './load-project.ts'
 import type { MountedPath } from './mounted-paths.ts'
 import { onNode, projectNode } from './one-node.ts'
-import { type BuildMode, planBuilds, withDeployedImages } from './project-builds.ts'
+import { type BuildMode, behindBuilds, planBuilds, withDeployedImages } from './project-builds.ts'
 import { type Pulled, PulledImages } from './pulled-images.ts'
 import { keyOf, orphans, orphanWarnings, withDependencies, withScale } from './selection.ts'
 import { volumeMounts } from './volume-origins.ts'
@@ -39,6 +39,8 @@ export interface ProjectChoice {
   readonly extent?: 'both' | 'services' | 'dependencies'
   /** leaves deployed services as they are */
   readonly isOnlyMissing?: boolean
+  /** The services only lend their specs to a command, and are not deployed. */
+  readonly isOneOff?: boolean
   readonly scale?: ReadonlyMap<string, number>
 }
 
@@ -82,7 +84,9 @@ export async function planProject(
   const isDeployed = (key: string): boolean => current.some(({ Name }) => Name === scopedName(stack, key))
   const selected = selectedKeys(stack, loaded.model, choice).filter((key) => !choice.isOnlyMissing || !isDeployed(key))
   if (selected.length === 0) return undefined
-  const installation = await readInstallation(context, stack, !selected.every(isDeployed))
+  const installation = await readInstallation(context, stack, !selected.every(isDeployed) || given.on('take-volumes'))
+  const namesakes =
+    current.length === 0 && role === undefined ? await otherNameWarnings(context, project, installation) : []
   const clash = runningText(
     stack,
     installation.containers.filter(({ node }) => node !== ''),
@@ -90,14 +94,18 @@ export async function planProject(
   if (clash && !isDryRun) throw new CliError(`${clash}. Nothing was changed.`)
   if (clash) context.stderr.write(`${clash}\n`)
   const node = projectNode(given.maybe('node'), current, nodes)
+  const pulled = new PulledImages(context, info.Swarm?.Cluster?.ID ?? '', stack)
+  const remembered = pulled.read()
+  const behind = current.flatMap(({ Name = '', TaskTemplate }) =>
+    remembered[Name]?.image === '' && remembered[Name].before === TaskTemplate?.ContainerSpec?.Image ? Name : [],
+  )
   const builds = await planBuilds(withScale(stack, loaded.model, choice.scale ?? new Map()), {
-    ...{ stack, mode: choice.builds, isDryRun, selected, current },
+    ...{ stack, mode: choice.builds, isDryRun, selected, current, behind },
     exists: (image) => imageExists(context, image, role === undefined),
   })
   const { model } = builds
   const isWhole = selected.length === model.services.size
   const isQuiet = !isWhole || given.on('prune') || project.isOn('COMPOSE_IGNORE_ORPHANS')
-  const pulled = new PulledImages(context, info.Swarm?.Cluster?.ID ?? '', stack)
   const flags = deployFlags(
     given,
     selected.some((key) => model.services.get(key)?.build),
@@ -106,9 +114,11 @@ export async function planProject(
     stack,
     only: isWhole ? [] : selected,
     files: model,
+    isProject: true,
     warnings: [
       ...loaded.warnings,
       ...builds.warnings,
+      ...namesakes,
       ...orphanWarnings(isQuiet ? [] : orphans(stack, model, current)),
     ],
     complete: (desired) => {
@@ -120,9 +130,15 @@ export async function planProject(
       )
       const alwaysResolved = given.changed('resolve-image') ? [] : alwaysPulled(stack, model)
       const complete = withDeployedHabits(stack, { ...packed, startsEnded: true, alwaysResolved }, current)
-      return withPulled(complete, pulled.read(), current)
+      return withPulled(complete, remembered, current)
     },
   })
+  const built =
+    isDryRun || choice.builds === 'always' ? {} : behindBuilds(stack, loaded.model, prepared.desired, current)
+  const waiting = Object.entries(built).filter(
+    ([name]) => choice.isOneOff || !prepared.desired.services.some(({ Spec }) => Spec.Name === name),
+  )
+  if (waiting.length > 0) pulled.write({ ...remembered, ...Object.fromEntries(waiting) })
   const volumes = await withUnsurveyed(client, known, installation, prepared.desired)
   const facts = { current, volumes, nodes, info, isAdmin: role === undefined, installation }
   return { ...facts, project, flags, paths: loaded.paths, prepared, pulled, skipped: builds.skipped }
@@ -156,7 +172,11 @@ function withPulled(desired: DesiredStack, pulled: Pulled, current: readonly Ser
     const { Name = '' } = spec
     const pull = Object.hasOwn(pulled, Name) ? pulled[Name] : undefined
     const deployed = imageOf(current.find((one) => one.Name === Name))
-    if (!pull || displayImage(pull.image) !== withDefaultTag(imageOf(spec)) || ![pull.before, ''].includes(deployed))
+    if (
+      !pull?.image ||
+      displayImage(pull.image) !== withDefaultTag(imageOf(spec)) ||
+      ![pull.before, ''].includes(deployed)
+    )
       return spec
     names.push(Name)
     return withImage(spec, pull.image)

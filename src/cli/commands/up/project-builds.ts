@@ -9,6 +9,7 @@ import { scopedName } from '../../compose/names.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { type DesiredStack, withSpecs } from '../stack/desired-stack.ts'
 import { withUsedObjects } from './project-defaults.ts'
+import type { Pulled } from './pulled-images.ts'
 
 /**
  * - `always`, and `never` with --no-build, are those of `up`, which prefers the image that the file names
@@ -23,6 +24,8 @@ export interface BuildChoice {
   /** the keys of the services that are deployed now */
   readonly selected: readonly string[]
   readonly current: readonly ServiceSpec[]
+  /** the services for which an earlier command has built an image that they do not run yet */
+  readonly behind: readonly string[]
   /** whether a node or the registry has the image */
   exists(image: string): Promise<boolean>
 }
@@ -47,7 +50,11 @@ export async function planBuilds(model: ComposeModel, choice: BuildChoice): Prom
   const [unbuilt, skipped, warnings]: [string[], string[], string[]] = [[], [], []]
   for (const [key, service] of model.services) {
     const { build, pull_policy, ...rest } = service
-    if (!build || !selected.includes(key)) continue
+    if (!build) continue
+    if (!selected.includes(key)) {
+      services.set(key, { ...rest, image: service.image || builtRepository(stack, key) })
+      continue
+    }
     const name = scopedName(stack, key)
     const source = await sourceOf(name, service, choice)
     if (source === 'image')
@@ -77,13 +84,40 @@ async function sourceOf(
   choice: BuildChoice,
 ): Promise<'build' | 'image' | 'deployed'> {
   const { mode, current, exists } = choice
-  if (mode === 'always' || mode === 'asked' || (mode === 'missing' && pull_policy === 'build')) return 'build'
+  if (
+    mode === 'always' ||
+    mode === 'asked' ||
+    (mode === 'missing' && (pull_policy === 'build' || choice.behind.includes(name)))
+  )
+    return 'build'
   if (image && mode === 'never') return 'image'
   if (isBuilt(name, choice)) return 'deployed'
   const runsIt = current.some(({ Name, Labels }) => Name === name && Labels?.[STACK_IMAGE_LABEL] === image)
   if (image && (mode === 'kept' || runsIt || (await exists(image)))) return 'image'
   if (mode === 'missing') return 'build'
   throw new CliError(`service ${name} has no image but its build, and is not deployed: leave out --no-build`)
+}
+
+/**
+ * The deployed services that would run an older image than this build has made, unless they are deployed now. Compose finds such a build by
+ * its tag. @param model with all its builds
+ */
+export function behindBuilds(
+  stack: string,
+  model: ComposeModel,
+  { services }: DesiredStack,
+  current: readonly ServiceSpec[],
+): Pulled {
+  const imageOf = (spec: ServiceSpec | undefined): string => spec?.TaskTemplate?.ContainerSpec?.Image ?? ''
+  const deployed = (name: string | undefined): string => imageOf(current.find(({ Name }) => Name === name))
+  const all = [...model.services].map(([key, { build }]) => ({ name: scopedName(stack, key), build }))
+  const changed = services.flatMap(({ Spec }) =>
+    parseBuiltImage(imageOf(Spec)) && imageOf(Spec) !== deployed(Spec.Name)
+      ? (all.find(({ name }) => name === Spec.Name)?.build ?? [])
+      : [],
+  )
+  const behind = all.filter(({ name, build }) => build && changed.includes(build) && deployed(name) !== '')
+  return Object.fromEntries(behind.map(({ name }) => [name, { image: '', before: deployed(name) }]))
 }
 
 /** Gives the services in `unbuilt` the images that they have. */

@@ -1,4 +1,5 @@
-// Remembers the images that `compose pull` has found, until an `up` on the same machine deploys them. Compose keeps them in its engine.
+// Remembers the images that `compose pull` has found or `--build` has made, until an `up` on the same machine deploys them.
+// Compose keeps them in its engine.
 
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
@@ -8,7 +9,7 @@ import type { Context } from '../../command.ts'
 import { CliError } from '../../line/cli-error.ts'
 
 export interface PulledImage {
-  /** with its digest */
+  /** With its digest. Empty for a build, which the next `up` repeats from the builder's cache. */
   readonly image: string
   /** The image that the service had then; empty if it was not deployed. The pull is void once somebody has deployed another. */
   readonly before: string

@@ -29,6 +29,10 @@ export function earlierFills(
     const isGone = source !== undefined && !existsSync(source.Path)
     const isLike = State === 'unused' && (!source || (isGone && source.Digest === state.digest))
     if (source?.FolderID !== state.id && !isLike) return []
+    if (!isGone && name.startsWith('..')) {
+      const text = `The project ${stack} has its own copy of ${printable(name)}. To share that data, mount the external volume ${volume}`
+      return { volume, isRenamed: false, text }
+    }
     const oldRoot = resolve(source?.Path ?? '', relative(state.path, project.settings.directory))
     const isRenamed = isGone && !project.isNamed && normalized(basename(oldRoot)) === stack
     const text = [

@@ -7,6 +7,7 @@ import { bytesSize } from '../../../lib/go-text/units.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import { formatTime } from '../../../lib/time/clock.ts'
 import type { Context } from '../../command.ts'
+import { PROGRAM } from '../../line/program.ts'
 import { passArchive } from '../stack/data-archive.ts'
 import type { DataSource } from '../stack/fill-volumes.ts'
 import { volumePath } from '../volume/transfers.ts'
@@ -70,6 +71,8 @@ export function originWarnings(origins: readonly VolumeOrigin[], sizeOf: SizeOf,
   return origins.flatMap((origin) => {
     if (origin.kind === 'offered' && sizeOf(origin.original) !== 0)
       return `${origin.name} starts empty, although Compose has data in ${originalText(origin.original)} (${sizeText(sizeOf(origin.original))}). To copy that data to the cluster, add --take-volumes`
+    if (origin.kind === 'in place' && origin.unsure)
+      return `${origin.name} goes on with the cluster's data. If ${originalText(origin.unsure)} is newer, add --take-volumes`
     if (origin.kind !== 'in place' || origin.records.length > 0 || origin.nodes.length >= nodeCount) return []
     return `volume ${origin.name} exists only on ${origin.nodes.join(', ')}, and a task on another node gets a new, empty one: create it there too, or give its service a placement constraint`
   })
@@ -87,9 +90,15 @@ export function originRefusals(
       return origin.original
         ? `external volume ${quote(name)} is on no node. To copy it from this machine's engine, add --take-volumes`
         : `external volume ${quote(name)} not found on any node: create it with \`docker volume create\` there, or remove \`external\``
+    if (origin.kind === 'rivals' && !used.includes(name))
+      return [
+        `The volume ${name} is on ${origin.ofCluster.Node}, but Compose has another one of that name on ${origin.ofCompose.Node}.`,
+        `To go on with Compose's data, run: ${PROGRAM} volume use ${origin.ofCompose.Node}/${name}`,
+        `To go on with the cluster's data, add: --use-volume ${name}`,
+      ].join('\n')
     if (origin.kind !== 'outdated' || used.includes(name)) return []
     return [
-      `Compose has run on ${originalText(origin.original)} since that was copied to the volume ${name}.`,
+      `Compose ${origin.original.container ? 'has' : 'may have'} run on ${originalText(origin.original)} since that was copied to the volume ${name}.`,
       "To copy it again, and keep the volume's present data in another volume, add: --take-volumes",
       `To go on with the volume as it is, add: --use-volume ${name}`,
     ].join('\n')
@@ -113,7 +122,11 @@ export function copySource(context: Context, { local }: Installation, volume: st
   }
 }
 
-/** The time is by the clock of the original's engine, if it has told one. */
+/** The time is by the clock of the original's engine, if it has told one. The id is that of its container. */
 export function seenOriginal({ clock }: Context, { name, container }: Original): DataSource['seen'] {
-  return { Path: name, SeenAt: formatTime(container ? container.endedMs + 1 : clock.wallMs()) }
+  return {
+    Path: name,
+    FolderID: container?.id ?? '',
+    SeenAt: formatTime(container ? container.endedMs + 1 : clock.wallMs()),
+  }
 }

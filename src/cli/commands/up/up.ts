@@ -33,8 +33,16 @@ export async function up(context: Context, given: Flags): Promise<void> {
   if (planned) await upPlanned(context, planned)
 }
 
-/** Deploys the project, and says where it can be reached. @returns false after a dry run or Ctrl-C */
-export async function upPlanned(context: Context, planned: PlannedProject): Promise<boolean> {
+/**
+ * Deploys the project, and says where it can be reached.
+ * @param again the services that the caller is about to run again
+ * @returns false after a dry run or Ctrl-C
+ */
+export async function upPlanned(
+  context: Context,
+  planned: PlannedProject,
+  again: readonly string[] = [],
+): Promise<boolean> {
   const prepared = await deployProject(context, planned)
   if (planned.flags.on('dry-run') || context.interrupted().aborted) return false
   const { stack, desired } = prepared
@@ -46,7 +54,7 @@ export async function upPlanned(context: Context, planned: PlannedProject): Prom
   const client = await context.client()
   const services = await stackServices(client, stack)
   const tasks = await client.json<readonly TaskJson[]>('GET', '/tasks', { filters: plannedFilters(stack) })
-  for (const text of [...portWarnings(services, nodes), ...endedWarnings(services, tasks)])
+  for (const text of [...portWarnings(services, nodes), ...endedWarnings(services, tasks, again)])
     context.stderr.write(`${text}\n`)
   const lines = (await addressRows(client, services, nodes)).map((row) => row.join('\t'))
   if (lines.length > 0) context.stdout.write(`\n${alignColumns(lines.join('\n'), LISTING).replace(/ +$/gm, '')}\n`)

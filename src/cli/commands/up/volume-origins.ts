@@ -20,12 +20,20 @@ export type VolumeOrigin = { readonly name: string } & (
   | { readonly kind: 'empty' }
   /** It is external, and no node has it. */
   | { readonly kind: 'missing'; readonly original: Original | undefined }
-  | { readonly kind: 'in place'; readonly records: readonly VolumeJson[]; readonly nodes: readonly string[] }
+  /** `unsure` is a volume of that name on this machine's engine, which may be newer. */
+  | {
+      readonly kind: 'in place'
+      readonly records: readonly VolumeJson[]
+      readonly nodes: readonly string[]
+      readonly unsure?: Original | undefined
+    }
   /** `replaces` is the cluster's volume, if it has one. */
   | { readonly kind: 'copy'; readonly original: Original; readonly replaces?: VolumeJson }
   /** The original is on this machine's engine, and the user has not asked for it. */
   | { readonly kind: 'offered'; readonly original: Original }
-  /** Compose has run on the original since it was copied. */
+  /** Compose has run on its node's volume, while the cluster has a namesake on another node. */
+  | { readonly kind: 'rivals'; readonly ofCompose: VolumeJson; readonly ofCluster: VolumeJson }
+  /** Compose has run on the original since it was copied, or has removed the container that could tell. */
   | { readonly kind: 'outdated'; readonly original: Original; readonly record: VolumeJson }
 )
 
@@ -69,13 +77,19 @@ function originOf({ volumes, current }: DataChange, installation: Installation, 
   const original = current.some(({ Name }) => Name === service) ? undefined : originalOf(installation, wanted)
   const [record] = records
   if (record && original) {
-    const { Path, SeenAt = '' } = record.Source ?? {}
-    const hasRun = original.container && original.container.endedMs > parseTime(SeenAt)
+    const { Path, SeenAt = '', FolderID: seenId = '' } = record.Source ?? {}
+    const { container } = original
+    // Without a container both then and now, nothing can tell.
+    const hasRun = container ? container.endedMs > parseTime(SeenAt) : seenId !== '' || undefined
     const wasCopied = Path === original.name
     if (takes && (!wasCopied || hasRun !== false)) return { name, kind: 'copy', original, replaces: record }
     if (wasCopied && hasRun) return { name, kind: 'outdated', original, record }
   }
-  if (record) return { name, kind: 'in place', records, nodes }
+  const home = installation.containers.find((one) => one.mounts.some(({ Name }) => Name === name))?.node
+  const ofCompose = records.find(({ Node, SizeBytes, Slots }) => Node === home && SizeBytes !== 0 && Slots.length === 0)
+  const ofCluster = records.find(({ Slots }) => Slots.length > 0)
+  if (ofCompose && ofCluster) return { name, kind: 'rivals', ofCompose, ofCluster }
+  if (record) return { name, kind: 'in place', records, nodes, unsure: original?.container ? undefined : original }
   if (original && (original.node !== '' || takes)) return { name, kind: 'copy', original }
   const isExternal = mount.VolumeOptions?.Labels?.[STACK_LABEL] === undefined
   if (isExternal)

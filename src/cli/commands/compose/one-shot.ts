@@ -1,0 +1,46 @@
+// Services that do their work and end, such as a migration or a backup.
+
+import { newestFirst } from '../../../api/convergence/slot-state.ts'
+import { dependenciesOf } from '../../../api/depends-on.ts'
+import type { TaskJson } from '../../../api/docker-json.ts'
+import { isTerminal, type ServiceSpec } from '../../../api/spec.ts'
+import { poll } from '../../../lib/async/poll.ts'
+import type { Context } from '../../command.ts'
+import { CliError } from '../../line/cli-error.ts'
+import { PROGRAM } from '../../line/program.ts'
+
+const POLL_MS = 1_000
+
+async function newestTask(context: Context, service: string): Promise<TaskJson | undefined> {
+  const filters = { service: { [service]: true } } as const
+  const tasks = await (await context.client()).json<readonly TaskJson[]>('GET', '/tasks', { filters })
+  return tasks.toSorted(newestFirst)[0]
+}
+
+/** Those of the services, by name, that have exited with 0 and have no successor. */
+export async function completed(context: Context, services: readonly string[]): Promise<readonly string[]> {
+  const tasks = await Promise.all(services.map((name) => newestTask(context, name)))
+  return services.filter((_, at) => tasks[at]?.Status.State === 'complete')
+}
+
+export async function untilAllCompleted(
+  context: Context,
+  services: readonly string[],
+  signal: AbortSignal,
+): Promise<void> {
+  const areDone = async (): Promise<true | undefined> =>
+    (await completed(context, services)).length === services.length || undefined
+  await poll(context.clock, { everyMs: POLL_MS, signal }, areDone)
+}
+
+/** Waits for the services whose completion `spec` depends on. @throws {CliError} if one fails */
+export async function awaitCompletions(context: Context, spec: ServiceSpec): Promise<void> {
+  for (const { service } of dependenciesOf(spec.Labels).filter(({ condition }) => condition === 'completed')) {
+    const last = await poll(context.clock, { everyMs: POLL_MS, signal: context.interrupted() }, async () => {
+      const task = await newestTask(context, service)
+      return task && (isTerminal(task.Status.State) || task.Failures) ? task : undefined
+    })
+    if (last?.Status.State !== 'complete')
+      throw new CliError(`service ${service} has not completed successfully: see \`${PROGRAM} why ${service}\``)
+  }
+}
