@@ -148,7 +148,7 @@ const SCALED_TO_ZERO = {
   Version: { Index: 1 },
   Spec: { ...SERVICE.Spec, Mode: { Replicated: { Replicas: 0 } }, TaskTemplate: { ContainerSpec: { Image: 'x' } } },
 }
-const STOPPING_TASK = { DesiredState: 'remove', Status: { State: 'running' } }
+const STOPPING_TASK = { ServiceID: 'web', DesiredState: 'remove', Status: { State: 'running' } }
 const transfer = (Bytes: number) => ({ Bytes, Percent: 0, ElapsedMs: 1 })
 const holds = (step: number, isDone: boolean) => ({
   Availability: 'drain',

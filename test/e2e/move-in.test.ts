@@ -25,7 +25,9 @@ t.test('the data of four kinds of mounts moves in, and outlives an update', { sk
   t.setTimeout(300_000)
   const user = new ComposeInstallation(t, 'moved', server, manager)
   t.teardown(async () => {
-    await user.type('swarmctl down; docker compose down -v; swarmctl compose down -v; swarmctl volume prune -af')
+    await user.type(
+      'swarmctl down; docker compose down -v; swarmctl volume rm -f $(swarmctl volume ls -q | grep moved_)',
+    )
     for (const host of [manager, server]) await host.docker(['rmi', 'moved-keeper'])
   })
   for (const host of [manager, server]) {

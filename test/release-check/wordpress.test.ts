@@ -61,7 +61,11 @@ const files = (port: number): Readonly<Record<string, string>> => ({
 volumes: {content: }
 `,
   'start.sh': `install -d -o mysql /run/mysqld
-echo "create database if not exists blog; create user if not exists blog identified by '$PASSWORD'; grant all on blog.* to blog;" > /run/mysqld/init.sql
+cat > /run/mysqld/init.sql <<END
+create database if not exists blog;
+create user if not exists blog identified by '$PASSWORD';
+grant all on blog.* to blog;
+END
 exec mariadbd --user=mysql --bind-address=0.0.0.0 --skip-name-resolve --init-file=/run/mysqld/init.sql
 `,
   'site.conf': `DocumentRoot /usr/share/wordpress

@@ -409,7 +409,7 @@ t.test('and so does one of their flags', LONG, async (t) => {
     text: 'first\n',
     'compose.yaml': `services:
   app: {build: ., environment: [STAGE], deploy: {update_config: {monitor: 1s}}}
-  web: {${BOX}}
+  web: {image: busybox, pull_policy: never, deploy: {placement: {constraints: [node.hostname==n3]}}}
   once: {${BOX}, command: [sleep, "20"]}
 `,
   })

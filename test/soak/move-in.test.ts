@@ -83,7 +83,8 @@ t.test('volumes of an engine that is no node move only on request, and again aft
 
   await user.type(`swarmctl compose down; docker compose start; docker ${write}; docker compose down`)
   t.match(await user.attempt('swarmctl compose up -d'), { code: 1, stderr: /Compose may have run on/ })
-  t.match(await user.type('swarmctl compose up -d --use-volume away_rows'), /is newer, add --take-volumes/)
+  await user.type('swarmctl compose up -d --use-volume away_rows; swarmctl compose down')
+  t.match(await user.type('swarmctl compose up -d'), /is newer, add --take-volumes/)
 })
 
 t.test('a forgotten --take-volumes or -p is named, and can be made up for', OPTIONS, async (t) => {
@@ -148,12 +149,12 @@ t.test(
 )
 
 t.test('a service and its new volume go to the node where its absolute path has files', OPTIONS, async (t) => {
-  // Each host has its own /run.
-  await shell(n1, 'mkdir /run/media')
-  await shell(n2, 'mkdir /run/media; echo film > /run/media/film')
+  // Each host has its own /etc.
+  await shell(n1, 'mkdir /etc/media')
+  await shell(n2, 'mkdir /etc/media; echo film > /etc/media/film')
   const user = installation(t, 'media', laptop)
   user.write({
-    'compose.yaml': `services: {db: {${BOX}, volumes: [/run/media:/m, ./db:/d]}, player: {${BOX}, volumes: ["/run/media:/m:ro"]}}`,
+    'compose.yaml': `services: {db: {${BOX}, volumes: [/etc/media:/m, ./db:/d]}, player: {${BOX}, volumes: ["/etc/media:/m:ro"]}}`,
     'db/rows': 'row\n',
   })
   await user.type('swarmctl compose up -d')
@@ -177,4 +178,17 @@ t.test("an image's own volume follows a drain, and outlives down", OPTIONS, asyn
   t.equal(await user.type(`swarmctl ${inDb('cat /rows/a')}`), 'row')
   await user.type(`swarmctl node update --availability active ${first}; swarmctl compose down; swarmctl compose up -d`)
   t.equal(await user.type(`swarmctl ${inDb('cat /rows/a')}`), 'row')
+})
+
+t.test("a slow first start is not stopped, and a service in the host's network is placed", OPTIONS, async (t) => {
+  const user = installation(t, 'slow', laptop)
+  const check = 'healthcheck: {test: test -e /ready, interval: 1s, retries: 1}'
+  user.write({
+    'compose.yaml': `services:
+  db: {${BOX}, ${check}, volumes: [rows:/rows], command: [sh, -c, "echo >> /rows/starts; sleep 15; touch /ready; exec pause"]}
+  agent: {${BOX}, network_mode: host}
+volumes: {rows: }`,
+  })
+  t.match(await user.type('swarmctl compose up -d'), /slow_agent +[\d.]+ +only on n\d, in the host's network/)
+  t.equal(await user.type(`swarmctl ${inDb('wc -l < /rows/starts')}`), '1')
 })

@@ -156,7 +156,8 @@ function bindMount(
   const since =
     claimOf(view, task, name)?.since ??
     seniorityOfNew(view, task, data.kind === 'found' && here ? inUseSince(here) : usedAt)
-  const own = newClaim(task, since)
+  const { image } = claimOf(view, task, name) ?? {}
+  const own = { ...newClaim(task, since), ...(image && { image }) }
   const otherSlots = ({ slots }: Volume): Volume['slots'] => slots.filter((slot) => !isSlotOf(task, slot))
   const isRebalanced = task.origin?.kind === 'move' && !mayRun(task)
   if (before && before !== here && data.kind === 'own' && !isRebalanced) {

@@ -35,7 +35,7 @@ import {
 const SIZE_TOLERANCE = 0.01
 
 /**
- * The node's tasks that write to a volume without a claim on it, or whose claim has no `image`. Such a task started before an upgrade, or
+ * The node's tasks that write to a volume without a claim on it, or whose claim has no `since`. Such a task started before an upgrade, or
  * before a label was set to `stay`.
  */
 export function unboundTasks(view: StoreView, nodeId: string): readonly Task[] {
@@ -47,7 +47,7 @@ export function unboundTasks(view: StoreView, nodeId: string): readonly Task[] {
         mayRun(task) &&
         hasLastingSlot(view, task) &&
         !isUnheard(view, nodeId) &&
-        trackedMounts(view, task).some(({ name, writes }) => writes && claimOf(view, task, name)?.image === undefined),
+        trackedMounts(view, task).some(({ name, writes }) => writes && !claimOf(view, task, name)?.since),
     )
 }
 

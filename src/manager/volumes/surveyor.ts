@@ -22,6 +22,7 @@ import { proposeCurrent } from '../store/propose-current.ts'
 import { type Change, type StoreEvent, type StoreView, updateTo } from '../store/types.ts'
 import { hasEnded } from '../tasks/slots.ts'
 import { bindVolumes } from './binding.ts'
+import { imageChanges } from './claimed-images.ts'
 import { historyOf, isUnheard } from './history.ts'
 import { withKnownImageVolumes } from './image-volume-tasks.ts'
 import { parseInventory } from './inventory.ts'
@@ -80,6 +81,7 @@ export class Surveyor {
           : undefined,
       )
     }
+    if (imageChanges(view, nodeId).length > 0) await proposeCurrent(this.#options, () => imageChanges(view, nodeId))
   }
 
   /** Brings the node's records up to date. Returns undefined if the node is not ready, or does not support volume commands. */
@@ -103,7 +105,6 @@ export class Surveyor {
     const results = await Promise.allSettled(packChanges(units).map((part) => proposer.propose(part)))
     if (isOutdated || results.some(({ status }) => status === 'rejected')) this.#again(nodeId)
     else await this.#heard(nodeId)
-    if (withKnownImageVolumes(view, nodeId).length > 0) await this.#claim(nodeId)
     for (const stray of strays) await this.dropping(() => this.#keep(nodeId, stray, signal))
     for (const { id } of listed.copies)
       if (isDownloadId(id) && !needsDownload(view, nodeId, id))

@@ -9,7 +9,6 @@ import { EMPTY_FOLDER } from '../../api/bind-sources.ts'
 import { Mutex } from '../../lib/async/mutex.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import { type Clock, sleep } from '../../lib/time/clock.ts'
-import { isEmpty } from '../volumes/directories.ts'
 
 export const MAX_COMPARED_FILES = 100
 export const MAX_COMPARED_BYTES = 1024 * 1024
@@ -133,7 +132,9 @@ async function entriesOf(source: string): Promise<readonly Entry[]> {
 async function emptyFolderOf(source: string): Promise<readonly Entry[]> {
   const path = await realpath(source)
   const stats = await lstat(path, { bigint: true })
-  return stats.isDirectory() && (await isEmpty(path)) ? [{ path, stats }] : []
+  if (!stats.isDirectory()) return []
+  for await (const _entry of await opendir(path)) return []
+  return [{ path, stats }]
 }
 
 function outlineOf(entries: readonly Entry[]): string {

@@ -1,6 +1,6 @@
 // Mounts named volumes at the `VOLUME`s of a task's image (api/image-volumes.ts).
 
-import { mkdir, rename } from 'node:fs/promises'
+import { mkdir, readdir, rename } from 'node:fs/promises'
 import type Docker from 'dockerode'
 import { imageVolumeMount, unmountedVolumes, withImageVolumes } from '../../api/image-volumes.ts'
 import type { Task } from '../../api/objects.ts'
@@ -10,7 +10,6 @@ import { settingValue } from '../../api/settings/setting.ts'
 import type { ContainerSpec, MountSpec } from '../../api/spec.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { isAnonymousName, slotVolumeName } from '../../api/volumes/project-names.ts'
-import { isEmpty } from '../volumes/directories.ts'
 import { unlessGone } from './docker-over.ts'
 import type { EngineClient } from './engine-client.ts'
 
@@ -55,7 +54,7 @@ async function withEarlierData(docker: Docker, task: Task, mount: MountSpec & { 
   const earlier = isAnonymousName(Name) ? await docker.getVolume(Name).inspect().catch(unlessGone) : undefined
   if (!earlier) return mount
   try {
-    if (await isEmpty(earlier.Mountpoint)) return mount
+    if ((await readdir(earlier.Mountpoint)).length === 0) return mount
     await docker.createVolume({ Name: mount.Source, Labels: { ...mount.VolumeOptions?.Labels } })
     await rename(earlier.Mountpoint, (await docker.getVolume(encodeURIComponent(mount.Source)).inspect()).Mountpoint)
   } catch {

@@ -6,10 +6,10 @@ import { newStateKeys } from '../../../api/backups/state-keys.ts'
 import type { Command, Context } from '../../command.ts'
 import type { Flags } from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'
+import { WHICH_BACKUP } from '../which-backup.ts'
 import { askBackups } from './ask-backups.ts'
 import { leftOutText } from './left-out-text.ts'
 import { REPOSITORY_FLAGS, readRepositoryFlags } from './repository-flags.ts'
-import { WHICH_BACKUP } from './which-command.ts'
 
 async function init(context: Context, flags: Flags, [address = '']: readonly string[]): Promise<void> {
   const Access = await readRepositoryFlags(context, flags, address, true)

@@ -12,12 +12,12 @@ import type { ApiClient } from '../../docker/client.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { type Flags, switchType, textType } from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'
+import { OLD_MANAGERS } from '../old-managers.ts'
 import { warnOfRestoredUsers, withUpgradeAdvice } from '../rbac-shared.ts'
 import { availability, joinFlags, listenAddress, printJoinCommands, printUnlockKey } from '../swarm/commands.ts'
-import { OLD_MANAGERS } from '../swarm/old-managers.ts'
+import { WHICH_RESTORE } from '../which-backup.ts'
 import { parseMoment } from './parse-moment.ts'
 import { passwordOf, REPOSITORY_FLAGS, readRepositoryFlags } from './repository-flags.ts'
-import { WHICH_RESTORE } from './which-command.ts'
 
 const MAX_NAMED_VOLUMES = 10
 

@@ -21,10 +21,10 @@ import { PROGRAM } from '../../line/program.ts'
 import { ProgressDisplay } from '../../output/progress-display.ts'
 import { confirm } from '../../prompts.ts'
 import { transferText } from '../volume/transfers.ts'
+import { WHICH_RESTORE } from '../which-backup.ts'
 import { askBackups } from './ask-backups.ts'
 import { clusterFlag, clusterOf } from './cluster-flag.ts'
 import { parseMoment } from './parse-moment.ts'
-import { WHICH_RESTORE } from './which-command.ts'
 
 const POLL_MS = 300
 /** The command waits this long for the tasks to start again. It succeeds even if they do not. */

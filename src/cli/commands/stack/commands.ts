@@ -11,8 +11,8 @@ import {
   switchType,
   textType,
 } from '../../line/flags.ts'
-import { WHICH_RESTORE } from '../backup/which-command.ts'
 import { openFlags } from '../backup-file.ts'
+import { WHICH_RESTORE } from '../which-backup.ts'
 import { buildFlag } from './builds.ts'
 import { composeFlags, readCompose } from './compose-input.ts'
 import { deployStack, showPlan } from './deploy.ts'

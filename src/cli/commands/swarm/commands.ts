@@ -18,6 +18,7 @@ import {
 import { PROGRAM } from '../../line/program.ts'
 import { hiddenLine } from '../../prompts.ts'
 import { openBackup, openFlags } from '../backup-file.ts'
+import { OLD_MANAGERS } from '../old-managers.ts'
 import { warnOfRestoredUsers } from '../rbac-shared.ts'
 import { retire } from '../retirement-wait.ts'
 import { warnAboutLabels } from '../shared.ts'
@@ -34,7 +35,6 @@ import {
   updateSwarm,
 } from './flags.ts'
 import { importCommand } from './import/command.ts'
-import { OLD_MANAGERS } from './old-managers.ts'
 
 /** The default of --await-nodes, in nanoseconds like the durations of flags. */
 const DEFAULT_AWAIT_NS = 10 * 60 * 1e9

@@ -199,7 +199,9 @@ async function planEdits(
           .catch(ignoreDaemonError)
       : undefined,
   )
-  const remember = (): Promise<void> => rememberSource(client, volume.ID, source.seen)
+  // After a choice against a whole folder, the two sides stay unrelated, so that no later edit mixes their files.
+  const seen = change.kind === 'all' ? { ...source.seen, FolderID: '' } : source.seen
+  const remember = (): Promise<void> => rememberSource(client, volume.ID, seen)
   const text = changeText(folder, change)
   if (change.kind === 'none' || text === undefined || flags.list('use-volume').includes(volume.Name)) {
     if (mayLook && (change.kind !== 'none' || change.isNews)) draft.steps.push(remember)

@@ -8,6 +8,7 @@ import type { ServiceSpec } from '../../../api/spec.ts'
 import { STACK_IMAGE_LABEL } from '../../../api/stack-plan.ts'
 import type { VolumeJson } from '../../../api/volumes/json.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
+import { parseTime } from '../../../lib/time/clock.ts'
 import { type ApiClient, ignoreDaemonError } from '../../docker/client.ts'
 import { CLUSTER_VIEW } from '../../docker/cluster-view.ts'
 import { displayImage, parseReference, withDefaultTag, withDigest } from '../../docker/reference.ts'
@@ -75,7 +76,7 @@ function shortId(image: string): string {
 async function formerImage(site: ImageSite, spec: ServiceSpec, tag: string): Promise<string | undefined> {
   const { installation, volumes, data, nodes } = site
   const ran = volumes
-    .toSorted((a, b) => Date.parse(b.UsedAt) - Date.parse(a.UsedAt))
+    .toSorted((a, b) => (parseTime(b.UsedAt) || 0) - (parseTime(a.UsedAt) || 0))
     .flatMap(({ Images }) => Images?.[spec.Name ?? ''] || [])[0]
   if (ran && !data.isRefilled(spec)) {
     if (isImageId(ran)) return ran
