@@ -136,7 +136,9 @@ t.test('a data folder fills its volume once, and an interrupted fill does not co
     status: 409,
     body: /has data already/,
   })
-  t.notMatch(await up('shop'), 'Filling')
+  await t.rejects(up('shop'), /lacks changes in .\/pgdata: rows/)
+  const choice = ['pgdata', 'uploads'].flatMap((folder) => ['--use-volume', `shop_dir-${folder}`])
+  t.notMatch(await cluster.swarmctl(n1, ...project('shop', 'up', ...choice)), 'Filling')
   t.match(await inside('shop_db', 'ls /uploads; cat /data/rows'), /^first\nsecond\s*$/)
 
   await lab.swarmctl('node update --availability drain n3')
