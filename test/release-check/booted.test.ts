@@ -67,9 +67,9 @@ function step(fact: string, body: (t: Test) => Promise<void>): void {
     own.setTimeout(4 * WAIT_MS)
     if (!t.passing()) throw new Error('an earlier step has failed')
     await body(own).catch(async (error: unknown) => {
-      own.comment(
-        (await machine.shell('journalctl -b -n 80 --no-pager').catch(() => machine.console)).replaceAll('\r', ''),
-      )
+      const evidence =
+        'journalctl -b -n 80 --no-pager; journalctl -b -n 80 --no-pager -u swarmd; swarmctl node ps --no-trunc'
+      own.comment((await machine.shell(evidence).catch(() => machine.console)).replaceAll('\r', ''))
       throw error
     })
   })

@@ -150,6 +150,8 @@ export class DataPlaneIndex {
         ))
           this.#refresh(networkId, { kind: 'overlay-service', id: `${event.id}/${networkId}` })
         this.#backendChanged(event)
+        if (replicasOf(event.old) !== replicasOf(event.new))
+          for (const slot of new Set(this.#view.tasksOfService(event.id).map(slotKey))) this.#refreshSilent(slot)
         break
       case 'task':
         for (const networkId of concerned(event, attachedTo)) this.#refreshEndpoint(event.id, networkId)
@@ -160,9 +162,11 @@ export class DataPlaneIndex {
         if (encryptionOf(event.old) !== encryptionOf(event.new))
           for (const { id } of this.#view.list('node')) this.#peerChanged(id)
         break
+      case 'volume':
+        if (hasCopies(event.old) !== hasCopies(event.new)) this.#claimantsChanged(event.new ?? event.old)
+        break
       case 'secret':
       case 'config':
-      case 'volume':
       case 'certificate':
       case 'user':
       case 'stack':
@@ -204,6 +208,12 @@ export class DataPlaneIndex {
     if (task?.kind !== 'task') return
     if (!next) this.#silent.delete(slotKey(task), id)
     if (standingOf(old) !== standingOf(next)) this.#refreshSilent(slotKey(task))
+  }
+
+  /** A silent task whose volume has copies gets no connections. */
+  #claimantsChanged(volume: StoreEvent['old']): void {
+    for (const { serviceId, slot } of volume?.kind === 'volume' ? volume.slots : [])
+      for (const key of new Set(this.#view.tasksOfSlot(serviceId, slot).map(slotKey))) this.#refreshSilent(key)
   }
 
   #refreshSilent(slot: string): void {
@@ -346,4 +356,13 @@ function concerned(
 
 function encryptionOf(object: StoreObject | undefined): string | undefined {
   return object?.kind === 'cluster' ? object.encryption : undefined
+}
+
+/** The end point of a silent task says whether its service has other replicas. */
+function replicasOf(object: StoreEvent['old']): number | undefined {
+  return object?.kind === 'service' ? object.spec.Mode?.Replicated?.Replicas : undefined
+}
+
+function hasCopies(object: StoreEvent['old']): boolean {
+  return object?.kind === 'volume' && object.copies.length > 0
 }
