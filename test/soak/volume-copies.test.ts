@@ -96,6 +96,27 @@ t.test('a pause that meets the start of a health check ends all the same', async
   await cluster.reset('probed')
 })
 
+t.test('the files of an emptied volume outlive its next copies, and the service can return to them', async (t) => {
+  t.setTimeout(1_200_000)
+  const flags = '--name wiped --no-resolve-image -l io.swarmctl.pull-policy=never --init --mount src=wiped,dst=/data'
+  await lab.swarmctl(`service create --quiet ${flags} --constraint node.hostname==n2 busybox sleep 1d`)
+  const copyAfter = async (script: string): Promise<void> => {
+    await lab.swarmctl('exec wiped.1 -- sh -c', script)
+    await lab.swarmctl('volume copy wiped n3')
+  }
+  await lab.swarmctl('service update --quiet --constraint-rm node.hostname==n2 wiped')
+  await copyAfter('echo precious >/data/rows')
+  for (const script of ['rm /data/rows', 'echo later >/data/new', 'rm /data/new', 'echo last >/data/new'])
+    await copyAfter(script)
+  await lab.volume('wiped.emptied')
+  t.match(await lab.swarmctl('status'), /volume wiped was found empty at .*swarmctl volume use n3\/wiped.emptied/s)
+  await lab.swarmctl('volume prune --force')
+  await lab.swarmctl('volume use n3/wiped.emptied')
+  await lab.runningOn('wiped', n3)
+  t.equal(await lab.swarmctl('exec wiped.1 -- sh -c', 'cat /data/*'), 'precious\n')
+  await cluster.reset('wiped')
+})
+
 t.test('the example stack keeps a copy, and stack rm --volumes removes the copy too', async (t) => {
   t.setTimeout(1_200_000)
   await cluster.lab.loadImages('voting-app')

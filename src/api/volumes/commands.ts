@@ -63,7 +63,10 @@ export type VolumeCommand =
       readonly link?: string
       readonly pauses?: boolean
     }
-  /** Marks the unfinished copy as complete. */
+  /**
+   * Marks the unfinished copy as complete. If that is empty and the copy before it is not, the earlier one becomes a kept volume
+   * (EMPTIED_SUFFIX), and the command returns true.
+   */
   | { readonly kind: 'seal'; readonly id: string; readonly generation: number }
   /**
    * Turns a complete copy into the volume, and returns its lineage. Existing data under the volume's name is renamed to `keepAs`. With
@@ -166,6 +169,12 @@ export interface FoundCopies {
 
 /** The suffix in the name of a kept volume (see KEPT_LABEL) that was created from a copy. */
 export const KEPT_COPY_SUFFIX = '-copy'
+
+/**
+ * The suffix in the name of a kept volume that has the last files of an emptied volume. It has no time, so that a volume which is often
+ * empty, such as a queue, cannot fill the disk.
+ */
+export const EMPTIED_SUFFIX = '.emptied'
 
 /** The name for replaced data, such as `shop_data.lost-20260301-120000`. */
 export function keptName(name: string, why: 'moved' | 'lost' | 'unused' | 'replaced', time: string): string {

@@ -23,7 +23,7 @@ import { routeProblems, serviceProblem } from './services.ts'
 import { spreadHints } from './spread-hints.ts'
 import { storeSizeProblems } from './store-size.ts'
 import { releaseProblems, updateProblem } from './updates.ts'
-import { problemsOfVolumes } from './volumes.ts'
+import { emptiedHints, problemsOfVolumes } from './volumes.ts'
 
 /**
  * Lists the problems: critical ones first, then the oldest. Each key appears once.
@@ -49,7 +49,7 @@ export function* clusterStatus(view: StoreView, facts: ProblemFacts, stacks?: re
   const problems = listed(view, facts, evaluated, stacks)
   const hints = facts.hasLeader
     ? [
-        ...(stacks ? [] : [...rolloutHints(view), ...encryptionHints(view)]),
+        ...(stacks ? [] : [...rolloutHints(view), ...encryptionHints(view), ...emptiedHints(view)]),
         ...backupHints(view, stacks),
         ...moveHints(view, counts, nowMs),
         ...(yield* spreadHints(view, whole, nowMs)),

@@ -1,8 +1,9 @@
 // Volumes whose data is gone or in doubt, and volumes that lack the copies that their service asks for.
 
 import type { Volume } from '../../api/objects.ts'
-import type { ProblemJson } from '../../api/observe/problems.ts'
+import type { HintJson, ProblemJson } from '../../api/observe/problems.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
+import { EMPTIED_SUFFIX } from '../../api/volumes/commands.ts'
 import { KEPT_LABEL } from '../../api/volumes/labels.ts'
 import { parseTime } from '../../lib/time/clock.ts'
 import { ageMs } from '../loop/waits.ts'
@@ -11,7 +12,7 @@ import type { StoreView } from '../store/types.ts'
 import { recoveredOver } from '../volumes/leftovers.ts'
 import { rivalsOf } from '../volumes/lines.ts'
 import { hasOutdatedCopy, volumeProblems } from '../volumes/problems.ts'
-import { nodeName, recoveryText, volumeReference, writtenText } from '../volumes/volume-texts.ts'
+import { nodeName, recoveryText, toSecond, volumeReference, writtenText } from '../volumes/volume-texts.ts'
 import { isInService, isLost, settingsOf } from '../volumes/volume-users.ts'
 import { command, type Finding, isRecent, VIEWER } from './problem.ts'
 
@@ -43,6 +44,20 @@ export function problemsOfVolumes(view: StoreView, nowMs: number): readonly Prob
       ...listed(`volume/${id}`, uncopied(view, volume, nowMs) ?? unmoved(view, volume, nowMs)),
       ...listed(`volume/${id}/recovery`, recovered(view, volume, nowMs) ?? leftover(view, volume, nowMs)),
     ]
+  })
+}
+
+/** Only a hint, because some programs empty their volume on purpose. */
+export function emptiedHints(view: StoreView): readonly HintJson[] {
+  return view.list('volume').flatMap((kept) => {
+    const name = kept.spec.Labels[KEPT_LABEL]
+    if (name === undefined || !kept.spec.Name.endsWith(EMPTIED_SUFFIX) || kept.presence !== 'present') return []
+    const reference = volumeReference(view, kept)
+    return {
+      Summary: `volume ${name} was found empty at ${toSecond(kept.meta.createdAt)}; its last copy with files is kept as ${reference}`,
+      Advice: 'Go back to those files, or delete them with `swarmctl volume rm --force`.',
+      Command: command('volume', 'use', reference),
+    }
   })
 }
 

@@ -78,6 +78,8 @@ async function copy(transfer: Transfer, generation: number, context: JobContext)
       ...(volume.problem?.action === 'copy' && volume.problem.nodeId !== '' && { problem: undefined }),
     })
   await store(context, (current) => current.map(withCopy))
+  // If this fails, the next regular survey finds the kept volume.
+  if (transfer.hasKept) await surveyor.survey(made.nodeId, Number.MAX_SAFE_INTEGER, signal).catch(() => {})
 }
 
 /** The volume's lineage after a copy: the volume has reached at least the state of its copy. */

@@ -37,6 +37,8 @@ interface Receiving {
 }
 
 export class Transfer {
+  /** After `finish`: the target has kept the last files of an emptied volume. */
+  hasKept = false
   readonly #options: TransferOptions
   readonly #lineages = new Map<string, Lineage | undefined>()
 
@@ -94,7 +96,8 @@ export class Transfer {
         },
       ),
     )
-    for (const { id } of group) await commands.call(toNodeId, { kind: 'seal', id, generation }, signal)
+    for (const { id } of group)
+      if ((await commands.call(toNodeId, { kind: 'seal', id, generation }, signal)) === true) this.hasKept = true
     return { nodeId: toNodeId, generation, takenAt, pauseMs }
   }
 

@@ -15,7 +15,7 @@ import { type Clock, formatTime } from '../../lib/time/clock.ts'
 import { BlockReceiver } from './blocks/block-receiver.ts'
 import { CopyDigests } from './blocks/copy-digests.ts'
 import { BLOCKS_FORMAT } from './blocks/frames.ts'
-import { namesIn, removeTree, syncDisk, textIn, withDiskReserve } from './directories.ts'
+import { isEmpty, namesIn, removeTree, syncDisk, textIn, withDiskReserve } from './directories.ts'
 import { readLineage, writeLineage } from './lineage-file.ts'
 import type { Sender } from './node-volumes.ts'
 import { markOutdated, receiveTree } from './rsync.ts'
@@ -139,6 +139,14 @@ export class CopyStore {
       throw new CodedError('COPY_DROPPED', 'the unfinished copy was deleted meanwhile')
     await rename(join(directory, 'incoming'), join(directory, String(generation)))
     await syncDisk(directory)
+  }
+
+  /** The copy before the newest one, if it has files and the newest has none. */
+  async lastBeforeEmpty(id: string): Promise<{ readonly name: string; readonly files: string } | undefined> {
+    const [newest, before] = await this.#generations(id)
+    if (newest === undefined || before === undefined || !(await isEmpty(this.filesOf(id, newest)))) return undefined
+    const [lineage, files] = [await this.lineageOf(id, newest), this.filesOf(id, before)]
+    return lineage && !(await isEmpty(files)) ? { name: lineage.name, files } : undefined
   }
 
   async drop({ id, coveredBy }: Command<'drop'>): Promise<void> {

@@ -9,8 +9,14 @@ import { dataMounts } from '../../api/data-mounts.ts'
 import type { Task } from '../../api/objects.ts'
 import type { Labels } from '../../api/spec.ts'
 import { isFolder } from '../../api/stored-folders.ts'
-import { type Command, type Inventory, keptName, type SourceVolume } from '../../api/volumes/commands.ts'
-import type { CopySettings } from '../../api/volumes/labels.ts'
+import {
+  type Command,
+  EMPTIED_SUFFIX,
+  type Inventory,
+  keptName,
+  type SourceVolume,
+} from '../../api/volumes/commands.ts'
+import { type CopySettings, KEPT_LABEL } from '../../api/volumes/labels.ts'
 import { captured, firstLineage, granted, type Lineage, unpacked } from '../../api/volumes/lineage.ts'
 import type { RequiredVolume } from '../../api/volumes/record.ts'
 import { Scope, untilAborted } from '../../lib/async/scope.ts'
@@ -256,8 +262,20 @@ export class EngineVolumes implements NodeVolumes {
     return this.#withCopies(command.volume.id, (copies) => copies.receive(command, sender, signal))
   }
 
-  seal(command: Command<'seal'>): Promise<void> {
-    return this.#withCopies(command.id, (copies) => copies.seal(command))
+  seal(command: Command<'seal'>): Promise<boolean> {
+    return this.#withCopies(command.id, async (copies) => {
+      await copies.seal(command)
+      const last = await copies.lastBeforeEmpty(command.id)
+      if (!last) return false
+      const name = `${last.name.slice(0, 220)}${EMPTIED_SUFFIX}`
+      return this.#mutex.run('catalog', async () => {
+        if (await this.#catalog.hasData(name)) return false
+        // A line of its own: as an ancestor of the volume, it would count as needless once that has files again.
+        const lineage = firstLineage(last.name, this.#options.random.id())
+        await this.#catalog.install(name, lineage, last.files, { [KEPT_LABEL]: last.name }, name)
+        return true
+      })
+    })
   }
 
   install(command: Command<'install'>): Promise<Lineage | undefined> {

@@ -38,7 +38,7 @@ export interface NodeVolumes {
   hold(command: Command<'hold'>, whileHeld: () => Promise<unknown>, signal: AbortSignal): Promise<number>
   send(command: Command<'send'>, receiver: Receiver, signal: AbortSignal): Promise<void>
   receive(command: Command<'receive'>, sender: Sender, signal: AbortSignal): Promise<void>
-  seal(command: Command<'seal'>): Promise<void>
+  seal(command: Command<'seal'>): Promise<boolean>
   install(command: Command<'install'>): Promise<Lineage | undefined>
   choose(command: Command<'choose'>): Promise<void>
   rename(command: Command<'rename'>): Promise<void>

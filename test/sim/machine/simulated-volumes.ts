@@ -284,9 +284,10 @@ export class SimulatedVolumes implements NodeVolumes {
     })
   }
 
-  async seal({ id, generation }: Command<'seal'>): Promise<void> {
+  async seal({ id, generation }: Command<'seal'>): Promise<boolean> {
     if (this.#whole(id).has(generation)) throw new CodedError('VOLUME_FAILED', 'the directory exists')
     this.#copies.get(id)?.set(generation, this.#take(id, 'incoming'))
+    return false // simulated programs delete nothing
   }
 
   async install(command: Command<'install'>): Promise<Lineage | undefined> {
