@@ -160,7 +160,7 @@ const OF_THE_SOAK: Readonly<Record<string, Case>> = {
   'pre_stop runs in its order': { simulate: hooks, furtherSeeds: from(5), reaches: ['hooks: pre_stop 2'] },
   'releases are rolled back, wait for each other and follow their pre_start': {
     simulate: SIMULATORS.releases,
-    seeds: [5049, 9100013],
+    seeds: [5049, 9100013, 370990413],
     furtherSeeds: from(4),
     reaches: ['take-back live', 'rollback live', 'a deployment is busy', 'a service follows its pre_start'].map(
       (branch) => `releases: ${branch}`,
