@@ -182,7 +182,8 @@ const service = fc.record(
     devices: some('/dev/a:/dev/x', '/dev/b:/dev/x:r', '/dev/c'),
     // No host can bind a port on all addresses and on one as well, so such a pair is left out.
     ports: some('127.0.0.1:80:80', '127.0.0.2:80:80', '81:80', '81:80/udp'),
-    volumes: some('/a:/d', '/b:/d/', '/c:/e:ro', 'named:/e', '/d'),
+    // If one list has a target in two spellings, the last one wins here. In Compose, an earlier file decides which.
+    volumes: of('/d', '/d/').chain((d) => some(`/a:${d}`, `/b:${d}`, '/c:/e:ro', 'named:/e', d)),
   },
   { requiredKeys: [] },
 )
