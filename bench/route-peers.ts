@@ -25,6 +25,9 @@ export interface PeerOptions {
   readonly task: string
 }
 
+/** The host whose paths lead to a second service, without their prefix. All of its routes add two headers to the answer. */
+export const SPLIT_SITE = { host: 'paths.test', paths: ['/admin', '/files', '/api'] } as const
+
 export const PEER_PORT = 8080
 export const PEER_TITLES = {
   caddy: 'Caddy, 1 route, no log',
@@ -94,9 +97,27 @@ function caddyConfig({ hosts, host, task }: PeerOptions, logs: boolean): object 
 function traefikConfig({ hosts, task }: PeerOptions): object {
   const each = (make: (host: string, name: string) => object): object =>
     Object.fromEntries([...hosts.keys()].map((host, at) => [`site${at}`, make(host, `site${at}`)]))
+  const router = (rule: string, service: string, middlewares?: readonly string[]) => ({
+    rule,
+    service,
+    middlewares,
+    tls: {},
+  })
+  const { host: split, paths } = SPLIT_SITE
+  const ofPaths = paths.map((path) => [
+    path.slice(1),
+    router(`Host(\`${split}\`) && PathPrefix(\`${path}\`)`, 'site0', ['headers', 'strip']),
+  ])
   return {
     http: {
-      routers: each((host, service) => ({ rule: `Host(\`${host}\`)`, service, tls: {} })),
+      routers: {
+        ...each((host, service) => router(`Host(\`${host}\`)`, service, host === split ? ['headers'] : undefined)),
+        ...Object.fromEntries(ofPaths),
+      },
+      middlewares: {
+        headers: { headers: { stsSeconds: 31_536_000, frameDeny: true } },
+        strip: { stripPrefix: { prefixes: paths } },
+      },
       services: each(() => ({ loadBalancer: { servers: [{ url: `http://${task}` }] } })),
     },
     tls: { certificates: [...hosts.values()].map(({ certPem, keyPem }) => ({ certFile: certPem, keyFile: keyPem })) },

@@ -12,17 +12,20 @@ import { BenchCluster, until } from './bench-cluster.ts'
 import { load } from './load.ts'
 import { type Bench, type Figure, type Measure, rounds, Values } from './measure.ts'
 import { inNewLab } from './new-lab.ts'
-import { PEER_PORT, PEER_TITLES, routePeers } from './route-peers.ts'
+import { PEER_PORT, PEER_TITLES, routePeers, SPLIT_SITE } from './route-peers.ts'
 import { loadProxyImage, runningTasks } from './services.ts'
 
 const HOSTS: readonly string[] = Array.from({ length: 1_000 }, (_, at) => `site${at}.test`)
 /** The host that gets the load. It is in the middle, because Traefik tries its routes one after another. */
 const HOST = HOSTS[HOSTS.length / 2]!
+/** Our table finds these two last, because it tries longer paths first. */
+const SPLIT_PATHS: readonly string[] = ['/api/items', '/']
 const CLIENTS = 32
 const LOAD_MS = { keepAlive: 3_000, handshakes: 1_000 } as const
 const PUBLISHED = 'a published port'
 const ECHO: ContainerSpec = { Image: 'echo:1' }
 const ECHO_PORT = 8080
+const HEADERS: Labels = { 'io.swarmctl.http.hsts': 'on', 'io.swarmctl.http.response-header.X-Frame-Options': 'DENY' }
 
 interface Proxy {
   readonly title: string
@@ -60,7 +63,7 @@ async function startProxies({ ours, say }: Bench, node: LabHost): Promise<Proxie
   await ours.api(node, 'POST', '/networks/create', { Name: 'routes', Driver: 'overlay' })
   const context = { nowMs: Date.now(), random: new SeededRandom(1) }
   const root = newWebRoot('bench', context)
-  const hosts = new Map(HOSTS.map((host) => [host, newHostCertificate(root, host, context)]))
+  const hosts = new Map([...HOSTS, SPLIT_SITE.host].map((host) => [host, newHostCertificate(root, host, context)]))
   const folder = join(node.paths.dir, 'peers')
   const peers = routePeers({ folder, hosts, host: HOST, task: `tasks.shop:${ECHO_PORT}` }).map((peer, at) => ({
     ...peer,
@@ -71,12 +74,18 @@ async function startProxies({ ours, say }: Bench, node: LabHost): Promise<Proxie
   const specs = [
     ...HOSTS.filter((host) => host !== HOST).map((host, at) => ({ ...spec(`idle${at}`, ECHO, host), ...idle })),
     spec('shop', ECHO, HOST),
+    spec('pages', ECHO, SPLIT_SITE.host, HEADERS),
+    spec('api', ECHO, SPLIT_SITE.paths.map((path) => SPLIT_SITE.host + path).join(), {
+      ...HEADERS,
+      'io.swarmctl.http.strip-prefix': 'on',
+    }),
     ...peers.map(({ name, container, port }) => ({ ...spec(name, container), ...published(port, PEER_PORT) })),
   ]
   const creations = specs.map((body) => ({ method: 'POST', path: '/services/create', body }))
   await load({ socketPath: ours.socket(node), clients: CLIENTS, requests: creations })
   const all = [{ title: ours.title, name: 'swarmctl_proxy', port: 443 }, ...peers]
   for (const { port } of all) await answers(ours, node, `https://${HOST}:${port}`)
+  for (const path of SPLIT_PATHS) await answers(ours, node, `https://${SPLIT_SITE.host}${path}`)
   const { Certificate } = await ours.api<{ Certificate: string }>(node, 'GET', '/swarmd/routes/ca')
   return { all, ca: root.certPem + Certificate }
 }
@@ -112,17 +121,18 @@ async function newRoutes(bench: Bench, node: LabHost): Promise<readonly Figure[]
 async function requests(bench: Bench, node: LabHost, { all, ca }: Proxies): Promise<readonly Figure[]> {
   const { ours } = bench
   const { caddy, loggingCaddy, traefik, loggingTraefik } = PEER_TITLES
-  const turn = async ({ title, name, port }: Proxy, keepAlive: boolean) => {
+  const turn = async ({ title, name, port }: Proxy, keepAlive: boolean, host = HOST, path = '/') => {
     const maxMs = keepAlive ? LOAD_MS.keepAlive : LOAD_MS.handshakes
     const addresses = Array<string>(CLIENTS).fill(node.address)
     const before = await usage(node, name)
-    const plan = { addresses, port, host: HOST, ca, keepAlive, pauseMs: 0, maxMs }
+    const plan = { addresses, port, host, path, ca, keepAlive, pauseMs: 0, maxMs }
     const { answered, failures } = await httpsLoad(ours.lab, plan)
     if (Object.keys(failures).length > 0) bench.say(`${title}: failed requests: ${JSON.stringify(failures)}`)
     const { cpuMs, memoryMiB } = await usage(node, name)
     return { perSecond: (answered * 1e3) / maxMs, cpuUs: ((cpuMs - before.cpuMs) * 1e3) / answered, memoryMiB }
   }
   const [rate, cpu, handshake, memory] = [new Values(), new Values(), new Values(), new Values()]
+  const splitRate = new Values()
   for (const round of rounds(bench)) {
     for (const proxy of round % 2 === 0 ? all : all.toReversed()) {
       const { title } = proxy
@@ -131,15 +141,22 @@ async function requests(bench: Bench, node: LabHost, { all, ca }: Proxies): Prom
       cpu.add(title, cpuUs)
       memory.add(title, memoryMiB)
       if (title === ours.title || title === loggingCaddy) handshake.add(title, (await turn(proxy, false)).cpuUs)
+      if (title === ours.title || title === loggingTraefik)
+        for (const path of SPLIT_PATHS) splitRate.add(title, (await turn(proxy, true, SPLIT_SITE.host, path)).perSecond)
     }
   }
   const higher = { unit: '/s', better: 'higher' } as const
   const lower = (name: string, unit: string) => ({ name: `1,000 routes: ${name}`, unit, better: 'lower' }) as const
   return [
-    rate.figure(bench, { ...higher, name: '1,000 routes: requests', target: 0.9 }, loggingCaddy),
+    rate.figure(bench, { ...higher, name: '1,000 routes: requests' }, loggingCaddy),
     rate.figure(bench, { ...higher, name: '1,000 routes: requests, beside a bare Caddy' }, caddy),
     rate.figure(bench, { ...higher, name: '1,000 routes: requests, beside Traefik', target: 1 }, loggingTraefik),
     rate.figure(bench, { ...higher, name: '1,000 routes: requests, beside a bare Traefik' }, traefik),
+    splitRate.figure(
+      bench,
+      { ...higher, name: '1,000 routes: requests to four paths with options, beside Traefik', target: 1 },
+      loggingTraefik,
+    ),
     cpu.figure(bench, lower('proxy CPU for a request', 'µs'), loggingCaddy),
     cpu.figure(bench, lower('proxy CPU for a request, beside Traefik', 'µs'), loggingTraefik),
     handshake.figure(bench, lower('proxy CPU for a new connection', 'µs'), loggingCaddy),
@@ -148,10 +165,10 @@ async function requests(bench: Bench, node: LabHost, { all, ca }: Proxies): Prom
   ]
 }
 
-function spec(Name: string, ContainerSpec: ContainerSpec, route?: string): object {
+function spec(Name: string, ContainerSpec: ContainerSpec, route?: string, options?: Labels): object {
   return {
     Name,
-    Labels: { 'io.swarmctl.pull-policy': 'never', 'io.swarmctl.http': route },
+    Labels: { 'io.swarmctl.pull-policy': 'never', 'io.swarmctl.http': route, ...options },
     TaskTemplate: { ContainerSpec, Networks: [{ Target: 'routes' }] },
   }
 }

@@ -16,12 +16,13 @@ process.stdin.resume().on('end', () => stop.abort())
 
 /** Resolves with the failure; empty for a good answer. */
 function send(address: string): Promise<string> {
-  const { host, port = 443 } = load
+  const { host, port = 443, path = '/' } = load
   return new Promise((resolve) => {
     // The proxy would repeat a failed GET, and so hide the loss.
     const options = {
       host: address,
       port,
+      path,
       method: 'POST',
       servername: host,
       headers: { host },

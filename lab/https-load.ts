@@ -10,6 +10,7 @@ export interface HttpsLoad {
   readonly addresses: readonly string[]
   readonly port?: number
   readonly host: string
+  readonly path?: string
   readonly ca: string
   readonly keepAlive: boolean
   /** between an answer and the client's next request */

@@ -19,6 +19,7 @@ import { SeededRandom } from '../../src/lib/random.ts'
 import { newHostCertificate } from '../../src/manager/http/web-certificates.ts'
 import { caddyConfig } from '../../src/worker/proxy/caddy-config.ts'
 import { TABLE_FOLDER } from '../../src/worker/proxy/caddy-lookup.ts'
+import { tableFiles } from '../../src/worker/proxy/table-files.ts'
 import { ANN } from '../support/htpasswd.ts'
 import { labelSites, type Services, WEB_ROOT } from '../support/label-sites.ts'
 import { enterOwnNetwork } from '../support/own-network.ts'
@@ -127,6 +128,15 @@ async function randomRun({ tasks, load }: RealProxy): Promise<readonly string[]>
   }
   return seen
 }
+
+quickTest('a path with usual options takes one lookup', (t) => {
+  const options = { hsts: 'on', 'strip-prefix': 'on' }
+  const { sites } = labelSites({ ['i'.repeat(25)]: route('shop.example.com/admin,shop.example.com/api', options) })
+  const files = sites.flatMap((site) => [...tableFiles(site, 'current').files.keys()])
+  const entries = files.filter((file) => !file.startsWith('certificates/')).map((file) => file.split('/', 2).join('/'))
+  t.same(entries.toSorted(), ['hosts/http', 'hosts/https', 'links/1', 'links/1'])
+  t.end()
+})
 
 soakTest(`the table answers as a configuration with all routes does, with the seed ${SEED}`, withTable, async (t) => {
   const runs: (readonly string[])[] = []

@@ -3,6 +3,8 @@
 // without a reload of Caddy.
 
 import { createHash } from 'node:crypto'
+import { BACKEND_SUFFIX, HELD_PREFIX } from '../../api/http/backend-address.ts'
+import { quoted } from '../../api/routes/go-regex.ts'
 import type { CaddyRoute } from './caddy-routes.ts'
 
 export interface Chain {
@@ -33,7 +35,11 @@ const OPEN_PLACES: readonly RegExp[] = [
 ]
 /** Matches the JSON paths of path matchers. Caddy turns their patterns to lower case when it loads them, so `chainOf` does that too. */
 const PATH_MATCHER = /^match(?:\.not)*\.path$/
-const PLACEHOLDER = /(\{[^{}]*\})/
+/**
+ * The parts of a text that stay in the chain: placeholders, the end of a path's pattern, and what surrounds a service's id in its DNS
+ * names. A path or an id then stands only once in the values. An entry that outgrows one file name costs each request further lookups.
+ */
+const FIXED_PART = new RegExp(String.raw`(\{[^{}]*\}|/?\*$|^${quoted(HELD_PREFIX)}|${quoted(BACKEND_SUFFIX)}\.$)`)
 /** Characters that cannot be stored in the table: a file name cannot hold them, or Caddy would read them as an escape or placeholder. */
 const UNFIT = /[^ -~]|[{|}\\]/
 const MAX_VALUES_LENGTH = 1_500
@@ -43,7 +49,7 @@ export function chainOf(handlers: readonly CaddyRoute[]): ChainAndValues {
   let values = ''
   const numbers = new Map<string, number>()
   const lift = (text: string, place: string): string => {
-    const parts = text.split(PLACEHOLDER)
+    const parts = text.split(FIXED_PART)
     if (parts.some((part, at) => at % 2 === 0 && UNFIT.test(part))) return text
     const lifted = parts.map((part, at) => {
       const key = `${place} ${part}`
