@@ -132,6 +132,13 @@ quickTest('a client sets no forwarded header in any spelling, and removes none',
   }
 })
 
+quickTest('a header of the application reaches the task with its underscore or dot', async (t) => {
+  await tasks.start('web')
+  await serve({ web: routed('a.test') })
+  const { headers } = await seen('https://a.test/', { headers: { api_key: 'one', 'trace.id': 'two' } })
+  t.has(headers, { api_key: ['one'], 'trace.id': ['two'] })
+})
+
 const TEXT = 'All work and no play. '.repeat(100)
 const streams: ServerResponse[] = []
 const document: Application = ({ url, headers }, response) => {
