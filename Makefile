@@ -81,10 +81,9 @@ package: deps-package build ## .deb, .rpm and .tar.gz in dist/packages, for mach
 soak: deps-soak build ## fresh cases and long labs, except the files that have passed on these programs; FILE=name for some of them
 	@node scripts/test.mjs soak -- $(FILE)
 
-# One file at a time, because several of them write dist/packages again.
 release-check: deps-release build ## in the same way, before a version: packages, a booted machine, old versions
 	@scripts/package.sh $$(dpkg --print-architecture)
-	@JOBS=$(or $(JOBS),1) node scripts/test.mjs release-check -- $(FILE)
+	@node scripts/test.mjs release-check -- $(FILE)
 
 soak-left: build ## list the files of those two that have not passed on these programs
 	@node build/test/runner/main.js --left

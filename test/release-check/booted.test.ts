@@ -30,7 +30,7 @@ t.teardown(async () => {
 const lab = await Lab.up({ name, dir, managers: 1, workers: 0 })
 const worker = lab.host('n1')
 const machine = await BootedMachine.create(lab, folder)
-await Promise.all([machine.boot(), must([join(projectRoot, 'scripts/package.sh'), '--quick', 'amd64'])])
+await machine.boot()
 
 async function swarmctl(line: string, ...more: readonly string[]): Promise<string> {
   const env = { DOCKER_HOST: `unix://${machine.swarmdSocket}` }

@@ -55,7 +55,6 @@ const nodes = async (): Promise<readonly string[]> =>
 
 /** The seconds that it takes to copy the package to three bare machines side by side, and to install it with apt. */
 async function installByHand(): Promise<number> {
-  await must([join(projectRoot, 'scripts/package.sh'), '--quick', process.arch === 'x64' ? 'amd64' : 'arm64'], LONG)
   const packages = join(projectRoot, 'dist/packages')
   const input = readFileSync(join(packages, readdirSync(packages).find((file) => file.endsWith('.deb'))!))
   writeFileSync(packageFile, input)

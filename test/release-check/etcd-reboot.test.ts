@@ -16,10 +16,7 @@ const LIMIT_MS = 900_000
 const LONG = { timeoutMs: LIMIT_MS }
 
 t.setTimeout(2 * LIMIT_MS)
-const [lab] = await Promise.all([
-  DebianLab.up({ name: 'etcdreboot', images: 'etcd' }),
-  must([join(projectRoot, 'scripts/package.sh'), '--quick', process.arch === 'x64' ? 'amd64' : 'arm64'], LONG),
-])
+const lab = await DebianLab.up({ name: 'etcdreboot', images: 'etcd' })
 t.teardown(() => lab.down())
 const [n1, ...others] = lab.machines as [DebianMachine, ...DebianMachine[]]
 

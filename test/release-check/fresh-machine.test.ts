@@ -15,7 +15,6 @@ t.setTimeout(FILE_TIMEOUT_MS)
 t.test('the package of a release runs without Node.js', async (t) => {
   const root = await machineRoot(t)
   const limit = { timeoutMs: FILE_TIMEOUT_MS }
-  await must([join(projectRoot, 'scripts/package.sh'), '--quick', ARCHITECTURE], limit)
   await must(['mmdebstrap', '--quiet', '--variant=minbase', 'bookworm', root, await debianMirror()], limit)
   const deb = join(projectRoot, `dist/packages/swarmctl_${builtVersion().packageVersion}_${ARCHITECTURE}.deb`)
   const { facts, output } = await tryPackages(root, deb, ['--bare', 'deb'], FILE_TIMEOUT_MS)

@@ -8,7 +8,7 @@ import t from 'tap'
 import { debianMirror } from '../../lab/engine-releases.ts'
 import { projectRoot } from '../../lab/layout.ts'
 import { must, run } from '../../lab/run.ts'
-import { ARCHITECTURE, tryPackages } from '../e2e/support/package-machine.ts'
+import { tryPackages } from '../e2e/support/package-machine.ts'
 
 const LIMIT_MS = 3_000_000
 const OLDER = '0fdf19c'
@@ -33,7 +33,6 @@ const root = join(folder, 'root')
 t.teardown(() => rmSync(folder, { recursive: true, force: true }))
 
 t.test('a bare Debian runs a stack from each package', async (t) => {
-  await must([join(projectRoot, 'scripts/package.sh'), ARCHITECTURE], { timeoutMs: LIMIT_MS })
   const older = join(folder, 'older.deb')
   await must([join(projectRoot, 'test/release-check/older-package.sh'), OLDER, older], { timeoutMs: LIMIT_MS })
   await must(['mmdebstrap', '--quiet', '--variant=minbase', 'bookworm', root, await debianMirror()], {

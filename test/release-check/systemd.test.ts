@@ -8,7 +8,6 @@ import { removeCgroups } from '../../lab/cgroups.ts'
 import { debianMirror } from '../../lab/engine-releases.ts'
 import { CLOSED_HOSTS, projectRoot } from '../../lab/layout.ts'
 import { must, run } from '../../lab/run.ts'
-import { ARCHITECTURE } from '../e2e/support/package-machine.ts'
 
 const LIMIT_MS = 900_000
 const PACKAGES = 'systemd,dbus,docker.io,busybox-static,curl,iproute2,nftables,conntrack,procps'
@@ -38,7 +37,6 @@ t.teardown(async () => {
   await must(['umount', '--lazy', root])
   rmSync(root, { recursive: true })
 })
-await must([join(projectRoot, 'scripts/package.sh'), '--quick', ARCHITECTURE])
 await must(
   ['mmdebstrap', '--quiet', '--variant=minbase', `--include=${PACKAGES}`, 'bookworm', root, await debianMirror()],
   {
