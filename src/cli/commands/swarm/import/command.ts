@@ -92,12 +92,12 @@ function unreadSecrets(unread: ReadonlyMap<string, string>): CliError {
 export const importCommand: Command = {
   name: 'import',
   usage: '[OPTIONS]',
-  summary: 'Export a Docker Swarm to a file, or import such a file',
+  summary: 'Export a Docker Swarm to a file, or import that file here',
   examples: `  swarmctl swarm import --output swarm.yml   # from Docker's own Swarm
-  swarmctl swarm import --apply swarm.yml    # into this cluster, after a look
+  swarmctl swarm import --apply swarm.yml    # into this cluster, after showing the plan
   swarmctl swarm import --apply swarm.yml --only stack=shop`,
   flags: [
-    { name: 'apply', type: textType, help: 'Make what this file says, after showing it' },
+    { name: 'apply', type: textType, help: 'Show the plan for this exported file, then create its objects' },
     noWaitFlag('the services to converge'),
     {
       name: 'image',
