@@ -160,3 +160,27 @@ t.test('a part of a volume is deployed if the node of the volume has a new engin
   used('dir-data')
   t.match(await upWith(db('./data/pg:/d')), { exitCode: 0 })
 })
+
+for (const source of ['named', './pg', '/srv/pg']) {
+  t.test(`a renamed database on ${source} starts only when its old self is removed`, async (t) => {
+    const file = db(`${source}:/var/lib/postgresql/data`)
+    const { upWith, up, run } = await deployed(t, file)
+    const refusal = { exitCode: 1, stderr: /swarmctl service rm myshop_db\nNothing was changed/ }
+    t.match(await upWith(file.replace('db:', 'pg:')), refusal)
+    t.match(await run('compose', 'up', '-d', 'pg'), refusal)
+    t.match(await up('--dry-run'), { exitCode: 0, stderr: /Two writers/ })
+    await run('service', 'rm', 'myshop_db')
+    t.match(await up(), { exitCode: 0 })
+  })
+}
+
+t.test('other programs that share data with a leftover service only get a warning', async (t) => {
+  for (const [target, renamed] of [
+    ['/uploads', 'web: {'],
+    ['/var/lib/mysql', 'dump: {command: backup, '],
+  ] as const) {
+    const file = db(`named:${target}`)
+    const { upWith } = await deployed(t, file)
+    t.match(await upWith(file.replace('db: {', renamed)), { exitCode: 0, stderr: /Two writers/ })
+  }
+})

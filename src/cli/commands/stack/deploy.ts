@@ -1,7 +1,6 @@
 // `stack deploy` and `stack plan`. All errors in the files are found before the first change. A deployment is a release, which the
 // leader applies. Where the daemon has no releases, swarmctl sends Docker's requests one by one.
 
-import { writtenVolumes } from '../../../api/data-mounts.ts'
 import type { InfoJson, NetworkJson } from '../../../api/docker-json.ts'
 import { CHANGES_EXIT_CODE, type StackPlan } from '../../../api/stack-plan.ts'
 import { quote } from '../../../lib/go-text/fmt.ts'
@@ -10,7 +9,7 @@ import { releaseSetting } from '../../compose/compose-keys.ts'
 import { convertSecrets } from '../../compose/convert-objects.ts'
 import { meaningWarnings } from '../../compose/meaning-warnings.ts'
 import type { ComposeModel } from '../../compose/model.ts'
-import { isUserDefinedNetwork } from '../../compose/names.ts'
+import { isUserDefinedNetwork, scopedName } from '../../compose/names.ts'
 import { type ApiClient, orUndefined, restrictedRole } from '../../docker/client.ts'
 import { CliError } from '../../line/cli-error.ts'
 import type { Flags } from '../../line/flags.ts'
@@ -23,7 +22,6 @@ import {
   desiredStack,
   type ImageChoice,
   pinImages,
-  renameWarnings,
   skippedJobWarnings,
   wantedStack,
 } from './desired-stack.ts'
@@ -33,6 +31,7 @@ import { readPlan, requireUnchanged, withContents, writePlan } from './plan-file
 import { hasChanges, planText } from './plan-text.ts'
 import { deployRelease, type ReleaseChoice, releasesFor } from './release/deploy-release.ts'
 import { type ReleaseFlags, releaseFlags } from './release/release-flags.ts'
+import { secondWriters } from './renamed-services.ts'
 import { checkStackName, stackServices } from './stack-objects.ts'
 import { waitForServices } from './wait.ts'
 
@@ -168,10 +167,14 @@ export async function prepareStack(
   const wanted = { ...asked, services }
   await requireExternalNetworks(client, stack, wanted.networks.external)
   const specs = services.map(({ Spec }) => Spec)
-  const mayOverlap = !wanted.prune && only.length === 0 && specs.some((spec) => writtenVolumes(spec).length > 0)
+  const inFile = [...model.services.keys()].map((key) => scopedName(stack, key))
   const current = await stackServices(client, stack)
   const currentSpecs = current.map(({ Spec }) => Spec)
-  for (const text of mayOverlap ? renameWarnings(specs, currentSpecs) : []) context.stderr.write(`${text}\n`)
+  for (const { text, isDatabase } of wanted.prune ? [] : secondWriters(specs, inFile, currentSpecs)) {
+    // `stack deploy` keeps Docker's meaning.
+    if (isDatabase && source.isProject && !flags.on('dry-run')) throw new CliError(`${text}\nNothing was changed.`)
+    context.stderr.write(`${text}\n`)
+  }
   const built = await buildImages(context, client, flags, { stack, files }, services)
   const withBuilds = { ...wanted, services: built.services }
   const { desired, warnings } = await pinImages(context, client, withBuilds, current, choice)

@@ -2,11 +2,8 @@
 // secrets and configs.
 
 import { createHash } from 'node:crypto'
-import { commonBindSources } from '../../../api/bind-sources.ts'
-import { writtenVolumes } from '../../../api/data-mounts.ts'
 import type { ServiceJson } from '../../../api/docker-json.ts'
 import { PRE_START_LABEL, type PreStartJson, preStartSteps } from '../../../api/hooks/pre-start.ts'
-import { isStandInName } from '../../../api/hooks/step-job.ts'
 import { hasCredentials } from '../../../api/registry-login.ts'
 import type { ConfigSpec, SecretSpec, ServiceSpec } from '../../../api/spec.ts'
 import { STACK_IMAGE_LABEL, type WantedPayload, type WantedService, type WantedStack } from '../../../api/stack-plan.ts'
@@ -110,28 +107,6 @@ export function skippedJobWarnings({ services }: ComposeModel, only: readonly st
           `service ${name} depends on the completion of ${other}, which this deployment leaves out and does not run: name it too`,
       ),
   )
-}
-
-/** Warns if a service was renamed in its file: without --prune, the old service keeps running, and both write to the same volumes. */
-export function renameWarnings(wanted: readonly ServiceSpec[], current: readonly ServiceSpec[]): readonly string[] {
-  const added = wanted.filter(({ Name }) => !current.some((spec) => spec.Name === Name))
-  const surplus = current.filter(({ Name = '' }) => !isStandInName(Name) && !wanted.some((spec) => spec.Name === Name))
-  return surplus.flatMap((old) =>
-    added.flatMap((next) =>
-      writtenData(next)
-        .filter((name) => writtenData(old).includes(name))
-        .slice(0, 1)
-        .map(
-          (name) =>
-            `${old.Name} is no longer in the file but stays, so it shares the ${name} with ${next.Name}. Two writers damage most databases: --prune removes ${old.Name} first`,
-        ),
-    ),
-  )
-}
-
-function writtenData(spec: ServiceSpec): readonly string[] {
-  const folders = commonBindSources(spec).flatMap(({ holdsData, path }) => (holdsData ? `folder ${path}` : []))
-  return [...writtenVolumes(spec).map((name) => `volume ${name}`), ...folders]
 }
 
 export interface ImageChoice {

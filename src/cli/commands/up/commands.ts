@@ -27,7 +27,7 @@ export const dataFlags: readonly Flag[] = [
   {
     name: 'take-volumes',
     type: switchType,
-    help: "Copy Compose's volumes from this machine's engine, which is no node",
+    help: "Copy Compose's volumes from an engine that is no node, or again after a trial run",
   },
   { name: 'use-volume', type: listType, help: 'Go on with this volume, although its folder or original has changed' },
 ]

@@ -1,0 +1,62 @@
+// A service that is renamed in its file stays until it is removed, so two programs would write to the same data. Pure.
+
+import { commonBindSources } from '../../../api/bind-sources.ts'
+import { writtenVolumes } from '../../../api/data-mounts.ts'
+import { isStandInName } from '../../../api/hooks/step-job.ts'
+import type { ServiceSpec } from '../../../api/spec.ts'
+import { specsEqual } from '../../../api/spec-equality.ts'
+import { repositoryOfImage } from '../../../api/validation/image-reference.ts'
+import { PROGRAM } from '../../line/program.ts'
+
+/** Where the usual images keep the files of a database that no two servers may share. */
+const DATABASE_FOLDER = /^\/(?:(?:var\/lib|bitnami)\/(?:postgresql|mysql|mariadb|mongodb)|data\/db)(?:\/|$)/
+
+export interface SecondWriter {
+  readonly text: string
+  /** One database would run twice. Other programs may well share their data, such as two web servers their uploads. */
+  readonly isDatabase: boolean
+}
+
+/**
+ * @param wanted the services that are deployed now
+ * @param inFile the names of all services of the file
+ */
+export function secondWriters(
+  wanted: readonly ServiceSpec[],
+  inFile: readonly string[],
+  current: readonly ServiceSpec[],
+): readonly SecondWriter[] {
+  const added = wanted.filter(({ Name }) => !current.some((spec) => spec.Name === Name))
+  const surplus = current.filter(
+    ({ Name = '', Mode }) => !isStandInName(Name) && !inFile.includes(Name) && Mode?.Replicated?.Replicas !== 0,
+  )
+  return surplus.flatMap((old) =>
+    added.flatMap((next) => {
+      const shared = writtenData(next).find((name) => writtenData(old).includes(name))
+      if (shared === undefined) return []
+      return {
+        text: `${old.Name} is no longer in the file but stays, so it shares the ${shared} with ${next.Name}. Two writers damage most databases, so remove it first; its data stays: ${PROGRAM} service rm ${old.Name}`,
+        isDatabase: databasesOf(old).some((one) => databasesOf(next).some((other) => specsEqual(one, other))),
+      }
+    }),
+  )
+}
+
+function writtenData(spec: ServiceSpec): readonly string[] {
+  const folders = commonBindSources(spec).flatMap(({ holdsData, path }) => (holdsData ? `folder ${path}` : []))
+  return [...writtenVolumes(spec).map((name) => `volume ${name}`), ...folders]
+}
+
+/** The command counts too, because a backup program may have the server's image and folder. */
+function databasesOf({ TaskTemplate }: ServiceSpec): readonly object[] {
+  const { Image = '', Command, Args, Mounts = [] } = TaskTemplate?.ContainerSpec ?? {}
+  return Mounts.filter(({ Source, Target = '', ReadOnly }) => Source && !ReadOnly && DATABASE_FOLDER.test(Target)).map(
+    ({ Source, VolumeOptions }) => ({
+      Source,
+      Subpath: VolumeOptions?.Subpath,
+      Image: repositoryOfImage(Image),
+      Command,
+      Args,
+    }),
+  )
+}
