@@ -64,6 +64,16 @@ t.test('an unchanged up does not repeat one-shot work', async (t) => {
   t.equal((await shop.submit(specs, UP)).outcome, 'unchanged')
 })
 
+t.test('a program that has listened is a server, even if it publishes no port', async (t) => {
+  const shop = await ReleasedStack.start(t)
+  const specs = [once('cache', 'exit-60000:listens-6379')]
+  await shop.deploy(specs, UP)
+  await shop.pass(70_000)
+  t.equal(running(shop, 'cache').length, 0)
+  await shop.deploy(specs, UP)
+  t.equal(running(shop, 'cache').length, 2)
+})
+
 t.test('only up starts a server that has exited with 0', async (t) => {
   const shop = await ReleasedStack.start(t)
   const specs = [

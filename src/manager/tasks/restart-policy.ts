@@ -77,5 +77,6 @@ export function isShortLived(task: Task): boolean {
 
 /** Whether a task that has exited with 0 has done one-shot work. A server may exit with 0 too, when somebody stops it. */
 export function looksLikeOneShot({ spec }: Service, task: Task): boolean {
-  return endsWithExit(task.spec) && isShortLived(task) && !spec.EndpointSpec?.Ports?.length
+  const hasPort = spec.EndpointSpec?.Ports?.length || task.status.listeningPorts?.length
+  return endsWithExit(task.spec) && isShortLived(task) && !hasPort
 }
