@@ -8,6 +8,7 @@ import type { ServiceSpec, UpdateConfig } from '../../src/api/spec.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import { formatTime } from '../../src/lib/time/clock.ts'
 import { allocateNetwork } from '../../src/manager/addresses/subnets.ts'
+import { updateService } from '../../src/manager/control/services/services.ts'
 import { routePorts } from '../../src/manager/http/service-routes.ts'
 import type { ReconcileContext } from '../../src/manager/loop/controller.ts'
 import { ServicePlan } from '../../src/manager/orchestrator/service-plan.ts'
@@ -459,6 +460,30 @@ async function updatable(test: Parameters<typeof ReleasedStack.start>[0], replic
   const previous = (): string | undefined => shop.service('web').previousSpec?.TaskTemplate?.ContainerSpec?.Image
   return { shop, update, until, previous }
 }
+
+t.test('a scale to 0 during a paused update names the way back to the version that works', async (t) => {
+  const { shop, update, until } = await updatable(t, 2)
+  await update('missing')
+  await until('paused')
+  const send = (rollback: string): Promise<readonly string[]> => {
+    const { id, meta, spec } = shop.service('web')
+    const stopped = { ...spec, Mode: { Replicated: { Replicas: 0 } } }
+    const request = {
+      service: id,
+      version: meta.version,
+      spec: stopped,
+      registryAuth: '',
+      registryAuthFrom: '',
+      rollback,
+    }
+    return shop.request((context) => updateService(context, request))
+  }
+  t.match(await send(''), [/swarmctl service rollback web$/])
+  await shop.pass(60_000)
+  t.same(await send('previous'), [])
+  await shop.pass(60_000)
+  t.same(serving(shop.cluster).map(imageOf), [OLD, OLD])
+})
 
 t.test('an update that never succeeded does not become the target of a rollback', async (t) => {
   for (const [first, state] of [

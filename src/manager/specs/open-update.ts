@@ -31,6 +31,15 @@ export function keepingOpenUpdate(view: StoreView, current: Service, next: Servi
   return { ...kept, updateStatus: { ...updateStatus, State: 'paused', Message } }
 }
 
+/** Only running tasks keep the version that works through a paused update. */
+export function lastOldTasksWarning(view: StoreView, current: Service, { spec }: Service): readonly string[] {
+  const isStopped = spec.Mode?.Replicated?.Replicas === 0 && specsEqual(spec.TaskTemplate, current.spec.TaskTemplate)
+  if (!isStopped || current.updateStatus?.State !== 'paused' || !hasOldServing(view, current)) return []
+  return [
+    `the update of ${spec.Name} was paused, so the next scale starts the version that has failed. To start the former version, run this instead: swarmctl service rollback ${spec.Name}`,
+  ]
+}
+
 /** Returns `next` with the previous spec of `current` and its login, if the update from that spec to the current one has not succeeded. */
 export function keepingWayBack(view: StoreView, current: Service, next: Service, wallMs: number): Service {
   const { previousSpec, previousSpecVersion, previousRegistryAuth } = current

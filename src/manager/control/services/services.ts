@@ -13,7 +13,7 @@ import { certificateWarnings } from '../../http/overruled-certificates.ts'
 import { withHiddenValues } from '../../rbac/hidden-values.ts'
 import { redactedText, wholeView } from '../../rbac/scoped-view.ts'
 import { checkContainerOptions } from '../../specs/container-options.ts'
-import { keepingOpenUpdate } from '../../specs/open-update.ts'
+import { keepingOpenUpdate, lastOldTasksWarning } from '../../specs/open-update.ts'
 import { oldValuesOf } from '../../specs/payload-versions.ts'
 import { skippedStepsWarning } from '../../specs/pre-start-warnings.ts'
 import { routeWarnings } from '../../specs/route-checks.ts'
@@ -109,6 +109,7 @@ export async function updateService(context: ControlContext, request: ServiceUpd
       ...specWarnings(view, next.spec, current.spec),
       ...oldValuesOf(view, next.spec),
       ...loginWarnings(rights, request.registryAuth, current, next),
+      ...lastOldTasksWarning(wholeView(view), current, next),
       ...(rollback ? [] : skippedStepsWarning(spec, current)),
     ]
     return [...givingWay(wholeView(view), [next.spec]).map(updateTo), ...transaction]
