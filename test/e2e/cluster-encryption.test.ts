@@ -65,6 +65,7 @@ t.test('the cluster switches under load without a lost request, and then sends n
   const lost = startLoad(t)
   await lost()
   await switchTo('on')
+  t.match(await ask('on'), 'The traffic between nodes is encrypted.')
   t.same(await lost(), [])
   t.notMatch(await onTheWire(), CLEAR)
   t.ok(await net.whole(), 'packets of full size pass')
@@ -79,7 +80,10 @@ soakTest('a closed port holds the change and is named, and traffic goes on', asy
   await net.swarmctl('network rm sealed')
   await net.until('WireGuard is down', async () => !(await shell(n2, 'ip link')).includes('swc-wg'))
   const lost = startLoad(t)
-  await ask('on')
+  t.match(await n1.swarmctl(['swarm', 'update', '--label-add', 'io.swarmctl.encryption=on']), {
+    code: 0,
+    stderr: /not encrypted yet/,
+  })
   const isNamed = /waits for node n2.*\n.*no WireGuard handshake with n1.*UDP 51833 and 51834/
   await net.until('status names the port', async () => isNamed.test((await n1.swarmctl(['status'])).stdout))
   t.equal((await status()).Stage, 'handshakes')

@@ -12,6 +12,7 @@ import type { ApiClient } from '../../docker/client.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { type Flags, switchType, textType } from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'
+import { noteRestoredEncryption } from '../encryption-notes.ts'
 import { OLD_MANAGERS } from '../old-managers.ts'
 import { warnOfRestoredUsers, withUpgradeAdvice } from '../rbac-shared.ts'
 import { availability, joinFlags, listenAddress, printJoinCommands, printUnlockKey } from '../swarm/commands.ts'
@@ -44,6 +45,7 @@ async function recover(context: Context, flags: Flags, [address = '']: readonly 
   const recovered = await follow(context, client, body)
   context.stdout.write(report(recovered))
   if (!recovered.Rehearsal) context.stderr.write(`${OLD_MANAGERS}\n\n`)
+  await noteRestoredEncryption(context, client)
   await warnOfRestoredUsers(context, client)
   await printJoinCommands(context, client, recovered.NodeID, ['worker'])
   await printUnlockKey(context, client)

@@ -1,6 +1,7 @@
 // The commands of `swarmctl swarm`.
 
 import type { InfoJson, NodeJson, SwarmJson } from '../../../api/docker-json.ts'
+import { CLUSTER } from '../../../api/settings/cluster.ts'
 import type { Command, Context } from '../../command.ts'
 import type { ApiClient } from '../../docker/client.ts'
 import { CliError } from '../../line/cli-error.ts'
@@ -18,6 +19,7 @@ import {
 import { PROGRAM } from '../../line/program.ts'
 import { hiddenLine } from '../../prompts.ts'
 import { openBackup, openFlags } from '../backup-file.ts'
+import { awaitEncryption, noteRestoredEncryption } from '../encryption-notes.ts'
 import { OLD_MANAGERS } from '../old-managers.ts'
 import { warnOfRestoredUsers } from '../rbac-shared.ts'
 import { retire } from '../retirement-wait.ts'
@@ -163,6 +165,7 @@ async function restore(context: Context, flags: Flags): Promise<void> {
 
 First remove the nodes that are lost for good, with "${PROGRAM} node rm NODE".
 Their tasks start elsewhere only then, or when the wait for them is over.
+If this machine was a worker, remove its former entry too; its volumes stay.
 
 To tell a node that still runs where the manager is, run there:
 
@@ -172,6 +175,7 @@ ${OLD_MANAGERS}
 
 `,
   )
+  await noteRestoredEncryption(context, client)
   await warnOfRestoredUsers(context, client)
   await printJoinCommands(context, client, nodeId, ['worker'])
 }
@@ -258,6 +262,7 @@ async function update(context: Context, flags: Flags): Promise<void> {
   if (after.EncryptionConfig?.AutoLockManagers && !before.EncryptionConfig?.AutoLockManagers) {
     await printUnlockKey(context, client)
   }
+  if (flags.list('label-add').includes(`${CLUSTER.encryption.label}=on`)) await awaitEncryption(context, client)
 }
 
 async function unlock(context: Context): Promise<void> {
@@ -423,6 +428,7 @@ export const swarmCommands: readonly Command[] = [
     usage: '[OPTIONS]',
     summary: 'Update the swarm',
     examples: `  swarmctl swarm update --task-history-limit 3
+  swarmctl swarm update --label-add io.swarmctl.encryption=on
   swarmctl swarm update --label-add io.swarmctl.rebalance=on-join`,
     flags: [
       ...specFlags,
