@@ -19,7 +19,8 @@ export async function listNetns(): Promise<string[]> {
 export async function createSwitch(labName: string): Promise<void> {
   const netns = switchNetns(labName)
   await must(['ip', 'netns', 'add', netns])
-  await batch(netns, ['link set lo up', 'link add br0 type bridge', 'link set br0 up'])
+  // Otherwise the bridge takes a port's address, and a router on it is lost for a while when that host goes off.
+  await batch(netns, ['link set lo up', 'link add br0 address 02:00:00:00:00:01 type bridge', 'link set br0 up'])
   await must([...inNetns(netns), 'nft', '-f', '-'], {
     input: `table bridge lab {
   set cuts { type ifname . ifname; }
