@@ -148,6 +148,7 @@ t.test('the name of an existing context is refused, with the docker command that
   t.equal(code, 1)
   t.match(stderr, /docker context export alice\n/)
   t.equal((await swarmctl('context', 'ls', '--quiet')).stdout, '')
+  t.match((await swarmctl('context', 'ls')).stderr, 'context ls --local')
   t.match((await swarmctl('context', 'rm', 'x')).stderr, /\tdocker context rm x\n/)
 })
 

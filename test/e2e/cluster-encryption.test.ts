@@ -82,7 +82,7 @@ soakTest('a closed port holds the change and is named, and traffic goes on', asy
   const lost = startLoad(t)
   t.match(await n1.swarmctl(['swarm', 'update', '--label-add', 'io.swarmctl.encryption=on']), {
     code: 0,
-    stderr: /not encrypted yet/,
+    stderr: /encryption is not on yet/,
   })
   const isNamed = /waits for node n2.*\n.*no WireGuard handshake with n1.*UDP 51833 and 51834/
   await net.until('status names the port', async () => isNamed.test((await n1.swarmctl(['status'])).stdout))
@@ -90,6 +90,15 @@ soakTest('a closed port holds the change and is named, and traffic goes on', asy
   await shell(n2, 'iptables -D INPUT -p udp --dport 51833:51834 -j DROP')
   await net.until('encryption is on', async () => (await status()).Stage === 'on')
   t.same(await lost(), [])
+})
+
+soakTest('switching off says at once that plain tunnels do not pass', async (t) => {
+  const rule = 'INPUT -i eth0 -p udp --dport 4789 -j DROP'
+  await shell(n2, `iptables -I ${rule}`)
+  const { stderr } = await n1.swarmctl(['swarm', 'update', '--label-add', 'io.swarmctl.encryption=off'])
+  t.match(stderr, /4789.*encrypt again/s)
+  await shell(n2, `iptables -D ${rule}`)
+  await switchTo('on')
 })
 
 soakTest('nothing goes in clear after a lost device, lost rules, new keys and a power cut', async (t) => {

@@ -131,7 +131,7 @@ t.test('docker on a host sees the cluster, also across restarts', async (t) => {
   t.ok(await waitFor('the reboot', async () => (await inside()) === 'active', WAIT_MS), 'a reboot')
 })
 
-t.test('the path goes back to the engine on request, and with the package', async (t) => {
+t.test('the path goes back to the engine on request, with the node, and with the package', async (t) => {
   t.match(await type('swarmctl cluster docker-socket engine n2'), { code: 0, stdout: /^n2: .* the engine\n$/ })
   t.same(await onAll(STATE), ['active', 'inactive', 'active'])
   const run = `docker -H unix:///run/swarmd/swarmd.sock run -d --restart always --network none ${MOUNT} caddy:lab caddy respond`
@@ -149,7 +149,14 @@ t.test('the path goes back to the engine on request, and with the package', asyn
     stdout: /^n2: .* swarmd\n$/,
   })
   await on('n2', 'sh /var/lib/dpkg/info/swarmctl.prerm upgrade 0.4.0')
+  t.equal(await on('n2', STATE), 'inactive')
+  const removal = [
+    'cluster docker-socket --ssh n2=root@n2 swarmd n2',
+    'node demote n3',
+    'cluster remove --ssh n2=root@n2 n2',
+  ]
+  for (const line of removal) t.match(await type(`swarmctl ${line}`), { code: 0 }, line)
   await on('n3', 'SWARMCTL_FORCE=1 dpkg --remove swarmctl')
   t.same(await onAll(STATE), ['active', 'inactive', 'inactive'])
-  t.equal(await on('n3', 'ls /etc/systemd/system | grep -c ^docker || :'), '0')
+  for (const name of ['n2', 'n3']) t.equal(await on(name, 'ls /etc/systemd/system | grep -c ^docker || :'), '0')
 })

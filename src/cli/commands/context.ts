@@ -26,6 +26,7 @@ import type { ApiClient } from '../docker/client.ts'
 import { contextFile, contextTlsFolder, MANAGERS_KEY } from '../docker/docker-config.ts'
 import { CliError } from '../line/cli-error.ts'
 import { durationType, type Flags, formatFlag, listType, quietFlag, switchType } from '../line/flags.ts'
+import { PROGRAM } from '../line/program.ts'
 import { printListing, row } from '../output/listing.ts'
 import { contextUse, listLocalContexts } from './context-use.ts'
 import { accessText, rightsText, stacksText, warnOfUnreachableManagers, withUpgradeAdvice } from './rbac-shared.ts'
@@ -146,6 +147,8 @@ async function list(context: Context, flags: Flags): Promise<void> {
   const client = await context.client()
   const accesses = await withUpgradeAdvice(LACK, client.json<readonly AccessJson[]>('GET', PATH))
   const nowMs = context.clock.wallMs()
+  if (accesses.length === 0 && !flags.on('quiet') && !flags.changed('format'))
+    context.stderr.write(`The cluster has exported no context. Those of this machine: ${PROGRAM} context ls --local\n`)
   printListing(context, {
     format: flags.text('format'),
     quiet: flags.on('quiet'),

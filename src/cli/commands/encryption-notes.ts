@@ -1,6 +1,7 @@
 // Tells whether the traffic between nodes is encrypted, after a command that may have changed that.
 
 import type { EncryptionJson } from '../../api/cluster-encryption.ts'
+import type { NetworkCheckJson } from '../../api/network-check.ts'
 import { CLUSTER } from '../../api/settings/cluster.ts'
 import { poll } from '../../lib/async/poll.ts'
 import type { Context } from '../command.ts'
@@ -8,6 +9,7 @@ import type { ApiClient } from '../docker/client.ts'
 import { ignoreCliError } from '../line/cli-error.ts'
 import { PROGRAM } from '../line/program.ts'
 
+export const ENCRYPT_COMMAND = `${PROGRAM} swarm update --label-add ${CLUSTER.encryption.label}=on`
 /** WireGuard repeats a lost handshake after 5 s. */
 const WAIT = { everyMs: 250, withinMs: 15_000 } as const
 
@@ -16,24 +18,38 @@ function readEncryption(client: ApiClient): Promise<EncryptionJson | undefined> 
   return client.json<EncryptionJson>('GET', '/swarmd/encryption').catch(ignoreCliError)
 }
 
-export async function awaitEncryption(context: Context, client: ApiClient): Promise<void> {
-  await poll(context.clock, WAIT, async () => {
+/** Waits a while for the stage that the cluster's setting asks for, and says what has come of it. */
+export async function awaitEncryption({ clock, stdout, stderr }: Context, client: ApiClient): Promise<void> {
+  const isReached = ({ Stage, IsWanted }: EncryptionJson): boolean => Stage === (IsWanted ? 'on' : 'off')
+  await poll(clock, WAIT, async () => {
     const now = await readEncryption(client)
-    return !now?.IsWanted || now.Stage === 'on'
+    return !now || isReached(now)
   })
   const status = await readEncryption(client)
-  if (!status?.IsWanted) return
-  const waits = ['WARNING: the traffic between nodes is not encrypted yet.', ...status.Obstacles].join('\n  ')
-  if (status.Stage === 'on') context.stdout.write('The traffic between nodes is encrypted.\n')
-  else
-    context.stderr.write(`${waits}\nThe cluster goes on by itself, and "${PROGRAM} status" names what it waits for.\n`)
+  if (!status) return
+  const warn = (head: string, causes: readonly string[], advice: string): void =>
+    void stderr.write(`WARNING: ${[head, ...causes].join('\n  ')}\n${advice}\n`)
+  if (!isReached(status)) {
+    const head = `the encryption is not ${status.IsWanted ? 'on' : 'off'} yet.`
+    return warn(
+      head,
+      status.Obstacles,
+      `The cluster goes on by itself, and "${PROGRAM} status" names what it waits for.`,
+    )
+  }
+  stdout.write(`The traffic between nodes is ${status.IsWanted ? 'encrypted' : 'not encrypted'}.\n`)
+  if (status.IsWanted) return
+  // The firewalls of a cluster that has always been encrypted may not pass plain tunnels.
+  const check = await client.json<NetworkCheckJson>('GET', '/swarmd/network-check').catch(ignoreCliError)
+  if (check?.Problems.length)
+    warn('the network has problems now.', check.Problems, `Open the port, or encrypt again: ${ENCRYPT_COMMAND}`)
 }
 
 export async function noteRestoredEncryption(context: Context, client: ApiClient): Promise<void> {
   if ((await readEncryption(client))?.IsWanted !== false) return
   context.stderr.write(`The restored cluster does not encrypt the traffic between nodes. If you had turned that on since the backup, repeat it:
 
-    ${PROGRAM} swarm update --label-add ${CLUSTER.encryption.label}=on
+    ${ENCRYPT_COMMAND}
 
 `)
 }

@@ -98,7 +98,8 @@ class SshAgent extends Agent {
 
 function sshConnection(address: Address): Duplex {
   if (address.connect) return address.connect()
-  const advice = 'make sure the URL is valid, and swarmctl is installed on the remote host'
+  const advice =
+    'make sure the URL is valid, and swarmctl is installed on the remote host ("ufw limit ssh" refuses the sixth login within 30 s; ControlMaster and ControlPersist avoid that)'
   const target = parseSshUrl(address.host)
   const open = (options: readonly string[]): CommandConnection =>
     new CommandConnection('ssh', sshArguments(target, options), advice, ['ssh', ...sshArguments(target)].join(' '))

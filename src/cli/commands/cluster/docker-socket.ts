@@ -5,7 +5,7 @@ import type { Command, Context } from '../../command.ts'
 import { CliError } from '../../line/cli-error.ts'
 import type { Flags } from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'
-import { HostError, type HostShell } from './hosts/host-shell.ts'
+import { HostError } from './hosts/host-shell.ts'
 import { nodeName, openNodes, sshFlag } from './hosts/node-logins.ts'
 import { awaitMember, setDockerSocket } from './hosts/socket-holder.ts'
 import { findNode } from './remove/plan-removal.ts'
@@ -23,22 +23,25 @@ async function run(context: Context, flags: Flags, [holder = '', ...names]: read
   if (typeof answer === 'string') throw new CliError(answer)
   const shells = await openNodes(context, flags, nodes, undefined, all)
   const failures = [...shells.values()].filter((shell) => shell instanceof HostError)
-  if (failures.length > 0)
-    throw new CliError(`${failures.map(({ message }) => message).join('\n')}\nNothing was changed.`)
+  const failure = failures.map(({ message }) => message).join('\n')
+  if (failure && holder) throw new CliError(`${failure}\nNothing was changed.`)
   // One node at a time, so that the managers keep their majority.
   for (const node of nodes) {
-    const shell = shells.get(node.ID) as HostShell
+    const shell = shells.get(node.ID)!
+    if (shell instanceof HostError) continue
     const present = await setDockerSocket(shell, holder)
     if (holder === 'swarmd') await awaitMember(shell, answer.UnlockKey, context.clock)
     context.stdout.write(
       `${nodeName(node)}: /var/run/docker.sock leads to ${present === 'swarmd' ? 'swarmd' : 'the engine'}\n`,
     )
   }
+  if (failure) throw new CliError(failure)
+  if (holder) context.stderr.write('A container that has mounted the path keeps its old socket until it restarts.\n')
 }
 
 export const clusterDockerSocket: Command = {
   name: 'docker-socket',
-  usage: '[OPTIONS] [swarmd|engine] [NODE...]',
+  usage: '[OPTIONS] [swarmd|engine [NODE...]]',
   summary: 'Let /var/run/docker.sock on the nodes lead to the cluster, or to the engine again',
   examples: `  # Show where it leads
   ${PROGRAM} cluster docker-socket

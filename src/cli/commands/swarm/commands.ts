@@ -262,7 +262,9 @@ async function update(context: Context, flags: Flags): Promise<void> {
   if (after.EncryptionConfig?.AutoLockManagers && !before.EncryptionConfig?.AutoLockManagers) {
     await printUnlockKey(context, client)
   }
-  if (flags.list('label-add').includes(`${CLUSTER.encryption.label}=on`)) await awaitEncryption(context, client)
+  const { label } = CLUSTER.encryption
+  const isEnded = before.Labels?.[label] === 'on' && after.Labels?.[label] !== 'on'
+  if (isEnded || flags.list('label-add').includes(`${label}=on`)) await awaitEncryption(context, client)
 }
 
 async function unlock(context: Context): Promise<void> {

@@ -15,6 +15,7 @@ import { HostError, type HostShell } from '../hosts/host-shell.ts'
 import { changeNode, leadsTo, nodeName, openNodes, sshFlag } from '../hosts/node-logins.ts'
 import { ShellOpener } from '../hosts/open-shells.ts'
 import { grantSocketAccess } from '../hosts/socket-access.ts'
+import { setDockerSocket } from '../hosts/socket-holder.ts'
 import { persist } from '../persist.ts'
 import { readContext, saveContext } from '../saved-context.ts'
 import { findNode, isLiveManager, otherManagers, planRemoval, type RemovalStep } from './plan-removal.ts'
@@ -82,6 +83,12 @@ async function remove(context: Context, flags: Flags, [text = '']: readonly stri
     await take(step, target)
   }
   context.stdout.write(`Node ${name} is removed.\n`)
+  // `cluster docker-socket` reaches only nodes.
+  if (shell)
+    await setDockerSocket(shell, 'engine').catch((error: unknown) => {
+      if (!(error instanceof HostError)) throw error
+      context.stderr.write(`WARNING: /var/run/docker.sock there may still lead to swarmd: ${error.message}\n`)
+    })
   if (failure && failure.kind !== 'other-machine') {
     context.stderr.write(NOT_TOLD)
   }

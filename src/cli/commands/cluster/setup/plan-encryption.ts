@@ -1,10 +1,8 @@
 // Decides whether `cluster create` and `cluster add` encrypt the traffic between nodes. Pure.
 
 import { talkInPublic, WIREGUARD_PORTS_TEXT } from '../../../../api/cluster-encryption.ts'
-import { CLUSTER } from '../../../../api/settings/cluster.ts'
+import { ENCRYPT_COMMAND } from '../../encryption-notes.ts'
 import { closedWays, type Placed, type Reach, WIREGUARD_PORT } from './reach.ts'
-
-const ENCRYPT_COMMAND = `swarmctl swarm update --label-add ${CLUSTER.encryption.label}=on`
 
 export interface EncryptionFacts {
   /** the value of --encrypt; undefined without the flag */
