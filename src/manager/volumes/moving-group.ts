@@ -59,7 +59,9 @@ export function suitsAll(
 ): boolean {
   const node = view.get('node', nodeId)
   if (!node || !tasks[0]) return node !== undefined
-  const info = nodeInfoOf(withFolders(node, restored), view)
+  // After an election, a node's state is unknown until it has connected.
+  const status = node.status.state === 'unknown' ? ({ ...node.status, state: 'ready' } as const) : node.status
+  const info = nodeInfoOf({ ...withFolders(node, restored), status }, view)
   const distinct = [...new Map(tasks.map((task) => [keyOf(task), task])).values()]
   return admitsAll(tasks[0], distinct)(info) && hasRoomForAll(view, distinct.filter(isLive))(info)
 }
