@@ -129,12 +129,22 @@ function costOfUnplaced(plan: ServicePlan, { tasks }: Slot, task: Task): Cost | 
   const isNew = ({ meta }: Task): boolean => ageMs(parseTime(meta.updatedAt), plan.nowMs) < SETTLE_MS
   if (data.length > 0 && tasks.some((one) => isNew(one) || isUnknown(one))) return 'lost-member'
   if (data.length > 0 && task.status.wait?.For === 'volume') return 'stranded-member'
+  return isOfUpdate(plan, task) && !isAbandoned(plan, task) && hasEmptied(plan, tasks, task) ? 'unplaced' : undefined
+}
+
+/** Whether the update has stopped a replica for this task, or for one that has lost its node before it ran. */
+function hasEmptied(plan: ServicePlan, tasks: readonly Task[], { origin, turnAt }: Task): boolean {
+  const before = tasks.find(({ id }) => id === origin?.predecessorId)
+  if (origin?.kind !== 'update')
+    return (
+      origin?.isAfterLostNode === true &&
+      before !== undefined &&
+      isOfUpdate(plan, before) &&
+      hasEmptied(plan, tasks, before)
+    )
   // An older leader does not note whether it has stopped a task for this one.
-  const hasStopped = task.turnAt !== undefined || !plan.preparesFirst
+  const hasStopped = turnAt !== undefined || !plan.preparesFirst
   // Nothing is lost if the task before it had to go anyway, or had no node either.
-  const hadToGo = tasks.some(
-    ({ id, leaving, nodeId }) => id === task.origin?.predecessorId && (leaving || nodeId === ''),
-  )
-  const isUpdate = task.origin?.kind === 'update' && isOfUpdate(plan, task) && !isAbandoned(plan, task)
-  return hasStopped && isUpdate && !hadToGo ? 'unplaced' : undefined
+  const hadToGo = before?.leaving || before?.nodeId === ''
+  return hasStopped && !hadToGo
 }
