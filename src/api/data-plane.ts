@@ -92,6 +92,8 @@ export interface OverlayEndpoint {
   readonly starting?: boolean
   /** true: the task is `starting` only because it does not listen yet; on Docker it would be serving */
   readonly awaitsPorts?: boolean
+  /** true: the task had no ports to wait for, because the other replicas were silent, and it listens on none yet */
+  readonly unproven?: boolean
   /** true: the task is `starting`, and its health check connects to a name of its own service */
   readonly checksOwnName?: boolean
   /** true: the container's node is down. A node that does not probe that node then closes its connections to the container. */
@@ -331,13 +333,15 @@ export function mayServe({ serving, unknown, lost, contact, doubt }: OverlayEndp
 
 /**
  * Of the end points that may serve, those with the mildest `doubt`, ideally none. A doubt may be wrong, so it never excludes all end
- * points. Among equals, `unknown` ones are the last resort.
+ * points. Among equals, `unknown` ones are the last resort, unless all others are `unproven`.
  */
 export function leastSuspected(endpoints: readonly OverlayEndpoint[]): readonly OverlayEndpoint[] {
   const able = endpoints.filter(mayServe)
   const least = [undefined, ...DOUBTS].find((doubt) => able.some((endpoint) => endpoint.doubt === doubt))
   const best = able.filter(({ doubt }) => doubt === least)
-  return best.some(({ serving }) => serving) ? best.filter(({ serving }) => serving) : best
+  const known = best.filter(({ serving }) => serving)
+  const needsUnknown = known.length < best.length && known.every(({ unproven }) => unproven)
+  return needsUnknown ? best.filter(({ serving }) => !serving) : known
 }
 
 /**

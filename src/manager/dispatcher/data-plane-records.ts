@@ -178,6 +178,7 @@ function endpointRecord(
     ...(isStarting(task) &&
       !lost && { starting: true, ...(checksOwnName(task, node, network) && { checksOwnName: true }) }),
     ...(awaitsPorts(task) && !lost && { awaitsPorts: true }),
+    ...(task.hasNoModel && task.status.listeningPorts?.length === 0 && { unproven: true }),
     encrypted: network.spec.Ingress === true && onEncrypted,
     ...((isBypassed(node) || (serves(task) && isClosed(task))) && { leaving: true }),
     ...(network.spec.Ingress && targetsOf(task)),

@@ -57,7 +57,7 @@ export class AwaitedPorts {
   of({ predecessorId = '' }: TaskOrigin): ExpectedPorts {
     const { spec, httpRole } = this.#service
     if (isJob(spec) || httpRole === 'proxy') return {}
-    const { common, quick, open, areAllOpen, hasOldOpen, hasModels } = this.#survey()
+    const { common, quick, open, areAllOpen, hasOldOpen } = this.#survey()
     const predecessor = this.#view.get('task', predecessorId)
     const wouldClose = hasOldOpen && (areAllOpen || open.some(({ id }) => id === predecessorId))
     // A restart must not make a version look good that has never opened its port.
@@ -67,12 +67,11 @@ export class AwaitedPorts {
     const heldPorts =
       predecessor && isStarting(predecessor) && quick.length === 0 ? (predecessor.heldPorts ?? []) : quick
     const mayHold = predecessorId !== '' && hasFeature(this.#view.cluster(), 'heldConnections')
-    const hasNoModel = !hasModels && this.#hasUnknown()
     return {
       awaitedPorts: common,
       ...(publicPorts && { publicPorts }),
       ...(mayHold && { heldPorts }),
-      ...(hasNoModel && { hasNoModel }),
+      ...this.#silence(),
     }
   }
 
@@ -89,15 +88,18 @@ export class AwaitedPorts {
     const required =
       !publicPorts || isStandby ? undefined : this.#isOld(task) ? publicPorts : this.#required(mayStandBy)
     const isSame = awaited.length === awaitedPorts.length && isDeepStrictEqual(required, publicPorts)
-    return isSame ? undefined : { awaitedPorts: awaited, ...(required && { publicPorts: required }) }
+    return isSame
+      ? undefined
+      : { awaitedPorts: awaited, ...(required && { publicPorts: required }), ...this.#silence() }
   }
 
-  /** Whether the service has tasks on silent nodes, or is about to. */
-  #hasUnknown(): boolean {
+  /** Marks a task if no replica serves, and the service has tasks on silent nodes, or is about to. */
+  #silence(): Pick<Task, 'hasNoModel'> {
+    if (this.#survey().hasModels) return {}
     this.#isSilent ??= this.#view
       .tasksOfService(this.#service.id)
       .some((task) => isUnknown(task) || (isRunning(task) && isDown(this.#view.get('node', task.nodeId))))
-    return this.#isSilent
+    return this.#isSilent ? { hasNoModel: true } : {}
   }
 
   /** A task that was created during a silence learns its ports when a replica serves again. */
