@@ -132,7 +132,10 @@ t.test('docker on a host sees the cluster, also across restarts', async (t) => {
 })
 
 t.test('the path goes back to the engine on request, with the node, and with the package', async (t) => {
-  t.match(await type('swarmctl cluster docker-socket engine n2'), { code: 0, stdout: /^n2: .* the engine\n$/ })
+  t.match(await type('swarmctl cluster docker-socket engine n2'), {
+    code: 0,
+    stdout: /^n2: .* the engine\nA container .*\n$/,
+  })
   t.same(await onAll(STATE), ['active', 'inactive', 'active'])
   const run = `docker -H unix:///run/swarmd/swarmd.sock run -d --restart always --network none ${MOUNT} caddy:lab caddy respond`
   const id = await on('n2', run)
@@ -146,7 +149,7 @@ t.test('the path goes back to the engine on request, with the node, and with the
   t.equal(await on('n2', STATE), 'inactive')
   t.match(await type('swarmctl cluster docker-socket --ssh n2=root@n2 swarmd n2'), {
     code: 0,
-    stdout: /^n2: .* swarmd\n$/,
+    stdout: /^n2: .* swarmd\nA container .*\n$/,
   })
   await on('n2', 'sh /var/lib/dpkg/info/swarmctl.prerm upgrade 0.4.0')
   t.equal(await on('n2', STATE), 'inactive')
