@@ -70,7 +70,7 @@ t.test('a cluster is restored from a backup, and the containers of its workers k
   const startMs = new SystemClock().nowMs()
   const restored = await n2.swarmctl(['swarm', 'init', '--from-backup', file, '-i', keyFile])
   t.match(restored, { code: 0, stdout: `swarm rejoin ${n2.address}:2377` }, restored.stderr)
-  t.match(restored.stderr, 'The restored cluster does not encrypt')
+  t.match(restored.stdout, 'The restored cluster does not encrypt')
   t.comment(`restored after ${Math.round(new SystemClock().nowMs() - startMs)} ms`)
   t.equal((await swarm()).JoinTokens.Worker, token)
   t.equal(await cluster.docker(n2, 'network', 'ls', '-q', '--filter', 'driver=overlay'), ids)

@@ -44,7 +44,7 @@ async function recover(context: Context, flags: Flags, [address = '']: readonly 
   context.stdout.write('Reading the repository. This may take some minutes.\n')
   const recovered = await follow(context, client, body)
   context.stdout.write(report(recovered))
-  if (!recovered.Rehearsal) context.stderr.write(`${OLD_MANAGERS}\n\n`)
+  if (!recovered.Rehearsal) context.stdout.write(`${OLD_MANAGERS}\n\n`)
   await noteRestoredEncryption(context, client)
   await warnOfRestoredUsers(context, client)
   await printJoinCommands(context, client, recovered.NodeID, ['worker'])
