@@ -306,6 +306,14 @@ t.test('changes that belong together share a transaction, and no transaction exc
     packChanges(large).map((transaction) => transaction.length),
     [5, 5, 5, 5],
   )
+  const ports = Array.from({ length: 5_000 }, (_, TargetPort) => ({ TargetPort }))
+  for (const part of [
+    { endpoint: { spec: {}, ports, virtualIps: [] } },
+    { serviceLabels: { a: 'x'.repeat(100_000) } },
+  ]) {
+    const units = large.map((_, n): readonly Change[] => [{ kind: 'create', object: aTask(`t${n}`, 's', part) }])
+    t.equal(packChanges(units).length, 4, Object.keys(part).join())
+  }
   t.same(packChanges([]), [])
   t.end()
 })

@@ -26,11 +26,14 @@ function estimatedBytes(change: Change): number {
   if (change.kind !== 'create' && change.kind !== 'update') return OBJECT_BYTES
   const { object } = change
   if (!('spec' in object) || object.kind === 'volume') return sizeOf(object)
-  const older =
-    object.kind === 'service'
-      ? sizeOf(object.previousSpec) + sizeOf(object.liveSpecs) + sizeOf(object.schedule?.runTemplate)
-      : 0
-  return OBJECT_BYTES + sizeOf(object.spec) + older
+  const parts = [
+    object.spec,
+    ...(object.kind === 'service'
+      ? [object.previousSpec, object.liveSpecs, object.schedule?.runTemplate, object.endpoint]
+      : []),
+    ...(object.kind === 'task' ? [object.endpoint, object.serviceLabels] : []),
+  ]
+  return parts.reduce((sum: number, part) => sum + sizeOf(part), OBJECT_BYTES)
 }
 
 /**
