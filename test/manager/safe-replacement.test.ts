@@ -2,9 +2,11 @@
 
 import t from 'tap'
 import { serves } from '../../src/api/convergence/slot-task.ts'
+import { LIMITS } from '../../src/api/limits.ts'
 import type { Task, TaskStatus } from '../../src/api/objects.ts'
 import { SERVICE } from '../../src/api/settings/services.ts'
 import type { ServiceSpec, UpdateConfig } from '../../src/api/spec.ts'
+import { encode } from '../../src/lib/encoding/codec.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import { formatTime } from '../../src/lib/time/clock.ts'
 import { allocateNetwork } from '../../src/manager/addresses/subnets.ts'
@@ -483,6 +485,20 @@ t.test('a scale to 0 during a paused update names the way back to the version th
   t.same(await send('previous'), [])
   await shop.pass(60_000)
   t.same(serving(shop.cluster).map(imageOf), [OLD, OLD])
+})
+
+t.test('a running service with the most ports still fits into a transaction when it loses one', async (t) => {
+  const { shop, until } = await updatable(t, 1)
+  const port = (number: number) => ({ TargetPort: number, PublishedPort: number, PublishMode: 'host' as const })
+  const Ports = Array.from({ length: LIMITS.servicePorts }, (_, at) => port(20_000 + at))
+  await shop.update('web', (wanted) => ({
+    ...wanted,
+    TaskTemplate: withImage(wanted.TaskTemplate, 'ok'),
+    EndpointSpec: { Ports },
+  }))
+  await until('completed')
+  await shop.update('web', (wanted) => ({ ...wanted, EndpointSpec: { Ports: Ports.slice(1) } }))
+  t.ok(encode(shop.service('web')).length < 2 ** 20)
 })
 
 t.test('an update that never succeeded does not become the target of a rollback', async (t) => {

@@ -59,6 +59,7 @@ t.test('a service with the most ports can be updated again and again', async (t)
   const range = `20000-${20_000 + LIMITS.servicePorts - 1}`
   await succeed(...create('ports', '--replicas', '0', '-p', `${range}:${range}`))
   for (const change of ['--env-add=A=1', '--env-add=A=2', '--publish-rm=1-65535']) {
-    t.match(await attempt('service', 'update', '-q', change, 'waits-ports'), { code: 0 }, change)
+    const { code, stderr } = await attempt('service', 'update', '-q', change, 'waits-ports')
+    t.equal(code, 0, `${change} ${stderr}`)
   }
 })

@@ -3,6 +3,7 @@
 // allocator drops a record, because after a rollback the same write must return the record's ports and addresses to the service.
 
 import { hasFeature } from '../../api/feature-levels.ts'
+import { LIMITS } from '../../api/limits.ts'
 import { heldVirtualIps } from '../../api/object-facts.ts'
 import type { LiveSpec, Service, Task, VirtualIp } from '../../api/objects.ts'
 import { PUBLISH_LABEL_PREFIX } from '../../api/publish-addresses.ts'
@@ -41,7 +42,14 @@ export function withLiveSpecs(view: StoreView, current: Service, next: Service):
       (ip) => isOn(before, ip.networkId) || current.endpoint?.virtualIps.some((own) => own.networkId === ip.networkId),
     ),
   }
-  return { ...next, liveSpecs: [...liveSpecs, live] }
+  const all = [...liveSpecs, live]
+  return hasRoomFor(all, [current.spec, next.spec]) ? { ...next, liveSpecs: all } : next
+}
+
+/** A service stores each port four times, which may fill a transaction. A record adds its ports twice, and must not block the update. */
+function hasRoomFor(records: readonly LiveSpec[], specs: readonly ServiceSpec[]): boolean {
+  const own = Math.max(...specs.map(({ EndpointSpec }) => EndpointSpec?.Ports?.length ?? 0))
+  return own + records.flatMap(({ ports }) => ports).length / 2 <= LIMITS.servicePorts
 }
 
 /** The service's `liveSpecs` without the versions that have no outdated task any more; the same array if all have one. */
