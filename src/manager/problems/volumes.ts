@@ -55,7 +55,7 @@ export function emptiedHints(view: StoreView): readonly HintJson[] {
     const reference = volumeReference(view, kept)
     return {
       Summary: `volume ${name} was found empty at ${toSecond(kept.meta.createdAt)}; its last copy with files is kept as ${reference}`,
-      Advice: 'Go back to those files, or delete them with `swarmctl volume rm --force`.',
+      Advice: 'Restore those files, or delete them with `swarmctl volume rm --force`.',
       Command: command('volume', 'use', reference),
     }
   })

@@ -35,7 +35,7 @@ export function secondWriters(
       const shared = writtenData(next).find((name) => writtenData(old).includes(name))
       if (shared === undefined) return []
       return {
-        text: `${old.Name} is no longer in the file but stays, so it shares the ${shared} with ${next.Name}. Two writers damage most databases, so remove it first; its data stays: ${PROGRAM} service rm ${old.Name}`,
+        text: `${old.Name} is no longer in the file but stays, so it shares the ${shared} with ${next.Name}. Two writers damage most databases. Keep the old name, or remove that service first, which keeps its data: ${PROGRAM} service rm ${old.Name}`,
         isDatabase: databasesOf(old).some((one) => databasesOf(next).some((other) => specsEqual(one, other))),
       }
     }),

@@ -94,7 +94,7 @@ export const importCommand: Command = {
   usage: '[OPTIONS]',
   summary: 'Export a Docker Swarm to a file, or import that file here',
   examples: `  swarmctl swarm import --output swarm.yml   # from Docker's own Swarm
-  swarmctl swarm import --apply swarm.yml    # into this cluster, after showing the plan
+  swarmctl swarm import --apply swarm.yml    # into this cluster
   swarmctl swarm import --apply swarm.yml --only stack=shop`,
   flags: [
     { name: 'apply', type: textType, help: 'Show the plan for this exported file, then create its objects' },
