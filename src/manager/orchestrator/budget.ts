@@ -132,13 +132,14 @@ function costOfUnplaced(plan: ServicePlan, { tasks }: Slot, task: Task): Cost | 
   return isOfUpdate(plan, task) && !isAbandoned(plan, task) && hasEmptied(plan, tasks, task) ? 'unplaced' : undefined
 }
 
-/** Whether the update has stopped a replica for this task, or for one that has lost its node before it ran. */
+/** Whether the update has stopped a replica for this task, or for one whose node went down before it ran. A drained node will not return. */
 function hasEmptied(plan: ServicePlan, tasks: readonly Task[], { origin, turnAt }: Task): boolean {
   const before = tasks.find(({ id }) => id === origin?.predecessorId)
   if (origin?.kind !== 'update')
     return (
-      origin?.isAfterLostNode === true &&
       before !== undefined &&
+      plan.node(before.nodeId)?.spec.Availability === 'active' &&
+      origin?.isAfterLostNode === true &&
       isOfUpdate(plan, before) &&
       hasEmptied(plan, tasks, before)
     )
