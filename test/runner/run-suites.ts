@@ -26,7 +26,8 @@ export interface RunOptions {
 }
 
 const UNIT_LIMIT_MS = 900_000
-const LONG_LIMIT_MS = 3_600_000
+/** The emulated machine needs most of an hour of one core, which it shares with other files. */
+const LONG_LIMIT_MS = 7_200_000
 const SLOWEST = 15
 /** This file has its own lab, and runs all programs on the machine's Node.js, as a user of the npm package does. */
 const ON_MACHINE_NODE = 'test/e2e/observability.test.ts'
