@@ -25,7 +25,17 @@ const MANY = Number(process.env.TASKS ?? 18)
 const cluster = await freshCluster(t)
 const { lab } = cluster
 const n1 = lab.host('n1')
-const service = ['service', 'create', '-d', '--no-resolve-image', '--name', SERVICE, '--replicas', String(FEW)]
+const service = [
+  'service',
+  'create',
+  '-d',
+  '--no-resolve-image',
+  '--label=io.swarmctl.pull-policy=never',
+  '--name',
+  SERVICE,
+  '--replicas',
+  String(FEW),
+]
 await cluster.docker(n1, ...service, '--restart-delay', '100ms', 'busybox')
 await settled(cluster, n1, SERVICE, FEW, WAIT_MS)
 
