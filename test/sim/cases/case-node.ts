@@ -64,7 +64,16 @@ export class CaseNode {
    * @param reached the nodes that answer its probes
    */
   sendsTo(taskId: string, reached: readonly CaseNode[]): boolean {
-    return this.kernel.sendsTo(taskId, 'ingress', ({ nodeId }) => reached.some(({ name }) => name === nodeId))
+    return this.kernel.sendsTo(
+      taskId,
+      'ingress',
+      ({ nodeId }) => reached.some(({ name }) => name === nodeId),
+      () => reached.map((node) => ({ nodeId: node.name, taskIds: node.#deadTaskIds() })),
+    )
+  }
+
+  #deadTaskIds(): readonly string[] {
+    return this.engine.containers().flatMap(({ state, taskId }) => (state === 'exited' ? taskId : []))
   }
 
   powerOn(): void {

@@ -9,6 +9,7 @@ import { CodedError } from '../../../src/lib/errors.ts'
 import { type Clock, sleep } from '../../../src/lib/time/clock.ts'
 import type { DataPlane, DataPlaneFacts, DrainOptions } from '../../../src/overlay/control/client.ts'
 import { Bypass } from '../../../src/overlay/probe/bypass.ts'
+import type { Findings } from '../../../src/overlay/probe/path-watch.ts'
 import {
   type DesiredChange,
   type DesiredState,
@@ -58,19 +59,25 @@ export class SimulatedDataPlane implements DataPlane {
   /**
    * Whether new connections to the task's service can go to the task, by production's choice.
    * @param answers whether this node's probes return from a peer
+   * @param deadTasks what those peers answer about their containers
    */
-  sendsTo(taskId: string, networkId: string, answers: (peer: Peer) => boolean): boolean {
+  sendsTo(
+    taskId: string,
+    networkId: string,
+    answers: (peer: Peer) => boolean,
+    deadTasks: () => Findings['deadTasks'],
+  ): boolean {
     const { state } = this
     const own = state.endpoints.get(`${taskId}/${networkId}`)
     if (!own?.unknown) return own?.serving === true
-    const keys = [...state.endpoints]
-      .filter(([, one]) => one.serviceId === own.serviceId && one.networkId === networkId)
-      .map(([id]) => ({ kind: 'end-point', id }) as const)
+    const endpoints = new Map(
+      [...state.endpoints].filter(([, one]) => one.serviceId === own.serviceId && one.networkId === networkId),
+    )
     const bypass = new Bypass(
-      () => state,
+      () => ({ ...state, endpoints }),
       (peer) => (answers(peer) ? 'answers' : 'silent'),
     )
-    bypass.follow(keys)
+    bypass.avoid({ paths: [], deadTasks: deadTasks() })
     const silent = new Set([...state.peers.values()].flatMap((peer) => (answers(peer) ? [] : peer.number)))
     const probed = [...bypass.state.endpoints.values()].map((one) =>
       silent.has(one.nodeNumber) ? ({ ...one, doubt: 'silent' } as const) : one,
