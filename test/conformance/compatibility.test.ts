@@ -249,17 +249,12 @@ t.test('commands and flags are those of the registry, and include all of docker 
   )
 })
 
-t.test('the page has every command and flag that docker lacks, and no unknown ones', async (t) => {
-  // the flags before the command are docker's, and its file does not have them
-  const ours = [...commands]
-    .filter(([command]) => command !== 'Before the command')
-    .flatMap(([command, flags]) =>
-      docker[command]
-        ? flags.filter(({ name }) => !(name in docker[command]!)).map(({ name }) => `${command} --${name}`)
-        : [command, ...flags.map(({ name }) => `${command} --${name}`)],
-    )
-  const onPage = rowsOf('Commands and flags of our own').flatMap(([names = [], flags = []]) =>
-    names.flatMap((name) => [...(docker[name] ? [] : [name]), ...flags.map((flag) => `${name} ${flag}`)]),
+t.test('the page has every flag that we add to a command of docker, and no unknown ones', async (t) => {
+  const ours = Object.entries(docker).flatMap(([command, dockers]) =>
+    commands.get(command)!.flatMap(({ name }) => (name in dockers ? [] : `${command} --${name}`)),
+  )
+  const onPage = rowsOf('Flags of our own').flatMap(([names = [], flags = []]) =>
+    names.flatMap((name) => flags.map((flag) => `${name} ${flag}`)),
   )
   t.same(sorted(onPage), sorted(ours))
   const all = [...commands].flatMap(([command, flags]) => [command, ...flags.map(({ name }) => `${command} --${name}`)])
