@@ -6,13 +6,14 @@ import { isUnknown, writesToMount } from '../../api/object-facts.ts'
 import type { Node, Task } from '../../api/objects.ts'
 import { compareTaskStates } from '../../api/spec.ts'
 import { TIMES } from '../../api/times.ts'
-import { parseTime } from '../../lib/time/clock.ts'
+import { formatTime, parseTime } from '../../lib/time/clock.ts'
 import { type Change, type StoreView, updateTo } from '../store/types.ts'
 import { unchanged } from '../store/unchanged.ts'
 import { currentRun } from '../tasks/job-runs.ts'
 import { shouldRestart } from '../tasks/restart-policy.ts'
 import { isGlobal, isJob, isOfGlobalService, replicas } from '../tasks/service-settings.ts'
 import { hasEnded, isDown, isLive, isOlder, isRunning, keepsUnknownTasks, type Slot, slotsOf } from '../tasks/slots.ts'
+import { startsFirst } from '../tasks/update-run.ts'
 import type { ServicePlan } from './service-plan.ts'
 
 type Verdict = 'stays' | 'stops' | 'open'
@@ -41,12 +42,20 @@ function changesFor(plan: ServicePlan, view: StoreView, slot: Slot, task: Task):
   const { unknownSince: _decided, ...stopped } = task
   const back: Task = { ...stopped, desiredState: plan.runningState }
   const verdict = hasFinished(task) ? verdictOnFinished(plan, slot, task) : verdictOf(plan, view, slot, task, back)
-  if (verdict !== 'stays') return verdict === 'stops' ? [updateTo(stopped)] : []
+  if (verdict !== 'stays') return verdict === 'stops' ? [updateTo(stopped), ...holdSpares(plan, view, slot)] : []
   // A spare that stayed as history would be the slot's newest task, and the restart policy would judge it instead of the original.
   const spares = slot.live
     .filter((one) => one.jobIteration === task.jobIteration && one.status.state !== 'complete')
     .flatMap((spare) => plan.stop(spare, 'remove'))
   return [updateTo(back), ...spares, ...plan.dataOf(task).map(unchanged)]
+}
+
+/** The node can report the original's end again, so a spare that no node has got yet waits for it, like any successor under stop-first. */
+function holdSpares(plan: ServicePlan, view: StoreView, { live }: Slot): readonly Change[] {
+  if (startsFirst(view, plan.service)) return []
+  return live
+    .filter(({ nodeId, desiredState }) => nodeId === '' && desiredState === 'running')
+    .map((spare) => plan.update(spare, { desiredState: 'ready', turnAt: formatTime(plan.nowMs) }))
 }
 
 function hasFinished({ unknownSince, desiredState, status }: Task): boolean {
