@@ -35,6 +35,7 @@ export const groups: readonly GroupEntry[] = [
     summary: 'Back up the cluster to a repository, and restore from it',
     topic: 'Data',
     load: async () => (await import('./commands/backup/commands.ts')).backupCommands,
+    loadAdvice: async () => ({ create: 'use "swarmctl backup init" once, and then "swarmctl backup run"' }),
   },
   {
     name: 'cluster',
@@ -123,6 +124,9 @@ export const groups: readonly GroupEntry[] = [
     summary: 'Manage Swarm',
     topic: 'Machine',
     load: async () => (await import('./commands/swarm/commands.ts')).swarmCommands,
+    loadAdvice: async () => ({
+      restore: 'use "swarmctl swarm init --from-backup FILE" for a file, or "swarmctl backup recover" for a repository',
+    }),
   },
   {
     name: 'system',

@@ -105,6 +105,8 @@ t.test('a command of the engine, or a command without its group, gets the right 
   t.match((await swarmctl(['cp', 'a:/b', '.'])).stderr, /For containers on all nodes, use unix:\S+\/cluster\.sock\./)
   t.match((await swarmctl(['deploy'])).stderr, /Did you mean this\?\n\tstack deploy\n/)
   t.match((await swarmctl(['update', 'web'])).stderr, /Did you mean this\?\n\tnode update\n\tservice update\n/)
+  t.match(await swarmctl(['swarm', 'restore']), { code: 1, stderr: /swarm init --from-backup.*backup recover/ })
+  t.match(await swarmctl(['backup', 'create']), { code: 1, stderr: /backup init.*backup run/ })
 })
 
 t.test('the error for an unreachable daemon has its address and tells what to do', async (t) => {
