@@ -5,8 +5,7 @@ import type { MapShape, Row, Shape, Use } from '../../src/cli/compose/shape.ts'
 import { groupBy } from '../../src/lib/collections/group-by.ts'
 import { code, type DocTables, table } from '../support/doc-tables.ts'
 
-const WORDS: Readonly<Record<Use, string>> = {
-  applied: 'applied',
+const WORDS: Readonly<Record<Exclude<Use, 'applied'>, string>> = {
   unsupported: 'left out, with Docker’s warning',
   deprecated: 'left out, with Docker’s warning',
   ignored: 'left out, with a warning',
@@ -42,11 +41,11 @@ function mappings(shape: Shape, path: string): readonly Mapping[] {
 
 const isPlain = ({ use, reason }: Row) => use === 'applied' && reason === ''
 
-/** One line for all keys of a mapping with the same explanation. Applied keys without an explanation are left out. */
+/** One line for all keys of a mapping with the same explanation. Warnings and refusals give their reasons themselves. */
 function keyTable(): string {
   const lines = mappings(fileShape, '').flatMap(({ path, shape }) => {
     const keys = Object.entries(shape.keys).filter(([, row]) => !isPlain(row))
-    const byMeaning = groupBy(keys, ([, { use, reason }]) => `${WORDS[use]}: ${reason}`)
+    const byMeaning = groupBy(keys, ([, { use, reason }]) => (use === 'applied' ? reason : WORDS[use]))
     return [...byMeaning].map(([meaning, same], index) => {
       const place = path === '' ? 'the file' : code(path)
       return [index === 0 ? place : '', same.map(([key]) => code(key)).join(' '), meaning]
