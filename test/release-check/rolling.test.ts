@@ -17,15 +17,15 @@ import { poll } from '../../src/lib/async/poll.ts'
 import { SystemClock } from '../../src/lib/time/clock.ts'
 
 const LIMIT_MS = 900_000
-const RELEASE = '6ee9a00'
-const OLD = '0.2.0~released'
-const READINESS = [
+const RELEASE = '6c5a123'
+const OLD = '0.4.0~released'
+const NEEDS_NEW_LEVEL = [
   'service',
   'create',
   '-d',
   '--no-resolve-image',
   '--replicas=0',
-  '--label=io.swarmctl.health-check=readiness',
+  '--label=io.swarmctl.planned-gap=refuse',
 ]
 
 t.setTimeout(4 * LIMIT_MS)
@@ -193,7 +193,7 @@ t.test('an upgrade unlocks the managers, and holds the feature level', async (t)
   t.match(await cluster(t, ['upgrade']), { code: 0, output: /Upgraded 3 nodes/ })
   const own = (await must(lab.clientArgv(['swarmctl', '--version']))).trim().split(' ').at(-1)
   t.same(await versions(), [own, own, own])
-  t.match((await lab.client(line([...READINESS, 'hello:1']))).stderr, /cluster upgrade --finish/)
+  t.match((await lab.client(line([...NEEDS_NEW_LEVEL, 'hello:1']))).stderr, /cluster upgrade --finish/)
   t.match(await ctl('status'), /cluster upgrade --finish/)
   await isUndisturbed(t)
 })
@@ -222,7 +222,7 @@ t.test('an upgrade whose client is killed at each step finishes', async (t) => {
   t.match(await cluster(t, ['upgrade', '--package', released]), { code: 1, output: /is newer than/ })
   t.same(await onAll('ls /var/cache/swarmctl'), Array(3).fill(`install.log\n${basename(built)}`), 'one package stays')
   t.equal((await cluster(t, ['upgrade', '--finish'])).code, 0)
-  t.ok(await eventually(async () => (await lab.client(line([...READINESS, 'hello:1']))).code === 0))
+  t.ok(await eventually(async () => (await lab.client(line([...NEEDS_NEW_LEVEL, 'hello:1']))).code === 0))
   await isUndisturbed(t)
 })
 
