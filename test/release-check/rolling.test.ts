@@ -18,7 +18,7 @@ import { SystemClock } from '../../src/lib/time/clock.ts'
 
 const LIMIT_MS = 900_000
 const RELEASE = '6c5a123'
-const OLD = '0.4.0~released'
+const OLD = '0.4.0~released+6c5a1239'
 const NEEDS_NEW_LEVEL = [
   'service',
   'create',
@@ -158,7 +158,8 @@ async function packageWith(name: string, program: string): Promise<string> {
   const [tree, file] = [join(folder, name), join(folder, `${name}.deb`)]
   await must(['dpkg-deb', '--raw-extract', released, tree])
   const swarmd = (await must(['find', tree, '-name', 'swarmd.mjs', '-type', 'f'])).trim()
-  writeFileSync(swarmd, `${readFileSync(swarmd, 'utf8').split('\n')[0]}\n${program}\n`)
+  const [interpreter, version] = readFileSync(swarmd, 'utf8').split('\n')
+  writeFileSync(swarmd, `${interpreter}\n${version}\n${program}\n`)
   await must(['dpkg-deb', '--root-owner-group', '-Znone', '--build', tree, file])
   return file
 }
@@ -201,9 +202,10 @@ t.test('an upgrade unlocks the managers, and holds the feature level', async (t)
 t.test('a rollback loses nothing, and the old version reads the backup', async (t) => {
   await sh(n1, 'echo later | swarmctl config create written-meanwhile -')
   t.match(await cluster(t, ['upgrade', '--rollback']), { code: 0, output: /Rolled back 3 nodes/ })
+  const version = await must(['dpkg-deb', '--field', released, 'Version'])
   t.same(
     await onAll('dpkg -s swarmctl | grep -E "^(Status|Version):"'),
-    Array(3).fill(`Status: install ok installed\nVersion: ${OLD}`),
+    Array(3).fill(`Status: install ok installed\nVersion: ${version.trim()}`),
   )
   t.match(await ctl('config', 'ls'), /written-meanwhile/)
   const keys = join(lab.dir, 'client/.docker/swarmctl/backup-keys')
