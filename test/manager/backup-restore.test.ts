@@ -115,6 +115,16 @@ t.test('a marked snapshot is restored only by its id, and is not listed beside i
   t.match(r.marks('n1', 'shop_data'), /torn@n1$/)
 })
 
+t.test('a disturbed read is not listed if its run has stored the volume after all', async (t) => {
+  const { r, first, second } = await start(t)
+  r.keepMarkedTwin(5_000)
+  const listed = await r.request((context) => snapshotsJson(context, ''))
+  t.same(
+    listed.map(({ ID }) => ID),
+    [...first, ...second],
+  )
+})
+
 t.test('without room for both, the data goes only after the repository has it, and a new leader goes on', async (t) => {
   const { r, c } = await start(t)
   r.large.add('shop_data')

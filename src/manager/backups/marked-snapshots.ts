@@ -12,9 +12,18 @@ export function restorable(snapshots: readonly VolumeSnapshot[], idPrefix: strin
 
 /** An append-only store keeps the marked version of a snapshot that its node has proved. That says nothing while the proved one is there. */
 export function withoutMarkedTwins(snapshots: readonly Snapshot[]): readonly Snapshot[] {
+  return withoutProved(snapshots, ({ timeMs }) => timeMs)
+}
+
+/** A run reads a volume again if it was written during the first read. Only the pruning has to know the snapshot of that one. */
+export function withoutRepeatedReads(snapshots: readonly Snapshot[]): readonly Snapshot[] {
+  return withoutProved(snapshots, ({ number }) => number)
+}
+
+function withoutProved(snapshots: readonly Snapshot[], momentOf: (one: Snapshot) => number): readonly Snapshot[] {
   const isUnproven = (one: Snapshot): boolean => one.kind === 'volume' && one.mark === 'inconsistent'
   const readOf = (one: Snapshot): string =>
-    one.kind === 'volume' ? [one.writer, one.runId, one.timeMs, one.line, one.node, one.name].join('\n') : one.id
+    one.kind === 'volume' ? [one.writer, one.runId, momentOf(one), one.line, one.node, one.name].join('\n') : one.id
   const proved = new Set(snapshots.filter((one) => !isUnproven(one)).map(readOf))
   return snapshots.filter((one) => !isUnproven(one) || !proved.has(readOf(one)))
 }

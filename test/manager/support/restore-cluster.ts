@@ -134,11 +134,12 @@ export class RestoreCluster extends NodeCommands {
     return id
   }
 
-  /** Adds the marked version of the last snapshot, as an append-only store keeps it. */
-  keepMarkedTwin(): void {
+  /** Adds the marked version of the last snapshot, as an append-only store keeps it, or that of an earlier read in its run. */
+  keepMarkedTwin(earlierMs = 0): void {
     const last = this.#snapshots.at(-1)!
     const tags = [...last.tags.filter((tag) => tag !== 'kind=volume'), 'kind=marked-volume', 'mark=inconsistent']
-    this.#snapshots.push({ ...last, tags, id: createHash('sha256').update(last.id).digest('hex') })
+    const time = formatTime(Date.parse(last.time) - earlierMs)
+    this.#snapshots.push({ ...last, time, tags, id: createHash('sha256').update(last.id).digest('hex') })
   }
 
   /** Adds a mark to the data of all volumes but the kept ones, in the form `mark@node`. */

@@ -6,6 +6,7 @@ import { ADMIN } from '../../../api/rbac/rights.ts'
 import { formatTime } from '../../../lib/time/clock.ts'
 import { isNamed } from '../../backups/choose-snapshots.ts'
 import { listWithRelatives } from '../../backups/list-snapshots.ts'
+import { withoutRepeatedReads } from '../../backups/marked-snapshots.ts'
 import { requireRepository } from '../../backups/repository.ts'
 import { wholeView } from '../../rbac/scoped-view.ts'
 import type { StoreView } from '../../store/types.ts'
@@ -36,7 +37,8 @@ export function otherSnapshotsJson(view: StoreView, all: readonly Snapshot[], na
 }
 
 /** A volume's history includes the snapshots from before it was renamed. */
-function named(view: StoreView, all: readonly Snapshot[], name: string): readonly Snapshot[] {
+function named(view: StoreView, stored: readonly Snapshot[], name: string): readonly Snapshot[] {
+  const all = withoutRepeatedReads(stored)
   if (name === '') return all
   const volumes = all.filter((snapshot) => snapshot.kind === 'volume')
   const present = view.list('volume').filter((volume) => name.includes('/') && isNamed(view, volume, name))
