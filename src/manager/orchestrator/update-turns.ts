@@ -25,7 +25,7 @@ export interface Obstacle {
 /** An update that waits for resources polls, because almost any change in the cluster can free some. */
 const ROOM_RETRY_MS = 2_000
 
-type Urgency = 'failed' | 'idle' | 'served' | 'unplaced'
+type Urgency = 'free' | 'idle' | 'served' | 'unplaced'
 
 export class UpdateTurns {
   readonly #turns: Turns
@@ -49,7 +49,7 @@ export class UpdateTurns {
 
   /** They need no turn, so that a fix gets through. */
   replaceFailed(): void {
-    for (const one of this.#due.get('failed') ?? []) this.#begin(one, true)
+    for (const one of this.#due.get('free') ?? []) this.#begin(one, true)
   }
 
   /** Slots that serve nobody go first, since they cause no downtime. Those without a node go last, since they may never get one. */
@@ -146,6 +146,8 @@ export class UpdateTurns {
 function urgencyOf(plan: ServicePlan, task: Task): Urgency {
   if (serves(task)) return 'served'
   // The others wait for a replica with data, so it must get the version that may give it a node.
-  if (hasNoNode(task)) return plan.dataOf(task).length > 0 ? 'failed' : 'unplaced'
-  return task.failures || (hasFailed(task) && task.status.state !== 'complete') ? 'failed' : 'idle'
+  if (hasNoNode(task)) return plan.dataOf(task).length > 0 ? 'free' : 'unplaced'
+  // Nobody starts an outdated task, and the replica that has the turn may need this one as its peer.
+  if (task.desiredState === 'ready' && !isRunning(task)) return 'free'
+  return task.failures || (hasFailed(task) && task.status.state !== 'complete') ? 'free' : 'idle'
 }
