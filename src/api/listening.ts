@@ -19,6 +19,11 @@ export function targetPorts(endpoint: EndpointSpec | undefined): readonly number
   return [...new Set(published.flatMap(({ TargetPort }) => TargetPort ?? []))]
 }
 
+/** Whether the task has started while the other replicas were silent, and listens nowhere so far. */
+export function isUnproven({ hasNoModel, status }: Task): boolean {
+  return hasNoModel === true && status.listeningPorts?.length === 0
+}
+
 /** Whether the port is in Linux's ephemeral range, so that the program may get a different port at its next start. */
 export function mayBeRandom(port: number): boolean {
   return port >= 32_768 && port <= 60_999

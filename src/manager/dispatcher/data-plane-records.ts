@@ -12,7 +12,7 @@ import type {
   PublishedPort,
 } from '../../api/data-plane.ts'
 import { DEFAULT_DATA_PATH_PORT } from '../../api/defaults.ts'
-import { isClosed } from '../../api/listening.ts'
+import { isClosed, isUnproven } from '../../api/listening.ts'
 import { isBypassed } from '../../api/missing-node.ts'
 import { isNodeLocal } from '../../api/node-local-network.ts'
 import { MTU_OPTION } from '../../api/object-checks.ts'
@@ -178,7 +178,7 @@ function endpointRecord(
     ...(isStarting(task) &&
       !lost && { starting: true, ...(checksOwnName(task, node, network) && { checksOwnName: true }) }),
     ...(awaitsPorts(task) && !lost && { awaitsPorts: true }),
-    ...(task.hasNoModel && task.status.listeningPorts?.length === 0 && { unproven: true }),
+    ...(isUnproven(task) && { unproven: true }),
     encrypted: network.spec.Ingress === true && onEncrypted,
     ...((isBypassed(node) || (serves(task) && isClosed(task))) && { leaving: true }),
     ...(network.spec.Ingress && targetsOf(task)),

@@ -5,7 +5,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { serves } from '../../api/convergence/slot-task.ts'
 import { hasFeature } from '../../api/feature-levels.ts'
-import { closedPorts, isClosed, mayBeClosed, targetPorts } from '../../api/listening.ts'
+import { closedPorts, isClosed, isUnproven, mayBeClosed, targetPorts } from '../../api/listening.ts'
 import { isUnknown } from '../../api/object-facts.ts'
 import type { PublicPorts, Service, Task, TaskOrigin } from '../../api/objects.ts'
 import { compareTaskStates, type EndpointSpec, type Labels } from '../../api/spec.ts'
@@ -120,10 +120,8 @@ export class AwaitedPorts {
     if (this.#surveyed) return this.#surveyed
     const models = this.#view.tasksOfService(this.#service.id).filter((task) => this.#isModel(task))
     const same = models.filter((task) => this.#versionOf(task).isSameProgram)
-    // A task that started while nothing served had no port to wait for, so it may just not listen yet.
-    const tells = ({ hasNoModel, status }: Task): boolean => !hasNoModel || status.listeningPorts?.length !== 0
     const older = models.filter((task) => !this.#versionOf(task).isSameProgram)
-    const [first = [], ...others] = (same.some(tells) || older.length === 0 ? same : older).map((task) =>
+    const [first = [], ...others] = (same.every(isUnproven) && older.length > 0 ? older : same).map((task) =>
       this.#followingSpec(task),
     )
     const open = models.filter((task) => this.#isOpen(task))

@@ -1,11 +1,11 @@
 // One budget for all voluntary stops of a service: as many slots as its update parallelism may be without their replica at a time.
 
 import { serves } from '../../api/convergence/slot-task.ts'
-import { isClosed } from '../../api/listening.ts'
+import { isClosed, isUnproven, LISTEN_MAX_MS } from '../../api/listening.ts'
 import { isUnknown } from '../../api/object-facts.ts'
 import type { Task, Volume } from '../../api/objects.ts'
 import { parseTime } from '../../lib/time/clock.ts'
-import { ageMs } from '../loop/waits.ts'
+import { ageMs, endOfWait } from '../loop/waits.ts'
 import { currentUpdateSettings, isRollingBack } from '../tasks/service-settings.ts'
 import { hasEnded, isLive, isRunning, isStarting, mayRun, type Slot } from '../tasks/slots.ts'
 import { isPaused } from '../tasks/update-run.ts'
@@ -46,7 +46,8 @@ export class Budget {
     const { parallelism, failureAction } = currentUpdateSettings(plan.service)
     this.parallelism = parallelism
     this.#waitsForMembers = !isRollingBack(plan.service) && failureAction !== 'continue'
-    for (const slot of slots) this.#book(slot, costOf(plan, slot))
+    const isServer = slots.some(({ live }) => live.some(({ status }) => status.listeningPorts?.length))
+    for (const slot of slots) this.#book(slot, isServer && mayListenSoon(plan, slot) ? 'turn' : costOf(plan, slot))
   }
 
   /** A slot never waits for itself, and one that serves nobody adds nothing to a quorum. */
@@ -104,6 +105,14 @@ function costOf(plan: ServicePlan, slot: PhasedSlot): Cost | undefined {
   const isBroken = isPaused(plan.service.updateStatus?.State) && !plan.isDirty(task) && Boolean(task.failures)
   if (isBroken) return plan.dataOf(task).length > 0 ? 'down' : undefined
   return hasEnded(task) && task.origin?.kind !== 'restart' ? undefined : 'down'
+}
+
+/** A successor that no replica could show its ports counts as running at once. It keeps its turn for as long as it would have waited. */
+function mayListenSoon(plan: ServicePlan, { phase }: PhasedSlot): boolean {
+  if (phase.kind !== 'steady' || !phase.task.turnAt || !isUnproven(phase.task)) return false
+  const endMs = endOfWait(parseTime(phase.task.turnAt), LISTEN_MAX_MS, plan.nowMs)
+  if (endMs > plan.nowMs) plan.requeueAt(endMs)
+  return endMs > plan.nowMs
 }
 
 function hasTakenTurn(plan: ServicePlan, task: Task): boolean {
