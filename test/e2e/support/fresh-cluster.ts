@@ -10,6 +10,7 @@ import { taskContainers } from './workload.ts'
 export async function bareLab(t: TestFile): Promise<Lab> {
   const lab = await sharedLab(t)
   await leaveAll(lab)
+  await Promise.all(lab.hosts.map(removeVolumes))
   t.teardown(async () => {
     await leaveAll(lab)
     await requireNoTasks(lab)
@@ -32,6 +33,15 @@ export async function freshCluster(
 /** One after another, because each leaving manager needs the remaining ones. */
 export async function leaveAll(lab: Lab): Promise<void> {
   for (const host of lab.hosts) await leave(host)
+}
+
+/** A task waits for the node that has its volume, also if an earlier file has left that there. */
+async function removeVolumes(host: LabHost): Promise<void> {
+  const { stdout } = await host.docker(['volume', 'ls', '-q', '--filter=dangling=true', '--filter=driver=local'], {
+    to: 'engine',
+  })
+  const names = stdout.split('\n').filter(Boolean)
+  if (names.length > 0) await host.docker(['volume', 'rm', ...names], { to: 'engine' })
 }
 
 /** A container that stays would fail whichever file gets the lab next. */
