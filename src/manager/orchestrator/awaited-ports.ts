@@ -21,7 +21,7 @@ export type ExpectedPorts = Pick<Task, 'awaitedPorts' | 'publicPorts' | 'heldPor
 
 /** What the serving replicas show about the service's program. */
 interface Survey {
-  /** whether any replica serves */
+  /** whether any replica serves, apart from those that may just not listen yet */
   readonly hasModels: boolean
   /** the ports on which all of them listen */
   readonly common: readonly number[]
@@ -127,7 +127,7 @@ export class AwaitedPorts {
     const open = models.filter((task) => this.#isOpen(task))
     const last = newest(models)
     this.#surveyed = {
-      hasModels: models.length > 0,
+      hasModels: !models.every(isUnproven),
       common: first.filter((port) => others.every((ports) => ports.includes(port))),
       quick: last ? this.#followingSpec(last, quickPortsOf(last)) : [],
       open,

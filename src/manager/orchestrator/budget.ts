@@ -47,7 +47,7 @@ export class Budget {
     this.parallelism = parallelism
     this.#waitsForMembers = !isRollingBack(plan.service) && failureAction !== 'continue'
     const isServer = slots.some(({ live }) => live.some(({ status }) => status.listeningPorts?.length))
-    for (const slot of slots) this.#book(slot, isServer && mayListenSoon(plan, slot) ? 'turn' : costOf(plan, slot))
+    for (const slot of slots) this.#book(slot, costOf(plan, slot, isServer))
   }
 
   /** A slot never waits for itself, and one that serves nobody adds nothing to a quorum. */
@@ -91,12 +91,14 @@ function isMember(cost: Cost): boolean {
   return cost === 'lost-member' || cost === 'stranded-member'
 }
 
-function costOf(plan: ServicePlan, slot: PhasedSlot): Cost | undefined {
+/** @param isServer whether some replica of the service listens on a port */
+function costOf(plan: ServicePlan, slot: PhasedSlot, isServer: boolean): Cost | undefined {
   const { phase } = slot
   if (phase.kind === 'busy' || isInDelay(plan, slot)) return 'turn'
   if (phase.kind === 'overlapping') return costOfOverlap(plan, phase.task, phase.successor)
   const { task } = phase
   if (!isLive(task)) return undefined
+  if (isServer && phase.kind === 'steady' && mayListenSoon(plan, task)) return 'turn'
   if (hasNoNode(task)) return costOfUnplaced(plan, slot, task)
   if (task.nodeId !== '' && !plan.isHeard(task.nodeId) && plan.dataOf(task).length > 0) return 'lost-member'
   if (serves(task) && !isClosed(task)) return undefined
@@ -107,10 +109,13 @@ function costOf(plan: ServicePlan, slot: PhasedSlot): Cost | undefined {
   return hasEnded(task) && task.origin?.kind !== 'restart' ? undefined : 'down'
 }
 
-/** A successor that no replica could show its ports counts as running at once. It keeps its turn for as long as it would have waited. */
-function mayListenSoon(plan: ServicePlan, { phase }: PhasedSlot): boolean {
-  if (phase.kind !== 'steady' || !phase.task.turnAt || !isUnproven(phase.task)) return false
-  const endMs = endOfWait(parseTime(phase.task.turnAt), LISTEN_MAX_MS, plan.nowMs)
+/**
+ * A new task normally counts as starting until it listens like the other replicas. If they were silent at its start, it counts as running
+ * at once. It gets the same time to listen, so that the next replica does not stop too early.
+ */
+function mayListenSoon(plan: ServicePlan, task: Task): boolean {
+  if (!task.turnAt || !isUnproven(task)) return false
+  const endMs = endOfWait(parseTime(task.turnAt), LISTEN_MAX_MS, plan.nowMs)
   if (endMs > plan.nowMs) plan.requeueAt(endMs)
   return endMs > plan.nowMs
 }

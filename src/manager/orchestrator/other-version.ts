@@ -3,14 +3,16 @@
 
 import { FAILURES_IN_A_LOOP } from '../../api/convergence/failure-series.ts'
 import { serves } from '../../api/convergence/slot-task.ts'
-import { writesToMount } from '../../api/object-facts.ts'
+import { isUnknown, writesToMount } from '../../api/object-facts.ts'
 import type { Task } from '../../api/objects.ts'
 import { restartSettings } from '../../api/restart-settings.ts'
 import { failuresWith } from '../tasks/restart-backoff.ts'
-import type { Slot } from '../tasks/slots.ts'
+import { isOlder, newest, type Slot } from '../tasks/slots.ts'
+import { isPaused } from '../tasks/update-run.ts'
 import { hasNoNode, isDelayed } from './handover.ts'
 import type { ServicePlan } from './service-plan.ts'
 import { hasFailed } from './update-failures.ts'
+import { isOfUpdate } from './update-outcome.ts'
 
 /** The search for a node is repeated at this interval, because almost any change in the cluster can free one. */
 const ROOM_RETRY_MS = 2_000
@@ -42,6 +44,25 @@ export function versionBeforeTry(plan: ServicePlan, slot: Slot, task: Task): Tas
   if (restartSettings(task.spec).maxAttempts > 0) return undefined
   const before = slot.tasks.find(({ id }) => id === origin.predecessorId)
   return before?.hasKeptVersion && plan.keepsVersion(before) ? before : undefined
+}
+
+/**
+ * A replica that loses its node during an update gets the new version. If the update pauses while that task still has no node, the slot
+ * returns to its old version.
+ * @returns whether the plan replaces the task
+ */
+export function takeBackSpare(plan: ServicePlan, slot: Slot): boolean {
+  const [spare] = slot.live
+  if (slot.live.length !== 1 || !spare || !hasNoNode(spare) || !isOfUpdate(plan, spare)) return false
+  if (!isPaused(plan.service.updateStatus?.State)) return false
+  const old = newest(slot.tasks.filter((task) => isUnknown(task) && plan.keepsVersion(task)))
+  // The new version may have converted the data.
+  if (!old || slot.tasks.some((task) => isOlder(old, task) && task.nodeId !== '' && writesToMount(task))) return false
+  const detail = `node ${old.nodeId} is down`
+  const origin = { kind: 'restart', predecessorId: old.id, isAfterLostNode: true, detail } as const
+  const request = { slot: slot.slot, nodeId: slot.nodeId, desiredState: spare.desiredState, origin }
+  plan.add(plan.create(request, old), ...plan.stop(spare, 'remove'))
+  return true
 }
 
 /** Whether the task has kept the old version, and no replica shows that this version still works. */

@@ -1,5 +1,6 @@
 // Why a task should leave. Nothing here stops a task: reconciler.ts chooses the moment.
 
+import { isBeforeTurn } from '../../api/convergence/slot-task.ts'
 import type { MoveReason, Node, Service, Task, Volume } from '../../api/objects.ts'
 import type { Constraint } from '../../api/validation/constraint.ts'
 import { leavesForJoiner } from '../scheduler/joiner-needs.ts'
@@ -74,7 +75,7 @@ export class MoveReasons {
 
   /** A task runs on while its volumes or those of its joiners are copied, and a joiner until the task that it has joined leaves. */
   #outlastsDrain(task: Task): boolean {
-    if (task.joinedTaskId !== undefined) return true
+    if (task.joinedTaskId !== undefined) return !isBeforeTurn(task)
     if (task.status.state !== 'running') return false
     const joined = this.#joinerServices()
       .flatMap(({ id }) => this.#view.tasksOfService(id))

@@ -39,7 +39,7 @@ export function reconcileSlots(plan: ServicePlan, standing: readonly StandingSlo
     else if (!isPaused(plan.service.updateStatus?.State)) outdated.push({ ...phase, slot })
   }
   const update = new UpdateTurns(turns, outdated)
-  update.replaceFailed()
+  update.replaceWithoutTurn()
   advanceMoves(turns, slots, moves)
   update.replaceOthers()
   return { slots, isHeld: holder !== undefined, obstacle: update.obstacle(closed) }

@@ -18,7 +18,7 @@ import { dueMs, hasEnded, isDown, isLive, isRunning, mayRun, type Slot } from '.
 import { isPaused, runOf } from '../tasks/update-run.ts'
 import { awaitsTurn, dismiss, handOver, isDelayed } from './handover.ts'
 import type { NewTask } from './new-task.ts'
-import { failsWithOldVersion, hasNodeOnlyWithNewVersion, versionBeforeTry } from './other-version.ts'
+import { failsWithOldVersion, hasNodeOnlyWithNewVersion, takeBackSpare, versionBeforeTry } from './other-version.ts'
 import type { ServicePlan } from './service-plan.ts'
 import { inherited, obeysRestartPolicy, originOf } from './successor.ts'
 
@@ -27,7 +27,7 @@ const KILL_TIMEOUT_MS = 60_000
 
 /** @returns true if the plan changes the slot; the caller must then leave the slot unchanged until the next pass */
 export function superviseSlot(plan: ServicePlan, slot: Slot): boolean {
-  if (dismissNewVersion(plan, slot)) return true
+  if (dismissNewVersion(plan, slot) || takeBackSpare(plan, slot)) return true
   let changed = false
   let succeeded = false
   for (const task of slot.live) {

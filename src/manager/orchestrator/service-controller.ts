@@ -161,7 +161,8 @@ function* nodeConcerns(nodeId: string, node: Node | undefined, view: StoreView):
 
 /**
  * Yields the task's service if the change requires a decision. Most changes require none, such as the task's assignment or the pull of its
- * image. Such changes matter only if an old task keeps running until this one is prepared, or if the task of an update finds no node.
+ * image. Such changes matter only if an old task keeps running until this one is prepared, or if a task finds no node, or finally
+ * one, during an update.
  */
 function* taskConcerns(old: Task | undefined, next: Task | undefined, view: StoreView): Iterable<string> {
   if (!next) {
@@ -172,6 +173,7 @@ function* taskConcerns(old: Task | undefined, next: Task | undefined, view: Stor
   if (next.leaving && old && isLive(old) && !isLive(next)) yield* partnersOf(view, next).map((one) => one.serviceId)
   if (next.leaving && next.leaving.since !== old?.leaving?.since) yield serviceId
   else if (next.nodeId !== (old?.nodeId ?? '') && isInvalidNode(view.get('node', next.nodeId))) yield serviceId
+  else if (old && hasNoNode(old) && !hasNoNode(next) && isReplacement(next, view)) yield serviceId
   else if (old && hasNoNode(next) && old.status !== next.status && isOfUpdate(next)) yield serviceId
   else if (old && (isBeforeTurn(next) ? old.status !== next.status : hasNews(old, next, view))) yield serviceId
   else if (!old || next.status.state === old.status.state || compareTaskStates(next.status.state, 'running') < 0) return

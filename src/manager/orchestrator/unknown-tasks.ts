@@ -90,8 +90,12 @@ function verdictOf(plan: ServicePlan, view: StoreView, slot: Slot, task: Task, b
   if (!serves(back)) return hasToLeave || rivals.some(isRunning) ? 'stops' : 'stays'
   // The clients of a single replica may have state in the successor by now. Of a job's tasks, the older one is further along.
   const isSingle = !isJob(plan.service.spec) && !isGlobal(plan.service.spec) && replicas(plan.service.spec) === 1
+  const hasMoreJoiners = ({ id, nodeId }: Task): boolean =>
+    !joiners.every(isSound) &&
+    view.tasksOfNode(nodeId).filter((one) => one.joinedTaskId === id && isSound(one) && !one.failures).length >
+      joiners.filter(isSound).length
   const hasBetterClaim = (one: Task): boolean =>
-    hasToLeave || !joiners.every(isSound) || isOlder(one, task) || (isSingle && !wasCutOff(plan, one, task))
+    hasToLeave || hasMoreJoiners(one) || isOlder(one, task) || (isSingle && !wasCutOff(plan, one, task))
   return rivals.some((one) => servesLike(one, task) && hasBetterClaim(one)) ? 'stops' : 'stays'
 }
 

@@ -47,8 +47,8 @@ export class UpdateTurns {
     )
   }
 
-  /** They need no turn, so that a fix gets through. */
-  replaceFailed(): void {
+  /** Tasks that have failed or cannot start need no turn, so that a fix gets through. */
+  replaceWithoutTurn(): void {
     for (const one of this.#due.get('free') ?? []) this.#begin(one, true)
   }
 
