@@ -285,7 +285,16 @@ function emptiesItsPlace(one: Container, { nowMs }: Scene): boolean {
     reasons.size > 0 &&
     !isGivenUp &&
     !reasons.has('pod') &&
-    !isReplaced
+    !isReplaced &&
+    !isCalledOff(one, nowMs)
+  )
+}
+
+/** Whether the user withdrew its version before it started, and it has run only because a silence kept the stop from its node. */
+function isCalledOff({ reasons, service, machine, startMs }: Container, nowMs: number): boolean {
+  const isUnheard = machine.silentMs < startMs && nowMs - machine.unsettledMs < DETECTION_MS
+  return (
+    reasons.has('update') && machine.silentMs - service.changedMs < NEWS_MS && service.changedMs < startMs && isUnheard
   )
 }
 

@@ -241,7 +241,8 @@ export class Watch {
       servedMs: undefined,
       stopMs: undefined,
       endMs: undefined,
-      wasSilent: false,
+      // A worker that restarts a task has no session yet, even if the network has just healed.
+      wasSilent: this.#all.get(task.id)?.wasSilent ?? false,
       downAloneMs: 0,
     }
     // A start that is under way when its place is scaled away cannot be called back.
