@@ -108,7 +108,7 @@ export interface OverlayEndpoint {
   readonly contact?: Contact
   /**
    * true: swarmd has stopped on the container's node, which may be shutting down, that node is silent, or the container has not opened its
-   * public port. New connections then prefer other containers; see `balancedOver`.
+   * public port, or if its pod lacks a joiner. New connections then prefer other containers; see `balancedOver`.
    */
   readonly leaving?: boolean
   /** Why this node suspects that the container is unreachable. Set by each node, never by a manager; see `leastSuspected`. */

@@ -103,3 +103,20 @@ t.test('a joiner without an owner stops, and says why', LONG, async (t) => {
   await cluster.waitFor('the joiner waits', waits, 60_000)
   for (const host of lab.hosts) t.equal(await cluster.docker(host, 'ps', '-qf', 'name=pod_app'), '')
 })
+
+t.test('a joiner that never listens holds its update, and its pod gets no requests', LONG, async (t) => {
+  const deploy = (command: string, ...flags: readonly string[]): Promise<string> => {
+    const file = fileWith(`services:
+  vpn: {${BOX}, replicas: 2}, command: [sleep, 1d], ports: ["8081:80"]}
+  app: {${BOX}, replicas: 2, labels: {io.swarmctl.network-of: deaf_vpn}}, command: ${command}}
+`)
+    return swarmctl('stack', 'deploy', '--resolve-image=never', ...flags, '-c', file, 'deaf')
+  }
+  await deploy('httpd -f -h /etc', '--timeout=120s')
+  await deploy('sleep 1d', '--detach')
+  const holds = async (): Promise<boolean> =>
+    /update holds: .* does not listen on port 80/.test(await swarmctl('why', 'deaf_app'))
+  await cluster.waitFor('the update holds', holds, 120_000)
+  const ask = `for i in $(seq 20); do curl -fsS -m5 http://${n1.address}:8081/hostname || exit 1; done`
+  t.match(await lab.client(['sh', '-c', ask]), { code: 0 })
+})

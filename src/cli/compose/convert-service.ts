@@ -1,6 +1,7 @@
 // Converts a service of a Compose file to the same ServiceSpec that `docker stack deploy` sends. The references to
 // secrets and configs have only names; stack/apply-plan.ts adds the ids.
 
+import { SERVICE } from '../../api/settings/services.ts'
 import type {
   ConfigReference,
   ContainerSpec,
@@ -280,6 +281,7 @@ function networks(
   if (service.joins !== undefined && service.network_mode !== 'host') return []
   const nodeNetwork = networkMode(service)
   if (nodeNetwork !== undefined) return [{ Target: nodeNetwork }]
+  if (service.deploy?.labels?.get(SERVICE.networkOf.label) && !service.networks?.size) return []
   return [...networksOf(service)]
     .map(([key, attachment]) => {
       const network = compose.networks.get(key)

@@ -206,6 +206,7 @@ export class DataPlaneIndex {
   #slotChanged({ id, old, new: next }: StoreEvent): void {
     const task = next ?? old
     if (task?.kind !== 'task') return
+    if (task.joinedTaskId !== undefined) this.#refreshTask(task.joinedTaskId)
     if (!next) this.#silent.delete(slotKey(task), id)
     if (standingOf(old) !== standingOf(next)) this.#refreshSilent(slotKey(task))
   }
@@ -217,8 +218,11 @@ export class DataPlaneIndex {
   }
 
   #refreshSilent(slot: string): void {
-    for (const id of [...this.#silent.of(slot)])
-      for (const { networkId } of this.#view.get('task', id)?.attachments ?? []) this.#refreshEndpoint(id, networkId)
+    for (const id of [...this.#silent.of(slot)]) this.#refreshTask(id)
+  }
+
+  #refreshTask(id: string): void {
+    for (const { networkId } of this.#view.get('task', id)?.attachments ?? []) this.#refreshEndpoint(id, networkId)
   }
 
   #settleContests(): void {

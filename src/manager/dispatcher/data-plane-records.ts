@@ -36,11 +36,12 @@ import { addressOnly } from '../addresses/static-addresses.ts'
 import type { StoreView } from '../store/types.ts'
 import type { Concession } from '../tasks/contests.ts'
 import { offeredVirtualIps } from '../tasks/live-specs.ts'
+import { lacksJoiner } from '../tasks/pods.ts'
 import { hasEndpoints, isToStop } from '../tasks/serving.ts'
 import { checkedHosts } from './checked-hosts.ts'
 import { silenceOf } from './silent-task.ts'
 
-type RecordView = Pick<StoreView, 'get' | 'cluster' | 'tasksOfSlot' | 'volumesOfSlot'>
+type RecordView = Pick<StoreView, 'get' | 'cluster' | 'tasksOfNode' | 'tasksOfSlot' | 'volumesOfSlot'>
 
 /** Returns a back end's `OverlayEndpoint.routePorts`. The answer changes only with the task and with the specs of its service. */
 export type RoutePortsOf = (task: Task) => OverlayEndpoint['routePorts']
@@ -180,7 +181,7 @@ function endpointRecord(
     ...(awaitsPorts(task) && !lost && { awaitsPorts: true }),
     ...(isUnproven(task) && { unproven: true }),
     encrypted: network.spec.Ingress === true && onEncrypted,
-    ...((isBypassed(node) || (serves(task) && isClosed(task))) && { leaving: true }),
+    ...((isBypassed(node) || (serves(task) && (isClosed(task) || lacksJoiner(view, task)))) && { leaving: true }),
     ...(network.spec.Ingress && targetsOf(task)),
     ...(network.spec.Ingress && task.httpRole && { httpRole: task.httpRole }),
     ...(routePorts && { routePorts }),

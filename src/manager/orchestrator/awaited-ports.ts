@@ -11,6 +11,7 @@ import type { PublicPorts, Service, Task, TaskOrigin } from '../../api/objects.t
 import { compareTaskStates, type EndpointSpec, type Labels } from '../../api/spec.ts'
 import { specsEqual } from '../../api/spec-equality.ts'
 import type { StoreView } from '../store/types.ts'
+import { ownerOf } from '../tasks/pods.ts'
 import { currentUpdateSettings, isJob } from '../tasks/service-settings.ts'
 import { isDown, isRunning, isStarting, newest } from '../tasks/slots.ts'
 import { DirtyTasks } from '../tasks/task-dirty.ts'
@@ -59,7 +60,10 @@ export class AwaitedPorts {
     if (isJob(spec) || httpRole === 'proxy') return {}
     const { common, quick, open, areAllOpen, hasOldOpen } = this.#survey()
     const predecessor = this.#view.get('task', predecessorId)
-    const wouldClose = hasOldOpen && (areAllOpen || open.some(({ id }) => id === predecessorId))
+    // In a new pod, the program that listens may wait for this joiner.
+    const owner = this.#view.get('task', predecessor?.joinedTaskId ?? '')
+    const isNewPod = ownerOf(this.#view, spec.Labels) !== undefined && !(owner && isRunning(owner))
+    const wouldClose = hasOldOpen && !isNewPod && (areAllOpen || open.some(({ id }) => id === predecessorId))
     // A restart must not make a version look good that has never opened its port.
     const isRepeated = predecessor !== undefined && mayBeClosed(predecessor) && !this.#isOld(predecessor)
     const mayStandBy = isRepeated ? predecessor.publicPorts?.mayStandBy === true : !areAllOpen
@@ -179,9 +183,13 @@ export class AwaitedPorts {
     return this.#current
   }
 
+  /** In a pod, ports and routes belong to the owner, although a joiner may be the one that listens. */
   #named(endpoint: EndpointSpec | undefined, labels: Labels = {}): PublicPorts {
-    const published = targetPorts(endpoint)
-    const routed = this.#service.httpRole ? this.#routePorts(this.#view, labels, published) : { ports: [] }
+    const owner = ownerOf(this.#view, labels)
+    const published = targetPorts(owner ? owner.spec.EndpointSpec : endpoint)
+    const routed = (owner ?? this.#service).httpRole
+      ? this.#routePorts(this.#view, owner?.spec.Labels ?? labels, published)
+      : { ports: [] }
     return { ...routed, ports: [...new Set([...published, ...routed.ports])] }
   }
 }

@@ -1,6 +1,8 @@
 // A pod is a service, its owner, with the services of its stack that run in the network namespace of its tasks, its joiners. A joiner's task
 // is bound to one task of the owner for life: its worker ends it with that task, and its successor joins the owner's next task.
 
+import { isBeforeTurn, serves } from '../../api/convergence/slot-task.ts'
+import { isClosed } from '../../api/listening.ts'
 import type { Service, Task } from '../../api/objects.ts'
 import { networkOwnerName } from '../../api/service-labels.ts'
 import type { Labels } from '../../api/spec.ts'
@@ -54,6 +56,20 @@ export function taskToJoin(view: StoreView, task: Task, nodeId: string): Task | 
   // Roles judge a task by its own spec, so it gets the host's network only if that spec asks for it.
   const isAllowed = (one: Task): boolean => !usesHostNetwork(one) || usesHostNetwork(task)
   return newest(ownerTasksOf(view, task).filter((one) => one.nodeId === nodeId && isJoinable(one) && isAllowed(one)))
+}
+
+/** Whether a joiner of the task is starting or down. It may be the one that answers on the pod's ports. */
+export function lacksJoiner(view: Pick<StoreView, 'tasksOfNode'>, { id, nodeId, serviceLabels }: Task): boolean {
+  const isDue = (one: Task): boolean =>
+    isLive(one) &&
+    !isBeforeTurn(one) &&
+    one.jobIteration === undefined &&
+    !one.oneOff &&
+    one.status.state !== 'complete'
+  return (
+    serviceLabels[STACK_LABEL] !== undefined &&
+    view.tasksOfNode(nodeId).some((one) => one.joinedTaskId === id && isDue(one) && (!serves(one) || isClosed(one)))
+  )
 }
 
 export function usesHostNetwork({ spec }: Task): boolean {
