@@ -61,7 +61,9 @@ export const INVARIANTS = {
       if (joiners.some(({ endMs = Infinity, answers }) => !answers && endMs > one.machine.silentMs)) return undefined
       const spares = successorsOf(one)
       if (!answers || !wasSilent || reasons.size > 0 || spares.length === 0 || hasLaterWriter(one)) return undefined
-      const isSpare = siblings(one).some(({ startMs }) => startMs < one.startMs)
+      const isSpare = siblings(one).some(({ id }) =>
+        service.containers.some((first) => first.id === id && first.startMs < one.startMs),
+      )
       return isSpare || service.replicas === 1 ? undefined : breach('gives way to its spare', one, spares)
     },
   },
@@ -98,7 +100,7 @@ export const INVARIANTS = {
     at: 'stop',
     check: (one, scene) => {
       // A silent node delays the signal, and nobody can know of a silence that has only just begun.
-      const { service, reasons, withdrawnMs = scene.nowMs } = one
+      const { service, reasons, orderedMs = scene.nowMs } = one
       const isUpdate = reasons.size === 1 && reasons.has('update') && !service.updateState.startsWith('rollback')
       if (!isUpdate || !emptiesItsPlace(one, scene) || !has(service, 'volume') || service.replicas === 'global')
         return undefined
@@ -107,7 +109,7 @@ export const INVARIANTS = {
           !machine.isReachable &&
           !reasons.has('scale') &&
           stopMs === undefined &&
-          withdrawnMs - machine.silentMs > DETECTION_MS,
+          orderedMs - machine.silentMs > DETECTION_MS,
       )
       return missing.length < service.shape.parallelism
         ? undefined
@@ -286,15 +288,8 @@ function emptiesItsPlace(one: Container, { nowMs }: Scene): boolean {
     !isGivenUp &&
     !reasons.has('pod') &&
     !isReplaced &&
-    !isCalledOff(one, nowMs)
-  )
-}
-
-/** Whether the user withdrew its version before it started, and it has run only because a silence kept the stop from its node. */
-function isCalledOff({ reasons, service, machine, startMs }: Container, nowMs: number): boolean {
-  const isUnheard = machine.silentMs < startMs && nowMs - machine.unsettledMs < DETECTION_MS
-  return (
-    reasons.has('update') && machine.silentMs - service.changedMs < NEWS_MS && service.changedMs < startMs && isUnheard
+    !one.isCalledOff &&
+    !hasLaterWriter(one)
   )
 }
 
@@ -326,6 +321,8 @@ function lacksRoom(service: Service, { machines, nowMs }: Scene): boolean {
 /** For each place, the last container that served there, if the cluster has stopped it. */
 function latestStops(service: Service): readonly Container[] {
   const served = service.containers.filter(({ servedMs = Infinity, stopMs = Infinity }) => stopMs - servedMs > NEWS_MS)
+  // An original outlives the spare that started after it.
+  served.sort((a, b) => (a.stopMs ?? a.endMs ?? Number.MAX_VALUE) - (b.stopMs ?? b.endMs ?? Number.MAX_VALUE))
   const last = new Map(served.map((one) => [one.place, one]))
   return [...last.values()].filter(
     (one) => one.stopMs !== undefined && !running(service).some((c) => c.place === one.place && c.answers),
@@ -338,6 +335,8 @@ function isAwaited(stopped: Container, next: Container, scene: Scene): boolean {
   const successors = successorsOf(stopped)
   if (reasons.has('scale') || reasons.has('pod') || [stopped, ...successors].some((one) => mustGo(one, scene)))
     return false
+  // A rollback goes on without a missing member.
+  if (next.isRolledBack && has(service, 'volume') && !machine.isReachable) return false
   // Its volume may have moved to a node that has lost its label since.
   const strands = (one: Machine): boolean => !allows(one, service) && !one.isDrained
   if (reasons.has('move') && successors.length === 0 && scene.machines.some(strands)) return false

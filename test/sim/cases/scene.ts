@@ -59,6 +59,12 @@ export interface Container {
   getsTraffic: boolean
   /** since when no kernel does so any more */
   withdrawnMs: number | undefined
+  /** when the leader ordered its stop; a silence delays the signal */
+  orderedMs?: number | undefined
+  /** whether the leader did so before it had heard that the container runs */
+  isCalledOff?: boolean
+  /** whether it did so during a rollback */
+  isRolledBack?: boolean
   /** the reachable machines whose kernels send it connections; kept only while some container of its service `wasSilent` */
   senders: readonly Machine[]
   /** when a client first got an answer from it */

@@ -26,6 +26,8 @@ const PEER_CHECK_MS = 500
 const SCALE_MS = 2_000
 /** An engine has started a container within this time. */
 const START_MS = 100
+/** A decision is stored within this time. */
+const COMMIT_MS = 10
 
 export class Watch {
   readonly scene: Scene
@@ -38,6 +40,10 @@ export class Watch {
   readonly #joining = new Set<Container>()
   /** the containers that have crashed without a leader, until their task answers again or that state ends */
   readonly #crashed = new Map<Container, CaseNode>()
+
+  /** by task id */
+  readonly #runningMs = new Map<string, number>()
+  readonly #orders = new Map<string, Pick<Container, 'orderedMs' | 'isCalledOff' | 'isRolledBack'>>()
 
   constructor(
     cluster: CaseCluster,
@@ -77,6 +83,7 @@ export class Watch {
       node.kernel.onChange = () => this.look()
     }
     cluster.store.subscribe((events) => {
+      for (const { new: next } of events) if (next?.kind === 'task') this.#noteOrder(next)
       if (events.some(({ objectKind }) => objectKind !== 'task')) this.look()
     })
   }
@@ -110,6 +117,18 @@ export class Watch {
       container.servedMs = scene.nowMs
       this.#trace(container, 'serves')
     }
+  }
+
+  /** A task on a silent node is only given up for the time being. Its stop is ordered when the node returns, if at all. */
+  #noteOrder({ id, serviceId, desiredState, unknownSince, status }: Task): void {
+    const nowMs = this.#cluster.clock.nowMs()
+    if ((status.state === 'running' || unknownSince) && !this.#runningMs.has(id)) this.#runningMs.set(id, nowMs)
+    if (desiredState === 'ready' || desiredState === 'running' || unknownSince || this.#orders.has(id)) return
+    this.#orders.set(id, {
+      orderedMs: nowMs,
+      isCalledOff: nowMs - (this.#runningMs.get(id) ?? nowMs) < COMMIT_MS,
+      isRolledBack: this.#cluster.store.get('service', serviceId)?.updateStatus?.State === 'rollback_started',
+    })
   }
 
   #lookAtMachine(machine: Machine, node: CaseNode): void {
@@ -199,6 +218,7 @@ export class Watch {
     const isStop = (kind === 'signal' || kind === 'kill') && container.stopMs === undefined
     const { scene } = this
     this.#trace(container, kind)
+    if (isStop) Object.assign(container, this.#orders.get(task.id))
     if (isFirstStart || isStop) {
       this.look()
       this.#onMoment(isStop ? 'stop' : 'start', container)
