@@ -132,6 +132,21 @@ t.test('only the first slot waits for a port that has moved, and users are warne
   t.match(whyTraffic(shop.cluster.store, running(shop)), [warning])
 })
 
+t.test('with start-first, a version that listens nowhere costs one replica, and rolls back', async (t) => {
+  const shop = await startShop(t)
+  await shop.deploy(
+    web('v1:listens-80', {
+      ...PUBLISHED,
+      UpdateConfig: { Order: 'start-first', Parallelism: 1, FailureAction: 'rollback' },
+    }),
+  )
+  const before = running(shop).map(({ id }) => id)
+  await shop.cluster.setImage(shop.service('web').id, 'v2:listens-0')
+  await shop.pass(15 * MINUTE_MS)
+  t.equal(shop.service('web').updateStatus?.State, 'rollback_completed')
+  t.equal(running(shop).filter(({ id }) => before.includes(id)).length, 1)
+})
+
 t.test('an update waits for a task that lacks its published port, says so, and fails after ten minutes', async (t) => {
   const shop = await startShop(t)
   const { cluster } = shop

@@ -46,7 +46,9 @@ export class Budget {
     const { parallelism, failureAction } = currentUpdateSettings(plan.service)
     this.parallelism = parallelism
     this.#waitsForMembers = !isRollingBack(plan.service) && failureAction !== 'continue'
-    const isServer = slots.some(({ live }) => live.some(({ status }) => status.listeningPorts?.length))
+    const listens = (task: Task): boolean =>
+      (isLive(task) || isUnknown(task)) && Boolean(task.status.listeningPorts?.length)
+    const isServer = slots.some(({ tasks }) => tasks.some(listens))
     for (const slot of slots) this.#book(slot, costOf(plan, slot, isServer))
   }
 

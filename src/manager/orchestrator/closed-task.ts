@@ -21,9 +21,12 @@ export interface ClosedTask {
  */
 export function closedTask(plan: ServicePlan, slots: readonly StandingSlot[]): ClosedTask | undefined {
   const isNew = (task: Task): boolean => !plan.isDirty(task)
-  // A worker lets such a task run if it may be waiting for the end of its predecessor.
-  const holds = (task: Task): boolean =>
-    isNew(task) && mayBeClosed(task) && !(isRunning(task) && task.publicPorts?.mayAwaitLock)
+  // A worker lets such a task run if it may be waiting for an old task's lock. It has to listen once that task is stopped.
+  const mayAwaitLock = (task: Task): boolean =>
+    isRunning(task) &&
+    task.publicPorts?.mayAwaitLock === true &&
+    (task.publicPorts.mayStandBy === true || slots.some(({ live }) => live.includes(task) && !live.every(isNew)))
+  const holds = (task: Task): boolean => isNew(task) && mayBeClosed(task) && !mayAwaitLock(task)
   // The wait for a slot goes on through restarts of its tasks, until a new one there has passed.
   const key = progressOf(plan.service)?.waitsForSlot
   const ofSlot = slots.find(({ tasks }) => tasks.some((task) => slotKey(task) === key))?.tasks ?? []

@@ -1,9 +1,10 @@
 // Collects the changes of one pass over a service. A pass writes each task and the service at most once; further changes wait for the next
 // pass, which follows as soon as these changes are applied.
 
-import { isBeforeTurn } from '../../api/convergence/slot-task.ts'
+import { isBeforeTurn, serves } from '../../api/convergence/slot-task.ts'
 import { hasFeature } from '../../api/feature-levels.ts'
 import { type NextImageState, nextImageOn } from '../../api/images/next-image.ts'
+import { isUnproven } from '../../api/listening.ts'
 import { isBypassedAsMissing } from '../../api/missing-node.ts'
 import type { Cluster, MoveReason, Node, Service, Task, Volume } from '../../api/objects.ts'
 import { compareTaskStates, type ServiceSpec, type TaskState } from '../../api/spec.ts'
@@ -69,6 +70,7 @@ export class ServicePlan {
   #serviceWritten = false
   #isIrreversible = false
   #startsFirst: boolean | undefined
+  #newTasks: readonly Task[] | undefined
   #slotsWithData: readonly number[] | undefined
 
   constructor(
@@ -219,14 +221,22 @@ export class ServicePlan {
     return isToBeRepeated(this.#view, this.service, task)
   }
 
-  /** Whether the task is outdated, but its successor gets the same version, because the new one looks broken (kept-version.ts). */
+  /** Whether the task is outdated, but its successor gets the same version, because the new one is in doubt (kept-version.ts). */
   keepsVersion(task: Task): boolean {
     const { service } = this
-    const looksBroken = isPaused(service.updateStatus?.State) || waitsForPort(service)
-    if (!looksBroken || !hasFeature(this.#cluster, 'safeUpdates')) return false
+    const isInDoubt = isPaused(service.updateStatus?.State) || waitsForPort(service) || this.#isLostInFirstTurn(task)
+    if (!isInDoubt || !hasFeature(this.#cluster, 'safeUpdates')) return false
     // A copy that differs only in the placement stays a copy, even if it has landed on a node that meets the new constraints.
     const isOld = task.hasKeptVersion ? this.#dirty.has(task, undefined) : this.isDirty(task)
     return isOld && isRepeatable(this.#view, service, task)
+  }
+
+  /** Whether the task has lost its node while other slots make the first attempt with the new version. */
+  #isLostInFirstTurn(task: Task): boolean {
+    if (this.service.updateStatus?.State !== 'updating' || !serves(task) || !this.hasLostNode(task)) return false
+    this.#newTasks ??= this.storedTasks().filter((one) => isLive(one) && !isBeforeTurn(one) && !this.isDirty(one))
+    const isOpen = (one: Task): boolean => one.slot !== task.slot && (!serves(one) || isUnproven(one))
+    return this.#newTasks.length > 0 && this.#newTasks.every(isOpen)
   }
 
   /** Whether the task is outdated, and its successor gets the service's current spec. */

@@ -15,8 +15,9 @@ const ROOT = fileURLToPath(new URL('../../../../', import.meta.url))
 const FIXED_SEEDS = [
   1, 2, 3, 4, 5, 6, 7, 8, 10, 96, 1021, 2383, 330267, 410407, 420194, 600609, 2001498, 2002247, 3100812, 5000672,
   5001311, 5001676, 5002261, 5003589, 9000930, 9001415, 9102290, 115716877, 115719668, 187266357, 187266640, 187268118,
-  700002824, 700004335, 710000388, 710000535, 880100545, 880100922, 880101067, 1205959325, 1205959484, 1205960204,
-  1375594268, 1375595589, 1375601244, 1375603971, 2067553170, 2067554013,
+  700002824, 700004335, 710000388, 710000535, 720004267, 720014161, 720017327, 720027876, 730000350, 730015273,
+  730022606, 880100545, 880100922, 880101067, 1205959325, 1205959484, 1205960204, 1375594268, 1375595589, 1375601244,
+  1375603971, 2067553170, 2067554013,
 ]
 t.setTimeout(900_000)
 
@@ -78,6 +79,20 @@ t.test('a pod that has lost its joiner in a cut gives way to its spare', async (
   }))
   const services = [{ ...SERVICE, program: 'good', traits: ['pod'] }] as const
   t.same(await runCase({ seed: 1, nodes: 2, hasLeftovers: false, services, steps }), undefined)
+})
+
+t.test('a replica that loses its node as a broken update begins serves again with its old version', async (t) => {
+  for (const nodes of [2, 3]) {
+    const steps = [
+      { afterMs: 20_000, action: { kind: 'power off', node: 1, seconds: 40 } },
+      { afterMs: 0, action: { ...UPDATE, program: 'broken' } },
+    ] as const
+    const lines: string[] = []
+    const given = { seed: 1, nodes, hasLeftovers: false, services: [{ ...SERVICE, traits: [] }], steps }
+    t.same(await runCase(given, { trace: (line) => lines.push(line) }), undefined)
+    t.match(lines.join('\n'), /node is down.*app_s1\.2 \(slow:v0 on n[13]\) serves/s)
+    t.notMatch(lines.join('\n'), /app_s1\.2 \(broken.*\) start$/m)
+  }
 })
 
 t.test('a livelock ends, whether time passes or not', async (t) => {
