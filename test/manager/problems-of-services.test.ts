@@ -223,6 +223,17 @@ t.test('a paused update turns into a crash loop under one key, and a rollback en
   t.same(await listsDuring(c, 30), [''])
 })
 
+t.test('a crash loop shows although a silent node keeps old tasks in the history', async (t) => {
+  const c = await started(t, replicatedSpec(1, { TaskTemplate: RESTARTS }))
+  await c.untilRunning('web', 1)
+  await c.takeDown(c.running('web')[0]!.nodeId)
+  await c.clock.advance(20_000)
+  await c.takeDown(c.running('web')[0]!.nodeId)
+  await c.setImage('web', 'broken:start=2000')
+  await c.clock.advance(200_000)
+  t.match(listed(c).join(), 'web keeps failing in 1 of 1 replica')
+})
+
 t.test('a paused update that leaves no replica advises the rollback, and a paused rollback does not', async (t) => {
   const c = await started(t, replicatedSpec(1, { TaskTemplate: RESTARTS }))
   await c.untilRunning('web', 1)

@@ -34,6 +34,9 @@ export function failureSeries<T extends SlotTask>(tasks: readonly T[], nowMs: nu
   let series = forgottenSeries(tasks[0]!)
   for (const [at, task] of tasks.entries()) {
     const next = tasks[at + 1]
+    // The history keeps the tasks of a silent node, and deletes later ones instead.
+    if (at > 0 && task.origin?.predecessorId && !tasks.some(({ id }) => id === task.origin?.predecessorId))
+      series ??= forgottenSeries(task)
     if (!next && !hasExited(task)) break
     // The successor's creation time is used as the task's end time.
     const lifeMs = Math.max(0, (next ? parseTime(next.meta.createdAt) : nowMs) - startMs(task))

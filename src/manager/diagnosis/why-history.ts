@@ -175,7 +175,7 @@ export function whyStopped(view: StoreView, task: Task): string {
   if (!service) return 'its service was removed'
   const original = task.origin?.isAfterLostNode && view.get('task', task.origin.predecessorId ?? '')
   if (original && isRunning(original)) return `task ${original.id} has returned with its node`
-  if (task.desiredState === 'remove') return whyRemoved(service, task)
+  if (task.desiredState === 'remove') return whyRemoved(view, service, task)
   const node = view.get('node', task.nodeId)
   if (task.nodeId !== '' && !node) return `node ${task.nodeId} was removed`
   if (node?.status.state === 'down') return `node ${nodeName(view, task.nodeId)} is down`
@@ -190,9 +190,11 @@ export function whyLeaving(view: StoreView, { leaving, nodeId }: Task): string {
   return leaving?.detail.replace(nodeId, () => nodeName(view, nodeId)) ?? ''
 }
 
-function whyRemoved(service: Service, task: Task): string {
+function whyRemoved(view: StoreView, service: Service, task: Task): string {
   const iteration = service.jobStatus?.iteration ?? 0
   if (task.jobIteration !== undefined && task.jobIteration !== iteration) return 'the job started a new run'
+  const isKept = (one: Task): boolean => one.desiredState !== 'remove' && (task.slot > 0 || one.nodeId === task.nodeId)
+  if (view.tasksOfSlot(task.serviceId, task.slot).some(isKept)) return 'its replica goes on with another task'
   return task.slot > 0 ? 'the service was scaled down' : 'the service does not run on that node any more'
 }
 

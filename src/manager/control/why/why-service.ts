@@ -215,8 +215,9 @@ function trafficText(task: Task): string {
   const warning = isClosed(task) ? `the task ${closedText(task)}` : listenWarning(status)
   if (isNotReady && !status.restartPhase)
     return `not ready, and gets no traffic: ${causeLine(cause, 'with-output') || 'its health check fails'}`
-  if (warning !== '')
-    return `${state === 'starting' ? 'starting, and gets no traffic' : `${state}, and gets traffic`}: ${warning}`
+  const traffic =
+    state === 'starting' ? 'no traffic' : isClosed(task) ? 'traffic only if no other task serves' : 'traffic'
+  if (warning !== '') return `${state}, and gets ${traffic}: ${warning}`
   if (state === 'starting' && !cause && awaitedPorts.length > 0)
     return `starting, and gets traffic when it is healthy or, without a health check, listens on ${portsText(awaitedPorts)}`
   return ''
