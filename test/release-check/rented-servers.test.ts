@@ -141,6 +141,11 @@ t.test('the path goes back to the engine on request, with the node, and with the
   const id = await on('n2', run)
   t.equal(await stateInside('n2', id), 'active', 'a plain container that swarmd has created sees the cluster')
   await lab.machine('n2').powerOff()
+  t.match(
+    await type('swarmctl cluster docker-socket'),
+    { code: 1, stdout: /^(?:n[13]: .* leads to swarmd\n){2}.*n2/ },
+    'a node that is off hides no other',
+  )
   await lab.machine('n2').powerOn()
   t.ok(
     await waitFor('it runs again', async () => (await stateInside('n2', id)) === 'active', WAIT_MS),

@@ -17,8 +17,13 @@ import { poll } from '../../src/lib/async/poll.ts'
 import { SystemClock } from '../../src/lib/time/clock.ts'
 
 const LIMIT_MS = 900_000
-const RELEASE = '6c5a123'
-const OLD = '0.4.0~released+6c5a1239'
+/** `headLines` are the first lines of its swarmd, which say how to run it and, since 0.4.0, which version it is. */
+const RELEASES = {
+  '6c5a123': { version: '0.4.0~released+6c5a1239', headLines: 2 },
+  '6ee9a00': { version: '0.2.0~released', headLines: 1 },
+}
+const RELEASE = (process.env.ROLLING_FROM ?? '6c5a123') as keyof typeof RELEASES
+const { version: OLD, headLines } = RELEASES[RELEASE]
 const NEEDS_NEW_LEVEL = [
   'service',
   'create',
@@ -158,8 +163,8 @@ async function packageWith(name: string, program: string): Promise<string> {
   const [tree, file] = [join(folder, name), join(folder, `${name}.deb`)]
   await must(['dpkg-deb', '--raw-extract', released, tree])
   const swarmd = (await must(['find', tree, '-name', 'swarmd.mjs', '-type', 'f'])).trim()
-  const [interpreter, version] = readFileSync(swarmd, 'utf8').split('\n')
-  writeFileSync(swarmd, `${interpreter}\n${version}\n${program}\n`)
+  const head = readFileSync(swarmd, 'utf8').split('\n', headLines)
+  writeFileSync(swarmd, [...head, program, ''].join('\n'))
   await must(['dpkg-deb', '--root-owner-group', '-Znone', '--build', tree, file])
   return file
 }
@@ -228,37 +233,39 @@ t.test('an upgrade whose client is killed at each step finishes', async (t) => {
   await isUndisturbed(t)
 })
 
-t.test(
-  'a reboot of all nodes loses no request, although both replicas are on one, and the client is killed',
-  async (t) => {
-    t.match(await cluster(t, ['reboot', '--if-required', '--force']), { code: 0, output: 'No node needs a reboot.' })
-    await sh(n3, 'touch /run/reboot-required')
-    t.match(await cluster(t, ['reboot', '--if-required', '--dry-run']), {
-      code: 0,
-      output: /order:\n {2}n3; only this node runs web($|\n(?! ))/,
-    })
-    t.match(await cluster(t, ['reboot', '--dry-run']), { code: 0, output: /Warning: with autolock.*swarm unlock/ })
-    const earlier = await bootIds()
-    t.ok((await withKills(t, ['reboot', '--timeout', '10m'])) >= 4)
-    t.equal(new Set([...earlier, ...(await bootIds())]).size, 6)
-    t.same(
-      await onAll('journalctl --list-boots --quiet | grep -c "^ *-\\?[0-9]"'),
-      ['2', '2', '2'],
-      'each has rebooted once',
-    )
-    t.equal(
-      await ctl('node', 'ls', '--format', '{{.Status}} {{.Availability}}'),
-      'Ready Active\nReady Pause\nReady Active',
-    )
-    t.same(
-      (await containers()).map((ids) => ids.split('\n').filter(Boolean).length),
-      [2, 0, 1],
-    )
-    const db = '$(docker ps -qf "name=^db[.]")'
-    t.equal(await sh(n1, `docker cp ${db}:/data/file - | tar -xO`), 'kept', 'db runs with its data')
-    const [volume] = JSON.parse(await sh(n1, 'swarmctl volume inspect data')) as VolumeJson[]
-    t.match(volume, { Node: 'n1', Copies: [{ Node: 'n3' }] })
-    const { answered, lost } = await loadWithout()
-    t.same(lost, [], `none of ${answered} requests is lost`)
-  },
-)
+// All nodes run this build by now, so one release is enough.
+if (RELEASE === '6c5a123')
+  t.test(
+    'a reboot of all nodes loses no request, although both replicas are on one, and the client is killed',
+    async (t) => {
+      t.match(await cluster(t, ['reboot', '--if-required', '--force']), { code: 0, output: 'No node needs a reboot.' })
+      await sh(n3, 'touch /run/reboot-required')
+      t.match(await cluster(t, ['reboot', '--if-required', '--dry-run']), {
+        code: 0,
+        output: /order:\n {2}n3; only this node runs web($|\n(?! ))/,
+      })
+      t.match(await cluster(t, ['reboot', '--dry-run']), { code: 0, output: /Warning: with autolock.*swarm unlock/ })
+      const earlier = await bootIds()
+      t.ok((await withKills(t, ['reboot', '--timeout', '10m'])) >= 4)
+      t.equal(new Set([...earlier, ...(await bootIds())]).size, 6)
+      t.same(
+        await onAll('journalctl --list-boots --quiet | grep -c "^ *-\\?[0-9]"'),
+        ['2', '2', '2'],
+        'each has rebooted once',
+      )
+      t.equal(
+        await ctl('node', 'ls', '--format', '{{.Status}} {{.Availability}}'),
+        'Ready Active\nReady Pause\nReady Active',
+      )
+      t.same(
+        (await containers()).map((ids) => ids.split('\n').filter(Boolean).length),
+        [2, 0, 1],
+      )
+      const db = '$(docker ps -qf "name=^db[.]")'
+      t.equal(await sh(n1, `docker cp ${db}:/data/file - | tar -xO`), 'kept', 'db runs with its data')
+      const [volume] = JSON.parse(await sh(n1, 'swarmctl volume inspect data')) as VolumeJson[]
+      t.match(volume, { Node: 'n1', Copies: [{ Node: 'n3' }] })
+      const { answered, lost } = await loadWithout()
+      t.same(lost, [], `none of ${answered} requests is lost`)
+    },
+  )
