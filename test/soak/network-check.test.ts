@@ -137,7 +137,7 @@ t.test('a key rotation under traffic loses no request', async (t) => {
       return (JSON.parse(keys) as { generation: number }[]).map(({ generation }) => generation)
     })
   const before = generations()
-  await cluster.swarmctl(one, 'network', 'rotate-keys')
+  t.match(await one.swarmctl(['network', 'rotate-keys']), { code: 0, stdout: /^$/, stderr: /now change their keys/ })
   const again = await one.swarmctl(['network', 'rotate-keys'])
   t.match(again.stderr, /are being changed already/)
   const moved = async () => {

@@ -286,6 +286,7 @@ const ownCommands: readonly Command[] = [
     operands: { min: 0, max: 0 },
     run: async (context) => {
       await (await context.client()).text('POST', '/swarmd/network-keys/rotate')
+      context.stderr.write('The nodes now change their keys in the background. Traffic goes on meanwhile.\n')
     },
   },
   {
