@@ -12,7 +12,7 @@ import type { NodeStatusJson } from '../api/observe/own-restarts.ts'
 import type { NodeDescription } from '../api/spec.ts'
 import { poll } from '../lib/async/poll.ts'
 import { Scope } from '../lib/async/scope.ts'
-import { CodedError, errorMessage } from '../lib/errors.ts'
+import { CodedError, errorCode, errorMessage } from '../lib/errors.ts'
 import type { Dialer } from '../lib/net/connection.ts'
 import { tlsPeerSockets } from '../lib/net/peer-sockets.ts'
 import { PeerClient } from '../lib/net/tls-request.ts'
@@ -107,6 +107,7 @@ export class ClusterNode {
   readonly address: string
   #lostAddress: string | undefined
   /** The manager that `rejoin` is connecting to; undefined while no rejoin is in progress. */
+  #isRemoved = false
   #rejoiningAt: ManagerAddress | undefined
   #taskSocket: TaskSocketKind = 'swarmd'
   #hasLiveRestore = true
@@ -332,7 +333,7 @@ export class ClusterNode {
 
   /**
    * Connects to a manager of this node's cluster at a new address.
-   * @throws {CodedError} MANAGER_KNOWN; CONNECTION_… if no manager of the cluster is there; JOIN_TIMEOUT
+   * @throws {CodedError} MANAGER_KNOWN; CONNECTION_… if no manager of the cluster is there; NODE_REMOVED; JOIN_TIMEOUT
    */
   async rejoin(address: string): Promise<void> {
     const { clock } = this.#options
@@ -357,6 +358,11 @@ export class ClusterNode {
       let looks = 0
       const isAccepted = await poll(clock, { everyMs: REJOIN_POLL_MS, withinMs: REJOIN_TIMEOUT_MS }, () => {
         if (this.#agent.connectedTo !== undefined) return true
+        if (this.#isRemoved)
+          throw new CodedError(
+            'NODE_REMOVED',
+            `the cluster at ${address} has removed this node, so its tasks have stopped. Its volumes stay. Run "swarmctl swarm leave", and join again`,
+          )
         if (looks++ % REJOIN_POLLS_PER_TRY === 0) {
           if (certificateOf(this.#identity.value).expiresMs <= clock.wallMs()) this.#renewer.requestRenewal()
           this.#agent.tryManager(address)
@@ -406,6 +412,9 @@ export class ClusterNode {
     const unsubscribeIdentity = this.#identity.subscribe(() => this.#agent.refreshDescription())
     try {
       await scope.wait()
+    } catch (error) {
+      this.#isRemoved = errorCode(error) === 'NODE_REMOVED'
+      throw error
     } finally {
       unsubscribeDisk()
       unsubscribeIdentity()

@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import { PassThrough } from 'node:stream'
 import t from 'tap'
 import { readBackup } from '../../src/api/backup-archive.ts'
+import { newStateKeys } from '../../src/api/backups/state-keys.ts'
 import { run } from '../../src/cli/run.ts'
 import { newAgeKey, openAgeFile, sealInSlices } from '../../src/lib/crypto/age-file.ts'
 import { SystemClock } from '../../src/lib/time/clock.ts'
@@ -83,6 +84,26 @@ t.test('a backup for a public key needs no secret, and the private key opens it'
     (await readBackup(await openAgeFile(earlier.stdout, identity))).manifest.clusterId,
     cluster.store.cluster()!.id,
   )
+})
+
+t.test("the key file of a repository opens a state, with the repository's password", async (t) => {
+  const { recipient, sealedIdentity } = await newStateKeys('correct horse')
+  const keys = t.testdir({ 'identity.age': sealedIdentity, right: 'correct horse\n', wrong: 'pony' })
+  await swarmctl('swarm', 'backup', '-o', file, '--recipient', recipient)
+  const inspect = (password: string, path = file) =>
+    swarmctl(
+      'swarm',
+      'backup',
+      'inspect',
+      '-i',
+      join(keys, 'identity.age'),
+      '--passphrase-file',
+      join(keys, password),
+      path,
+    )
+  t.match(await inspect('right'), { code: 0 })
+  t.match(await inspect('wrong'), { code: 1, stderr: /identity\.age: .*does not open/ })
+  t.match(await inspect('right', keys), { code: 1, stderr: /is a folder.*backup recover/ })
 })
 
 t.test('on a terminal the passphrase is asked for twice, and no backup is written to one', async (t) => {

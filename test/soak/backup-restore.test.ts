@@ -142,7 +142,7 @@ t.test('a dropped table comes back, a second call changes nothing, and `volume u
   t.match(output, 'n3/shop_wal was read at the same moment, and comes back too.')
   await checkRows(t)
   t.match(await lab.swarmctl('service ps --no-trunc shop_db'), 'runs on a restored backup')
-  t.match(await lab.swarmctl('backup restore shop'), 'That restore is done already')
+  t.match(await lab.swarmctl('backup restore shop'), /was restored earlier from .*That restore is done already/s)
   const { Restored } = await lab.volume('shop_data', (volume) => volume.Restored?.KeptAs)
   await lab.swarmctl('service scale shop_db=0')
   await lab.volume('shop_data', ({ State }) => State === 'idle')

@@ -364,3 +364,14 @@ t.test('backups go on in the same histories, and old machines that return do no 
     stderr: /several clusters have written.*\n +--cluster \w+ .*\n +--cluster \w+/,
   })
 })
+
+t.test('an old worker that tries to rejoin is told that it was removed', LONG, async (t) => {
+  await n1.powerOff()
+  let refusal = ''
+  await until('n2 has lost its old manager', async () => {
+    refusal = (await n2.swarmctl(['swarm', 'rejoin', `${n4.address}:2377`])).stderr
+    return !refusal.includes('needs no rejoin')
+  })
+  t.match(refusal, /has removed this node, so its tasks have stopped/)
+  t.match(await n2.swarmctl(['swarm', 'leave']), { code: 0 })
+})

@@ -2,8 +2,9 @@
 
 import { statSync } from 'node:fs'
 import { type Backup, readBackup } from '../../api/backup-archive.ts'
+import { openStateIdentity } from '../../api/backups/state-keys.ts'
 import { openAgeFile } from '../../lib/crypto/age-file.ts'
-import { errorMessage } from '../../lib/errors.ts'
+import { errorCode, errorMessage } from '../../lib/errors.ts'
 import { readFileWithin } from '../../lib/files/read-file.ts'
 import type { Context } from '../command.ts'
 import { CliError } from '../line/cli-error.ts'
@@ -50,6 +51,10 @@ function readSealed(path: string): Buffer {
   try {
     if (statSync(path).size <= MAX_FILE_BYTES) return readFileWithin(path, MAX_FILE_BYTES)
   } catch (error) {
+    if (errorCode(error) === 'EISDIR')
+      throw new CliError(
+        `${path} is a folder, not a backup file. For a repository, see "swarmctl backup recover --help"`,
+      )
     throw new CliError(`failed to read the backup: ${errorMessage(error)}`)
   }
   throw new CliError(`${path}: too large for a backup: at most ${MAX_FILE_BYTES / 2 ** 20} MiB are read`)
@@ -57,17 +62,27 @@ function readSealed(path: string): Buffer {
 
 async function keyOf(context: Context, flags: Flags, sealed: Buffer): Promise<string> {
   const identity = flags.text('identity')
-  if (identity !== '') {
-    const key = linesOfFile(identity).find((line) => /^AGE-SECRET-KEY-/i.test(line.trim()))
-    if (key === undefined) throw new CliError(`${identity}: no line begins with AGE-SECRET-KEY-`)
-    return key
-  }
+  if (identity !== '') return await keyIn(context, flags, identity)
   if (
     !/^-> scrypt /m.test(sealed.toString('latin1', 0, 1_024)) &&
     /^age-encryption/.test(sealed.toString('latin1', 0, 14))
   )
     throw new CliError('this backup is sealed for an age key: give the file that has it with --identity')
   return await passphrase(context, flags, 'Passphrase: ')
+}
+
+/** The key file in a backup repository is itself encrypted. */
+async function keyIn(context: Context, flags: Flags, path: string): Promise<string> {
+  const lines = linesOfFile(path)
+  if (lines[0]?.startsWith('-----BEGIN AGE')) {
+    const password = await passphrase(context, flags, "The repository's password: ")
+    return await openStateIdentity(lines.join('\n'), password).catch((error: unknown) => {
+      throw new CliError(`${path}: ${errorMessage(error)}`)
+    })
+  }
+  const key = lines.find((line) => /^AGE-SECRET-KEY-/i.test(line.trim()))
+  if (key === undefined) throw new CliError(`${path}: no line begins with AGE-SECRET-KEY-`)
+  return key
 }
 
 function linesOfFile(path: string): readonly string[] {

@@ -5,7 +5,7 @@ export const WHICH_BACKUP = `  swarmctl backup init      # the usual way: daily 
   swarmctl swarm backup     # only the cluster state, once, as a file`
 
 export const WHICH_RESTORE = `  swarmctl backup restore              # data, from the daily backups
-  swarmctl backup recover              # a lost cluster, from the daily backups
+  swarmctl backup recover              # all machines, from the daily backups
   swarmctl stack rollback              # an earlier release, without its data
   swarmctl volume restore              # a file of "volume backup"
   swarmctl stack restore               # one stack in a file of "swarm backup"

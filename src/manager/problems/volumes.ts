@@ -12,7 +12,7 @@ import type { StoreView } from '../store/types.ts'
 import { recoveredOver } from '../volumes/leftovers.ts'
 import { rivalsOf } from '../volumes/lines.ts'
 import { hasOutdatedCopy, volumeProblems } from '../volumes/problems.ts'
-import { nodeName, recoveryText, toSecond, volumeReference, writtenText } from '../volumes/volume-texts.ts'
+import { nodeName, recoveryText, toSecond, volumeReference } from '../volumes/volume-texts.ts'
 import { isInService, isLost, settingsOf } from '../volumes/volume-users.ts'
 import { command, type Finding, isRecent, VIEWER } from './problem.ts'
 
@@ -163,7 +163,7 @@ function leftover(view: StoreView, volume: Volume, nowMs: number): Finding | und
     Kind: 'volume',
     Severity: 'warning',
     Summary: `node ${nodeName(view, volume.nodeId)} had data of ${name} from before the recovery`,
-    Cause: `the backup takes its place, and the data is kept as ${reference}${writtenText(volume)}`,
+    Cause: `the backup takes its place, and the data is kept as ${reference}; it may be newer than the backup`,
     Advice: 'Check whether you need it: `swarmctl volume use` chooses it instead of the backup.',
     Command: command('volume', 'inspect', reference),
     Since: meta.createdAt,

@@ -13,7 +13,6 @@ import { CliError } from '../../line/cli-error.ts'
 import { type Flags, switchType, textType } from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'
 import { noteRestoredEncryption } from '../encryption-notes.ts'
-import { OLD_MANAGERS } from '../old-managers.ts'
 import { warnOfRestoredUsers, withUpgradeAdvice } from '../rbac-shared.ts'
 import { availability, joinFlags, listenAddress, printJoinCommands, printUnlockKey } from '../swarm/commands.ts'
 import { WHICH_RESTORE } from '../which-backup.ts'
@@ -21,6 +20,10 @@ import { parseMoment } from './parse-moment.ts'
 import { passwordOf, REPOSITORY_FLAGS, readRepositoryFlags } from './repository-flags.ts'
 
 const MAX_NAMED_VOLUMES = 10
+const OLD_MACHINES = `An old worker can join after "${PROGRAM} swarm leave". Its volumes may be newer than the backup:
+they are kept, and "${PROGRAM} volume use" goes back to them.
+Old managers with a majority go on as a second cluster. Save its state with "${PROGRAM} swarm backup",
+and then run "${PROGRAM} swarm leave --force" on each.`
 
 async function recover(context: Context, flags: Flags, [address = '']: readonly string[]): Promise<void> {
   const options: RecoverRequest = {
@@ -44,7 +47,7 @@ async function recover(context: Context, flags: Flags, [address = '']: readonly 
   context.stdout.write('Reading the repository. This may take some minutes.\n')
   const recovered = await follow(context, client, body)
   context.stdout.write(report(recovered))
-  if (!recovered.Rehearsal) context.stdout.write(`${OLD_MANAGERS}\n\n`)
+  if (!recovered.Rehearsal) context.stdout.write(`${OLD_MACHINES}\n\n`)
   await noteRestoredEncryption(context, client)
   await warnOfRestoredUsers(context, client)
   await printJoinCommands(context, client, recovered.NodeID, ['worker'])
@@ -109,7 +112,12 @@ export const recoverCommand: Command = {
     --password-file key --env-file s3.env
 
   # Try it on a spare machine, beside the living cluster
-  swarmctl backup recover /mnt/nas/shop --password-file key --rehearsal`,
+  swarmctl backup recover /mnt/nas/shop --password-file key --rehearsal
+
+  # If workers have survived, keep them and their newer data instead
+  restic -r /mnt/nas/shop -p key restore latest --tag kind=state --target .
+  swarmctl swarm init --from-backup state.age --identity identity.age \\
+    --passphrase-file key`,
   flags: [
     ...joinFlags,
     ...REPOSITORY_FLAGS,

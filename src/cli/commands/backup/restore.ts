@@ -88,10 +88,10 @@ async function begin(context: Context, flags: Flags, request: RestoreRequest): P
   return begun
 }
 
-function linesOf({ Volumes, Notes }: RestoreJson, nowMs: number): readonly string[] {
+function linesOf({ State, Volumes, Notes }: RestoreJson, nowMs: number): readonly string[] {
   const lines = Volumes.map(({ Name, Snapshot, TakenAt, SizeBytes }) => {
     const time = `${TakenAt.slice(0, 19)}Z (${humanDuration(nowMs - parseTime(TakenAt)).toLowerCase()} ago)`
-    return `${Name} gets the snapshot ${Snapshot.slice(0, 8)} of ${time}, ${bytesSize(SizeBytes)}.`
+    return `${Name} ${State === 'done' ? 'was restored earlier from' : 'gets'} the snapshot ${Snapshot.slice(0, 8)} of ${time}, ${bytesSize(SizeBytes)}.`
   })
   return [...lines, ...Notes]
 }

@@ -165,7 +165,9 @@ async function use(context: Context, _flags: Flags, [volume = '']: readonly stri
   const client = await context.client()
   const { Used, Replaced } = await client.json<VolumeUseJson>('POST', `${volumePath(volume)}/use`)
   const kept =
-    Replaced.length > 0 ? ` The data that ${Replaced.join(' and ')} had until now is kept under another name.` : ''
+    Replaced.length > 0
+      ? ` The data that ${Replaced.join(' and ')} had until now is kept under another name: see \`${PROGRAM} volume ls\`.`
+      : ''
   context.stdout.write(`Tasks go on with ${Used.join(' and ')}.${kept}\n`)
 }
 
@@ -280,7 +282,11 @@ export const volumeCommands: readonly Command[] = [
     usage: '[NODE/]VOLUME',
     summary: 'Choose which of several versions of a volume its service uses',
     examples: `  ${PROGRAM} volume use n3/shop_data
-  ${PROGRAM} volume use n2/shop_data.lost-20260301-120000`,
+
+  # Data in use is replaced only while its service is stopped
+  ${PROGRAM} service scale shop_db=0
+  ${PROGRAM} volume use n2/shop_data.lost-20260301-120000
+  ${PROGRAM} service scale shop_db=1`,
     flags: [],
     operands: { min: 1, max: 1 },
     run: use,
