@@ -42,9 +42,11 @@ export const INVARIANTS = {
   /** A container that answers stops only because the user has asked for something, or because another one has its place. */
   'no-needless-stop': {
     at: 'stop',
-    check: (one) => {
+    check: (one, scene) => {
       if (!one.answers || one.reasons.size > 0 || siblings(one).some(({ answers }) => answers)) return undefined
-      return hasLaterWriter(one) ? undefined : breach('is stopped without a reason', one)
+      return hasLaterWriter(one) || hasJustLostSpare(one, scene)
+        ? undefined
+        : breach('is stopped without a reason', one)
     },
   },
 
@@ -58,7 +60,7 @@ export const INVARIANTS = {
       const joiners = services
         .flatMap(({ containers }) => containers)
         .filter(({ owner }) => owner === (one.owner ?? one))
-      if (joiners.some(({ endMs = Infinity, answers }) => !answers && endMs > one.machine.silentMs)) return undefined
+      if (joiners.some(({ endMs = Infinity, answers }) => !answers && endMs >= one.machine.silentMs)) return undefined
       const spares = successorsOf(one)
       if (!answers || !wasSilent || reasons.size > 0 || spares.length === 0 || hasLaterWriter(one)) return undefined
       const isSpare = siblings(one).some(({ id }) =>
@@ -71,9 +73,11 @@ export const INVARIANTS = {
   /** No kernel gives up a service's last answering container because of a silence that is over. */
   'healing-refuses-nobody': {
     at: 'refusal',
-    check: (one) => {
+    check: (one, scene) => {
       const isSound = one.answers && one.machine.isReachable && one.wasSilent && one.reasons.size === 0
-      return isSound && !hasLaterWriter(one) ? breach('could answer, but a node refuses its clients', one) : undefined
+      return isSound && !hasLaterWriter(one) && !hasJustLostSpare(one, scene)
+        ? breach('could answer, but a node refuses its clients', one)
+        : undefined
     },
   },
 
@@ -265,6 +269,13 @@ function hasLaterWriter(one: Container): boolean {
     (has(service, 'bind') || has(service, 'volume')) &&
     successorsOf(one).some((next) => next.machine !== machine && hasRunSince(next))
   )
+}
+
+/** Whether the only replica gave way to a spare whose machine had died too recently for the leader to know. */
+function hasJustLostSpare(one: Container, { nowMs }: Scene): boolean {
+  const isJustLost = ({ servedMs, endMs, machine }: Container): boolean =>
+    servedMs !== undefined && endMs === machine.silentMs && (one.orderedMs ?? nowMs) - endMs < DETECTION_MS
+  return one.wasSilent && one.service.replicas === 1 && successorsOf(one).some(isJustLost)
 }
 
 function predecessor(one: Container): Container | undefined {
