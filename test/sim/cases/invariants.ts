@@ -44,6 +44,11 @@ export const INVARIANTS = {
     at: 'stop',
     check: (one, scene) => {
       if (!one.answers || one.reasons.size > 0 || siblings(one).some(({ answers }) => answers)) return undefined
+      // Another node's silence delays the signal, so the container that had its place may have crashed since the order.
+      const { place, orderedMs = scene.nowMs } = one
+      const hadPlace = ({ servedMs = Infinity, stopMs, endMs = 0 }: Container): boolean =>
+        servedMs <= orderedMs && stopMs === undefined && endMs >= orderedMs
+      if (one.service.containers.some((other) => other.place === place && hadPlace(other))) return undefined
       return hasLaterWriter(one) || hasJustLostSpare(one, scene)
         ? undefined
         : breach('is stopped without a reason', one)
