@@ -10,7 +10,7 @@ import { endOfWait } from '../loop/waits.ts'
 import { goOnCommand } from '../tasks/leaving.ts'
 import { hasEnded, isRunning, mayRun, newest, slotKey } from '../tasks/slots.ts'
 import type { ClosedTask } from './closed-task.ts'
-import { hasNoNode, preparationOf } from './handover.ts'
+import { hasNoNode, isDelayed, preparationOf } from './handover.ts'
 import type { ServicePlan } from './service-plan.ts'
 import { orderOf } from './successor.ts'
 import { type Replacement, TURN_RETRY_MS, type Turns } from './turns.ts'
@@ -148,6 +148,6 @@ function urgencyOf(plan: ServicePlan, task: Task): Urgency {
   // The others wait for a replica with data, so it must get the version that may give it a node.
   if (hasNoNode(task)) return plan.dataOf(task).length > 0 ? 'free' : 'unplaced'
   // Nobody starts an outdated task, and the replica that has the turn may need this one as its peer.
-  if (task.desiredState === 'ready' && !isRunning(task)) return 'free'
+  if (task.desiredState === 'ready' && !isRunning(task) && !isDelayed(plan, task)) return 'free'
   return task.failures || (hasFailed(task) && task.status.state !== 'complete') ? 'free' : 'idle'
 }
