@@ -91,7 +91,9 @@ export class ClusterCheckers {
         throw new ClusterViolation('task states only rise', `${next.id}: ${old.status.state} → ${next.status.state}`)
       const isBack =
         old.unknownSince !== undefined && old.desiredState === 'shutdown' && old.status.seenAfter === old.unknownSince
-      if (compareTaskStates(next.desiredState, old.desiredState) < 0 && !isBack)
+      // A spare that no node has got waits for the end of an original that has returned.
+      const isHeld = old.nodeId === '' && old.desiredState === 'running' && next.desiredState === 'ready'
+      if (compareTaskStates(next.desiredState, old.desiredState) < 0 && !isBack && !isHeld)
         throw new ClusterViolation(
           'task states only rise',
           `${next.id} wants ${old.desiredState} → ${next.desiredState}`,
