@@ -4,12 +4,13 @@ import { serves } from '../../api/convergence/slot-task.ts'
 import { isClosed, isUnproven, LISTEN_MAX_MS } from '../../api/listening.ts'
 import { isUnknown } from '../../api/object-facts.ts'
 import type { Task, Volume } from '../../api/objects.ts'
+import { TIMES } from '../../api/times.ts'
 import { parseTime } from '../../lib/time/clock.ts'
 import { ageMs, endOfWait } from '../loop/waits.ts'
-import { currentUpdateSettings, isRollingBack } from '../tasks/service-settings.ts'
-import { hasEnded, isLive, isRunning, isStarting, mayRun, type Slot } from '../tasks/slots.ts'
+import { currentUpdateSettings, isGlobal, isRollingBack } from '../tasks/service-settings.ts'
+import { hasEnded, isLive, isRunning, isStarting, mayRun, type Slot, slotsOf } from '../tasks/slots.ts'
 import { isPaused } from '../tasks/update-run.ts'
-import { hasNoNode } from './handover.ts'
+import { hasNoNode, isStoppedForUpdate } from './handover.ts'
 import type { Reason } from './reasons.ts'
 import type { ServicePlan } from './service-plan.ts'
 import type { PhasedSlot } from './slot-phase.ts'
@@ -50,6 +51,7 @@ export class Budget {
       (isLive(task) || isUnknown(task)) && Boolean(task.status.listeningPorts?.length)
     const isServer = slots.some(({ tasks }) => tasks.some(listens))
     for (const slot of slots) this.#book(slot, costOf(plan, slot, isServer))
+    for (const slot of interruptedSlots(plan)) this.take(slot)
   }
 
   /** A slot never waits for itself, and one that serves nobody adds nothing to a quorum. */
@@ -87,6 +89,23 @@ export class Budget {
     if (!cost || (asker === 'update' && isMember(cost) && !this.#waitsForMembers)) return 0
     return Number(HOLDS[cost][asker])
   }
+}
+
+/**
+ * A global service has no live task on a silent node. But a stop that this node has not heard strikes when it returns, so its slot keeps
+ * the turn through a short cut.
+ */
+function interruptedSlots(plan: ServicePlan): readonly Slot[] {
+  if (!isGlobal(plan.service.spec) || plan.startsFirst || !plan.keepsUnknownTasks) return []
+  const keepsTurn = (task: Task): boolean => {
+    if (!isStoppedForUpdate(plan, task)) return false
+    const endMs = endOfWait(parseTime(task.meta.updatedAt), TIMES.oneCutMs, plan.nowMs)
+    if (endMs > plan.nowMs) plan.requeueAt(endMs)
+    return endMs > plan.nowMs
+  }
+  return slotsOf(plan.storedTasks(), true).filter(
+    ({ live, tasks }) => live.every((task) => plan.stops(task) && plan.hasLostNode(task)) && tasks.some(keepsTurn),
+  )
 }
 
 function isMember(cost: Cost): boolean {

@@ -4,6 +4,7 @@
 import { isUnknown } from '../../api/object-facts.ts'
 import type { Task } from '../../api/objects.ts'
 import { compareTaskStates } from '../../api/spec.ts'
+import { formatTime } from '../../lib/time/clock.ts'
 import { constraintsOf, nodeMeets } from '../tasks/constraint.ts'
 import { standingTasks } from '../tasks/restart-policy.ts'
 import {
@@ -16,7 +17,7 @@ import {
   type StandingSlot,
   slotsOf,
 } from '../tasks/slots.ts'
-import { awaitsTurn, dismiss } from './handover.ts'
+import { awaitsTurn, dismiss, isStoppedForUpdate } from './handover.ts'
 import { lastHolder } from './kept-version.ts'
 import { startWhenDue, superviseSlot } from './restart-supervisor.ts'
 import type { ServicePlan } from './service-plan.ts'
@@ -43,7 +44,8 @@ export function reconcileGlobal(plan: ServicePlan, tasks: readonly Task[]): void
         const origin = { kind: 'node' } as const
         // After a short drain, the last task may still be stopping.
         const desiredState = !plan.startsFirst && slot?.tasks.some(mayRun) ? 'ready' : 'running'
-        plan.add(plan.create({ slot: 0, nodeId: node.id, desiredState, origin }, lastHolder(slot?.tasks)))
+        const turn = slot?.tasks.some((task) => isStoppedForUpdate(plan, task)) && { turnAt: formatTime(plan.nowMs) }
+        plan.add(plan.create({ slot: 0, nodeId: node.id, desiredState, origin, ...turn }, lastHolder(slot?.tasks)))
       }
     }
   }

@@ -3,13 +3,14 @@
 // cannot be prepared.
 
 import { isBeforeTurn } from '../../api/convergence/slot-task.ts'
+import { isUnknown } from '../../api/object-facts.ts'
 import type { Task } from '../../api/objects.ts'
 import { compareTaskStates } from '../../api/spec.ts'
 import { formatTime, parseTime } from '../../lib/time/clock.ts'
 import { isFromTheFuture } from '../loop/waits.ts'
 import type { Change } from '../store/types.ts'
 import { startsAtMs } from '../tasks/restart-backoff.ts'
-import { hasEnded, isRunning, type Slot } from '../tasks/slots.ts'
+import { hasEnded, isLive, isRunning, type Slot } from '../tasks/slots.ts'
 import type { ServicePlan } from './service-plan.ts'
 
 /**
@@ -43,6 +44,12 @@ export function hasNoNode({ status }: Task): boolean {
 /** Whether the task must not start yet, because the old task of its slot has not been told to stop. */
 export function awaitsTurn(slot: Slot, task: Task): boolean {
   return isBeforeTurn(task) && slot.live.some((other) => other !== task && isRunning(other))
+}
+
+/** Whether an outdated task was told to stop while its node was up and active, and its end has not been reported. */
+export function isStoppedForUpdate(plan: ServicePlan, task: Task): boolean {
+  if (isLive(task) || isUnknown(task) || task.status.state !== 'running') return false
+  return plan.node(task.nodeId)?.spec.Availability === 'active' && plan.isDirty(task)
 }
 
 /** Stops the old tasks. A later pass starts the successor when they have ended. */

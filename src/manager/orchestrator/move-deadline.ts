@@ -16,9 +16,11 @@ const SEARCH_MS = 10_000
 export class MoveDeadline {
   readonly #plan: ServicePlan
   readonly #movedMs: number
+  readonly #slots: readonly Slot[]
 
   constructor(plan: ServicePlan, slots: readonly Slot[]) {
     this.#plan = plan
+    this.#slots = slots
     const moved = slots.flatMap(({ live }) => live.filter(hasMoved))
     this.#movedMs = moved.reduce((lastMs, { meta }) => Math.max(lastMs, parseTime(meta.updatedAt)), 0)
   }
@@ -34,9 +36,11 @@ export class MoveDeadline {
     return (kind === 'drain' && status.timestamp >= since) || ageMs(parseTime(since), this.#plan.nowMs) >= SEARCH_MS
   }
 
-  /** Whether a task of the service is just giving up its node, which a successor may then get. */
+  /** Whether a task of the service is giving up its node, or will when its own successor serves, so that a successor may get it. */
   mayRegainRoom(): boolean {
     const plan = this.#plan
+    const isUnderWay = (task: Task): boolean => task.desiredState === 'running' && mayRun(task) && !task.failures
+    if (this.#slots.some(({ live }) => live.filter(isUnderWay).length > 1)) return true
     const isLeaving = (task: Task): boolean =>
       mayRun(task) || ageMs(parseTime(task.meta.updatedAt), plan.nowMs) < TRIED_MS
     return plan.storedTasks().some((task) => !isLive(task) && plan.isHeard(task.nodeId) && isLeaving(task))

@@ -207,6 +207,10 @@ export class ServicePlan {
     return hasFeature(this.#cluster, 'safeUpdates')
   }
 
+  get keepsUnknownTasks(): boolean {
+    return hasFeature(this.#cluster, 'unknownTasks')
+  }
+
   get namesMissingReplica(): boolean {
     return hasFeature(this.#cluster, 'missingReplicas')
   }
@@ -375,7 +379,7 @@ export class ServicePlan {
     const node = this.node(task.nodeId)
     if (!node || !isDown(node) || !mayRun(task) || task.desiredState === 'ready' || task.standsFor || task.oneOff)
       return false
-    return hasFeature(this.#cluster, 'unknownTasks') && keepsUnknownTasks(node)
+    return this.keepsUnknownTasks && keepsUnknownTasks(node)
   }
 
   decision(): Decision {
