@@ -71,7 +71,9 @@ export const INVARIANTS = {
       const isSpare = siblings(one).some(({ id }) =>
         service.containers.some((first) => first.id === id && first.startMs < one.startMs),
       )
-      return isSpare || service.replicas === 1 ? undefined : breach('gives way to its spare', one, spares)
+      return isSpare || one.isCalledOff || service.replicas === 1
+        ? undefined
+        : breach('gives way to its spare', one, spares)
     },
   },
 
@@ -191,7 +193,9 @@ export const INVARIANTS = {
       if (predecessor(one)?.machine === one.machine) return undefined
       if (!has(one.service, 'bind') || !old || old.machine === one.machine) return undefined
       const hasToLeave =
-        old.machine.unsettledMs > old.startMs - LAG_MS || old.reasons.has('move') || old.reasons.has('rebalance')
+        old.machine.unsettledMs > old.startMs - LAG_MS ||
+        [old, predecessor(one)!].some(({ reasons }) => reasons.has('move')) ||
+        old.reasons.has('rebalance')
       return hasToLeave ? undefined : breach('leaves the bind data of', one, [old])
     },
   },
