@@ -72,7 +72,9 @@ t.test('no request by name is lost, over IPv4 or IPv6', LONG, async (t) => {
   await swarmctl(`service create -q ${OFFLINE} --name asker --network back echo:1 sh -c`, asker)
   t.teardown(() => swarmctl('service rm asker'))
   const answers = async () => new Set((await swarmctl('service logs --raw asker')).trim().split('\n'))
+  await web.waitFor('the first task has answered', async () => !(await answers()).has(''))
   await replace('api')
+  await web.waitFor('the second task has answered', async () => (await answers()).size >= 2)
   await replace('api', '--health-cmd true --health-interval 1s')
   await web.waitFor('the third task has answered', async () => (await answers()).size >= 3)
   t.strictSame(
