@@ -1,6 +1,6 @@
 // While an update is paused or waits for a port, a slot that it has not reached keeps its version: the successor of an outdated task is a
-// copy of that task. Otherwise each crash, reboot or drain would spread the version that has just failed. So does a slot that loses its
-// node before any new task serves: it waits for its turn like the others.
+// copy of that task. Otherwise each crash, reboot or drain would spread the version that has just failed. A slot that loses its node
+// before any new task serves keeps its version too, and waits for its turn like the others.
 
 import type { Service, Task } from '../../api/objects.ts'
 import { hasSocketRole } from '../../api/socket-checks.ts'

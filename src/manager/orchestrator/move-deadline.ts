@@ -36,7 +36,7 @@ export class MoveDeadline {
     return (kind === 'drain' && status.timestamp >= since) || ageMs(parseTime(since), this.#plan.nowMs) >= SEARCH_MS
   }
 
-  /** Whether a task of the service is giving up its node, or will when its own successor serves, so that a successor may get it. */
+  /** Whether a node may soon be free: a task of the service is stopping there, or its successor is starting. */
   mayRegainRoom(): boolean {
     const plan = this.#plan
     const isUnderWay = (task: Task): boolean => task.desiredState === 'running' && mayRun(task) && !task.failures

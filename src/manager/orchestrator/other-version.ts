@@ -47,7 +47,7 @@ export function versionBeforeTry(plan: ServicePlan, slot: Slot, task: Task): Tas
 }
 
 /**
- * A replica that loses its node during an update gets the new version. If the update pauses while that task still has no node, the slot
+ * A replica that loses its node during an update may get the new version. If the update pauses while that task still has no node, the slot
  * returns to its old version.
  * @returns whether the plan replaces the task
  */
