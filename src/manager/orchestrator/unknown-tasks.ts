@@ -90,9 +90,10 @@ function verdictOf(plan: ServicePlan, view: StoreView, slot: Slot, task: Task, b
   if (!serves(back)) return hasToLeave || rivals.some(isRunning) ? 'stops' : 'stays'
   // The clients of a single replica may have state in the successor by now. Of a job's tasks, the older one is further along.
   const isSingle = !isJob(plan.service.spec) && !isGlobal(plan.service.spec) && replicas(plan.service.spec) === 1
+  const isWell = (one: Task): boolean => isSound(one) && (serves(one) || !one.failures)
   const hasMoreJoiners = ({ id, nodeId }: Task): boolean =>
     !joiners.every(isSound) &&
-    view.tasksOfNode(nodeId).filter((one) => one.joinedTaskId === id && isSound(one) && !one.failures).length >
+    view.tasksOfNode(nodeId).filter((one) => one.joinedTaskId === id && isWell(one)).length >
       joiners.filter(isSound).length
   const hasBetterClaim = (one: Task): boolean =>
     hasToLeave || hasMoreJoiners(one) || isOlder(one, task) || (isSingle && !wasCutOff(plan, one, task))
