@@ -67,6 +67,11 @@ export const INVARIANTS = {
         .filter(({ owner }) => owner === (one.owner ?? one))
       if (joiners.some(({ endMs = Infinity, answers }) => !answers && endMs >= one.machine.silentMs)) return undefined
       const spares = successorsOf(one)
+      const isWhole = (pod: Container): boolean =>
+        services.some(({ containers }) => containers.some(({ owner, answers }) => owner === pod && answers))
+      // The joiner may have crashed before the silence, which then kept its successor from starting.
+      const hasLostJoiner = joiners.every(({ endMs = Infinity }) => endMs < one.machine.silentMs)
+      if (hasLostJoiner && spares.some(isWhole)) return undefined
       if (!answers || !wasSilent || reasons.size > 0 || spares.length === 0 || hasLaterWriter(one)) return undefined
       const isSpare = siblings(one).some(({ id }) =>
         service.containers.some((first) => first.id === id && first.startMs < one.startMs),
