@@ -107,8 +107,8 @@ export interface OverlayEndpoint {
   /** What this node's probes say about the node of a `lost` container; undefined if it sends none. Set by each node, never by a manager. */
   readonly contact?: Contact
   /**
-   * true: swarmd has stopped on the container's node, which may be shutting down, that node is silent, or the container has not opened its
-   * public port, or if its pod lacks a joiner. New connections then prefer other containers; see `balancedOver`.
+   * true: swarmd has stopped on the container's node, which may be shutting down, that node is silent, the container has not opened its
+   * public port, or its pod lacks a joiner. New connections then prefer other containers; see `balancedOver`.
    */
   readonly leaving?: boolean
   /** Why this node suspects that the container is unreachable. Set by each node, never by a manager; see `leastSuspected`. */

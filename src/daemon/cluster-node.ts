@@ -107,8 +107,8 @@ export class ClusterNode {
   readonly address: string
   #lostAddress: string | undefined
   /** The manager that `rejoin` is connecting to; undefined while no rejoin is in progress. */
-  #isRemoved = false
   #rejoiningAt: ManagerAddress | undefined
+  #isRemoved = false
   #taskSocket: TaskSocketKind = 'swarmd'
   #hasLiveRestore = true
   /** The latest write of the managers' addresses to the membership file. `run` waits for this write before it ends. */
