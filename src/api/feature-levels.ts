@@ -7,7 +7,7 @@ import type { SwarmSpec } from './spec.ts'
 import { managerRefusal } from './validation/refusal.ts'
 
 /**
- * The level from which each feature exists. Released versions have the levels 4, 5, 11 and 12, so no node or cluster has one from 6 to 10.
+ * The level from which each feature exists. Released versions have the levels 4, 5 and 11 to 13, so no node or cluster has one from 6 to 10.
  */
 export const LEVELS = {
   /** the features that every version has */
@@ -115,6 +115,8 @@ export const LEVELS = {
   encryption: 13,
   /** An older leader would replace tasks for the volumes of their images, and forget what a volume was filled from. */
   projectHabits: 13,
+  /** An update waits until a new task listens like its predecessor. An older manager cannot tell users of that wait. */
+  firstListener: 14,
 } as const
 export type Feature = keyof typeof LEVELS
 
