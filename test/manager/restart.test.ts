@@ -202,7 +202,7 @@ t.test('with a maximum number of attempts, delay and window are exactly as with 
   await cluster.stop()
 })
 
-t.test('the restarts that a worker has made without a leader count as attempts', async (t) => {
+t.test('the restarts that a worker has made without a leader take no attempt from the leader', async (t) => {
   const allows = (policy: RestartPolicy, ...secondsAgo: readonly number[]): boolean => {
     const meta = { version: 1, createdAt: '2026-01-01T00:00:00Z', updatedAt: '2026-01-01T01:00:00Z' }
     const task = aTask('a', 'web', { meta, spec: { RestartPolicy: policy } })
@@ -212,8 +212,7 @@ t.test('the restarts that a worker has made without a leader count as attempts',
     return shouldRestart(aService('web'), failed, [failed])
   }
   const windowed = { MaxAttempts: 2, Window: nanos(60_000) }
-  t.same([allows({ MaxAttempts: 2 }, 90), allows({ MaxAttempts: 2 }, 90, 10)], [true, false])
-  t.same([allows(windowed, 90, 10), allows(windowed, 20, 10)], [true, false])
+  t.same([allows({ MaxAttempts: 2 }, 90, 10), allows(windowed, 20, 10)], [true, true])
 })
 
 t.test('tasks that exit with 0 and are restarted keep the requested delay', async (t) => {

@@ -34,13 +34,12 @@ export function shouldRestart(service: Service, task: Task, slotTasks: readonly 
   const countsAll = isJob(service.spec)
   if (!countsAll && task.status.cause?.EndedByNode) return true
   const isAttempt = ({ origin }: Task): boolean => origin?.kind === 'restart' && (countsAll || !origin.isAfterLostNode)
-  const ofSpec = slotTasks.filter((one) => one.specVersion === task.specVersion)
-  const restarts = ofSpec.filter(isAttempt)
-  const ofWorkers = ofSpec.flatMap(({ status }) => status.restarts ?? [])
-  if (windowMs === 0) return ofWorkers.reduce((sum, { count }) => sum + count, restarts.length) < maxAttempts
+  // A worker's own restarts do not count: without a leader, the task may have failed only because the lost manager ran its database.
+  const restarts = slotTasks.filter((one) => one.specVersion === task.specVersion && isAttempt(one))
+  if (windowMs === 0) return restarts.length < maxAttempts
   const endedMs = endOf(task)
-  const times = [...restarts.map(({ meta }) => meta.createdAt), ...ofWorkers.flatMap((own) => own.times)]
-  return times.map(parseTime).filter((madeMs) => madeMs > endedMs - windowMs && madeMs < endedMs).length < maxAttempts
+  const timesMs = restarts.map(({ meta }) => parseTime(meta.createdAt))
+  return timesMs.filter((madeMs) => madeMs > endedMs - windowMs && madeMs < endedMs).length < maxAttempts
 }
 
 /**
