@@ -242,3 +242,20 @@ t.test('a node that returns with less memory keeps its oldest tasks', async (t) 
   t.equal(nodesOf(c), 'n1 n2')
   await c.stop()
 })
+
+t.test('an update goes on if a node is drained or loses its label while its new task starts', async (t) => {
+  for (const step of ['label', 'drain']) {
+    const c = await SmallCluster.start({ nodes: 2 })
+    for (const id of ['n1', 'n2']) await label(c, id, { web: '1' })
+    const Placement = { Constraints: ['node.labels.web==1'], MaxReplicas: 1 }
+    await c.create('web', replicatedSpec(2, { TaskTemplate: { Placement }, UpdateConfig: { Parallelism: 1 } }))
+    await c.untilRunning('web', 2)
+    await c.setImage('web', SLOW)
+    const starting = (): Task | undefined => c.tasks('web').find(({ status }) => status.state === 'starting')
+    await c.until(() => starting() !== undefined, 'the start of a new task')
+    await (step === 'label' ? label(c, starting()!.nodeId, {}) : c.setAvailability(starting()!.nodeId, 'drain'))
+    await c.clock.advance(120_000)
+    t.same(serving(c).map(imageOf), [SLOW], step)
+    await c.stop()
+  }
+})

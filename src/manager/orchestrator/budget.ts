@@ -167,12 +167,16 @@ function costOfUnplaced(plan: ServicePlan, { tasks }: Slot, task: Task): Cost | 
   return isOfUpdate(plan, task) && !isAbandoned(plan, task) && hasEmptied(plan, tasks, task) ? 'unplaced' : undefined
 }
 
-/** Whether the update has stopped a replica for this task, or for one whose node went down before it ran. A drained node will not return. */
+/**
+ * Whether the update has stopped a replica for this task, or for one whose node went down before it ran. Only such a node may return: one
+ * that is drained or has lost a label will not.
+ */
 function hasEmptied(plan: ServicePlan, tasks: readonly Task[], { origin, turnAt }: Task): boolean {
   const before = tasks.find(({ id }) => id === origin?.predecessorId)
   if (origin?.kind !== 'update')
     return (
       before !== undefined &&
+      !before.leaving &&
       plan.node(before.nodeId)?.spec.Availability === 'active' &&
       origin?.isAfterLostNode === true &&
       isOfUpdate(plan, before) &&

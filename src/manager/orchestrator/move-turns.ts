@@ -70,9 +70,9 @@ function moveInTurn(turns: Turns, move: Move, mayGainNode: boolean): void {
 
 function stop(turns: Turns, move: Move): void {
   const leaving = leavingOf(turns.plan, move)
+  if (leaving.kind !== 'volume') turns.stop(move, leaving)
   // The other tasks of the same volumes must follow at once.
-  const begun = leaving.kind === 'volume' ? ({ ...leaving, isUrgent: true } as const) : leaving
-  turns.stop(move, isRunning(move.task) ? begun : undefined)
+  else turns.stop(move, isRunning(move.task) ? { ...leaving, isUrgent: true } : undefined)
 }
 
 function fitsNowhere(plan: ServicePlan, move: Move): boolean {
