@@ -39,6 +39,8 @@ export const TIMES = {
   backAfterSilenceMs: 5_000,
   /** Nodes that go down within this time of each other count as lost by the same cut. */
   oneCutMs: 60_000,
+  /** A job waits this long for a node that is down, before its task runs again elsewhere or its run fails. */
+  silentJobMs: 60_000,
   /** A worker restarts no task itself until it has had no session for this long, so that an election changes nothing. */
   restartAloneMs: 5_000,
 

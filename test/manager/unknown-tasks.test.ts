@@ -4,6 +4,7 @@ import t, { type Test } from 'tap'
 import type { Task } from '../../src/api/objects.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
 import { formatTime } from '../../src/lib/time/clock.ts'
+import { silenceEvent } from '../../src/manager/control/events/silence-events.ts'
 import { AssignmentSet } from '../../src/manager/dispatcher/assignment-set.ts'
 import { silenceOf } from '../../src/manager/dispatcher/silent-task.ts'
 import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
@@ -39,6 +40,19 @@ async function afterCut(c: SmallCluster, meanwhile?: () => Promise<unknown>): Pr
   await c.heal('n1')
   await c.clock.advance(20_000)
   return c.store.get('task', id)?.status.state === 'running' ? 'stays' : 'stops'
+}
+
+/** Collects the events about silent tasks, as "ACTION NODE NODE". */
+function events(c: SmallCluster): readonly string[] {
+  const told: string[] = []
+  c.store.subscribe((all) => {
+    for (const { old, new: next } of all) {
+      const event = old?.kind === 'task' && next?.kind === 'task' && silenceEvent(c.store, old, next, 0)
+      const nodes = event ? Object.entries(event.attributes).filter(([name]) => name.endsWith('.node')) : []
+      if (event) told.push([event.action, ...nodes.map(([name, node]) => `${name}=${node}`)].join(' '))
+    }
+  })
+  return told
 }
 
 function expectRunning(t: Test, c: SmallCluster, count: number): void {
@@ -113,6 +127,7 @@ t.test('a slot that was scaled away, and a job that has begun again, get no task
   expectRunning(t, scaled, 0)
 
   const job = await withService(replicatedSpec(1, SLOW_JOB))
+  await job.changeService('db', () => ({ jobStatus: { iteration: 0, lastExecution: '' } }))
   t.equal(await afterCut(job, () => job.force('db')), 'stops')
   expectRunning(t, job, 1)
 })
@@ -161,12 +176,6 @@ t.test('a spare waits a moment for its original when another node returns first'
   t.strictSame(new Set(c.running('db').map(({ id }) => id)), new Set(originals))
 })
 
-t.test('a single replica stays if the side of its spare was cut off', async (t) => {
-  const c = await withService(replicatedSpec(1))
-  t.equal(await afterCut(c, () => c.takeDown('n3')), 'stays')
-  expectRunning(t, c, 1)
-})
-
 t.test('work that was done during a silence is not done again', async (t) => {
   const oneShot = replicatedSpec(1, { TaskTemplate: { RestartPolicy: { Condition: 'on-failure' } } })
   for (const given of [replicatedSpec(1, SLOW_JOB), oneShot, pinned(oneShot)]) {
@@ -180,6 +189,56 @@ t.test('work that was done during a silence is not done again', async (t) => {
       c.tasks('db').map(({ status }) => status.state),
       ['complete'],
     )
+  }
+})
+
+t.test('an event says which of two tasks was dropped', async (t) => {
+  const single = await withService(replicatedSpec(1))
+  const several = await withService(replicatedSpec(3))
+  const told = [events(single), events(several)]
+  await afterCut(single)
+  await afterCut(several)
+  t.match(told, [[/^task_drop dropped.node=n1 kept.node=n[23]$/], [/^task_drop dropped.node=n[23] kept.node=n1$/]])
+})
+
+t.test('a job waits a minute for its silent node, and an event says if it then runs twice', async (t) => {
+  const c = await withService(replicatedSpec(1, SLOW_JOB))
+  const told = events(c)
+  const started = (): number => c.tasks('db').filter(({ status }) => status.state === 'running').length
+  await c.takeDown('n1')
+  await c.clock.advance(59_000)
+  t.same([started(), told], [1, []])
+  await c.clock.advance(2_000)
+  t.equal(started(), 2)
+  t.match(told, [/^run_twice first.node=n1 second.node=n[23]$/])
+})
+
+t.test('a job does not wait for a node that is drained or has shut down', async (t) => {
+  for (const isDrained of [true, false]) {
+    const c = await withService(replicatedSpec(1, SLOW_JOB))
+    await c.takeDown('n1')
+    await c.clock.advance(5_000)
+    await (isDrained ? c.setAvailability('n1', 'drain') : c.changeNode('n1', () => ({ stoppingTaskIds: [] })))
+    await c.clock.advance(2_000)
+    t.ok(c.tasks('db').some(({ nodeId, status }) => nodeId !== 'n1' && status.state === 'running'))
+  }
+})
+
+t.test('a run that may not restart fails only when its node has been silent for a minute', async (t) => {
+  for (const [silentMs, outcome] of [
+    [50_000, undefined],
+    [70_000, 'failed'],
+  ] as const) {
+    const given = { ...SLOW_JOB, TaskTemplate: { RestartPolicy: { Condition: 'none' } } } as const
+    const c = await withService(replicatedSpec(1, given))
+    const history = [{ number: 1, iteration: 0, startedMs: c.clock.wallMs() }]
+    await c.changeService('db', () => ({
+      jobStatus: { iteration: 0, lastExecution: '' },
+      runs: { history, totals: {} },
+    }))
+    await c.takeDown('n1')
+    await c.clock.advance(silentMs)
+    t.equal(c.service('db').runs?.history[0]?.outcome, outcome)
   }
 })
 

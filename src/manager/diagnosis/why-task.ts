@@ -119,6 +119,8 @@ function waitText(view: StoreView, task: Task): string {
     return backoff || `it starts when the restart delay is over: ${task.startAfter}`
   }
   const old = view.get('task', task.origin?.predecessorId ?? '')
+  if (old && old.jobIteration !== undefined && isUnknown(old))
+    return `task ${old.id} may still be at work on the silent node ${nodeName(view, old.nodeId)}, so the job waits up to a minute for that node`
   if (old && isRunning(old)) {
     const isPrepared = task.status.state === 'ready'
     return `task ${old.id} runs on ${isPrepared ? 'until the update or move may stop it' : `while node ${nodeName(view, task.nodeId)} prepares this one`}`

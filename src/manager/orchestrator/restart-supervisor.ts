@@ -14,6 +14,7 @@ import { hasLostNetwork } from '../tasks/pods.ts'
 import { failuresWith, restartDelayMs } from '../tasks/restart-backoff.ts'
 import { shouldRestart } from '../tasks/restart-policy.ts'
 import { isGlobal, isJob, stopGraceMs } from '../tasks/service-settings.ts'
+import { awaitsNodeUntilMs } from '../tasks/silent-job.ts'
 import { dueMs, hasEnded, isDown, isLive, isRunning, mayRun, type Slot } from '../tasks/slots.ts'
 import { isPaused, runOf } from '../tasks/update-run.ts'
 import { awaitsTurn, dismiss, handOver, isDelayed } from './handover.ts'
@@ -134,8 +135,12 @@ function restart(plan: ServicePlan, slot: Slot, task: Task, lostNode: boolean): 
   const followsPredecessor = awaitsTurn(slot, task)
   // A task that never started may have been waiting for another task to stop. Its successor must then wait too.
   const awaited = task.desiredState === 'ready' && plan.preparesFirst ? slot.tasks.filter((one) => !isLive(one)) : []
+  const mayAwaitNode = isJob(plan.service.spec) && (lostNode || task.desiredState === 'ready')
   const startsAtOnce =
-    !followsPredecessor && startAfter === '' && ![task, ...awaited].some((one) => isStopping(plan, one))
+    !followsPredecessor &&
+    !mayAwaitNode &&
+    startAfter === '' &&
+    ![task, ...awaited].some((one) => isStopping(plan, one))
   const successor = plan.create(
     {
       slot: slot.slot,
@@ -206,6 +211,11 @@ export function startWhenDue(plan: ServicePlan, slot: Slot, task: Task): boolean
   if (isBeforeTurn(task)) {
     plan.add(...handOver(plan, [], task))
     return true
+  }
+  const silentUntilMs = awaitsNodeUntilMs(slot.tasks, (id) => plan.node(id), plan.nowMs)
+  if (silentUntilMs !== undefined) {
+    plan.requeueAt(silentUntilMs)
+    return false
   }
   const unended = slot.tasks.filter((one) => !isLive(one) && isStopping(plan, one))
   // A node without its engine cannot stop the container. The container gets no traffic, so wait for it only if it writes to a mount.

@@ -18,6 +18,7 @@ import { isFromTheFuture, startOfWatch } from '../loop/waits.ts'
 import { isRehearsal } from '../store/is-rehearsal.ts'
 import { type StoreEvent, type StoreView, type Transaction, updateTo } from '../store/types.ts'
 import { asJob, openRun } from '../tasks/job-runs.ts'
+import { awaitsNodeUntilMs } from '../tasks/silent-job.ts'
 import { hasEnded, isLive } from '../tasks/slots.ts'
 import { deployedRun, hasWorkingTask, runResult, tasksOfIteration } from './run-result.ts'
 
@@ -72,10 +73,11 @@ export class ScheduleController implements Controller {
     if (next !== service) return { transactions: [[updateTo(next)]] }
     const open = openRun(service)
     if (open || service.schedule?.waitingMs !== undefined) this.#waiting.add(id)
-    if (!schedule) return NOTHING
+    const silentMs = open && silenceEndMs(view, service, nowMs)
+    if (!schedule) return { transactions: [], requeueAtMs: silentMs }
     const limitMs = Math.max((open?.startedMs ?? Infinity) + (timeLimitMs(view, service) ?? Infinity), reportedMs)
     const requeueAtMs = Math.min(nextRunMs(service, schedule, nowMs) ?? Infinity, limitMs, nowMs + this.#clockCheckMs)
-    return { transactions: [], requeueAtMs }
+    return { transactions: [], requeueAtMs: Math.min(requeueAtMs, silentMs ?? Infinity) }
   }
 
   report(
@@ -125,7 +127,8 @@ function decided(view: StoreView, service: Service, schedule: Schedule | undefin
   if (isRehearsal(view) && service.schedule.pausedBy === undefined)
     return withState(service, { pausedBy: 'the rehearsal' })
   const evaluated = withRunEvaluated(view, withDeployedRun(view, withKey(view, service, schedule, nowMs)), times)
-  return settleDueTimes(evaluated, schedule, { nowMs, isBusy: hasWorkingTask(view, service) })
+  const isBusy = hasWorkingTask(view, service) || silenceEndMs(view, service, nowMs) !== undefined
+  return settleDueTimes(evaluated, schedule, { nowMs, isBusy })
 }
 
 /**
@@ -160,6 +163,11 @@ function withDeployedRun(view: StoreView, service: Service): Service {
   return run.outcome ? { ...withoutTemplate(recorded), jobStatus: { ...service.jobStatus!, isIdle: true } } : recorded
 }
 
+function silenceEndMs(view: StoreView, service: Service, nowMs: number): number | undefined {
+  const tasks = tasksOfIteration(view, service, service.jobStatus?.iteration)
+  return awaitsNodeUntilMs(tasks, (id) => view.get('node', id), nowMs)
+}
+
 function timeLimitMs(view: StoreView, service: Service): number | undefined {
   return scheduleOf(view, asJob(service).spec)?.timeoutMs
 }
@@ -171,7 +179,8 @@ function withRunEvaluated(view: StoreView, service: Service, times: Times): Serv
   if (open.iteration !== service.jobStatus?.iteration)
     return withEndedRun(service, { outcome: 'stopped', reason: 'the job was deployed again' }, nowMs)
   const result = runResult(view, service)
-  if (result) return withEndedRun(service, result, nowMs)
+  if (result && (result.outcome === 'succeeded' || silenceEndMs(view, service, nowMs) === undefined))
+    return withEndedRun(service, result, nowMs)
   const { startedMs = nowMs } = open
   const timeoutMs = timeLimitMs(view, service)
   if (timeoutMs === undefined) return service

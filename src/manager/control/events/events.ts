@@ -13,7 +13,8 @@ import { equalsOne, type Filters } from '../filters.ts'
 export interface ClusterEvent {
   readonly type: ObjectKind | 'container'
   readonly action:
-    | `run_${'start' | 'succeed' | 'fail' | 'stop' | 'miss' | 'skip'}`
+    | `run_${'start' | 'succeed' | 'fail' | 'stop' | 'miss' | 'skip' | 'twice'}`
+    | 'task_drop'
     | 'create'
     | 'update'
     | 'remove'
