@@ -35,7 +35,9 @@ export interface ServiceJson extends ObjectJson {
   }
   readonly UpdateStatus?: UpdateStatus
   /** Only swarmd sends this field: why the update cannot stop the next old task. */
-  readonly UpdateWaitsFor?: 'node' | 'image' | 'new-task' | 'port' | 'replica'
+  readonly UpdateWaitsFor?: 'node' | 'image' | 'new-task' | 'port' | 'replica' | 'listener'
+  /** The update has waited too long for a port. It does not fail, because the new task may be migrating data. */
+  readonly UpdateOverdue?: true
   readonly ServiceStatus?: {
     readonly RunningTasks?: number
     readonly DesiredTasks?: number

@@ -11,6 +11,10 @@ export const CLOSED_NOTICE_MS = 10_000
 /** How long an update waits for a new task to open a public port, unless the service has a progress deadline. */
 export const CLOSED_MAX_MS = 10 * 60_000
 
+/** What a command says when that time is over, and the task is left alone. */
+export const MAY_BE_MIGRATING =
+  'The task may be migrating data, so it runs on, and nothing is rolled back. The update goes on when it listens'
+
 type Ports = Pick<TaskStatus, 'listeningPorts' | 'exposedPorts'>
 
 /** The container's TCP ports that are published, in either mode. */

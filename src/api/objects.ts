@@ -131,6 +131,8 @@ export interface Node extends Base {
   readonly dataPath?: DataPlaneReport
   /** When the node went down (RFC 3339); some time later, its tasks are orphaned. Empty while the node is up. */
   readonly downSince: string
+  /** The `downSince` with which the node has last registered. An older leader does not write it. */
+  readonly lastDownSince?: string
   /**
    * Since when the leader has been in uninterrupted contact with the node (RFC 3339, the leader's wall clock): the start of its session, or
    * the end of a stall of the leader. undefined if only older managers have seen it.
@@ -308,9 +310,11 @@ export interface UpdateProgress {
   /** Since when the update has been unable to stop the next old task (RFC 3339). */
   readonly waitsSince?: string
   /** What the update has been waiting for since `waitsSince`. Older leaders do not set it, and wait only for a node. */
-  readonly waitsFor?: 'node' | 'image' | 'new-task' | 'port' | 'replica'
+  readonly waitsFor?: 'node' | 'image' | 'new-task' | 'port' | 'replica' | 'listener'
   /** with `port`: the key of the slot whose new task has not opened it */
   readonly waitsForSlot?: string
+  /** with `port`: its time is over, but the task may be migrating data (tasks/may-be-migrating.ts) */
+  readonly isOverdue?: true
 }
 
 export interface ContainerStatus {
@@ -356,6 +360,8 @@ export interface TaskStatus {
   readonly listeningPorts?: readonly number[]
   /** Those of `listeningPorts` on which the task answered within HOLD_MAX_MS after its container's start. Empty only if it has missed `heldPorts`. */
   readonly quickPorts?: readonly number[]
+  /** Set if the task has a published or routed port, but listens only on a loopback address. */
+  readonly isOnLoopback?: true
   /** the awaited or public ports on which the task was still not listening after LISTEN_MAX_MS */
   readonly missedPorts?: readonly number[]
   /** whether the node has the image of the task's successor; read it with `nextImageOn` */
@@ -365,6 +371,8 @@ export interface TaskStatus {
   /** Set once the worker has restarted the container without a leader. An older leader drops this field and the next. */
   readonly restarts?: OwnRestarts
   readonly restartPhase?: RestartPhase
+  /** Somebody has stopped the container, so the worker does not restart it. Only the worker stores this field. */
+  readonly isStoppedByHand?: true
 }
 
 /** The container's TCP ports that a spec publishes or routes. */
@@ -448,9 +456,11 @@ export interface Task extends Base {
   readonly heldPorts?: readonly number[]
   /** Set if the task replaces a version that listened on a published or routed port. Its update waits until it listens on one too. */
   readonly publicPorts?: PublicPorts
+  /** Set if the task's predecessor listened on a TCP port. It then settles only when it listens too, or after LISTEN_MAX_MS. */
+  readonly followsListener?: true
   /**
-   * For tasks of an update: when the leader saw that the task was running or had ended (RFC 3339). The update's delay
-   * and monitor period begin at this time.
+   * For tasks of an update: when the leader saw that the task had started or ended (RFC 3339). The update's delay and monitor period
+   * begin at this time.
    */
   readonly settledAt?: string
   /** The store's index at the task's creation, which orders tasks even if a clock was wrong. Tasks of older versions have none. */

@@ -8,9 +8,11 @@ import { parseTime } from '../../lib/time/clock.ts'
 import { NO_PROGRESS_MS, NoProgressTimer, noProgressText } from '../../lib/time/no-progress.ts'
 import type { NodeJson, ServiceJson, TaskJson } from '../docker-json.ts'
 import { hookTimeMs } from '../hooks/task-hooks.ts'
+import { CLOSED_MAX_MS, MAY_BE_MIGRATING } from '../listening.ts'
 import { type AwaitedService, awaitedText } from '../observe/task-wait.ts'
 import { drainTimeMs } from '../service-labels.ts'
 import type { ServiceSpec } from '../spec.ts'
+import { TIMES } from '../times.ts'
 import { FAILURES_IN_A_LOOP } from './failure-series.ts'
 import { updateWait } from './older-texts.ts'
 import { type ProgressLine, type ProgressTracker, progressTracker, type Step } from './progress.ts'
@@ -62,8 +64,8 @@ export type Stage =
   /** All tasks run, and must stay up for another `leftMs`. With 0, the command only waits for the managers to complete the update. */
   | { readonly kind: 'verifying'; readonly leftMs: number }
   | { readonly kind: 'converged' }
-  /** `next` tells what the cluster does now or what the user can do. */
-  | { readonly kind: 'failed'; readonly reason: string; readonly next?: string }
+  /** `next` tells what the cluster does now or what the user can do. With `mayBeMigrating`, nothing may be rolled back. */
+  | { readonly kind: 'failed'; readonly reason: string; readonly next?: string; readonly mayBeMigrating?: true }
 
 export interface Look {
   readonly lines: readonly ProgressLine[]
@@ -159,7 +161,16 @@ export class ServiceWatch {
     // The managers pause an update if a task ends early. The pause is no failure if every slot has completed its work.
     const isWorkDone = step.converged && step.slots.length > 0 && step.slots.every((slot) => isDone(service.Spec, slot))
     if (state === 'paused' && !isWorkDone) return end(`service update paused: ${message}`)
-    const isThere = step.converged && !(isUpdating(service) && service.UpdateWaitsFor === 'port')
+    if (service.UpdateOverdue && !this.#options.hasDeadline) {
+      const reason = `after ${CLOSED_MAX_MS / 1000}s, the ${message}`
+      return {
+        lines: [],
+        stage: { kind: 'failed', reason, next: MAY_BE_MIGRATING, mayBeMigrating: true },
+        isRollingBack,
+      }
+    }
+    const awaitsPort = service.UpdateWaitsFor === 'port' || service.UpdateWaitsFor === 'listener'
+    const isThere = step.converged && !(isUpdating(service) && awaitsPort)
     if (!isThere) this.#convergedAtMs = undefined
     const stage =
       this.#failed(service, step) ??
@@ -191,7 +202,8 @@ export class ServiceWatch {
     if (service.JobStatus && live.some(({ Status }) => Status.State === 'running')) return undefined
     const held = updateWait(service)
     const isStarting = held !== undefined || live.some(({ Status }) => Status.State !== 'running')
-    const limitMs = (isStarting ? NO_PROGRESS_MS : PLACEMENT_TIMEOUT_MS) + plannedPauseMs(service)
+    const silenceMs = service.JobStatus && !isStarting && down.size > 0 ? TIMES.silentJobMs : 0
+    const limitMs = (isStarting ? NO_PROGRESS_MS : PLACEMENT_TIMEOUT_MS) + plannedPauseMs(service) + silenceMs
     if (lastedMs < limitMs) return undefined
     const unready = stage.kind === 'coming' && stage.wait?.For === 'readiness' ? stage.why : ''
     const why =

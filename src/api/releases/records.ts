@@ -44,6 +44,8 @@ export interface ReleaseStep {
   readonly preStartJobId?: string
   /** The step failed because its new tasks returned too many 5xx responses. This failure is final. */
   readonly hasTooMany5xx?: true
+  /** The step failed only because a task does not listen yet. That task may be migrating data, so the release does not roll back. */
+  readonly mayBeMigrating?: true
   /** for users: what the step waits for, why it has failed, or a warning once it is done */
   readonly reason?: string
   /** The step has failed after it had created its service. If the service is missing, somebody has removed it. */

@@ -3,7 +3,7 @@
 // another replica offers meanwhile, and no guess keeps a service down. Clients wait for the ports that the last start has opened quickly.
 
 import { isDeepStrictEqual } from 'node:util'
-import { serves } from '../../api/convergence/slot-task.ts'
+import { hasExited, serves } from '../../api/convergence/slot-task.ts'
 import { hasFeature } from '../../api/feature-levels.ts'
 import { closedPorts, isClosed, isUnproven, mayBeClosed, targetPorts } from '../../api/listening.ts'
 import { isUnknown } from '../../api/object-facts.ts'
@@ -18,7 +18,7 @@ import { DirtyTasks } from '../tasks/task-dirty.ts'
 import { startsFirst } from '../tasks/update-run.ts'
 import type { ServiceTies } from './service-ties.ts'
 
-export type ExpectedPorts = Pick<Task, 'awaitedPorts' | 'publicPorts' | 'heldPorts' | 'hasNoModel'>
+export type ExpectedPorts = Pick<Task, 'awaitedPorts' | 'publicPorts' | 'heldPorts' | 'hasNoModel' | 'followsListener'>
 
 /** What the serving replicas show about the service's program. */
 interface Survey {
@@ -71,8 +71,11 @@ export class AwaitedPorts {
     const heldPorts =
       predecessor && isStarting(predecessor) && quick.length === 0 ? (predecessor.heldPorts ?? []) : quick
     const mayHold = predecessorId !== '' && hasFeature(this.#view.cluster(), 'heldConnections')
+    const followsListener =
+      predecessor !== undefined && isListener(predecessor) && hasFeature(this.#view.cluster(), 'firstListener')
     return {
       awaitedPorts: common,
+      ...(followsListener && { followsListener }),
       ...(publicPorts && { publicPorts }),
       ...(mayHold && { heldPorts }),
       ...this.#silence(),
@@ -192,6 +195,12 @@ export class AwaitedPorts {
       : { ports: [] }
     return { ...routed, ports: [...new Set([...published, ...routed.ports])] }
   }
+}
+
+/** Whether the task has listened, or has ended or is replaced before it had its time to listen like the one before it. */
+function isListener(task: Task): boolean {
+  if (task.status.listeningPorts?.length) return true
+  return task.followsListener === true && (task.settledAt === undefined || hasExited(task))
 }
 
 /** A successor that is replaced before it has had its time to listen stands for the start before it. */

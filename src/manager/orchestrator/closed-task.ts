@@ -2,12 +2,21 @@
 
 import { oldestFirst } from '../../api/convergence/slot-task.ts'
 import { CLOSED_NOTICE_MS, isClosed, mayBeClosed } from '../../api/listening.ts'
-import type { Task } from '../../api/objects.ts'
+import type { Task, UpdateProgress } from '../../api/objects.ts'
 import { parseTime } from '../../lib/time/clock.ts'
 import { endOfWait } from '../loop/waits.ts'
 import { isLive, isRunning, newest, type StandingSlot, slotKey } from '../tasks/slots.ts'
 import { progressOf } from '../tasks/update-run.ts'
 import type { ServicePlan } from './service-plan.ts'
+import { awaitedListener } from './update-outcome.ts'
+
+export interface Obstacle {
+  readonly kind: NonNullable<UpdateProgress['waitsFor']>
+  readonly text: string
+  readonly slot?: string
+  /** The wait is for a task that the update must not end. */
+  readonly mayBeMigrating?: boolean
+}
 
 export interface ClosedTask {
   readonly task: Task
@@ -39,6 +48,12 @@ export function closedTask(plan: ServicePlan, slots: readonly StandingSlot[]): C
   const late = awaited ?? closed.find((task) => isLate(plan, task))
   const task = late ?? closed.find(isRunning)
   return task && { task, isLate: task === late }
+}
+
+/** Names a new task that has run for a while without listening. Clients give up on an update that shows no change and no reason. */
+export function lateListener(plan: ServicePlan, slots: readonly StandingSlot[]): Obstacle | undefined {
+  const task = slots.flatMap((slot) => awaitedListener(plan, slot) ?? []).find((one) => isLate(plan, one))
+  return task && { kind: 'listener', text: `the new task of ${plan.slotName(task)} does not listen yet` }
 }
 
 function isLate(plan: ServicePlan, task: Task): boolean {

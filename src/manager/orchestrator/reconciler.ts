@@ -3,7 +3,7 @@
 
 import { hasEnded, isRunning, type StandingSlot } from '../tasks/slots.ts'
 import { isPaused } from '../tasks/update-run.ts'
-import { closedTask } from './closed-task.ts'
+import { closedTask, lateListener, type Obstacle } from './closed-task.ts'
 import { dismiss } from './handover.ts'
 import { advanceMoves, type Move } from './move-turns.ts'
 import { startWhenDue } from './restart-supervisor.ts'
@@ -12,7 +12,7 @@ import { type Phase, type PhasedSlot, withPhase } from './slot-phase.ts'
 import { type Replacement, Turns } from './turns.ts'
 import { holdingTask } from './update-failures.ts'
 import { noteSettled } from './update-outcome.ts'
-import { type Obstacle, UpdateTurns } from './update-turns.ts'
+import { UpdateTurns } from './update-turns.ts'
 
 export interface Reconciled {
   readonly slots: readonly PhasedSlot[]
@@ -42,7 +42,7 @@ export function reconcileSlots(plan: ServicePlan, standing: readonly StandingSlo
   update.replaceWithoutTurn()
   advanceMoves(turns, slots, moves)
   update.replaceOthers()
-  return { slots, isHeld: holder !== undefined, obstacle: update.obstacle(closed) }
+  return { slots, isHeld: holder !== undefined, obstacle: update.obstacle(closed) ?? lateListener(plan, slots) }
 }
 
 /** Does what needs no turn. */

@@ -186,6 +186,7 @@ function* taskConcerns(old: Task | undefined, next: Task | undefined, view: Stor
  */
 function hasNews({ status: old }: Task, { status: next, serviceId }: Task, view: StoreView): boolean {
   if (old.isNotReady !== next.isNotReady || !isDeepStrictEqual(old.nextImage, next.nextImage)) return true
+  if (old.isOnLoopback !== next.isOnLoopback) return true
   const isUpdated = view.get('service', serviceId)?.updateStatus !== undefined
   const isOnlyPorts = old.state === next.state || next.state === 'starting'
   return isUpdated && isOnlyPorts && !isDeepStrictEqual(old.listeningPorts, next.listeningPorts)

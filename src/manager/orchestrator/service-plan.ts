@@ -10,7 +10,7 @@ import type { Cluster, MoveReason, Node, Service, Task, Volume } from '../../api
 import { compareTaskStates, type ServiceSpec, type TaskState } from '../../api/spec.ts'
 import type { Random } from '../../lib/random.ts'
 import type { Stall } from '../../lib/time/awake-clock.ts'
-import { formatTime } from '../../lib/time/clock.ts'
+import { formatTime, parseTime } from '../../lib/time/clock.ts'
 import { givingWay } from '../addresses/giving-way.ts'
 import type { Decision, ReconcileContext } from '../loop/controller.ts'
 import { packChanges } from '../loop/pack-changes.ts'
@@ -205,6 +205,12 @@ export class ServicePlan {
   /** Whether the cluster's feature level allows a stop-first update to prepare the successor before the old task stops. */
   get preparesFirst(): boolean {
     return hasFeature(this.#cluster, 'safeUpdates')
+  }
+
+  /** When half the time limit of the service's release is over; Infinity without one. A wait for a guess must not make it miss that limit. */
+  get releaseHalfTimeMs(): number {
+    const release = this.#view.get('release', this.service.releaseId ?? '')
+    return release?.timeoutMs ? parseTime(release.meta.createdAt) + release.timeoutMs / 2 : Infinity
   }
 
   get keepsUnknownTasks(): boolean {

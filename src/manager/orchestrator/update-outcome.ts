@@ -2,6 +2,7 @@
 
 import { FAILURES_IN_A_LOOP } from '../../api/convergence/failure-series.ts'
 import { isBeforeTurn } from '../../api/convergence/slot-task.ts'
+import { LISTEN_MAX_MS } from '../../api/listening.ts'
 import type { Task } from '../../api/objects.ts'
 import { compareTaskStates } from '../../api/spec.ts'
 import { formatTime, parseTime } from '../../lib/time/clock.ts'
@@ -28,11 +29,25 @@ export function isAbandoned(plan: ServicePlan, task: Task): boolean {
   return plan.settings.failureAction === 'continue' && isOfUpdate(plan, task) && isOverdue(plan, task)
 }
 
-/** A task settles when the leader first sees that it runs or has ended. */
+/** A task settles when the leader first sees that it has started or ended. */
 export function noteSettled(plan: ServicePlan, slot: Slot): void {
   const made = lastOfUpdate(plan, slot)
-  if (made && made.settledAt === undefined && compareTaskStates(made.status.state, 'running') >= 0)
-    plan.add(plan.update(made, { settledAt: formatTime(plan.nowMs) }))
+  if (!made || made.settledAt !== undefined || compareTaskStates(made.status.state, 'running') < 0) return
+  if (!awaitedListener(plan, slot)) plan.add(plan.update(made, { settledAt: formatTime(plan.nowMs) }))
+}
+
+/**
+ * The slot's new task, if it runs but has not finished its start: it listens nowhere, although its predecessor did. The plan then schedules
+ * another pass for the end of that wait.
+ */
+export function awaitedListener(plan: ServicePlan, slot: Slot): Task | undefined {
+  const made = lastOfUpdate(plan, slot)
+  if (!made?.followsListener || made.settledAt !== undefined || !isRunning(made)) return undefined
+  if (made.status.listeningPorts?.length !== 0 || made.status.missedPorts) return undefined
+  const endMs = Math.min(endOfWait(parseTime(made.meta.updatedAt), LISTEN_MAX_MS, plan.nowMs), plan.releaseHalfTimeMs)
+  if (endMs <= plan.nowMs) return undefined
+  plan.requeueAt(endMs)
+  return made
 }
 
 /** Whether the update delay since the slot's new task settled is not over. If so, the plan schedules another pass for its end. */
@@ -57,7 +72,7 @@ export function outcomeOf(plan: ServicePlan, slot: PhasedSlot): Outcome {
   const { phase, standing } = slot
   if (phase.kind === 'busy' || (phase.kind === 'due' && plan.isDirty(phase.task))) return 'awaited'
   const clean = standing.filter((task) => !plan.isDirty(task))
-  if (clean.some((task) => isComing(plan, slot, task))) return 'awaited'
+  if (clean.some((task) => isComing(plan, slot, task)) || awaitedListener(plan, slot)) return 'awaited'
   const keepsOld = standing.some((task) => isRunning(task) && !clean.includes(task))
   const runs = clean.some(isRunning)
   if (!keepsOld && (runs || !isRollingBack(plan.service) || rests(plan, slot))) return 'done'

@@ -3,24 +3,19 @@
 
 import { serves } from '../../api/convergence/slot-task.ts'
 import { closedText } from '../../api/listening.ts'
-import type { Task, UpdateProgress } from '../../api/objects.ts'
+import type { Task } from '../../api/objects.ts'
 import { groupBy } from '../../lib/collections/group-by.ts'
 import { parseTime } from '../../lib/time/clock.ts'
 import { endOfWait } from '../loop/waits.ts'
 import { goOnCommand } from '../tasks/leaving.ts'
+import { mayBeMigrating } from '../tasks/may-be-migrating.ts'
 import { hasEnded, isRunning, mayRun, newest, slotKey } from '../tasks/slots.ts'
-import type { ClosedTask } from './closed-task.ts'
+import type { ClosedTask, Obstacle } from './closed-task.ts'
 import { hasNoNode, isDelayed, preparationOf } from './handover.ts'
 import type { ServicePlan } from './service-plan.ts'
 import { orderOf } from './successor.ts'
 import { type Replacement, TURN_RETRY_MS, type Turns } from './turns.ts'
 import { hasFailed, isOverdue } from './update-failures.ts'
-
-export interface Obstacle {
-  readonly kind: NonNullable<UpdateProgress['waitsFor']>
-  readonly text: string
-  readonly slot?: string
-}
 
 /** An update that waits for resources polls, because almost any change in the cluster can free some. */
 const ROOM_RETRY_MS = 2_000
@@ -79,7 +74,9 @@ export class UpdateTurns {
     const { plan, budget, holder } = this.#turns
     if (closed?.isLate) {
       const { task } = closed
-      return { kind: 'port', text: `the new task of ${plan.slotName(task)} ${closedText(task)}`, slot: slotKey(task) }
+      const text = `the new task of ${plan.slotName(task)} ${closedText(task)}`
+      const isSpared = mayBeMigrating(plan.service, task, plan.storedTasks())
+      return { kind: 'port', text, slot: slotKey(task), mayBeMigrating: isSpared }
     }
     const { members } = budget
     if (members.length > 0 && this.#all.length > 0) plan.requeueAt(plan.nowMs + TURN_RETRY_MS)

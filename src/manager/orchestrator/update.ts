@@ -10,11 +10,11 @@ import { endOfWatch } from '../loop/waits.ts'
 import { currentUpdateSettings, isRollingBack } from '../tasks/service-settings.ts'
 import { isRunning, newest, type StandingSlot } from '../tasks/slots.ts'
 import { isUnderWay, progressOf } from '../tasks/update-run.ts'
+import type { Obstacle } from './closed-task.ts'
 import { reconcileSlots } from './reconciler.ts'
 import type { ServicePlan } from './service-plan.ts'
 import { actOnFailure, hasFailed } from './update-failures.ts'
 import { isOutdated, outcomeOf } from './update-outcome.ts'
-import type { Obstacle } from './update-turns.ts'
 
 /**
  * Reconciles the slots, and keeps the record of their update.
@@ -45,27 +45,35 @@ export function stepSlots(plan: ServicePlan, standing: readonly StandingSlot[], 
 function showWait(plan: ServicePlan, progress: UpdateProgress, obstacle: Obstacle | undefined): void {
   const { service, nowMs } = plan
   const what = isRollingBack(service) ? 'rollback' : 'update'
-  const { waitsSince, waitsFor, waitsForSlot, ...going } = progress
+  const { waitsSince, waitsFor, waitsForSlot, isOverdue: wasOverdue = false, ...going } = progress
   const show = (Message: string, updateProgress: UpdateProgress): void =>
     plan.updateService({ updateStatus: { ...service.updateStatus, Message }, updateProgress })
   if (obstacle === undefined) {
     if (waitsSince !== undefined) show(`${what} in progress`, going)
     return
   }
-  const withinMs = progressDeadlineMs(service.spec.Labels) ?? (obstacle.kind === 'port' ? CLOSED_MAX_MS : undefined)
   const lacksNode = obstacle.kind === 'node'
-  // The status message says "waits" only if a task has no node, and "holds" otherwise, because older clients give up when they read "waits".
-  const message =
-    lacksNode || obstacle.kind === 'replica' ? updateWaitText(what, obstacle.text) : `${what} holds: ${obstacle.text}`
   // Each slot gets the whole time to open its port.
   const isSameWait = waitsFor === undefined || (waitsFor === obstacle.kind && waitsForSlot === obstacle.slot)
   const since = isSameWait ? waitsSince : undefined
-  if (since !== undefined && withinMs !== undefined && endOfWatch(parseTime(since), withinMs, plan) <= nowMs) {
+  const withinMs = limitOf(plan, obstacle)
+  const endMs = since === undefined || withinMs === Infinity ? Infinity : endOfWatch(parseTime(since), withinMs, plan)
+  const isOverdue = endMs <= nowMs
+  // The status message says "waits" only if a task has no node, and "holds" otherwise, because older clients give up when they read "waits".
+  const message =
+    lacksNode || obstacle.kind === 'replica' ? updateWaitText(what, obstacle.text) : `${what} holds: ${obstacle.text}`
+  if (isOverdue && !obstacle.mayBeMigrating) {
     actOnFailure(plan, `after ${withinMs / 1000}s ${lacksNode ? 'with' : 'as'} ${obstacle.text}`, going)
-  } else if (since === undefined || service.updateStatus?.Message !== message) {
-    const wait = { waitsSince: since ?? formatTime(nowMs), waitsFor: obstacle.kind }
+  } else if (since === undefined || service.updateStatus?.Message !== message || isOverdue !== wasOverdue) {
+    const wait = { waitsSince: since ?? formatTime(nowMs), waitsFor: obstacle.kind, ...(isOverdue && { isOverdue }) }
     show(message, { ...going, ...wait, ...(obstacle.slot && { waitsForSlot: obstacle.slot }), lastSlotDoneAt: '' })
-  } else if (withinMs !== undefined) plan.requeueAt(endOfWatch(parseTime(since), withinMs, plan))
+  } else if (!isOverdue && endMs !== Infinity) plan.requeueAt(endMs)
+}
+
+/** After how long the wait fails the update. The wait for a listener is only a guess, and ends by itself. */
+function limitOf({ service }: ServicePlan, { kind }: Obstacle): number {
+  if (kind === 'listener') return Infinity
+  return progressDeadlineMs(service.spec.Labels) ?? (kind === 'port' ? CLOSED_MAX_MS : Infinity)
 }
 
 function newProgress(plan: ServicePlan, totalSlots: number): UpdateProgress {

@@ -3,7 +3,7 @@
 
 import { isEndedByNode } from '../../api/convergence/failure-series.ts'
 import { failureHint } from '../../api/convergence/slot-condition.ts'
-import { LISTEN_MAX_MS } from '../../api/listening.ts'
+import { LISTEN_MAX_MS, MAY_BE_MIGRATING } from '../../api/listening.ts'
 import type { Release, Service, Task } from '../../api/objects.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'
 import { parseTime } from '../../lib/time/clock.ts'
@@ -31,6 +31,8 @@ const WAITS = {
   },
   replica: { what: 'a missing replica', timeoutMs: STALLED_TIMEOUT_MS, remedy: 'Bring that replica back' },
   port: { what: 'a new task to listen', timeoutMs: LISTEN_MAX_MS, remedy: 'Correct the program or the port' },
+  // This wait ends by itself.
+  listener: { what: 'a new task to listen', timeoutMs: Infinity, remedy: '' },
 } as const
 
 export function updateProblem(view: StoreView, service: Service, nowMs: number): ProblemJson | undefined {
@@ -89,7 +91,9 @@ function waiting(view: StoreView, service: Service, nowMs: number): Finding | un
     Severity: 'warning',
     Summary: `the update of ${Name} waits for ${what}`,
     Cause: [updateStatus?.Message ?? '', ...(task ? roomHolders(view, task) : [])].join('; '),
-    Advice: `${remedy}${isWayBack(view, service.previousSpec) ? ', or roll the service back' : ''}.`,
+    Advice: updateProgress?.isOverdue
+      ? `${MAY_BE_MIGRATING}. Read \`${command('service', 'logs', Name)}\` before you roll it back.`
+      : `${remedy}${isWayBack(view, service.previousSpec) ? ', or roll the service back' : ''}.`,
     Command: command('why', '--type', 'service', Name),
     Since: since,
   }

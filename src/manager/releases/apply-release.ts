@@ -60,6 +60,9 @@ export function applyRelease(
   const cut = next.steps.map((step) => (isCut(step) ? lateStep(observation, step, late) : step))
   const steps = shortened(cut.map((step) => notingCreation(observation, step)))
   const hasFailed = steps.some(({ state }) => state === 'failed')
+  // The release gives up its rollback for good, because the steps that wait for this one will fail too.
+  if (release.rollsBackOnFailure && steps.some(({ mayBeMigrating }) => mayBeMigrating))
+    return { transactions: [[updateTo({ ...release, steps, rollsBackOnFailure: false })]] }
   if (hasFailed && target && isRunning)
     return startAutomaticRollback(view, ended({ ...release, steps }, 'failed', nowMs), target, context)
   // Write the release too. That raises its version, so the store refuses a new release that was planned before these changes.

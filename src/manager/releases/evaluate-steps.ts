@@ -74,8 +74,10 @@ export function evaluateSteps(observation: Observation, watches: StepWatches, no
     // A failed step stays failed until its service has recovered.
     if (step.state !== 'failed' || stage.kind === 'verifying' || atMs <= nowMs) nextLookMs = Math.min(nextLookMs, atMs)
     if (step.state === 'failed') return step
-    const reason = failureOf(stage, failed, observation.rollsBack)
+    const mayBeMigrating = stage.kind === 'failed' && stage.mayBeMigrating
+    const reason = failureOf(stage, failed, observation.rollsBack && !mayBeMigrating)
     if (reason === undefined) return inState(step, 'applied')
+    if (mayBeMigrating) return { ...inState(step, 'failed', reason), mayBeMigrating }
     const task =
       newest(view.tasksOfService(service.id).filter(isInTrouble)) ??
       newest(view.tasksOfService(service.id).filter(({ status }) => status.state === 'complete'))
@@ -104,7 +106,7 @@ export function notingCreation({ services }: Observation, step: ReleaseStep): Re
 }
 
 export function inState(
-  { reason: _reason, taskId: _task, timedOut: _timedOut, ...step }: ReleaseStep,
+  { reason: _reason, taskId: _task, timedOut: _timedOut, mayBeMigrating: _migrating, ...step }: ReleaseStep,
   state: ReleaseStep['state'],
   reason?: string,
 ): ReleaseStep {

@@ -2,7 +2,14 @@
 
 import { serves } from '../../api/convergence/slot-task.ts'
 import { LIMITS } from '../../api/limits.ts'
-import { CLOSED_MAX_MS, CLOSED_NOTICE_MS, listenWarning, portsText, targetPorts } from '../../api/listening.ts'
+import {
+  CLOSED_MAX_MS,
+  CLOSED_NOTICE_MS,
+  listenWarning,
+  MAY_BE_MIGRATING,
+  portsText,
+  targetPorts,
+} from '../../api/listening.ts'
 import type { Release, Service, Task } from '../../api/objects.ts'
 import type { ReleaseStep } from '../../api/releases/records.ts'
 import { type Route, routeUrl } from '../../api/routes/route.ts'
@@ -13,6 +20,7 @@ import { routeTable } from '../http/route-table.ts'
 import { portOfRoute, routeReader } from '../http/service-routes.ts'
 import { ageMs } from '../loop/waits.ts'
 import type { StoreView } from '../store/types.ts'
+import { mayBeMigrating } from '../tasks/may-be-migrating.ts'
 import { isRunning } from '../tasks/slots.ts'
 import { DirtyTasks } from '../tasks/task-dirty.ts'
 import { allowedIncrease, answerTallies, errorGate, tallyKey } from './error-gate.ts'
@@ -32,19 +40,19 @@ export interface GateObservation {
  * poll, because no event announces a change. If it is `done`, its `reason` is a warning for the user.
  */
 export function gatedStep(step: ReleaseStep, observation: GateObservation): ReleaseStep | undefined {
-  const { view, release, service, hasConverged, nowMs } = observation
+  const { view, release, service, hasConverged } = observation
   // A step that failed for its 5xx rate stays failed: responses are not counted after the release has ended, so no recovery could be seen.
   if (step.hasTooMany5xx) return step
   const hasFailed = step.state === 'failed'
   if (hasFailed && !hasConverged) return undefined
-  const { reason: _reason, taskId: _task, ...bare } = step
+  const { reason: _reason, taskId: _task, mayBeMigrating: _migrating, ...bare } = step
 
   const good = lastGood(view.releasesOf(release.stack))
   const goodSpec = good && revisionsIn(view, good).get(step.service)?.spec
   const before = [goodSpec, service.previousSpec].filter((spec) => spec !== undefined)
-  const routes = routeGate(view, service, before, nowMs)
+  const routes = routeGate(observation, before)
   if (routes.kind !== 'passed' && hasFailed) return step
-  if (routes.kind === 'failed') return { ...bare, state: 'failed', reason: routes.reason, taskId: routes.taskId }
+  if (routes.kind === 'failed') return { ...bare, state: 'failed', ...routes.failure }
 
   const allowed = allowedIncrease(view, release, step)
   const tally = answerTallies(view).get(tallyKey(release.id, step.service))
@@ -67,7 +75,7 @@ type RouteVerdict =
   | { readonly kind: 'passed' }
   /** No task listens on the route's port yet, but there is still time. */
   | { readonly kind: 'waits'; readonly reason: string }
-  | { readonly kind: 'failed'; readonly reason: string; readonly taskId: string }
+  | { readonly kind: 'failed'; readonly failure: Pick<ReleaseStep, 'reason' | 'taskId' | 'mayBeMigrating'> }
 
 const PASSED: RouteVerdict = { kind: 'passed' }
 
@@ -75,7 +83,7 @@ const PASSED: RouteVerdict = { kind: 'passed' }
  * Detects a route that worked before a release and cannot connect now. It sends no request, but uses the ports that workers report.
  * @param before the specs that the service had before the release
  */
-function routeGate(view: StoreView, service: Service, before: readonly ServiceSpec[], nowMs: number): RouteVerdict {
+function routeGate({ view, release, service, nowMs }: GateObservation, before: readonly ServiceSpec[]): RouteVerdict {
   if (service.httpRole !== 'backend') return PASSED
   const tasks = view.tasksOfService(service.id)
   const dirty = new DirtyTasks(service)
@@ -93,8 +101,12 @@ function routeGate(view: StoreView, service: Service, before: readonly ServiceSp
     const instead =
       listeningPorts.length > 0 ? `only on ${portsText(listeningPorts)}` : 'or only on its loopback address'
     const reason = `the route ${routeUrl(route)} answered before, and now cannot connect: no task listens on port ${port}, ${instead}`
-    if (current.some((task) => hasSettled(task, service, nowMs))) return { kind: 'failed', reason, taskId: first.id }
     verdict = { kind: 'waits', reason }
+    if (!current.some((task) => hasSettled(task, service, nowMs))) continue
+    if (!current.some((task) => mayBeMigrating(service, task, tasks)))
+      return { kind: 'failed', failure: { reason, taskId: first.id } }
+    if (release.timeoutMs === 0)
+      return { kind: 'failed', failure: { reason: `${reason}. ${MAY_BE_MIGRATING}`, mayBeMigrating: true } }
   }
   return verdict
 }

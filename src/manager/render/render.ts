@@ -81,9 +81,12 @@ function withPrivileges(spec: ServiceSpec): object {
   return { ...spec, TaskTemplate: { ...spec.TaskTemplate, ContainerSpec: { ...container, Privileges } } }
 }
 
-function updateWaitsFor({ updateStatus, updateProgress }: Service): Pick<ServiceJson, 'UpdateWaitsFor'> {
-  const waits = isUnderWay(updateStatus?.State) && updateProgress?.waitsSince !== undefined
-  return waits ? { UpdateWaitsFor: updateProgress.waitsFor ?? 'node' } : {}
+function updateWaitsFor({
+  updateStatus,
+  updateProgress,
+}: Service): Pick<ServiceJson, 'UpdateWaitsFor' | 'UpdateOverdue'> {
+  if (!isUnderWay(updateStatus?.State) || updateProgress?.waitsSince === undefined) return {}
+  return { UpdateWaitsFor: updateProgress.waitsFor ?? 'node', ...(updateProgress.isOverdue && { UpdateOverdue: true }) }
 }
 
 function service(stored: Service, show: (spec: ServiceSpec) => ServiceSpec) {

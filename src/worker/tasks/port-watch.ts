@@ -3,7 +3,7 @@
 
 import { HOLD_MAX_MS } from '../../api/data-plane.ts'
 import { LIMITS } from '../../api/limits.ts'
-import { closedPorts, LISTEN_MAX_MS, mayBeRandom, targetPorts } from '../../api/listening.ts'
+import { CLOSED_NOTICE_MS, closedPorts, LISTEN_MAX_MS, mayBeRandom, targetPorts } from '../../api/listening.ts'
 import type { Task, TaskStatus } from '../../api/objects.ts'
 import type { Clock, Timer } from '../../lib/time/clock.ts'
 import type { Executor, Listeners, ObservedContainer } from '../executor.ts'
@@ -43,6 +43,7 @@ export class PortWatch {
   #sinceMs: number
   #ports: readonly number[] | undefined
   #quick: readonly number[] | undefined
+  #isOnLoopback: boolean
   /** Whether the task runs, and a port that the next poll finds has opened within HOLD_MAX_MS. */
   #isInTime = false
   #wait: ListenWait
@@ -62,6 +63,7 @@ export class PortWatch {
     this.#sinceMs = this.#startedMs
     this.#ports = status.listeningPorts ?? (isStarting ? [] : undefined)
     this.#quick = status.quickPorts
+    this.#isOnLoopback = status.isOnLoopback === true
     this.#missed = status.missedPorts ?? []
     this.#wait = isStarting ? listenWait(task, container, NOWHERE, 0) : { kind: 'over', missed: [] }
     this.#lookIn(isStarting && !this.isWaiting ? this.#pace.leastMs : 0)
@@ -83,11 +85,12 @@ export class PortWatch {
     this.#container = container
   }
 
-  get facts(): Pick<TaskStatus, 'listeningPorts' | 'quickPorts' | 'missedPorts'> {
+  get facts(): Pick<TaskStatus, 'listeningPorts' | 'quickPorts' | 'missedPorts' | 'isOnLoopback'> {
     return {
       ...(this.#ports && { listeningPorts: this.#ports }),
       ...(this.#quick && { quickPorts: this.#quick }),
       ...(this.#missed.length > 0 && { missedPorts: this.#missed }),
+      ...(this.#isOnLoopback && this.#ports?.length === 0 && { isOnLoopback: true }),
     }
   }
 
@@ -110,6 +113,11 @@ export class PortWatch {
     return closedPorts(this.#task.publicPorts, { listeningPorts: this.#ports ?? [], exposedPorts })
   }
 
+  get #isPublic(): boolean {
+    const { endpoint, httpRole } = this.#task
+    return targetPorts(endpoint?.spec).length > 0 || httpRole === 'backend'
+  }
+
   /** For how much longer the start counts as quick. */
   get #quickForMs(): number {
     return this.#startedMs + HOLD_MAX_MS - this.#options.clock.nowMs()
@@ -120,9 +128,7 @@ export class PortWatch {
     const mayHoldClients = this.#quickForMs > 0 && this.#task.heldPorts?.some((port) => !this.#ports?.includes(port))
     if ((this.isWaiting && isYoung) || mayHoldClients) return PACE.waiting
     // Until the first listener is known, an update would not wait for the ports of the new tasks.
-    const { endpoint, httpRole } = this.#task
-    const isPublic = targetPorts(endpoint?.spec).length > 0 || httpRole === 'backend'
-    const isSilent = this.#ports?.length === 0 && isPublic
+    const isSilent = this.#ports?.length === 0 && (this.#isPublic || (isYoung && this.#task.followsListener))
     if (this.isWaiting || isSilent || this.#lacked.length > 0) return PACE.closed
     // An update that follows at once must know the quick ports.
     return this.#isInTime && !this.#quick && this.#task.attachments.length > 0 ? PACE.opening : PACE.running
@@ -179,6 +185,9 @@ export class PortWatch {
     const lacked = this.#lacked
     const ports = listeners?.ports.slice(0, LIMITS.listeningPorts)
     if (ports && isNews(ports, this.#ports, lacked)) this.#ports = ports
+    // An earlier report would cost an entry in the Raft log for each program that opens its loopback port first.
+    if (listeners && ageMs >= CLOSED_NOTICE_MS)
+      this.#isOnLoopback = listeners.isOnLoopback && (this.#isPublic || lacked.length > 0)
     if (this.#isInTime) this.#noteQuick()
     if (this.isWaiting) {
       this.#wait = listenWait(this.#task, this.#container, listeners ?? NOWHERE, ageMs)

@@ -151,7 +151,12 @@ export class SmallCluster {
   /** The node returns, and the tasks that were given up meanwhile have ended. */
   async bringBack(id: string): Promise<void> {
     const since = this.#healed.has(id) && { readySince: formatTime(this.clock.wallMs()) }
-    await this.changeNode(id, (node) => ({ status: { ...node.status, state: 'ready' }, downSince: '', ...since }))
+    await this.changeNode(id, ({ status, downSince }) => ({
+      status: { ...status, state: 'ready' },
+      downSince: '',
+      lastDownSince: downSince,
+      ...since,
+    }))
     for (const task of this.store.tasksOfNode(id)) this.#work(task)
   }
 
@@ -328,16 +333,21 @@ export class SmallCluster {
   }
 }
 
-/** `listens=80` in the image: the program listens there, and `listens=0` nowhere. Without it, the worker is too old to tell. */
-function portsOf(task: Task): Pick<TaskStatus, 'listeningPorts' | 'quickPorts' | 'missedPorts'> {
-  const { listens, start = 0 } = behaviourOf(imageOf(task))
+/**
+ * `listens=80` in the image: the program listens there, and `listens=0` nowhere, or with `loopback` only on that address. With `late=9000`,
+ * it begins this long after RUNNING. Without `listens`, the worker is too old to tell.
+ */
+function portsOf(task: Task): Pick<TaskStatus, 'listeningPorts' | 'quickPorts' | 'missedPorts' | 'isOnLoopback'> {
+  const { listens, start = 0, late, loopback } = behaviourOf(imageOf(task))
   if (listens === undefined) return {}
+  if (late) return { listeningPorts: task.status.state === 'running' ? [listens] : [] }
   const listeningPorts = listens > 0 ? [listens] : []
   const expected = [...(task.awaitedPorts ?? []), ...closedPorts(task.publicPorts, { listeningPorts })]
   const missedPorts = lacksPublicPort(task) ? [] : [...new Set(expected)].filter((port) => port !== listens)
   const isQuick = listens > 0 && start < HOLD_MAX_MS
   return {
     listeningPorts,
+    ...(loopback && { isOnLoopback: true }),
     ...(isQuick && { quickPorts: listeningPorts }),
     ...(missedPorts.length > 0 && { missedPorts }),
   }
@@ -379,6 +389,8 @@ function nextStep(task: Task, fails: boolean, pushed: ReadonlySet<string>): Step
     const cause = { OutOfMemory: { LimitBytes: task.spec.Resources?.Limits?.MemoryBytes ?? 0 } }
     return { name: 'oom', afterMs: does.oom, state: 'failed', error: 'task: non-zero exit (137)', cause }
   }
+  if (does.late && task.status.state === 'running' && task.status.listeningPorts?.length === 0)
+    return { name: 'listen', afterMs: does.late, state: 'running' }
   const steps: Partial<Record<TaskState, Step | undefined>> = {
     assigned: { name: 'prepare', afterMs: 5, state: 'preparing' },
     preparing:

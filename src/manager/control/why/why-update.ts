@@ -22,6 +22,7 @@ const HOLDS = {
   'new-task': 'the new task that is down runs again',
   replica: 'a missing replica with data of its own runs again',
   port: 'the new task listens on a published or routed port',
+  listener: 'the new task listens, or has run for a minute',
 } as const
 
 export interface UpdateAccount {
@@ -71,7 +72,11 @@ function underWay(
   const allowed = Math.floor(settings.maxFailureRatio * totalSlots)
   const because = [
     `${dirtyText(view, service, tasks)}; ${settings.order}, ${Number.isFinite(settings.parallelism) ? `${settings.parallelism} at a time` : 'all at once'}`,
-    ...(waitsSince ? [`since ${waitsSince}, the next old task runs on until ${HOLDS[waitsFor]}`] : []),
+    ...(waitsSince
+      ? [
+          `since ${waitsSince}, ${waitsFor === 'listener' ? 'the monitor period waits' : 'the next old task runs on'} until ${HOLDS[waitsFor]}`,
+        ]
+      : []),
     ...starting.slice(0, MAX_LINES).map((task) => {
       const { state, timestamp } = task.status
       const error = errorOf(task)

@@ -1,0 +1,114 @@
+// A new task may run for a long time before it listens. Its update watches it until then, and kills no migration.
+
+import t from 'tap'
+import { ServiceWatch, type Stage } from '../../src/api/convergence/service-watch.ts'
+import { SERVICE } from '../../src/api/settings/services.ts'
+import type { ServiceSpec } from '../../src/api/spec.ts'
+import { serviceJson, taskJson } from '../../src/manager/render/render.ts'
+import { aNetwork } from '../support/objects.ts'
+import { listed } from './support/problem-watch.ts'
+import { after, ReleasedStack, shopService } from './support/released-stack.ts'
+import { imageOf, nanos, replicatedSpec, SmallCluster } from './support/small-cluster.ts'
+
+type Test = Pick<typeof t, 'teardown'>
+
+const OLD = 'ok:listens-80'
+const MIGRATES = 'listens-80:late-900000'
+const SINGLE = { Mode: { Replicated: { Replicas: 1 } } }
+const ROLLS_BACK = { UpdateConfig: { FailureAction: 'rollback', Monitor: nanos(5_000) } } as const
+const PUBLISHED = { EndpointSpec: { Ports: [{ TargetPort: 80, PublishedPort: 8080 }] } }
+const ROUTED = { Labels: { 'io.swarmctl.http': 'http://shop.test:80' } }
+
+async function started(test: Test, over: ServiceSpec = {}): Promise<SmallCluster> {
+  const c = await SmallCluster.start()
+  test.teardown(() => c.stop())
+  await c.create('app', replicatedSpec(1, { image: OLD, ...ROLLS_BACK, ...over }))
+  await c.untilRunning('app', 1)
+  return c
+}
+
+/** Updates the image and waits as `service update` does. */
+async function update(c: SmallCluster, image: string): Promise<{ readonly stage: Stage; readonly seconds: number }> {
+  const watch = new ServiceWatch({})
+  await c.setImage('app', image)
+  for (let seconds = 0; ; seconds++) {
+    const service = c.service('app')
+    const tasks = c.tasks('app').filter(({ specVersion }) => specVersion === service.specVersion)
+    const nodes = c.store.list('node').map(({ id, spec }) => ({ ID: id, Spec: spec }))
+    const { stage } = watch.look({ service: serviceJson(service), tasks: tasks.map(taskJson), nodes }, seconds * 1_000)
+    if (stage.kind === 'converged' || stage.kind === 'failed') return { stage, seconds }
+    await c.clock.advance(1_000)
+  }
+}
+
+const images = (c: SmallCluster): readonly string[] => c.running('app').map(imageOf)
+
+t.test('a single replica without a published port that dies late in its start is rolled back', async (t) => {
+  const c = await started(t)
+  const { stage } = await update(c, 'ok:listens=0:crash=12000')
+  t.match(stage, { kind: 'failed', reason: /rolled back/ })
+  t.same(images(c), [OLD])
+})
+
+t.test('the monitor period begins when the new task listens on any port, or after a minute', async (t) => {
+  const c = await started(t, { Labels: { [SERVICE.progressDeadline.label]: '15s' } })
+  t.match(await update(c, 'ok:listens=81:late=30000'), { stage: { kind: 'converged' }, seconds: 36 })
+  t.match(await update(c, 'ok:listens=0'), { stage: { kind: 'converged' }, seconds: 66 })
+  t.match(await update(c, 'ok:listens=0:v=2'), { stage: { kind: 'converged' }, seconds: 6 }, 'no listener before it')
+})
+
+t.test('the wait for a listener does not make a release miss its time limit', async (t) => {
+  const shop = await ReleasedStack.start(t)
+  await shop.deploy([shopService('app', OLD, SINGLE)])
+  const release = await shop.deploy([shopService('app', 'ok:listens-0', SINGLE)], { TimeoutMs: 30_000 })
+  t.equal(release.state, 'live')
+})
+
+t.test(
+  'a task that listens nowhere for ten minutes fails the command, runs on, and ends the update later',
+  async (t) => {
+    const c = await started(t, PUBLISHED)
+    const { stage, seconds } = await update(c, MIGRATES)
+    t.match(stage, { kind: 'failed', reason: /does not listen on port 80/, next: /may be migrating/ })
+    t.ok(seconds >= 600 && seconds < 620, `after ${seconds} s`)
+    t.match(listed(c).join('\n'), /service-stuck/)
+    const [task] = c.running('app')
+    await c.clock.advance(400_000)
+    t.same([c.service('app').updateStatus?.State, c.running('app').map(({ id }) => id)], ['completed', [task!.id]])
+  },
+)
+
+t.test('a listener on loopback, the deadline of the user and late crashes still roll the update back', async (t) => {
+  const cases: readonly (readonly [string, ServiceSpec])[] = [
+    ['ok:listens=0:loopback', {}],
+    [MIGRATES, { Labels: { [SERVICE.progressDeadline.label]: '11m' } }],
+    ['ok:listens=0:crash=700000', {}],
+  ]
+  for (const [image, over] of cases) {
+    const c = await started(t, { ...PUBLISHED, ...over })
+    await c.setImage('app', image)
+    await c.clock.advance(1_500_000)
+    t.same([c.service('app').updateStatus?.State, images(c)], ['rollback_completed', [OLD]], image)
+  }
+})
+
+t.test('a release does not roll a task back that may be migrating, unless its own time limit is over', async (t) => {
+  for (const port of [PUBLISHED, ROUTED, { ...ROUTED, UpdateConfig: { FailureAction: 'continue' } }] as const) {
+    for (const TimeoutMs of [0, 700_000]) {
+      const shop = await ReleasedStack.start(t)
+      const ingress = aNetwork('ingress', { spec: { Name: 'ingress', Ingress: true }, allocated: undefined })
+      await shop.cluster.write([{ kind: 'create', object: ingress }])
+      const stack = (app: string, web: string): readonly ServiceSpec[] => [
+        shopService('app', app, { ...SINGLE, ...port }),
+        shopService('web', web, after('app:started')),
+      ]
+      await shop.deploy(stack(OLD, 'ok'))
+      await shop.submit(stack(MIGRATES, 'ok:v2'), { RollbackOnFailure: true, TimeoutMs })
+      await shop.pass(690_000)
+      t.same(shop.summary.slice(1), [TimeoutMs ? '2 deploy running' : '2 deploy failed'], JSON.stringify(port))
+      await shop.pass(400_000)
+      t.same(shop.images, TimeoutMs ? { app: OLD, web: 'ok' } : { app: MIGRATES, web: 'ok:v2' })
+      t.match(shop.history.at(-1), { state: 'live' })
+    }
+  }
+})
