@@ -59,6 +59,14 @@ export interface MissingImage {
   readonly isRefused: boolean
 }
 
+/**
+ * - `reboot`: the machine has started since the container's end.
+ * - `shared`: it writes to a volume that other nodes may reach, whatever its spec says.
+ * - `stopped`: somebody has ended it with `docker stop`.
+ * - `writer`: another container runs with one of its volumes writable, which allows only one writer.
+ */
+export type RestartObstacle = 'reboot' | 'shared' | 'stopped' | 'writer'
+
 export interface EngineLoss {
   /** Whether the engine has live-restore. Without it, no container survives a restart of the engine. */
   readonly hasLiveRestore: boolean
@@ -119,10 +127,10 @@ export interface Executor {
    */
   start(container: ObservedContainer, signal: AbortSignal): Promise<ObservedContainer>
   /**
-   * Why an ended container must not start again; undefined if it may. `reboot`: the machine has started since its end. `shared`: it writes
-   * to a volume that other nodes may reach, whatever its spec says.
+   * Why an ended container must not start again; undefined if it may.
+   * @param soleWriterOf the volumes that no other container may write to while this one runs
    */
-  restartObstacle(container: ObservedContainer): Promise<'reboot' | 'shared' | undefined>
+  restartObstacle(container: ObservedContainer, soleWriterOf: readonly string[]): Promise<RestartObstacle | undefined>
   /** Starts an ended container again, as `start` does. Its `post_start` and `pre_stop` hooks then count as not run. */
   restart(container: ObservedContainer, signal: AbortSignal): Promise<ObservedContainer>
   /** Whether the process of a container that was last seen running still exists; undefined if unknown. Works while the engine is down. */

@@ -36,6 +36,8 @@ await create('pod_web', '--publish', `${PORT}:8080`, ...inStack, '--label', `${S
 await create('pod_side', '--env', 'PORT=9090', ...inStack, '--label', 'io.swarmctl.network-of=pod_web')
 // The delay is longer than a node keeps a network without containers.
 await create('late', '--network', 'back', '--restart-delay', '30s')
+await create('db', '--restart-delay', '0s', '--mount', 'src=data,dst=/d,volume-label=io.swarmctl.writers=1')
+await cluster.waitFor('db runs', () => serving('db'), WAIT_MS)
 const webTask = await cluster.waitFor('web runs', () => serving('pod_web'), WAIT_MS)
 await cluster.waitFor('side runs', () => serving('pod_side'), WAIT_MS)
 await cluster.waitFor('late runs', () => serving('late'), WAIT_MS)
@@ -66,6 +68,36 @@ t.test('crashed replicas return without a manager, also after a restart of swarm
     /no leader since .*\nlate.1 +\w+ .* 1 +task: non-zero exit \(137\)\npod_side.1 .*\npod_web.1 +Running .* 2 /s,
   )
 })
+
+t.test(
+  'a container stays stopped after docker stop, and none restarts beside another writer of its volume',
+  async (t) => {
+    const db = await containerOf('db')
+    const says = (text: string) => async () => (await n2.swarmctl(['status'])).stdout.includes(text)
+    await n2.docker(['stop', db])
+    await cluster.waitFor('the node holds it', says('stopped by hand'), WAIT_MS)
+    t.equal(await containerOf('db'), '')
+    await n2.docker(['start', db])
+    await n2.docker([
+      'run',
+      '-d',
+      '--pull',
+      'never',
+      '--name',
+      'rescue',
+      '--network',
+      'none',
+      '-v',
+      'data:/d',
+      'hello:1',
+    ])
+    await n2.docker(['kill', db])
+    await cluster.waitFor('the node waits for the volume', says('another container has its volume'), WAIT_MS)
+    t.equal(await containerOf('db'), '')
+    await n2.docker(['rm', '-f', 'rescue'])
+    t.equal(await cluster.waitFor('it runs again', () => containerOf('db'), WAIT_MS), db)
+  },
+)
 
 t.test('the returning manager keeps the task, and shows its restarts', async (t) => {
   await n1.startSwarmd()

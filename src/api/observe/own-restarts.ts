@@ -40,7 +40,7 @@ export interface NodeTaskJson {
   readonly Restarts: number
   /** the task's error, or else the reason for its last restart; may be empty */
   readonly Error: string
-  /** only for a task that has ended: why this node does not restart it */
+  /** only for a task whose container has ended: why this node does not restart it */
   readonly NotRestarted?: string
 }
 

@@ -11,6 +11,7 @@ import { NODE_ID_LABEL, TASK_ID_LABEL } from './container-body.ts'
 import { isEngineError } from './docker-over.ts'
 import { type EngineClient, lines } from './engine-client.ts'
 import { ENDED_BY_ENGINE, type EngineExits } from './engine-exits.ts'
+import { ManualStops } from './manual-stops.ts'
 import { type InspectedContainer, isIncomplete, observed } from './observed.ts'
 import { listSteps } from './step-containers.ts'
 import type { TaskFiles } from './task-files.ts'
@@ -34,7 +35,7 @@ const INSPECTS_AT_ONCE = 8
  * needed because it may mean that the engine is shutting down. `create` is needed because a slow engine may finish the request of a swarmd
  * that has ended since.
  */
-const EVENTS = ['create', 'start', 'die', 'destroy', 'health_status', 'oom', 'kill']
+const EVENTS = ['create', 'start', 'die', 'destroy', 'health_status', 'oom', 'kill', 'stop']
 /**
  * Intervals at which a starting container is inspected for failed health checks. Polling is cheaper than events here: the only event for a
  * failed check is `exec_die`, which also fires for every check of every healthy container.
@@ -43,6 +44,7 @@ const HEALTH_POLL_MS = { first: 2_000, max: 15_000 }
 const NOT_STARTED = 'the machine restarted before the container started'
 
 export class ContainerTracker {
+  readonly stops: ManualStops
   readonly #engine: EngineClient
   readonly #exits: EngineExits
   readonly #memory: Pick<MemoryWatch, 'killIn'> | undefined
@@ -77,6 +79,7 @@ export class ContainerTracker {
     readonly nodeId: string
     readonly clock: Clock
   }) {
+    this.stops = new ManualStops(options.engine, options.clock)
     this.#engine = options.engine
     this.#exits = options.exits
     this.#memory = options.memory
@@ -150,6 +153,7 @@ export class ContainerTracker {
    */
   stopping(containerId: string): () => void {
     this.#stopping.add(containerId)
+    this.stops.stopping(containerId)
     return () => this.#stopping.delete(containerId)
   }
 
@@ -298,7 +302,9 @@ export class ContainerTracker {
   #handle(event: EngineEvent, watcher: ContainerWatcher, broken: (error: Error) => void): void {
     const { ID: containerId, Attributes: attributes } = event.Actor
     const taskId = attributes[TASK_ID_LABEL] ?? ''
-    const action = event.Action.split(':')[0]
+    const [action = ''] = event.Action.split(':')
+    this.stops.saw(containerId, action)
+    if (action === 'stop') return
     const before = this.#known.get(containerId)?.container
     if (action === 'kill') {
       if (this.#stopping.has(containerId) || this.#exits.hasLiveRestore) return

@@ -23,6 +23,7 @@ import {
   type ProxyAccess,
   preparationLost,
   type ResolvedTask,
+  type RestartObstacle,
   taskFailed,
 } from '../executor.ts'
 import { LOG_FOLDER } from '../proxy/caddy-access-log.ts'
@@ -83,7 +84,7 @@ import {
   withPartNames,
   withSiblings,
 } from './task-networks.ts'
-import { hasAnonymousVolume, mountsPluginVolume, writesSharedVolume } from './task-volumes.ts'
+import { hasAnonymousVolume, hasOtherWriter, mountsPluginVolume, writesSharedVolume } from './task-volumes.ts'
 
 export interface DockerExecutorOptions {
   /** The id of this node, which labels all of its containers. Containers of other nodes on the same engine are never touched. */
@@ -456,10 +457,15 @@ export class DockerExecutor implements Executor {
     }
   }
 
-  async restartObstacle({ containerId }: ObservedContainer): Promise<'reboot' | 'shared' | undefined> {
+  async restartObstacle(
+    { containerId }: ObservedContainer,
+    soleWriterOf: readonly string[],
+  ): Promise<RestartObstacle | undefined> {
     const inspected = await this.#inspect(containerId)
     if (await this.#exits.hasRestartedSince(inspected.State.FinishedAt ?? '')) return 'reboot'
-    return (await writesSharedVolume(this.#engine, inspected)) ? 'shared' : undefined
+    if (await writesSharedVolume(this.#engine, inspected)) return 'shared'
+    if (await this.#tracker.stops.isStoppedByHand(inspected)) return 'stopped'
+    return (await hasOtherWriter(this.#engine, inspected, soleWriterOf)) ? 'writer' : undefined
   }
 
   async restart(container: ObservedContainer): Promise<ObservedContainer> {

@@ -60,6 +60,11 @@ export class EngineClient {
     return (await this.docker(signal).getEvents({ filters })) as Readable
   }
 
+  /** The events between two times, in seconds since 1970. The stream ends at the second one. */
+  async pastEvents(filters: EventFilters, since: number, until: number): Promise<Readable> {
+    return (await this.docker().getEvents({ filters, since, until })) as Readable
+  }
+
   /** Opens a container's log. Destroy the stream to end the request. Throws the same errors as the client from `docker`. */
   async logs(containerId: string, options: Docker.ContainerLogsOptions, signal?: AbortSignal): Promise<Readable> {
     // dockerode's types declare a stream only for `follow: true`, but our transport always returns one.

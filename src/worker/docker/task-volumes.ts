@@ -43,6 +43,22 @@ export async function writesSharedVolume(engine: EngineClient, { Mounts }: Inspe
   return false
 }
 
+/** Whether another container runs with one of these volumes writable, by its name or through a bind mount of its folder. */
+export async function hasOtherWriter(
+  engine: EngineClient,
+  { Id, Mounts }: InspectedContainer,
+  names: readonly string[],
+): Promise<boolean> {
+  const own = (Mounts ?? []).filter(({ Name = '' }) => names.includes(Name))
+  if (own.length === 0) return false
+  const others = (await engine.docker().listContainers()).filter((one) => one.Id !== Id)
+  return others
+    .flatMap((one) => one.Mounts ?? [])
+    .some(
+      ({ Name, Source, RW }) => RW && own.some((one) => one.Name === Name || `${Source}/`.startsWith(`${one.Source}/`)),
+    )
+}
+
 /** Whether the container gets a volume without a name, from its spec or from its image. Another container would get an empty one. */
 export async function hasAnonymousVolume(
   engine: EngineClient,

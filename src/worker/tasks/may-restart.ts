@@ -22,6 +22,14 @@ export const EXCLUSIONS = {
   policy: 'its restart policy allows no restart',
 } as const
 
+/** These keep a container down without ending its task, so that the user can still start it. */
+export const HOLDS = {
+  stopped: 'it was stopped by hand; `docker start` starts it again',
+  writer: 'another container has its volume writable',
+} as const
+
+export type Hold = keyof typeof HOLDS
+
 /** What the task itself shows. The engine and the volumes know more, and are asked just before a restart. */
 export function exclusionOf(task: Task, status: TaskStatus, sources: BindSourceStates = {}): Exclusion | undefined {
   if (task.jobIteration !== undefined || task.oneOff || task.standsFor || mayBeOneShot(task, status)) return 'job'

@@ -11,7 +11,7 @@ import { TIMES } from '../../api/times.ts'
 import { formatTime } from '../../lib/time/clock.ts'
 import type { ObservedContainer } from '../executor.ts'
 import { passesCheck } from './listen-wait.ts'
-import { type Exclusion, policyAllows } from './may-restart.ts'
+import { type Exclusion, type Hold, policyAllows } from './may-restart.ts'
 import { exitError, failure, isUnhealthy, nextStep, type Step, stopStep, type TaskView } from './next-step.ts'
 
 /** What a worker remembers from the end of a container until its restart. */
@@ -22,7 +22,9 @@ export interface Outage {
   /** true once a leader has answered */
   readonly hasLeader?: true
   /** what the engine and the volumes have said; undefined until they were asked */
-  readonly verdict?: Exclusion | 'allowed'
+  readonly verdict?: Exclusion | Hold | 'allowed'
+  /** when they were asked */
+  readonly checkedMs?: number
 }
 
 export interface RestartView {
@@ -37,6 +39,8 @@ export interface RestartView {
 }
 
 const REST: Step = { kind: 'rest' }
+/** No event tells that another container has left the task's volume. */
+const WRITER_POLL_MS = 2_000
 const EXITED = 'the program has exited with 0'
 const OWNER_RESTARTS = 'the task whose network it shares has ended'
 
@@ -88,21 +92,21 @@ function afterExit(view: TaskView, own: RestartView, container: ObservedContaine
 function whileDown(view: TaskView, own: RestartView, container: ObservedContainer): Step {
   const { status, owner = 'ready' } = view
   const { task, outage, aloneSinceMs, nowMs } = own
-  if (view.desired !== 'running' || owner === 'ended' || outage?.hasLeader || isRefused(outage))
+  if (view.desired !== 'running' || owner === 'ended' || outage?.hasLeader || refusalOf(outage))
     return status.restartPhase === 'failed'
       ? failure(status, status.error)
       : { kind: 'report', state: 'complete', message: 'finished', error: '' }
-  if (!outage || aloneSinceMs === undefined || owner !== 'ready') return REST
+  if (!outage || aloneSinceMs === undefined || owner !== 'ready' || status.isStoppedByHand) return REST
   const delayMs = delayAfterMs(task.spec, task.serviceLabels, outage.failures, 0)
   const leftMs = Math.max(outage.sinceMs + delayMs, aloneSinceMs + TIMES.restartAloneMs) - nowMs
-  return leftMs > 0 ? { kind: 'rest', forMs: leftMs } : restart(outage, container)
+  return leftMs > 0 ? { kind: 'rest', forMs: leftMs } : restart(own, container)
 }
 
 /** The owner's restart makes a new network namespace. As with a leader, the joiner follows whatever its own restart policy says. */
-function withOwner(view: TaskView, { outage }: RestartView, container: ObservedContainer): Step {
+function withOwner(view: TaskView, own: RestartView, container: ObservedContainer): Step {
   if (container.state === 'running') return stopStep(view, container)
-  if (isRefused(outage)) return nextStep({ ...view, owner: 'ended' })
-  return view.owner === 'ready' ? restart(outage, container) : REST
+  if (refusalOf(own.outage) || view.status.isStoppedByHand) return nextStep({ ...view, owner: 'ended' })
+  return view.owner === 'ready' ? restart(own, container) : REST
 }
 
 function whileUp(view: TaskView, container: ObservedContainer): Step | undefined {
@@ -116,10 +120,13 @@ function whileUp(view: TaskView, container: ObservedContainer): Step | undefined
   return { kind: 'report', state: 'running', message: 'started', error: '' }
 }
 
-function isRefused(outage: Outage | undefined): boolean {
-  return outage?.verdict !== undefined && outage.verdict !== 'allowed'
+/** What the engine or the volumes have said against any restart. */
+export function refusalOf({ verdict }: Partial<Outage> = {}): Exclusion | undefined {
+  return verdict === 'allowed' || verdict === 'stopped' || verdict === 'writer' ? undefined : verdict
 }
 
-function restart(outage: Outage | undefined, container: ObservedContainer): Step {
-  return { kind: outage?.verdict === 'allowed' ? 'restart' : 'check-restart', container }
+function restart({ outage, nowMs }: RestartView, container: ObservedContainer): Step {
+  if (outage?.verdict === 'allowed') return { kind: 'restart', container }
+  const leftMs = (outage?.checkedMs ?? Number.NEGATIVE_INFINITY) + WRITER_POLL_MS - nowMs
+  return leftMs > 0 ? { kind: 'rest', forMs: leftMs } : { kind: 'check-restart', container }
 }

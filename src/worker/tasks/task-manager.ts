@@ -35,7 +35,7 @@ import { ALONE, failure, nextStep, type Step, type TaskView, UNHEALTHY } from '.
 import { nodeTaskJson } from './node-status.ts'
 import { type OwnerState, ownerState } from './owner-state.ts'
 import { PortWatch } from './port-watch.ts'
-import { awaitsRestart, enter, type Outage, restartStep, withRestart } from './restart-step.ts'
+import { awaitsRestart, enter, type Outage, refusalOf, restartStep, withRestart } from './restart-step.ts'
 import { type CauseView, secretsOf, statusCause, unhealthyCause } from './status-cause.ts'
 import { type LastKnown, mayComplete } from './without-engine.ts'
 
@@ -67,7 +67,7 @@ export interface TaskManagerOptions {
 type Effect = Exclude<Step, { kind: 'rest' | 'report' | 'forget' }>
 
 /** The parts of a status that may change while its state stays. */
-type Facts = Pick<TaskStatus, 'cause' | 'isNotReady' | 'listeningPorts' | 'quickPorts' | 'missedPorts'>
+type Facts = Pick<TaskStatus, 'cause' | 'isNotReady' | 'listeningPorts' | 'quickPorts' | 'missedPorts' | 'isOnLoopback'>
 
 interface Entry {
   readonly taskId: string
@@ -292,7 +292,8 @@ export class TaskManager implements ContainerWatcher {
       const { task, status, assigned } = entry
       if (!task || !assigned || !isToRun(task.desiredState)) return []
       const isAllowed = policyAllows(task, status, status.state !== 'complete', parseTime(status.timestamp))
-      return nodeTaskJson(task, status, this.#exclusion(entry) ?? (isAllowed ? undefined : 'policy'))
+      const hold = status.isStoppedByHand ? 'stopped' : entry.outage?.verdict === 'writer' ? 'writer' : undefined
+      return nodeTaskJson(task, status, this.#exclusion(entry) ?? (isAllowed ? undefined : 'policy'), hold)
     })
     return { ...(this.#alone && { NoLeaderSince: this.#alone.since }), Tasks }
   }
@@ -574,8 +575,7 @@ export class TaskManager implements ContainerWatcher {
   }
 
   #exclusion({ task, status, outage }: Entry): Exclusion | undefined {
-    if (outage?.verdict && outage.verdict !== 'allowed') return outage.verdict
-    return task && exclusionOf(task, status, this.#options.bindSources?.())
+    return refusalOf(outage) ?? (task && exclusionOf(task, status, this.#options.bindSources?.()))
   }
 
   /** @param before the status while the container ran */
@@ -724,13 +724,14 @@ export class TaskManager implements ContainerWatcher {
     const cause = statusCause(state, { ...this.#causeView(entry), isFenced: error === ALONE, isNotReady })
     const tellsPorts = state === 'running' || (state === 'starting' && entry.ports?.waitsOnlyForPorts)
     const watch = tellsPorts && this.#leaderKeepsPorts && !restartPhase ? entry.ports : undefined
-    const { listeningPorts, quickPorts, missedPorts } = watch?.facts ?? entry.status
+    const { listeningPorts, quickPorts, missedPorts, isOnLoopback } = watch?.facts ?? entry.status
     return {
       ...(cause && { cause }),
       ...(isNotReady && { isNotReady }),
       ...(listeningPorts && { listeningPorts }),
       ...(quickPorts && !isTerminal(state) && { quickPorts }),
       ...(missedPorts && !isTerminal(state) && { missedPorts }),
+      ...(isOnLoopback && !isTerminal(state) && { isOnLoopback }),
     }
   }
 
@@ -751,6 +752,7 @@ export class TaskManager implements ContainerWatcher {
       listeningPorts: _ports,
       quickPorts: _quick,
       missedPorts: _missed,
+      isOnLoopback: _loopback,
       ...rest
     } = status
     const next = { ...rest, ...this.#facts(entry, status) }
@@ -827,12 +829,9 @@ export class TaskManager implements ContainerWatcher {
         entry.isDeferred = isAhead && (await executor.prepareWithoutContainer(resolved, signal))
         return entry.isDeferred ? 'unchanged' : executor.prepare(resolved, signal)
       }
-      case 'check-restart': {
-        const hasCopies = entry.task && (await volumes?.hasCopies(entry.task))
-        const verdict = hasCopies ? 'copies' : ((await executor.restartObstacle(step.container)) ?? 'allowed')
-        entry.outage = { sinceMs: this.#options.clock.nowMs(), failures: 0, ...entry.outage, verdict }
+      case 'check-restart':
+        await this.#checkRestart(entry, step.container)
         return 'unchanged'
-      }
       case 'start':
       case 'restart': {
         if (entry.task && step.kind === 'start') await volumes?.beginWriting(entry.task)
@@ -862,6 +861,21 @@ export class TaskManager implements ContainerWatcher {
         await executor.remove(step.container, signal)
         return 'absent'
     }
+  }
+
+  async #checkRestart(entry: Entry, container: ObservedContainer): Promise<void> {
+    const { executor, volumes, clock } = this.#options
+    const { task } = entry
+    if (!task) return
+    const obstacle = (await volumes?.hasCopies(task))
+      ? 'copies'
+      : await executor.restartObstacle(container, task.soleWriterOf ?? [])
+    const checkedMs = clock.nowMs()
+    entry.outage = { sinceMs: checkedMs, failures: 0, ...entry.outage, verdict: obstacle ?? 'allowed', checkedMs }
+    if (obstacle !== 'stopped') return
+    // The status is stored, so the next worker knows of the stop even if the engine has forgotten it.
+    entry.status = later({ ...entry.status, isStoppedByHand: true })
+    this.#options.onStatus(task, entry.status, entry.unhealthy)
   }
 
   /**

@@ -65,6 +65,7 @@ interface SimulatedContainer {
   whenEnded: (() => void)[]
   startedMs?: number
   isFromEarlierBoot?: boolean
+  isStoppedByHand?: boolean
 }
 
 const DEFAULT_GRACE_MS = 10_000
@@ -72,6 +73,8 @@ const EPHEMERAL_PORT = 32_768
 
 /** A machine's engine. It outlives the executor and the worker that use it. */
 export class SimulatedEngine {
+  /** the volumes that plain containers have writable */
+  readonly writtenByHand = new Set<string>()
   readonly #clock: Clock
   readonly #behaviour: (task: Task) => Behaviour
   readonly description: NodeDescription
@@ -176,6 +179,14 @@ export class SimulatedEngine {
     this.#end(container, exitCode)
   }
 
+  /** As `docker stop` does it. */
+  stopByHand(taskId: string): void {
+    const container = this.#ofTask(taskId)
+    if (container?.view.state !== 'running') return
+    container.isStoppedByHand = true
+    this.#end(container, 0)
+  }
+
   setHealth(taskId: string, health: 'healthy' | 'unhealthy'): void {
     const container = this.#ofTask(taskId)
     if (container?.view.state === 'running') this.#change(container, { health })
@@ -256,12 +267,17 @@ export class SimulatedEngine {
     return this.#containers.get(containerId)?.isFromEarlierBoot === true
   }
 
+  isStoppedByHand(containerId: string): boolean {
+    return this.#containers.get(containerId)?.isStoppedByHand === true
+  }
+
   /** Starts an ended container, whose script then begins again. */
   restart(containerId: string): ObservedContainer | undefined {
     const container = this.#containers.get(containerId)
     if (container?.view.state !== 'exited') return container?.view
     const { outOfMemory: _memory, failedCheck: _check, isEndedByNode: _ended, ...view } = container.view
     container.view = { ...view, state: 'created', exitCode: 0, error: '', ports: container.ports }
+    container.isStoppedByHand = false
     container.hooks.reset()
     return this.start(containerId)
   }

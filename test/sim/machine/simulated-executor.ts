@@ -15,6 +15,7 @@ import {
   type ObservedContainer,
   preparationLost,
   type ResolvedTask,
+  type RestartObstacle,
   stepAborted,
   taskFailed,
 } from '../../../src/worker/executor.ts'
@@ -117,10 +118,15 @@ export class SimulatedExecutor implements Executor {
     return started
   }
 
-  async restartObstacle({ containerId }: ObservedContainer): Promise<'reboot' | undefined> {
+  async restartObstacle(
+    { containerId }: ObservedContainer,
+    soleWriterOf: readonly string[],
+  ): Promise<RestartObstacle | undefined> {
     await this.#engine.thawed()
     this.#check()
-    return this.#engine.isFromEarlierBoot(containerId) ? 'reboot' : undefined
+    if (this.#engine.isFromEarlierBoot(containerId)) return 'reboot'
+    if (this.#engine.isStoppedByHand(containerId)) return 'stopped'
+    return soleWriterOf.some((name) => this.#engine.writtenByHand.has(name)) ? 'writer' : undefined
   }
 
   async restart({ containerId }: ObservedContainer): Promise<ObservedContainer> {
