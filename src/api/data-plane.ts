@@ -250,10 +250,18 @@ export interface DataPlaneReport {
   readonly answersProbes?: boolean
   /** the tunnels to other nodes that lose probes; undefined if there are none, or if the node's version sends no probes */
   readonly brokenPaths?: readonly BrokenPath[]
+  /** the services with ports or routes whose task on this node stands in for one on a silent node; undefined from older versions */
+  readonly spares?: readonly SpareReport[]
   /** the node's IPv6 support; undefined if the machine has no IPv6 address, or runs an older version */
   readonly ipv6?: Ipv6Support
   /** What does not work on this node, for example because another program uses a published port or the kernel lacks a feature. */
   readonly problems: readonly DataPlaneProblem[]
+}
+
+export interface SpareReport {
+  readonly serviceId: string
+  /** false only if the node knows that nobody has come through a published port or a route */
+  readonly hasClients: boolean
 }
 
 /** A tunnel to another node on which probes have been lost for some time, in one direction or both. */

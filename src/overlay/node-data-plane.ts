@@ -57,6 +57,7 @@ import { StateFile } from './records/state-file.ts'
 import { DataPlaneReporter, type ReportBoard } from './report/data-plane-reporter.ts'
 import { forwardProblems } from './report/forward-policy.ts'
 import { hostAddresses, ownerOfPort } from './report/host-facts.ts'
+import { SpareWatch } from './report/spare-watch.ts'
 import { type KernelCounters, kernelCounters } from './report/statistics.ts'
 import { StepQueue } from './report/step-queue.ts'
 import { Encryption } from './wireguard/encryption.ts'
@@ -104,6 +105,7 @@ export class NodeDataPlane {
   readonly #leftovers: Leftovers
   readonly #paths: PathKeeper
   readonly #holds: HoldLimit
+  readonly #spares: SpareWatch
   /** Ids of end points that a container uses according to the saved state, but whose network links were lost in a reboot. */
   #linkless = new Set<string>()
   #forwardProblems: readonly DataPlaneProblem[] = []
@@ -152,6 +154,13 @@ export class NodeDataPlane {
       onEnd: (key) => void this.#queue.take([key]).catch(() => {}),
       clock: realClock(clock),
     })
+    this.#spares = new SpareWatch({
+      state: () => this.#store.state,
+      hasClients: async (taskId) => (await this.#kernel?.clientPackets(taskId)) !== 0,
+      onChange: onProblems,
+      clock,
+      log,
+    })
     this.#leftovers = new Leftovers({ engine: this.engine, forget: (endpointId) => this.detach(endpointId) })
     this.#encryption = new Encryption({
       config: { instance },
@@ -173,6 +182,7 @@ export class NodeDataPlane {
           encryption: { stage: this.#stage, unreached: this.#encryption.unreached().slice(0, MAX_REPORTED) },
         }),
         ...(this.#paths.report.length > 0 && { brokenPaths: this.#paths.report.slice(0, MAX_REPORTED) }),
+        ...(this.#spares.report.length > 0 && { spares: this.#spares.report }),
         problems: [
           ...this.#ports.problems,
           ...this.#egressProblems(),
@@ -245,6 +255,7 @@ export class NodeDataPlane {
     this.#complete = true
     const same = JSON.stringify(before) === JSON.stringify(change.self)
     await Promise.all([this.#queue.take(same ? keys : undefined), this.#save(change)])
+    this.#spares.follow(keys)
     if (!same) await this.refresh()
   }
 
@@ -368,6 +379,7 @@ export class NodeDataPlane {
     this.#closed = true
     this.#auditTimer?.cancel()
     this.#holds.endAll()
+    this.#spares.close()
     await this.#paths.close()
     await this.#queue.settled()
     this.#names.close()

@@ -452,6 +452,7 @@ export class Dispatcher {
       status: { state: 'ready', message: '', address },
       dataPathAddress: hello.dataPathAddress,
       downSince: runsNothing(hello.description) ? node.downSince : '',
+      ...(node.downSince && { lastDownSince: node.downSince }),
       readySince: (isResumed && node.status.state === 'ready' && node.readySince) || now,
     })
     void this.#write(nodeId, (node) => describedNode(registered(node), hello.description, now))

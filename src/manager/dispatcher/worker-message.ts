@@ -122,6 +122,7 @@ function parseStatus(value: unknown): TaskStatus {
     ...(Array.isArray(status.listeningPorts) && { listeningPorts: parsePorts(status.listeningPorts) }),
     ...(Array.isArray(status.quickPorts) && { quickPorts: parsePorts(status.quickPorts) }),
     ...(Array.isArray(status.missedPorts) && { missedPorts: parsePorts(status.missedPorts) }),
+    ...(status.isOnLoopback === true && { isOnLoopback: true }),
     ...(status.seenAfter !== undefined && { seenAfter: text(status.seenAfter, 'seenAfter') }),
     ...(status.restarts !== undefined && { restarts: parseRestarts(status.restarts) }),
     ...(restartPhase && { restartPhase }),
@@ -229,6 +230,12 @@ function parseDataPath(value: unknown): DataPlaneReport {
           encrypted: encrypted === true,
           mtu: within(mtu, 0, 65_535, 'mtu'),
         }
+      }),
+    }),
+    ...(report.spares !== undefined && {
+      spares: list(report.spares, 'spares', MAX_REPORTED, (each) => {
+        const { serviceId, hasClients } = fields(each, 'spare')
+        return { serviceId: text(serviceId, 'serviceId').slice(0, MAX_ID), hasClients: hasClients !== false }
       }),
     }),
     ...((report.ipv6 === 'address' || report.ipv6 === 'disabled') && { ipv6: report.ipv6 }),

@@ -3,10 +3,9 @@
 
 import { isBeforeTurn, serves } from '../../api/convergence/slot-task.ts'
 import { isUnknown, writesToMount } from '../../api/object-facts.ts'
-import type { Node, Task } from '../../api/objects.ts'
+import type { Task } from '../../api/objects.ts'
 import { compareTaskStates } from '../../api/spec.ts'
-import { TIMES } from '../../api/times.ts'
-import { formatTime, parseTime } from '../../lib/time/clock.ts'
+import { formatTime } from '../../lib/time/clock.ts'
 import { type Change, type StoreView, updateTo } from '../store/types.ts'
 import { unchanged } from '../store/unchanged.ts'
 import { currentRun } from '../tasks/job-runs.ts'
@@ -15,6 +14,7 @@ import { isGlobal, isJob, isOfGlobalService, replicas } from '../tasks/service-s
 import { hasEnded, isDown, isLive, isOlder, isRunning, keepsUnknownTasks, type Slot, slotsOf } from '../tasks/slots.ts'
 import { startsFirst } from '../tasks/update-run.ts'
 import type { ServicePlan } from './service-plan.ts'
+import { wasCutOff } from './was-cut-off.ts'
 
 type Verdict = 'stays' | 'stops' | 'open'
 
@@ -96,18 +96,8 @@ function verdictOf(plan: ServicePlan, view: StoreView, slot: Slot, task: Task, b
     view.tasksOfNode(nodeId).filter((one) => one.joinedTaskId === id && isWell(one)).length >
       joiners.filter(isSound).length
   const hasBetterClaim = (one: Task): boolean =>
-    hasToLeave || hasMoreJoiners(one) || isOlder(one, task) || (isSingle && !wasCutOff(plan, one, task))
+    hasToLeave || hasMoreJoiners(one) || isOlder(one, task) || (isSingle && !wasCutOff(view, one, task))
   return rivals.some((one) => servesLike(one, task) && hasBetterClaim(one)) ? 'stops' : 'stays'
-}
-
-/** Whether most nodes fell silent with the original's, but not the spare's. Then the leader's side was cut off, and the spare had no clients. */
-function wasCutOff(plan: ServicePlan, spare: Task, { unknownSince = '' }: Task): boolean {
-  const wasSilent = (node: Node): boolean =>
-    isDown(node)
-      ? parseTime(node.downSince) > parseTime(unknownSince) - TIMES.oneCutMs
-      : (node.readySince ?? '') > unknownSince
-  const silent = plan.nodes().filter(wasSilent)
-  return 2 * silent.length > plan.nodes().length && !silent.some(({ id }) => id === spare.nodeId)
 }
 
 /** Whether the task has a process that has not failed. One that its worker is restarting keeps its last error until it serves. */

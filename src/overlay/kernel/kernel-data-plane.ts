@@ -318,6 +318,12 @@ export class KernelDataPlane {
     return this.#rules.traffic(counted)
   }
 
+  /** How many packets of clients the task has had through published ports and routes. The count begins and ends as that of `traffic`. */
+  async clientPackets(taskId: string): Promise<number> {
+    const { routed } = await this.#mutex.run(() => this.#rules.count(this.#state, taskId))
+    return this.#rules.routedPackets(routed)
+  }
+
   /** Closes the sockets that this node's containers have for these connections. */
   closeSockets(connections: readonly Connection[]): void {
     this.#rules.closeSockets(connections)

@@ -172,27 +172,32 @@ export class RuleKeeper {
 
   /** Returns the traffic of a counted task. Can be called while a change is applied. */
   async traffic({ routed, bridged, sandbox }: CountedTask): Promise<Traffic> {
-    // concurrent calls share one listing
-    this.#counting ??= this.#countedPackets().finally(() => {
-      this.#counting = undefined
-    })
-    const [listings, packets, sockets] = await Promise.all([
+    const [listings, moved, sockets] = await Promise.all([
       Promise.all(routed.map((address) => this.#connections(address))),
-      this.#counting,
+      this.routedPackets(routed),
       sandbox === '' ? undefined : socketListing(this.#commands, sandbox),
     ])
     const inbound = bridged.length === 0 || sockets !== undefined ? inboundOf(sockets ?? '', bridged) : undefined
     const { unanswered, unserved } = inboundOf(sockets ?? '', [...routed, ...bridged])
     const tracked = listings.filter((listing) => listing === undefined || hasConnections(listing)).length
-    // Old versions of nft do not count packets (see NftDialect). Then the time is used, which always rises, so that the
-    // connections always count as active.
-    const moved = routed.reduce((sum, address) => sum + (packets.get(address) ?? this.#clock.nowMs()), 0)
     return {
       connections: tracked + (inbound?.connections ?? 1),
       packets: moved + (inbound?.segments ?? 0),
       unanswered,
       unserved,
     }
+  }
+
+  /** The packets of the connections that clients have opened to these addresses of a counted task. */
+  async routedPackets(routed: readonly string[]): Promise<number> {
+    // concurrent calls share one listing
+    this.#counting ??= this.#countedPackets().finally(() => {
+      this.#counting = undefined
+    })
+    const packets = await this.#counting
+    // Old versions of nft do not count packets (see NftDialect). Then the time is used, which always rises, so that the
+    // connections always count as active.
+    return routed.reduce((sum, address) => sum + (packets.get(address) ?? this.#clock.nowMs()), 0)
   }
 
   async #countedPackets(): Promise<ReadonlyMap<string, number>> {

@@ -22,6 +22,7 @@ export interface DataPlaneReporterOptions {
     | 'encryptionProblem'
     | 'encryption'
     | 'brokenPaths'
+    | 'spares'
     | 'problems'
   >
 }

@@ -6,6 +6,7 @@ import type { ProbeAnswer } from '../../../src/api/network-check.ts'
 import { completeRanges, DEFAULT_NODE_RANGES } from '../../../src/api/node-ranges.ts'
 import { untilAborted } from '../../../src/lib/async/scope.ts'
 import { CodedError } from '../../../src/lib/errors.ts'
+import { silentLog } from '../../../src/lib/log.ts'
 import { type Clock, sleep } from '../../../src/lib/time/clock.ts'
 import type { DataPlane, DataPlaneFacts, DrainOptions } from '../../../src/overlay/control/client.ts'
 import { Bypass } from '../../../src/overlay/probe/bypass.ts'
@@ -17,6 +18,7 @@ import {
   settledStage,
 } from '../../../src/overlay/records/desired-state.ts'
 import { HoldLimit } from '../../../src/overlay/records/hold-limit.ts'
+import { SpareWatch } from '../../../src/overlay/report/spare-watch.ts'
 
 const APPLY_MS = 5
 const POLL_MS = 50
@@ -37,6 +39,7 @@ export class SimulatedDataPlane implements DataPlane {
   readonly #clock: Clock
   readonly #kernel = new DesiredStore()
   readonly #holds: HoldLimit
+  readonly #spares: SpareWatch
   readonly #listeners = new Set<(report: DataPlaneReport) => void>()
   #report = QUIET_REPORT
   #queue: Promise<void> = Promise.resolve()
@@ -45,10 +48,19 @@ export class SimulatedDataPlane implements DataPlane {
   readonly changes: DesiredChange[] = []
   /** how long a task's connections remain active after its withdrawal; by default, a task has no connections */
   busyMs: (taskId: string) => number = () => 0
+  /** ids of the tasks that clients have reached through a published port or a route */
+  readonly visited = new Set<string>()
 
   constructor(options: { readonly clock: Clock }) {
     this.#clock = options.clock
     this.#holds = new HoldLimit({ store: () => this.#kernel, onEnd: () => {}, clock: options.clock })
+    this.#spares = new SpareWatch({
+      state: () => this.state,
+      hasClients: async (taskId) => this.visited.has(taskId),
+      onChange: () => this.say({ spares: this.#spares.report }),
+      clock: options.clock,
+      log: silentLog,
+    })
   }
 
   /** The state in the simulated kernel. This is a live view, which later calls change. */
@@ -107,8 +119,10 @@ export class SimulatedDataPlane implements DataPlane {
       await sleep(this.#clock, APPLY_MS)
       if (!change.complete && change.revision <= this.#kernel.state.revision)
         throw new CodedError('DATA_PLANE_ORDER', `revision ${change.revision} is not higher than the last one`)
-      this.#holds.follow(this.#kernel.apply(change))
+      const keys = this.#kernel.apply(change)
+      this.#holds.follow(keys)
       this.changes.push(change)
+      this.#spares.follow(keys)
       const { subnet, ipv6Prefix } = completeRanges(change.self?.ranges)
       if (subnet !== this.#report.nodeSubnet || ipv6Prefix !== this.#report.ipv6Prefix)
         this.say({ nodeSubnet: subnet, ipv6Prefix })
