@@ -1,5 +1,6 @@
 // The table of tasks for `service ps`, `node ps` and `stack ps`.
 
+import { isWanted, slotTask } from '../../api/convergence/slot-task.ts'
 import type { TaskJson } from '../../api/docker-json.ts'
 import { causeLine, withCause } from '../../api/observe/task-cause.ts'
 import { publishedTexts } from '../../api/publish-addresses.ts'
@@ -24,13 +25,19 @@ const MAX_CAUSE_WIDTH = 60
 const RECENT_MS = 5 * 60_000
 const ID_WIDTH = 12
 
+interface TaskListOptions {
+  readonly truncate?: boolean
+  /** Moves one task that runs to the first line, for scripts that take that line to find a container. */
+  readonly runningFirst?: boolean
+}
+
 /** Prints the tasks grouped by slot: the latest task of each slot, and its earlier tasks indented below. */
 export async function printTasks(
   context: Context,
   client: ApiClient,
   tasks: readonly TaskJson[],
   flags: Flags,
-  truncate = !flags.on('no-trunc'),
+  { truncate = !flags.on('no-trunc'), runningFirst = false }: TaskListOptions = {},
 ): Promise<void> {
   const names = new NameResolver(client, !flags.on('no-resolve'))
   const quiet = flags.on('quiet')
@@ -43,6 +50,7 @@ export async function printTasks(
   named.sort(
     (a, b) => compareNatural(a.name, b.name) || parseTime(b.task.CreatedAt ?? '') - parseTime(a.task.CreatedAt ?? ''),
   )
+  if (runningFirst) named.unshift(...named.splice(indexOfRunning(named.map(({ task }) => task)), 1))
   const format = flags.text('format') || (quiet ? '' : (context.config.tasksFormat ?? ''))
   const indent = format === '' || format.startsWith('table') ? ' \\_ ' : ''
   const rows = []
@@ -77,6 +85,19 @@ export async function printTasks(
   const said = truncate ? '' : tasks.map(({ Status }) => causeLine(Status.Cause, 'with-output')).join('\n')
   const lines = await lastLines(context, inTrouble(named, context.clock.wallMs()), said)
   if (lines.length > 0) context.stderr.write(`\n${lines.join('\n')}\n`)
+}
+
+/**
+ * The index of the first task that runs, or 0. A task that was told to stop is the last choice, even after one whose container is still
+ * starting: on a node that is down, it keeps the state `running`.
+ */
+function indexOfRunning(tasks: readonly TaskJson[]): number {
+  const choices = [
+    tasks.findIndex((task) => task.Status.State === 'running' && isWanted(slotTask(task))),
+    tasks.findIndex((task) => task.Status.State === 'starting' && isWanted(slotTask(task))),
+    tasks.findIndex((task) => task.Status.State === 'running'),
+  ]
+  return choices.find((index) => index >= 0) ?? 0
 }
 
 /** Returns the last failed task of each service. A failure is skipped if it is old and its slot has a running task again. */

@@ -187,7 +187,8 @@ export async function listTasks(context: Context, flags: Flags, operands: readon
   }
   const tasks = await client.json<TaskJson[]>('GET', '/tasks', { filters })
   const { printTasks } = await import('../task-list.ts')
-  await printTasks(context, client, tasks, flags, !flags.on('no-trunc') && !flags.on('quiet'))
+  const quiet = flags.on('quiet')
+  await printTasks(context, client, tasks, flags, { truncate: !flags.on('no-trunc') && !quiet, runningFirst: quiet })
   if (missing.length > 0) throw new CliError(missing.join('\n'))
 }
 
