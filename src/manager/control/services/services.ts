@@ -40,6 +40,7 @@ import { isDown } from '../../tasks/slots.ts'
 import { type ControlContext, proposeRemoval } from '../context.ts'
 import { beginsWithOne, equalsOne, type Filters, hasLabels } from '../filters.ts'
 import { randomName } from './random-name.ts'
+import { scaleDownWarnings } from './scale-down-warnings.ts'
 import { engineWarnings, serviceWarnings } from './service-warnings.ts'
 
 /**
@@ -125,6 +126,7 @@ export function specWarnings(view: StoreView, spec: ServiceSpec, before?: Servic
       ...serviceWarnings(spec, before),
       ...scheduleWarnings(view, spec, before),
       ...engineWarnings(view, spec),
+      ...scaleDownWarnings(view, spec),
       ...ofRoutes,
     ]),
   ]

@@ -25,6 +25,7 @@ import { isOfRemovedStack, removalOf } from '../../releases/trim-history.ts'
 import { proposeCurrent } from '../../store/propose-current.ts'
 import type { StoreView, Transaction } from '../../store/types.ts'
 import type { ControlContext } from '../context.ts'
+import { scaleDownWarnings } from '../services/scale-down-warnings.ts'
 import { loginWarnings, specWarnings } from '../services/services.ts'
 import { deployOutcome } from './deploy-outcome.ts'
 import { checkDeployment, checkSteps, requireRestorable } from './release-checks.ts'
@@ -97,6 +98,7 @@ export async function rollBackRelease(
   const isRepeated = view.get('release', context.objectId) !== undefined
   if (checkOnNodes && !isRepeated) await checkOnNodes(rollbackTarget(view, view.releasesOf(stack), request.Number))
   const asker: Asker = { caller, rights: rightsFor('rollback', rights) }
+  let ofScale: readonly string[] = []
   const stored = await store(context, caller, stack, (now): Intent => {
     const history = now.releasesOf(stack)
     const target = rollbackTarget(now, history, request.Number)
@@ -108,6 +110,7 @@ export async function rollBackRelease(
     const contents = [...revisionsIn(now, target).values()]
     const specs = contents.map(({ spec }) => spec)
     checkSteps(now, asker, stack, steps, specs)
+    ofScale = specs.flatMap((spec) => scaleDownWarnings(now, spec))
     return {
       cause: 'rollback',
       restores: target.number,
@@ -118,7 +121,8 @@ export async function rollBackRelease(
     }
   })
   const specs = [...revisionsIn(view, stored.release).values()].map(({ spec }) => spec)
-  return { ...stored, warnings: new Map([[specs[0]?.Name ?? '', rollbackWarnings(view, stack, specs)]]) }
+  const warnings = [...rollbackWarnings(view, stack, specs), ...ofScale]
+  return { ...stored, warnings: new Map([[specs[0]?.Name ?? '', warnings]]) }
 }
 
 /** Removes the stack's releases. This also stops a running release from making further changes. */

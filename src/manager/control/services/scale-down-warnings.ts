@@ -1,0 +1,50 @@
+// A scale down keeps the replicas with the oldest data, even if that data is out of reach and other replicas serve. The user must learn it.
+
+import type { Volume } from '../../../api/objects.ts'
+import type { ServiceSpec } from '../../../api/spec.ts'
+import { groupBy } from '../../../lib/collections/group-by.ts'
+import { someOf } from '../../../lib/text/some-of.ts'
+import { wholeView } from '../../rbac/scoped-view.ts'
+import type { StoreView } from '../../store/types.ts'
+import { standingTasks } from '../../tasks/restart-policy.ts'
+import { replicas, serviceKind } from '../../tasks/service-settings.ts'
+import { isDown, slotsOf } from '../../tasks/slots.ts'
+import { slotsWithData } from '../../volumes/seniority.ts'
+import { isLost, mountedNames } from '../../volumes/volume-users.ts'
+
+const MAX_NAMES = 3
+
+/**
+ * A warning for each node that withholds the data of replicas which stay when the stored service gets this spec. The texts name no
+ * volume, because a restricted caller may not see it; every caller sees the nodes.
+ */
+export function scaleDownWarnings(visible: StoreView, spec: ServiceSpec): readonly string[] {
+  const current = visible.byName('service', spec.Name ?? '')
+  if (!current || serviceKind(spec) !== 'replicated' || replicas(spec) >= replicas(current.spec)) return []
+  const view = wholeView(visible)
+  const standing = new Map(
+    slotsOf(view.tasksOfService(current.id), false).flatMap((slot) =>
+      standingTasks(current, slot).map((task) => [slot.slot, task] as const),
+    ),
+  )
+  if (standing.size <= replicas(spec)) return []
+  const kept = slotsWithData(view, { ...current, spec }).flatMap((slot) => standing.get(slot) ?? [])
+  const lost = kept.slice(0, replicas(spec)).flatMap((task) =>
+    view
+      .volumesOfSlot(task.serviceName, task.slot)
+      .filter((volume) => volume.storage !== 'shared' && isLost(view, volume))
+      .filter((volume) => mountedNames(task).some(({ name }) => name === volume.spec.Name))
+      .map((volume) => ({ replica: `${spec.Name}.${task.slot}`, place: placeOf(view, volume) })),
+  )
+  return [...groupBy(lost, ({ place }) => place)].map(([place, group]) => {
+    const names = someOf([...new Set(group.map(({ replica }) => replica))], MAX_NAMES)
+    return `the scale down keeps ${names}, whose data is ${place}. The oldest data comes first, so other replicas stop even if they serve`
+  })
+}
+
+function placeOf(view: StoreView, { nodeId }: Volume): string {
+  const node = view.get('node', nodeId)
+  if (!node) return `on the node ${nodeId}, which is not in the cluster`
+  const name = node.description.Hostname || nodeId
+  return isDown(node) ? `on the node ${name}, which is down` : `missing on the node ${name}`
+}
