@@ -104,6 +104,10 @@ export interface OverlayEndpoint {
   readonly replaced?: boolean
   /** true: the container is `lost`, and its service has other replicas */
   readonly hasSiblings?: boolean
+  /** true: the container is `replaced`, and was its service's single replica. Older nodes ignore it. */
+  readonly single?: boolean
+  /** true: the container is `single`, and this node sends new connections to its successor. Set by each node, never by a manager. */
+  readonly superseded?: boolean
   /** What this node's probes say about the node of a `lost` container; undefined if it sends none. Set by each node, never by a manager. */
   readonly contact?: Contact
   /**

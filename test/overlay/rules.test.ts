@@ -624,7 +624,7 @@ t.test('connections to a removed end point are deleted, except closing ones', as
   )
   silent({ contact: 'answers' })
   t.same(silent({ contact: 'silent', replaced: true }), ['gone', 'replaced'])
-  const replaced = { kind: 'replaced', address: '10.0.1.13', networkId: 'front', nodeNumber: 2, isDirectToo: true }
+  const replaced = { kind: 'replaced', address: '10.0.1.13', networkId: 'front', nodeNumber: 2, ending: 'all' }
   const long = other({ serving: false, lost: true, replaced: true, contact: 'long-silent' })
   t.same([node.change([long]).flows, node.change([long]).flows], [[replaced], []], 'direct ones later, and once')
   t.same(node.rules.full(node.store.state, []).flows.slice(1), [replaced])

@@ -1,5 +1,5 @@
 // What clients notice of a silence: requests while a lost manager returns, a database session through a cut, and connections that wait on
-// a task which has been replaced. n1 is the only manager, and runs no tasks. The proxy runs on n2.
+// a task which has been replaced, on a dead or a living host. n1 is the only manager, and runs no tasks. The proxy runs on n2.
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -209,3 +209,43 @@ t.test(
     t.same(bystander.lines(), [])
   },
 )
+
+t.test('the clients of a single replica leave it for its successor, although only its swarmd is gone', async (t) => {
+  await web.swarmctl('node', 'update', '--availability=pause', 'n2')
+  await web.create('twin', '--network=net', '--publish=8091:8080', '--label=io.swarmctl.http=http://twin.test:8080')
+  await web.create('pinned', on(n3), '--network=net')
+  await web.until(200, 'http://twin.test/', [], n2)
+  await until(t, 'the task without a successor runs', () => runs('pinned', n3))
+  await web.swarmctl('node', 'update', '--availability=active', 'n2')
+  const server = await inside(t, 'near', n2, ['node', '-e', HOLDS.replace('7000', '7001')])
+  await until(t, 'the server listens', () => server.lines('listens').length)
+  await until(t, 'the other task listens', async () => {
+    const ask = await inside(t, 'near', n2, ['wget', '-qO/dev/null', 'http://pinned:8080/'])
+    return (await ask.closed)[0] === 0
+  })
+  const waits = WAITS.replace('lost.test', 'twin.test')
+  const ways = [`${n2.address}:8091`, `${n2.address}:80`]
+  const names = ['twin:8080', 'tasks.twin:8080']
+  const clients = [outside(t, waits, ways), await inside(t, 'near', n2, ['node', '-e', waits, ...names])]
+  const all = [...ways, ...names].map((target) => `ended ${target}`).sort()
+  const ended = () => clients.flatMap(({ lines }) => lines()).sort()
+  const bystander = await inside(t, 'near', n2, ['node', '-e', waits, 'pinned:8080', 'tasks.pinned:8080'])
+  const outgoing = await inside(t, 'twin', n3, ['node', '-e', waits, 'near:7001'])
+  const openAt = async (service: string): Promise<number> => {
+    const { stdout } = await n3.docker(['exec', await containerOf(service, n3), 'netstat', '-tn'], { to: 'engine' })
+    return stdout.match(/:8080 .*ESTABLISHED/g)?.length ?? 0
+  }
+  await until(
+    t,
+    'all connections are open',
+    async () => (await openAt('twin')) >= all.length && (await openAt('pinned')) >= 2 && server.lines('holds').length,
+  )
+  t.same(ended(), [])
+  await n3.killSwarmd()
+  await until(t, 'the successor runs', () => runs('twin', n2))
+  await until(t, 'the clients are told', () => ended().length === all.length)
+  t.same(ended(), all)
+  await until(t, 'the original is told', async () => (await openAt('twin')) === 0)
+  t.same([...outgoing.lines(), ...server.lines('ended')], [], "the original's own connection stays")
+  t.same(bystander.lines(), [], 'so do those to a task without a successor')
+})

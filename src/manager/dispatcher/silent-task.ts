@@ -5,6 +5,7 @@ import type { OverlayEndpoint } from '../../api/data-plane.ts'
 import { isStoppedAttachment, isUnknown, writesToMount } from '../../api/object-facts.ts'
 import type { Task } from '../../api/objects.ts'
 import type { StoreView } from '../store/types.ts'
+import { isGlobal, isJob, replicas } from '../tasks/service-settings.ts'
 import { isToStop } from '../tasks/serving.ts'
 import { isDown, isOlder } from '../tasks/slots.ts'
 
@@ -14,7 +15,7 @@ type SlotView = Pick<StoreView, 'get' | 'tasksOfSlot' | 'volumesOfSlot'>
 export function silenceOf(
   view: SlotView,
   task: Task,
-): Pick<OverlayEndpoint, 'lost' | 'unknown' | 'replaced' | 'hasSiblings'> {
+): Pick<OverlayEndpoint, 'lost' | 'unknown' | 'replaced' | 'hasSiblings' | 'single'> {
   const lost = isDown(view.get('node', task.nodeId))
   if (!lost && !isUnknown(task)) return {}
   const mayStay = isUnknown(task) || !isToStop(task)
@@ -23,13 +24,16 @@ export function silenceOf(
   // A copy may take over while the node is down, and would lack what clients have written meanwhile.
   const mayFailOver = lost && view.volumesOfSlot(task.serviceName, task.slot).some(({ copies }) => copies.length > 0)
   const unknown = mayStay && hasServed && !mayFailOver && !ofSlot.some((one) => takesData(one, task))
-  const hasSiblings = lost && (view.get('service', task.serviceId)?.spec.Mode?.Replicated?.Replicas ?? 1) > 1
+  const spec = view.get('service', task.serviceId)?.spec
+  const hasSiblings = lost && (spec?.Mode?.Replicated?.Replicas ?? 1) > 1
   const replaced = lost && (!mayStay || ofSlot.some((one) => doesWorkOf(view, one, task)))
+  const single = replaced && spec !== undefined && !isJob(spec) && !isGlobal(spec) && replicas(spec) === 1
   return {
     ...(lost && { lost }),
     ...(unknown && { unknown }),
     ...(replaced && { replaced }),
     ...(hasSiblings && { hasSiblings }),
+    ...(single && { single }),
   }
 }
 

@@ -10,6 +10,7 @@ import { type DataPlaneConfig, gatewayIpv6 } from '../records/data-plane-config.
 import type { LocalAttachment } from '../records/desired-state.ts'
 import {
   type Connection,
+  clientTerm,
   closedIn,
   closingCalls,
   originOf,
@@ -60,7 +61,7 @@ export class ConnectionEnder {
     const outside = origins.flatMap(({ connection, isOutside }) => (isOutside ? [connection] : []))
     const terms = this.#terms(
       [...inside, ...told.map((one) => dataPlane.before(one) ?? one)],
-      lost.filter(({ isDirectToo }) => isDirectToo),
+      lost.filter(({ ending }) => ending !== 'balanced'),
     )
     try {
       const [closed] = await Promise.all([this.#close(terms), this.#prompter.prompt(outside)])
@@ -80,7 +81,7 @@ export class ConnectionEnder {
   /** The terms of the filter for each container, by the path of its network namespace. */
   #terms(
     connections: readonly Connection[],
-    peers: readonly { readonly address: string; readonly networkId: string }[],
+    peers: readonly Extract<FlowFlush, { kind: 'replaced' }>[],
   ): ReadonlyMap<string, readonly string[]> {
     const { locals, config } = this.#options
     const byAddress = groupBy(connections, ([address]) => address)
@@ -92,7 +93,9 @@ export class ConnectionEnder {
       terms.set(sandbox, [
         ...(terms.get(sandbox) ?? []),
         ...own.flatMap((address) => byAddress.get(shortAddress(address)) ?? []).map(socketTerm),
-        ...(byNetwork.get(networkId) ?? []).map(({ address }) => peerTerm(address)),
+        ...(byNetwork.get(networkId) ?? []).map(({ address, ending }) =>
+          (ending === 'all' ? peerTerm : clientTerm)(address),
+        ),
       ])
     }
     return terms

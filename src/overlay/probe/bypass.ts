@@ -1,5 +1,6 @@
 // Builds the desired state that this node applies. It consists of the leader's records, with the field `doubt` set on those end points that
-// this node should avoid because their task is dead or the tunnel to their node is broken, and `contact` on those whose node is down.
+// this node should avoid because their task is dead or the tunnel to their node is broken. Those whose node is down also get `contact` and
+// `superseded`.
 
 import {
   type Contact,
@@ -9,8 +10,10 @@ import {
   type OverlayEndpoint,
   type Peer,
 } from '../../api/data-plane.ts'
+import { SetMap } from '../../lib/collections/set-map.ts'
 import { overlayMtu, underlayMtu } from '../kernel/mtu.ts'
 import { type DesiredState, encryptionStage } from '../records/desired-state.ts'
+import { isSuperseded } from '../rules/ending.ts'
 import { type Findings, NO_FINDINGS } from './path-watch.ts'
 
 type ContactWith = (peer: Peer) => Contact | undefined
@@ -19,6 +22,7 @@ export class Bypass {
   readonly #contactWith: ContactWith
   readonly #records: () => DesiredState
   readonly #endpoints = new Map<string, OverlayEndpoint>()
+  readonly #idsOfService = new SetMap()
   #findings = NO_FINDINGS
 
   constructor(records: () => DesiredState, contactWith: ContactWith) {
@@ -34,9 +38,10 @@ export class Bypass {
   /** Call this after each change of the records. Returns `keys`, plus the keys of other end points whose marks have changed. */
   follow(keys: readonly DataPlaneKey[]): readonly DataPlaneKey[] {
     const ids = keys.flatMap(({ kind, id }) => (kind === 'end-point' ? [id] : []))
-    this.#update(ids)
+    const named = new Set(ids)
+    const all = [...keys, ...this.#update(ids).filter(({ id }) => !named.has(id))]
     const mayConcernAll = this.#findings.paths.length > 0 && ids.length < keys.length
-    return mayConcernAll ? [...keys, ...this.avoid(this.#findings)] : keys
+    return mayConcernAll ? [...all, ...this.avoid(this.#findings)] : all
   }
 
   /** Applies new findings. Returns the keys of the end points whose marks have changed. */
@@ -49,16 +54,48 @@ export class Bypass {
     const records = this.#records()
     const doubtOf = doubts(records, this.#findings)
     const contactOf = contacts(records, this.#contactWith)
-    const changed: DataPlaneKey[] = []
+    const changed = new Set<string>()
+    const services = new Set<string>()
     for (const id of ids) {
       const endpoint = records.endpoints.get(id)
       const doubt = endpoint && hasServed(endpoint) ? (endpoint.doubt ?? doubtOf(endpoint)) : undefined
       const contact = endpoint?.lost ? contactOf(endpoint.nodeNumber) : undefined
       const before = this.#endpoints.get(id)
-      if (doubt !== before?.doubt || contact !== before?.contact) changed.push({ kind: 'end-point', id })
-      const marks = (doubt ?? contact) && { ...(doubt && { doubt }), ...(contact && { contact }) }
-      if (endpoint) this.#endpoints.set(id, marks ? { ...endpoint, ...marks } : endpoint)
-      else this.#endpoints.delete(id)
+      if (doubt !== before?.doubt || contact !== before?.contact) changed.add(id)
+      const superseded = endpoint?.single && before?.superseded
+      const marks = (doubt ?? contact ?? superseded) && {
+        ...(doubt && { doubt }),
+        ...(contact && { contact }),
+        ...(superseded && { superseded }),
+      }
+      const known = endpoint ?? before
+      if (!known) continue
+      const service = `${known.serviceId}/${known.networkId}`
+      services.add(service)
+      if (endpoint) {
+        this.#endpoints.set(id, marks ? { ...endpoint, ...marks } : endpoint)
+        this.#idsOfService.add(service, id)
+      } else {
+        this.#endpoints.delete(id)
+        this.#idsOfService.delete(service, id)
+      }
+    }
+    for (const service of services) for (const id of this.#markSuperseded(service)) changed.add(id)
+    return [...changed].map((id) => ({ kind: 'end-point', id }))
+  }
+
+  /** Returns the ids of the end points whose mark has changed. It depends on all end points of the service. */
+  #markSuperseded(service: string): readonly string[] {
+    const ids = [...this.#idsOfService.of(service)]
+    const all = ids.map((id) => this.#endpoints.get(id)!)
+    const changed: string[] = []
+    for (const [at, id] of ids.entries()) {
+      const endpoint = all[at]!
+      if (!endpoint.single) continue
+      const superseded = isSuperseded(endpoint, all)
+      if (superseded === (endpoint.superseded ?? false)) continue
+      this.#endpoints.set(id, { ...endpoint, superseded })
+      changed.push(id)
     }
     return changed
   }

@@ -1,5 +1,5 @@
-// Remembers the connections that this node has ended with the tasks of a silent node. The resets were lost in the silence. If the node
-// returns and a task goes on, that task would wait forever on its end of such a connection, so the node is told when it answers again.
+// Remembers the connections that this node has ended with the tasks of a node that is down. The resets may not have reached them. A task
+// that goes on would wait forever on its end of such a connection, so its node is told as soon as it answers.
 
 import type { Connection } from '../rules/open-connections.ts'
 

@@ -90,6 +90,11 @@ export function peerTerm(address: string): string {
   return `( dst ${bracketed(address)} )`
 }
 
+/** Like `peerTerm`, but only for sockets that have connected to the peer, which `ss` recognises by their ephemeral port. */
+export function clientTerm(address: string): string {
+  return `( dst ${bracketed(address)} and autobound )`
+}
+
 /** The kernel limits the size of a filter. */
 const TERMS_PER_CALL = 100
 /** A socket that has got its peer's FIN waits for nothing, and may have data that its program has not read yet. */

@@ -15,7 +15,7 @@ import { SetMap } from '../../lib/collections/set-map.ts'
 import { type DataPlaneConfig, gatewayIpv6, gatewayNetwork } from '../records/data-plane-config.ts'
 import type { DesiredState, LocalAttachment } from '../records/desired-state.ts'
 import { dataPlaneTables } from './data-plane-tables.ts'
-import { type Ending, endingOf, isGone, isSilent } from './ending.ts'
+import { type Ending, endingOf, endsMore, isGone, isSilent } from './ending.ts'
 import { additions, addressFragment, difference, EMPTY_FRAGMENT, type Fragment, type Scripts } from './fragment.ts'
 import { type FragmentId, FragmentMap } from './fragment-map.ts'
 import { type HostLinks, hostLinksFragment, hostTable, NO_HOST_LINKS } from './host-table.ts'
@@ -237,20 +237,14 @@ export class RuleSet {
     const now = this.#endpoints.get(endpointKey(before))
     // A task whose record is removed does not return, and another one may get its address.
     const ending = now ? endingOf(now) : isSilent(before) ? 'all' : 'none'
-    return [ending, 'all'].includes(endingOf(before)) ? [] : this.#endedFlows(state, before, ending)
+    return endsMore(ending, endingOf(before)) ? this.#endedFlows(state, before, ending) : []
   }
 
   #endedFlows({ networks }: DesiredState, endpoint: OverlayEndpoint, ending: Ending): readonly FlowFlush[] {
     if (ending === 'none') return []
     const { networkId, nodeNumber } = endpoint
     const addresses = addressesIn(this.#options.config, endpoint, networks.get(networkId) ?? { ingress: false })
-    return addresses.map((address) => ({
-      kind: 'replaced',
-      address,
-      networkId,
-      nodeNumber,
-      isDirectToo: ending === 'all',
-    }))
+    return addresses.map((address) => ({ kind: 'replaced', address, networkId, nodeNumber, ending }))
   }
 
   /** Addresses of all end points to which connections may exist. */

@@ -5,6 +5,7 @@
 // point: for two minutes, conntrack would send its repetitions there, and also a new connection from the same client port.
 
 import { shortAddress } from '../../lib/ip/cidr.ts'
+import type { Ending } from './ending.ts'
 import type { Connection } from './open-connections.ts'
 
 export type FlowFlush =
@@ -14,13 +15,13 @@ export type FlowFlush =
   | { readonly kind: 'doubted'; readonly address: string }
   /** Deletes TCP connections to this end point, because its record was removed, or it was lost with its node. */
   | { readonly kind: 'gone'; readonly address: string }
-  /** Ends the balanced TCP connections to this end point at their clients. With `isDirectToo`, also all other connections to and from it. */
+  /** Ends TCP connections with this end point at their other ends. */
   | {
       readonly kind: 'replaced'
       readonly address: string
       readonly networkId: string
       readonly nodeNumber: number
-      readonly isDirectToo: boolean
+      readonly ending: Exclude<Ending, 'none'>
     }
   /** Closes the sockets of these connections, because another node has ended them while it could not reach this one. */
   | { readonly kind: 'ended'; readonly connections: readonly Connection[] }
