@@ -67,6 +67,13 @@ export interface MissingImage {
  */
 export type RestartObstacle = 'reboot' | 'shared' | 'stopped' | 'writer'
 
+export interface RestartFacts {
+  /** the volumes that no other container may write to while this one runs */
+  readonly soleWriterOf?: readonly string[] | undefined
+  /** true if the worker has stopped the container, perhaps before its own restart */
+  readonly isOwnStop?: boolean
+}
+
 export interface EngineLoss {
   /** Whether the engine has live-restore. Without it, no container survives a restart of the engine. */
   readonly hasLiveRestore: boolean
@@ -126,11 +133,8 @@ export interface Executor {
    * refuses, the watcher first gets the container with its exit code: 126 or 127 for a bad command, otherwise 128.
    */
   start(container: ObservedContainer, signal: AbortSignal): Promise<ObservedContainer>
-  /**
-   * Why an ended container must not start again; undefined if it may.
-   * @param soleWriterOf the volumes that no other container may write to while this one runs
-   */
-  restartObstacle(container: ObservedContainer, soleWriterOf: readonly string[]): Promise<RestartObstacle | undefined>
+  /** Why an ended container must not start again; undefined if it may. */
+  restartObstacle(container: ObservedContainer, facts: RestartFacts): Promise<RestartObstacle | undefined>
   /** Starts an ended container again, as `start` does. Its `post_start` and `pre_stop` hooks then count as not run. */
   restart(container: ObservedContainer, signal: AbortSignal): Promise<ObservedContainer>
   /** Whether the process of a container that was last seen running still exists; undefined if unknown. Works while the engine is down. */

@@ -138,7 +138,8 @@ export async function executorConformance(t: Test, bench: Workbench): Promise<vo
   await t.test('an ended container starts again as another run', async (t) => {
     const first = await started('steady')
     const ended = (await bench.wait(executor.stop(first, never), 'stop'))!
-    t.equal(await bench.wait(executor.restartObstacle(ended, []), 'the check'), undefined)
+    t.equal(await bench.wait(executor.restartObstacle(ended, {}), 'the check'), undefined)
+    t.equal(await bench.wait(bench.former.restartObstacle(ended, {}), 'the check'), 'stopped', 'as others see the stop')
     const second = await bench.wait(executor.restart(ended, never), 'restart')
     t.match(second, { containerId: first.containerId, state: 'running' })
     t.not(second.startedAt, first.startedAt)

@@ -327,3 +327,15 @@ t.test('a crashed container waits while another one has its volume writable that
   await clock.advance(3_000)
   t.same(moments, ['web start'])
 })
+
+t.test('a worker that restarts does not take its own stop of an unhealthy container for that of a user', async (t) => {
+  const { clock, engine, cut, own, restartWorker } = await cluster([web()], {
+    health: [{ afterMs: 100, verdict: 'healthy' }],
+  })
+  await cut()
+  engine.setHealth('web', 'unhealthy')
+  await clock.advance(2_000)
+  await restartWorker()
+  await clock.advance(30_000)
+  t.match(own(), { State: 'running', Restarts: 1 })
+})

@@ -23,6 +23,7 @@ import {
   type ProxyAccess,
   preparationLost,
   type ResolvedTask,
+  type RestartFacts,
   type RestartObstacle,
   taskFailed,
 } from '../executor.ts'
@@ -459,12 +460,12 @@ export class DockerExecutor implements Executor {
 
   async restartObstacle(
     { containerId }: ObservedContainer,
-    soleWriterOf: readonly string[],
+    { soleWriterOf = [], isOwnStop }: RestartFacts,
   ): Promise<RestartObstacle | undefined> {
     const inspected = await this.#inspect(containerId)
     if (await this.#exits.hasRestartedSince(inspected.State.FinishedAt ?? '')) return 'reboot'
     if (await writesSharedVolume(this.#engine, inspected)) return 'shared'
-    if (await this.#tracker.stops.isStoppedByHand(inspected)) return 'stopped'
+    if (!isOwnStop && (await this.#tracker.stops.isStoppedByHand(inspected))) return 'stopped'
     return (await hasOtherWriter(this.#engine, inspected, soleWriterOf)) ? 'writer' : undefined
   }
 

@@ -105,7 +105,7 @@ function whileDown(view: TaskView, own: RestartView, container: ObservedContaine
 /** The owner's restart makes a new network namespace. As with a leader, the joiner follows whatever its own restart policy says. */
 function withOwner(view: TaskView, own: RestartView, container: ObservedContainer): Step {
   if (container.state === 'running') return stopStep(view, container)
-  if (refusalOf(own.outage) || view.status.isStoppedByHand) return nextStep({ ...view, owner: 'ended' })
+  if (refusalOf(own.outage)) return nextStep({ ...view, owner: 'ended' })
   return view.owner === 'ready' ? restart(own, container) : REST
 }
 

@@ -867,9 +867,10 @@ export class TaskManager implements ContainerWatcher {
     const { executor, volumes, clock } = this.#options
     const { task } = entry
     if (!task) return
+    const isOwnStop = entry.unhealthy || entry.status.restartPhase === 'with-owner'
     const obstacle = (await volumes?.hasCopies(task))
       ? 'copies'
-      : await executor.restartObstacle(container, task.soleWriterOf ?? [])
+      : await executor.restartObstacle(container, { soleWriterOf: task.soleWriterOf, isOwnStop })
     const checkedMs = clock.nowMs()
     entry.outage = { sinceMs: checkedMs, failures: 0, ...entry.outage, verdict: obstacle ?? 'allowed', checkedMs }
     if (obstacle !== 'stopped') return

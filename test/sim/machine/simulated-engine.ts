@@ -65,7 +65,7 @@ interface SimulatedContainer {
   whenEnded: (() => void)[]
   startedMs?: number
   isFromEarlierBoot?: boolean
-  isStoppedByHand?: boolean
+  wasStopped?: boolean
 }
 
 const DEFAULT_GRACE_MS = 10_000
@@ -183,7 +183,7 @@ export class SimulatedEngine {
   stopByHand(taskId: string): void {
     const container = this.#ofTask(taskId)
     if (container?.view.state !== 'running') return
-    container.isStoppedByHand = true
+    container.wasStopped = true
     this.#end(container, 0)
   }
 
@@ -267,8 +267,8 @@ export class SimulatedEngine {
     return this.#containers.get(containerId)?.isFromEarlierBoot === true
   }
 
-  isStoppedByHand(containerId: string): boolean {
-    return this.#containers.get(containerId)?.isStoppedByHand === true
+  wasStopped(containerId: string): boolean {
+    return this.#containers.get(containerId)?.wasStopped === true
   }
 
   /** Starts an ended container, whose script then begins again. */
@@ -277,7 +277,7 @@ export class SimulatedEngine {
     if (container?.view.state !== 'exited') return container?.view
     const { outOfMemory: _memory, failedCheck: _check, isEndedByNode: _ended, ...view } = container.view
     container.view = { ...view, state: 'created', exitCode: 0, error: '', ports: container.ports }
-    container.isStoppedByHand = false
+    container.wasStopped = false
     container.hooks.reset()
     return this.start(containerId)
   }
@@ -352,6 +352,7 @@ export class SimulatedEngine {
     const container = this.#containers.get(containerId)
     if (!container) return undefined
     if (container.view.state === 'running') {
+      container.wasStopped = true
       this.onMoment(container.task.id, 'signal')
       this.onStopSignal(container.view.taskId)
       this.onProgram(container.task, { kind: 'signal' })

@@ -15,6 +15,7 @@ import {
   type ObservedContainer,
   preparationLost,
   type ResolvedTask,
+  type RestartFacts,
   type RestartObstacle,
   stepAborted,
   taskFailed,
@@ -30,6 +31,8 @@ export class SimulatedExecutor implements Executor {
   readonly #clock: Clock
   /** ids of tasks that have files on the machine */
   readonly #files = new Set<string>()
+  /** ids of the containers whose last run this process has stopped */
+  readonly #stopped = new Set<string>()
   /** set while the watch waits for the engine */
   #waiting: ContainerWatcher | undefined
   #watcher: ContainerWatcher | undefined
@@ -120,12 +123,13 @@ export class SimulatedExecutor implements Executor {
 
   async restartObstacle(
     { containerId }: ObservedContainer,
-    soleWriterOf: readonly string[],
+    { soleWriterOf = [], isOwnStop }: RestartFacts,
   ): Promise<RestartObstacle | undefined> {
     await this.#engine.thawed()
     this.#check()
     if (this.#engine.isFromEarlierBoot(containerId)) return 'reboot'
-    if (this.#engine.isStoppedByHand(containerId)) return 'stopped'
+    const isOwn = isOwnStop || this.#stopped.has(containerId)
+    if (!isOwn && this.#engine.wasStopped(containerId)) return 'stopped'
     return soleWriterOf.some((name) => this.#engine.writtenByHand.has(name)) ? 'writer' : undefined
   }
 
@@ -134,6 +138,7 @@ export class SimulatedExecutor implements Executor {
     await this.#wait(this.#engine.behaviourAt(containerId)?.startMs ?? DEFAULT_MS.start)
     await this.#engine.thawed()
     this.#check()
+    this.#stopped.delete(containerId)
     const started = this.#engine.restart(containerId)
     if (!started) throw preparationLost('starting container failed: No such container')
     return started
@@ -168,6 +173,7 @@ export class SimulatedExecutor implements Executor {
     const left = new Promise<never>((_, reject) => {
       signal.addEventListener('abort', () => reject(stepAborted()), { once: true })
     })
+    this.#stopped.add(container.containerId)
     const stopped = await Promise.race([this.#engine.stop(container.containerId), left])
     this.#check()
     return stopped
