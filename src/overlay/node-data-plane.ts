@@ -156,7 +156,11 @@ export class NodeDataPlane {
     })
     this.#spares = new SpareWatch({
       state: () => this.#store.state,
-      hasClients: async (taskId) => (await this.#kernel?.clientPackets(taskId)) !== 0,
+      hasClients: async (taskId) => {
+        // The kernel counts only for end points that it has got.
+        await this.#queue.settled()
+        return (await this.#kernel?.clientPackets(taskId)) !== 0
+      },
       onChange: onProblems,
       clock,
       log,

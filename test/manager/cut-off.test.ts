@@ -71,8 +71,15 @@ const CASES: Readonly<Record<string, readonly [Cut, 'original' | 'spare']>> = {
   'somebody came to a spare on its network': [{ services: { db, web }, clients: { web: true } }, 'spare'],
   'its node did not count clients': [{ services: { db: on([], PUBLISHED) } }, 'spare'],
   'it had a port in host mode': [{ services: { db: on([], HOST_PORT) } }, 'spare'],
-  'the other node fell silent much later': [{ services: { db }, downApartMs: 20_000 }, 'spare'],
-  'the other node returned much earlier': [{ services: { db }, backApartMs: 20_000 }, 'spare'],
+  'a node without a client was away for a shorter time': [
+    { services: { db }, downApartMs: 20_000, backApartMs: 20_000 },
+    'original',
+  ],
+  'the node of a client fell silent much later': [
+    { services: { db, app: on(['back']) }, downApartMs: 20_000 },
+    'spare',
+  ],
+  'the node of a client returned much earlier': [{ services: { db, app: on(['back']) }, backApartMs: 20_000 }, 'spare'],
 }
 
 for (const [what, [cut, left]] of Object.entries(CASES))

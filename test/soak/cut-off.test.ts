@@ -5,7 +5,9 @@ import { ask } from '../e2e/support/outside.ts'
 import { ownCluster } from './own-lab.ts'
 
 const WAIT_MS = 180_000
-const PORTS = { used: 8081, quiet: 8082 }
+/** Several spares start together, and each must be judged by its own counter. */
+const QUIET = ['quiet1', 'quiet2', 'quiet3', 'quiet4']
+const USED_PORT = 8080
 
 const cluster = await ownCluster(t, { workers: 2 })
 const { lab } = cluster
@@ -30,18 +32,23 @@ function runsOn(service: string, node: RegExp): Promise<string> {
 
 t.test('a spare that has had a client stays, and one that has had none gives way to its original', async (t) => {
   await swarmctl('node', 'update', '--availability=pause', 'n1')
-  for (const [name, port] of Object.entries(PORTS))
+  for (const [at, name] of ['used', ...QUIET].entries())
     await swarmctl(
       ...['service', 'create', '-d', '--no-resolve-image', '--label=io.swarmctl.pull-policy=never', `--name=${name}`],
-      ...[`--publish=${port}:8080`, '--health-cmd=wget -qO- http://127.0.0.1:8080/', '--health-interval=1s', 'hello:1'],
+      ...[
+        `--publish=${USED_PORT + at}:8080`,
+        '--health-cmd=wget -qO- http://127.0.0.1:8080/',
+        '--health-interval=1s',
+        'hello:1',
+      ],
     )
-  const original = await runsOn('quiet', /^n[23]/)
+  const originals = await Promise.all(QUIET.map((name) => runsOn(name, /^n[23]/)))
   await runsOn('used', /^n[23]/)
   await swarmctl('node', 'update', '--availability=active', 'n1')
   await Promise.all([lab.cut('n1', 'n2'), lab.cut('n1', 'n3')])
   const spare = await runsOn('used', /^n1/)
-  await runsOn('quiet', /^n1/)
-  await cluster.waitFor('the spare answers', async () => (await ask(lab, n1.address, PORTS.used)).hostname, WAIT_MS)
+  await Promise.all(QUIET.map((name) => runsOn(name, /^n1/)))
+  await cluster.waitFor('the spare answers', async () => (await ask(lab, n1.address, USED_PORT)).hostname, WAIT_MS)
   const isNoted = async (): Promise<boolean> =>
     (await n1.exec(['cat', '/run/swarmd/net/swarmd-net.log'])).stdout.includes('has had a client')
   await cluster.waitFor('the client is noted', isNoted, WAIT_MS)
@@ -50,6 +57,6 @@ t.test('a spare that has had a client stays, and one that has had none gives way
     const told = await cluster.docker(n1, 'events', '--since=1h', '--until=0s', '--filter=event=task_drop')
     return told.split('\n').filter(Boolean)
   }
-  await cluster.waitFor('both are decided', async () => (await drops()).length === 2, WAIT_MS)
-  t.same([await running('used'), await running('quiet')], [[spare], [original]])
+  await cluster.waitFor('all are decided', async () => (await drops()).length === QUIET.length + 1, WAIT_MS)
+  t.same((await Promise.all(['used', ...QUIET].map(running))).flat(), [spare, ...originals])
 })

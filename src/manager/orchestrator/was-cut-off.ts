@@ -11,12 +11,12 @@ export function wasCutOff(view: StoreView, spare: Task, { unknownSince = '', nod
   const cutMs = parseTime(unknownSince)
   const nodes = view.list('node')
   const backMs = parseTime(view.get('node', nodeId)?.readySince ?? '')
-  // A node that went down long before says nothing about this cut.
-  const lost = nodes.filter((node) => wasAway(node, cutMs, backMs) && downMs(node) > cutMs - TIMES.oneCutMs)
-  const dead = nodes.filter((node) => isDown(node) && wasAway(node, cutMs, backMs))
-  const awayIds = new Set([...lost, ...dead].map(({ id }) => id))
-  if (2 * lost.length <= nodes.length || awayIds.has(spare.nodeId)) return false
+  const wasSilent = (node: Node): boolean =>
+    isDown(node) ? parseTime(node.downSince) > cutMs - TIMES.oneCutMs : (node.readySince ?? '') > unknownSince
+  const silent = nodes.filter(wasSilent)
+  if (2 * silent.length <= nodes.length || silent.some(({ id }) => id === spare.nodeId)) return false
 
+  const awayIds = new Set(nodes.filter((node) => wasAway(node, cutMs, backMs)).map(({ id }) => id))
   const linked = linkedTasks(view, spare)
   const services = new Set(linked.map(({ serviceId }) => serviceId))
   // The spare of a linked service may be removed already, but its node remembers its clients.
@@ -33,15 +33,11 @@ export function wasCutOff(view: StoreView, spare: Task, { unknownSince = '', nod
   return linked.filter(hasRunHere).every((task) => isSpare(task) && !mayHaveUnseenClients(view, task))
 }
 
-/** Whether the node fell silent with the original's node or earlier, and has not returned before it. */
+/** Whether the node was silent for as long as the original's node, so that its tasks have never learnt of the spare. */
 function wasAway(node: Node, cutMs: number, backMs: number): boolean {
-  const isLongBack = !isDown(node) && !(parseTime(node.readySince ?? '') > backMs - TIMES.backAfterSilenceMs)
-  return !isLongBack && downMs(node) < cutMs + TIMES.defaultPeriodMs
-}
-
-/** NaN if the node has never been down. */
-function downMs({ downSince, lastDownSince = '' }: Node): number {
-  return parseTime(downSince || lastDownSince)
+  const { downSince, lastDownSince = '', readySince = '' } = node
+  const isBackWithIt = parseTime(readySince) > backMs - TIMES.backAfterSilenceMs
+  return (isDown(node) || isBackWithIt) && parseTime(downSince || lastDownSince) < cutMs + TIMES.defaultPeriodMs
 }
 
 /** The tasks of the spare's service, and all that share a network with it, also through others: those may pass their clients' writes on. */

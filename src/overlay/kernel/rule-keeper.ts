@@ -162,7 +162,11 @@ export class RuleKeeper {
 
   /** Starts counting the task's packets, unless they are already counted. */
   async count(state: DesiredState, taskId: string): Promise<CountedTask> {
-    if (!this.#counted.has(taskId)) await this.#runOrLoad(this.#rules.drain(state, taskId), state)
+    if (!this.#counted.has(taskId)) {
+      await this.#runOrLoad(this.#rules.drain(state, taskId), state)
+      // A listing that has begun lacks the new counters.
+      this.#counting = undefined
+    }
     this.#counted.set(taskId, true)
     const addresses = this.#rules.addressesOf(state, taskId)
     const all = new Set([...addresses.routed, ...addresses.bridged])
