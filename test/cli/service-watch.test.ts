@@ -156,6 +156,30 @@ t.test('the wait for a job ends when all tasks are complete, or at the third fai
   t.match(stageAfter([[on('n1', 'complete'), on('n2', 'running')]], everywhere), { kind: 'converged' }, 'n2 is down')
 })
 
+t.test('the wait for a global job does not end while a node is silent for less than a minute', async (t) => {
+  const JobIteration = { Index: 1 }
+  const service = { ID: 's', Spec: { Mode: { GlobalJob: {} } }, JobStatus: { JobIteration } } as ServiceJson
+  const watch = new ServiceWatch({ isNew: true })
+  const look = (seconds: number, State: string, desired: string): Stage['kind'] => {
+    const tasks = [task('complete', 'complete'), task('running', desired, '', { NodeID: 'n2' })]
+    const nodes = [node('n1'), node('n2', { Status: { State } })]
+    return watch.look(
+      { service, tasks: tasks.map((one) => ({ ...one, Slot: 0, JobIteration })), nodes },
+      seconds * 1_000,
+    ).stage.kind
+  }
+  t.same(
+    [
+      look(0, 'ready', 'complete'),
+      look(100, 'down', 'complete'),
+      look(150, 'down', 'shutdown'),
+      look(155, 'ready', 'shutdown'),
+    ],
+    Array(4).fill('coming'),
+  )
+  t.equal(look(161, 'down', 'shutdown'), 'converged')
+})
+
 t.test('the wait reports that no node fits, and ends after a while unless there is a deadline', async (t) => {
   const err = 'no suitable node (scheduling constraints not satisfied on 1 node)'
   const pending = [task('pending', 'running', err, { NodeID: '' })]

@@ -48,6 +48,8 @@ export interface Reading {
   readonly tasks: readonly TaskJson[]
   /** Nodes that are not down. */
   readonly activeNodes: ReadonlySet<string>
+  /** Nodes that have gone down so recently that a job still waits for them. */
+  readonly awaitedNodes?: ReadonlySet<string>
   readonly rollback: boolean
   /** wall time of the managers */
   readonly wallMs?: number
@@ -293,7 +295,7 @@ class GlobalJobProgress implements ProgressTracker {
   #nodes: ReadonlySet<string> | undefined
 
   next(reading: Reading): Step {
-    const { service, tasks, activeNodes } = reading
+    const { service, tasks, activeNodes, awaitedNodes } = reading
     const own = ofIteration(tasks, service.JobStatus?.JobIteration?.Index ?? 0)
     const lines: ProgressLine[] = []
     if (!this.#nodes) {
@@ -305,9 +307,8 @@ class GlobalJobProgress implements ProgressTracker {
     }
     const left = leftNodes(own)
     const isComplete = (node: string) => own.some((task) => task.NodeID === node && task.Status.State === 'complete')
-    const nodes = new Set(
-      [...this.#nodes].filter((node) => (activeNodes.has(node) && !left.has(node)) || isComplete(node)),
-    )
+    const mayWork = (node: string) => (activeNodes.has(node) && !left.has(node)) || awaitedNodes?.has(node)
+    const nodes = new Set([...this.#nodes].filter((node) => mayWork(node) || isComplete(node)))
     const awaited = own.filter(({ NodeID = '' }) => nodes.has(NodeID))
     const byNode = firstTasks(awaited, nodeOf, byObservedState)
     if (nodes.size <= MAX_LINES) for (const [node, task] of byNode) lines.push(jobLine(node, task))

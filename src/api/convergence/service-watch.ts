@@ -120,6 +120,8 @@ export class ServiceWatch {
   readonly #onProbation = new Set<string>()
   /** The managers' wall time minus the caller's `nowMs`, estimated from the timestamps of tasks. */
   #wallOffsetMs = Number.NEGATIVE_INFINITY
+  /** By node id: when it was seen to go down. Its job's task counts as given up for a moment after its return too. */
+  readonly #downAtMs = new Map<string, number>()
   readonly #noProgress = new NoProgressTimer()
 
   constructor(options: WatchOptions) {
@@ -157,7 +159,16 @@ export class ServiceWatch {
     const wallMs = this.#wallMs(reading, nowMs)
     const known = new Set(tasks.map(({ ID }) => ID))
     const outdated = reading.outdated?.filter(({ ID }) => !known.has(ID))
-    const step = this.#tracker.next({ service, tasks, outdated, activeNodes, rollback: isRollingBack, wallMs })
+    const awaitedNodes = this.#awaitedNodes(reading.nodes, nowMs)
+    const step = this.#tracker.next({
+      service,
+      tasks,
+      outdated,
+      activeNodes,
+      awaitedNodes,
+      rollback: isRollingBack,
+      wallMs,
+    })
     // The managers pause an update if a task ends early. The pause is no failure if every slot has completed its work.
     const isWorkDone = step.converged && step.slots.length > 0 && step.slots.every((slot) => isDone(service.Spec, slot))
     if (state === 'paused' && !isWorkDone) return end(`service update paused: ${message}`)
@@ -169,13 +180,21 @@ export class ServiceWatch {
         isRollingBack,
       }
     }
-    const awaitsPort = service.UpdateWaitsFor === 'port' || service.UpdateWaitsFor === 'listener'
-    const isThere = step.converged && !(isUpdating(service) && awaitsPort)
+    const isThere = step.converged && !(isUpdating(service) && service.UpdateWaitsFor === 'port')
     if (!isThere) this.#convergedAtMs = undefined
     const stage =
       this.#failed(service, step) ??
       (isThere ? this.#there(service, step, nowMs, wallMs) : this.#coming(reading, step, nowMs, wallMs))
     return { lines: step.lines, stage: this.#stalled(reading, stage, nowMs) ?? stage, isRollingBack }
+  }
+
+  #awaitedNodes(nodes: readonly NodeJson[], nowMs: number): ReadonlySet<string> {
+    for (const { ID, Status } of nodes)
+      if (Status?.State === 'down' && !this.#downAtMs.has(ID))
+        this.#downAtMs.set(ID, this.#startedAtMs === undefined ? -Infinity : nowMs)
+    const isAwaited = ({ ID, Spec }: NodeJson): boolean =>
+      Spec.Availability !== 'drain' && nowMs - (this.#downAtMs.get(ID) ?? -Infinity) < TIMES.silentJobMs
+    return new Set(nodes.filter(isAwaited).map(({ ID }) => ID))
   }
 
   #wallMs({ tasks, wallMs = 0 }: Reading, nowMs: number): number {

@@ -21,7 +21,11 @@ export function jobProblem(view: StoreView, job: Service, nowMs: number): Proble
   // Skip `pre_start` jobs, whose release reports their failures, one-off commands, and jobs that a user has paused.
   if (standInOf(job) || job.schedule?.pausedBy !== undefined) return undefined
   const finding =
-    hangingRun(view, job, nowMs) ?? failed(view, job) ?? stalled(view, job, nowMs) ?? missed(job) ?? stuck(job, nowMs)
+    hangingRun(view, job, nowMs) ??
+    failed(view, job, nowMs) ??
+    stalled(view, job, nowMs) ??
+    missed(job) ??
+    stuck(job, nowMs)
   return finding && ofService(view, job, finding)
 }
 
@@ -33,8 +37,8 @@ export function failedRuns({ runs }: Service): readonly JobRun[] {
     .filter(({ outcome }) => outcome === 'failed' || outcome === 'timed out')
 }
 
-function failed(view: StoreView, job: Service): Finding | undefined {
-  const deployed = deployedRun(view, job)
+function failed(view: StoreView, job: Service, nowMs: number): Finding | undefined {
+  const deployed = deployedRun(view, job, nowMs)
   const runs = deployed ? [deployed].filter(({ outcome }) => outcome === 'failed') : failedRuns(job)
   const [first, last] = [runs[0], runs.at(-1)]
   if (!first || !last) return undefined

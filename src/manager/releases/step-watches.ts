@@ -123,7 +123,11 @@ export function isSteady(view: StoreView, service: Service, wallMs: number): boo
  */
 function tasksOf(view: StoreView, service: Service, upToDate = true): readonly TaskJson[] {
   const isGivenUp = (task: Task): boolean =>
-    task.jobIteration !== undefined && !isLive(task) && mayRun(task) && isDown(view.get('node', task.nodeId))
+    task.jobIteration !== undefined &&
+    !isGlobal(service.spec) &&
+    !isLive(task) &&
+    mayRun(task) &&
+    isDown(view.get('node', task.nodeId))
   return view
     .tasksOfService(service.id)
     .filter((task) => isUpToDate(view, task) === upToDate && !isGivenUp(task) && !isToBeRepeated(view, service, task))

@@ -11,12 +11,13 @@ import { constraintsOf, nodeMeets } from '../tasks/constraint.ts'
 import { asJob, currentRun } from '../tasks/job-runs.ts'
 import { shouldRestart } from '../tasks/restart-policy.ts'
 import { isGlobal, jobSize } from '../tasks/service-settings.ts'
+import { awaitsNodeUntilMs } from '../tasks/silent-job.ts'
 import { hasEnded, isDown, isInvalidNode, isLive, mayRun, newest, type Slot, slotsOf } from '../tasks/slots.ts'
 
 const MAX_REASON = 300
 
 /** How the job's current run has ended; undefined while a task is still running or the orchestrator still has to create one. */
-export function runResult(view: StoreView, stored: Service): RunEnd | undefined {
+export function runResult(view: StoreView, stored: Service, nowMs: number): RunEnd | undefined {
   const service = asJob(stored)
   const isIdle = service.jobStatus?.isIdle === true
   const slots = slotsOf(tasksOfIteration(view, service, service.jobStatus?.iteration), isGlobal(service.spec))
@@ -24,7 +25,8 @@ export function runResult(view: StoreView, stored: Service): RunEnd | undefined 
   const goesOn = ({ live, tasks }: Slot): boolean =>
     live.some((task) => !hasEnded(task) || (!isIdle && shouldRestart(service, task, tasks)))
   const lacks = lacksTasks(view, service, slots)
-  if (open.some(goesOn) || (lacks && !isIdle)) return undefined
+  const awaitsNode = open.length > 0 && silenceEndMs(view, service, nowMs) !== undefined
+  if (open.some(goesOn) || awaitsNode || (lacks && !isIdle)) return undefined
   const [failed] = open
   if (failed) return failureOf(failed)
   if (lacks) return { outcome: 'failed', reason: 'a restore or a rollback came before all tasks had started' }
@@ -42,18 +44,24 @@ export function hasWorkingTask(view: StoreView, { id }: Service): boolean {
 /**
  * Builds a record for the job's current run if a deployment has started it, because the job's history has none then. Otherwise undefined.
  */
-export function deployedRun(view: StoreView, service: Service): JobRun | undefined {
+export function deployedRun(view: StoreView, service: Service, nowMs: number): JobRun | undefined {
   const { jobStatus } = service
   if (!jobStatus || jobStatus.isIdle || currentRun(service)) return undefined
   const { iteration, lastExecution } = jobStatus
   const startedMs = parseTime(lastExecution)
-  const result = runResult(view, service)
+  const result = runResult(view, service, nowMs)
   const endedMs = tasksOfIteration(view, service, iteration).reduce(
     (lastMs, { meta }) => Math.max(lastMs, parseTime(meta.updatedAt)),
     startedMs,
   )
   const number = Math.max(nextRunNumber(service), iteration + 1)
   return { number, iteration, startedMs, ...(result && { ...result, endedMs }) }
+}
+
+/** Until when the current run waits for a silent node; undefined if it does not. */
+export function silenceEndMs(view: StoreView, service: Service, nowMs: number): number | undefined {
+  const tasks = tasksOfIteration(view, service, service.jobStatus?.iteration)
+  return awaitsNodeUntilMs(tasks, (id) => view.get('node', id), nowMs)
 }
 
 export function tasksOfIteration(view: StoreView, { id }: Service, iteration: number | undefined): readonly Task[] {

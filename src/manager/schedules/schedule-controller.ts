@@ -2,7 +2,9 @@
 // time, the history of runs and the job's iteration together. So a new leader neither repeats a run nor loses one. The orchestrator then
 // creates the tasks. The controller's keys are service ids.
 
+import { isUnknown } from '../../api/object-facts.ts'
 import type { Service } from '../../api/objects.ts'
+import { TIMES } from '../../api/times.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { parseTime } from '../../lib/time/clock.ts'
 import { limitText } from '../../lib/time/no-progress.ts'
@@ -18,9 +20,8 @@ import { isFromTheFuture, startOfWatch } from '../loop/waits.ts'
 import { isRehearsal } from '../store/is-rehearsal.ts'
 import { type StoreEvent, type StoreView, type Transaction, updateTo } from '../store/types.ts'
 import { asJob, openRun } from '../tasks/job-runs.ts'
-import { awaitsNodeUntilMs } from '../tasks/silent-job.ts'
 import { hasEnded, isLive } from '../tasks/slots.ts'
-import { deployedRun, hasWorkingTask, runResult, tasksOfIteration } from './run-result.ts'
+import { deployedRun, hasWorkingTask, runResult, silenceEndMs, tasksOfIteration } from './run-result.ts'
 
 /** Wake up at least this often, because timers do not notice when the wall clock is set. */
 const CLOCK_CHECK_MS = 30_000
@@ -126,7 +127,7 @@ function decided(view: StoreView, service: Service, schedule: Schedule | undefin
   if (!service.schedule) return withKey(view, withSchedule(view, service, service), schedule, nowMs)
   if (isRehearsal(view) && service.schedule.pausedBy === undefined)
     return withState(service, { pausedBy: 'the rehearsal' })
-  const evaluated = withRunEvaluated(view, withDeployedRun(view, withKey(view, service, schedule, nowMs)), times)
+  const evaluated = withRunEvaluated(view, withDeployedRun(view, withKey(view, service, schedule, nowMs), nowMs), times)
   const isBusy = hasWorkingTask(view, service) || silenceEndMs(view, service, nowMs) !== undefined
   return settleDueTimes(evaluated, schedule, { nowMs, isBusy })
 }
@@ -156,20 +157,18 @@ function withKey(view: StoreView, service: Service, schedule: Schedule, nowMs: n
 }
 
 /** Adds the run that a deployment has started to the job's history. Such a run exists if the job has just got its first schedule. */
-function withDeployedRun(view: StoreView, service: Service): Service {
-  const run = deployedRun(view, service)
+function withDeployedRun(view: StoreView, service: Service, nowMs: number): Service {
+  const run = deployedRun(view, service, nowMs)
   if (!run) return service
   const recorded = withRun(service, run)
   return run.outcome ? { ...withoutTemplate(recorded), jobStatus: { ...service.jobStatus!, isIdle: true } } : recorded
 }
 
-function silenceEndMs(view: StoreView, service: Service, nowMs: number): number | undefined {
-  const tasks = tasksOfIteration(view, service, service.jobStatus?.iteration)
-  return awaitsNodeUntilMs(tasks, (id) => view.get('node', id), nowMs)
-}
-
+/** The wait for a silent node must not use up the time of the second attempt. */
 function timeLimitMs(view: StoreView, service: Service): number | undefined {
-  return scheduleOf(view, asJob(service).spec)?.timeoutMs
+  const limitMs = scheduleOf(view, asJob(service).spec)?.timeoutMs
+  const hasWaited = tasksOfIteration(view, service, service.jobStatus?.iteration).some(isUnknown)
+  return limitMs !== undefined && hasWaited ? limitMs + TIMES.silentJobMs : limitMs
 }
 
 function withRunEvaluated(view: StoreView, service: Service, times: Times): Service {
@@ -178,9 +177,8 @@ function withRunEvaluated(view: StoreView, service: Service, times: Times): Serv
   if (!open) return service
   if (open.iteration !== service.jobStatus?.iteration)
     return withEndedRun(service, { outcome: 'stopped', reason: 'the job was deployed again' }, nowMs)
-  const result = runResult(view, service)
-  if (result && (result.outcome === 'succeeded' || silenceEndMs(view, service, nowMs) === undefined))
-    return withEndedRun(service, result, nowMs)
+  const result = runResult(view, service, nowMs)
+  if (result) return withEndedRun(service, result, nowMs)
   const { startedMs = nowMs } = open
   const timeoutMs = timeLimitMs(view, service)
   if (timeoutMs === undefined) return service

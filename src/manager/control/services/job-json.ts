@@ -17,7 +17,7 @@ import { nodeName } from '../../volumes/volume-texts.ts'
 
 /** The job with its whole history of runs. */
 export function jobJson(view: StoreView, job: Service, nowMs: number): JobJson {
-  const Runs = runsOf(view, job).map((run) => ({
+  const Runs = runsOf(view, job, nowMs).map((run) => ({
     ...runJson(view, job, run),
     Iteration: run.iteration,
     Logs: logsOf(view, job, run),
@@ -27,7 +27,7 @@ export function jobJson(view: StoreView, job: Service, nowMs: number): JobJson {
 
 /** The job with only the last run that was started. */
 export function jobSummaryJson(view: StoreView, job: Service, nowMs: number): JobJson {
-  const last = runsOf(view, job).findLast(({ iteration }) => iteration !== undefined)
+  const last = runsOf(view, job, nowMs).findLast(({ iteration }) => iteration !== undefined)
   return { ...headOf(view, job, nowMs), Runs: last ? [runJson(view, job, last)] : [] }
 }
 
@@ -44,8 +44,8 @@ function headOf(view: StoreView, job: Service, nowMs: number): Omit<JobJson, 'Ru
   }
 }
 
-function runsOf(view: StoreView, job: Service): readonly JobRun[] {
-  const deployed = deployedRun(view, job)
+function runsOf(view: StoreView, job: Service, nowMs: number): readonly JobRun[] {
+  const deployed = deployedRun(view, job, nowMs)
   return [...(job.runs?.history ?? []), ...(deployed ? [deployed] : [])]
 }
 

@@ -34,7 +34,7 @@ export async function runJob(context: ControlContext, input: string, user: strin
     const { Name } = job.spec
     if (job.preStartOf) throw new CodedError('INVALID_ARGUMENT', `only a release runs ${Name}, a step of pre_start`)
     if (job.oneOff) throw new CodedError('INVALID_ARGUMENT', `${Name} is a one-off command: repeat \`swarmctl run\``)
-    const deployed = deployedRun(view, job)
+    const deployed = deployedRun(view, job, clock.wallMs())
     if (openRun(job) || (deployed && !deployed.outcome) || hasWorkingTask(view, job)) {
       const advice = job.schedule ? `job stop ${Name}\` ends it` : `service update --force ${Name}\` replaces it`
       throw new CodedError('CONFLICT', `a run of ${Name} has not ended: \`swarmctl ${advice}`)
