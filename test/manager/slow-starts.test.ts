@@ -4,6 +4,8 @@ import t from 'tap'
 import { ServiceWatch, type Stage } from '../../src/api/convergence/service-watch.ts'
 import { SERVICE } from '../../src/api/settings/services.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
+import { atOnce } from '../../src/lib/async/slices.ts'
+import { clusterStatus } from '../../src/manager/problems/find-problems.ts'
 import { serviceJson, taskJson } from '../../src/manager/render/render.ts'
 import { aNetwork } from '../support/objects.ts'
 import { listed } from './support/problem-watch.ts'
@@ -54,13 +56,31 @@ t.test('the monitor period begins when the new task listens on any port, or afte
   const c = await started(t, { Labels: { [SERVICE.progressDeadline.label]: '15s' } })
   t.match(await update(c, 'ok:listens=81:late=30000'), { stage: { kind: 'converged' }, seconds: 36 })
   t.match(await update(c, 'ok:listens=0'), { stage: { kind: 'converged' }, seconds: 66 })
+  await c.kill(c.running('app')[0]!)
+  await c.clock.advance(120_000)
   t.match(await update(c, 'ok:listens=0:v=2'), { stage: { kind: 'converged' }, seconds: 6 }, 'no listener before it')
 })
+
+t.test(
+  'an update that has waited long for a listener names that wait until it ends, for released clients',
+  async (t) => {
+    const c = await started(t)
+    await c.setImage('app', 'ok:listens=80:late=45000')
+    await c.clock.advance(48_000)
+    t.match(serviceJson(c.service('app')), {
+      UpdateWaitsFor: 'listener',
+      UpdateStatus: { Message: 'update in progress' },
+    })
+    await c.untilUpdate('app', 'completed')
+    t.equal(serviceJson(c.service('app')).UpdateWaitsFor, undefined)
+  },
+)
 
 t.test('the wait for a listener does not make a release miss its time limit', async (t) => {
   const shop = await ReleasedStack.start(t)
   await shop.deploy([shopService('app', OLD, SINGLE)])
-  const release = await shop.deploy([shopService('app', 'ok:listens-0', SINGLE)], { TimeoutMs: 30_000 })
+  const next = shopService('app', 'ok:listens-0', { ...SINGLE, UpdateConfig: { Monitor: nanos(20_000) } })
+  const release = await shop.deploy([next], { TimeoutMs: 30_000 })
   t.equal(release.state, 'live')
 })
 
@@ -77,6 +97,16 @@ t.test(
     t.same([c.service('app').updateStatus?.State, c.running('app').map(({ id }) => id)], ['completed', [task!.id]])
   },
 )
+
+t.test('status advises no rollback for a task that may be migrating', async (t) => {
+  const c = await started(t, PUBLISHED)
+  await c.setImage('app', 'ok:listens=0')
+  await c.clock.advance(120_000)
+  const { Problems } = atOnce(
+    clusterStatus(c.store, { nowMs: c.clock.wallMs(), hasLeader: true, reachability: () => 'reachable' }),
+  )
+  t.match(Problems, [{ Severity: 'critical', Advice: /may be migrating/, Command: 'swarmctl service logs app' }])
+})
 
 t.test('a listener on loopback, the deadline of the user and late crashes still roll the update back', async (t) => {
   const cases: readonly (readonly [string, ServiceSpec])[] = [

@@ -132,7 +132,7 @@ t.test('only the first slot waits for a port that has moved, and users are warne
   t.match(whyTraffic(shop.cluster.store, running(shop)), [warning])
 })
 
-t.test('with start-first, a version that listens nowhere costs one replica, and rolls back', async (t) => {
+t.test('with start-first, a version that listens nowhere costs one replica, and holds the update', async (t) => {
   const shop = await startShop(t)
   await shop.deploy(
     web('v1:listens-80', {
@@ -143,7 +143,7 @@ t.test('with start-first, a version that listens nowhere costs one replica, and 
   const before = running(shop).map(({ id }) => id)
   await shop.cluster.setImage(shop.service('web').id, 'v2:listens-0')
   await shop.pass(15 * MINUTE_MS)
-  t.equal(shop.service('web').updateStatus?.State, 'rollback_completed')
+  t.match(shop.service('web'), { updateStatus: { State: 'updating' }, updateProgress: { isOverdue: true } })
   t.equal(running(shop).filter(({ id }) => before.includes(id)).length, 1)
 })
 
@@ -183,7 +183,7 @@ t.test(
     const { cluster } = shop
     await shop.deploy(web('v1:listens-80', { ...PUBLISHED, Mode: { Replicated: { Replicas: 1 } } }))
     const { id } = shop.service('web')
-    await cluster.setImage(id, 'v2:listens-0')
+    await cluster.setImage(id, 'listens-0:loopback')
     await shop.pass(2 * MINUTE_MS)
     await cluster.kill(running(shop)[0]!)
     await shop.pass(2 * MINUTE_MS)
@@ -360,7 +360,7 @@ t.test('a release whose route names a wrong port fails, also the second time, an
 })
 
 t.test('a release whose image has moved or closed the port of its route fails', async (t) => {
-  for (const image of ['listens-8080', 'listens-0']) {
+  for (const image of ['listens-8080', 'listens-0:loopback']) {
     const shop = await startShop(t)
     await shop.deploy(web('listens-80', routed(80)))
     await shop.submit(web(image, routed(80)), ROLLS_BACK)

@@ -128,6 +128,8 @@ export interface ReleaseJson {
   readonly State: ReleaseState | 'superseded'
   readonly Reason?: string
   readonly RollbackOnFailure: boolean
+  /** by how much the time limit of a running release has grown, because it has waited for tasks to listen */
+  readonly ExtraTimeMs?: number
   /** the number of the release that rolls this one back */
   readonly TakenBackBy?: number
   readonly Steps: readonly ReleaseStepJson[]

@@ -72,7 +72,9 @@ export class AwaitedPorts {
       predecessor && isStarting(predecessor) && quick.length === 0 ? (predecessor.heldPorts ?? []) : quick
     const mayHold = predecessorId !== '' && hasFeature(this.#view.cluster(), 'heldConnections')
     const followsListener =
-      predecessor !== undefined && isListener(predecessor) && hasFeature(this.#view.cluster(), 'firstListener')
+      predecessor !== undefined &&
+      isListener(predecessor, this.#service) &&
+      hasFeature(this.#view.cluster(), 'firstListener')
     return {
       awaitedPorts: common,
       ...(followsListener && { followsListener }),
@@ -198,8 +200,9 @@ export class AwaitedPorts {
 }
 
 /** Whether the task has listened, or has ended or is replaced before it had its time to listen like the one before it. */
-function isListener(task: Task): boolean {
+function isListener(task: Task, { updateStatus }: Service): boolean {
   if (task.status.listeningPorts?.length) return true
+  if (updateStatus?.State === 'completed') return false
   return task.followsListener === true && (task.settledAt === undefined || hasExited(task))
 }
 

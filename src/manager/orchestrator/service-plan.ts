@@ -207,7 +207,7 @@ export class ServicePlan {
     return hasFeature(this.#cluster, 'safeUpdates')
   }
 
-  /** When half the time limit of the service's release is over; Infinity without one. A wait for a guess must not make it miss that limit. */
+  /** When half the time limit of the service's release is over; Infinity without one. Released clients give up at that limit by their own clock. */
   get releaseHalfTimeMs(): number {
     const release = this.#view.get('release', this.service.releaseId ?? '')
     return release?.timeoutMs ? parseTime(release.meta.createdAt) + release.timeoutMs / 2 : Infinity

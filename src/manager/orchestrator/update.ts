@@ -49,7 +49,11 @@ function showWait(plan: ServicePlan, progress: UpdateProgress, obstacle: Obstacl
   const show = (Message: string, updateProgress: UpdateProgress): void =>
     plan.updateService({ updateStatus: { ...service.updateStatus, Message }, updateProgress })
   if (obstacle === undefined) {
-    if (waitsSince !== undefined) show(`${what} in progress`, going)
+    const Message = `${what} in progress`
+    // Released clients give up on an update that names no wait, if its tasks have not changed for half a minute.
+    const isKept = waitsFor === 'listener'
+    if (isKept ? service.updateStatus?.Message !== Message : waitsSince !== undefined)
+      show(Message, isKept ? progress : going)
     return
   }
   const lacksNode = obstacle.kind === 'node'

@@ -16,6 +16,7 @@ import type { StoreView } from '../store/types.ts'
 import { isShortLived } from '../tasks/restart-policy.ts'
 import { isPaused } from '../tasks/update-run.ts'
 import { type LateSlot, lateSlot, STALLED_TIMEOUT_MS, STARTING_TIMEOUT_MS } from './late-slot.ts'
+import { migrationAdvice } from './migration-advice.ts'
 import { command, type Finding, ofService, oldest, type ProblemFacts } from './problem.ts'
 import type { ReplicaCount } from './replica-count.ts'
 import { type CrashLoop, type EvaluatedSlot, loopText } from './slot-conditions.ts'
@@ -130,6 +131,7 @@ function notListening(view: StoreView, { service, closedPort }: ReplicaCount): F
     Advice: `Correct the program or the port${rollback ? ', or roll the service back' : ''}.`,
     Command: (isEverywhere && rollback) || command('why', '--type', 'service', Name),
     Since: task.meta.updatedAt,
+    ...migrationAdvice(view, service),
   }
 }
 

@@ -3,7 +3,7 @@
 
 import { isEndedByNode } from '../../api/convergence/failure-series.ts'
 import { failureHint } from '../../api/convergence/slot-condition.ts'
-import { LISTEN_MAX_MS, MAY_BE_MIGRATING } from '../../api/listening.ts'
+import { LISTEN_MAX_MS } from '../../api/listening.ts'
 import type { Release, Service, Task } from '../../api/objects.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'
 import { parseTime } from '../../lib/time/clock.ts'
@@ -17,6 +17,7 @@ import type { StoreView } from '../store/types.ts'
 import { newest } from '../tasks/slots.ts'
 import { isPaused, isUnderWay } from '../tasks/update-run.ts'
 import { STALLED_TIMEOUT_MS, STARTING_TIMEOUT_MS } from './late-slot.ts'
+import { migrationAdvice } from './migration-advice.ts'
 import { command, type Finding, isRecent, ofService, serviceKey, VIEWER } from './problem.ts'
 import { failureText } from './slot-conditions.ts'
 
@@ -91,11 +92,10 @@ function waiting(view: StoreView, service: Service, nowMs: number): Finding | un
     Severity: 'warning',
     Summary: `the update of ${Name} waits for ${what}`,
     Cause: [updateStatus?.Message ?? '', ...(task ? roomHolders(view, task) : [])].join('; '),
-    Advice: updateProgress?.isOverdue
-      ? `${MAY_BE_MIGRATING}. Read \`${command('service', 'logs', Name)}\` before you roll it back.`
-      : `${remedy}${isWayBack(view, service.previousSpec) ? ', or roll the service back' : ''}.`,
+    Advice: `${remedy}${isWayBack(view, service.previousSpec) ? ', or roll the service back' : ''}.`,
     Command: command('why', '--type', 'service', Name),
     Since: since,
+    ...migrationAdvice(view, service),
   }
 }
 

@@ -11,6 +11,7 @@ import { endOfWait, endOfWatch } from '../loop/waits.ts'
 import { type StoreView, updateTo } from '../store/types.ts'
 import { returnBase, startAutomaticRollback } from './automatic-rollback.ts'
 import { evaluateSteps, lateStep, notingCreation, type Observation, overtakingChange } from './evaluate-steps.ts'
+import { extraTimeMs } from './extra-time.ts'
 import { releasedServices } from './history.ts'
 import { overtaken } from './new-release.ts'
 import { nextSteps } from './next-steps.ts'
@@ -47,8 +48,8 @@ export function applyRelease(
 
   const evaluated = evaluateSteps(observation, watches, nowMs)
   const next = nextSteps(observation, evaluated.steps, context)
-  const deadlineMs =
-    release.timeoutMs > 0 ? endOfWatch(parseTime(release.meta.createdAt), release.timeoutMs, context) : Infinity
+  const limitMs = release.timeoutMs + extraTimeMs(view, release)
+  const deadlineMs = limitMs > 0 ? endOfWatch(parseTime(release.meta.createdAt), limitMs, context) : Infinity
   const isOpen = ({ service, state }: ReleaseStep): boolean =>
     state === 'applied' || (state === 'waiting' && !next.held.has(service))
   const isLate = deadlineMs <= nowMs

@@ -84,7 +84,8 @@ export async function waitForService(context: Context, serviceId: string, option
           seconds > 0 ? `Waiting ${seconds} seconds` : `Waiting for the ${isRollingBack ? 'rollback' : 'update'}`
         display?.update({ id: 'verify', action: `${what} to verify that tasks are stable...` })
       } else {
-        if (isVerifying) display?.update({ id: 'verify', action: 'Detected task failure' })
+        if (isVerifying && service.UpdateWaitsFor !== 'port')
+          display?.update({ id: 'verify', action: 'Detected task failure' })
         const isSaid = lines.some(({ action }) => action.startsWith(stage.why.slice(0, REPEATED_LENGTH)))
         if (!isSaid && stage.wait?.For === 'node') display?.update({ id: 'placement', action: stage.why })
         else if (!isSaid && (service.UpdateWaitsFor || stage.wait?.For === 'readiness'))

@@ -10,6 +10,7 @@ import { refusal } from '../../../api/validation/refusal.ts'
 import { groupBy } from '../../../lib/collections/group-by.ts'
 import { CodedError } from '../../../lib/errors.ts'
 import { redactedText, wholeView } from '../../rbac/scoped-view.ts'
+import { extraTimeMs } from '../../releases/extra-time.ts'
 import type { StoreView } from '../../store/types.ts'
 import { earlierVersion, undoesOnlyScale } from './rollback-target.ts'
 
@@ -43,6 +44,7 @@ export function releaseJson(view: StoreView, stack: string, input: string, withS
 function outline(view: StoreView, release: Release, next: Release | undefined): ReleaseJson {
   const { id, stack, number, cause, restores, user, message, meta, endedAt, state, reason } = release
   const isRolledBack = next?.cause === 'take-back' && next.number === number + 1
+  const ExtraTimeMs = extraTimeMs(wholeView(view), release)
   return {
     ID: id,
     Stack: stack,
@@ -57,6 +59,7 @@ function outline(view: StoreView, release: Release, next: Release | undefined): 
     State: state === 'live' && next ? 'superseded' : state,
     ...(reason && { Reason: reason }),
     RollbackOnFailure: release.rollsBackOnFailure,
+    ...(ExtraTimeMs > 0 && { ExtraTimeMs }),
     ...(isRolledBack && { TakenBackBy: next.number }),
     Steps: release.steps.map((step) => stepJson(view, stack, step)),
     ...(state === 'live' && release.cleanUp?.length && { CleanUp: cleanUpJson(view, release.cleanUp) }),

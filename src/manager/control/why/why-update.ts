@@ -1,7 +1,7 @@
 // Explains the state of an update and what its next step waits for, with the updater's own rules.
 
 import { isBeforeTurn } from '../../../api/convergence/slot-task.ts'
-import type { Service, Task } from '../../../api/objects.ts'
+import type { Service, Task, UpdateProgress } from '../../../api/objects.ts'
 import { progressDeadlineMs } from '../../../api/service-labels.ts'
 import { compareTaskStates } from '../../../api/spec.ts'
 import type { WhyEventJson, WhyWaitJson } from '../../../api/why.ts'
@@ -17,12 +17,11 @@ import { nodeName } from '../../volumes/volume-texts.ts'
 
 const MAX_LINES = 4
 const HOLDS = {
-  node: 'a node fits its successor',
-  image: 'the node of its successor has the image',
+  node: 'a node fits the next new task',
+  image: 'the node of the next new task has the image',
   'new-task': 'the new task that is down runs again',
   replica: 'a missing replica with data of its own runs again',
   port: 'the new task listens on a published or routed port',
-  listener: 'the new task listens, or has run for a minute',
 } as const
 
 export interface UpdateAccount {
@@ -72,11 +71,7 @@ function underWay(
   const allowed = Math.floor(settings.maxFailureRatio * totalSlots)
   const because = [
     `${dirtyText(view, service, tasks)}; ${settings.order}, ${Number.isFinite(settings.parallelism) ? `${settings.parallelism} at a time` : 'all at once'}`,
-    ...(waitsSince
-      ? [
-          `since ${waitsSince}, ${waitsFor === 'listener' ? 'the monitor period waits' : 'the next old task runs on'} until ${HOLDS[waitsFor]}`,
-        ]
-      : []),
+    ...(waitsSince ? [waitText(waitsFor, waitsSince)] : []),
     ...starting.slice(0, MAX_LINES).map((task) => {
       const { state, timestamp } = task.status
       const error = errorOf(task)
@@ -106,6 +101,11 @@ function underWay(
   const endMs = lastSlotDoneAt ? parseTime(lastSlotDoneAt) + watchMs : 0
   const end = endMs > nowMs ? [{ For: 'the end of the update (last monitor period)', Until: formatTime(endMs) }] : []
   return { because, waits: [...deadlines.slice(0, MAX_LINES), ...delays.slice(0, MAX_LINES), ...end] }
+}
+
+function waitText(waitsFor: NonNullable<UpdateProgress['waitsFor']>, since: string): string {
+  if (waitsFor === 'listener') return 'the monitor period of a new task begins when it listens, or has run for a minute'
+  return `since ${since}, the update waits until ${HOLDS[waitsFor]}`
 }
 
 function actionText(action: 'pause' | 'continue' | 'rollback'): string {

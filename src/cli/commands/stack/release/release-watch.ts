@@ -111,7 +111,7 @@ export class ReleaseWatch {
       const { lines } = progress
       for (const { name, line } of lines) display?.update({ id: name, action: line })
       const watched = { release, open: lines.filter(({ isOpen }) => isOpen) }
-      if (release.State !== 'running' || clock.nowMs() >= endMs) return watched
+      if (release.State !== 'running' || clock.nowMs() >= endMs + (release.ExtraTimeMs ?? 0)) return watched
       await sleep(clock, POLL_MS, interrupted)
       if (interrupted.aborted) return watched
     }

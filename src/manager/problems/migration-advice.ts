@@ -1,0 +1,18 @@
+// A rollback is the usual remedy for a version that does not listen, but it would start the old one on half-migrated data.
+
+import { isClosed } from '../../api/listening.ts'
+import type { Service } from '../../api/objects.ts'
+import type { StoreView } from '../store/types.ts'
+import { mayBeMigrating } from '../tasks/may-be-migrating.ts'
+import { isLive } from '../tasks/slots.ts'
+import { command, type Finding } from './problem.ts'
+
+/** The advice in place of that remedy; undefined if no task of the service may be migrating. */
+export function migrationAdvice(view: StoreView, service: Service): Pick<Finding, 'Advice' | 'Command'> | undefined {
+  const tasks = view.tasksOfService(service.id)
+  if (!tasks.some((task) => isLive(task) && isClosed(task) && mayBeMigrating(service, task, tasks))) return undefined
+  return {
+    Advice: 'The task may be migrating data, so read its log before you correct the program or roll the service back.',
+    Command: command('service', 'logs', service.spec.Name ?? ''),
+  }
+}
