@@ -117,6 +117,8 @@ export const LEVELS = {
   projectHabits: 13,
   /** An update waits until a new task listens like its predecessor. An older manager cannot tell users of that wait. */
   firstListener: 14,
+  /** An older leader would ignore the node on which Compose ran a service, and refuse a deployer's label for `expose`. */
+  movedServices: 14,
 } as const
 export type Feature = keyof typeof LEVELS
 

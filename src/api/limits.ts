@@ -35,6 +35,8 @@ export const LIMITS = {
   storedPayloadBytes: 256 * MIB,
   /** Failing HTTP routes in the report of one node. */
   failingRoutes: 100,
+  /** the containers of Compose that a node reports as second writers */
+  composeWriters: 100,
   /** Images that one node prefetches for updates at a time. Further images follow as updates end. */
   nextImages: 100,
   /** Objects of each kind in one stack: services, networks, secrets and configs. */

@@ -22,3 +22,11 @@ export interface MemoryShortage {
 
 /** How long a node counts as out of memory after the last OOM kill. */
 export const MEMORY_KILL_NOTICE_MS: number = 10 * 60_000
+
+/** A running container of Docker Compose that writes to the data of the service which has replaced it. */
+export interface ComposeWriter {
+  readonly Container: string
+  readonly Service: string
+  /** the name of a volume, or a path of the node */
+  readonly Data: string
+}

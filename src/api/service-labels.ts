@@ -36,6 +36,11 @@ export function networkOwnerName(labels: Labels | undefined): string | undefined
   return settingValue(SERVICE.networkOf, labels)
 }
 
+/** The host name of the node that the service's tasks prefer; undefined if they spread. */
+export function formerNodeName(labels: Labels | undefined): string | undefined {
+  return settingValue(SERVICE.formerNode, labels)
+}
+
 export function pullPolicy(labels: Labels | undefined): PullPolicy {
   return settingValue(SERVICE.pullPolicy, labels)
 }

@@ -3,7 +3,7 @@
 // omits empty fields and sends null for nil; readers treat both as absent.
 
 import type { DiskPressure } from './disk-pressure.ts'
-import type { FailingRoute, MemoryShortage } from './node-troubles.ts'
+import type { ComposeWriter, FailingRoute, MemoryShortage } from './node-troubles.ts'
 import type { RemovedVolume } from './removed-volume.ts'
 
 export type Labels = Readonly<Record<string, string>>
@@ -345,6 +345,8 @@ export interface NodeDescription {
    */
   readonly BindContents?: Readonly<Record<string, string>>
   readonly RemovedVolumes?: readonly RemovedVolume[]
+  /** undefined if there are none */
+  readonly ComposeWriters?: readonly ComposeWriter[]
 }
 
 /**

@@ -141,6 +141,8 @@ export interface StackPlan {
   readonly Warnings?: readonly string[]
   /** The unmounted `VOLUME`s of each service whose image a node has. undefined if the cluster cannot keep them (image-volumes.ts). */
   readonly ImageVolumes?: Readonly<Record<string, readonly string[]>>
+  /** The cluster's feature level, which says what labels it takes. Leaders before level 14 do not tell it. */
+  readonly FeatureLevel?: number
   /** All existing objects that the plan depends on. If one of them has changed, the plan must not be applied. */
   readonly Base: readonly BaseObject[]
 }

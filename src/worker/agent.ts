@@ -55,6 +55,7 @@ import { EngineWatch } from './tasks/engine-watch.ts'
 import { NodeDescriber } from './tasks/node-describer.ts'
 import { TaskManager } from './tasks/task-manager.ts'
 import type { AssignedTasks, UsageMonitor } from './usage/usage-monitor.ts'
+import { describeComposeWriters } from './volumes/compose-writers.ts'
 import type { NodeVolumes } from './volumes/node-volumes.ts'
 
 export type ClusterMessage = Extract<ManagerMessage, { kind: 'cluster' }>
@@ -193,6 +194,10 @@ export class Agent {
       ...options,
       ask: async () => ({
         ...(await options.executor.describe()),
+        ...(await describeComposeWriters(
+          this.tasks(),
+          async () => (await options.executor.composeContainers?.()) ?? [],
+        )),
         ...(options.volumes && { VolumeProblem: await options.volumes.problem() }),
         ...(options.backups && { ResticProblem: await options.backups.problem() }),
       }),

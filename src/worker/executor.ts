@@ -31,10 +31,19 @@ export interface ObservedContainer {
   readonly isEndedByNode?: true
   /** host-mode ports as the engine has bound them */
   readonly ports: readonly PortConfig[]
-  /** TCP ports that the container exposes; undefined if there are none */
+  /** TCP ports that the container exposes, without those that only `expose` has added; undefined if there are none */
   readonly exposedPorts?: readonly number[]
   /** set if the container has `pre_stop` hooks; valid once it has started */
   readonly hasPreStop?: true
+}
+
+/** A running container of a service of Docker Compose. */
+export interface ComposeContainer {
+  readonly name: string
+  readonly project: string
+  readonly service: string
+  /** the names of its writable volumes, and the paths of its writable bind mounts */
+  readonly written: readonly string[]
 }
 
 /** A task with all objects that its container needs. */
@@ -113,6 +122,8 @@ export interface Listeners {
 export interface Executor {
   /** The engine's description of this node. */
   describe(): Promise<NodeDescription>
+  /** An executor beside which Compose cannot run omits this method. */
+  composeContainers?(): Promise<readonly ComposeContainer[]>
   /** Watches the containers until `signal` aborts, also across restarts of the engine. Calls must not overlap. */
   watch(watcher: ContainerWatcher, signal: AbortSignal): Promise<void>
   /** Creates the task's container with its image, files and mounts. If the container already exists, returns it. */

@@ -671,6 +671,64 @@ soakTest(
   },
 )
 
+t.test('with a first start, an image’s rare health check passes as soon as the program is ready', async (t) => {
+  const base = await executor.prepare(
+    makeResolvedTask(
+      taskOf(shell(STEADY, { Healthcheck: { ...check('[ -e /tried ] || ! touch /tried'), Interval: 3600e9 } })),
+    ),
+    never,
+  )
+  await engine.docker('commit', base.containerId, 'checked:1')
+  const seen = new Map<string, ObservedContainer>()
+  const abort = new AbortController()
+  const onChange = (container: ObservedContainer) => seen.set(container.taskId, container)
+  const onList = (containers: readonly ObservedContainer[]) => containers.map(onChange)
+  const watched = executor.watch({ onChange, onList, onGone: () => {}, onLost: () => {} }, abort.signal)
+  await until(() => seen.has(base.taskId), 'the list')
+  const started = async (serviceLabels: Task['serviceLabels']) => {
+    const task = taskOf(
+      shell(STEADY, { Image: 'checked:1' }),
+      {},
+      { serviceLabels: { ...serviceLabels, 'io.swarmctl.pull-policy': 'never' } },
+    )
+    return executor.start(await executor.prepare(makeResolvedTask(task), never))
+  }
+  const [plain, early] = [await started({}), await started({ 'io.swarmctl.first-start': '10m' })]
+  await until(() => seen.get(early.taskId)?.health === 'healthy', 'healthy')
+  t.match(await inspected(early), {
+    Config: { Healthcheck: { Interval: 3600e9 } },
+    State: { Health: { FailingStreak: 0 } },
+  })
+  t.equal(await engine.docker('exec', plain.containerId, 'find', '/', '-maxdepth', '1', '-name', 'tried'), '')
+  abort.abort()
+  await watched
+  for (const container of [base, plain, early]) await executor.remove(container, never)
+})
+
+t.test('a container has the ports of `expose`, and the cluster sees only those of its image', async (t) => {
+  const base = await executor.prepare(makeResolvedTask(taskOf(shell(STEADY))), never)
+  await engine.docker('commit', '--change', 'EXPOSE 80', base.containerId, 'exposing:1')
+  const serviceLabels = { 'io.swarmctl.expose': '80,9000-9001,53/udp', 'io.swarmctl.pull-policy': 'never' }
+  const task = taskOf(shell(STEADY, { Image: 'exposing:1' }), {}, { serviceLabels })
+  const container = await executor.start(await executor.prepare(makeResolvedTask(task), never))
+  const { Config } = (await inspected(container)) as { Config: { ExposedPorts: object } }
+  t.same(Object.keys(Config.ExposedPorts).sort(), ['53/udp', '80/tcp', '9000/tcp', '9001/tcp'])
+  t.same(container.exposedPorts, [80])
+  for (const one of [base, container]) await executor.remove(one, never)
+})
+
+t.test('the running containers of Compose’s services are listed with what they write to', async (t) => {
+  const run = (name: string, oneoff: string) => {
+    const labels = ['project=shop', 'service=db', 'config-hash=1', `oneoff=${oneoff}`]
+    const flags = [...labels.map((label) => `--label=com.docker.compose.${label}`), '-v=rows:/rows', '-v=seed:/seed:ro']
+    return engine.docker('run', '-d', '--network=none', `--name=${name}`, ...flags, BOX_IMAGE, 'sleep', '600')
+  }
+  await run('shop-db-1', 'False')
+  await run('shop-db-run-1', 'True')
+  t.same(await executor.composeContainers(), [{ name: 'shop-db-1', project: 'shop', service: 'db', written: ['rows'] }])
+  await engine.docker('rm', '-f', 'shop-db-1', 'shop-db-run-1')
+})
+
 soakTest('an aborted copy hook ends although the engine hangs', async (t) => {
   const abort = new AbortController()
   class HangingClient extends EngineClient {

@@ -3,6 +3,7 @@
 import { ValueError } from '../../lib/go-text/strconv.ts'
 import { durationMs } from '../../lib/go-text/units.ts'
 import { DEPENDS_ON_LABEL, MAX_DEPENDENCIES, parseDependencies } from '../depends-on.ts'
+import { exposedKeys } from '../exposed-keys.ts'
 import { LEVELS } from '../feature-levels.ts'
 import { PRE_START_LABEL, parsePreStart, preStartSteps } from '../hooks/pre-start.ts'
 import {
@@ -22,6 +23,8 @@ import { formatOf, numberFrom, oneOf } from './formats.ts'
 import { type Format, rowMaker, type Setting } from './setting.ts'
 
 const MAX_DRAIN_MS = 3_600_000
+/** every port of TCP and UDP */
+const MAX_EXPOSED = 2 * 65_535
 
 interface LocalPort {
   readonly published: number
@@ -102,7 +105,7 @@ export const SERVICE = {
   }),
   firstStart: row({
     label: 'io.swarmctl.first-start',
-    help: 'how long a task that has never been healthy may fail its health check; `up` sets 10m',
+    help: 'how long a task that has never been healthy may fail its health check, which runs every few seconds meanwhile; `up` sets 10m',
     format: LONG_DURATION,
     byDefault: '0s',
     level: LEVELS.projectHabits,
@@ -114,6 +117,21 @@ export const SERVICE = {
     format: oneOf('keep', 'drop'),
     unset: 'it does only in a volume that `up` has made',
     level: LEVELS.projectHabits,
+    role: 'deployer',
+  }),
+  expose: row({
+    label: 'io.swarmctl.expose',
+    help: 'further ports that new containers list as exposed; routes ignore them; `up` sets it from `expose`',
+    format: formatOf('ports or ranges such as 80,5000-5010/udp', [], exposedOf),
+    level: LEVELS.movedServices,
+    role: 'deployer',
+  }),
+  formerNode: row({
+    label: 'io.swarmctl.former-node',
+    help: 'the node that gets new tasks whenever they fit there; `up` sets it for a service that relies on its host',
+    format: formatOf('a host name', [], (text) => text || undefined),
+    unset: 'tasks spread',
+    level: LEVELS.movedServices,
     role: 'deployer',
   }),
   restartMaxDelay: row({
@@ -238,6 +256,18 @@ function hookRow(phase: CommandPhase, help: string): Setting<readonly CommandHoo
     needsHostAccess: isPrivileged,
     holdsEnvironment: true,
   })
+}
+
+function exposedOf(text: string): readonly string[] | undefined {
+  const keys = new Set<string>()
+  let count = 0
+  for (const entry of text.split(',')) {
+    const own = exposedKeys(entry.trim())
+    count += own?.length ?? Infinity
+    if (!own || count > MAX_EXPOSED) return undefined
+    for (const key of own) keys.add(key)
+  }
+  return [...keys]
 }
 
 function stacksOf(text: string): readonly string[] {

@@ -122,6 +122,8 @@ export const WRITTEN: readonly Setting[] = [
   own('io.swarmctl.cluster-socket', ['container'], 'that a plain container has the cluster’s Docker socket'),
   own('io.swarmctl.ports', ['container', 'endpoint'], 'the container’s host-mode ports'),
   own('io.swarmctl.secret-variables', ['container'], 'which of the container’s variables hold secrets'),
+  own('io.swarmctl.first-start-ms', ['container'], 'how long after its start the node runs its health check too'),
+  own('io.swarmctl.own-ports', ['container'], 'the ports that it would expose without `io.swarmctl.expose`'),
   own('io.swarmctl.has-pre-stop', ['container'], 'that the container’s task has a `pre_stop` hook'),
   own('io.swarmctl.pre-start-node', ['container'], 'the node that runs this container as a `pre_start` step of a task'),
   own('io.swarmctl.network.id', ['network'], 'the cluster network that a network of the engine belongs to'),

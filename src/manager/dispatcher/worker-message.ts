@@ -157,9 +157,13 @@ function parseKill(value: unknown): NonNullable<TaskCause['OutOfMemory']> {
   return { LimitBytes: number(LimitBytes, 'limit'), ...(BelowLimit === true && { BelowLimit }) }
 }
 
-/** Validates the failing routes and the memory shortage that a node reports in its description. */
+/** Validates the failing routes, the memory shortage and the second writers that a node reports in its description. */
 function withTroubles(description: Fields): Fields {
-  const { FailingRoutes: routes, MemoryShortage: memory } = description
+  const { FailingRoutes: routes, MemoryShortage: memory, ComposeWriters: writers } = description
+  const writer = (value: unknown): Fields => {
+    const { Container, Service, Data } = fields(value, 'writer')
+    return { Container: text(Container, 'container'), Service: text(Service, 'service'), Data: text(Data, 'data') }
+  }
   const route = (value: unknown): Fields => {
     const { Route, Service, Status, Percent, Since } = fields(value, 'route')
     const texts = { Route: text(Route, 'route'), Service: text(Service, 'service'), Since: text(Since, 'since') }
@@ -168,6 +172,7 @@ function withTroubles(description: Fields): Fields {
   return {
     ...description,
     ...(routes !== undefined && { FailingRoutes: list(routes, 'routes', LIMITS.failingRoutes, route) }),
+    ...(writers !== undefined && { ComposeWriters: list(writers, 'writers', LIMITS.composeWriters, writer) }),
     ...(memory !== undefined && { MemoryShortage: withText(fields(memory, 'memory'), 'Since') }),
   }
 }

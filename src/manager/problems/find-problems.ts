@@ -10,6 +10,7 @@ import { backupHints, backupProblems } from './backups.ts'
 import { bindDataProblems } from './bind-data.ts'
 import { userCertificateProblems, webCertificateProblems } from './certificates.ts'
 import { channelProblems } from './channels.ts'
+import { composeWriterProblems } from './compose-writers.ts'
 import { encryptionHints, encryptionProblems } from './encryption.ts'
 import { jobProblem } from './jobs.ts'
 import { moveHints } from './move-hints.ts'
@@ -137,6 +138,7 @@ function problemsOf(
     ...problemsOfVolumes(view, nowMs),
     ...backupProblems(view, nowMs),
     ...bindDataProblems(view),
+    ...composeWriterProblems(view),
     ...webCertificateProblems(view, nowMs),
     ...channelProblems(view),
     ...storeSizeProblems(view),

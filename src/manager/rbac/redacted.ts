@@ -119,6 +119,7 @@ function node(stored: Node): Node {
     BindSources: _paths,
     BindContents: _digests,
     RemovedVolumes: _names,
+    ComposeWriters: _writers,
     Proxy: _everyonesRoutes,
     FailingRoutes: _everyones,
     ...description

@@ -1,6 +1,7 @@
 // Rules for rebalancing a service: whether its tasks can be moved at all, and whether they can be moved now.
 
 import type { Service, Task } from '../../api/objects.ts'
+import { formerNodeName } from '../../api/service-labels.ts'
 import type { MountSpec } from '../../api/spec.ts'
 import { someOf } from '../../lib/text/some-of.ts'
 import { sharedPaths } from '../placement/shared-binds.ts'
@@ -36,6 +37,7 @@ export function obstacleOf(
   if (isMigration(view, service)) return { kind: 'never', reason: 'others wait for its completion' }
   if (isGlobal(spec)) return { kind: 'never', reason: 'it is global: it has a task on every node' }
   if (podOf(view, service).length > 1) return { kind: 'never', reason: 'it shares its network with another service' }
+  if (formerNodeName(spec.Labels)) return { kind: 'never', reason: 'it relies on the node where Compose ran it' }
   const data = localData(service)
   if (data && !volumes) {
     return {

@@ -36,6 +36,7 @@ import {
   Tally,
   usesWireguard,
 } from '../placement/filters.ts'
+import { formerNodePreference } from '../placement/former-node.ts'
 import type { NodeInfo } from '../placement/node-info.ts'
 import type { Shortlist } from '../placement/node-ranking.ts'
 import { placeTasks, replacedTasks, spreadLabels, spreadOver } from '../placement/placement.ts'
@@ -276,7 +277,8 @@ class Pass {
     const isInPod = networkOwnerName(first.serviceLabels) !== undefined || hasJoiners(this.#view, first)
     const avoidsEmpty = group.some((task) => filledSourcePreference(this.#view, task).length > 0)
     const hasBindData = avoidsEmpty || writtenPaths(first).length > 0 || sharedPaths(this.#view, first).length > 0
-    if (isInPod || hasBindData || this.#volumes.trackedMounts(this.#view, first).length > 0) {
+    const hasFormerNode = formerNodePreference(first).length > 0
+    if (isInPod || hasBindData || hasFormerNode || this.#volumes.trackedMounts(this.#view, first).length > 0) {
       // If a task is put off, so are the later replicas: they must spread around the first one, which has no choice.
       for (const task of group)
         if ((this.againAtMs ?? Infinity) > this.#nowMs + SHARED_NAME_MS)
@@ -342,7 +344,7 @@ class Pass {
     return tasks.flatMap((task) => this.#spread([task], filtersOfSlot(this.#view, task), short))
   }
 
-  /** Places a task that mounts volumes or writes to its node. Such tasks are placed one by one, because each slot has its own data. */
+  /** Places a task that mounts volumes, or writes to its node or relies on it. Such tasks are placed one by one, because each slot has its own data. */
   #placeWithVolumes(task: Task, others: readonly Filter[]): void {
     const names = [
       ...this.#volumes.trackedMounts(this.#view, task).map(({ name }) => name),
@@ -368,9 +370,12 @@ class Pass {
     const filters = filter ? [...others, filter] : others
     const preferred = this.#map.get(filter?.preferredNodeId ?? '')
     const forBinds = isFree
-      ? [bindHomePreferences, sharedBindPreferences, filledSourcePreference]
-          .map((preferences) => preferences(this.#view, task))
-          .reduce(combined)
+      ? [
+          bindHomePreferences(this.#view, task),
+          formerNodePreference(task),
+          sharedBindPreferences(this.#view, task),
+          filledSourcePreference(this.#view, task),
+        ].reduce(combined)
       : []
     const preferences = combined(companions?.preferences ?? [], forBinds)
     const nodes = preferred && passes(filters, preferred) ? [preferred] : this.#preferredNodes(preferences, filters)

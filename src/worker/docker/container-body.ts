@@ -4,7 +4,7 @@ import { commandHooks } from '../../api/hooks/task-hooks.ts'
 import { type Task, taskName } from '../../api/objects.ts'
 import { addressesHere, addressesOfPort, type NodeAddress, portName } from '../../api/publish-addresses.ts'
 import { SECRET_VARIABLES_LABEL } from '../../api/secret-variables.ts'
-import { networkOwnerName } from '../../api/service-labels.ts'
+import { firstStartMs, networkOwnerName } from '../../api/service-labels.ts'
 import { hasSocketRole, isSocketMount } from '../../api/socket-checks.ts'
 import type {
   ContainerSpec,
@@ -28,6 +28,10 @@ export const TASK_ID_LABEL = 'com.docker.swarm.task.id'
 export const NODE_ID_LABEL = 'com.docker.swarm.node.id'
 /** A label on containers that have `pre_stop` hooks. With it, a worker runs the hooks even if it has lost the task's assignment. */
 export const PRE_STOP_MARK = 'io.swarmctl.has-pre-stop'
+/** For how many milliseconds after the container's start the worker runs its health check too (early-checks.ts). */
+export const FIRST_START_MARK = 'io.swarmctl.first-start-ms'
+/** On a container with ports from `expose`: the ports that it would expose without those, separated by commas. */
+export const OWN_PORTS_MARK = 'io.swarmctl.own-ports'
 
 const HOSTNAME_BYTES_MAX = 64
 
@@ -179,12 +183,14 @@ export function taskLabels(task: Task): Labels {
 }
 
 function labels(task: Task, spec: ContainerSpec, networks: BodyNetworks | undefined): Record<string, string> {
+  const patienceMs = firstStartMs(task.serviceLabels)
   const isPartial = networks !== undefined && networks.count > Object.keys(networks.endpoints).length
   return {
     ...spec.Labels,
     ...taskLabels(task),
     ...(networks?.ports && networks.ports.length > 0 && { [ENDPOINT_PORTS_KEY]: portsOption(networks.ports) }),
     ...(commandHooks('pre_stop', task.serviceLabels).length > 0 && { [PRE_STOP_MARK]: 'true' }),
+    ...(patienceMs > 0 && { [FIRST_START_MARK]: String(patienceMs) }),
     ...(isPartial && { [NETWORK_COUNT_LABEL]: String(networks.count) }),
   }
 }

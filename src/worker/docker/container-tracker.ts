@@ -9,6 +9,7 @@ import type { ContainerWatcher, ObservedContainer } from '../executor.ts'
 import type { MemoryWatch } from '../usage/memory-watch.ts'
 import { NODE_ID_LABEL, TASK_ID_LABEL } from './container-body.ts'
 import { isEngineError } from './docker-over.ts'
+import { checkRunner, EarlyChecks } from './early-checks.ts'
 import { type EngineClient, lines } from './engine-client.ts'
 import { ENDED_BY_ENGINE, type EngineExits } from './engine-exits.ts'
 import { ManualStops } from './manual-stops.ts'
@@ -51,6 +52,7 @@ export class ContainerTracker {
   readonly #files: Pick<TaskFiles, 'isLost'> | undefined
   readonly #nodeId: string
   readonly #clock: Clock
+  readonly #early: EarlyChecks
   readonly #known = new Map<string, Known>()
   /** the newest unfinished inspection of each container */
   readonly #inspections = new Map<string, Promise<ObservedContainer | undefined>>()
@@ -86,10 +88,16 @@ export class ContainerTracker {
     this.#files = options.files
     this.#nodeId = options.nodeId
     this.#clock = options.clock
+    this.#early = new EarlyChecks({
+      run: checkRunner(options.engine, options.clock),
+      onChange: (containerId) => this.#tell?.(containerId),
+      clock: options.clock,
+    })
   }
 
   /** Runs until `signal` aborts. @throws {CodedError} ENGINE_TOO_OLD */
   async watch(watcher: ContainerWatcher, signal: AbortSignal): Promise<void> {
+    signal.addEventListener('abort', () => this.#early.forgetAll(), { once: true })
     let failures = 0
     while (!signal.aborted) {
       try {
@@ -158,6 +166,7 @@ export class ContainerTracker {
   }
 
   removed(containerId: string): void {
+    this.#early.forget(containerId)
     this.#known.delete(containerId)
   }
 
@@ -181,7 +190,8 @@ export class ContainerTracker {
     try {
       const inspected: InspectedContainer = await this.#engine.docker().getContainer(containerId).inspect()
       const State = this.#withOomEvent.has(containerId) ? { ...inspected.State, OOMKilled: true } : inspected.State
-      const container = await this.#withCause(observed({ ...inspected, State }, this.#memory), inspected)
+      const shown = observed({ ...inspected, State }, this.#memory)
+      const container = await this.#withCause({ ...shown, health: this.#early.healthOf(inspected, shown) }, inspected)
       if (isIncomplete(inspected) && !this.#making.has(container.taskId)) {
         await this.#engine.docker().getContainer(containerId).remove({ v: true, force: true })
         this.#known.delete(containerId)
@@ -192,7 +202,7 @@ export class ContainerTracker {
       return container
     } catch (error) {
       if (!isEngineError(error, 404)) throw error
-      this.#known.delete(containerId)
+      this.removed(containerId)
       return undefined
     }
   }
@@ -200,7 +210,7 @@ export class ContainerTracker {
   #followChecks(containerId: string, looks: number): void {
     const awaitsCheck = (): boolean => {
       const container = this.#known.get(containerId)?.container
-      return container?.state === 'running' && container.health === 'starting'
+      return container?.state === 'running' && (container.health === 'starting' || this.#early.overrules(containerId))
     }
     this.#checkTimers.delete(containerId)
     if (!this.#tell || !awaitsCheck()) return
@@ -286,7 +296,7 @@ export class ContainerTracker {
     const ids = listed.map(({ Id }) => Id)
     const there = new Set(ids)
     // Keep containers that were created during the listing, because they may be missing from the list.
-    for (const [id, { seen }] of this.#known) if (!there.has(id) && seen < begun) this.#known.delete(id)
+    for (const [id, { seen }] of this.#known) if (!there.has(id) && seen < begun) this.removed(id)
     for (const id of this.#withOomEvent) if (!there.has(id)) this.#withOomEvent.delete(id)
     const looker = async () => {
       for (let id = ids.shift(); id !== undefined; id = ids.shift()) await this.inspect(id)
@@ -317,7 +327,7 @@ export class ContainerTracker {
     if (action === 'destroy') {
       this.#withOomEvent.delete(containerId)
       const gone = () => {
-        this.#known.delete(containerId)
+        this.removed(containerId)
         watcher.onGone({ taskId, containerId })
       }
       // If an inspection of the container is unfinished, report the removal after its result.

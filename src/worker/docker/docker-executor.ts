@@ -16,6 +16,7 @@ import type { DataPlane } from '../../overlay/control/client.ts'
 import { EGRESS_NETWORK_ID } from '../../overlay/records/desired-state.ts'
 import { hostAddresses } from '../../overlay/report/host-facts.ts'
 import {
+  type ComposeContainer,
   type ContainerWatcher,
   type Executor,
   type MissingImage,
@@ -38,6 +39,7 @@ import {
   idsByPartName,
 } from './attachments-in-use.ts'
 import { loadConfig, loadedId, proxyContainerSpec, proxyFolder, proxyFolderOf } from './caddy-admin.ts'
+import { composeContainers } from './compose-containers.ts'
 import {
   bindsEngineSocket,
   type ContainerBody,
@@ -86,6 +88,7 @@ import {
   withSiblings,
 } from './task-networks.ts'
 import { hasAnonymousVolume, hasOtherWriter, mountsPluginVolume, writesSharedVolume } from './task-volumes.ts'
+import { withExposedPorts } from './with-exposed-ports.ts'
 
 export interface DockerExecutorOptions {
   /** The id of this node, which labels all of its containers. Containers of other nodes on the same engine are never touched. */
@@ -185,6 +188,10 @@ export class DockerExecutor implements Executor {
     const [told, more] = await Promise.all([info, this.#options.plugins?.()])
     this.#options.onInfo?.(told)
     return nodeDescription(told, more)
+  }
+
+  composeContainers(): Promise<readonly ComposeContainer[]> {
+    return composeContainers(this.#engine)
   }
 
   async watch(watcher: ContainerWatcher, signal: AbortSignal): Promise<void> {
@@ -342,7 +349,14 @@ export class DockerExecutor implements Executor {
         nameServer: networks.nameServer,
       },
     }
-    const body = containerBody(resolved, options)
+    const body = await withExposedPorts(containerBody(resolved, options), resolved, async () => {
+      const image = await this.#engine
+        .docker()
+        .getImage(spec.Image ?? '')
+        .inspect()
+        .catch(unlessGone)
+      return image?.Config?.ExposedPorts
+    })
     if (taskHookLabel(task.serviceLabels))
       await this.#hooks.keep(task.id, hookPlan(resolved, options, all.slice(atOnce.length)))
     const containerId = await this.#create(task, body)

@@ -6,10 +6,10 @@ import { durationMs } from '../../lib/go-text/units.ts'
 import { ENDPOINT_PORTS_KEY, portsOf } from '../../overlay/records/driver-options.ts'
 import type { ObservedContainer } from '../executor.ts'
 import type { MemoryWatch } from '../usage/memory-watch.ts'
-import { NETWORK_COUNT_LABEL, PRE_STOP_MARK, TASK_ID_LABEL } from './container-body.ts'
+import { NETWORK_COUNT_LABEL, OWN_PORTS_MARK, PRE_STOP_MARK, TASK_ID_LABEL } from './container-body.ts'
 import type { RoutedNetworks } from './ingress-replies.ts'
 
-const DEFAULT_HEALTH_RETRIES = 3
+export const DEFAULT_HEALTH_RETRIES = 3
 /** The engine reports a health check's timeout only in this text. Newer engines append the check's output so far. */
 const TIMED_OUT = /^Health check exceeded timeout \(([^)]+)\)(?:: )?/
 
@@ -36,7 +36,16 @@ export interface InspectedContainer {
   readonly Config: {
     readonly Labels: Readonly<Record<string, string>> | null
     readonly Tty: boolean
-    readonly Healthcheck?: { readonly Retries?: number | undefined } | null | undefined
+    readonly Healthcheck?:
+      | {
+          readonly Test?: readonly string[] | null | undefined
+          readonly Interval?: number | undefined
+          readonly Timeout?: number | undefined
+          readonly Retries?: number | undefined
+        }
+      | null
+      | undefined
+    readonly Shell?: readonly string[] | null
     readonly ExposedPorts?: object | null
   }
   readonly HostConfig?: { readonly Memory?: number | undefined }
@@ -56,7 +65,9 @@ export interface InspectedContainer {
 /** @param memory has more details on OOM kills than the engine */
 export function observed(container: InspectedContainer, memory?: Pick<MemoryWatch, 'killIn'>): ObservedContainer {
   const { State: state } = container
-  const tcp = Object.keys(container.Config.ExposedPorts ?? {}).filter((key) => /^\d+(\/tcp)?$/.test(key))
+  const exposed =
+    container.Config.Labels?.[OWN_PORTS_MARK]?.split(',') ?? Object.keys(container.Config.ExposedPorts ?? {})
+  const tcp = exposed.filter((key) => /^\d+(\/tcp)?$/.test(key))
   const failedCheck = failedCheckOf(container)
   const LimitBytes = container.HostConfig?.Memory ?? 0
   const kill = stateOf(state) === 'exited' ? memory?.killIn(container.Id, LimitBytes) : undefined

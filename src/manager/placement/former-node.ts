@@ -1,0 +1,10 @@
+// Keeps a service that relies on its host near that host, without a constraint: its tasks go elsewhere only if they do not fit there.
+
+import type { Task } from '../../api/objects.ts'
+import { formerNodeName } from '../../api/service-labels.ts'
+import type { NodeInfo } from './node-info.ts'
+
+export function formerNodePreference({ serviceLabels }: Task): readonly ((info: NodeInfo) => boolean)[] {
+  const name = formerNodeName(serviceLabels)
+  return name === undefined ? [] : [({ node }) => node.description.Hostname === name]
+}

@@ -1,0 +1,141 @@
+// Runs the health check of a starting container every few seconds, until it first passes. The engine waits a whole interval before its
+// first check, and only engines from 25 on have a start interval. The engine does not learn of these checks, so their failures never count.
+
+import type { Readable } from 'node:stream'
+import { backoffMs } from '../../lib/async/backoff.ts'
+import { type Clock, parseTime, sleep } from '../../lib/time/clock.ts'
+import type { ObservedContainer } from '../executor.ts'
+import { FIRST_START_MARK } from './container-body.ts'
+import type { EngineClient } from './engine-client.ts'
+import { DEFAULT_HEALTH_RETRIES, type InspectedContainer } from './observed.ts'
+
+type Health = ObservedContainer['health']
+
+export interface Check {
+  readonly command: readonly string[]
+  readonly timeoutMs: number
+}
+
+export type CheckResult = 'passed' | 'failed' | 'hangs'
+
+export interface EarlyChecksOptions {
+  readonly run: (containerId: string, check: Check, signal: AbortSignal) => Promise<CheckResult>
+  /** Called when `healthOf` may have another answer. */
+  readonly onChange: (containerId: string) => void
+  readonly clock: Clock
+}
+
+/** One run of a container, from its start to its end. */
+interface Run {
+  readonly startedAt: string
+  readonly over: AbortController
+  /** `left`: only the engine's result counts from now on */
+  state: 'untried' | 'failing' | 'passed' | 'left'
+  /** the engine's failed checks before the pass; undefined until the next inspection */
+  earlyFailures?: number
+}
+
+const PAUSE_MS = { first: 1_000, max: 3_000 }
+const EXIT_POLL_MS = { first: 50, max: 500 }
+/** With an interval up to this one, the engine's own checks come soon enough. */
+const SHORT_INTERVAL_MS = 5_000
+/** the engine's interval and timeout */
+const DEFAULT_MS = 30_000
+/** The engine's API cannot end a command, so each check that hangs leaves a process in the container. */
+const MOST_HANGING = 3
+
+export class EarlyChecks {
+  readonly #options: EarlyChecksOptions
+  readonly #runs = new Map<string, Run>()
+
+  constructor(options: EarlyChecksOptions) {
+    this.#options = options
+  }
+
+  /** The container's health, given the one that the engine shows. Begins and ends the checks, so call it after each inspection. */
+  healthOf(inspected: InspectedContainer, { containerId, state, startedAt = '', health }: ObservedContainer): Health {
+    if (state !== 'running' || this.#runs.get(containerId)?.startedAt !== startedAt) this.forget(containerId)
+    const check = state === 'running' ? earlyCheckOf(inspected) : undefined
+    if (!check) return health
+    const run = this.#runs.get(containerId) ?? this.#begin(inspected, check, health)
+    const failures = inspected.State.Health?.FailingStreak ?? 0
+    if (run.state === 'passed') run.earlyFailures ??= failures
+    const counted = failures - (run.earlyFailures ?? failures)
+    const retries = inspected.Config.Healthcheck?.Retries || DEFAULT_HEALTH_RETRIES
+    if (health === 'healthy' || counted < 0 || counted >= retries) {
+      run.state = 'left'
+      run.over.abort()
+    }
+    // After a restart of swarmd, the engine's `unhealthy` may be older than a pass that the former process has seen.
+    if (run.state === 'untried') return 'starting'
+    return run.state === 'passed' ? 'healthy' : health
+  }
+
+  /** Whether the container must be polled: an engine that counts it as unhealthy already sends no event when more checks fail. */
+  overrules(containerId: string): boolean {
+    return this.#runs.get(containerId)?.state === 'passed'
+  }
+
+  forget(containerId: string): void {
+    this.#runs.get(containerId)?.over.abort()
+    this.#runs.delete(containerId)
+  }
+
+  forgetAll(): void {
+    for (const containerId of this.#runs.keys()) this.forget(containerId)
+  }
+
+  #begin({ Id, State, Config }: InspectedContainer, check: Check, health: Health): Run {
+    const { StartedAt: startedAt = '' } = State
+    const untilMs = parseTime(startedAt) + Number(Config.Labels?.[FIRST_START_MARK])
+    const run: Run = { startedAt, over: new AbortController(), state: health === 'healthy' ? 'left' : 'untried' }
+    this.#runs.set(Id, run)
+    if (run.state === 'untried') void this.#repeat(Id, run, check, untilMs)
+    return run
+  }
+
+  /** Checks at least once, also after `untilMs`. Never rejects. */
+  async #repeat(containerId: string, run: Run, check: Check, untilMs: number): Promise<void> {
+    const { clock, onChange } = this.#options
+    const { signal } = run.over
+    for (let tries = 0, hanging = 0; !signal.aborted; tries++) {
+      // The engine refuses if the command is missing, or while the container is paused.
+      const result = await this.#options.run(containerId, check, signal).catch((): CheckResult => 'failed')
+      if (signal.aborted) return
+      run.state = result === 'passed' ? 'passed' : 'failing'
+      if (result === 'passed' || tries === 0) onChange(containerId)
+      if (result === 'hangs') hanging++
+      if (result === 'passed' || hanging >= MOST_HANGING || !(clock.wallMs() < untilMs)) return
+      await sleep(clock, backoffMs(PAUSE_MS, tries), signal)
+    }
+  }
+}
+
+/** The engine has merged the image's check into the container's. */
+function earlyCheckOf({ Config }: InspectedContainer): Check | undefined {
+  const { Test, Interval = 0, Timeout = 0 } = Config.Healthcheck ?? {}
+  const [kind, ...words] = Test ?? []
+  if (!Config.Labels?.[FIRST_START_MARK] || (kind !== 'CMD' && kind !== 'CMD-SHELL')) return undefined
+  if ((Interval / 1e6 || DEFAULT_MS) <= SHORT_INTERVAL_MS) return undefined
+  const shell = Config.Shell?.length ? Config.Shell : ['/bin/sh', '-c']
+  return { command: kind === 'CMD' ? words : [...shell, ...words], timeoutMs: Timeout / 1e6 || DEFAULT_MS }
+}
+
+/** Runs a check as the engine does: with the container's user, folder and variables. */
+export function checkRunner(engine: EngineClient, clock: Clock): EarlyChecksOptions['run'] {
+  return async (containerId, { command, timeoutMs }, signal) => {
+    const exec = await engine
+      .docker(signal)
+      .getContainer(containerId)
+      .exec({ Cmd: [...command] })
+    const answer: Readable = await exec.start({ Detach: true })
+    answer.on('error', () => {}).resume() // the answer is empty, and the exit code is read below
+    const endMs = clock.nowMs() + timeoutMs
+    for (let looks = 0; clock.nowMs() < endMs && !signal.aborted; looks++) {
+      await sleep(clock, Math.min(backoffMs(EXIT_POLL_MS, looks), endMs - clock.nowMs()), signal)
+      const { Running, ExitCode } = await exec.inspect()
+      if (!Running && ExitCode !== null) return ExitCode === 0 ? 'passed' : 'failed'
+    }
+    return 'hangs'
+  }
+}

@@ -1,0 +1,84 @@
+// The health checks that a worker runs itself during a container's first start. e2e/worker-docker-executor runs them in a real engine.
+
+import t from 'tap'
+import { formatTime } from '../../src/lib/time/clock.ts'
+import { FIRST_START_MARK } from '../../src/worker/docker/container-body.ts'
+import { type CheckResult, EarlyChecks } from '../../src/worker/docker/early-checks.ts'
+import { type InspectedContainer, observed } from '../../src/worker/docker/observed.ts'
+import { VirtualClock } from '../sim/world/virtual-clock.ts'
+
+function bench({ Interval = 120e9, isMarked = true } = {}) {
+  const clock = new VirtualClock()
+  const program = { result: 'failed' as CheckResult, checks: 0, startedAt: formatTime(clock.wallMs()) }
+  const run = async (): Promise<CheckResult> => {
+    program.checks++
+    return program.result
+  }
+  const early = new EarlyChecks({ run, onChange: () => {}, clock })
+  const look = (Status: string, FailingStreak = 0): string => {
+    const Health = { Status, FailingStreak }
+    const inspected: InspectedContainer = {
+      Id: 'web',
+      State: { Status: 'running', Pid: 7, ExitCode: 0, Error: '', StartedAt: program.startedAt, Health },
+      Config: {
+        Labels: isMarked ? { [FIRST_START_MARK]: '600000' } : {},
+        Tty: false,
+        Healthcheck: { Test: ['CMD', 'check'], Interval },
+      },
+      NetworkSettings: {},
+    }
+    return early.healthOf(inspected, observed(inspected))
+  }
+  return { clock, program, look }
+}
+
+t.test('a program is healthy within seconds of its readiness, and the checks end then', async (t) => {
+  const { clock, program, look } = bench()
+  look('starting')
+  await clock.advance(50_000)
+  t.equal(look('starting'), 'starting')
+  program.result = 'passed'
+  await clock.advance(3_000)
+  t.equal(look('starting'), 'healthy')
+  t.equal(clock.nextMs(), undefined)
+  program.startedAt = formatTime(clock.wallMs())
+  t.equal(look('starting'), 'starting', 'a restart begins anew')
+})
+
+t.test('only the engine’s failures after the first pass count', async (t) => {
+  const { clock, program, look } = bench()
+  look('starting')
+  await clock.advance(400_000)
+  t.equal(look('unhealthy', 3), 'unhealthy')
+  program.result = 'passed'
+  await clock.advance(3_000)
+  t.same(
+    [3, 4, 5, 6].map((failures) => look('unhealthy', failures)),
+    ['healthy', 'healthy', 'healthy', 'unhealthy'],
+  )
+})
+
+t.test('a restarted worker checks once before it believes the engine’s early failures', async (t) => {
+  const { clock, program, look } = bench()
+  program.result = 'passed'
+  t.equal(look('unhealthy', 3), 'starting')
+  await clock.advance(1)
+  t.equal(look('unhealthy', 3), 'healthy')
+})
+
+t.test('the checks end with the first start, with the engine’s first pass, and when three hang', async (t) => {
+  const [slow, passed, hanging] = [bench(), bench(), bench()]
+  hanging.program.result = 'hangs'
+  for (const { look } of [slow, passed, hanging]) look('starting')
+  passed.look('healthy')
+  for (const { clock } of [slow, passed, hanging]) await clock.advance(610_000)
+  t.same([slow.clock.nextMs(), passed.program.checks, hanging.program.checks], [undefined, 1, 3])
+  t.equal(passed.look('unhealthy', 3), 'unhealthy')
+})
+
+t.test('a container of `stack deploy`, or with a short interval, gets no further check', async (t) => {
+  for (const { look, program } of [bench({ isMarked: false }), bench({ Interval: 5e9 })]) {
+    t.equal(look('unhealthy', 3), 'unhealthy')
+    t.equal(program.checks, 0)
+  }
+})
