@@ -1,0 +1,123 @@
+// Gives services the labels for `expose` and for the node on which Compose ran them. Neither replaces a task. Only the plan shows whether
+// the cluster knows them, so it is first made with the deployed values. Pure.
+
+import { exposedKeys } from '../../../api/exposed-keys.ts'
+import { LEVELS } from '../../../api/feature-levels.ts'
+import { releaseSteps } from '../../../api/hooks/pre-start.ts'
+import { formerNodeName, networkOwnerName } from '../../../api/service-labels.ts'
+import { SERVICE } from '../../../api/settings/services.ts'
+import type { ServiceSpec } from '../../../api/spec.ts'
+import type { StackPlan } from '../../../api/stack-plan.ts'
+import { printable } from '../../../lib/text/escape-units.ts'
+import { someOf } from '../../../lib/text/some-of.ts'
+import type { ComposeModel } from '../../compose/model.ts'
+import { scopedName } from '../../compose/names.ts'
+import { PROGRAM } from '../../line/program.ts'
+import { type DesiredStack, withSpecs } from '../stack/desired-stack.ts'
+import { hasChanges } from '../stack/plan-text.ts'
+import { hostTies } from './host-ties.ts'
+
+/** The entries of `expose`, for every service of the project, by its name in the cluster. */
+export type Exposed = ReadonlyMap<string, readonly string[]>
+
+export interface Move {
+  readonly exposed: Exposed
+  readonly current: readonly ServiceSpec[]
+  readonly installation: { readonly containers: readonly { readonly service: string; readonly node: string }[] }
+  readonly nodes: readonly unknown[]
+}
+
+const EXPOSE = SERVICE.expose.label
+const FORMER_NODE = SERVICE.formerNode.label
+const NAMED_TIES = 3
+
+export function exposedBy(stack: string, { services }: ComposeModel): Exposed {
+  return new Map([...services].map(([key, { expose = [] }]) => [scopedName(stack, key), expose]))
+}
+
+export function withDeployedLabels(
+  desired: DesiredStack,
+  current: readonly ServiceSpec[],
+  exposed: Exposed,
+): DesiredStack {
+  return withSpecs(desired, (spec) => {
+    const { Labels = {} } = current.find(({ Name }) => Name === spec.Name) ?? {}
+    const stays = (label: string): boolean =>
+      label === FORMER_NODE || (label === EXPOSE && exposeText(spec, exposed) !== '')
+    const kept = Object.entries(Labels).filter(([label]) => stays(label))
+    return kept.length > 0 ? { ...spec, Labels: { ...Object.fromEntries(kept), ...spec.Labels } } : spec
+  })
+}
+
+/** @param plan of the services with their deployed labels; the result is `desired` itself if no service gets anything */
+export function withMovedLabels(desired: DesiredStack, plan: StackPlan, move: Move): DesiredStack {
+  if ((plan.FeatureLevel ?? 0) < LEVELS.movedServices) return desired
+  const all = desired.services.map(({ Spec }) => Spec)
+  const next = withSpecs(desired, (spec) => {
+    const action = actionOf(plan, spec)?.Action
+    // A new spec would run a job or a migration again.
+    if (action === 'none' && (isJob(spec) || releaseSteps(spec.Labels).length > 0)) return spec
+    const isTied = action === 'create' && hostTies(spec, all).length > 0
+    const node = formerNodeName(spec.Labels) ?? (isTied ? composeNode(spec, move) : '')
+    const added = Object.entries({ [EXPOSE]: exposeText(spec, move.exposed), [FORMER_NODE]: node }).filter(
+      ([label, text]) => text !== '' && text !== spec.Labels?.[label],
+    )
+    return added.length > 0 ? { ...spec, Labels: { ...spec.Labels, ...Object.fromEntries(added) } } : spec
+  })
+  if (next.services.every(({ Spec }, at) => Spec === all[at])) return desired
+  return hasChanges(plan) ? next : { ...next, services: next.services.filter(({ Spec }) => !isJob(Spec)), prune: false }
+}
+
+/** @param plan of `desired` */
+export function movedWarnings(desired: DesiredStack, plan: StackPlan, move: Move): readonly string[] {
+  const all = desired.services.map(({ Spec }) => Spec)
+  return all.flatMap((spec) => {
+    const { Action, Tasks } = actionOf(plan, spec) ?? {}
+    const { Name = '', Labels } = spec
+    // The stand-in of `compose run` is no service of the project.
+    if (Action === 'none' || !move.exposed.has(Name)) return []
+    const before = move.current.find((one) => one.Name === Name)
+    const invalid = (move.exposed.get(Name) ?? []).filter((entry) => !exposedKeys(entry))
+    const waits = before && !Tasks && Labels?.[EXPOSE] && Labels[EXPOSE] !== before.Labels?.[EXPOSE]
+    return [
+      ...invalid.map((entry) => `service ${Name}: ignoring expose ${printable(entry)}, which is no port or range`),
+      ...(waits
+        ? [
+            `service ${Name} is not restarted for \`expose\`. To apply it now, run \`${PROGRAM} service update --force ${Name}\``,
+          ]
+        : []),
+      ...(before ? [] : pinAdvice(spec, all, move)),
+    ]
+  })
+}
+
+function pinAdvice(spec: ServiceSpec, all: readonly ServiceSpec[], move: Move): readonly string[] {
+  const isPlaced = spec.TaskTemplate?.Placement?.Constraints?.length || networkOwnerName(spec.Labels)
+  const preferred = formerNodeName(spec.Labels)
+  const node = printable(preferred ?? composeNode(spec, move))
+  const ties = hostTies(spec, all).filter(({ isCommon }) => node !== '' || !isCommon)
+  if (move.nodes.length < 2 || isPlaced || ties.length === 0) return []
+  const uses = someOf([...new Set(ties.map(({ what }) => printable(what)))], NAMED_TIES)
+  const fate = preferred
+    ? `so it starts on ${node}, where Compose ran it. It moves if that node is drained or down`
+    : 'but may start on any node'
+  return [
+    `service ${spec.Name} uses ${uses}, ${fate}. To pin it, add \`deploy: {placement: {constraints: [node.hostname==${node || 'NODE'}]}}\``,
+  ]
+}
+
+function composeNode({ Name }: ServiceSpec, { installation }: Move): string {
+  return installation.containers.find(({ service, node }) => service === Name && node !== '')?.node ?? ''
+}
+
+function exposeText({ Name = '' }: ServiceSpec, exposed: Exposed): string {
+  return (exposed.get(Name) ?? []).filter((entry) => exposedKeys(entry)).join()
+}
+
+function actionOf({ Actions }: StackPlan, spec: ServiceSpec): StackPlan['Actions'][number] | undefined {
+  return Actions.find(({ Kind, Name }) => Kind === 'service' && Name === spec.Name)
+}
+
+function isJob({ Mode }: ServiceSpec): boolean {
+  return Mode?.ReplicatedJob !== undefined || Mode?.GlobalJob !== undefined
+}
