@@ -1,5 +1,6 @@
 // `swarmctl compose pull`.
 
+import { validKey } from '../../../api/compose-key.ts'
 import { STACK_IMAGE_LABEL } from '../../../api/stack-plan.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import type { Context } from '../../command.ts'
@@ -15,7 +16,6 @@ import { stackServices } from '../stack/stack-objects.ts'
 import { findProject } from '../up/find-project.ts'
 import { PulledImages } from '../up/pulled-images.ts'
 import { withDependencies } from '../up/selection.ts'
-import { validKey } from '../up/service-names.ts'
 
 /** Finds the registry's digests for the next `up`. Each node downloads its images then, before it stops a task. */
 export async function pull(context: Context, flags: Flags, names: readonly string[]): Promise<void> {

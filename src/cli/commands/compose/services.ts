@@ -1,5 +1,6 @@
 // Finds the deployed services of a project by their names in its Compose file.
 
+import { validKey } from '../../../api/compose-key.ts'
 import type { ServiceJson } from '../../../api/docker-json.ts'
 import { isStandInName } from '../../../api/hooks/step-job.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
@@ -11,7 +12,6 @@ import { CliError } from '../../line/cli-error.ts'
 import type { Flags } from '../../line/flags.ts'
 import { stackServices } from '../stack/stack-objects.ts'
 import { type FoundProject, findProject, projectName } from '../up/find-project.ts'
-import { validKey } from '../up/service-names.ts'
 
 export interface ProjectService {
   /** without the stack's name */

@@ -1,5 +1,6 @@
 // `swarmctl compose up`.
 
+import { validKey } from '../../../api/compose-key.ts'
 import { quote } from '../../../lib/go-text/fmt.ts'
 import { sleep } from '../../../lib/time/clock.ts'
 import type { Context } from '../../command.ts'
@@ -12,7 +13,6 @@ import { waitForServices } from '../stack/wait.ts'
 import { findProject } from '../up/find-project.ts'
 import { type ProjectChoice, planProject } from '../up/plan-project.ts'
 import { orphans } from '../up/selection.ts'
-import { validKey } from '../up/service-names.ts'
 import { upPlanned } from '../up/up.ts'
 import { withFlags } from './flags.ts'
 import { printLogs } from './logs.ts'

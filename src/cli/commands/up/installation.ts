@@ -1,5 +1,6 @@
 // Reads what Docker Compose has left of a project: on the nodes, and on this machine's engine, which may be no node.
 
+import { validKey } from '../../../api/compose-key.ts'
 import type { NodeJson } from '../../../api/docker-json.ts'
 import type { Labels } from '../../../api/spec.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
@@ -12,7 +13,6 @@ import { CLUSTER_VIEW, MISSING_HEADER, NODE_LABEL } from '../../docker/cluster-v
 import { anyOf } from '../../line/flags.ts'
 import type { FoundProject } from './find-project.ts'
 import { localEngine } from './local-engine.ts'
-import { validKey } from './service-names.ts'
 
 export interface ComposeContainer {
   readonly id: string

@@ -24,6 +24,7 @@ import { type FoundProject, findProject } from './find-project.ts'
 import { type Installation, otherNameWarnings, readInstallation, runningText } from './installation.ts'
 import { loadProject } from './load-project.ts'
 import type { MountedPath } from './mounted-paths.ts'
+import { type Exposed, exposedBy, withDeployedLabels } from './moved-labels.ts'
 import { onNode, projectNode } from './one-node.ts'
 import { type BuildMode, behindBuilds, planBuilds, withDeployedImages } from './project-builds.ts'
 import { type Pulled, PulledImages } from './pulled-images.ts'
@@ -57,6 +58,7 @@ export interface PlannedProject {
   readonly installation: Installation
   readonly prepared: Prepared
   readonly pulled: PulledImages
+  readonly exposed: Exposed
   /** the services that a dry run has not built */
   readonly skipped: readonly string[]
 }
@@ -104,6 +106,7 @@ export async function planProject(
     exists: (image) => imageExists(context, image, role === undefined),
   })
   const { model } = builds
+  const exposed = exposedBy(stack, model)
   const isWhole = selected.length === model.services.size
   const isQuiet = !isWhole || given.on('prune') || project.isOn('COMPOSE_IGNORE_ORPHANS')
   const flags = deployFlags(
@@ -130,7 +133,7 @@ export async function planProject(
       )
       const alwaysResolved = given.changed('resolve-image') ? [] : alwaysPulled(stack, model)
       const complete = withDeployedHabits(stack, { ...packed, startsEnded: true, alwaysResolved }, current)
-      return withPulled(complete, remembered, current)
+      return withPulled(withDeployedLabels(complete, current, exposed), remembered, current)
     },
   })
   const built =
@@ -140,7 +143,7 @@ export async function planProject(
   )
   if (waiting.length > 0) pulled.write({ ...remembered, ...Object.fromEntries(waiting) })
   const volumes = await withUnsurveyed(client, known, installation, prepared.desired)
-  const facts = { current, volumes, nodes, info, isAdmin: role === undefined, installation }
+  const facts = { current, volumes, nodes, info, isAdmin: role === undefined, installation, exposed }
   return { ...facts, project, flags, paths: loaded.paths, prepared, pulled, skipped: builds.skipped }
 }
 

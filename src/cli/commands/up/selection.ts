@@ -1,5 +1,6 @@
 // Finds the services of a project that a command is about. Pure.
 
+import { validKey } from '../../../api/compose-key.ts'
 import { isStandInName } from '../../../api/hooks/step-job.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import { didYouMean } from '../../../lib/text/suggest.ts'
@@ -7,7 +8,6 @@ import type { ComposeModel } from '../../compose/model.ts'
 import { scopedName } from '../../compose/names.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { PROGRAM } from '../../line/program.ts'
-import { validKey } from './service-names.ts'
 
 /** The key in the model of a service as the user has named it. @throws {CliError} */
 export function keyOf(stack: string, { services }: ComposeModel, name: string): string {

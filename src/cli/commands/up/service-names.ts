@@ -1,15 +1,12 @@
 // Renames the services whose names the cluster cannot take. `STACK_SERVICE` must be one DNS label; Compose has no such rule. The old name
 // becomes an alias, so programs notice nothing.
 
-import { createHash } from 'node:crypto'
-import { LONGEST_DNS_NAME } from '../../../api/validation/names.ts'
+import { validKey } from '../../../api/compose-key.ts'
 import { cut } from '../../../lib/go-text/strconv.ts'
 import { networksOf } from '../../compose/convert-objects.ts'
 import { compact } from '../../compose/fields.ts'
 import type { ComposeModel, ServiceModel } from '../../compose/model.ts'
 import { scopedName } from '../../compose/names.ts'
-
-const HASH_CHARACTERS = 6
 
 export function withValidNames(stack: string, model: ComposeModel, warn: (text: string) => void): ComposeModel {
   const renamed = (key: string): string => (model.services.has(key) ? validKey(stack, key) : key)
@@ -23,13 +20,6 @@ export function withValidNames(stack: string, model: ComposeModel, warn: (text: 
     return [renamed(key), { ...next, networks: new Map(networks) }]
   })
   return { ...model, services: new Map(services) }
-}
-
-export function validKey(stack: string, key: string): string {
-  const room = LONGEST_DNS_NAME - scopedName(stack, '').length
-  if (key.length <= room && /^[\w-]*[a-zA-Z0-9]$/.test(key)) return key
-  const hash = createHash('sha256').update(key).digest('hex').slice(0, HASH_CHARACTERS)
-  return `${key.replaceAll('.', '-').slice(0, Math.max(0, room - HASH_CHARACTERS - 1))}-${hash}`
 }
 
 function withReferences(service: ServiceModel, renamed: (key: string) => string): ServiceModel {

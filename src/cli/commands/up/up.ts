@@ -22,6 +22,7 @@ import { clusterVolumes } from './deployed-project.ts'
 import { endedWarnings } from './ended-services.ts'
 import { keepStopped } from './installation.ts'
 import { imageFate } from './kept-images.ts'
+import { movedWarnings, withMovedLabels } from './moved-labels.ts'
 import { hostnames, socketWarnings } from './one-node.ts'
 import { type PlannedProject, planProject } from './plan-project.ts'
 import { portWarnings } from './port-warnings.ts'
@@ -69,7 +70,7 @@ export async function deployProject(
 ): Promise<Prepared> {
   const { project, flags, paths, current, volumes, nodes, installation, prepared: first } = planned
   const client = await context.client()
-  const complete = withPlannedHabits(first.desired, first.plan, knownOf(planned))
+  const complete = withMovedLabels(withPlannedHabits(first.desired, first.plan, knownOf(planned)), first.plan, planned)
   const wanted = complete.services.map(({ Spec }) => Spec)
   const change = { stack: project.name, paths, wanted, current, volumes }
   refuseDataSwitch(change, flags.list('leave-volume'))
@@ -84,6 +85,7 @@ export async function deployProject(
     ...data.warnings,
     ...emptiedWarnings(planned, prepared),
     ...adoptionWarnings(prepared.desired, prepared.plan, current),
+    ...movedWarnings(prepared.desired, prepared.plan, planned),
     ...socketWarnings(wanted, nodes.length, home),
   ])
     context.stderr.write(`${text}\n`)

@@ -1,7 +1,7 @@
 // Adds exposed ports to containers on cluster networks. The engine lists ports only for its bridge networks. But clients such as
 // Prometheus' docker_sd_configs create one target for each listed port, and assume port 80 if a container has none.
 
-import { TASK_ID_LABEL } from '../../../worker/docker/container-body.ts'
+import { OWN_PORTS_MARK, TASK_ID_LABEL } from '../../../worker/docker/container-body.ts'
 import { unlessRefused } from '../../../worker/docker/docker-over.ts'
 import type { Engine } from '../../engine/engine.ts'
 import { asList, asObject, asText, type JsonObject } from '../../engine/engine-json.ts'
@@ -41,15 +41,16 @@ export class ExposedPorts {
 
   /**
    * The exposed ports of a container. A task's container exposes the ports of its image, so one request to the engine serves all tasks with
-   * the same image.
+   * the same image, unless `expose` has added some.
    */
   async #of(container: JsonObject): Promise<readonly string[]> {
-    const isTask = asObject(container.Labels)[TASK_ID_LABEL] !== undefined
-    const id = asText(isTask ? container.ImageID : container.Id)
+    const labels = asObject(container.Labels)
+    const isAsImage = TASK_ID_LABEL in labels && !(OWN_PORTS_MARK in labels)
+    const id = asText(isAsImage ? container.ImageID : container.Id)
     const known = this.#known.get(id)
     if (known !== undefined) return known
     const docker = this.#engine.docker()
-    const asked = isTask ? docker.getImage(id).inspect() : docker.getContainer(id).inspect()
+    const asked = isAsImage ? docker.getImage(id).inspect() : docker.getContainer(id).inspect()
     const inspected = await asked.catch(unlessRefused)
     if (!inspected) return [] // removed in the meantime
     const keys = exposedBy(asObject(inspected))

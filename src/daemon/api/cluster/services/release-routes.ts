@@ -159,5 +159,6 @@ async function sendPlan(
   const findings = await askNodes(engines, nodeQuestions(view, specs, call.rights.role === 'admin'))
   const Warnings = [...(answer.Warnings ?? []), ...mountWarnings(view, specs, findings)]
   const images = hasFeature(view.cluster(), 'projectHabits') && { ImageVolumes: imageVolumesOf(specs, findings) }
-  sendJson(call, 200, { ...answer, ...images, ...(Warnings.length > 0 && { Warnings }) })
+  const FeatureLevel = view.cluster()?.featureLevel
+  sendJson(call, 200, { ...answer, ...images, FeatureLevel, ...(Warnings.length > 0 && { Warnings }) })
 }
