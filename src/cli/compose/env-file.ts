@@ -90,9 +90,11 @@ export function withDotEnv(
 ): Lookup {
   const found = new Map<string, string>()
   for (const path of paths) {
-    const onUnset = (name: string): void =>
-      warn?.(`${path}: the "${name}" variable is not set. For a dollar sign, use single quotes`)
-    for (const [name, value] of readDotEnv(path, outer, size, found, onUnset)) found.set(name, value)
+    const unset = new Set<string>()
+    for (const [name, value] of readDotEnv(path, outer, size, found, (one) => unset.add(one))) found.set(name, value)
+    const names = [...unset].map((name) => `"${name}"`).join(', ')
+    const what = unset.size === 1 ? `the ${names} variable is` : `the variables ${names} are`
+    if (unset.size > 0) warn?.(`${path}: ${what} not set. For a dollar sign, use single quotes`)
   }
   return (name) => outer(name) ?? found.get(name)
 }

@@ -60,12 +60,21 @@ export function loadCompose(files: readonly ComposeFile[], settings: LoadSetting
     size,
     isProject,
   }
-  const project = readProject(files, { directory, skipInterpolation, ...options })
+  const unset = new Set<string>()
+  const onUnset = (name: string): void => void (isProject ? unset.add(name) : warnings.add(unsetText([name])))
+  const project = readProject(files, { directory, skipInterpolation, onUnset, ...options })
+  if (unset.size > 0) warnings.add(unsetText([...unset].sort()))
   const active = (options.lookup('COMPOSE_PROFILES') ?? '').split(',').map((name) => name.trim())
   const { root, disabled } = selectServices(project, [...(settings.profiles ?? []), ...active], settings.services)
   const model = modelOf(root, options)
   const unordered = dependencyWarnings(model.services, disabled)
   return { model, warnings: [...useWarnings(root, fileShape, settings), ...warnings, ...unordered] }
+}
+
+function unsetText(names: readonly string[]): string {
+  return names.length === 1
+    ? `The "${names[0]}" variable is not set. Defaulting to a blank string.`
+    : `${names.length} variables are not set, and default to a blank string: ${names.join(', ')}`
 }
 
 /** The variables of a Compose file. @throws {CliError} */

@@ -31,6 +31,7 @@ export interface ProjectSettings {
   readonly directory: string
   readonly lookup: Lookup
   readonly warn: (message: string) => void
+  readonly onUnset: (variable: string) => void
   readonly skipInterpolation: boolean
   readonly size: StackSize
   /** See LoadSettings. */
@@ -82,7 +83,7 @@ class Project {
 
   /** @param earlier the merged tree of the files before this one */
   #tree(file: ComposeFile, { directory, lookup }: Scope, earlier?: MapNode): MapNode {
-    const { warn, skipInterpolation, directory: projectDirectory, size, isProject } = this.#settings
+    const { warn, onUnset, skipInterpolation, directory: projectDirectory, size, isProject } = this.#settings
     if (++this.#count > LIMITS.stackFiles) {
       throw new CliError(`${file.name}: more than ${LIMITS.stackFiles} files are included or extended`)
     }
@@ -93,7 +94,7 @@ class Project {
     const filled = skipInterpolation
       ? parsed.root
       : interpolate(parsed.root, fileShape, '', size.counting(lookup), {
-          onUnset: (name) => warn(`The "${name}" variable is not set. Defaulting to a blank string.`),
+          onUnset,
           nestsBraces: isProject,
         })
     validate(filled, fileShape)

@@ -10,9 +10,9 @@ import { CreatedObjects, isRefusal, naming } from './created-objects.ts'
 import type { DesiredStack } from './desired-stack.ts'
 import {
   type PlannedService,
+  plannedLine,
   plannedServices,
   type ServiceOptions,
-  serviceLine,
   warnOfService,
 } from './planned-services.ts'
 import { plannedFilters, type Removal, removeEach, tryToRemove } from './stack-objects.ts'
@@ -44,6 +44,7 @@ export async function applyPlan(
     await created.create(desired, plan)
     for (const service of await plannedServices(context, desired, plan, created.all, options.sendAuth)) {
       const { Name: name, Action } = service.action
+      context.stdout.write(plannedLine(desired, service.action))
       const id = await send(context, client, service, options)
       if (Action === 'create') created.add({ kind: 'service', id, name })
       isChanged ||= Action === 'update'
@@ -88,7 +89,6 @@ async function send(
 ): Promise<string> {
   type Answer = { readonly ID?: string; readonly Warnings?: readonly string[] | null } | null
   const headers = auth === '' ? {} : { 'X-Registry-Auth': auth }
-  context.stdout.write(serviceLine(name, id))
   const answer = await naming(
     `failed to ${id === undefined ? 'create' : 'update'} service ${name}`,
     id === undefined

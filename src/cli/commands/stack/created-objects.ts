@@ -3,6 +3,7 @@
 
 import type { SecretSpec } from '../../../api/spec.ts'
 import type { PlannedAction, StackPlan } from '../../../api/stack-plan.ts'
+import { printable } from '../../../lib/text/escape-units.ts'
 import { sleep } from '../../../lib/time/clock.ts'
 import { payloadLabels } from '../../../planner/plan-stack.ts'
 import type { Context } from '../../command.ts'
@@ -10,6 +11,7 @@ import { type ApiClient, DaemonError } from '../../docker/client.ts'
 import { ConnectionError } from '../../docker/connection-error.ts'
 import { CliError } from '../../line/cli-error.ts'
 import type { DesiredStack } from './desired-stack.ts'
+import { packedPath } from './project-files.ts'
 import { type Removal, tryToRemove } from './stack-objects.ts'
 
 const UNUSED_ATTEMPTS = 50
@@ -38,7 +40,7 @@ export class CreatedObjects {
   async create(desired: DesiredStack, { Actions }: StackPlan): Promise<void> {
     for (const action of Actions) {
       if (action.Action === 'remove' || action.Action === 'none') continue
-      announceObject(this.#context, action)
+      announceObject(this.#context, desired, action)
       if (action.Kind === 'network') await this.#network(desired, action)
       else if (action.Kind !== 'service') await this.#payload(desired, action.Kind, action)
     }
@@ -102,9 +104,16 @@ export class CreatedObjects {
 /** Prints Docker's line for a network, secret or config that is created. Warns if an existing network differs from the Compose file. */
 export function announceObject(
   { stdout, stderr }: Context,
-  { Kind, Name, Action, From, Changes }: PlannedAction,
+  desired: DesiredStack,
+  { Kind, Name, Base, Action, From, Changes }: PlannedAction,
 ): void {
   if (Kind === 'service') return
+  const path = Kind === 'secret' && desired.isProject ? packedPath(desired, Base) : undefined
+  if (path !== undefined) {
+    const isFirstPart = desired.secrets.find((one) => packedPath(desired, one.Name) === path)?.Name === Base
+    if (isFirstPart && (Action === 'create' || Action === 'rotate')) stdout.write(`Sending ${printable(path)}\n`)
+    return
+  }
   if (Action === 'create') stdout.write(`Creating ${Kind} ${Name}\n`)
   if (Action === 'rotate') stdout.write(`Creating ${Kind} ${Name} (in place of ${From}, whose contents differ)\n`)
   if (Action !== 'keep') return

@@ -35,6 +35,8 @@ export interface DesiredStack {
   readonly alwaysResolved?: readonly string[]
   /** whether tasks that have ended for good start again */
   readonly startsEnded?: boolean
+  /** whether `up` deploys it, whose lines need not be Docker's */
+  readonly isProject?: boolean
 }
 
 export interface Selection {

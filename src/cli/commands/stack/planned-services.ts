@@ -72,6 +72,11 @@ export function serviceLine(name: string, id: string | undefined): string {
   return id === undefined ? `Creating service ${name}\n` : `Updating service ${name} (id: ${id})\n`
 }
 
+/** Docker prints its line for an unchanged service too. */
+export function plannedLine({ isProject }: DesiredStack, { Name, ID, Action }: PlannedAction): string {
+  return isProject && Action === 'none' ? '' : serviceLine(Name, ID)
+}
+
 /** Prints the daemon's warnings about a service, and swarmctl's own. */
 export function warnOfService(
   context: Context,

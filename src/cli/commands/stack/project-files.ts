@@ -61,6 +61,12 @@ export function withProjectFiles(
   return { ...desired, services, secrets: [...desired.secrets, ...[...bySource.values()].flat()] }
 }
 
+/** The mounted path whose files a wanted secret holds; undefined for any other secret. */
+export function packedPath({ secrets }: DesiredStack, secret: string | undefined): string | undefined {
+  const path = secrets.find(({ Name }) => Name === secret)?.Labels?.[PROJECT_PATH_LABEL]
+  return path === undefined || /^\.\.?(\/|$)/.test(path) ? path : `./${path}`
+}
+
 /** The names depend only on the path in the project, so that changed contents become a new version of the same secret. */
 function split(stack: string, path: string, pack: Buffer): readonly SecretSpec[] {
   const hash = createHash('sha256').update(`${stack}/${path}`).digest('hex').slice(0, 8)

@@ -132,7 +132,11 @@ export async function planProject(
         travellingMounts(stack, loaded.paths),
       )
       const alwaysResolved = given.changed('resolve-image') ? [] : alwaysPulled(stack, model)
-      const complete = withDeployedHabits(stack, { ...packed, startsEnded: true, alwaysResolved }, current)
+      const complete = withDeployedHabits(
+        stack,
+        { ...packed, startsEnded: true, isProject: true, alwaysResolved },
+        current,
+      )
       return withPulled(withDeployedLabels(complete, current, exposed), remembered, current)
     },
   })

@@ -15,7 +15,7 @@ import { removeSurplus } from '../apply-plan.ts'
 import { announceObject, CreatedObjects, isRefusal } from '../created-objects.ts'
 import { type DesiredStack, wantedStack } from '../desired-stack.ts'
 import { makePlan } from '../make-plan.ts'
-import { plannedServices, type ServiceOptions, serviceLine, warnOfService } from '../planned-services.ts'
+import { plannedLine, plannedServices, type ServiceOptions, warnOfService } from '../planned-services.ts'
 import type { Removal } from '../stack-objects.ts'
 import { awaitRelease } from './await-release.ts'
 import type { ReleaseFlags } from './release-flags.ts'
@@ -127,13 +127,14 @@ class Deployment {
 
   /** Prints Docker's line and the warnings for each service. */
   announce({ Outcome, Release: { Steps }, Warnings }: ReleaseAnswer): void {
-    const { context, choice } = this.#parts
+    const { context, desired, choice } = this.#parts
     const removed = Outcome === 'new' ? Steps.filter(({ Action }) => Action === 'remove') : []
     for (const name of removed.map(({ Service }) => Service).sort(compareText))
       context.stdout.write(`Removing service ${name}\n`)
-    for (const { Kind, Name, Action, ID } of this.#plan.Actions) {
+    for (const action of this.#plan.Actions) {
+      const { Kind, Name, Action } = action
       if (Kind !== 'service' || Action === 'remove') continue
-      context.stdout.write(serviceLine(Name, ID))
+      context.stdout.write(plannedLine(desired, action))
       warnOfService(context, Name, Object.hasOwn(Warnings, Name) ? Warnings[Name] : [], choice)
     }
   }
@@ -198,7 +199,7 @@ class Deployment {
       const request = { ...(await this.#request(coming)), ...sentObjects(desired, plan) }
       if (fitsOneRequest(request)) {
         const answer = await releases.deploy(request)
-        if (answer.Outcome !== 'busy') for (const action of plan.Actions) announceObject(context, action)
+        if (answer.Outcome !== 'busy') for (const action of plan.Actions) announceObject(context, desired, action)
         return answer
       }
     }
