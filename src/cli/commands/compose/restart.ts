@@ -1,38 +1,37 @@
 // `swarmctl compose restart`.
 
-import { packedMounts } from '../../../api/project-files.ts'
 import type { Context } from '../../command.ts'
-import { ignoreCliError } from '../../line/cli-error.ts'
 import type { Flags } from '../../line/flags.ts'
-import { PROGRAM } from '../../line/program.ts'
 import { planProject } from '../up/plan-project.ts'
 import { deployProject } from '../up/up.ts'
+import { upCommandText } from '../up/up-command.ts'
 import { withFlags } from './flags.ts'
 import { deployedServices, type ProjectService } from './services.ts'
-
+import { hasMounts, silentPlan, warnOfEdits } from './unsent-edits.ts'
 import { noteTimeout, replaceTasks, upFlags } from './up.ts'
 
 /** Under Compose, a restart shows a container its edited files. So these travel, but no other change of the project does. */
 export async function restart(context: Context, flags: Flags, names: readonly string[]): Promise<void> {
   noteTimeout(context, flags)
   const { stack, services } = await deployedServices(context, flags, names)
-  const withFiles = services.filter(
-    ({ service }) => packedMounts(service.Spec.TaskTemplate?.ContainerSpec ?? {}).length > 0,
-  )
   const given = withFlags(upFlags(flags), { 'resolve-image': 'changed' })
-  const choice = { builds: 'kept', services: withFiles.map(({ key }) => key), extent: 'services' } as const
-  const planned = withFiles.length > 0 ? await planProject(context, given, choice).catch(ignoreCliError) : undefined
-  const changed =
-    planned?.prepared.plan.Actions.filter(({ Kind, Action }) => Kind === 'service' && Action !== 'none') ?? []
-  const areFiles =
-    changed.length > 0 && changed.every(({ Changes }) => Changes.every(({ Path }) => Path.includes('.Secrets')))
-  if (planned && areFiles) await deployProject(context, planned)
-  else if (withFiles.length > 0 && (!planned || changed.length > 0))
+  const planned = await silentPlan(context, given, services.filter(hasMounts))
+  const changesOf = ({ service }: ProjectService): readonly string[] =>
+    planned?.prepared.plan.Actions.find(({ ID }) => ID === service.ID)?.Changes.map(({ Path }) => Path) ?? []
+  const sent = services.filter(
+    (one) => changesOf(one).length > 0 && changesOf(one).every((path) => /\.(Secrets|Configs)/.test(path)),
+  )
+  const rest = services.filter((one) => !sent.includes(one))
+  if (sent.length > 0) {
+    const choice = { builds: 'kept', services: sent.map(({ key }) => key), extent: 'services' } as const
+    await deployProject(context, (await planProject(context, given, choice))!)
+  }
+  if (planned ? rest.some((one) => changesOf(one).length > 0) : rest.some(hasMounts))
     context.stderr.write(
-      `The services restart with the settings and files of their last up. To send changes, run \`${PROGRAM} compose up -d\`\n`,
+      `The services restart with the settings and files of their last up. To send changes, run \`${upCommandText(flags, [], [])}\`\n`,
     )
-  const rest = services.filter(({ service }) => !areFiles || !changed.some(({ ID }) => ID === service.ID))
-  await replaceTasks(context, stack, areFiles ? await reread(context, flags, rest) : rest)
+  if (planned) await warnOfEdits(context, planned, rest)
+  await replaceTasks(context, stack, sent.length > 0 ? await reread(context, flags, rest) : rest)
 }
 
 /** A release may have given the services new versions. */

@@ -15,11 +15,13 @@ import type { Streams } from '../attached.ts'
 import { execCommand } from '../exec.ts'
 import { runOneOff } from '../run.ts'
 import { withSpecs } from '../stack/desired-stack.ts'
+import { planFolderEdits } from '../up/data-plan.ts'
 import { planProject } from '../up/plan-project.ts'
-import { deployProject } from '../up/up.ts'
+import { dataSite, deployProject } from '../up/up.ts'
 import { withFlags } from './flags.ts'
 import { awaitCompletions } from './one-shot.ts'
 import { deployedServices } from './services.ts'
+import { hasMounts, silentPlan, warnOfEdits } from './unsent-edits.ts'
 import { buildMode, upFlags } from './up.ts'
 
 /** The settings that make a service get traffic, or run something by itself. */
@@ -39,6 +41,9 @@ function streamsOf({ stdin, stdout }: Context, flags: Flags): Streams {
 export async function exec(context: Context, flags: Flags, [name = '', ...words]: readonly string[]): Promise<void> {
   const [found] = (await deployedServices(context, flags, [name])).services
   if (!found) throw new CliError(`service ${quote(name)} is not running`)
+  // A command such as `nginx -s reload` would apply an edit under Compose.
+  const planned = await silentPlan(context, withFlags(flags, { 'resolve-image': 'never' }), [found].filter(hasMounts))
+  if (planned) await warnOfEdits(context, planned, [found])
   const { Name = '', Mode } = found.service.Spec
   const slot = flags.int('index') || ((Mode?.Replicated?.Replicas ?? 0) > 1 ? await lowestSlot(context, Name) : 0)
   const { isInteractive: interactive, isTerminal: tty } = streamsOf(context, flags)
@@ -77,8 +82,11 @@ export async function run(context: Context, flags: Flags, [name = '', ...Cmd]: r
     ? Name
     : `${Name.slice(0, ROOM_FOR_NAME)}-run-${new SystemRandom().id().slice(0, ID_CHARACTERS)}`
   try {
-    if (!isDeployed)
-      await deployProject(aside, planned, (desired) => withSpecs(desired, (spec) => standIn(spec, service)))
+    if (isDeployed) {
+      const edits = await planFolderEdits(dataSite(aside, planned, [planned.prepared.desired.services[0]!.Spec]))
+      for (const text of edits.warnings) context.stderr.write(`${text}\n`)
+      await edits.apply()
+    } else await deployProject(aside, planned, (desired) => withSpecs(desired, (spec) => standIn(spec, service)))
     await runOneOff(context, service, streamsOf(context, flags), {
       ...(Cmd.length > 0 ? { Cmd } : { HasDefaultCmd: true }),
       ...(Entrypoint && { Entrypoint: Entrypoint.length > 0 ? Entrypoint : [''] }),

@@ -24,7 +24,7 @@ import { changeText, type FilledFolder, folderChange } from './folder-changes.ts
 import { type FolderState, readFolder, seenFolder } from './folder-state.ts'
 import { type Installation, runningText } from './installation.ts'
 import { hasContents, type MountedPath } from './mounted-paths.ts'
-import { mountsText } from './mounts-text.ts'
+import { frozenText, mountsText } from './mounts-text.ts'
 import { earlierFills } from './renamed-project.ts'
 import { sendEdits } from './send-edits.ts'
 import * as takeOver from './take-over.ts'
@@ -68,7 +68,6 @@ export async function planData(site: DataSite): Promise<DataPlan> {
   const { context, flags, change, installation } = site
   const { paths, wanted, current, volumes } = change
   const client = await context.client()
-  const draft: Draft = { warnings: [], refusals: [], sources: [], steps: [], coming: new Map(), states: new Map() }
   const fresh = wanted.filter(({ Name }) => !current.some((spec) => spec.Name === Name))
   const origins = volumeOrigins(change, installation, flags.on('take-volumes'))
   const originals = takeOver.originalsOf(origins)
@@ -77,11 +76,10 @@ export async function planData(site: DataSite): Promise<DataPlan> {
     ...originals.flatMap((one) => takeOver.directoryOf(one) ?? []),
   ])
   const sizeOf = await takeOver.sizesOf(context, installation, originals, contents)
-  requireDataPaths(site)
-  for (const path of paths) await planFolder(site, path, draft)
+  const draft = await planFolders(site)
   draft.warnings.push(...paths.flatMap((path) => leftOnNodes(site, path)))
   planCopies(site, origins, sizeOf, draft)
-  if (draft.refusals.length > 0) throw new CliError(`${draft.refusals.join('\n\n')}\n\nNothing was changed.`)
+  refuse(draft)
   const onNodes = installation.containers.filter(({ node }) => node !== '').toReversed()
   const formerNodes = Object.fromEntries(onNodes.map(({ service, node }) => [service, node]))
   const fills = await planFills(client, wanted, draft.sources, formerNodes)
@@ -93,6 +91,7 @@ export async function planData(site: DataSite): Promise<DataPlan> {
   return {
     text:
       mountsText(change.stack, paths, { fills, states: draft.states, volumes, contents }) +
+      frozenText(change) +
       takeOver.originsText(origins, sizeOf),
     warnings: [...draft.warnings, ...takeOver.originWarnings(origins, sizeOf, site.nodeCount)],
     homesOf: (spec) => [
@@ -116,6 +115,29 @@ export async function planData(site: DataSite): Promise<DataPlan> {
       }
     },
   }
+}
+
+/** The part of `planData` for services that are deployed already. @throws {CliError} */
+export async function planFolderEdits(site: DataSite): Promise<Pick<DataPlan, 'warnings' | 'apply'>> {
+  const draft = await planFolders(site)
+  if (site.flags.changed('send')) refuse(draft)
+  return {
+    warnings: draft.warnings,
+    apply: async () => {
+      for (const step of draft.steps) await step()
+    },
+  }
+}
+
+async function planFolders(site: DataSite): Promise<Draft> {
+  const draft: Draft = { warnings: [], refusals: [], sources: [], steps: [], coming: new Map(), states: new Map() }
+  requireDataPaths(site)
+  for (const path of site.change.paths) await planFolder(site, path, draft)
+  return draft
+}
+
+function refuse({ refusals }: Draft): void {
+  if (refusals.length > 0) throw new CliError(`${refusals.join('\n\n')}\n\nNothing was changed.`)
 }
 
 function bindPaths(spec: ServiceSpec): readonly string[] {
@@ -169,7 +191,8 @@ async function planFolder(site: DataSite, mounted: MountedPath, draft: Draft): P
   if (record) {
     // Whoever names the volume of a path knows where its data is from.
     if (own.isNamed && record.Source?.FolderID !== state.id) return
-    const folder = { name, state, volume: record, isStopped: !change.current.some(mounts) }
+    const services = change.wanted.filter(mounts).map(({ Name = '' }) => Name.slice(change.stack.length + 1))
+    const folder = { name, state, services, volume: record, isStopped: !change.current.some(mounts) }
     return await planEdits(
       site,
       folder,
@@ -202,12 +225,13 @@ async function planEdits(
   // After a choice against a whole folder, the two sides stay unrelated, so that no later edit mixes their files.
   const seen = change.kind === 'all' ? { ...source.seen, FolderID: '' } : source.seen
   const remember = (): Promise<void> => rememberSource(client, volume.ID, seen)
-  const text = changeText(folder, change)
+  const text = changeText(folder, change, flags)
   if (change.kind === 'none' || text === undefined || flags.list('use-volume').includes(volume.Name)) {
     if (mayLook && (change.kind !== 'none' || change.isNews)) draft.steps.push(remember)
   } else if (change.kind === 'deleted') draft.warnings.push(text)
   else if (!sends) (isStopped ? draft.refusals : draft.warnings).push(text)
-  else if (change.kind === 'files') draft.steps.push(() => sendEdits(context, volume, state, change.edits), remember)
+  else if (change.kind === 'files')
+    draft.steps.push(() => sendEdits(context, volume, state, change.edits, flags.on('force-recreate')), remember)
   else if (!isStopped) draft.refusals.push(text)
   else {
     source.check()

@@ -9,8 +9,10 @@ import { fileDigest } from '../../../lib/files/file-digest.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import { someOf } from '../../../lib/text/some-of.ts'
 import { parseTime } from '../../../lib/time/clock.ts'
+import type { Flags } from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'
 import type { FolderFile, FolderState } from './folder-state.ts'
+import { upCommandText } from './up-command.ts'
 
 export interface FilledFolder {
   /** as the project names it */
@@ -19,6 +21,8 @@ export interface FilledFolder {
   readonly volume: VolumeJson
   /** whether no deployed service mounts the volume */
   readonly isStopped: boolean
+  /** those of the command that mount it, without the stack's name */
+  readonly services: readonly string[]
 }
 
 export type FolderChange =
@@ -99,10 +103,17 @@ function isBinary(state: FolderState, file: FolderFile): boolean {
 }
 
 /** What has not arrived, and the ways to go on; undefined if nothing is missing. */
-export function changeText({ name, volume, isStopped }: FilledFolder, change: FolderChange): string | undefined {
+export function changeText(
+  { name, volume, isStopped, services }: FilledFolder,
+  change: FolderChange,
+  given: Flags,
+): string | undefined {
   if (change.kind === 'none') return undefined
   const shown = printable(name)
-  const goOn = `To go on with the volume as it is, add: --use-volume ${volume.Name}`
+  // While the project runs, the command that prints this may be one without these flags, such as `compose restart`.
+  const way = (words: readonly string[], only: readonly string[]): string =>
+    printable(isStopped ? `add: ${words.slice(-2).join(' ')}` : `run: ${upCommandText(given, words, only)}`)
+  const goOn = `To go on with the volume as it is, ${way(['--use-volume', volume.Name], services)}`
   if (change.kind === 'deleted')
     return `Files that you have deleted in ${shown} are still in the volume ${volume.Name}: delete them there with \`${PROGRAM} exec\`.\n${goOn}`
   const files = printable(
@@ -117,9 +128,11 @@ export function changeText({ name, volume, isStopped }: FilledFolder, change: Fo
     unknown: '',
     'other data': ' It was never filled from there.',
   }[change.volumeHas]
+  const restart = isStopped ? '' : ` restart ${services.join(', ')},`
+  const down = isStopped ? '' : ` first run \`${PROGRAM} down\`, and then`
   const send =
     change.kind === 'files'
-      ? 'To send these files, and keep those that they replace in another volume,'
-      : `To replace ALL data of the volume with ${shown}, and keep the present data in another volume,${isStopped ? '' : ` first run \`${PROGRAM} down\`, and then`}`
-  return `The volume ${volume.Name} lacks changes in ${shown}: ${files}.${state}\n${send} add: --send ${shown}\n${goOn}`
+      ? `To send these files,${restart} and keep the files that they replace in another volume, ${way(['--force-recreate', '--send', name], services)}`
+      : `To replace ALL data of the volume with ${shown}, and keep the present data in another volume,${down} ${way(['--send', name], [])}`
+  return `The volume ${volume.Name} lacks changes in ${shown}: ${files}.${state}\n${send}\n${goOn}`
 }

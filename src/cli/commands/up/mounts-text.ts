@@ -4,9 +4,11 @@ import type { PathContentsJson, VolumeJson } from '../../../api/volumes/json.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import { someOf } from '../../../lib/text/some-of.ts'
 import { scopedName } from '../../compose/names.ts'
+import { PROGRAM } from '../../line/program.ts'
 import { alignColumns, LISTING } from '../../output/table.ts'
+import type { DataChange } from './data-switches.ts'
 import type { FolderState } from './folder-state.ts'
-import { hasContents, type MountedPath } from './mounted-paths.ts'
+import { hasContents, type MountedPath, type PathUse } from './mounted-paths.ts'
 import { subpathOf } from './project-volumes.ts'
 import { sizeText } from './take-over.ts'
 
@@ -26,6 +28,17 @@ export function mountsText(stack: string, paths: readonly MountedPath[], data: M
   const rows = paths.map((path) => [printable(path.name), path.kind, path.reason, effect(stack, path, data)])
   const lines = [['PATH', 'COUNTS AS', 'BECAUSE', 'ON THE CLUSTER'], ...rows].map((row) => row.join('\t'))
   return `${alignColumns(lines.join('\n'), LISTING)}\nTo change one, set x-swarmctl.mounts.PATH to files, data or node in the Compose file.\n\n`
+}
+
+/** People copy such folders off-site. It is said when their volumes are new, and so only once. */
+export function frozenText({ stack, paths, wanted }: DataChange): string {
+  const writes = ({ service, mount }: PathUse): boolean =>
+    !mount.read_only && wanted.some(({ Name }) => Name === scopedName(stack, service))
+  const names = paths
+    .filter(({ volume, uses }) => volume?.isNew && uses.some(writes))
+    .map(({ name }) => printable(name))
+  if (names.length === 0) return ''
+  return `These paths get no more writes, because their data is in volumes from now on: ${names.join(', ')}\nA backup or script that reads them must take the volume instead: ${PROGRAM} volume backup -o FILE VOLUME\n\n`
 }
 
 function effect(stack: string, path: MountedPath, { fills, states, volumes, contents }: MountedData): string {

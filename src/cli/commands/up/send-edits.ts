@@ -15,6 +15,7 @@ export async function sendEdits(
   { ID, Name, Node }: VolumeJson,
   state: FolderState,
   edits: readonly FolderFile[],
+  restarts: boolean,
 ): Promise<void> {
   const copies = edits.map((file) => ({ source: state.sourceOf(file), target: `/${file.path}` }))
   const batch = readBatch(copies, (text) => {
@@ -25,6 +26,6 @@ export async function sendEdits(
   const { KeptAs } = await naming(`failed to send files to volume ${Name}`, sending)
   const kept = KeptAs && `; what they replace is kept in ${Node}/${KeptAs}`
   context.stdout.write(
-    `Sent ${countText(edits.length, 'file')} to volume ${Name}${kept}. No task is restarted for them\n`,
+    `Sent ${countText(edits.length, 'file')} to volume ${Name}${kept}${restarts ? '' : '. No task is restarted for them'}\n`,
   )
 }

@@ -16,7 +16,7 @@ import { releaseFlags } from '../stack/release/release-flags.ts'
 import { plannedFilters, stackServices } from '../stack/stack-objects.ts'
 import { addressRows } from './addresses.ts'
 import { adoptionWarnings, type Known, withPlannedHabits } from './compose-habits.ts'
-import { type DataPlan, planData } from './data-plan.ts'
+import { type DataPlan, type DataSite, planData } from './data-plan.ts'
 import { refuseDataSwitch } from './data-switches.ts'
 import { clusterVolumes } from './deployed-project.ts'
 import { endedWarnings } from './ended-services.ts'
@@ -68,15 +68,15 @@ export async function deployProject(
   planned: PlannedProject,
   finish = (desired: DesiredStack): DesiredStack => desired,
 ): Promise<Prepared> {
-  const { project, flags, paths, current, volumes, nodes, installation, prepared: first } = planned
+  const { flags, current, nodes, installation, prepared: first } = planned
   const client = await context.client()
   const complete = withMovedLabels(withPlannedHabits(first.desired, first.plan, knownOf(planned)), first.plan, planned)
   const wanted = complete.services.map(({ Spec }) => Spec)
-  const change = { stack: project.name, paths, wanted, current, volumes }
+  const site = dataSite(context, planned, wanted)
+  const { change } = site
   refuseDataSwitch(change, flags.list('leave-volume'))
   await requireSubpathEngines(client, change)
-  const mayLook = planned.isAdmin && first.plan.ImageVolumes !== undefined
-  const data = await planData({ context, flags, project, change, installation, nodeCount: nodes.length, mayLook })
+  const data = await planData(site)
   const images = await withKeptImages(context, planned, complete, data)
   const prepared = await replanned(client, { ...first, warnings: images.warnings }, finish(images.desired))
   context.stdout.write(data.text + images.text)
@@ -103,6 +103,13 @@ export async function deployProject(
   }
   await deployPrepared(context, flags, { ...prepared, sendImages }, releaseFlags(flags))
   return prepared
+}
+
+export function dataSite(context: Context, planned: PlannedProject, wanted: readonly ServiceSpec[]): DataSite {
+  const { project, flags, paths, current, volumes, nodes, installation, prepared } = planned
+  const change = { stack: project.name, paths, wanted, current, volumes }
+  const mayLook = planned.isAdmin && prepared.plan.ImageVolumes !== undefined
+  return { context, flags, project, change, installation, nodeCount: nodes.length, mayLook }
 }
 
 function knownOf({ project, volumes, installation }: PlannedProject): Known {

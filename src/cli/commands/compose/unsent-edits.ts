@@ -1,0 +1,72 @@
+// Under Compose, a container sees an edit of a mounted file at once. This finds the edits that a deployed service has not got.
+
+import { Writable } from 'node:stream'
+import type { ServiceSpec } from '../../../api/spec.ts'
+import { printable } from '../../../lib/text/escape-units.ts'
+import type { Context } from '../../command.ts'
+import { ignoreCliError } from '../../line/cli-error.ts'
+import type { Flags } from '../../line/flags.ts'
+import { packedPath } from '../stack/project-files.ts'
+import { planFolderEdits } from '../up/data-plan.ts'
+import { type PlannedProject, planProject } from '../up/plan-project.ts'
+import { dataSite } from '../up/up.ts'
+import { upCommandText } from '../up/up-command.ts'
+import { volumeMounts } from '../up/volume-origins.ts'
+import { withFlags } from './flags.ts'
+import type { ProjectService } from './services.ts'
+
+/** Whether an edit on this machine can concern the service. */
+export function hasMounts({ service: { Spec } }: ProjectService): boolean {
+  return payloadsOf(Spec).length > 0 || volumeMounts(Spec).length > 0
+}
+
+/** A plan that builds, prints and changes nothing; undefined without services, or if the project cannot be planned. */
+export async function silentPlan(
+  context: Context,
+  flags: Flags,
+  services: readonly ProjectService[],
+): Promise<PlannedProject | undefined> {
+  if (services.length === 0) return undefined
+  const nowhere = { value: new Writable({ write: (_chunk, _encoding, done) => done() }) }
+  const silent = Object.create(context, { stdout: nowhere, stderr: nowhere }) as Context
+  const choice = { builds: 'kept', services: services.map(({ key }) => key), extent: 'services' } as const
+  return await planProject(silent, withFlags(flags, { 'dry-run': true }), choice).catch(ignoreCliError)
+}
+
+/** Names the edits in files and in data that these planned services lack, each with the command that sends it and restarts them. */
+export async function warnOfEdits(
+  context: Context,
+  planned: PlannedProject,
+  services: readonly ProjectService[],
+): Promise<void> {
+  const edited = services.map((one) => ({ key: one.key, files: editedFiles(planned, one.service.Spec) }))
+  const keys = edited.flatMap(({ key, files }) => (files.length > 0 ? key : []))
+  const files = printable([...new Set(edited.flatMap((one) => one.files))].join(', '))
+  if (keys.length > 0)
+    context.stderr.write(
+      `These edits have not arrived: ${files}\nTo send them and restart ${keys.join(', ')}, run: ${printable(upCommandText(planned.flags, [], keys))}\n`,
+    )
+  const wanted = planned.prepared.desired.services
+    .map(({ Spec }) => Spec)
+    .filter(({ Name }) => services.some(({ service }) => service.Spec.Name === Name))
+  const data = await planFolderEdits(dataSite(context, planned, wanted)).catch(ignoreCliError)
+  for (const text of data?.warnings ?? []) context.stderr.write(`${text}\n`)
+}
+
+/** The mounted paths, secrets and configs whose present contents the deployed service lacks. */
+function editedFiles({ prepared: { desired, plan } }: PlannedProject, deployed: ServiceSpec): readonly string[] {
+  const { Secrets = [], Configs = [] } = desired.services.find(({ Spec }) => Spec.Name === deployed.Name) ?? {}
+  const wanted = payloadsOf({ TaskTemplate: { ContainerSpec: { Secrets, Configs } } })
+  const has = payloadsOf(deployed)
+  return plan.Actions.filter(
+    ({ Kind, Base, Name }) => wanted.includes(`${Kind} ${Base}`) && !has.includes(`${Kind} ${Name}`),
+  ).map(({ Kind, Base }) => packedPath(desired, Base) ?? `${Kind} ${Base}`)
+}
+
+function payloadsOf({ TaskTemplate }: ServiceSpec): readonly string[] {
+  const { Secrets = [], Configs = [] } = TaskTemplate?.ContainerSpec ?? {}
+  return [
+    ...Secrets.map(({ SecretName }) => `secret ${SecretName}`),
+    ...Configs.map(({ ConfigName }) => `config ${ConfigName}`),
+  ]
+}

@@ -1,0 +1,17 @@
+// Writes the `up` that a message advises, for the project that the user's own flags have chosen.
+
+import type { Flags } from '../../line/flags.ts'
+import { PROGRAM } from '../../line/program.ts'
+
+const OF_PROJECT = ['project-directory', 'file', 'project-name', 'env-file', 'profile']
+
+/** @param services without the stack's name; their dependencies stay as they are. Empty: all */
+export function upCommandText(given: Flags, words: readonly string[], services: readonly string[]): string {
+  const project = OF_PROJECT.flatMap((name) => given.list(name).flatMap((value) => [`--${name}`, value]))
+  const only = services.length > 0 ? ['--no-deps', ...services] : []
+  return [PROGRAM, 'compose', ...project, 'up', '-d', ...words, ...only].map(shellWord).join(' ')
+}
+
+function shellWord(word: string): string {
+  return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`
+}
