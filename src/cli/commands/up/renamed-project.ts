@@ -29,12 +29,13 @@ export function earlierFills(
     const isGone = source !== undefined && !existsSync(source.Path)
     const isLike = State === 'unused' && (!source || (isGone && source.Digest === state.digest))
     if (source?.FolderID !== state.id && !isLike) return []
-    if (!isGone && name.startsWith('..')) {
-      const text = `The project ${stack} has its own copy of ${printable(name)}. To share that data, mount the external volume ${volume}`
-      return { volume, isRenamed: false, text }
-    }
     const oldRoot = resolve(source?.Path ?? '', relative(state.path, project.settings.directory))
     const isRenamed = isGone && !project.isNamed && normalized(basename(oldRoot)) === stack
+    if (!isRenamed && /^(\.\.|~)/.test(name)) {
+      const text = `The project ${stack} has its own copy of ${printable(name)}. To share that data, mount the external volume ${volume}`
+      // shared-folders.ts speaks of a folder that is still there.
+      return source && !isGone ? [] : { volume, isRenamed, text }
+    }
     const text = [
       `The project ${stack} was started from ${isRenamed ? 'this' : 'a'} ${printable(name)}${isRenamed ? '' : ' too'}, and has its newer data in the volume ${volume}.`,
       `To go on with that data, add "name: ${stack}" to the Compose file.`,

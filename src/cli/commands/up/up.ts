@@ -1,11 +1,12 @@
 // `swarmctl up`: brings a planned project's data and images to the cluster, and hands it to the deployment of `stack deploy`.
 
 import { Writable } from 'node:stream'
-import type { TaskJson } from '../../../api/docker-json.ts'
+import type { ServiceJson, TaskJson } from '../../../api/docker-json.ts'
 import { PROJECT_PATH_LABEL } from '../../../api/project-files.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import type { Context } from '../../command.ts'
+import type { ApiClient } from '../../docker/client.ts'
 import { ignoreCliError } from '../../line/cli-error.ts'
 import type { Flags } from '../../line/flags.ts'
 import { alignColumns, LISTING } from '../../output/table.ts'
@@ -26,6 +27,7 @@ import { movedWarnings, withMovedLabels } from './moved-labels.ts'
 import { hostnames, socketWarnings } from './one-node.ts'
 import { type PlannedProject, planProject } from './plan-project.ts'
 import { portWarnings } from './port-warnings.ts'
+import { sharedFolderWarnings } from './shared-folders.ts'
 import { requireSubpathEngines } from './subpath-engines.ts'
 
 export async function up(context: Context, given: Flags): Promise<void> {
@@ -83,6 +85,7 @@ export async function deployProject(
   const home = [...wanted.flatMap(data.homesOf), ownNode(planned)].find(Boolean) ?? ''
   for (const text of [
     ...data.warnings,
+    ...(planned.isAdmin ? await sharedFolderWarnings(change, () => allSpecs(client)) : []),
     ...emptiedWarnings(planned, prepared),
     ...adoptionWarnings(prepared.desired, prepared.plan, current),
     ...movedWarnings(prepared.desired, prepared.plan, planned),
@@ -110,6 +113,10 @@ export function dataSite(context: Context, planned: PlannedProject, wanted: read
   const change = { stack: project.name, paths, wanted, current, volumes }
   const mayLook = planned.isAdmin && prepared.plan.ImageVolumes !== undefined
   return { context, flags, project, change, installation, nodeCount: nodes.length, mayLook }
+}
+
+async function allSpecs(client: ApiClient): Promise<readonly ServiceSpec[]> {
+  return (await client.json<readonly ServiceJson[]>('GET', '/services')).map(({ Spec }) => Spec)
 }
 
 function knownOf({ project, volumes, installation }: PlannedProject): Known {
