@@ -17,6 +17,7 @@ import t, { type Test } from 'tap'
 import type { VolumeJson } from '../../src/api/volumes/json.ts'
 import { changeText, folderChange } from '../../src/cli/commands/up/folder-changes.ts'
 import { readFolder, seenFolder } from '../../src/cli/commands/up/folder-state.ts'
+import { Flags } from '../../src/cli/line/flags.ts'
 import { formatTime } from '../../src/lib/time/clock.ts'
 import { compareFiles, editedPaths, keepReplaced, writeEdits } from '../../src/worker/volumes/edited-files.ts'
 
@@ -43,8 +44,12 @@ function filled(t: Test, files: Files) {
   const Source = { ...seenFolder(readFolder(folder, FILLED_MS)), FilledAt: formatTime(FILLED_MS) }
   const volume = { Name: 'v', Labels: { 'io.swarmctl.filled-from': './d' }, Source } as unknown as VolumeJson
   const text = async (isStopped = false, path = folder): Promise<string | undefined> => {
-    const looked = { name: './d', state: readFolder(path, FILLED_MS), volume, isStopped }
-    return changeText(looked, await folderChange(looked, (request) => compareFiles(data, request)))
+    const looked = { name: './d', state: readFolder(path, FILLED_MS), volume, isStopped, services: ['app'] }
+    return changeText(
+      looked,
+      await folderChange(looked, (request) => compareFiles(data, request)),
+      new Flags(new Map()),
+    )
   }
   return { root, folder, data, text }
 }
@@ -59,7 +64,10 @@ t.test('what a service writes to its volume is no edit', async (t) => {
 t.test('an edit is named until the volume has it', async (t) => {
   const { folder, data, text } = filled(t, { 'conf/a': 'one', b: 'same' })
   write(folder, { 'conf/a': 'two', b: 'same', '.gitignore': '*' }, LATER)
-  t.match(await text(), /^The volume v lacks changes in .\/d: conf\/a\. .*\nTo send these files.*--send .\/d\n/)
+  t.match(
+    await text(),
+    /^The volume v lacks changes in .\/d: conf\/a\. .*\nTo send these files.*--force-recreate --send .\/d --no-deps app\n/,
+  )
   write(data, { 'conf/a': 'two' }, LATER)
   t.equal(await text(), undefined)
 })

@@ -2,6 +2,7 @@
 // leader applies. Where the daemon has no releases, swarmctl sends Docker's requests one by one.
 
 import type { InfoJson, NetworkJson } from '../../../api/docker-json.ts'
+import { NODE_LOCAL_DRIVERS } from '../../../api/node-local-network.ts'
 import { CHANGES_EXIT_CODE, type StackPlan } from '../../../api/stack-plan.ts'
 import { quote } from '../../../lib/go-text/fmt.ts'
 import type { Context } from '../../command.ts'
@@ -27,6 +28,7 @@ import {
 } from './desired-stack.ts'
 import { refuseLostAccess, withoutHostAccess } from './host-access.ts'
 import { makePlan } from './make-plan.ts'
+import { networkAdvice } from './network-advice.ts'
 import { readPlan, requireUnchanged, withContents, writePlan } from './plan-file.ts'
 import { hasChanges, planText } from './plan-text.ts'
 import { deployRelease, type ReleaseChoice, releasesFor } from './release/deploy-release.ts'
@@ -165,7 +167,8 @@ export async function prepareStack(
   if (left.length > 0)
     throw new CliError(`--strict: nothing is deployed, because these settings would be ignored:\n${left.join('\n')}`)
   const wanted = { ...asked, services }
-  await requireExternalNetworks(client, stack, wanted.networks.external)
+  await requireExternalNetworks(client, stack, wanted)
+  if (wanted.isProject) await refuseNodeNetworks(client, wanted)
   const specs = services.map(({ Spec }) => Spec)
   const inFile = [...model.services.keys()].map((key) => scopedName(stack, key))
   const current = await stackServices(client, stack)
@@ -234,8 +237,21 @@ export async function requireManager(client: ApiClient): Promise<InfoJson> {
   )
 }
 
-async function requireExternalNetworks(client: ApiClient, stack: string, names: readonly string[]): Promise<void> {
-  for (const name of names.filter(isUserDefinedNetwork)) {
+/** The cluster's own refusal has Docker's text, which names no way out. */
+async function refuseNodeNetworks(client: ApiClient, { networks }: DesiredStack): Promise<void> {
+  for (const { Name, Driver } of networks.own.filter((one) => NODE_LOCAL_DRIVERS.has(one.Driver))) {
+    const network = await orUndefined(client.json<NetworkJson>('GET', `/networks/${encodeURIComponent(Name)}`))
+    if (network?.Scope !== 'swarm')
+      throw new CliError(`network ${Name}: a project cannot create a ${Driver} network. ${networkAdvice(Driver)}`)
+  }
+}
+
+async function requireExternalNetworks(
+  client: ApiClient,
+  stack: string,
+  { networks, isProject }: DesiredStack,
+): Promise<void> {
+  for (const name of networks.external.filter(isUserDefinedNetwork)) {
     const network = await orUndefined(client.json<NetworkJson>('GET', `/networks/${encodeURIComponent(name)}`))
     if (!network) {
       const advice = (await restrictedRole(client))
@@ -245,7 +261,7 @@ async function requireExternalNetworks(client: ApiClient, stack: string, names: 
     }
     if (network.Scope !== 'swarm') {
       throw new CliError(
-        `network ${quote(name)} is declared as external, but it is not in the right scope: ${quote(network.Scope)} instead of "swarm"`,
+        `network ${quote(name)} is declared as external, but it is not in the right scope: ${quote(network.Scope)} instead of "swarm"${isProject ? `. ${networkAdvice(network.Driver ?? '')}` : ''}`,
       )
     }
   }

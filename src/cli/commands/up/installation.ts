@@ -23,6 +23,10 @@ export interface ComposeContainer {
   readonly service: string
   readonly isRunning: boolean
   readonly endedMs: number
+  /** its health check, if that fails, or did when the container was stopped */
+  readonly failingCheck?: readonly string[] | undefined
+  /** the names of its networks */
+  readonly networks: readonly string[]
   /** With `restart: always`, an engine that starts also starts a stopped container. */
   readonly startsWithEngine: boolean
   /** as the Compose file had it */
@@ -55,8 +59,16 @@ interface Listed {
 interface Inspected {
   readonly Name: string
   readonly Image: string
-  readonly State: { readonly Running: boolean; readonly FinishedAt: string }
-  readonly Config: { readonly Image: string }
+  readonly State: {
+    readonly Running: boolean
+    readonly FinishedAt: string
+    readonly Health?: { readonly FailingStreak: number } | null
+  }
+  readonly Config: {
+    readonly Image: string
+    readonly Healthcheck?: { readonly Test?: readonly string[]; readonly Retries?: number } | null
+  }
+  readonly NetworkSettings?: { readonly Networks?: object | null } | null
   readonly HostConfig: { readonly RestartPolicy?: { readonly Name?: string } }
   readonly Mounts: ComposeContainer['mounts'] | null
 }
@@ -71,6 +83,7 @@ interface ListedVolume {
 
 const LABEL = 'com.docker.compose'
 const NAMED_NODES = 3
+const DEFAULT_RETRIES = 3
 
 /** @param isStarting whether a service is about to be created. Otherwise only running containers on the nodes matter. */
 export async function readInstallation(context: Context, stack: string, isStarting: boolean): Promise<Installation> {
@@ -135,6 +148,8 @@ async function containersOf(
         service: key === undefined ? '' : scopedName(stack, validKey(stack, key)),
         isRunning: one.State.Running,
         endedMs: parseTime(one.State.FinishedAt) || 0,
+        failingCheck: failingCheck(one),
+        networks: Object.keys(one.NetworkSettings?.Networks ?? {}),
         startsWithEngine: one.HostConfig.RestartPolicy?.Name === 'always',
         image: one.Config.Image,
         imageId: one.Image,
@@ -143,6 +158,12 @@ async function containersOf(
       return [container]
     })
   return (await Promise.all(found)).flat()
+}
+
+/** The engine calls every stopped container unhealthy, so only the count of failures tells. */
+function failingCheck({ State, Config: { Healthcheck } }: Inspected): readonly string[] | undefined {
+  const fails = (State.Health?.FailingStreak ?? 0) >= (Healthcheck?.Retries || DEFAULT_RETRIES)
+  return fails ? (Healthcheck?.Test ?? []) : undefined
 }
 
 /** Compose may have run the project's folder under another name, from its flag -p. */
@@ -176,6 +197,18 @@ export function runningText(stack: string, containers: readonly ComposeContainer
   const places = [...new Set(containers.filter(({ isRunning }) => isRunning).map(placeText))].sort()
   if (places.length === 0) return undefined
   return `Docker Compose still runs the project ${stack} on ${someOf(places, NAMED_NODES)}, so its data is not at rest. First run \`docker compose stop\` there`
+}
+
+/** How to end Compose's part. Its containers are the way back, so they go last. */
+export function retirementText(stack: string, { containers }: Installation): string {
+  const places = [...new Set(containers.map(placeText))].sort()
+  if (places.length === 0) return ''
+  return [
+    `Compose's containers stay on ${someOf(places, NAMED_NODES)} as the way back, and must not run beside the cluster's.`,
+    `With the move, disable the systemd units and cron jobs that start them: systemctl disable UNIT (without --now, because stopping a unit may remove them)`,
+    `When you no longer need the way back, run there: docker compose -p ${stack} rm (never \`down -v\`, which deletes data)`,
+    '\n',
+  ].join('\n')
 }
 
 /** After a reboot, such a container would write to the same volumes as its task. */

@@ -23,12 +23,14 @@ import { clusterVolumes, deployedProject } from './deployed-project.ts'
 import { type FoundProject, findProject } from './find-project.ts'
 import { type Installation, otherNameWarnings, readInstallation, runningText } from './installation.ts'
 import { loadProject } from './load-project.ts'
+import { neighbourWarnings } from './lost-neighbours.ts'
 import type { MountedPath } from './mounted-paths.ts'
 import { type Exposed, exposedBy, withDeployedLabels } from './moved-labels.ts'
 import { onNode, projectNode } from './one-node.ts'
 import { type BuildMode, behindBuilds, planBuilds, withDeployedImages } from './project-builds.ts'
 import { type Pulled, PulledImages } from './pulled-images.ts'
 import { keyOf, orphans, orphanWarnings, withDependencies, withScale } from './selection.ts'
+import { unhealthyWarnings } from './unhealthy-containers.ts'
 import { volumeMounts } from './volume-origins.ts'
 
 /** What the commands of `swarmctl compose` ask for beyond the flags of `up`. */
@@ -89,6 +91,14 @@ export async function planProject(
   const installation = await readInstallation(context, stack, !selected.every(isDeployed) || given.on('take-volumes'))
   const namesakes =
     current.length === 0 && role === undefined ? await otherNameWarnings(context, project, installation) : []
+  // These come before the refusals, so that the user reads them while Compose still serves.
+  const starting = selected.filter((key) => !isDeployed(key)).map((key) => scopedName(stack, key))
+  const moving = installation.containers.filter(({ service }) => starting.includes(service))
+  for (const text of [
+    ...unhealthyWarnings(stack, loaded.model, moving),
+    ...(await neighbourWarnings(client, installation.local, { stack, model: loaded.model }, moving)),
+  ])
+    context.stderr.write(`${text}\n`)
   const clash = runningText(
     stack,
     installation.containers.filter(({ node }) => node !== ''),

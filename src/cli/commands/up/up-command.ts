@@ -1,5 +1,6 @@
 // Writes the `up` that a message advises, for the project that the user's own flags have chosen.
 
+import { shellText } from '../../../lib/text/shell-text.ts'
 import type { Flags } from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'
 
@@ -9,9 +10,5 @@ const OF_PROJECT = ['project-directory', 'file', 'project-name', 'env-file', 'pr
 export function upCommandText(given: Flags, words: readonly string[], services: readonly string[]): string {
   const project = OF_PROJECT.flatMap((name) => given.list(name).flatMap((value) => [`--${name}`, value]))
   const only = services.length > 0 ? ['--no-deps', ...services] : []
-  return [PROGRAM, 'compose', ...project, 'up', '-d', ...words, ...only].map(shellWord).join(' ')
-}
-
-function shellWord(word: string): string {
-  return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`
+  return shellText([PROGRAM, 'compose', ...project, 'up', '-d', ...words, ...only])
 }

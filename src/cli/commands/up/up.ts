@@ -21,8 +21,9 @@ import { type DataPlan, type DataSite, planData } from './data-plan.ts'
 import { refuseDataSwitch } from './data-switches.ts'
 import { clusterVolumes } from './deployed-project.ts'
 import { endedWarnings } from './ended-services.ts'
-import { keepStopped } from './installation.ts'
+import { keepStopped, retirementText } from './installation.ts'
 import { imageFate } from './kept-images.ts'
+import { siblingWarnings } from './lost-neighbours.ts'
 import { movedWarnings, withMovedLabels } from './moved-labels.ts'
 import { hostnames, socketWarnings } from './one-node.ts'
 import { type PlannedProject, planProject } from './plan-project.ts'
@@ -81,7 +82,9 @@ export async function deployProject(
   const data = await planData(site)
   const images = await withKeptImages(context, planned, complete, data)
   const prepared = await replanned(client, { ...first, warnings: images.warnings }, finish(images.desired))
-  context.stdout.write(data.text + images.text)
+  context.stdout.write(
+    data.text + images.text + (current.length === 0 ? retirementText(change.stack, installation) : ''),
+  )
   const home = [...wanted.flatMap(data.homesOf), ownNode(planned)].find(Boolean) ?? ''
   for (const text of [
     ...data.warnings,
@@ -89,6 +92,7 @@ export async function deployProject(
     ...emptiedWarnings(planned, prepared),
     ...adoptionWarnings(prepared.desired, prepared.plan, current),
     ...movedWarnings(prepared.desired, prepared.plan, planned),
+    ...siblingWarnings(prepared.desired, current),
     ...socketWarnings(wanted, nodes.length, home),
   ])
     context.stderr.write(`${text}\n`)
