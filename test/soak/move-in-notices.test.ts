@@ -21,12 +21,13 @@ t.test('restart, exec and run name an edit, and the command sends it and restart
   const compose = (version: number): string => `services: {app: {${BOX}, environment: {V: ${version}}, secrets: [key],
     volumes: [./config:/c, './a.conf:/a:ro'], command: [sh, -c, 'cat /c/* /a /run/secrets/key >/tmp/loaded; exec pause']}}
 secrets: {key: {file: key}}`
-  const loaded = (): Promise<string> => user.type('swarmctl compose exec -T app cat /tmp/loaded 2>/dev/null')
+  const loaded = (): Promise<string> => user.type('swarmctl compose exec -T app cat /tmp/loaded')
   user.write({ 'compose.yaml': compose(1), 'config/app.ini': '1', 'a.conf': '1', key: '1' })
   await user.type(UP)
   user.write({ 'config/app.ini': '2' })
+  t.equal(await loaded(), '111', 'a script gets only the output of its command')
   const advice = /lacks changes in .\/config: app.ini.*\n.* run: (.*)/
-  for (const words of ['exec -T app true', 'run --pull never app true', 'up -d --force-recreate'])
+  for (const words of ['exec app true', 'run --pull never app true', 'up -d --force-recreate'])
     t.match(await user.type(`swarmctl compose ${words}`), advice, words)
   await user.type(advice.exec(await user.type('swarmctl compose restart app'))?.[1] ?? 'false')
   t.equal(await loaded(), '211')
@@ -36,7 +37,7 @@ secrets: {key: {file: key}}`
   t.equal(await loaded(), '212')
   user.write({ 'compose.yaml': compose(2), 'a.conf': '2' })
   const files = /have not arrived: .\/a.conf\n.* run: (.*)/
-  t.match(await user.type('swarmctl compose exec -T app true'), files)
+  t.match(await user.type('swarmctl compose exec app true'), files)
   await user.type(files.exec(await user.type('swarmctl compose restart'))?.[1] ?? 'false')
   t.equal(await loaded(), '222')
 })

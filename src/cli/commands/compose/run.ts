@@ -41,8 +41,9 @@ function streamsOf({ stdin, stdout }: Context, flags: Flags): Streams {
 export async function exec(context: Context, flags: Flags, [name = '', ...words]: readonly string[]): Promise<void> {
   const [found] = (await deployedServices(context, flags, [name])).services
   if (!found) throw new CliError(`service ${quote(name)} is not running`)
-  // A command such as `nginx -s reload` would apply an edit under Compose.
-  const planned = await silentPlan(context, withFlags(flags, { 'resolve-image': 'never' }), [found].filter(hasMounts))
+  // A command such as `nginx -s reload` would apply an edit under Compose. Scripts give -T, and may parse both streams.
+  const watched = flags.on('no-tty') || flags.on('no-TTY') ? [] : [found].filter(hasMounts)
+  const planned = await silentPlan(context, withFlags(flags, { 'resolve-image': 'never' }), watched)
   if (planned) await warnOfEdits(context, planned, [found])
   const { Name = '', Mode } = found.service.Spec
   const slot = flags.int('index') || ((Mode?.Replicated?.Replicas ?? 0) > 1 ? await lowestSlot(context, Name) : 0)
