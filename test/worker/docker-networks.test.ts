@@ -462,3 +462,16 @@ t.test('a network without IPv4 is created if the engine supports it, and refused
   await old.parts.hold('task', [both])
   t.same([...old.networks.keys()], ['both'])
 })
+
+t.test("only a task that may be of a project leaves the name of a stack's network to Compose", async (t) => {
+  const ofStack = network('front', [['10.0.1.0/24', '10.0.1.1']], { Labels: { 'com.docker.stack.namespace': 'shop' } })
+  const { task, ...rest } = resolvedOf(['front', 'inner'])
+  const networks = new Map([...NETWORKS, ['front', ofStack]])
+  const left = (facts: Partial<typeof task>) =>
+    containerNetworks({ ...rest, networks, task: { ...task, ...facts } }, FACTS)?.networks.flatMap(
+      ({ id, leavesName }) => (leavesName ? id : []),
+    )
+  t.strictSame(left({}), [])
+  t.strictSame(left({ serviceLabels: { 'io.swarmctl.first-start': '10m' } }), ['front'])
+  t.strictSame(left({ jobIteration: 0 }), ['front'], 'a migration can be the first task on a node')
+})

@@ -1,7 +1,7 @@
 // Names of the engine networks that belong to cluster networks. The engine network has the cluster network's name, unless another network
-// of the engine already has that name.
+// of the engine has that name, or Docker Compose may want it.
 
-/** The name for the engine network if the cluster network's own name is already taken on this engine. */
+/** The name for the engine network if the cluster network's own name is not free on this engine. */
 export function fallbackPartName(name: string, networkId: string): string {
   return `${name}.${networkId}`
 }

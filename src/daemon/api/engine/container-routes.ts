@@ -106,7 +106,7 @@ async function inspect(server: ServerContext, call: Call): Promise<void> {
 
 /**
  * Returns the query string for the engine. In the client's filter `network`, the engine's ids replace ids of cluster
- * networks.
+ * networks, and are added to their names.
  */
 export async function engineSearch(parts: NetworkParts, call: Pick<Call, 'query' | 'search'>): Promise<string> {
   const filters = call.query.get('filters') ?? ''
@@ -114,15 +114,15 @@ export async function engineSearch(parts: NetworkParts, call: Pick<Call, 'query'
   const given = parseFilters(filters)
   const wanted = given.get('network')
   if (wanted === undefined) return call.search
-  const values = await Promise.all(
-    wanted.map(async (value) => (CLUSTER_ID.test(value) ? ((await parts.find(value))?.engineId ?? value) : value)),
-  )
+  const shown = (await parts.list()).filter(({ hidden }) => !hidden)
+  const values = wanted.flatMap((value) => [
+    shown.find(({ clusterId }) => clusterId === value)?.engineId ?? value,
+    ...shown.filter(({ name }) => name === value).map(({ engineId }) => engineId),
+  ])
   const query = new URLSearchParams(call.query)
   query.set('filters', filterText(new Map([...given, ['network', values]])))
   return `?${query.toString()}`
 }
-
-const CLUSTER_ID = /^[0-9a-z]{25}$/
 
 /**
  * Hides the variables that hold secrets in an inspected container, and their values in the output of health checks, from admins too.

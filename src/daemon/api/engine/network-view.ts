@@ -75,6 +75,9 @@ export function shownContainer(container: JsonObject, names: NetworkNames): Json
         !names.parts.get(asText(asObject(settings).NetworkID))?.isNodeLocal &&
         shownEndpoint(name, asObject(settings), { ...names, idOf })[0]?.[2],
     )
+  const modePart = names.parts.get(
+    asText(asObject(asObject(networkSettings.Networks)[asText(host.NetworkMode)]).NetworkID),
+  )
   const orNull = (list: readonly unknown[]) => (list.length > 0 || taskId === '' ? list : null)
   const isTask = taskId !== '' && networks.length > 0
   return {
@@ -88,6 +91,7 @@ export function shownContainer(container: JsonObject, names: NetworkNames): Json
     ...(container.HostConfig !== undefined && {
       HostConfig: {
         ...host,
+        ...(modePart && { NetworkMode: modePart.name }),
         ...(isTask && isChanged && { NetworkMode: 'default' }),
         // `Dns` shows only the user's name servers. The engine's list may begin with swarmd's name server; the user's servers then follow
         // it, or are stored in the driver options of one of the container's networks.

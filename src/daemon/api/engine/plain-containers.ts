@@ -20,6 +20,7 @@ import { type Call, sendEmpty, sendJsonText, sendText } from '../http/call.ts'
 import { nodeRoute, type Route } from '../http/router.ts'
 import type { ServerContext } from '../server-context.ts'
 import { ContainerEgress, publishesOnHost } from './container-egress.ts'
+import { findPart } from './find-part.ts'
 import { passThrough } from './pass-through.ts'
 import { withClusterSocket } from './plain-socket.ts'
 import { SpareNameServers } from './spare-name-servers.ts'
@@ -211,7 +212,7 @@ async function connectToCluster(
 
 async function disconnect(server: Server, egress: ContainerEgress, call: Call): Promise<void> {
   const local = (await localNetwork(server, call.id)) ?? {}
-  const part = networkPartOf(local) ?? (local.Id === undefined ? await server.parts.find(call.id) : undefined)
+  const part = networkPartOf(local) ?? (local.Id === undefined ? await findPart(server, call.id) : undefined)
   if (part?.hidden) throw noSuchNetwork(call.id)
   const attachments = server.cluster.attachments()
   if (part === undefined && (attachments === undefined || local.Id === undefined)) {

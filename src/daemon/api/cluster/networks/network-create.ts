@@ -2,6 +2,7 @@
 // leader, checks it against this node's plugins and local networks.
 
 import { NODE_LOCAL_DRIVERS } from '../../../../api/node-local-network.ts'
+import { STACK_LABEL } from '../../../../api/stack-plan.ts'
 import {
   type NetworkCreateBody,
   networkCreateDecoder,
@@ -16,7 +17,7 @@ import { passThrough } from '../../engine/pass-through.ts'
 import { type Call, decodeJson, sendJson } from '../../http/call.ts'
 import { requireManager } from '../../node-state.ts'
 import { controlOf, type ServerContext } from '../../server-context.ts'
-import { localNetwork, managerState } from './network-lookup.ts'
+import { isOfCompose, localNetwork, managerState } from './network-lookup.ts'
 
 const BUILT_IN: ReadonlySet<string> = new Set(['', 'overlay', 'host', 'null', ...NODE_LOCAL_DRIVERS])
 
@@ -90,11 +91,14 @@ async function createOnEngine(server: ServerContext, call: Call, name: string): 
 async function checkOnEngine(
   server: ServerContext,
   call: Call,
-  { Name, ConfigFrom }: NetworkCreateBody,
+  { Name, ConfigFrom, Labels }: NetworkCreateBody,
 ): Promise<void> {
   const local = await localNetwork(server, call, Name)
   // The engine may still have its local network for a removed cluster network of this name. Such a leftover does not count as a conflict.
-  if (local?.Name === Name && networkPartOf(local) === undefined) throw nameTaken(Name)
+  const isTaken = local?.Name === Name && networkPartOf(local) === undefined
+  // A project that moves in leaves its network to Compose's stopped containers, which are the way back.
+  const movesIn = isOfCompose(local) && Labels?.[STACK_LABEL] !== undefined
+  if (isTaken && !movesIn) throw nameTaken(Name)
   const from = ConfigFrom?.Network ?? ''
   const config = from === '' ? undefined : await localNetwork(server, call, from)
   if (from !== '' && (config?.ConfigOnly !== true || config.Name !== from)) {

@@ -38,3 +38,8 @@ export async function localNetwork(server: ServerContext, call: Call, term: stri
   const found = await optionalEngineAnswer(call, () => network.inspect().catch(unlessRefused))
   return found && asObject(found)
 }
+
+/** Whether Docker Compose has created this network of the engine. */
+export function isOfCompose(local: JsonObject | undefined): boolean {
+  return asObject(local?.Labels)['com.docker.compose.project'] !== undefined
+}

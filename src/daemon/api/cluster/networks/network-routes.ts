@@ -3,6 +3,7 @@
 
 import { isNodeLocal } from '../../../../api/node-local-network.ts'
 import type { Network } from '../../../../api/objects.ts'
+import { STACK_LABEL } from '../../../../api/stack-plan.ts'
 import { managerRefusal } from '../../../../api/validation/refusal.ts'
 import { CodedError } from '../../../../lib/errors.ts'
 import { equalsOne, type Filters, parseFilters } from '../../../../manager/control/filters.ts'
@@ -23,6 +24,7 @@ import { asList, asObject, asText, type JsonObject, parseJson } from '../../../e
 import { networkPartOf, noSuchNetwork } from '../../../engine/network-parts.ts'
 import type { NetworkAccess, StreamAccess } from '../../cluster-access.ts'
 import { parsePruneTime, pruneEngineNetworks } from '../../engine/engine-prune.ts'
+import { findPart, isLeftover } from '../../engine/find-part.ts'
 import { shownDriver, shownPart } from '../../engine/network-view.ts'
 import { passThrough } from '../../engine/pass-through.ts'
 import {
@@ -39,7 +41,7 @@ import { nodeRoute, type Route } from '../../http/router.ts'
 import { requireManager } from '../../node-state.ts'
 import { controlOf, type ServerContext } from '../../server-context.ts'
 import { createNetworkRoute } from './network-create.ts'
-import { localNetwork, managerState, optionalEngineAnswer } from './network-lookup.ts'
+import { isOfCompose, localNetwork, managerState, optionalEngineAnswer } from './network-lookup.ts'
 import { recordedDetails } from './recorded-details.ts'
 import { inspectScopedNetwork, listScopedNetworks } from './scoped-networks.ts'
 import { stoppedAttachments } from './stopped-attachments.ts'
@@ -93,6 +95,7 @@ async function partsHere(server: Server, filters: Filters): Promise<readonly Jso
     const isAsked =
       part !== undefined &&
       !part.hidden &&
+      (local.Name === part.name || !isLeftover(server, part)) &&
       !filters.has('label') &&
       !filters.has('dangling') &&
       has('name', part.name) &&
@@ -129,8 +132,8 @@ async function list(server: Server, call: Call): Promise<void> {
 }
 
 /** Inspects the local network (the "part") that this node's engine has for a cluster network. */
-async function partOf(server: Server, call: Call, clusterId: string): Promise<JsonObject | undefined> {
-  const part = await optionalEngineAnswer(call, () => server.parts.find(clusterId))
+async function partOf(server: Server, call: Call, term: string): Promise<JsonObject | undefined> {
+  const part = await optionalEngineAnswer(call, () => findPart(server, term))
   return part === undefined || part.hidden ? undefined : localNetwork(server, call, part.engineId)
 }
 
@@ -144,8 +147,9 @@ interface Found {
 }
 
 /**
- * Finds a network by its full id, then by its name, then by a prefix of its id.
- * @throws {CodedError} AMBIGUOUS if the cluster and the engine each have a network of this name
+ * Finds a network by its full id, then by its name, then by a prefix of its id. A stack's network comes before the one that Compose has
+ * left under its name.
+ * @throws {CodedError} AMBIGUOUS if the cluster and the engine otherwise each have a network of this name
  */
 async function resolve(server: Server, call: Call, term: string, scope: string): Promise<Found> {
   const state = await managerState(server, call)
@@ -160,7 +164,10 @@ async function resolve(server: Server, call: Call, term: string, scope: string):
       : { cluster: owner, local: found }
   }
   if (cluster === undefined) return { cluster, local: found ?? (await partOf(server, call, term)) }
-  const isClusters = found === undefined || cluster.id === term || (found.Id !== term && found.Name !== term)
+  const hasMovedIn =
+    cluster.spec.Name === term && cluster.spec.Labels?.[STACK_LABEL] !== undefined && isOfCompose(found)
+  const isClusters =
+    found === undefined || cluster.id === term || (found.Id !== term && (found.Name !== term || hasMovedIn))
   if (isClusters) return { cluster, local: await partOf(server, call, cluster.id) }
   if (found.Id !== term && cluster.spec.Name === term) throw ambiguous(term)
   return { cluster: undefined, local: found }
