@@ -1,12 +1,110 @@
-// A project that Docker Compose has run on a node goes on in the cluster with all its data. soak/move-in.test.ts has the other ways.
+// A project that Docker Compose has run on a node goes on in the cluster with all its data, and can go back. soak/move-in.test.ts has the
+// other ways.
 
-import t from 'tap'
+import t, { type Test } from 'tap'
+import { loadImages } from '../../lab/engine-api.ts'
+import { buildImages } from '../../lab/images.ts'
+import type { LabHost, Target } from '../../lab/lab-host.ts'
+import { quickOrFull, quickTest, soakTest, variants } from '../support/soak.ts'
+import { Cluster } from './support/cluster.ts'
+import { followComposeGuide } from './support/compose-guide.ts'
 import { ComposeInstallation, WITHOUT_COMPOSE } from './support/compose-installation.ts'
-import { freshCluster } from './support/fresh-cluster.ts'
+import { bareLab, leaveAll } from './support/fresh-cluster.ts'
 import { shell } from './support/volume-lab.ts'
 
-const cluster = await freshCluster(t, { workers: ['n2'], outside: ['n3'] })
-const [manager, server] = [cluster.lab.host('n1'), cluster.lab.host('n2')]
+const OPTIONS = { skip: WITHOUT_COMPOSE, timeout: 900_000 }
+
+const lab = await bareLab(t)
+const [n1, n2, n3] = lab.hosts as [LabHost, LabHost, LabHost]
+
+/** @param roles of the first hosts; the others stay outside */
+const form = (...roles: readonly LabHost['role'][]): Promise<Cluster> =>
+  Cluster.form(lab, 'swarmd', (host) => roles[lab.hosts.indexOf(host)] ?? 'outside')
+
+t.test('the guide, as it stands', OPTIONS, async (t) => {
+  const hosts = quickOrFull([n1], lab.hosts)
+  const archive = await buildImages(undefined, 'compose')
+  await Promise.all(hosts.map((host) => loadImages(host.paths.engineSocket, archive)))
+  t.teardown(async () => {
+    for (const host of hosts) await host.docker(['rmi', 'postgres:15-alpine', 'nginx:alpine'], { to: 'engine' })
+  })
+  for (const { title, server, roles } of variants([
+    { title: 'on one server', server: n1, roles: ['manager'] },
+    { title: 'on the manager of two new workers', server: n1, roles: ['manager', 'worker', 'worker'] },
+    { title: 'on a worker', server: n2, roles: ['manager', 'worker', 'worker'] },
+  ])) {
+    await leaveAll(lab)
+    await t.test(title, OPTIONS, (t) =>
+      followComposeGuide(t, { server, manager: n1, formCluster: () => form(...roles) }),
+    )
+  }
+})
+
+const NETWORKS = ['nets_default', 'nets_back', 'nets-edge']
+const NETS = `services:
+  app:
+    image: busybox
+    pull_policy: never
+    ports: ["8081:80"]
+    networks: [default, back, edge]
+    deploy: {mode: global, update_config: {monitor: 1s}}
+networks:
+  back: {ipam: {config: [{subnet: 172.28.5.0/24}]}}
+  edge: {name: nets-edge, attachable: true}
+`
+
+/**
+ * @param others nodes on which Compose has never run
+ * @param to the socket that Compose uses
+ */
+async function sharesNames(t: Test, server: LabHost, others: readonly LabHost[], to: Target): Promise<void> {
+  const userOn = (host: LabHost): ComposeInstallation => {
+    const one = new ComposeInstallation(t, 'nets', host, host)
+    one.env = host.clientEnv(to)
+    return one
+  }
+  const [user, neighbours] = [userOn(server), others.map(userOn)]
+  t.teardown(async () => {
+    await user.attempt('swarmctl down')
+    for (const one of [user, ...neighbours]) await one.attempt('docker compose down')
+  })
+  for (const one of [user, ...neighbours]) one.write({ 'compose.yaml': NETS })
+  const inspect = `network inspect -f '{{.Name}} {{.Driver}}' ${NETWORKS.join(' ')}`
+  const all = (driver: string): string => NETWORKS.map((name) => `${name} ${driver}`).join('\n')
+
+  await user.type('docker compose up -d; docker compose stop')
+  t.match(await user.attempt('swarmctl network create -d overlay nets_back'), { code: 1, stderr: /already exists/ })
+  await user.type('swarmctl up')
+  t.match(await user.type('swarmctl up'), /is unchanged/)
+  t.equal(await user.type(`swarmctl ${inspect}`), all('overlay'))
+  t.equal(await user.type("swarmctl network ls -f name=nets_back --format '{{.Driver}}' | sort"), 'bridge\noverlay')
+  t.match(await user.attempt('swarmctl network rm nets_back'), { code: 1, stderr: /in use by service/ })
+  for (const host of others) {
+    const docker = async (...words: string[]) => (await host.docker(words, { to: 'swarmd' })).stdout
+    const shown = await docker('network', 'inspect', '-f', '{{.Name}} {{len .Containers}}', 'nets_back')
+    t.equal(shown, 'nets_back 1\n', `${host.name} knows the network by its name`)
+    t.match(await docker('ps', '--filter', 'network=nets_back'), /nets_app\./)
+  }
+
+  await user.type('swarmctl down')
+  const started = await Promise.all([
+    user.attempt('docker compose start'),
+    ...neighbours.map((one) => one.attempt('docker compose up -d')),
+  ])
+  for (const { code, stderr } of started) t.equal(code, 0, 'Compose runs at once', { stderr })
+  for (const one of [user, ...neighbours]) t.equal(await one.type(`docker ${inspect}`), all('bridge'))
+}
+
+quickTest("Compose's networks and the project's do not block each other", OPTIONS, async (t) => {
+  await form('manager', 'worker')
+  await sharesNames(t, n1, [n2], 'engine')
+})
+
+soakTest("nor do they on a follower, or if Compose uses swarmd's socket", OPTIONS, async (t) => {
+  await leaveAll(lab)
+  await form('manager', 'manager', 'worker')
+  await sharesNames(t, n2, [n1, n3], 'swarmd')
+})
 
 const composeFile = (version: number): string => `services:
   db:
@@ -21,8 +119,9 @@ const PLACES = '/named /anonymous /of-image /site'
 const READ = `exec -T db sh -c 'for d in ${PLACES}; do cat $d/rows; done | xargs'`
 const append = (row: string): string => `exec -T db sh -c 'for d in ${PLACES}; do echo ${row} >> $d/rows; done'`
 
-t.test('the data of four kinds of mounts moves in, and outlives an update', { skip: WITHOUT_COMPOSE }, async (t) => {
-  t.setTimeout(300_000)
+quickTest('the data of four kinds of mounts moves in, and outlives an update', OPTIONS, async (t) => {
+  await form('manager', 'worker')
+  const [manager, server] = [n1, n2]
   const user = new ComposeInstallation(t, 'moved', server, manager)
   t.teardown(async () => {
     await user.type(
