@@ -12,7 +12,8 @@ import { ComposeInstallation, WITHOUT_COMPOSE } from './support/compose-installa
 import { bareLab, leaveAll } from './support/fresh-cluster.ts'
 import { shell } from './support/volume-lab.ts'
 
-const OPTIONS = { skip: WITHOUT_COMPOSE, timeout: 900_000 }
+/** tap writes into the options of a test, so each gets its own. */
+const options = () => ({ skip: WITHOUT_COMPOSE, timeout: 900_000 })
 
 const lab = await bareLab(t)
 const [n1, n2, n3] = lab.hosts as [LabHost, LabHost, LabHost]
@@ -21,7 +22,7 @@ const [n1, n2, n3] = lab.hosts as [LabHost, LabHost, LabHost]
 const form = (...roles: readonly LabHost['role'][]): Promise<Cluster> =>
   Cluster.form(lab, 'swarmd', (host) => roles[lab.hosts.indexOf(host)] ?? 'outside')
 
-t.test('the guide, as it stands', OPTIONS, async (t) => {
+t.test('the guide, as it stands', options(), async (t) => {
   const hosts = quickOrFull([n1], lab.hosts)
   const archive = await buildImages(undefined, 'compose')
   await Promise.all(hosts.map((host) => loadImages(host.paths.engineSocket, archive)))
@@ -34,7 +35,7 @@ t.test('the guide, as it stands', OPTIONS, async (t) => {
     { title: 'on a worker', server: n2, roles: ['manager', 'worker', 'worker'] },
   ])) {
     await leaveAll(lab)
-    await t.test(title, OPTIONS, (t) =>
+    await t.test(title, options(), (t) =>
       followComposeGuide(t, { server, manager: n1, formCluster: () => form(...roles) }),
     )
   }
@@ -95,12 +96,12 @@ async function sharesNames(t: Test, server: LabHost, others: readonly LabHost[],
   for (const one of [user, ...neighbours]) t.equal(await one.type(`docker ${inspect}`), all('bridge'))
 }
 
-quickTest("Compose's networks and the project's do not block each other", OPTIONS, async (t) => {
+quickTest("Compose's networks and the project's do not block each other", options(), async (t) => {
   await form('manager', 'worker')
   await sharesNames(t, n1, [n2], 'engine')
 })
 
-soakTest("nor do they on a follower, or if Compose uses swarmd's socket", OPTIONS, async (t) => {
+soakTest("nor do they on a follower, or if Compose uses swarmd's socket", options(), async (t) => {
   await leaveAll(lab)
   await form('manager', 'manager', 'worker')
   await sharesNames(t, n2, [n1, n3], 'swarmd')
@@ -119,7 +120,7 @@ const PLACES = '/named /anonymous /of-image /site'
 const READ = `exec -T db sh -c 'for d in ${PLACES}; do cat $d/rows; done | xargs'`
 const append = (row: string): string => `exec -T db sh -c 'for d in ${PLACES}; do echo ${row} >> $d/rows; done'`
 
-quickTest('the data of four kinds of mounts moves in, and outlives an update', OPTIONS, async (t) => {
+quickTest('the data of four kinds of mounts moves in, and outlives an update', options(), async (t) => {
   await form('manager', 'worker')
   const [manager, server] = [n1, n2]
   const user = new ComposeInstallation(t, 'moved', server, manager)
