@@ -91,7 +91,8 @@ function call(method: string, ...members: readonly string[]): string {
 }
 
 for (const { title, server, port, flags } of [
-  { title: 'with the old server as a node', server: node, port: 8080, flags: '' },
+  { title: 'with the old server as the manager', server: manager, port: 8082, flags: '' },
+  { title: 'with the old server as a worker', server: node, port: 8080, flags: '' },
   { title: 'with an old server that is no node', server: other, port: 8081, flags: '--take-volumes' },
 ]) {
   t.test(title, { timeout: 2 * WAIT_MS, skip: WITHOUT_COMPOSE }, async (t) => {

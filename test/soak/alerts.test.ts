@@ -27,20 +27,20 @@ t.test('the alerts for missing replicas, a crash loop and a dead node fire and e
   const folder = mkdtempSync(join(projectRoot, `.build/${name}-`))
   t.teardown(() => Lab.down({ name, dir }))
   t.teardown(() => rmSync(folder, { recursive: true }))
-  const lab = await Lab.up({ name, dir, managers: 1, workers: 1 })
-  const [n1, n2] = [lab.host('n1'), lab.host('n2')]
+  const lab = await Lab.up({ name, dir, managers: 3, workers: 0 })
+  const [n1, n2, n3] = [lab.host('n1'), lab.host('n2'), lab.host('n3')]
 
-  // The page's first two nodes become those of the lab, and its third is left out.
+  // The page's nodes become those of the lab.
   const page = readFileSync(join(projectRoot, 'docs/guides/monitoring.md'), 'utf8')
   const listens = /^swarmd --metrics-addr (\S+)/m.exec(page)?.[1] ?? ''
   const example = /```yaml\n(# prometheus\.yml.*?)```/s.exec(page)?.[1] ?? ''
   const settings = example
-    .replace(/, '10\.0\.0\.3:\d+'/, '')
     .replace('10.0.0.1', n1.address)
     .replace('10.0.0.2', n2.address)
+    .replace('10.0.0.3', n3.address)
   writeFileSync(join(folder, 'prometheus.yml'), settings)
   copyFileSync(join(projectRoot, 'docs/observability/alerts.yml'), join(folder, 'alerts.yml'))
-  for (const host of [n1, n2])
+  for (const host of lab.hosts)
     await host.restartSwarmd({ args: [`--metrics-addr=${listens.replace('10.0.0.1', host.address)}`] })
   const cluster = await Cluster.form(lab)
 
@@ -72,8 +72,8 @@ t.test('the alerts for missing replicas, a crash loop and a dead node fire and e
     service('create', '-d', '--no-resolve-image', `--name=${named}`, `--constraint=node.hostname==${host}`, ...rest)
 
   await create('pinned', 'n2', 'busybox:latest')
-  await until('sum(up) == 2 and sum(swarmctl_service_replicas_running{service="pinned"}) == 1')
-  t.same(await query(any), [], 'both nodes are scraped, and no alert comes without a fault')
+  await until('sum(up) == 3 and max(swarmctl_service_replicas_running{service="pinned"}) == 1')
+  t.same(await query(any), [], 'all nodes are scraped, and no alert comes without a fault')
 
   await create('crashing', 'n1', '--restart-delay=1s', 'busybox:latest', 'sh', '-c', 'exit 3')
   await n2.powerOff()
@@ -83,6 +83,8 @@ t.test('the alerts for missing replicas, a crash loop and a dead node fire and e
 
   await n2.boot()
   await service('update', '-d', '--args=sleep 86400', 'crashing')
-  await until(`absent(${any}) and on () sum(up) == 2 and on () sum(swarmctl_service_replicas_running) == 2`)
+  await until(
+    `absent(${any}) and on () sum(up) == 3 and on () sum(max by (service) (swarmctl_service_replicas_running)) == 2`,
+  )
   t.pass('they end')
 })
