@@ -29,7 +29,7 @@ const FETCHED_BY = {
   caddy: '--tests',
   'docker-registry': '--tests',
   pebble: '--tests',
-  nginx: '--soak',
+  nginx: '--tests',
   etcd: '--soak',
   etcdctl: '--soak',
 } as const

@@ -164,6 +164,7 @@ lab_programs() {
     need ssh-keygen openssh-client
     have sshd || [ -x $openssh/usr/sbin/sshd ] || unpack_openssh=1
     have docker-registry || need_unpacked docker-registry docker-registry
+    have nginx || need_unpacked nginx nginx
     have caddy || need_unpacked caddy caddy # 2.6, the oldest that a user may set
     from_conda caddy 2.11.2 "tests and bench use Debian's Caddy instead, and skip what that version lacks"
   fi
@@ -183,7 +184,6 @@ lab_programs() {
     from_conda restic 0.18.1 "backups are tested only with Debian's restic"
     from_conda seaweedfs 4.18 "the tests with an S3 server are skipped"
     have rclone || need_unpacked rclone rclone # an append-only store
-    have nginx || need_unpacked nginx nginx
     have etcd || need_unpacked etcd etcd-server
     have etcdctl || need_unpacked etcdctl etcd-client
   fi
