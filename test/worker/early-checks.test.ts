@@ -7,14 +7,14 @@ import { type CheckResult, EarlyChecks } from '../../src/worker/docker/early-che
 import { type InspectedContainer, observed } from '../../src/worker/docker/observed.ts'
 import { VirtualClock } from '../sim/world/virtual-clock.ts'
 
-function bench({ Interval = 120e9, isMarked = true } = {}) {
+function bench({ Interval = 120e9, isMarked = true, command = 'check', ExposedPorts = {} } = {}) {
   const clock = new VirtualClock()
-  const program = { result: 'failed' as CheckResult, checks: 0, startedAt: formatTime(clock.wallMs()) }
+  const program = { result: 'failed' as CheckResult, checks: 0, listens: false, startedAt: formatTime(clock.wallMs()) }
   const run = async (): Promise<CheckResult> => {
     program.checks++
     return program.result
   }
-  const early = new EarlyChecks({ run, onChange: () => {}, clock })
+  const early = new EarlyChecks({ run, listens: async () => program.listens, onChange: () => {}, clock })
   const look = (Status: string, FailingStreak = 0): string => {
     const Health = { Status, FailingStreak }
     const inspected: InspectedContainer = {
@@ -23,7 +23,8 @@ function bench({ Interval = 120e9, isMarked = true } = {}) {
       Config: {
         Labels: isMarked ? { [FIRST_START_MARK]: '600000' } : {},
         Tty: false,
-        Healthcheck: { Test: ['CMD', 'check'], Interval },
+        Healthcheck: { Test: ['CMD-SHELL', command], Interval },
+        ExposedPorts,
       },
       NetworkSettings: {},
     }
@@ -81,4 +82,20 @@ t.test('a container of `stack deploy`, or with a short interval, gets no further
     t.equal(look('unhealthy', 3), 'unhealthy')
     t.equal(program.checks, 0)
   }
+})
+
+t.test('a server is checked early only once it listens, and a check that kills is left to the engine', async (t) => {
+  const server = bench({ ExposedPorts: { '5432/tcp': {} } })
+  server.program.result = 'passed'
+  server.look('starting')
+  await server.clock.advance(20_000)
+  t.equal(server.look('starting'), 'starting')
+  server.program.listens = true
+  await server.clock.advance(3_000)
+  t.equal(server.look('starting'), 'healthy')
+
+  const healing = bench({ command: 'wget -q localhost || kill 1' })
+  healing.look('starting')
+  await healing.clock.advance(20_000)
+  t.equal(healing.program.checks, 0)
 })

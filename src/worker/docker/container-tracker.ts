@@ -8,6 +8,7 @@ import { type Clock, sleep, type Timer } from '../../lib/time/clock.ts'
 import type { ContainerWatcher, ObservedContainer } from '../executor.ts'
 import type { MemoryWatch } from '../usage/memory-watch.ts'
 import { NODE_ID_LABEL, TASK_ID_LABEL } from './container-body.ts'
+import { listeningPorts } from './container-processes.ts'
 import { isEngineError } from './docker-over.ts'
 import { checkRunner, EarlyChecks } from './early-checks.ts'
 import { type EngineClient, lines } from './engine-client.ts'
@@ -79,6 +80,8 @@ export class ContainerTracker {
     readonly memory?: Pick<MemoryWatch, 'killIn'> | undefined
     readonly files?: Pick<TaskFiles, 'isLost'>
     readonly nodeId: string
+    /** the /proc in which the engine's processes show */
+    readonly proc?: string | undefined
     readonly clock: Clock
   }) {
     this.stops = new ManualStops(options.engine, options.clock)
@@ -90,6 +93,7 @@ export class ContainerTracker {
     this.#clock = options.clock
     this.#early = new EarlyChecks({
       run: checkRunner(options.engine, options.clock),
+      listens: async (container) => (await listeningPorts(container, options.proc))?.ports.length !== 0,
       onChange: (containerId) => this.#tell?.(containerId),
       clock: options.clock,
     })

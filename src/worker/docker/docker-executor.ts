@@ -179,6 +179,7 @@ export class DockerExecutor implements Executor {
       clock: options.clock,
       memory: options.memory,
       files: this.#files,
+      proc: options.engineProc,
     })
     this.#networks = new LocalNetworks(this.#engine, options)
   }

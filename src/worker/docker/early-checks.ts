@@ -14,12 +14,16 @@ type Health = ObservedContainer['health']
 export interface Check {
   readonly command: readonly string[]
   readonly timeoutMs: number
+  /** A server may pass its check before it listens, as PostgreSQL does while it fills a new database. */
+  readonly awaitsListener: boolean
 }
 
 export type CheckResult = 'passed' | 'failed' | 'hangs'
 
 export interface EarlyChecksOptions {
   readonly run: (containerId: string, check: Check, signal: AbortSignal) => Promise<CheckResult>
+  /** Whether the container listens on a TCP port that others can reach; true if that is unknown. */
+  readonly listens: (container: Pick<ObservedContainer, 'pid' | 'containerId'>) => Promise<boolean>
   /** Called when `healthOf` may have another answer. */
   readonly onChange: (containerId: string) => void
   readonly clock: Clock
@@ -90,17 +94,26 @@ export class EarlyChecks {
     const untilMs = parseTime(startedAt) + Number(Config.Labels?.[FIRST_START_MARK])
     const run: Run = { startedAt, over: new AbortController(), state: health === 'healthy' ? 'left' : 'untried' }
     this.#runs.set(Id, run)
-    if (run.state === 'untried') void this.#repeat(Id, run, check, untilMs)
+    if (run.state === 'untried') void this.#repeat({ containerId: Id, pid: State.Pid }, run, check, untilMs)
     return run
   }
 
   /** Checks at least once, also after `untilMs`. Never rejects. */
-  async #repeat(containerId: string, run: Run, check: Check, untilMs: number): Promise<void> {
-    const { clock, onChange } = this.#options
+  async #repeat(
+    container: Pick<ObservedContainer, 'pid' | 'containerId'>,
+    run: Run,
+    check: Check,
+    untilMs: number,
+  ): Promise<void> {
+    const { containerId } = container
+    const { clock, listens, onChange } = this.#options
     const { signal } = run.over
     for (let tries = 0, hanging = 0; !signal.aborted; tries++) {
+      const isDue = !check.awaitsListener || (await listens(container))
       // The engine refuses if the command is missing, or while the container is paused.
-      const result = await this.#options.run(containerId, check, signal).catch((): CheckResult => 'failed')
+      const result = isDue
+        ? await this.#options.run(containerId, check, signal).catch((): CheckResult => 'failed')
+        : 'failed'
       if (signal.aborted) return
       run.state = result === 'passed' ? 'passed' : 'failing'
       if (result === 'passed' || tries === 0) onChange(containerId)
@@ -117,8 +130,15 @@ function earlyCheckOf({ Config }: InspectedContainer): Check | undefined {
   const [kind, ...words] = Test ?? []
   if (!Config.Labels?.[FIRST_START_MARK] || (kind !== 'CMD' && kind !== 'CMD-SHELL')) return undefined
   if ((Interval / 1e6 || DEFAULT_MS) <= SHORT_INTERVAL_MS) return undefined
+  // A check such as `wget … || kill 1` ends its container, and relies on the interval to leave it the time to start.
+  if (words.some((word) => /\b(p?kill|killall)\b/.test(word))) return undefined
+  const awaitsListener = Object.keys(Config.ExposedPorts ?? {}).some((key) => key.endsWith('/tcp'))
   const shell = Config.Shell?.length ? Config.Shell : ['/bin/sh', '-c']
-  return { command: kind === 'CMD' ? words : [...shell, ...words], timeoutMs: Timeout / 1e6 || DEFAULT_MS }
+  return {
+    command: kind === 'CMD' ? words : [...shell, ...words],
+    timeoutMs: Timeout / 1e6 || DEFAULT_MS,
+    awaitsListener,
+  }
 }
 
 /** Runs a check as the engine does: with the container's user, folder and variables. */
