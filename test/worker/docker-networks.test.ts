@@ -473,5 +473,5 @@ t.test("only a task that may be of a project leaves the name of a stack's networ
     )
   t.strictSame(left({}), [])
   t.strictSame(left({ serviceLabels: { 'io.swarmctl.first-start': '10m' } }), ['front'])
-  t.strictSame(left({ jobIteration: 0 }), ['front'], 'a migration can be the first task on a node')
+  t.strictSame(left({ jobIteration: 0 }), [], 'the job of an ordinary stack')
 })

@@ -139,8 +139,8 @@ export function containerNetworks(
 }
 
 /** `up` gives this label to all services except jobs, which look like those of any stack. */
-function mayBeOfProject({ serviceLabels, jobIteration }: Task): boolean {
-  return serviceLabels?.[SERVICE.firstStart.label] !== undefined || jobIteration !== undefined
+function mayBeOfProject(task: Task): boolean {
+  return (task.standsFor ?? task).serviceLabels?.[SERVICE.firstStart.label] !== undefined
 }
 
 /** Drops the driver options that swarmd uses itself, such as those that publish ports, so that a spec cannot set them. */

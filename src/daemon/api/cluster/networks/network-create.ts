@@ -11,6 +11,7 @@ import {
 import { invalidArgument } from '../../../../api/validation/refusal.ts'
 import { CodedError } from '../../../../lib/errors.ts'
 import { createNetwork, nameTaken, networkWarnings } from '../../../../manager/control/networks/networks.ts'
+import { asObject } from '../../../engine/engine-json.ts'
 import { networkPartOf } from '../../../engine/network-parts.ts'
 import { networkPlugin } from '../../../plugins/driver-plugins.ts'
 import { passThrough } from '../../engine/pass-through.ts'
@@ -97,7 +98,8 @@ async function checkOnEngine(
   // The engine may still have its local network for a removed cluster network of this name. Such a leftover does not count as a conflict.
   const isTaken = local?.Name === Name && networkPartOf(local) === undefined
   // A project that moves in leaves its network to Compose's stopped containers, which are the way back.
-  const movesIn = isOfCompose(local) && Labels?.[STACK_LABEL] !== undefined
+  const isUnused = Object.keys(asObject(local?.Containers)).length === 0
+  const movesIn = isOfCompose(local) && isUnused && Labels?.[STACK_LABEL] !== undefined
   if (isTaken && !movesIn) throw nameTaken(Name)
   const from = ConfigFrom?.Network ?? ''
   const config = from === '' ? undefined : await localNetwork(server, call, from)
