@@ -64,7 +64,7 @@ t.test('a second writer from Compose is a critical problem for those who see the
   }
   t.same(
     seenBy('shop').map(({ Severity, Command }) => [Severity, Command]),
-    [['critical', 'docker stop shop-db-1 shop-db-2']],
+    [['critical', 'docker kill shop-db-1 shop-db-2']],
   )
   t.match(seenBy('shop'), [{ Cause: /on node old .* shop_rows/ }])
   t.notMatch(JSON.stringify([seenBy('blog'), viewOf('blog').list('node')]), /shop/)

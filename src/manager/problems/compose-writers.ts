@@ -5,7 +5,7 @@ import { shellText } from '../../lib/text/shell-text.ts'
 import { wholeView } from '../rbac/scoped-view.ts'
 import type { StoreView } from '../store/types.ts'
 import { isDown } from '../tasks/slots.ts'
-import { ofService } from './problem.ts'
+import { command, ofService } from './problem.ts'
 
 /** One problem for each service and node. */
 export function composeWriterProblems(view: StoreView): readonly ProblemJson[] {
@@ -23,8 +23,8 @@ export function composeWriterProblems(view: StoreView): readonly ProblemJson[] {
           Severity: 'critical',
           Summary: `Docker Compose runs ${Service} a second time on its data`,
           Cause: `${containers.join(', ')} on node ${node} and the service's task both write to ${Data}`,
-          Advice: `Run this on ${node}, then check the data, and disable the cron job or unit that runs Compose.`,
-          Command: shellText(['docker', 'stop', ...containers]),
+          Advice: `Run this on ${node}; a clean stop would let a database overwrite the state of the other. Then run \`${command('service', 'update', '--force', Service)}\`, check the data, and disable the cron job or unit that runs Compose.`,
+          Command: shellText(['docker', 'kill', ...containers]),
           Since: '',
         })
         return { ...problem, Key: `${problem.Key}/compose/${id}` }

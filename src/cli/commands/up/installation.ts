@@ -127,7 +127,6 @@ async function containersOf(
   all: boolean,
   known: readonly ComposeContainer[],
 ): Promise<readonly ComposeContainer[]> {
-  // A task can inherit the project's label from an image that Compose has built, but not the second one.
   const filters = { label: anyOf([`${LABEL}.project=${stack}`, `${LABEL}.config-hash`]) }
   const headers = CLUSTER_VIEW
   const listed = await client
@@ -135,6 +134,8 @@ async function containersOf(
     .catch(ignoreDaemonError)
   const numberOf = ({ Labels }: Listed): number => Number(Labels?.[`${LABEL}.container-number`]) || 0
   const found = (listed ?? [])
+    // A task inherits all labels from an image that was committed from Compose's container.
+    .filter(({ Labels }) => !Labels?.['com.docker.swarm.task.id'])
     .filter(({ Id }) => !known.some(({ id }) => id === Id))
     .toSorted((a, b) => numberOf(a) - numberOf(b))
     .map(async ({ Id: id, Labels }): Promise<readonly ComposeContainer[]> => {
