@@ -1,5 +1,6 @@
 // `swarmctl compose restart`.
 
+import { packedMounts } from '../../../api/project-files.ts'
 import type { Context } from '../../command.ts'
 import type { Flags } from '../../line/flags.ts'
 import { planProject } from '../up/plan-project.ts'
@@ -18,9 +19,12 @@ export async function restart(context: Context, flags: Flags, names: readonly st
   const planned = await silentPlan(context, given, services.filter(hasMounts))
   const changesOf = ({ service }: ProjectService): readonly string[] =>
     planned?.prepared.plan.Actions.find(({ ID }) => ID === service.ID)?.Changes.map(({ Path }) => Path) ?? []
-  const sent = services.filter(
-    (one) => changesOf(one).length > 0 && changesOf(one).every((path) => /\.(Secrets|Configs)/.test(path)),
-  )
+  // A secret or config may come from variables that this shell lacks, so they alone are no reason to deploy.
+  const hasOnlyEdits = (one: ProjectService): boolean =>
+    packedMounts(one.service.Spec.TaskTemplate?.ContainerSpec ?? {}).length > 0 &&
+    changesOf(one).length > 0 &&
+    changesOf(one).every((path) => path.includes('.Secrets'))
+  const sent = services.filter(hasOnlyEdits)
   const rest = services.filter((one) => !sent.includes(one))
   if (sent.length > 0) {
     const choice = { builds: 'kept', services: sent.map(({ key }) => key), extent: 'services' } as const
