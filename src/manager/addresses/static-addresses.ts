@@ -1,6 +1,7 @@
 // Virtual addresses that users choose for their services with labels (api/static-addresses.ts): finds the addresses for
 // a network, and explains why an address cannot be used. Pure.
 
+import { isNodeLocal } from '../../api/node-local-network.ts'
 import { heldVirtualIps, holdsAddresses } from '../../api/object-facts.ts'
 import { type Network, type Service, taskName } from '../../api/objects.ts'
 import type { Labels } from '../../api/spec.ts'
@@ -45,6 +46,8 @@ export function addressesThatStay(held: readonly string[], requested: readonly s
 /** Why one of these addresses cannot be used on the network, as text for users; undefined if all can. */
 export function unsuitableAddress(network: Network, addresses: readonly string[]): string | undefined {
   const name = networkName(network, network.id)
+  if (addresses.length > 0 && isNodeLocal(network))
+    return `each node's engine chooses the addresses in network ${name}, so it can have no static one`
   for (const text of addresses) {
     const address = parseAddress(text)
     const subnets = network.allocated?.subnets ?? []

@@ -5,6 +5,7 @@ import type { Labels, ServiceSpec } from '../../../api/spec.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import { someOf } from '../../../lib/text/some-of.ts'
 import type { ComposeModel } from '../../compose/model.ts'
+import { SWARMD_SOCKET } from '../../docker/address.ts'
 import { type ApiClient, ignoreDaemonError } from '../../docker/client.ts'
 import { CLUSTER_VIEW, NODE_LABEL } from '../../docker/cluster-view.ts'
 import { PROGRAM } from '../../line/program.ts'
@@ -58,7 +59,7 @@ export async function neighbourWarnings(
     const services = [...new Set(members.map(({ service }) => service))].join(', ')
     const neighbours = left.map(({ Names: [name = ''] }) => name.slice(name.lastIndexOf('/') + 1)).sort()
     return printable(
-      `WARNING: ${services} will lose ${someOf(neighbours, NAMED_CONTAINERS)}, because the network ${network} on ${placeText(members[0]!)} is not the cluster's. To keep them together, run \`${PROGRAM} network create -d overlay --attachable NAME\` with a new name, and give both sides that external network`,
+      `WARNING: ${services} will lose ${someOf(neighbours, NAMED_CONTAINERS)}, because the network ${network} on ${placeText(members[0]!)} is not the cluster's. To keep them together, run \`${PROGRAM} network create -d overlay --attachable NAME\` with a new name, and give both sides that external network. Move the other side too: while it stays under Compose, only \`DOCKER_HOST=unix://${SWARMD_SOCKET} docker compose up -d --force-recreate\` can start it there`,
     )
   })
 }
