@@ -13,6 +13,7 @@ import { QUICK } from '../e2e/support/rows-service.ts'
 import { shell, VolumeLab, volumeDirectory } from '../e2e/support/volume-lab.ts'
 import { releasedBuild } from '../support/released-build.ts'
 
+const { version: VERSION } = JSON.parse(readFileSync(join(projectRoot, 'package.json'), 'utf8')) as { version: string }
 const guide = readFileSync(join(projectRoot, 'docs/guides/upgrade.md'), 'utf8')
 
 /** The commands of a numbered step in the first list after `text`. */
@@ -31,6 +32,7 @@ const CASES = [
   { commit: '6ee9a00', version: '0.3.0', managers: 2 },
   // A single manager leads with the old state before it is told to force a new cluster.
   { commit: '6ee9a00', version: '0.3.0', managers: 1 },
+  { commit: 'bf112e0', version: '0.5.0', managers: 3 },
 ]
 
 for (const { commit, version, managers } of CASES) {
@@ -78,7 +80,7 @@ for (const { commit, version, managers } of CASES) {
       })
     async function upgrade(): Promise<void> {
       for (const host of [n3, n2, n1]) await follow(host, commandsOf('Keep a way back', 3))
-      await nodesAre(/Ready .* \S+\+[0-9a-f]{8}/)
+      await nodesAre(new RegExp(`Ready .* ${VERSION}\\+[0-9a-f]{8}`))
     }
     async function rowsOf(volume: string): Promise<string> {
       const { ID } = await lab.task(volume, ({ Status }) => Status.State === 'running')
@@ -117,7 +119,9 @@ for (const { commit, version, managers } of CASES) {
     await nodesAre(/Ready/)
     for (const host of others) await follow(keeper, back(5), { NODE: host.name })
     for (const host of hosts.workers) await follow(host, back(6))
-    await nodesAre(managers === 1 ? /Ready .* 0\.2\.0$/ : /^(n[12] Ready \w+|n3 Ready ) 0\.2\.0$/)
+    // The programs of 0.3.0 say 0.2.0.
+    const said = version === '0.3.0' ? '0.2.0' : version
+    await nodesAre(new RegExp(`^(n[1-${managers}] Ready \\w+|n[^1-${managers}] Ready ) ${said}(\\+\\w+)?$`))
     if (version === '0.2.0') {
       for (const [VOLUME, host] of [
         ['moves', n2],

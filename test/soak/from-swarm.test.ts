@@ -213,11 +213,19 @@ let contents = await keep('written first')
 await docker(n1, 'stack', 'deploy', '--resolve-image', 'never', '-c', stackFile, 'vote')
 await runs(n1, 'engine', ...ALL)
 await counted(n1, 0)
+// Most Swarms of three nodes have three managers. They are promoted only now, so that the data is on n1.
+await docker(n1, 'node', 'promote', 'n2', 'n3')
 const gaps = HAS_FIGURES ? new Gaps([lab.hosts.map(voteUrl), lab.hosts.map(countsUrl)]) : undefined
 t.teardown(() => gaps?.close())
 
 async function printGaps(t: Pick<Test, 'comment'>, when: string): Promise<void> {
   if (gaps) t.comment(`${when} (vote, result): ${(await gaps.seconds()).join(', ')}`)
+}
+
+/** The engine refuses to leave until its demotion has reached it. */
+async function leave(host: LabHost): Promise<void> {
+  await docker(n1, 'node', 'demote', host.name)
+  await waitFor(`${host.name} leaves`, () => docker(host, 'swarm', 'leave'), WAIT_MS)
 }
 
 t.test('node by node, while people vote', async (t) => {
@@ -232,7 +240,7 @@ t.test('node by node, while people vote', async (t) => {
   coming = people([n1, n2])
   await docker(n1, 'node', 'update', '--availability', 'drain', 'n3')
   await runs(n1, 'engine', ...ALL)
-  await docker(n3, 'swarm', 'leave')
+  await leave(n3)
   await n3.startSwarmd({})
   await swarmctl(n3, 'swarmd', 'swarm', 'init', '--advertise-addr', n3.address)
   const apply = ['swarm', 'import', '--apply', file, ...passphrase, '--yes']
@@ -265,7 +273,7 @@ t.test('node by node, while people vote', async (t) => {
     },
     WAIT_MS,
   )
-  await docker(n2, 'swarm', 'leave')
+  await leave(n2)
   await join(n2)
   await runs(n3, 'swarmd', 'vote', 'files', 'reader')
   told(t, 'n2 has moved', await coming.end())
