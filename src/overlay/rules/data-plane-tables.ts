@@ -10,6 +10,7 @@ import {
   GATEWAY_TUNNEL_ENCRYPTED,
 } from '../records/data-plane-config.ts'
 import { BALANCED_TABLE, balancedTable, GATEWAY_MACS, noteBalanced } from './balanced-replies.ts'
+import { hopLimitChains } from './hop-limit.ts'
 import { memberMaps } from './members.ts'
 import { NAMED_OWN_CHAIN, OWN_TARGETS } from './port-security.ts'
 import { ACCEPT_PROBES, PROBE_CHAINS, RECEIVE_PROBES } from './probe-rules.ts'
@@ -175,6 +176,8 @@ ${memberMaps()}
     iifname "${GATEWAY_BRIDGE}" oifname "${up}" accept
     counter name "${ISOLATED_COUNTER}" drop
   }
+
+  ${hopLimitChains(up)}
 
   # Between containers of one network: connections to virtual addresses and their replies.
   chain within {
