@@ -416,6 +416,67 @@ quickTest('a UDP sender to a host-mode port reaches the container that replaces 
   }
 })
 
+quickTest(
+  'a steady UDP client reaches the next container, although the last one sent to it until its end',
+  async (t) => {
+    const leaving = world.container('udp1', two, front, 41)
+    const local = two.locals.at(-1)!
+    two.run(two.rules.attach(two.store.state, local))
+    const next = two.locals.find(({ addresses }) => addresses.includes(web2.gateway))!
+    const ways = [
+      { node: two.address, outside: '10.78.0.100', port: 5143 },
+      { node: two.addressV6, outside: 'fd78::100', port: 5144 },
+    ]
+    for (const { outside, port } of ways) {
+      t.equal(await leaving.place.ask(outside, 7143, { protocol: 'udp', localPort: port }), 'ECONNREFUSED')
+    }
+    two.run(two.rules.detach(two.store.state, local.endpointId))
+    const ports = ways.map(({ port }) => ({ protocol: 'udp', published: port, target: 80 }) as const)
+    two.run(two.rules.attach(two.store.state, { ...next, ports }))
+    for (const { node, port } of ways) {
+      t.match(await client.ask(node, port, { protocol: 'udp', localPort: 7143 }), /^web2 /, `at ${node}`)
+    }
+    two.run(two.rules.attach(two.store.state, next))
+  },
+)
+
+quickTest("only the host counts as a hop between a container and the outside, as on the engine's bridge", async (t) => {
+  await client.request({ op: 'serve', name: 'world', port: 9001 })
+  /** Until `reset`, packets leave with this limit, and only those that arrive with one less are accepted. */
+  const expectOneHop = (sender: Place, receivers: readonly Place[], limit: number): (() => void) => {
+    const table = (hook: string, rules: string) =>
+      `table inet hops { chain ${hook} { type filter hook ${hook} priority 0; ${rules}; }; }`
+    const set = `meta l4proto udp ip ttl set ${limit}; meta l4proto udp ip6 hoplimit set ${limit}`
+    const check = `meta l4proto udp ip ttl != ${limit - 1} drop; meta l4proto udp ip6 hoplimit != ${limit - 1} drop`
+    sender.nft(table('output', set))
+    for (const receiver of receivers) receiver.nft(table('input', limit === 1 ? 'accept' : check))
+    return () => {
+      for (const place of [sender, ...receivers]) place.nft('delete table inet hops')
+    }
+  }
+  const tasks = [asker, ...webs].map(({ place }) => place)
+  const udp = { protocol: 'udp' } as const
+  for (const limit of [1, 2, 3, 64, 128, 255]) {
+    const expected = limit === 1 ? /^(TIMEOUT|EHOSTUNREACH)$/ : /^(world|web\d) /
+    const ask = (from: Place, host: string, port: number) => from[limit === 1 ? 'probe' : 'ask'](host, port, udp)
+    const outward = () => ['10.78.0.100', 'fd78::100'].map((host) => ask(asker.place, host, 9001))
+    // The third node has no tasks, so its clients pass two data planes.
+    const inward = () => [two.address, three.address, three.addressV6].map((host) => ask(client, host, 8080))
+    let reset = expectOneHop(client, tasks, limit)
+    for (const answer of await Promise.all([...outward(), ...inward()])) t.match(answer, expected, `in with ${limit}`)
+    reset()
+    reset = expectOneHop(asker.place, [client], limit)
+    for (const answer of await Promise.all(outward())) t.match(answer, expected, `out with ${limit}`)
+    if (limit === 1) {
+      await one.host.request({ op: 'serve', name: 'host', port: 9325 })
+      for (const host of [one.block.address, one.block.addressV6]) {
+        t.match(await asker.place.ask(host, 9325, udp), /^host /, 'a limit of 1 reaches the host')
+      }
+    }
+    reset()
+  }
+})
+
 quickTest("a container's default gateway is its host", async (t) => {
   await one.host.request({ op: 'serve', name: 'host', port: 9323 })
   for (const gateway of [one.block.address, one.block.addressV6]) {

@@ -568,6 +568,18 @@ t.test('UDP flows to withdrawn end points and changed ports are deleted', async 
   )
 })
 
+t.test('after a start, UDP flows to the outside are deleted if their container has left', async (t) => {
+  const entry = '172.31.254.77'
+  const line = (sender: string) =>
+    `udp      17 29 src=${sender} dst=10.78.0.9 sport=80 dport=4 src=10.78.0.9 dst=${entry} sport=4 dport=80 mark=0 use=1`
+  const dataPlane = ['100.64.1.8', '100.64.1.9'].map(line).join('\n')
+  const start = { kind: 'others', addresses: [], known: ['100.64.1.8'], virtualIps: [] } as const
+  t.same(
+    flowDeletions([start], { host: '', dataPlane }, [entry]).map(({ args }) => args.join(' ')),
+    [`-D -f ipv4 -p udp --orig-src 100.64.1.9 --reply-dst ${entry}`],
+  )
+})
+
 t.test('the calls that delete the flows of UDP ports are few, however many ports change', async (t) => {
   const [node, entry, task] = ['10.78.0.1', '172.31.254.77', '100.64.2.9']
   const line = (to: string, port: number, from: string) =>

@@ -155,8 +155,12 @@ export class RuleSet {
   }
 
   detach(state: DesiredState, endpointId: string): RuleChange {
+    const local = this.#locals.get(endpointId)
     this.#locals.delete(endpointId)
-    return this.#update(state, [localId(endpointId)])
+    const change = this.#update(state, [localId(endpointId)])
+    if (!local || state.networks.get(local.networkId)?.ingress === false) return change
+    const left = this.#localAddresses(local).map((address): FlowFlush => ({ kind: 'left', address }))
+    return { ...change, flows: [...change.flows, ...left] }
   }
 
   /** Sets the published ports that this node serves, and on which of its addresses. */
@@ -253,12 +257,13 @@ export class RuleSet {
       const network = networks.get(endpoint.networkId)
       return network && !isGone(endpoint) ? addressesIn(this.#options.config, endpoint, network) : []
     })
-    const locals = [...this.#locals.values()].flatMap(({ addresses }) =>
-      addresses.flatMap((address) =>
-        address.includes(':') ? [address] : [address, gatewayIpv6(this.#options.config, address)],
-      ),
+    return [...known, ...[...this.#locals.values()].flatMap((local) => this.#localAddresses(local))]
+  }
+
+  #localAddresses({ addresses }: LocalAttachment): readonly string[] {
+    return addresses.flatMap((address) =>
+      address.includes(':') ? [address] : [address, gatewayIpv6(this.#options.config, address)],
     )
-    return [...known, ...locals]
   }
 
   #update(state: DesiredState, ids: Iterable<FragmentId>): RuleChange {

@@ -3,6 +3,9 @@
 // end point. A TCP connection is deleted later: when the end point's record was removed or its task replaced. The client's next packet is
 // then answered with a reset, so that the client notices at once. Only an unanswered SYN is deleted as soon as this node doubts the end
 // point: for two minutes, conntrack would send its repetitions there, and also a new connection from the same client port.
+//
+// A UDP server that sends first, or just after such a deletion, makes a flow of its own from the published port. The client's packets count
+// as replies in that flow and keep it alive, so it is deleted when the server's container has left.
 
 import { shortAddress } from '../../lib/ip/cidr.ts'
 import type { Ending } from './ending.ts'
@@ -11,6 +14,8 @@ import type { Connection } from './open-connections.ts'
 export type FlowFlush =
   /** Deletes UDP flows to this end point. */
   | { readonly kind: 'back-end'; readonly address: string }
+  /** Deletes UDP flows from this address to the outside, because its container has left the gateway network. */
+  | { readonly kind: 'left'; readonly address: string }
   /** Deletes TCP connections that this end point has not answered yet. Open ones stay, since the doubt may be wrong. */
   | { readonly kind: 'doubted'; readonly address: string }
   /** Deletes TCP connections to this end point, because its record was removed, or it was lost with its node. */
@@ -27,7 +32,8 @@ export type FlowFlush =
   | { readonly kind: 'ended'; readonly connections: readonly Connection[] }
   /**
    * Used after all tables were loaded. Deletes UDP flows to all end points except `addresses`, and TCP connections to all end points except
-   * `known`. The remaining connections to `virtualIps` are noted again (see balanced-replies.ts).
+   * `known`. Of UDP flows to the outside, only those from `known` stay. The remaining connections to `virtualIps` are noted again (see
+   * balanced-replies.ts).
    */
   | {
       readonly kind: 'others'
@@ -60,7 +66,7 @@ const PORT_CALLS_MAX = 16
 export function flowListings(flushes: readonly FlowFlush[]): readonly FlowCall[] {
   const kinds = new Set(flushes.map(({ kind }) => kind))
   const protocols = [
-    ...(kinds.has('back-end') || kinds.has('others') || kinds.has('port') ? ['udp'] : []),
+    ...((['back-end', 'left', 'others', 'port'] as const).some((kind) => kinds.has(kind)) ? ['udp'] : []),
     ...((['doubted', 'gone', 'replaced', 'ended', 'others'] as const).some((kind) => kinds.has(kind)) ? ['tcp'] : []),
   ]
   // Each call reads the whole connection table, so list only the IP families of the given addresses.
@@ -90,13 +96,15 @@ export function flowDeletions(
   entries: readonly string[],
 ): readonly FlowCall[] {
   const ports = new Set(flushes.flatMap((flush) => (flush.kind === 'port' ? [flush.port] : [])))
-  const toPorts = (listing: string) =>
-    flowsIn(listing).filter(({ protocol, port }) => protocol === 'udp' && ports.has(port))
-  const entering = toPorts(listings.dataPlane).filter(({ to }) => entries.includes(to))
+  const dataPlane = flowsIn(listings.dataPlane)
+  const toPorts = (flows: readonly Flow[]) =>
+    flows.filter(({ protocol, port }) => protocol === 'udp' && ports.has(port))
+  const entering = toPorts(dataPlane).filter(({ to }) => entries.includes(to))
   return [
-    ...portDeletions('host', toPorts(listings.host)),
+    ...portDeletions('host', toPorts(flowsIn(listings.host))),
     ...portDeletions('dataPlane', entering),
-    ...endPointDeletions(flushes, flowsIn(listings.dataPlane)),
+    ...endPointDeletions(flushes, dataPlane),
+    ...senderDeletions(flushes, dataPlane, entries),
   ]
 }
 
@@ -134,6 +142,19 @@ function endPointDeletions(flushes: readonly FlowFlush[], flows: readonly Flow[]
   ])
 }
 
+function senderDeletions(
+  flushes: readonly FlowFlush[],
+  flows: readonly Flow[],
+  entries: readonly string[],
+): readonly FlowCall[] {
+  const left = new Set(flushes.flatMap((flush) => (flush.kind === 'left' ? [flush.address] : [])))
+  const hasLeft = staleness(left, flushes.find((flush) => flush.kind === 'others')?.known)
+  const doomed = flows.filter(
+    ({ protocol, sender, replyTo }) => protocol === 'udp' && entries.includes(replyTo) && hasLeft(sender),
+  )
+  return distinctCalls('dataPlane', doomed, ({ sender, replyTo }) => ['--orig-src', sender, '--reply-dst', replyTo])
+}
+
 function distinctCalls(
   namespace: FlowNamespace,
   flows: readonly Flow[],
@@ -149,21 +170,35 @@ interface Flow {
   readonly protocol: 'tcp' | 'udp'
   /** The state of a TCP connection, such as ESTABLISHED; empty for UDP. */
   readonly state: string
+  /** The original source. */
+  readonly sender: string
   /** The original destination and its port. */
   readonly to: string
   readonly port: number
   /** The source of the replies. */
   readonly from: string
+  /** The destination of the replies. */
+  readonly replyTo: string
 }
 
 /** A line of `conntrack -L`, with a group for each field of Flow. */
-const FLOW = /^(\w+) +\d+ +\d+ (?:([A-Z_0-9]+) )?src=\S+ dst=(\S+) sport=\d+ dport=(\d+) .*?src=(\S+) /
+const FLOW = /^(\w+) +\d+ +\d+ (?:([A-Z_0-9]+) )?src=(\S+) dst=(\S+) sport=\d+ dport=(\d+) .*?src=(\S+) dst=(\S+) /
 
 function flowsIn(listing: string): readonly Flow[] {
   return listing.split('\n').flatMap((line): readonly Flow[] => {
-    const [, protocol, state = '', to = '', port, from = ''] = FLOW.exec(line) ?? []
+    const [, protocol, state = '', sender = '', to = '', port, from = '', replyTo = ''] = FLOW.exec(line) ?? []
     if (protocol !== 'tcp' && protocol !== 'udp') return []
-    return [{ protocol, state, to: shortAddress(to), port: Number(port), from: shortAddress(from) }]
+    return [
+      {
+        protocol,
+        state,
+        sender: shortAddress(sender),
+        to: shortAddress(to),
+        port: Number(port),
+        from: shortAddress(from),
+        replyTo: shortAddress(replyTo),
+      },
+    ]
   })
 }
 
