@@ -7,6 +7,7 @@ import { CodedError } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import { nodeProgram } from '../../lib/process/node-program.ts'
 import type { Clock } from '../../lib/time/clock.ts'
+import { openInChild } from './holder.ts'
 import { type FromHolder, type FromServer, HOLDER_PROTOCOL, type OpenFailure } from './holder-protocol.ts'
 import { type RawHandle, receivedHandle, type SocketSpec } from './raw-socket.ts'
 
@@ -102,6 +103,11 @@ export class HolderLink {
     })
     const [failure] = failures
     if (failure) throw new CodedError('SOCKET_FAILED', `${failure.name}: ${failure.message}`, { retryable: true })
+  }
+
+  /** Opens sockets in a network namespace for this process alone. Never rejects: sockets that failed are missing. */
+  async openUnheld(netns: string, sockets: readonly SocketSpec[]): Promise<ReadonlyMap<string, RawHandle>> {
+    return (await openInChild(this.#options, netns, sockets)).opened
   }
 
   get names(): readonly string[] {

@@ -278,8 +278,8 @@ interface OpenedSockets {
 }
 
 /** Opens sockets in a child process. Never throws: if the child fails, each of its sockets is listed in `failures`. */
-async function openInChild(
-  options: HolderOptions,
+export async function openInChild(
+  options: Pick<HolderOptions, 'program' | 'clock'>,
   netns: string,
   sockets: readonly SocketSpec[],
 ): Promise<OpenedSockets> {

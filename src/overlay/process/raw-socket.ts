@@ -4,13 +4,15 @@
 import type { SendHandle } from 'node:child_process'
 import { createSocket, type Socket as UdpSocket } from 'node:dgram'
 import { once } from 'node:events'
-import { createServer, type Server, Socket } from 'node:net'
+import net, { createServer, isIP, type Server, Socket, type SocketConstructorOpts } from 'node:net'
 import { CodedError, errorMessage } from '../../lib/errors.ts'
 
 /** A socket to open. Messages between the processes of swarmd-net refer to it by `name`. */
 export type SocketSpec =
   | { readonly kind: 'unix'; readonly name: string; readonly path: string }
   | { readonly kind: 'tcp'; readonly name: string; readonly host: string; readonly port: number }
+  /** A TCP socket that is bound to a free port, and connects later (see `unconnectedFrom`). */
+  | { readonly kind: 'tcp-client'; readonly name: string; readonly host: string }
   /** A UDP socket. It is opened with SO_REUSEADDR, so that one socket can use the port on one address, and another on all addresses. */
   | { readonly kind: 'udp'; readonly name: string; readonly host: string; readonly port: number }
   /** A listening unix socket that this process inherited, for example from systemd. */
@@ -64,6 +66,11 @@ async function openSocket(spec: SocketSpec): Promise<RawHandle> {
     })
     return handleOfUdp(socket)
   }
+  if (spec.kind === 'tcp-client') {
+    // Not documented: the only way to a socket that neither listens nor connects. Node's own cluster module relies on it.
+    const create = '_createServerHandle' in net ? net._createServerHandle : undefined
+    return bare(typeof create === 'function' ? create(spec.host, 0, isIP(spec.host)) : undefined)
+  }
   if (spec.kind === 'fd') {
     // Do not open it as a server: connections may already be waiting, and this process must not accept them.
     const socket = new Socket({ fd: spec.fd, readable: false, writable: false })
@@ -81,6 +88,11 @@ async function openSocket(spec: SocketSpec): Promise<RawHandle> {
 /** Lets `server` accept the connections of a listening socket. Closing the server leaves the socket open in other processes. */
 export async function serveFrom(server: Server, handle: RawHandle): Promise<void> {
   await once(server.listen(handle, BACKLOG), 'listening')
+}
+
+/** Returns a socket for the handle of a `tcp-client`. The caller connects it. */
+export function unconnectedFrom(handle: RawHandle): Socket {
+  return new Socket({ handle, manualStart: true } as SocketConstructorOpts)
 }
 
 export async function readFrom(handle: RawHandle, type: 'udp4' | 'udp6'): Promise<UdpSocket> {
