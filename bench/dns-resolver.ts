@@ -67,6 +67,7 @@ const server = new DnsServer({
   locals: () => [{ endpointId: 'e', engineNetworkId: 'n', networkId, mac: '', addresses: ['127.0.0.1'] }],
   engine: { names: new EngineNames(), settling: () => undefined },
   hostNameServers: () => [],
+  openSockets: async () => new Map(),
   clock: new SystemClock(),
   random: new SystemRandom(),
   log: silentLog,

@@ -358,6 +358,46 @@ soakTest("other names come from the name servers of the node, or the container's
   t.equal(ours?.length, 2, 'names of the cluster come first')
 })
 
+quickTest(
+  "a container's own name server may be a service on another node, also for answers that need TCP",
+  async (t) => {
+    // Answers with the client's address, but names that begin with `large` only over TCP.
+    const RESOLVER = `
+    function answer(query, client, isUdp) {
+      const head = Buffer.from(query.subarray(0, query.indexOf(0, 12) + 5)), isCut = isUdp && head.includes('large')
+      head.write(isCut ? '83800001000000000000' : '81800001000100000000', 2, 'hex')
+      const record = Buffer.of(192, 12, 0, 1, 0, 1, 0, 0, 0, 60, 0, 4, ...client.split('.').map(Number))
+      return isCut ? head : Buffer.concat([head, record])
+    }
+    const udp = require('dgram').createSocket('udp4').bind(53)
+    udp.on('message', (query, from) => udp.send(answer(query, from.address, true), from.port, from.address))
+    require('net').createServer((s) => s.on('error', () => {}).on('data', (data) => {
+      const reply = answer(data.subarray(2), s.remoteAddress, false)
+      s.write(Buffer.concat([Buffer.of(0, reply.length), reply]))
+    })).listen(53, '0.0.0.0')
+    process.on('SIGTERM', () => process.exit())
+  `
+    const [resolver] = await create('resolver', 1, '--network', 'dns-front', 'hello:1', 'node', '-e', RESOLVER)
+    const server = await addressIn(resolver!, '10.201.1.')
+    for (const client of await create(
+      'mail',
+      3,
+      '--network',
+      'dns-front',
+      '--mode',
+      'global',
+      '--dns',
+      server,
+      'hello:1',
+    )) {
+      const own = [await addressIn(client, '10.201.1.')]
+      const answers = async () => typeof (await askOne(client, 'A', 'small.test')) !== 'string'
+      await cluster.waitFor(`the resolver answers on ${client.host.name}`, answers, WAIT_MS)
+      t.same(await ask(client, ['A', 'small.test'], ['A', 'large.test']), [own, own], client.host.name)
+    }
+  },
+)
+
 quickTest('the name server answers containers on its own node only', async (t) => {
   const QUERY = '000101000001000000000000046e616d650474657374000001 0001'.replace(' ', '')
   const PROBE = `

@@ -4,6 +4,7 @@
 import dgram from 'node:dgram'
 import { once } from 'node:events'
 import net from 'node:net'
+import { join } from 'node:path'
 import dnsPacket from 'dns-packet'
 import t from 'tap'
 import type { DataPlaneRecord } from '../../src/api/data-plane.ts'
@@ -11,6 +12,7 @@ import { silentLog } from '../../src/lib/log.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import { DnsServer } from '../../src/overlay/dns/dns-server.ts'
 import { EngineNames } from '../../src/overlay/driver/engine-names.ts'
+import { openInChild } from '../../src/overlay/process/holder.ts'
 import { DesiredStore, EGRESS_NETWORK_ID, type LocalAttachment } from '../../src/overlay/records/desired-state.ts'
 import { VirtualClock } from '../sim/world/virtual-clock.ts'
 
@@ -31,6 +33,9 @@ const ANSWER_MS = 60_000
 /** Time limits of a look-up: for one name server, and for all together. */
 const SILENT_MS = 1500
 const TOTAL_MS = 4500
+/** How many look-ups of one container may wait. */
+const SHARE = 1024
+const SWARMD_NET = join(import.meta.dirname, '../../src/overlay/main.js')
 
 const overlay = (id: string, subnet: string, fields: { internal?: boolean; ingress?: boolean }): DataPlaneRecord => ({
   kind: 'overlay-network',
@@ -141,6 +146,8 @@ class World {
   #server!: DnsServer
   #port = 0
   forwardPort = 0
+  /** The containers in which sockets were opened. */
+  readonly entered: string[] = []
 
   get stats() {
     return this.#server.stats
@@ -172,6 +179,10 @@ class World {
       locals: () => this.locals,
       engine: this.engine,
       hostNameServers: () => this.hostServers,
+      openSockets: async (sandbox, specs) => {
+        this.entered.push(sandbox)
+        return (await openInChild({ program: SWARMD_NET, clock: new VirtualClock() }, '', specs)).opened
+      },
       clock: this.clock,
       random: new SeededRandom(1),
       log: silentLog,
@@ -208,24 +219,26 @@ class World {
   }
 
   /** Sends many questions of one container; returns the codes of the immediate answers. */
-  async flood(count: number): Promise<readonly string[]> {
+  async flood(count: number, first = 0): Promise<readonly string[]> {
     const socket = dgram.createSocket('udp4')
     socket.bind(0, WEB)
     await once(socket, 'listening')
     const codes: string[] = []
-    const last = new Promise<void>((resolve) => {
-      socket.on('message', (message) => {
-        const { rcode } = decode(message)
-        if (rcode === 'NOERROR') resolve()
-        else codes.push(rcode)
-      })
+    let answered = (): void => {}
+    socket.on('message', (message) => {
+      const { rcode } = decode(message)
+      if (rcode === 'NOERROR') answered()
+      else codes.push(rcode)
     })
-    for (let at = 0; at < count; at++) {
+    // one at a time, so that no buffer overflows
+    for (let at = first; at < first + count; at++) {
       await new Promise((resolve) => socket.send(query(`flood${at}.example.com`, {}), this.#port, WEB, resolve))
+      await new Promise<void>((resolve) => {
+        answered = resolve
+        // its answer comes after an immediate one
+        socket.send(query('vip', {}), this.#port, WEB)
+      })
     }
-    // its answer comes after all immediate ones
-    socket.send(query('vip', {}), this.#port, WEB)
-    await last
     socket.close()
     return codes
   }
@@ -455,9 +468,17 @@ t.test('the name server on its sockets', async (t) => {
     second.asked.length = 0
     const waiting = world.ask('g.example.com')
     await until(() => second.asked.length > 0)
-    const flood = await world.flood(250)
+    t.same(await world.flood(250), [])
+    second.script = ({ name }) => (name.startsWith('good') ? { answers: [a(name, '192.0.2.6')] } : undefined)
+    t.same((await world.ask('good.example.com')).data, ['192.0.2.6'], '250 waiting look-ups make no other fail')
+    const flood = await world.flood(SHARE - 200, 250)
     t.equal(flood.length, 51, 'questions above the limit of one container fail at once')
     t.same(new Set(flood), new Set(['SERVFAIL']))
+    world.locals.push(attachment('closed', 'web', '127.0.2.8'))
+    world.attached()
+    t.equal((await world.ask('good2.example.com', '127.0.2.8')).rcode, 'SERVFAIL', 'also from its other addresses')
+    world.locals.pop()
+    world.attached()
     inside.script = ({ name }) => ({ answers: [a(name, '192.0.2.7')] })
     t.same((await world.ask('k.example.com', INSIDE_SERVER)).data, ['192.0.2.7'], 'other containers are served')
     inside.asked.length = 0
@@ -480,6 +501,24 @@ t.test('the name server on its sockets', async (t) => {
     t.equal((await world.ask('j.example.com', INTERNAL)).rcode, 'SERVFAIL')
     t.same(inside.asked, ['udp i.example.com A'])
     t.same(first.asked, [])
+  })
+
+  await t.test("a name server on a container's network is asked from that container, also over TCP", async (t) => {
+    inside.script = ({ name }, transport) =>
+      transport === 'udp' ? { flags: dnsPacket.TRUNCATED_RESPONSE } : { answers: [a(name, '192.0.2.8')] }
+    const names = Array.from({ length: 50 }, (_, at) => `large${at}.example.com`)
+    t.same(
+      (await world.askTcp(names, INSIDE_SERVER)).map(({ data }) => data),
+      names.map(() => ['192.0.2.8']),
+    )
+    t.same(world.entered, ['inside', 'inside'], 'a process opens sockets for many queries')
+    inside.script = ({ name }) => ({ answers: [a(name, '192.0.2.7')] })
+    const [left] = world.locals.splice(-1)
+    world.attached()
+    world.locals.push(left!)
+    world.attached()
+    await world.ask('again.example.com', INSIDE_SERVER)
+    t.equal(world.entered.length, 3, 'the sockets of a container that has left are not kept')
   })
 
   await t.test("the engine's name servers are asked, and a query waits for what the engine announces", async (t) => {

@@ -113,8 +113,7 @@ function upstream() {
   }
   const servers = () => ['192.0.2.53']
   const watch = new UpstreamWatch({ servers, onChange: () => {}, udp, tcp: udp, clock, random: new SeededRandom(1) })
-  const fail = (name: string, address = '192.0.2.53') =>
-    watch.observe({ name }, [{ address, inside: false }], undefined)
+  const fail = (name: string, address = '192.0.2.53') => watch.observe({ name }, [{ address }], undefined)
   const after = async (ms: number) => {
     await clock.advance(ms)
     return watch.problems.map(({ message }) => message)

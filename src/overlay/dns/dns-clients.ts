@@ -43,6 +43,7 @@ export interface DnsClientsOptions {
 export class DnsClients {
   readonly #options: DnsClientsOptions
   #byAddress: Map<string, DnsClient> | undefined
+  #sandboxes = new Map<string, string>()
   /** The value of `engine.names` from which `#byAddress` was built. When that value changes, the map is built again. */
   #names: EngineNames | undefined
 
@@ -64,6 +65,11 @@ export class DnsClients {
     return this.#byAddress.get(address) ?? this.#byAddress.get(plainAddress(address))
   }
 
+  /** The network namespace of the container that `find` has returned for this address; empty if it has none yet. */
+  sandboxOf(address: string): string {
+    return this.#sandboxes.get(address) ?? this.#sandboxes.get(plainAddress(address)) ?? ''
+  }
+
   all(): Iterable<DnsClient> {
     return new Set(this.#byAddress?.values())
   }
@@ -74,6 +80,7 @@ export class DnsClients {
     const tasks = localTasks(state)
     const alike = new Map<string, DnsClient>()
     const byAddress = new Map<string, DnsClient>()
+    this.#sandboxes = new Map()
     for (const attachments of containers.values()) {
       const addresses = attachments.flatMap((local) => local.addresses.map(plainAddress))
       const task = addresses.map((address) => tasks.get(address)).find((one) => one !== undefined)
@@ -82,7 +89,10 @@ export class DnsClients {
       const key = JSON.stringify(made)
       const client = alike.get(key) ?? { ...made, answers: new Map() }
       alike.set(key, client)
-      for (const address of addresses) byAddress.set(address, client)
+      for (const address of addresses) {
+        byAddress.set(address, client)
+        this.#sandboxes.set(address, attachments[0]?.sandbox ?? '')
+      }
     }
     return byAddress
   }

@@ -1,6 +1,6 @@
 // The name server of a node's containers. It answers queries for names on the container's own networks, and
 // forwards all others to the container's name servers or the host's. Containers reach it in the data plane's
-// network namespace; queries are forwarded from the host's namespace.
+// network namespace; queries are forwarded from the host's namespace, or to a server on a cluster network from the container's.
 
 import type dgram from 'node:dgram'
 import type net from 'node:net'
@@ -11,9 +11,10 @@ import type { Random } from '../../lib/random.ts'
 import { type Clock, sleep } from '../../lib/time/clock.ts'
 import type { DesiredState, LocalAttachment } from '../records/desired-state.ts'
 import { answerOf } from './answer.ts'
+import { ContainerTransport, type OpenSockets } from './container-transport.ts'
 import { type DnsClient, DnsClients, type EngineView, type KeptAnswer, Shares } from './dns-clients.ts'
 import { type Cached, Forwarder, type OnOutcome } from './forwarder.ts'
-import { type NameServer, OverlayTransport, type Transport, tcpTransport, udpTransport } from './lookup.ts'
+import { type NameServer, type Transport, tcpTransport, udpTransport } from './lookup.ts'
 import {
   encodeFault,
   encodeForwarded,
@@ -39,6 +40,7 @@ export interface DnsServerOptions {
   readonly locals: () => Iterable<LocalAttachment>
   readonly engine: EngineView
   readonly hostNameServers: () => readonly string[]
+  readonly openSockets: OpenSockets
   /** Called for each query that was forwarded. */
   readonly onOutcome?: OnOutcome
   readonly clock: Clock
@@ -59,11 +61,11 @@ export interface DnsStats {
  * Limit of cached answers in one DnsClient, which stands for all containers with the same networks and name servers.
  */
 const KEPT_MAX = 5000
-const CONNECTIONS_MAX = 500
+const CONNECTIONS_MAX = 2500
 /** Limit of TCP connections from one container, so that a single container cannot use up CONNECTIONS_MAX. */
-const CONNECTIONS_EACH_MAX = 50
-/** Limit of one container's forwarded queries that wait for an answer. */
-const FORWARDED_EACH_MAX = 200
+const CONNECTIONS_EACH_MAX = 500
+/** Limit of one container's forwarded queries that wait for an answer. The engine's resolver has the same. */
+const FORWARDED_EACH_MAX = 1024
 /** Longest time that a query waits while a changed container is read from the engine. */
 const SETTLE_MS = 1000
 /** Zone transfers and similar query types. They are not forwarded, since their answers may consist of several messages. */
@@ -74,7 +76,7 @@ export class DnsServer {
   readonly #table = new NameTable()
   readonly #clients: DnsClients
   readonly #forwarder: Forwarder
-  readonly #inside: OverlayTransport
+  readonly #inside: ContainerTransport
   readonly #connections = new Set<net.Socket>()
   readonly #connectionShares = new Shares(CONNECTIONS_EACH_MAX)
   readonly #forwardShares = new Shares(FORWARDED_EACH_MAX)
@@ -88,12 +90,11 @@ export class DnsServer {
     this.#options = options
     const { state, locals, engine, clock, random, forwardPort = 53 } = options
     this.#clients = new DnsClients({ state, locals, engine })
-    const everywhere = options.udp.find((socket) => socket.address().address === '0.0.0.0') ?? options.udp[0]
-    this.#inside = new OverlayTransport({ socket: everywhere, port: forwardPort })
+    this.#inside = new ContainerTransport(options.openSockets, forwardPort)
     const either =
       (inside: Transport, outside: Transport): Transport =>
       (server, packet, on) =>
-        (server.inside ? inside : outside)(server, packet, on)
+        (server.sandbox === undefined ? outside : inside)(server, packet, on)
     this.#forwarder = new Forwarder({
       clock,
       random,
@@ -133,11 +134,13 @@ export class DnsServer {
   /** Must be called after a container has joined or left a network. */
   attachmentsChanged(): void {
     this.#clients.invalidate()
+    this.#inside.keepOnly(new Set([...this.#options.locals()].map(({ sandbox }) => sandbox)))
   }
 
   /** Closes the sockets in this process only. swarmd-net's holder process keeps them open for the next name server. */
   close(): void {
     this.#closed = true
+    this.#inside.keepOnly(new Set())
     for (const socket of this.#options.udp) socket.close()
     for (const server of this.#options.tcp) server.close()
     for (const connection of this.#connections) connection.destroy()
@@ -155,14 +158,15 @@ export class DnsServer {
   #onConnection(socket: net.Socket): void {
     const address = socket.remoteAddress
     const isWelcome = this.#connections.size < CONNECTIONS_MAX && address !== undefined && this.#clients.find(address)
-    if (!isWelcome || !this.#connectionShares.take(address)) {
+    const owner = this.#ownerOf(address ?? '')
+    if (!isWelcome || !this.#connectionShares.take(owner)) {
       socket.destroy()
       return
     }
     this.#connections.add(socket)
     socket.on('close', () => {
       this.#connections.delete(socket)
-      this.#connectionShares.release(address)
+      this.#connectionShares.release(owner)
     })
     serveTcp({
       socket,
@@ -178,7 +182,6 @@ export class DnsServer {
   ): Buffer | undefined | Promise<Buffer | undefined> {
     const parsed = parseMessage(message)
     if (parsed.kind === 'fault') return encodeFault(message, parsed.rcode, parsed.questionEnd)
-    if (parsed.kind === 'response') this.#inside.deliver(address, message)
     if (parsed.kind !== 'query') return undefined // answering a response could start an endless exchange of messages
     const { query } = parsed
     const limitBytes = limitOf(query)
@@ -191,12 +194,12 @@ export class DnsServer {
       return encodeReply(message, query, bare(RCODE.BADVERS, true), limitBytes)
     }
     const settling = this.#settling(client, query)
-    if (!settling || !this.#forwardShares.take(address))
-      return this.#reply(address, client, { query, message }, limitBytes)
+    const owner = settling && this.#ownerOf(address)
+    if (!owner || !this.#forwardShares.take(owner)) return this.#reply(address, client, { query, message }, limitBytes)
     const over = new AbortController()
     return Promise.race([settling, sleep(this.#options.clock, SETTLE_MS, over.signal)]).then(() => {
       over.abort()
-      this.#forwardShares.release(address)
+      this.#forwardShares.release(owner)
       return this.#reply(address, this.#clients.find(address) ?? client, { query, message }, limitBytes)
     })
   }
@@ -248,30 +251,36 @@ export class DnsServer {
     limitBytes: number,
   ): Buffer | Promise<Buffer> {
     const { query, message } = asked
-    const servers = this.#serversOf(client)
+    const servers = this.#serversOf(client, this.#clients.sandboxOf(address))
     if (META_TYPES.has(query.type)) return encodeReply(message, query, bare(RCODE.REFUSED, false), limitBytes)
     const finish = (cached: Cached | undefined) =>
       cached
         ? encodeForwarded(cached.response, asked, { ageSeconds: cached.ageSeconds, limitBytes })
         : encodeReply(message, query, bare(RCODE.SERVFAIL, true), limitBytes)
     const known = this.#forwarder.known(query, servers)
-    if (known || !this.#forwardShares.take(address)) return finish(known)
+    const owner = this.#ownerOf(address)
+    if (known || !this.#forwardShares.take(owner)) return finish(known)
     return this.#forwarder.resolve(query, message, servers).then((cached) => {
-      this.#forwardShares.release(address)
+      this.#forwardShares.release(owner)
       return finish(cached)
     })
   }
 
+  /** Whose share a query uses. A container has one share, however many addresses it has. */
+  #ownerOf(address: string): string {
+    return this.#clients.sandboxOf(address) || address
+  }
+
   /** Name servers to which a container's query is forwarded. Empty: none can be reached, or forwarding is not allowed. */
-  #serversOf({ networkIds, nameServers, forwards }: DnsClient): readonly NameServer[] {
+  #serversOf({ networkIds, nameServers, forwards }: DnsClient, sandbox: string): readonly NameServer[] {
     const own = nameServers.flatMap((server): readonly NameServer[] => {
       const inside = this.#table.findServers(networkIds, server)
-      if (inside) return inside.map((address) => ({ address, inside: true }))
+      if (inside) return sandbox === '' ? [] : inside.map((address) => ({ address, sandbox }))
       // a loopback address means the container itself, which cannot be reached from here
-      return forwards && !isLoopback(server) ? [{ address: server, inside: false }] : []
+      return forwards && !isLoopback(server) ? [{ address: server }] : []
     })
     if (!forwards || nameServers.length > 0) return own
-    return this.#options.hostNameServers().map((address) => ({ address, inside: false }))
+    return this.#options.hostNameServers().map((address) => ({ address }))
   }
 }
 

@@ -5,8 +5,11 @@ import { realClock } from '../../lib/time/awake-clock.ts'
 import { type LookupOptions, lookUp, type NameServer } from './lookup.ts'
 import type { Query, Response } from './message.ts'
 
-/** Limit of forwarded queries that wait for an answer. Further queries fail with SERVFAIL. */
-const PENDING_MAX = 1000
+/**
+ * Limit of forwarded queries that wait for an answer: the shares of five containers. Further queries fail with SERVFAIL. A query that
+ * waits to the end takes three of the host's 28,000 ports.
+ */
+const PENDING_MAX = 5 * 1024
 /** For this time after a timeout, a name server is asked only after all others. */
 const SILENT_MS = 30_000
 const CACHE_BYTES = 8 * 1024 * 1024
@@ -87,7 +90,8 @@ export class Forwarder {
 /** The key of a query in the cache. It contains every property of the query that can change the answer. */
 function cacheKey({ name, type, class: class_, flags, edns }: Query, servers: readonly NameServer[]): string {
   const wishes = `${flags & 0x0130}/${edns ? Number(edns.dnssecOk) : '-'}`
-  const asked = servers.map(({ address, inside }) => (inside ? `inside:${address}` : address))
+  // A server that sees the container's address may answer each container differently.
+  const asked = servers.map(({ address, sandbox = '' }) => `${address}${sandbox}`)
   return `${asked.join()} ${wishes} ${class_} ${type} ${name}`
 }
 

@@ -5,14 +5,13 @@ import dgram from 'node:dgram'
 import net from 'node:net'
 import type { Random } from '../../lib/random.ts'
 import type { Clock, Timer } from '../../lib/time/clock.ts'
-import { plainAddress } from './dns-clients.ts'
 import { encodeForward, type Query, RCODE, type Response, readResponse } from './message.ts'
 import { FrameReader, frame } from './tcp-session.ts'
 
 export interface NameServer {
   readonly address: string
-  /** True if the name server runs in a container on a cluster network. Only OverlayTransport can reach such a server. */
-  readonly inside: boolean
+  /** For a server on a cluster network: the network namespace of the container from which it is asked (see container-transport.ts). */
+  readonly sandbox?: string
 }
 
 /** Sends `packet` to a server and passes the server's answers to `on.message`, until the returned function is called. */
@@ -152,55 +151,18 @@ export function udpTransport(port: number): Transport {
 export function tcpTransport(port: number): Transport {
   return ({ address }, packet, on) => {
     const socket = net.connect({ host: address, port })
-    const frames = new FrameReader()
-    socket.on('data', (bytes) => {
-      // copied, since a slice in the cache would keep the whole received chunk in memory
-      for (const message of frames.push(bytes)) on.message(Buffer.from(message))
-    })
-    socket.on('error', on.error)
-    socket.on('close', () => on.error(new Error('connection closed')))
-    socket.write(frame(packet))
+    askOverTcp(socket, packet, on)
     return () => socket.destroy()
   }
 }
 
-/**
- * Sends DNS queries to name servers that run in containers on cluster networks. Such containers can be reached only from the data plane's
- * network namespace, so the queries leave through the UDP socket on which the name server also receives the queries of containers.
- */
-export class OverlayTransport {
-  readonly #send: (packet: Buffer, address: string) => void
-  /** For the address of each name server: the functions that receive its answers. */
-  readonly #waiting = new Map<string, Set<(message: Buffer) => void>>()
-
-  constructor(options: { readonly socket: dgram.Socket | undefined; readonly port: number }) {
-    const { socket, port } = options
-    this.#send = (packet, address) => socket?.send(packet, port, address)
-  }
-
-  readonly udp: Transport = ({ address }, packet, on) => {
-    const key = plainAddress(address)
-    const waiting = this.#waiting.get(key) ?? new Set()
-    this.#waiting.set(key, waiting)
-    waiting.add(on.message)
-    this.#send(packet, address)
-    return () => {
-      waiting.delete(on.message)
-      if (waiting.size === 0 && this.#waiting.get(key) === waiting) this.#waiting.delete(key)
-    }
-  }
-
-  /**
-   * Always fails, since this process cannot open TCP connections from the data plane's namespace. So a
-   * truncated answer counts as a failure of the server.
-   */
-  readonly tcp: Transport = (_server, _packet, on) => {
-    on.error(new Error('name servers on cluster networks are asked over UDP only'))
-    return () => {}
-  }
-
-  /** Passes an answer to all lookups that wait for this server. Each lookup ignores answers to other queries. */
-  deliver(address: string, message: Buffer): void {
-    for (const take of this.#waiting.get(plainAddress(address)) ?? []) take(message)
-  }
+export function askOverTcp(socket: net.Socket, packet: Buffer, on: Parameters<Transport>[2]): void {
+  const frames = new FrameReader()
+  socket.on('data', (bytes) => {
+    // copied, since a slice in the cache would keep the whole received chunk in memory
+    for (const message of frames.push(bytes)) on.message(Buffer.from(message))
+  })
+  socket.on('error', on.error)
+  socket.on('close', () => on.error(new Error('connection closed')))
+  socket.write(frame(packet))
 }

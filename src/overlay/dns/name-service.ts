@@ -80,6 +80,7 @@ export class NameService {
       locals,
       engine,
       hostNameServers,
+      openSockets: (sandbox, specs) => holder.openUnheld(sandbox, specs),
       onOutcome,
       clock,
       random,

@@ -75,7 +75,7 @@ export class UpstreamWatch {
   async #askForRoot(addresses: readonly string[]): Promise<Response | undefined> {
     const parsed = parseMessage(ROOT_QUESTION)
     if (parsed.kind !== 'query' || addresses.length === 0) return undefined
-    const servers = addresses.map((address) => ({ address, inside: false }))
+    const servers = addresses.map((address) => ({ address }))
     return lookUp({ ...this.#options, query: parsed.query, message: ROOT_QUESTION, servers, onSilent: () => {} })
   }
 
