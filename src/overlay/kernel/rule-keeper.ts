@@ -11,7 +11,7 @@ import { DATA_PLANE_TABLE, type DataPlaneConfig } from '../records/data-plane-co
 import type { DesiredState, LocalAttachment } from '../records/desired-state.ts'
 import { PRESENCE_QUERIES } from '../rules/data-plane-tables.ts'
 import { connectionListing, DRAINING_QUERIES, drainingPackets, hasConnections } from '../rules/draining.ts'
-import { hostTable, hostTableDamage, NO_HOST_LINKS, rulesByChain } from '../rules/host-table.ts'
+import { hasStamp, hostTable, hostTableDamage, NO_HOST_LINKS, rulesByChain, stampLines } from '../rules/host-table.ts'
 import type { Connection } from '../rules/open-connections.ts'
 import type { ServedPorts } from '../rules/published-ports.ts'
 import { type RuleChange, RuleSet, type TaskAddresses } from '../rules/rule-set.ts'
@@ -73,6 +73,8 @@ export class RuleKeeper {
   #counting: Promise<ReadonlyMap<string, number>> | undefined
   /** Listing of the host's table from the last check; `undefined`: this process has changed the table since then. */
   #hostSeen: string | undefined
+  /** See STAMP_SET. It begins at the time of day, so that it differs from the stamps of earlier processes. */
+  #stamp: number
 
   constructor(options: RuleKeeperOptions) {
     const { commands, config, controlPorts, servedPorts, locals, clock, log } = options
@@ -84,6 +86,7 @@ export class RuleKeeper {
     this.#rules = new RuleSet({ config, controlPorts, servedPorts })
     this.#flows = new FlowKeeper(options, (script) => this.#innerScript(script))
     this.#hostRules = rulesByChain(hostTable(config))
+    this.#stamp = clock.wallMs() >>> 0
   }
 
   get generations(): number {
@@ -95,7 +98,7 @@ export class RuleKeeper {
     const full = await inSlices(this.#rules.fullSteps(state, this.#locals()), this.#clock)
     // The data plane's rules come first: the host's may lead to an address that the rules of an earlier version refuse.
     await this.#run({ ...full, host: '' })
-    await this.#run({ ...full, dataPlane: '' })
+    await this.#run({ ...full, dataPlane: '' }, true)
     await this.#flows.forget(full.flows)
   }
 
@@ -125,7 +128,7 @@ export class RuleKeeper {
     if (host.status !== 0) return [...missing, `table inet ${table} of the host`]
     const holes = hostTableDamage(host.stdout, this.#hostRules, this.#rules.hostElements())
     if (holes.length > 0) return [...missing, `table inet ${table} of the host: ${holes.join(', ')}`]
-    if (this.#hostSeen !== undefined && this.#hostSeen !== host.stdout) {
+    if (!hasStamp(host.stdout, this.#stamp) || (this.#hostSeen !== undefined && this.#hostSeen !== host.stdout)) {
       return [...missing, `table inet ${table} of the host: changed by another program`]
     }
     this.#hostSeen = host.stdout
@@ -239,13 +242,20 @@ export class RuleKeeper {
     void this.#flows.forget(change.flows)
   }
 
-  async #run(change: RuleChange): Promise<void> {
-    if (change.host !== '') this.#hostSeen = undefined
+  /** @param isWhole whether the change creates the host's table anew */
+  async #run(change: RuleChange, isWhole = false): Promise<void> {
     const inner = async () => (change.dataPlane === '' ? undefined : this.#innerScript(change.dataPlane))
-    const host = async () => (change.host === '' ? undefined : this.#commands.hostScript(change.host))
+    const host = async () => (change.host === '' ? undefined : this.#hostScript(change.host, isWhole))
     const [first, second] = change.first === 'host' ? [host, inner] : [inner, host]
     const results = change.first ? [await first(), await second()] : await Promise.all([first(), second()])
     for (const result of results) if (result) succeed(result, 'nft')
+  }
+
+  #hostScript(script: string, isWhole: boolean): Promise<CommandResult> {
+    const former = isWhole ? undefined : this.#stamp
+    this.#stamp = (this.#stamp + 1) >>> 0
+    this.#hostSeen = undefined
+    return this.#commands.hostScript(`${script}${stampLines(this.#config, former, this.#stamp)}`)
   }
 
   async #innerScript(script: string): Promise<CommandResult> {

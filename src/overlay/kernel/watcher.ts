@@ -6,6 +6,7 @@ import { createInterface } from 'node:readline'
 import { backoffMs } from '../../lib/async/backoff.ts'
 import type { Log } from '../../lib/log.ts'
 import { type Clock, sleep, type Timer } from '../../lib/time/clock.ts'
+import { STAMP_SET } from '../rules/host-table.ts'
 import type { EntryMap } from './entry.ts'
 import { MAIN_TABLE } from './entry.ts'
 
@@ -39,9 +40,13 @@ export function reportsLoss(line: string, desired: EntryMap, dataPlaneLink: stri
   return desired.has(`route 4 ${table} ${route[1]}`) || desired.has(`route 6 ${table} ${route[1]}`)
 }
 
-/** Whether a line of `nft monitor` in the host's namespace reports a deletion in the table `hostTable`. */
+/**
+ * Whether a line of `nft monitor` in the host's namespace reports a deletion in the table `hostTable`, or a new rule there: a saved ruleset
+ * without `flush` only adds. The stamp does not count, since each change replaces it.
+ */
 export function reportsHostLoss(line: string, hostTable: string): boolean {
-  return HOST_LOSS.exec(line)?.[1] === hostTable
+  const [, table, name] = HOST_LOSS.exec(line) ?? []
+  return table === hostTable && name !== STAMP_SET
 }
 
 /**
@@ -54,7 +59,7 @@ export function reportsFirewallChange(line: string): boolean {
 
 const FIREWALL_CHANGE =
   /^(?:(?:add|insert|delete) rule ip6? filter (?:FORWARD|DOCKER-USER)|delete rule ip nat (?:PRE|POST)ROUTING|delete table ip6? (?:filter|nat|docker-bridges)|add table inet firewalld)(?: |$)/
-const HOST_LOSS = /^delete (?:table|chain|rule|set|element|counter) inet (\S+)/
+const HOST_LOSS = /^(?:delete (?:table|chain|rule|set|element|counter)|add rule) inet (\S+)(?: (\S+))?/
 
 /** @param failures how often in a row the monitor ended soon after its start */
 export function restartDelayMs(failures: number): number {

@@ -8,6 +8,8 @@ import { elementFragment, type Fragment, type SetElement } from './fragment.ts'
 export const HOST_MASQUERADED_COUNTER = 'masqueraded'
 /** Counter for dropped packets to protected ports and networks. */
 export const GUARDED_COUNTER = 'guarded'
+/** A set with one number, which each change of the table replaces. It tells the table from an older copy in a saved ruleset. */
+export const STAMP_SET = 'stamp'
 
 /**
  * Pattern for the WireGuard devices of all nodes on this host. The rules below also allow `lo`, through which these
@@ -35,6 +37,7 @@ delete table inet ${name}
 table inet ${name} {
   counter ${HOST_MASQUERADED_COUNTER} { }
   counter ${GUARDED_COUNTER} { }
+  set ${STAMP_SET} { type mark; }
   # published ports that this node serves on all addresses
   set ports { type inet_proto . inet_service; }
   # published ports that it serves on some of its addresses
@@ -75,8 +78,21 @@ table inet ${name} {
     iifname != { "lo", "${link}" } ip6 daddr ${linkSubnetV6} drop
   }
 
+  # A VXLAN takes any datagram at its port for a frame of an overlay, so no program may send there.
+  chain program_to_tunnel {
+    oifname "lo" counter name "${GUARDED_COUNTER}" drop
+    oifname "${WIREGUARD_DEVICES}" counter name "${GUARDED_COUNTER}" drop
+    oifname "${link}" ip daddr ${dataPlaneLinkAddress} counter name "${GUARDED_COUNTER}" drop
+    ip daddr @nodes4 counter name "${GUARDED_COUNTER}" drop
+    ip6 daddr @nodes6 counter name "${GUARDED_COUNTER}" drop
+    udp dport @control_anywhere counter name "${GUARDED_COUNTER}" drop
+  }
+
   chain raw_output {
     type filter hook output priority raw; policy accept;
+    # Only packets from a program's socket in this namespace have a user. Those of the kernel's tunnels have none.
+    udp dport @tunnels meta skuid >= 0 jump program_to_tunnel
+    udp dport @tunnels_sealed meta skuid >= 0 jump program_to_tunnel
     # only tunnel packets: the host may have other peers at such addresses
     oifname != "lo" oifname != "${WIREGUARD_DEVICES}" ip daddr ${config.wireguardSubnet} udp dport @tunnels_sealed drop
     oifname != "lo" oifname != "${WIREGUARD_DEVICES}" ip6 daddr ${wireguardSubnetV6(config)} drop
@@ -125,6 +141,8 @@ table inet ${name} {
     type filter hook input priority filter; policy accept;
     # IPv6 cannot route packets from ::1 to another device: refuse them, so that clients try 127.0.0.1
     iifname "lo" ip6 daddr ::1 meta l4proto tcp meta l4proto . th dport @ports reject with tcp reset
+    # The chain raw guards the host's own addresses, but a VXLAN also receives broadcasts and multicasts.
+    udp dport { ${config.dataPathPort}, ${config.encryptedPort} } fib daddr type != local counter name "${GUARDED_COUNTER}" drop
     iifname != "${link}" accept
     ct state established,related accept
     meta l4proto . th dport @control counter name "${GUARDED_COUNTER}" drop
@@ -132,12 +150,12 @@ table inet ${name} {
 
   chain forward {
     type filter hook forward priority filter; policy accept;
-    iifname != "${link}" accept
     ct state established,related accept
+    # Other nodes trust what comes through WireGuard, and the host's address would hide a container, also one on the engine's networks.
+    oifname "${WIREGUARD_DEVICES}" counter name "${GUARDED_COUNTER}" drop
+    iifname != "${link}" accept
     ip daddr @nodes4 meta l4proto . th dport @control counter name "${GUARDED_COUNTER}" drop
     ip6 daddr @nodes6 meta l4proto . th dport @control counter name "${GUARDED_COUNTER}" drop
-    # Other nodes trust what comes through WireGuard, and the host's address would hide the container.
-    oifname "${WIREGUARD_DEVICES}" counter name "${GUARDED_COUNTER}" drop
     udp dport @control_anywhere counter name "${GUARDED_COUNTER}" drop
     ct status dnat accept
     # containers on the engine's own networks
@@ -171,12 +189,12 @@ export function rulesByChain(text: string): ReadonlyMap<string, number> {
 }
 
 /**
- * Finds chains with missing rules and sets with missing elements in the host's table. It compares only numbers of rules and elements, since
+ * Finds chains with missing or added rules, and sets with missing elements in the host's table. It compares only numbers of rules and elements, since
  * nft prints rules in another form than they were written. RuleKeeper finds other changes by comparing listings.
  * @param listing output of `nft list table`
  * @param rules expected number of rules by chain
  * @param elements expected number of elements by set
- * @returns names of the chains and sets that lack rules or elements, for log messages
+ * @returns names of the chains and sets that differ, for log messages
  */
 export function hostTableDamage(
   listing: string,
@@ -186,9 +204,23 @@ export function hostTableDamage(
   const there = rulesByChain(listing)
   const sets = elementsBySet(listing)
   return [
-    ...[...rules].flatMap(([name, count]) => ((there.get(name) ?? -1) < count ? [`chain ${name}`] : [])),
+    ...[...rules].flatMap(([name, count]) => (there.get(name) !== count ? [`chain ${name}`] : [])),
     ...[...elements].flatMap(([name, count]) => ((sets.get(name) ?? 0) < count ? [`set ${name}`] : [])),
   ]
+}
+
+/**
+ * Lines of an nft script that replace the stamp. The script fails if the kernel's table is not the one with the stamp `former`.
+ * @param former `undefined`: the script creates the table
+ */
+export function stampLines({ hostTable: table }: DataPlaneConfig, former: number | undefined, stamp: number): string {
+  const line = (verb: string, value: number): string => `${verb} element inet ${table} ${STAMP_SET} { ${value} }\n`
+  return `${former === undefined ? '' : line('delete', former)}${line('add', stamp)}`
+}
+
+/** Whether the listed table has this stamp and no other. */
+export function hasStamp(listing: string, stamp: number): boolean {
+  return Number(new RegExp(`set ${STAMP_SET} \\{[^}]*elements = \\{([^}]*)\\}`).exec(listing)?.[1]) === stamp
 }
 
 function elementsBySet(listing: string): ReadonlyMap<string, number> {
