@@ -49,3 +49,13 @@ export function isPublicAddress(text: string): boolean {
 export function talkInPublic(addresses: readonly string[]): boolean {
   return new Set(addresses).size > 1 && addresses.some(isPublicAddress)
 }
+
+const ENCRYPTED_PORT_OFFSET = 1000
+
+/**
+ * UDP port of a node's VXLANs over WireGuard.
+ * @param plainPort the node's port for unencrypted VXLANs (`Peer.port`)
+ */
+export function encryptedPortOf(plainPort: number): number {
+  return plainPort + (plainPort + ENCRYPTED_PORT_OFFSET <= 0xffff ? ENCRYPTED_PORT_OFFSET : -ENCRYPTED_PORT_OFFSET)
+}

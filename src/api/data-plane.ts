@@ -298,6 +298,10 @@ export const ADDRESS_NOT_HERE = 'ADDRESS_NOT_HERE'
 
 /** Problem code: a chain of the host's own nftables drops what the host should forward for the data plane. */
 export const FORWARD_DROPPED = 'FORWARD_DROPPED'
+/** Problem code: the host does not forward packets from one of its own links. */
+export const FORWARDING_OFF = 'FORWARDING_OFF'
+/** Problem code: a chain of the host's own nftables drops the tunnel packets that come out of WireGuard. */
+export const TUNNEL_DROPPED = 'TUNNEL_DROPPED'
 
 /** Problem code: the node's name servers do not answer. */
 export const UPSTREAM_DNS_DEAD = 'UPSTREAM_DNS_DEAD'

@@ -60,6 +60,7 @@ import { hostAddresses, ownerOfPort } from './report/host-facts.ts'
 import { SpareWatch } from './report/spare-watch.ts'
 import { type KernelCounters, kernelCounters } from './report/statistics.ts'
 import { StepQueue } from './report/step-queue.ts'
+import { wireguardTunnels } from './report/wireguard-tunnels.ts'
 import { Encryption } from './wireguard/encryption.ts'
 
 export interface NodeDataPlaneOptions {
@@ -359,7 +360,8 @@ export class NodeDataPlane {
     const [kernel, { self }] = [this.#kernel, this.state]
     if (!kernel || !self) return []
     this.#forwardReadAt = kernel.hostRuleChanges
-    this.#forwardProblems = await forwardProblems(kernel.hostCommand, { ...this.config, address: self.address })
+    const host = { ...this.config, address: self.address, tunnels: wireguardTunnels(this.config, this.state) }
+    this.#forwardProblems = await forwardProblems(kernel.hostCommand, host)
     this.#report.post()
     return this.#forwardProblems
   }

@@ -1,7 +1,15 @@
 // Network problems: broken paths between nodes, a firewall that drops forwarded packets, and dead name servers.
 
-import { sendsEncrypted, WIREGUARD_PORTS_TEXT } from '../../api/cluster-encryption.ts'
-import { ADDRESS_GONE, type BrokenPath, FORWARD_DROPPED, UPSTREAM_DNS_DEAD } from '../../api/data-plane.ts'
+import { encryptedPortOf, sendsEncrypted, WIREGUARD_PORTS_TEXT } from '../../api/cluster-encryption.ts'
+import {
+  ADDRESS_GONE,
+  type BrokenPath,
+  FORWARD_DROPPED,
+  FORWARDING_OFF,
+  TUNNEL_DROPPED,
+  UPSTREAM_DNS_DEAD,
+} from '../../api/data-plane.ts'
+import { DEFAULT_DATA_PATH_PORT } from '../../api/defaults.ts'
 import type { Node } from '../../api/objects.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
@@ -26,6 +34,20 @@ const REPORTED: Readonly<
     Severity: 'critical',
     Summary: 'has a firewall that drops the traffic of tasks',
     Advice: "Accept the packets of the data plane's link in that chain.",
+    Command: command('network', 'check'),
+  },
+  [FORWARDING_OFF]: {
+    part: 'link-forwarding',
+    Severity: 'critical',
+    Summary: 'does not forward the traffic of tasks',
+    Advice: "Switch it on, also where it was switched off: in sysctl.d, or in the link's network settings.",
+    Command: command('network', 'check'),
+  },
+  [TUNNEL_DROPPED]: {
+    part: 'tunnel-input',
+    Severity: 'critical',
+    Summary: 'has a firewall that drops the encrypted traffic from other nodes',
+    Advice: 'Accept the tunnel packets of the links swc-wg* in that chain.',
     Command: command('network', 'check'),
   },
   [UPSTREAM_DNS_DEAD]: {
@@ -138,8 +160,7 @@ function diagnosis(
   if (dead.length > 0)
     return {
       Cause: 'no packet of an encrypted network passes',
-      Advice:
-        'Let UDP 51833 and 51834 (WireGuard) through in both directions between these nodes, and UDP 5789 in on their links swc-wg*.',
+      Advice: `Let UDP 51833 and 51834 (WireGuard) through in both directions between these nodes, and UDP ${encryptedPortOf(node.dataPath?.port || DEFAULT_DATA_PATH_PORT)} in on their links swc-wg*.`,
     }
   const mtu = breaks.reduce((least, one) => Math.min(least, one.mtu), Number.POSITIVE_INFINITY)
   return {

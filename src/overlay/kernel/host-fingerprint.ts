@@ -32,6 +32,7 @@ export function hostFingerprint(settings: readonly string[]): string | undefined
     existsSync('/proc/sys/net/bridge'),
     links,
     links.map((name) => textOf(`/proc/sys/net/ipv6/conf/${name}/mtu`)),
+    links.map((name) => textOf(`/proc/sys/net/ipv4/conf/${name}/forwarding`)),
     addresses,
     // IPv4 addresses are listed separately, since the routes below stay the same when a link gets a second address in the same subnet as
     // its first.

@@ -4,7 +4,7 @@
 import { isIP } from 'node:net'
 import { CodedError, errorMessage } from '../../lib/errors.ts'
 import { formatAddress, type IpFamily, parseAddress } from '../../lib/ip/cidr.ts'
-import { type DataPlaneConfig, LINK_PREFIX, LINK_PREFIX_V6 } from '../records/data-plane-config.ts'
+import { type DataPlaneConfig, LINK_PREFIX, LINK_PREFIX_V6, wireguardDevices } from '../records/data-plane-config.ts'
 import { type Commands, problemOf, succeed } from './commands.ts'
 import { engineBridges, forwardChanges, GUARD_CHAIN, guardChanges, USER_CHAIN } from './forward-chain.ts'
 import type { HostSurvey, ListedLink } from './host-survey.ts'
@@ -235,16 +235,23 @@ export class HostLink {
   }
 
   /**
-   * firewalld decides by a link's zone whether to forward its packets. The link is put into the engine's zone
-   * `docker`. If that zone does not exist, `trusted` has the same effect.
+   * firewalld decides by a link's zone whether to accept and forward its packets. Our links are put into the engine's zone
+   * `docker`. If that zone does not exist, `trusted` has the same effect. The WireGuard links get theirs before they exist, so that
+   * neither the start of encryption nor new keys lose a packet.
    */
   async #openFirewalld(change: Change): Promise<readonly string[]> {
-    const { hostLink } = this.#config
     const table = await this.#commands.host('nft', ['list', 'table', 'inet', 'firewalld']).catch(() => undefined)
-    if (table?.status !== 0 || table.stdout.includes(`iifname "${hostLink}" `)) return []
+    if (table?.status !== 0) return []
+    const hasZone = (link: string): boolean => table.stdout.includes(`iifname "${link}" `)
+    const wireguard = hasZone('swc-wg*') ? [] : wireguardDevices(this.#config)
+    const links = [this.#config.hostLink, ...wireguard].filter((link) => !hasZone(link))
+    if (links.length === 0) return []
     const zones = await this.#commands.host('firewall-cmd', ['--get-zones']).catch(() => undefined)
     const zone = zones?.stdout.split(/\s+/).includes('docker') ? 'docker' : 'trusted'
-    return change('firewall-cmd', [`--zone=${zone}`, `--change-interface=${hostLink}`])
+    const done: string[] = []
+    for (const link of links)
+      done.push(...(await change('firewall-cmd', [`--zone=${zone}`, `--change-interface=${link}`])))
+    return done
   }
 
   /** Names of the engine's bridges, as of the last `openFirewalls`. */

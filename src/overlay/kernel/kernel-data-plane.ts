@@ -86,7 +86,7 @@ export class KernelDataPlane {
   readonly #mutex = new Mutex()
   #thoroughAtMs = 0
   #auditedAtMs = Number.NEGATIVE_INFINITY
-  /** The result of `hostFingerprint` after the last audit, to detect later changes of the host's network. */
+  /** The result of `hostFingerprint` before the last audit, to detect later changes of the host's network. */
   #hostFingerprint: string | undefined
   #survey = hostSurvey('')
   /** The node's address, set once it has been seen on a link of the host. */
@@ -347,12 +347,14 @@ export class KernelDataPlane {
    */
   async audit(): Promise<readonly Drift[]> {
     this.#auditsSinceChange++
+    // Read first, so that a change during the audit causes another one.
+    const fingerprint = this.#readHostFingerprint()
     await this.#mutex.run(() => this.#rules.forgetDrained(this.#state))
     const repair = this.#repairParts(false)
     // each part takes the mutex separately, so that changes and starting containers can run between the parts
     for (const part of repair.parts) await this.#mutex.run(async () => (this.#closed ? undefined : part()))
     this.#auditedAtMs = this.#clock.nowMs()
-    this.#hostFingerprint = this.#readHostFingerprint()
+    this.#hostFingerprint = fingerprint
     return repair.found()
   }
 

@@ -2,7 +2,7 @@
 
 import type { IpFamily } from '../../lib/ip/cidr.ts'
 import type { Log } from '../../lib/log.ts'
-import type { DataPlaneConfig } from '../records/data-plane-config.ts'
+import { type DataPlaneConfig, wireguardDevices } from '../records/data-plane-config.ts'
 import { type Commands, succeed } from './commands.ts'
 import type { HostSurvey } from './host-survey.ts'
 
@@ -81,7 +81,26 @@ function hostSettings({ hostLink }: DataPlaneConfig): Settings {
     [`net.ipv4.conf.${hostLink}.rp_filter`]: '1',
     [`net.ipv6.conf.${hostLink}.accept_ra`]: '0',
     'net.ipv4.ip_forward': '1',
+    [forwardingOf(hostLink)]: '1',
   }
+}
+
+/**
+ * Settings of the WireGuard links, which exist only while something is encrypted. Their reverse path filter is loose, because a tunnel
+ * packet's source need not have its route there. The kernel takes the larger of this value and that of `all`.
+ */
+export function wireguardSettings(config: Pick<DataPlaneConfig, 'instance'>): Settings {
+  return Object.fromEntries(wireguardDevices(config).map((link) => [`net.ipv4.conf.${link}.rp_filter`, '2']))
+}
+
+/** The setting that lets the host forward IPv4 packets from a link. On its other links than ours, it is the administrator's. */
+export function forwardingOf(link: string): string {
+  return `net.ipv4.conf.${link.replaceAll('.', '/')}.forwarding`
+}
+
+/** Arguments of `sysctl`. `-e` skips the setting of a link that has gone since it was read, as a container's does at any time. */
+export function writing(settings: Settings): readonly string[] {
+  return ['-qew', ...Object.entries(settings).map(([name, value]) => `${name}=${value}`)]
 }
 
 export class KernelSettings {
@@ -100,7 +119,8 @@ export class KernelSettings {
 
   /** Names of the host's settings that matter to the data plane. */
   get hostNames(): readonly string[] {
-    return [...Object.keys(hostSettings(this.#config)), HOST_FORWARDING_V6, IPV6_OFF, HALF_CLOSED]
+    const own = { ...hostSettings(this.#config), ...wireguardSettings(this.#config) }
+    return [...Object.keys(own), HOST_FORWARDING_V6, IPV6_OFF, HALF_CLOSED]
   }
 
   /** Reads the current values. The other methods change only settings whose value is wrong. */
@@ -154,8 +174,10 @@ export class KernelSettings {
   async host(): Promise<readonly string[]> {
     // a timeout that the administrator has changed is kept
     const isUntouched = this.#seen.host.get(HALF_CLOSED) === HALF_CLOSED_KERNEL_SECONDS
+    const wireguard = Object.entries(wireguardSettings(this.#config)).filter(([name]) => this.#seen.host.has(name))
     const changed = await this.#set('host', {
       ...hostSettings(this.#config),
+      ...Object.fromEntries(wireguard),
       ...(isUntouched && { [HALF_CLOSED]: HALF_CLOSED_SECONDS }),
     })
     return [...changed, ...(await this.#hostIpv6Forwarding())]
@@ -183,8 +205,7 @@ export class KernelSettings {
     }
     const wrong = Object.entries(wanted).filter(([name, value]) => values.has(name) && values.get(name) !== value)
     if (wrong.length === 0) return []
-    // `-e` skips the setting of a link that has gone since it was read, as a container's does at any time.
-    const args = ['-qew', ...wrong.map(([name, value]) => `${name}=${value}`)]
+    const args = writing(Object.fromEntries(wrong))
     succeed(await this.#commands[where]('sysctl', args), 'cannot change kernel settings')
     for (const [name, value] of wrong) values.set(name, value)
     return wrong.map(([name, value]) => `${name}=${value}`)

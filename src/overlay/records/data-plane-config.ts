@@ -1,7 +1,7 @@
 // Names, numbers and addresses of a node's data plane in the kernel. The code for links and routes, the nftables rules, the name server and
 // the network driver all take them from here, so that they agree.
 
-import { sendsEncrypted } from '../../api/cluster-encryption.ts'
+import { encryptedPortOf, sendsEncrypted } from '../../api/cluster-encryption.ts'
 import { endpointMac, type OverlayNetwork, type Peer } from '../../api/data-plane.ts'
 import { completeRanges, halvesOf, type NodeRanges } from '../../api/node-ranges.ts'
 import { CodedError } from '../../lib/errors.ts'
@@ -94,8 +94,6 @@ const LINK_LOCAL_V6 = 'fe80::/64'
 
 export type WithPrefix = Pick<NodeRanges, 'ipv6Prefix'>
 
-const ENCRYPTED_PORT_OFFSET = 1000
-
 export interface DataPlaneConfigOptions {
   readonly instance?: number
   readonly dataPathPort: number
@@ -145,14 +143,6 @@ export function dataPlaneConfig(options: DataPlaneConfigOptions): DataPlaneConfi
 /** The addresses to which the host redirects published ports. */
 export function entryAddresses({ entryAddress, dataPlaneLinkAddressV6 }: DataPlaneConfig): readonly string[] {
   return [entryAddress, dataPlaneLinkAddressV6]
-}
-
-/**
- * UDP port of a node's VXLANs over WireGuard.
- * @param plainPort the node's port for unencrypted VXLANs (`Peer.port`)
- */
-export function encryptedPortOf(plainPort: number): number {
-  return plainPort + (plainPort + ENCRYPTED_PORT_OFFSET <= 0xffff ? ENCRYPTED_PORT_OFFSET : -ENCRYPTED_PORT_OFFSET)
 }
 
 export function bridgeName(network: Pick<OverlayNetwork, 'vni' | 'ingress'>): string {
@@ -322,6 +312,10 @@ export function wireguardSubnetV6({ ipv6Prefix }: WithPrefix): string {
 /** Name of one of a node's WireGuard devices: there are two, `a` and `b`, while the node's keys are rotated. */
 export function wireguardDevice(config: Pick<DataPlaneConfig, 'instance'>, which: 'a' | 'b'): string {
   return `swc-wg${config.instance}${which}`
+}
+
+export function wireguardDevices(config: Pick<DataPlaneConfig, 'instance'>): readonly string[] {
+  return [wireguardDevice(config, 'a'), wireguardDevice(config, 'b')]
 }
 
 /**

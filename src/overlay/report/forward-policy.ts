@@ -1,11 +1,13 @@
 // Finds chains in the host's own nftables that drop the data plane's forwarded packets. An `accept` in another table cannot override them,
 // and we must not change the administrator's tables. Probes between nodes miss this fault, since tunnels skip the forward hook.
+// Also finds links that do not forward, and chains that drop what comes out of WireGuard, which to a probe looks like a closed outer port.
 
-import { type DataPlaneProblem, FORWARD_DROPPED } from '../../api/data-plane.ts'
+import { type DataPlaneProblem, FORWARD_DROPPED, FORWARDING_OFF, TUNNEL_DROPPED } from '../../api/data-plane.ts'
 import { tryJson } from '../../lib/encoding/try-json.ts'
 import { containsAddress, parseAddress, parseCidr } from '../../lib/ip/cidr.ts'
 import type { Command } from '../kernel/commands.ts'
 import { deviceWith, hostSurvey, SURVEY_ARGS } from '../kernel/host-survey.ts'
+import { forwardingOf } from '../kernel/settings.ts'
 
 /** The fields that are read from the JSON of `nft`; see libnftables-json(5). */
 interface Chain {
@@ -34,8 +36,12 @@ interface NftEntry {
   readonly rule?: { readonly chain: string; readonly expr: readonly Statement[] }
 }
 
-/** The first packet of a TCP connection over IPv4. Its ports are unknown; an `undefined` address is unknown too. */
+/** The first packet of a connection over IPv4. What is `undefined` is unknown. */
 interface Packet {
+  readonly protocol: 'tcp' | 'udp'
+  readonly dport?: number
+  /** conntrack's state; default: `new` */
+  readonly state?: string
   readonly from: string
   readonly to: string
   readonly saddr: string | undefined
@@ -48,17 +54,28 @@ interface Host {
   readonly entryAddress: string
   /** The node's address. The link that has it counts as one of the host's external links. */
   readonly address: string
+  /** The VXLANs that this node receives through WireGuard now. */
+  readonly tunnels?: readonly Tunnel[]
+}
+
+export interface Tunnel {
+  readonly links: readonly string[]
+  readonly port: number
+  readonly isTracked: boolean
 }
 
 type Outcome = 'passes' | 'dropped' | 'returns'
 
-/** Returns a problem for each of the administrator's forward chains that drops the data plane's packets. Never rejects. */
+/** Returns a problem for each of the administrator's chains and links that drops the data plane's packets. Never rejects. */
 export async function forwardProblems(command: Command, host: Host): Promise<readonly DataPlaneProblem[]> {
   const { hostLink, address } = host
   const chains = (await listed(command, 'chains')).flatMap(({ chain }) => (chain && isAdminChain(chain) ? [chain] : []))
-  const links = chains.length > 0 ? await outerLinks(command, address) : []
-  const problems: DataPlaneProblem[] = []
-  for (const chain of chains) {
+  const links = await outerLinks(command, address)
+  const problems = [
+    ...(await linkProblems(command, links)),
+    ...(await tunnelProblems(command, chains, host.tunnels ?? [])),
+  ]
+  for (const chain of chains.filter(({ hook }) => hook === 'forward')) {
     const losses = forwardLosses(await listed(command, 'table', chain.family, chain.table), chain, host, links)
     if (losses.length === 0) continue
     const subject = `${chain.family} ${chain.table} ${chain.name}`
@@ -67,6 +84,46 @@ export async function forwardProblems(command: Command, host: Host): Promise<rea
     problems.push({ code: FORWARD_DROPPED, message, subject })
   }
   return problems
+}
+
+/** The kernel forwards a packet only if the link on which it arrived allows it, whatever `ip_forward` says. */
+async function linkProblems(command: Command, links: readonly string[]): Promise<readonly DataPlaneProblem[]> {
+  const problems: DataPlaneProblem[] = []
+  for (const subject of new Set(links)) {
+    const setting = forwardingOf(subject)
+    if ((await command(['sysctl', '-n', setting])).stdout.trim() !== '0') continue
+    const message = `forwarding is off on the link ${subject}, so neither published ports nor tasks get packets from there: run "sysctl -w ${setting}=1" on the node`
+    problems.push({ code: FORWARDING_OFF, message, subject })
+  }
+  return problems
+}
+
+async function tunnelProblems(
+  command: Command,
+  chains: readonly Chain[],
+  tunnels: readonly Tunnel[],
+): Promise<readonly DataPlaneProblem[]> {
+  const problems: DataPlaneProblem[] = []
+  for (const chain of chains.filter(({ hook }) => hook === 'input' && tunnels.length > 0)) {
+    const table = await listed(command, 'table', chain.family, chain.table)
+    const closed = tunnels.filter(({ links, port: dport, isTracked }) => {
+      const packet = { protocol: 'udp', dport, to: '', saddr: undefined, daddr: undefined } as const
+      return links.every((from) => drops(table, chain, { ...packet, from, state: isTracked ? 'new' : 'untracked' }))
+    })
+    if (closed.length === 0) continue
+    const subject = `${chain.family} ${chain.table} ${chain.name}`
+    const ports = closed.map(({ port }) => port)
+    const rule = `iifname "swc-wg*" udp dport { ${ports.join(', ')} } accept`
+    const message = `the nftables chain ${subject} drops UDP ${ports.join(' and ')} on the WireGuard links: put the rule '${rule}' first in it, also in the node's nftables.conf`
+    problems.push({ code: TUNNEL_DROPPED, message, subject })
+  }
+  return problems
+}
+
+/** Whether the chain certainly drops the packet. */
+function drops(table: readonly NftEntry[], chain: Pick<Chain, 'name' | 'policy'>, packet: Packet): boolean {
+  const outcome = outcomeIn(table, chain.name, packet)
+  return outcome === 'dropped' || (outcome === 'returns' && chain.policy === 'drop')
 }
 
 /**
@@ -80,10 +137,7 @@ function forwardLosses(
   { hostLink, entryAddress, address }: Host,
   outer: readonly string[],
 ): readonly string[] {
-  const isDropped = (packet: Packet): boolean => {
-    const outcome = outcomeIn(table, chain.name, packet)
-    return outcome === 'dropped' || (outcome === 'returns' && chain.policy === 'drop')
-  }
+  const isDropped = (packet: Omit<Packet, 'protocol'>): boolean => drops(table, chain, { ...packet, protocol: 'tcp' })
   if (outer.length === 0) return []
   const losses = (peer: string | undefined): readonly string[] => {
     const isClosedIn = outer.every((from) => isDropped({ from, to: hostLink, saddr: peer, daddr: entryAddress }))
@@ -100,13 +154,14 @@ function forwardLosses(
 }
 
 /**
- * Whether this is a forward chain that the administrator maintains. Chains of iptables and firewalld do not count, since swarmd-net adds
+ * Whether this is a forward or input chain that the administrator maintains. Chains of iptables and firewalld do not count, since swarmd-net adds
  * its accept rules to those itself.
  */
 function isAdminChain({ family, table, name, hook }: Chain): boolean {
-  const isOfIptables = family === 'ip' && name === 'FORWARD' && ['filter', 'mangle', 'security'].includes(table)
+  const isOfIptables =
+    family === 'ip' && ['FORWARD', 'INPUT'].includes(name) && ['filter', 'mangle', 'security'].includes(table)
   const isKnown = isOfIptables || table === 'firewalld' || /^swarmctl\d*$/.test(table)
-  return hook === 'forward' && (family === 'inet' || family === 'ip') && !isKnown
+  return (hook === 'forward' || hook === 'input') && (family === 'inet' || family === 'ip') && !isKnown
 }
 
 /** The best outcome that the packet can have in this chain. The recursion ends, since the kernel refuses loops between chains. */
@@ -147,7 +202,8 @@ function withoutMap(statements: readonly Statement[]): readonly (readonly Statem
 function matchOf(statement: Statement, packet: Packet): boolean | undefined {
   if (!statement.match) return 'limit' in statement || 'quota' in statement ? undefined : true
   const { op, left, right } = statement.match
-  if (['icmp', 'icmpv6', 'ip6'].includes(left.payload?.protocol ?? '')) return false
+  const foreign = ['icmp', 'icmpv6', 'ip6', ...(packet.protocol === 'udp' ? ['tcp'] : [])]
+  if (foreign.includes(left.payload?.protocol ?? '')) return false
   const values = [(right as { readonly set?: unknown } | null)?.set ?? right].flat()
   const actual = actualOf(left, packet)
   if (actual === undefined) return undefined
@@ -160,6 +216,7 @@ function matchOf(statement: Statement, packet: Packet): boolean | undefined {
 
 /** Whether a value in a rule matches the packet's `actual` value; `undefined` if the rule's value is a named set or has an unknown form. */
 function covers(value: unknown, actual: string): boolean | undefined {
+  if (typeof value === 'number') return /^\d+$/.test(actual) ? value === Number(actual) : undefined
   if (typeof value === 'string') {
     if (value.startsWith('@')) return undefined
     return value.endsWith('*') ? actual.startsWith(value.slice(0, -1)) : value === actual
@@ -169,11 +226,13 @@ function covers(value: unknown, actual: string): boolean | undefined {
   return subnet && address?.family === subnet.family ? containsAddress(subnet, address) : undefined
 }
 
-function actualOf({ meta, ct, payload }: Key, { from, to, saddr, daddr }: Packet): string | undefined {
-  if (ct?.key === 'state') return 'new'
-  if (payload?.field === 'protocol') return 'tcp'
+function actualOf({ meta, ct, payload }: Key, packet: Packet): string | undefined {
+  const { protocol, dport, state = 'new', from, to, saddr, daddr } = packet
+  if (ct?.key === 'state') return state
+  if (payload?.field === 'protocol') return protocol
+  if (payload?.field === 'dport') return dport?.toString()
   if (payload?.protocol === 'ip') return { saddr, daddr }[payload.field ?? '']
-  return { iifname: from, iif: from, oifname: to, oif: to, l4proto: 'tcp', nfproto: 'ipv4' }[meta?.key ?? '']
+  return { iifname: from, iif: from, oifname: to, oif: to, l4proto: protocol, nfproto: 'ipv4' }[meta?.key ?? '']
 }
 
 async function listed(command: Command, ...what: readonly string[]): Promise<readonly NftEntry[]> {

@@ -13,6 +13,7 @@ import { CodedError, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import type { Clock, Timer } from '../../lib/time/clock.ts'
 import { type Command, hostCommand } from '../kernel/commands.ts'
+import { wireguardSettings, writing } from '../kernel/settings.ts'
 import { type DataPlaneConfig, wireguardDevice, wireguardSubnetV6 } from '../records/data-plane-config.ts'
 import { type DesiredState, encryptionStage, type Self } from '../records/desired-state.ts'
 import type { TunnelDriver } from './driver.ts'
@@ -128,7 +129,7 @@ export class Encryption {
    */
   async apply(state: DesiredState): Promise<void> {
     const peers = [...state.peers.values()]
-    const needed = isNeeded(state)
+    const needed = encryptionStage(state) !== 'off' || hasEncryptedNetwork(state)
     const left = this.#self !== undefined && state.self === undefined
     const hasMoved = JSON.stringify(this.#self?.ranges) !== JSON.stringify(state.self?.ranges)
     if (hasMoved) this.#isDown = false
@@ -305,9 +306,11 @@ export class Encryption {
       }
       const lacksIpv6 =
         tunnels.addressV6 && !links.devices.get(device.name)?.addresses.includes(hostCidr(tunnels.addressV6))
-      if (!observed.has(device.name) || lacksIpv6) await this.#adjust(device.name, tunnels.addressV6 !== undefined)
+      if (!observed.has(device.name) || lacksIpv6) await this.#switchIpv6(device.name, tunnels.addressV6 !== undefined)
       await this.#configure(driver, device, seen, done)
     }
+    // The audit would come too late for the routes below: udev overwrites the settings of a new link a moment after its creation.
+    await this.#command(['sysctl', ...writing(wireguardSettings(config))])
     const names = tunnels.devices.map(({ name }) => name)
     const fresh = done.length > 0 ? await observeLinks(this.#command, config) : links
     const commands = linkCommands(tunnels, fresh)
@@ -328,10 +331,8 @@ export class Encryption {
     done.push(...changes.map(({ kind }) => `${device.name}: ${kind}`))
   }
 
-  /** Switches IPv6 on a device on or off, and loosens its reverse path filter: in a key rotation, requests and replies may use different devices. */
-  async #adjust(name: string, hasIpv6: boolean): Promise<void> {
-    const settings = `echo ${hasIpv6 ? 0 : 1} >/proc/sys/net/ipv6/conf/${name}/disable_ipv6; echo 2 >/proc/sys/net/ipv4/conf/${name}/rp_filter`
-    await this.#command(['sh', '-c', settings])
+  async #switchIpv6(name: string, isOn: boolean): Promise<void> {
+    await this.#command(['sysctl', ...writing({ [`net.ipv6.conf.${name}.disable_ipv6`]: isOn ? '0' : '1' })])
   }
 
   #plan(self: Self): Tunnels {
@@ -420,9 +421,8 @@ function subnetOf(self: Self | undefined): string {
   return halvesOf(completeRanges(self?.ranges)).wireguard
 }
 
-/** Whether this node needs WireGuard: the cluster encrypts all traffic, the node has an encrypted network, or it forwards published ports to tasks on such a network. */
-function isNeeded(state: DesiredState): boolean {
-  if (encryptionStage(state) !== 'off') return true
+/** Whether this node has an encrypted network, or forwards published ports to tasks on such a network. */
+export function hasEncryptedNetwork(state: DesiredState): boolean {
   for (const network of state.networks.values()) if (network.encrypted) return true
   for (const endpoint of state.endpoints.values()) if (endpoint.encrypted) return true
   return false

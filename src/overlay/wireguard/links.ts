@@ -4,7 +4,7 @@
 
 import type { Command } from '../kernel/commands.ts'
 import type { ListedLink } from '../kernel/host-survey.ts'
-import { type DataPlaneConfig, wireguardDevice } from '../records/data-plane-config.ts'
+import { type DataPlaneConfig, wireguardDevices } from '../records/data-plane-config.ts'
 import { hostCidr, type Tunnels } from './plan.ts'
 
 export interface ObservedLinks {
@@ -29,7 +29,7 @@ export async function observeLinks(
   command: Command,
   config: Pick<DataPlaneConfig, 'instance'>,
 ): Promise<ObservedLinks> {
-  const own = [wireguardDevice(config, 'a'), wireguardDevice(config, 'b')]
+  const own = wireguardDevices(config)
   const routesOf = async (...selector: readonly string[]): Promise<readonly RouteJson[]> => {
     const listings = await Promise.all(
       ['-4', '-6'].map((family) => command(['ip', '-j', family, 'route', 'show', ...selector])),

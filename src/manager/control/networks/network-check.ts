@@ -1,8 +1,8 @@
 // `swarmctl network check`: which nodes test which connections, and what their answers mean. Pure.
 
 import { isIP } from 'node:net'
-import { sendsEncrypted, WIREGUARD_PORTS_TEXT } from '../../../api/cluster-encryption.ts'
-import { ADDRESS_GONE } from '../../../api/data-plane.ts'
+import { encryptedPortOf, sendsEncrypted, WIREGUARD_PORTS_TEXT } from '../../../api/cluster-encryption.ts'
+import { ADDRESS_GONE, TUNNEL_DROPPED } from '../../../api/data-plane.ts'
 import type { ManagerAddress } from '../../../api/manager-address.ts'
 import type {
   NetworkCheckJson,
@@ -12,6 +12,7 @@ import type {
   ProbeResult,
 } from '../../../api/network-check.ts'
 import { MTU_OPTION } from '../../../api/object-checks.ts'
+import { isEncrypted } from '../../../api/object-facts.ts'
 import type { Network, Node, Task } from '../../../api/objects.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
 import { usesWireguard } from '../../placement/filters.ts'
@@ -87,8 +88,8 @@ function addressCauses(view: StoreView, checked: readonly CheckedNode[]): Readon
   const results = checked.flatMap(({ answer }) => ('error' in answer ? [] : answer.results))
   // Only unencrypted networks prove that a node's announced address works, because WireGuard follows a changed address by itself.
   // A cluster that encrypts all traffic has no other proof.
-  const isEncrypted = sendsEncrypted(view.cluster()?.encryption)
-  const plain = results.filter((result) => (isEncrypted ? result.kind === 'network' : isUnencryptedProbe(view, result)))
+  const encryptsAll = sendsEncrypted(view.cluster()?.encryption)
+  const plain = results.filter((result) => (encryptsAll ? result.kind === 'network' : isUnencryptedProbe(view, result)))
   const reached = new Set(plain.filter(({ answered }) => answered > 0).map(({ to }) => to))
   return new Map(
     checked.flatMap(({ node, answer }): readonly (readonly [string, string])[] => {
@@ -99,7 +100,7 @@ function addressCauses(view: StoreView, checked: readonly CheckedNode[]): Readon
       if (!lack) return []
       const { address, others } = lack
       const has = `${nameOf(node)} announces ${address}, but has ${others.join(', ') || 'no address'}`
-      const nat = `behind a NAT, ${address} must lead to it and be the source of its packets, with ${isEncrypted ? WIREGUARD_PORTS_TEXT : `UDP ${node.dataPath?.port}`} let through`
+      const nat = `behind a NAT, ${address} must lead to it and be the source of its packets, with ${encryptsAll ? WIREGUARD_PORTS_TEXT : `UDP ${node.dataPath?.port}`} let through`
       return [
         [
           node.id,
@@ -169,7 +170,7 @@ function problemOf(result: ProbeResult, { from, fromId, to, network, view, resul
       if (cause) return `${where} nothing passes: ${cause}`
       const stopped = stoppedTaskAt(view, network.id, address)
       if (stopped) return `${where} nothing could be tested: ${stoppedHint(stopped, address)}`
-      return `${where} nothing passes: ${unreachableHint(result, network, view, results, to)}`
+      return `${where} nothing passes: ${closedInside(view, network, [result.to, fromId]) ?? unreachableHint(result, network, view, results, to)}`
     }
     default:
       return ''
@@ -209,6 +210,15 @@ function stoppedHint(task: Task, address: string): string {
   return `task ${name} at ${address} is not running (${why}); "swarmctl service ps ${task.serviceName}" shows why, check again when it runs`
 }
 
+/** Names a node whose own firewall drops what comes out of WireGuard. That node's line in the result has the rule. */
+function closedInside(view: StoreView, network: Network, ends: readonly string[]): string | undefined {
+  if (!usesWireguard(view, network.id)) return undefined
+  const node = ends
+    .map((id) => view.get('node', id))
+    .find((end) => end?.dataPath?.problems.some(({ code }) => code === TUNNEL_DROPPED))
+  return node && `the firewall of ${nameOf(node)} drops tunnel packets on its links swc-wg*`
+}
+
 function unreachableHint(
   { to: id, address }: ProbeResult,
   network: Network,
@@ -227,7 +237,8 @@ function unreachableHint(
   const host = results.find((one) => one.kind === 'host' && one.to === id)
   const between = results.find((one) => one.to === id && isUnencryptedProbe(view, one))
   if (usesWireguard(view, network.id)) {
-    return `is UDP 51833 and 51834 (WireGuard) let through between the nodes? ${view.get('node', id)?.dataPath?.encryptionProblem ?? ''}`.trim()
+    const inner = isEncrypted(network) && port !== undefined ? encryptedPortOf(port) : port
+    return `is UDP 51833 and 51834 (WireGuard) let through between the nodes, and UDP ${inner} in on their links swc-wg*? ${view.get('node', id)?.dataPath?.encryptionProblem ?? ''}`.trim()
   }
   if (between && between.answered > 0)
     return `the nodes can reach each other, but the container at ${address} does not answer`
