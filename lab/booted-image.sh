@@ -1,5 +1,6 @@
 #!/bin/bash
 # Builds the disk of the machine of booted-machine.ts in FOLDER: Debian 13 with its kernel, systemd, Docker Engine and what the .deb needs.
+# Its reverse path filter is strict, as on RHEL.
 # It knows no other machine: no mirror, no name server, no time server. Its address comes from the kernel's command line.
 #   booted-image.sh FOLDER HOSTS    writes disk.img, vmlinuz, initrd.img and root's ssh key; HOSTS is the text of /etc/hosts
 set -euo pipefail
@@ -28,6 +29,12 @@ write etc/fstab <<<'/dev/vda / ext4 defaults 0 0'
 write etc/apt/sources.list </dev/null
 write etc/systemd/resolved.conf.d/closed.conf <<<$'[Resolve]\nFallbackDNS='
 write etc/systemd/system.conf.d/slow.conf <<<$'[Manager]\nDefaultTimeoutStartSec=900\nDefaultDeviceTimeoutSec=900'
+# RHEL's lines. udev applies them to each new link, a moment after its creation.
+write etc/sysctl.d/60-rhel.conf <<'END'
+net.ipv4.conf.default.rp_filter = 1
+net.ipv4.conf.*.rp_filter = 1
+-net.ipv4.conf.all.rp_filter
+END
 ln -sf ../run/systemd/resolve/stub-resolv.conf "$root/etc/resolv.conf"
 chroot "$root" systemctl --quiet enable systemd-networkd systemd-network-generator
 chroot "$root" systemctl --quiet mask systemd-timesyncd apt-daily.timer apt-daily-upgrade.timer

@@ -1,5 +1,5 @@
 // The .deb on an emulated Debian 13 with its own kernel, systemd and cgroup v2. It is the only manager, and a lab host is its worker:
-// encryption, NFS, restarts of each unit, a reload of the firewall, a reboot and a power cut.
+// encryption under udev with RHEL's strict reverse path filter, NFS, restarts of each unit, a reload of the firewall, a reboot and a power cut.
 
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -95,6 +95,14 @@ step('the package forms a cluster with another host, with limits and encryption'
   t.match(await machine.shell('ip -br link show type wireguard'), 'swc-wg0', "the kernel's WireGuard")
 })
 
+step('udev gives each new link a strict reverse path filter', async (t) => {
+  const setting = 'net.ipv4.conf.trial.rp_filter'
+  // As with our WireGuard links, udev comes after the link's creator.
+  await machine.shell(`udevadm control --stop-exec-queue; ip link add trial type wireguard; sysctl -qw ${setting}=2
+    udevadm control --start-exec-queue; udevadm settle --timeout 900`)
+  t.equal(await machine.shell(`sysctl -n ${setting}; ip link delete trial`), '1\n')
+})
+
 step("the cluster encrypts all traffic, between the kernel's WireGuard and wireguard-go", async (t) => {
   await swarmctl(
     'service create -d --name open --mode global -p 8082:80 --hostname {{.Node.Hostname}}',
@@ -110,8 +118,24 @@ step("the cluster encrypts all traffic, between the kernel's WireGuard and wireg
     return (JSON.parse(body) as EncryptionJson).Stage === 'on'
   })
   t.notMatch(await onTheWire(), 'booted\n')
-  await swarmctl('service rm open')
 })
+
+step(
+  'encrypted traffic returns after udev has set up a new link, and after the host has applied its settings again',
+  async (t) => {
+    const link = 'swc-wg0b'
+    for (const change of [
+      () => swarmctl('network rotate-keys'),
+      () => machine.shell('/usr/lib/systemd/systemd-sysctl'),
+    ]) {
+      await change()
+      await until(`${link} is in use`, () => machine.shell(`ip route | grep ${link}; udevadm settle --timeout 900`))
+      t.ok(await works(8082))
+      t.equal(await machine.shell(`sysctl -n net.ipv4.conf.eth0.rp_filter net.ipv4.conf.${link}.rp_filter`), '1\n2\n')
+    }
+    await swarmctl('service rm open')
+  },
+)
 
 step('a service on an NFS volume is updated with one writer at a time, and keeps its data', async (t) => {
   await machine.shell(
@@ -170,6 +194,7 @@ step('the node returns after a reboot, and no unit has waited for another', asyn
   const before = await workersContainers()
   await machine.reboot()
   t.ok(await works())
+  t.ok(await until('the tunnels of all networks work', () => swarmctl('network check')))
   t.equal(await workersContainers(), before, "the worker's task stays")
   const journal = await machine.shell('journalctl --no-pager -o cat')
   t.match(journal, 'Stopped swarmd-net.service')
