@@ -11,6 +11,7 @@ import { ownLab } from '../soak/own-lab.ts'
 import { IS_SOAK, soakTest } from '../support/soak.ts'
 import { captured } from './support/capture.ts'
 import { bareLab, leaveAll } from './support/fresh-cluster.ts'
+import { addressesOf, pings } from './support/inside.ts'
 import { NetworkLab, shell } from './support/network-lab.ts'
 
 /** what the tasks answer */
@@ -58,6 +59,57 @@ function startLoad(t: Test): () => Promise<readonly string[]> {
   }
 }
 
+t.test('no program on a node can send frames into an overlay', async (t) => {
+  await net.whole()
+  const bytes = 1200
+  const wireguard = /100\.97\.[\d.]+/.exec(await shell(n2, 'ip -4 address show swc-wg0a'))?.[0] ?? ''
+  const broadcast = n2.address.replace(/\d+$/, '255')
+  for (const [network, port, ways] of [
+    [
+      'sealed',
+      5789,
+      [
+        [n1, wireguard],
+        [n2, '127.0.0.1'],
+        [n2, n2.address],
+        [n1, broadcast],
+        ['container', wireguard],
+      ],
+    ],
+    [
+      'plain',
+      4789,
+      [
+        [n1, n2.address],
+        [n1, wireguard],
+        [n2, n2.address],
+        [n1, broadcast],
+      ],
+    ],
+  ] as const) {
+    const [from, to] = await net.tasks(network)
+    const vni = Number(/vxlanid_list": "(\d+)/.exec(await net.swarmctl(`network inspect ${network}`))?.[1])
+    const address = (await addressesOf(to!)).find((one) => one.startsWith('10.0.')) ?? ''
+    const received = async (): Promise<number> =>
+      JSON.parse(await shell(n2, `ip -n swarmctl -json -statistics link show vx${vni}`))[0].stats64.rx.bytes
+    for (const [sender, target] of ways) {
+      // a VXLAN header, and a frame between two made-up MAC addresses
+      const script = `const packet = Buffer.alloc(${bytes}); packet[0] = 8; packet.writeUIntBE(${vni}, 4, 3)
+        packet.write('02000000000102000000000288b5', 8, 'hex')
+        const socket = require('dgram').createSocket('udp4').bind(() => {
+          socket.setBroadcast(true); socket.send(packet, ${port}, '${target}', () => socket.close()) })`
+      const before = await received()
+      const { code, stderr } = await (sender === 'container'
+        ? n1.docker(['run', '--rm', '--entrypoint', 'node', 'hello:1', '-e', script])
+        : sender.exec([process.execPath, '-e', `process.setuid(65534); ${script}`]))
+      if (code !== 0) throw new Error(stderr)
+      await net.until('a later packet of a task has arrived', () => pings(from, address))
+      const who = sender === 'container' ? 'a plain container' : `a user of ${sender.name}`
+      t.ok((await received()) - before < bytes / 2, `${who} to ${target}:${port}`)
+    }
+  }
+})
+
 t.test('the cluster switches under load without a lost request, and then sends nothing in clear', async (t) => {
   await net.whole()
   const containers = await net.containerIds()
@@ -90,6 +142,29 @@ soakTest('a closed port holds the change and is named, and traffic goes on', asy
   await shell(n2, 'iptables -D INPUT -p udp --dport 51833:51834 -j DROP')
   await net.until('encryption is on', async () => (await status()).Stage === 'on')
   t.same(await lost(), [])
+})
+
+soakTest('traffic returns after every link has got a strict reverse path filter', async (t) => {
+  for (const host of lab.hosts)
+    await shell(host, 'for link in swc-wg0a default; do sysctl -qw net.ipv4.conf.$link.rp_filter=1; done')
+  t.ok(await net.until('all links work', async () => (await net.check()).Problems.length === 0))
+})
+
+soakTest('a firewall behind WireGuard and a link that does not forward are named', async (t) => {
+  const said = async (...words: string[]): Promise<string> => {
+    const { stdout, stderr } = await n1.swarmctl(words)
+    return `${stdout}${stderr}`
+  }
+  await shell(n2, `nft 'table inet own { chain in { type filter hook input priority 10; udp dport 4789 reject; }; }'`)
+  const isNamed = /n2 has a firewall that drops the encrypted.*\n.*chain inet own in drops UDP 4789/
+  await net.until('status names the chain', async () => isNamed.test(await said('status')))
+  const checked = await said('network', 'check')
+  t.match(checked, 'the firewall of n2 drops tunnel packets on its links swc-wg*')
+  t.notMatch(checked, '51833')
+  await shell(n2, 'nft delete table inet own; sysctl -qw net.ipv4.conf.eth0.forwarding=0')
+  await net.until('status names the link', async () => (await said('status')).includes('eth0.forwarding=1'))
+  await shell(n2, 'sysctl -qw net.ipv4.conf.eth0.forwarding=1')
+  await net.until('all links work', async () => (await net.check()).Problems.length === 0)
 })
 
 soakTest('switching off says at once that plain tunnels do not pass', async (t) => {

@@ -3,9 +3,11 @@
 import { execFileSync, spawn } from 'node:child_process'
 import t from 'tap'
 import type { DataPlaneRecord } from '../../src/api/data-plane.ts'
+import { hostCommand } from '../../src/overlay/kernel/commands.ts'
 import { KernelDataPlane } from '../../src/overlay/kernel/kernel-data-plane.ts'
 import { bridgePort, containerPort, dataPlaneConfig, peerMark } from '../../src/overlay/records/data-plane-config.ts'
 import { DesiredStore } from '../../src/overlay/records/desired-state.ts'
+import { forwardProblems } from '../../src/overlay/report/forward-policy.ts'
 import { BALANCED_TABLE } from '../../src/overlay/rules/balanced-replies.ts'
 import { endpoint, INGRESS, localOf, network, peer } from '../overlay/support/records.ts'
 import { firstOrRest, quickTest, soakTest } from '../support/soak.ts'
@@ -187,6 +189,78 @@ t.test('damage by other programs is repaired at once', async (t) => {
   await one.dataPlane.detach(more.endpointId)
   t.ok(await pings(one.container, '10.0.1.6'), 'the other container is still reachable')
   t.same(await one.dataPlane.audit(), [])
+})
+
+quickTest('what a host changes is repaired or named', async (t) => {
+  const lab = new KernelLab('h', [1])
+  t.teardown(() => lab.down())
+  const [one] = await lab.overlay(front, addresses)
+  if (!one) throw new Error('no hosts')
+  const { dataPlane, store, host } = one
+  const onHost = (...argv: readonly string[]): string => inNamespace(host.namespace, ...argv)
+
+  await t.test('an older copy of the table is replaced, also right after a change', async (t) => {
+    const table = () => onHost('nft', '-s', 'list', 'table', 'inet', host.config.hostTable)
+    const other = { kind: 'peer', id: peer(9, '10.78.0.9').nodeId } as const
+    const move = (address: string, revision: number, removed: readonly (typeof other)[] = []) => {
+      const set = removed.length > 0 ? [] : [{ kind: 'peer', peer: peer(9, address) } as const]
+      return dataPlane.apply(store.state, store.apply({ self: host.self, revision, complete: false, set, removed }))
+    }
+    for (const [at, start] of ['flush ruleset\n', ''].entries()) {
+      await move('10.78.0.9', 3 * at + 2)
+      const saved = table()
+      await move('', 3 * at + 3, [other])
+      await dataPlane.audit()
+      await move('10.78.0.10', 3 * at + 4)
+      onHost('nft', `${start}${saved}`)
+      await dataPlane.audit()
+      t.same(table().match(/10\.78\.0\.(9|10)\b/g), ['10.78.0.10'], start || 'without a flush')
+    }
+    t.same(await dataPlane.audit(), [], 'then nothing is left to repair')
+  })
+
+  await t.test('the settings of our links are restored', async (t) => {
+    onHost('ip', 'link', 'add', 'swc-wg0b', 'type', 'bridge')
+    const [filter, forwarding] = ['net.ipv4.conf.swc-wg0b.rp_filter', 'net.ipv4.conf.fab0.forwarding']
+    onHost('sysctl', '-qw', `${filter}=1`, `${forwarding}=0`)
+    await dataPlane.audit()
+    t.equal(onHost('sysctl', '-n', filter, forwarding), '2\n1\n')
+  })
+
+  const tunnels = [{ links: ['swc-wg0a', 'swc-wg0b'], port: 4789, isTracked: false }]
+  const problems = () =>
+    forwardProblems(hostCommand(`/run/netns/${host.namespace}`), { ...host.config, address: host.address, tunnels })
+
+  await t.test("forwarding on the host's own link is named, and left alone", async (t) => {
+    onHost('sysctl', '-qw', 'net.ipv4.conf.eth0.forwarding=0')
+    await dataPlane.audit()
+    t.match(await problems(), [{ code: 'FORWARDING_OFF', message: 'sysctl -w net.ipv4.conf.eth0.forwarding=1' }])
+    onHost('sysctl', '-qw', 'net.ipv4.conf.eth0.forwarding=1')
+    t.same(await problems(), [])
+  })
+
+  await t.test('an input chain is named only if it certainly drops what comes out of WireGuard', async (t) => {
+    const usual = 'policy drop; ct state invalid drop; ct state established,related accept; tcp dport 22 accept'
+    for (const [rules, isNamed] of [
+      ['udp dport 4789 reject', true],
+      [`${usual}; udp dport { 51833, 51834 } accept`, true],
+      [`${usual}; iifname "eth0" udp dport 4789 accept`, true],
+      [`${usual}; udp dport 4789 accept`, false],
+      [`${usual}; udp dport 4000-5000 accept`, false],
+      [`${usual}; meta l4proto { tcp, udp } th dport 4789 accept`, false],
+      [`${usual}; ip saddr 10.78.0.0/24 accept`, false],
+      [`${usual}; iifname "swc-wg*" udp dport { 4789, 5789 } accept`, false],
+      ['iifname "eth0" udp dport 4789 drop; udp dport 53 drop; tcp dport 4789 drop', false],
+    ] as const) {
+      onHost('nft', `table inet own { chain c { type filter hook input priority 0; ${rules}; }; }`)
+      t.same(
+        (await problems()).map(({ code }) => code),
+        isNamed ? ['TUNNEL_DROPPED'] : [],
+        rules,
+      )
+      onHost('nft', 'delete table inet own')
+    }
+  })
 })
 
 soakTest('after the monitor of the rules was killed, changes by other programs are still repaired', async (t) => {

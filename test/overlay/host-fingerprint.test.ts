@@ -35,6 +35,7 @@ t.test("changes of the host's links, addresses, routes and settings show, and co
     ['ip addr add 10.9.0.2/24 dev br1', true],
     ['ip route del 10.9.0.0/24', true],
     ['sysctl -qw net.ipv4.ip_forward=1', true],
+    ['sysctl -qw net.ipv4.conf.lo.forwarding=0', true],
     ['ip link del br1', true],
   ]
   const differ = changes(cases.map(([command]) => command))

@@ -1,6 +1,7 @@
 // The data plane's kernel entries, without a kernel: names and numbers, the entries of each record, and the order of the commands.
 
 import t from 'tap'
+import { encryptedPortOf } from '../../src/api/cluster-encryption.ts'
 import type { DataPlaneKey, DataPlaneRecord } from '../../src/api/data-plane.ts'
 import { dataPlaneKey, endpointMac } from '../../src/api/data-plane.ts'
 import { DEFAULT_NODE_RANGES } from '../../src/api/node-ranges.ts'
@@ -22,7 +23,6 @@ import {
   bridgePort,
   DNS_ADDRESS,
   dataPlaneConfig,
-  encryptedPortOf,
   gatewayBlock,
   gatewayIpv6,
   peerMark,
@@ -557,17 +557,19 @@ t.test('a full load runs in steps, and changes that come meanwhile are applied a
   t.same(new Set(lines(kernel.entries)), new Set(lines(fresh.entries)))
 })
 
-t.test("only deletions in our own table count as a loss in the host's namespace", async (t) => {
+t.test("only deletions and new rules in our own table count as a loss in the host's namespace", async (t) => {
   for (const line of [
     'delete chain inet swarmctl prerouting',
     'delete rule inet swarmctl forward handle 5',
     'delete element inet swarmctl ports { tcp . 80 }',
     'delete table inet swarmctl',
+    'add rule inet swarmctl forward accept',
   ])
     t.ok(reportsHostLoss(line, 'swarmctl'), line)
   for (const line of [
     'delete chain inet swarmctl1 prerouting',
     'delete chain ip swarmctl raw',
+    'delete element inet swarmctl stamp { 0x00000007 }',
     'delete rule inet firewalld filter_INPUT handle 5',
     'delete chain ip nat DOCKER',
   ])

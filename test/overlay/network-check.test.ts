@@ -242,7 +242,9 @@ t.test('failures are explained', async (t) => {
     [/UDP 4789/],
     'WireGuard packets may pass where VXLAN packets do not',
   )
-  t.match(problems(result('network', 'secret', 'n2', NOTHING)), [/UDP 51833 and 51834 \(WireGuard\)/])
+  t.match(problems(result('network', 'secret', 'n2', NOTHING)), [
+    /UDP 51833 and 51834 \(WireGuard\).* UDP 5789 in on their links swc-wg/,
+  ])
   t.match(problems(result('network', 'front', 'n2', { mtuPasses: false })), [/packets of 1450 bytes do not pass/])
   t.match(problems(result('control', '', 'n2', { ...NOTHING, address: '10.77.0.2:2377' })), [
     /^n1 cannot reach manager n2 at 10\.77\.0\.2:2377\/tcp: a firewall seems to drop it$/,

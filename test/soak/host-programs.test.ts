@@ -8,6 +8,7 @@ import { Lab } from '../../lab/lab.ts'
 import type { LabHost } from '../../lab/lab-host.ts'
 import { defaultLabDir, projectRoot } from '../../lab/layout.ts'
 import { must } from '../../lab/run.ts'
+import type { EncryptionJson } from '../../src/api/cluster-encryption.ts'
 import { Cluster } from '../e2e/support/cluster.ts'
 import { fetchFrom, insideOf, pings } from '../e2e/support/inside.ts'
 import { ask } from '../e2e/support/outside.ts'
@@ -113,4 +114,16 @@ t.test('firewalld lets published ports and tasks pass, with the uplink in no zon
   t.ok(await works(n2), 'after a reload')
   await shell(n2, 'firewall-cmd --zone=public --add-interface=eth0')
   t.ok(await works(n2), 'with the uplink in the zone public')
+})
+
+t.test("an encrypted cluster works with firewalld if only WireGuard's ports are open", async (t) => {
+  await shell(n2, 'firewall-cmd --add-port=51833-51834/udp')
+  await cluster.swarmctl(n1, 'swarm', 'update', '--label-add', 'io.swarmctl.encryption=on')
+  const isOn = async () => (await cluster.api<EncryptionJson>(n1, 'GET', '/swarmd/encryption')).Stage === 'on'
+  await cluster.waitFor('encryption is on', isOn, WAIT_MS)
+  await shell(n2, 'firewall-cmd --remove-port=4789/udp')
+  t.ok(await works(n2))
+  await cluster.swarmctl(n1, 'network', 'rotate-keys')
+  await cluster.waitFor('the new key is in use', () => shell(n2, 'ip route | grep swc-wg0b'), WAIT_MS)
+  t.ok(await works(n2), 'with new keys')
 })
