@@ -697,7 +697,7 @@ t.test('reads packets and connections of stopping tasks from the output of nft a
 t.test("finds missing rules and elements in nft's listing of the host's table", async (t) => {
   const rules = rulesByChain(hostTable(config))
   t.equal(rules.get('postrouting'), 4)
-  t.equal(rules.get('raw_output'), 7)
+  t.equal(rules.get('raw_output'), 9)
   const listing = (forward: string, ports: string) => `table inet swarmctl {
 	set ports {
 		type inet_proto . inet_service${ports}
@@ -714,6 +714,7 @@ t.test("finds missing rules and elements in nft's listing of the host's table", 
   const three = '\n\t\telements = { tcp . 80,\n\t\t\t     tcp . 8080, udp . 53 }'
   t.same(hostTableDamage(listing(two, three), wanted, elements), [])
   t.same(hostTableDamage(listing('\n\t\tct status dnat accept', three), wanted, elements), ['chain forward'])
+  t.same(hostTableDamage(listing(two + two, three), wanted, elements), ['chain forward'])
   t.same(hostTableDamage(listing('', ''), wanted, elements), ['chain forward', 'set ports'])
   t.same(hostTableDamage('table inet swarmctl {\n}\n', wanted, elements), ['chain forward', 'set ports'])
 })
