@@ -669,7 +669,7 @@ quickTest('tunnels accept packets from nodes only', async (t) => {
   await Promise.all(attempts.map(({ from, to }) => from.probe(to.address, 4789, { protocol: 'udp' })))
   t.equal(counted(one.host, 'guarded') - before, 3, 'none from outside, or from a container to its own or another node')
   two.host.ip('route add 100.97.0.0/16 via 10.78.0.1')
-  await two.host.probe(one.address, one.config.encryptedPort, { protocol: 'udp' })
+  await client.probe(one.address, one.config.encryptedPort, { protocol: 'udp' })
   t.equal(
     await two.host.ask('100.97.0.1', one.config.encryptedPort, { protocol: 'udp' }),
     'EPERM',
