@@ -101,6 +101,9 @@ if [ -n "$systemd" ] && [ "$(id -u)" = 0 ] || [ -n "$dest" ]; then
   for name in swarmd.service swarmd-net.service swarmd-net.socket swarmd-net-plugin.socket swarmd-docker.service swarmd-docker.socket; do
     sed "s|@BIN@|$prefix/bin|; s|@LIBEXEC@|$libexec|" "packaging/systemd/$name" | place 644 "$units/$name"
   done
+  # The names differ, because a package removes the files of the "make install" that it replaces.
+  [ "$prefix" = /usr ] && name=swarmctl || name=swarmctl-local
+  place 644 "/etc/needrestart/conf.d/$name.conf" <packaging/needrestart.conf
 fi
 if [ -n "$systemd" ] && [ "$(id -u)" = 0 ]; then
   systemctl daemon-reload

@@ -47,6 +47,14 @@ t.test('an upgrade removes the cache file of a released version', async (t) => {
   t.notOk(existsSync(cache))
 })
 
+t.test('needrestart leaves every service of swarmd alone, and no other', async (t) => {
+  const units = readdirSync(installed('../etc/systemd/system')).filter((name) => name.endsWith('.service'))
+  const script =
+    'do shift; for $unit (@ARGV) { $unit =~ $_ && !$nrconf{override_rc}{$_} and print "$unit " for keys %{$nrconf{override_rc}} }'
+  const file = installed('../etc/needrestart/conf.d/swarmctl.conf')
+  t.equal(await must(['perl', '-e', script, file, ...units, 'swarmdb.service']), `${units.join(' ')} `)
+})
+
 t.test('man pages describe every command and option', async (t) => {
   const commands = await Promise.all(
     groups.map(async ({ name, load }) => (await load()).map((command) => `${name} ${command.name}`)),
@@ -89,6 +97,7 @@ t.test(
     mkdirSync(join(tree, 'etc/default'), { recursive: true })
     writeFileSync(join(tree, 'etc/default/swarmd'), '')
     await must(['cp', '-a', installed(''), tree])
+    await must(['cp', '-a', installed('../etc/needrestart'), join(tree, 'etc')])
     const spec = readFileSync(join(projectRoot, 'packaging/rpm/swarmctl.spec'), 'utf8')
     writeFileSync(join(folder, 'spec'), spec.replaceAll('@UNITS@', '').replaceAll('@VERSION@', '1'))
     const settings = [`_topdir ${top}`, `tree ${tree}`, '_rpmfilename made.rpm', '_binary_payload w0.ufdio']

@@ -26,6 +26,7 @@ cp -a %{tree}/. %{buildroot}
 %files -f files
 %defattr(-,root,root,-)
 %config(noreplace) /etc/default/swarmd
+%config(noreplace) /etc/needrestart/conf.d/swarmctl.conf
 
 %post
 @UNITS@
