@@ -1,5 +1,5 @@
 import t from 'tap'
-import { parseSnapshot, type SnapshotSubject, tagsOf } from '../../src/api/backups/snapshot-tags.ts'
+import { draftTag, parseSnapshot, type SnapshotSubject, tagsOf } from '../../src/api/backups/snapshot-tags.ts'
 
 const ORIGIN = { clusterId: 'c1', writer: 'w1', runId: 'r1', number: 3 }
 const LISTED = { id: 'a'.repeat(64), time: '2026-03-01T13:00:00.250123+01:00' }
@@ -23,6 +23,14 @@ t.test('each kind of snapshot is read back as it was written', async (t) => {
     const expected = { id: LISTED.id, timeMs: Date.UTC(2026, 2, 1, 12, 0, 0, 250), ...ORIGIN, ...subject }
     t.strictSame(parseSnapshot({ ...LISTED, tags: [...tags, "a user's tag"] }), expected)
   }
+})
+
+t.test('a draft counts as inconsistent until it has its real time', async (t) => {
+  const tags = [...tagsOf(ORIGIN, VOLUME), draftTag(1_500)]
+  const draft = { ...LISTED, time: '1970-01-01T00:00:00Z' }
+  t.match(parseSnapshot({ ...draft, tags }), { mark: 'inconsistent', isDraft: true, timeMs: 1_500 })
+  t.equal(parseSnapshot({ ...draft, tags: tags.slice(0, -1) }), undefined)
+  t.strictSame(parseSnapshot({ ...LISTED, tags }), parseSnapshot({ ...LISTED, tags: tags.slice(0, -1) }))
 })
 
 t.test('a marked snapshot has a kind that 0.4.0 does not list', async (t) => {

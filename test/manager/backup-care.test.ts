@@ -4,7 +4,7 @@ import { PassThrough } from 'node:stream'
 import t, { type Test } from 'tap'
 import type { BackupCommand } from '../../src/api/backup-commands.ts'
 import { type BackupRun, REPOSITORY_ID } from '../../src/api/backups/records.ts'
-import { parseSnapshot, tagsOf } from '../../src/api/backups/snapshot-tags.ts'
+import { DRAFT_TIME_MS, draftTag, parseSnapshot, tagsOf } from '../../src/api/backups/snapshot-tags.ts'
 import { IDENTITY_FILE } from '../../src/api/backups/state-keys.ts'
 import type { NodeCommand } from '../../src/api/node-command.ts'
 import type { Repository, Volume } from '../../src/api/objects.ts'
@@ -257,6 +257,16 @@ t.test('a run prunes by the settings of the cluster and of each volume, and leav
   await shop.c.write([{ kind: 'remove', objectKind: 'volume', id: 'long' }])
   await shop.daily(9)
   t.equal(shop.count('long'), 7, 'the history of a removed volume stays')
+})
+
+t.test('a run forgets the drafts of proved snapshots, and prunes no data for that', async (t) => {
+  const shop = await BackedUp.start(t)
+  await shop.daily()
+  const proved = shop.repository.snapshots.get(shop.lastSnapshot('shop_data'))!
+  const draft = shop.repository.add([...proved.tags, draftTag(parseSnapshot(proved)!.timeMs)], DRAFT_TIME_MS)
+  t.match(await shop.daily(), { hasFailed: false })
+  t.same([shop.repository.snapshots.has(draft), shop.count('shop_data')], [false, 2])
+  t.notOk(shop.sent.some(({ kind }) => kind === 'prune-repository'))
 })
 
 t.test('a failing volume is a problem, and keeps its snapshots, while the others are pruned', async (t) => {

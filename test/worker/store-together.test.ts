@@ -99,12 +99,11 @@ t.test('a node that is lost before its proof leaves a marked snapshot, with room
   }
 })
 
-t.test('if a lock keeps the mark on, the tree is copied, or else the command is to be repeated', async (t) => {
+t.test('if a lock keeps the mark on, nothing is paused, and the command is to be repeated', async (t) => {
   const { folder, store, shown, pauses, repository } = start(t, ['small'])
   repository.isLocked = true
-  t.match((await store(folder('small'))).snapshots, [{ snapshotId: '1' }])
-  await t.rejects(store(folder('large')), { code: 'REPOSITORY_LOCKED' })
-  t.same([shown(), pauses], [['small old marked', 'small old', 'large old marked'], ['small']])
+  await t.rejects(store(folder('small')), { code: 'REPOSITORY_LOCKED' })
+  t.same([shown(), pauses], [['small old marked'], []])
 })
 
 t.test('a tree that changes during the read is marked and copied, and its quiet companion is not copied', async (t) => {

@@ -61,6 +61,8 @@ export type Snapshot<Subject extends SnapshotSubject = SnapshotSubject> = Snapsh
     readonly id: string
     /** when the data was read, on the leader's clock */
     readonly timeMs: number
+    /** see DRAFT_TIME_MS */
+    readonly isDraft?: true
   }
 
 /** The first tag of every snapshot. Its number is the format of the tags, and of the files in the snapshot. */
@@ -68,6 +70,12 @@ export const FORMAT_TAG = 'swarmctl=1'
 export const SNAPSHOT_ID = /^[0-9a-f]{64}$/
 /** The kind of a marked snapshot in its tags. 0.4.0 ignores a kind that it does not know, but would overlook a further tag. */
 const MARKED_KIND = 'marked-volume'
+/**
+ * The time of a *draft*: a snapshot of a volume that already has the tags of a good one, but is not proved yet. From 0.17 on, restic changes
+ * tags only while no other restic has a lock, but a time at any moment. A draft counts as inconsistent, and has its real time in a tag.
+ * Versions up to 0.5.0 ignore a snapshot of this time.
+ */
+export const DRAFT_TIME_MS = 0
 const LABEL_PREFIX = 'label:'
 const MAX_TAGS = 2_000
 const MAX_TAGS_LENGTH = 256 * 1024
@@ -89,6 +97,10 @@ export function tagsOf(origin: SnapshotOrigin, subject: SnapshotSubject): readon
     ...fields.filter(([, value]) => value !== '').map(([name, value]) => `${name}=${escaped(String(value))}`),
     ...labels.map(([name, value]) => `${LABEL_PREFIX}${escaped(name)}=${escaped(value)}`),
   ]
+}
+
+export function draftTag(timeMs: number): string {
+  return `time=${timeMs}`
 }
 
 function fieldsOf(subject: SnapshotSubject): readonly (readonly [string, string | number])[] {
@@ -123,7 +135,7 @@ export function parseSnapshot(listed: unknown): Snapshot | undefined {
   const { id, time, tags } = (listed ?? {}) as Readonly<Record<keyof ListedSnapshot, unknown>>
   if (typeof id !== 'string' || !SNAPSHOT_ID.test(id) || typeof time !== 'string' || !areTags(tags)) return undefined
   const timeMs = /^\d{4}-\d\d-\d\dT[\d:.]+(Z|[+-]\d\d:\d\d)$/.test(time) ? parseTime(time) : Number.NaN
-  if (!tags.includes(FORMAT_TAG) || !(timeMs > 0)) return undefined
+  if (!tags.includes(FORMAT_TAG) || !(timeMs >= DRAFT_TIME_MS)) return undefined
   const fields = new Fields(tags)
   const origin: SnapshotOrigin = {
     clusterId: fields.one('cluster', ID),
@@ -132,7 +144,11 @@ export function parseSnapshot(listed: unknown): Snapshot | undefined {
     number: Number(fields.one('number', COUNT)),
   }
   const subject = subjectOf(fields)
-  return subject && fields.areValid ? { id, timeMs, ...origin, ...subject } : undefined
+  if (!subject || !fields.areValid) return undefined
+  if (timeMs !== DRAFT_TIME_MS) return { id, timeMs, ...origin, ...subject }
+  const readMs = Number(fields.one('time', COUNT))
+  if (subject.kind !== 'volume' || !fields.areValid) return undefined
+  return { id, timeMs: readMs, ...origin, ...subject, mark: 'inconsistent', isDraft: true }
 }
 
 function areTags(tags: unknown): tags is readonly string[] {

@@ -24,12 +24,12 @@ export async function listSnapshots(context: ListContext, repository: Repository
 
 /**
  * `ofOthers` are the snapshots of all other clusters. `ofRelatives` are those among them with the same id: of the original of a recovered
- * cluster, or of one recovered from this one.
+ * cluster, or of one recovered from this one. `spentDrafts` are the cluster's drafts whose proved snapshot exists; no other list has them.
  */
 export async function listWithRelatives(
   context: ListContext,
   repository: Repository,
-): Promise<Readonly<Record<'own' | 'ofRelatives' | 'ofOthers', readonly Snapshot[]>>> {
+): Promise<Readonly<Record<'own' | 'ofRelatives' | 'ofOthers' | 'spentDrafts', readonly Snapshot[]>>> {
   const { view, commands, signal } = context
   const listed = await onRepositoryNode(context, (nodeId) =>
     new BackupCommands(commands, nodeId, signal).list({ repository: accessOf(repository) }),
@@ -41,5 +41,11 @@ export async function listWithRelatives(
   const isOwn = (snapshot: Snapshot): boolean =>
     snapshot.clusterId === clusterId && isOwnSnapshot(snapshot, repository.recovery, clusterId)
   const ofOthers = all.filter((snapshot) => !isOwn(snapshot))
-  return { own: all.filter(isOwn), ofRelatives: ofOthers.filter((one) => one.clusterId === clusterId), ofOthers }
+  const shown = new Set(all)
+  return {
+    own: all.filter(isOwn),
+    ofRelatives: ofOthers.filter((one) => one.clusterId === clusterId),
+    ofOthers,
+    spentDrafts: listed.filter((one) => one.isDraft && !shown.has(one) && isOwn(one)),
+  }
 }

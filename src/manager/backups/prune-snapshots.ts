@@ -33,20 +33,24 @@ export async function pruneSnapshots(context: StepContext): Promise<string> {
   // Its snapshots would push this cluster's out of the history.
   if (repository.otherWriter?.runId === run.id && repository.otherWriter.passesForOwn)
     return 'put off, because a second cluster writes to the repository'
-  const { own, ofRelatives } = await listWithRelatives(context, repository)
+  const { own, ofRelatives, spentDrafts } = await listWithRelatives(context, repository)
   // A recovered cluster and its original share their earlier snapshots, and the other one's states may still name some.
   const shared = new Set(ofRelatives.flatMap((one) => (one.kind === 'state' ? one.uses : [])))
   const expired = expiredSnapshots(own, retentionOf(view, run.number)).filter(({ id }) => !shared.has(id.slice(0, 8)))
-  if (expired.length === 0 && !repository.hasUnusedData) return ''
+  const isDue = expired.length > 0 || repository.hasUnusedData
+  if (!isDue && spentDrafts.length === 0) return ''
   await removeStaleLocks(context)
   // A restore takes no lock, and a prune moves data that it may be reading. restic can be stopped at any moment.
-  if (snapshotsInUse(view).length > 0) return AFTER_RESTORE
+  if (snapshotsInUse(view).length > 0) return isDue ? AFTER_RESTORE : ''
   const scope = new Scope(signal)
   scope.spawn('wait for a restore', async (waiting) => {
     while (!waiting.aborted && snapshotsInUse(view).length === 0) await sleep(clock, POLL_MS, waiting)
     void scope.close()
   })
   try {
+    // A draft has no data of its own, so it is no reason to prune. It goes first, because it would be listed without its proved snapshot.
+    await forget({ ...context, signal: scope.signal }, spentDrafts, async () => {})
+    if (!isDue) return ''
     await remove({ ...context, signal: scope.signal }, expired)
     return `removed ${expired.length > 0 ? countText(expired.length, 'old snapshot') : 'unused data'}`
   } catch (error) {
@@ -60,18 +64,29 @@ export async function pruneSnapshots(context: StepContext): Promise<string> {
 }
 
 async function remove(context: StepContext, expired: readonly Snapshot[]): Promise<void> {
-  const { commands, log, signal } = context
-  const repository = accessOf(context.repository)
-  const send = (command: BackupCommand): Promise<unknown> =>
-    onRepositoryNode(context, (nodeId) => commands.call(nodeId, command, signal))
-  // restic retries each refused deletion for long, so the first command tries only one.
-  for (let from = 0, to = 1; from < expired.length; from = to, to += IDS_AT_ONCE) {
-    await send({ kind: 'forget-snapshots', repository, ids: expired.slice(from, to).map(({ id }) => id) })
-    await changeRepository(context, ({ hasUnusedData }) => (hasUnusedData ? undefined : { hasUnusedData: true }))
-  }
-  await send({ kind: 'prune-repository', repository })
+  await forget(context, expired, () =>
+    changeRepository(context, ({ hasUnusedData }) => (hasUnusedData ? undefined : { hasUnusedData: true })),
+  )
+  await send(context, { kind: 'prune-repository', repository: accessOf(context.repository) })
   await changeRepository(context, () => ({ hasUnusedData: undefined }))
-  log.info({ snapshots: expired.length }, 'repository pruned')
+  context.log.info({ snapshots: expired.length }, 'repository pruned')
+}
+
+async function forget(
+  context: StepContext,
+  snapshots: readonly Snapshot[],
+  afterEach: () => Promise<unknown>,
+): Promise<void> {
+  const repository = accessOf(context.repository)
+  // restic retries each refused deletion for long, so the first command tries only one.
+  for (let from = 0, to = 1; from < snapshots.length; from = to, to += IDS_AT_ONCE) {
+    await send(context, { kind: 'forget-snapshots', repository, ids: snapshots.slice(from, to).map(({ id }) => id) })
+    await afterEach()
+  }
+}
+
+function send(context: StepContext, command: BackupCommand): Promise<unknown> {
+  return onRepositoryNode(context, (nodeId) => context.commands.call(nodeId, command, context.signal))
 }
 
 function retentionOf(view: StoreView, runNumber: number): Retention {

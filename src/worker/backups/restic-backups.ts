@@ -16,7 +16,14 @@ import {
   type VolumeToStore,
 } from '../../api/backup-commands.ts'
 import { repositoryError } from '../../api/backups/repository-errors.ts'
-import { parseSnapshot, type SnapshotSubject, tagsOf, type VolumeSubject } from '../../api/backups/snapshot-tags.ts'
+import {
+  DRAFT_TIME_MS,
+  draftTag,
+  parseSnapshot,
+  type SnapshotSubject,
+  tagsOf,
+  type VolumeSubject,
+} from '../../api/backups/snapshot-tags.ts'
 import type { Progress } from '../../api/volumes/commands.ts'
 import type { RequiredVolume } from '../../api/volumes/record.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
@@ -241,6 +248,8 @@ export class ResticBackups extends ResticRepository implements NodeBackups {
       allowsGaps: isMarked,
       timeMs,
     }
+    if (kind === 'unproven' && !(await this.canRetag()))
+      return this.#storeDraft(command, subjectOf(false), snapshot, signal)
     const saved = { ...(await this.#store(command, subjectOf(isMarked), snapshot, signal)), sizeBytes }
     const proved = { tags: tagsOf(command.origin, subjectOf(false)), timeMs: saved.timeMs }
     return {
@@ -249,6 +258,23 @@ export class ResticBackups extends ResticRepository implements NodeBackups {
         ...saved,
         snapshotId: await this.retag(command.repository, saved.snapshotId, proved, signal),
       }),
+    }
+  }
+
+  async #storeDraft(
+    { repository, origin }: Storing,
+    subject: VolumeSubject,
+    snapshot: Omit<NewSnapshot, 'tags'>,
+    signal: AbortSignal,
+  ): Promise<TreeSnapshot> {
+    const { timeMs, ...rest } = tagged(origin, subject, snapshot)
+    const proved = { ...rest, timeMs, tags: [...rest.tags, draftTag(timeMs)] }
+    const draft = { ...proved, host: `${subject.name}@inconsistent`, timeMs: DRAFT_TIME_MS }
+    const saved = { ...(await this.save(repository, draft, signal)), timeMs, sizeBytes: subject.sizeBytes }
+    return {
+      ...saved,
+      isDraft: true,
+      unmark: async () => ({ ...saved, snapshotId: await this.redate(repository, saved.snapshotId, proved, signal) }),
     }
   }
 
@@ -266,15 +292,21 @@ export class ResticBackups extends ResticRepository implements NodeBackups {
     snapshot: Omit<NewSnapshot, 'tags'>,
     signal: AbortSignal,
   ): Promise<StoredSnapshot & Saved> {
-    const timeMs = Math.ceil(snapshot.timeMs)
-    const tags = tagsOf(origin, subject)
-    if (!parseSnapshot({ id: '0'.repeat(64), time: formatTime(timeMs), tags }))
-      throw new CodedError(
-        'INVALID_PARAMETER',
-        `the names and labels of ${snapshot.host} do not fit into a snapshot: shorten them`,
-      )
-    return { ...(await this.save(repository, { ...snapshot, timeMs, tags }, signal)), timeMs }
+    const whole = tagged(origin, subject, snapshot)
+    return { ...(await this.save(repository, whole, signal)), timeMs: whole.timeMs }
   }
+}
+
+/** @throws {CodedError} INVALID_PARAMETER if nobody could read the tags */
+function tagged(origin: Storing['origin'], subject: SnapshotSubject, snapshot: Omit<NewSnapshot, 'tags'>): NewSnapshot {
+  const timeMs = Math.ceil(snapshot.timeMs)
+  const tags = tagsOf(origin, subject)
+  if (!parseSnapshot({ id: '0'.repeat(64), time: formatTime(timeMs), tags }))
+    throw new CodedError(
+      'INVALID_PARAMETER',
+      `the names and labels of ${snapshot.host} do not fit into a snapshot: shorten them`,
+    )
+  return { ...snapshot, timeMs, tags }
 }
 
 /** A stream that discards its bytes, and reports how many it has got. */

@@ -70,6 +70,7 @@ const MAX_FORGOTTEN = 10_000
 /** restic's limit for `--read-data-subset` */
 const MAX_PARTS = 256
 const FIRST_SPARSE_VERSION = '0.15.0'
+const FIRST_VERSION_THAT_LOCKS_TAGS = '0.17.0'
 /** A power cut can damage the cache, and restic 0.14 would then fail each time. */
 const MAY_BE_THE_CACHE: ReadonlySet<string> = new Set(['REPOSITORY_DAMAGED', 'SNAPSHOT_INCOMPLETE', 'RESTIC_FAILED'])
 
@@ -126,14 +127,13 @@ export class ResticRepository {
   async save(repository: KnownRepository, snapshot: NewSnapshot, signal: AbortSignal): Promise<Saved> {
     requireWritable(repository)
     const { host, tags, timeMs, source, parentId, allowsGaps } = snapshot
-    const time = formatTime(timeMs).slice(0, 23).replace('T', ' ')
     const flags = [
       'backup',
       '--json',
       '--quiet',
       `--host=${host}`,
       ...(repository.isDamaged ? ['--force'] : []),
-      `--time=${time}`,
+      `--time=${resticTime(timeMs)}`,
       ...tags.map((tag) => `--tag=${tag}`),
       ...(parentId === undefined ? [] : [parentId ? `--parent=${requireIds([parentId])[0]}` : '--force']),
     ]
@@ -162,7 +162,7 @@ export class ResticRepository {
 
   /**
    * Gives a snapshot other tags, and returns its new id. An append-only store keeps the old snapshot too. restic's lock for this is
-   * exclusive, and other nodes are storing, so it is told to take none. From 0.17 on, it takes it all the same.
+   * exclusive, and other nodes are storing, so it is told to take none. See `canRetag`.
    */
   async retag(
     repository: KnownRepository,
@@ -176,16 +176,52 @@ export class ResticRepository {
       const known = new Set([snapshotId, ...(await cachedSnapshots(repository, given))])
       const output: string[] = []
       const end = await this.#run(given, { args, onLine: (line) => void output.push(line) }, signal)
-      const [, named] = /"new_snapshot_id":"([0-9a-f]{64})"/.exec(output.join()) ?? []
-      if (named) return named
-      // An older restic neither names the new snapshot, nor says by its exit code whether there is one. Its cache saves another start.
+      // restic neither names the new snapshot, nor says by its exit code whether there is one. Its cache saves another start.
       const [added, other] = (await cachedSnapshots(repository, given)).filter((id) => !known.has(id))
       if (added && !other && output.includes('modified tags on 1 snapshots')) return added
-      const listed = await this.#snapshots(repository, given, [`--tag=${tags.join(',')}`], signal)
-      const changed = listed.find(({ time }) => parseTime(time) === timeMs)
-      if (!changed) throw resticFailure(end, repository)
-      return changed.id
+      return this.#changedId(repository, given, { tags, timeMs }, end, signal)
     })
+  }
+
+  /** Whether restic changes tags while other nodes are storing. From 0.17 on, it takes its exclusive lock although it is told not to. */
+  async canRetag(): Promise<boolean> {
+    return compareNatural(await this.#version.require(), FIRST_VERSION_THAT_LOCKS_TAGS) < 0
+  }
+
+  /** Stores a snapshot again with another host and time, and returns the new id. The old one stays, so a shared lock is enough. */
+  async redate(
+    repository: KnownRepository,
+    snapshotId: string,
+    wanted: Pick<NewSnapshot, 'host' | 'tags' | 'timeMs'>,
+    signal: AbortSignal,
+  ): Promise<string> {
+    requireWritable(repository)
+    const changes = [`--new-host=${wanted.host}`, `--new-time=${resticTime(wanted.timeMs)}`]
+    const args = ['rewrite', ...changes, ...requireIds([snapshotId])]
+    return this.#with(repository, signal, async (given) => {
+      let named: string | undefined
+      const onLine = (line: string): void => {
+        named ??= /^saved new snapshot ([0-9a-f]{8,64})$/.exec(line)?.[1]
+      }
+      const end = await this.#run(given, { args, onLine, isOver: (line) => !!named && keepsLock(line) }, signal)
+      return named
+        ? this.#wholeId(repository, given, named, signal)
+        : this.#changedId(repository, given, wanted, end, signal)
+    })
+  }
+
+  /** Finds the snapshot that a command has made without naming it. @throws the command's failure if there is none */
+  async #changedId(
+    repository: KnownRepository,
+    given: ResticAccess,
+    { tags, timeMs }: Pick<NewSnapshot, 'tags' | 'timeMs'>,
+    end: ResticEnd,
+    signal: AbortSignal,
+  ): Promise<string> {
+    const listed = await this.#snapshots(repository, given, [`--tag=${tags.join(',')}`], signal)
+    const changed = listed.find(({ time }) => parseTime(time) === timeMs)
+    if (!changed) throw resticFailure(end, repository)
+    return changed.id
   }
 
   /** Undefined if the repository lacks the snapshot. */
@@ -482,6 +518,10 @@ async function cachedSnapshots({ id }: KnownRepository, { cache }: ResticAccess)
   const folder = join(cache, id, 'snapshots')
   const names = await Promise.all((await namesIn(folder)).map((prefix) => namesIn(join(folder, prefix))))
   return names.flat().filter((name) => SNAPSHOT_ID.test(name))
+}
+
+function resticTime(timeMs: number): string {
+  return formatTime(timeMs).slice(0, 23).replace('T', ' ')
 }
 
 function requireWritable({ isReadOnly }: RepositoryAccess): void {

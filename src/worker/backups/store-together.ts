@@ -28,7 +28,9 @@ export interface Reading {
 export interface TreeSnapshot extends StoredSnapshot {
   /** why the snapshot lacks a file; only a marked one can */
   readonly gap?: Error | undefined
-  /** Replaces the snapshot by one without the mark. @throws {CodedError} REPOSITORY_LOCKED */
+  /** Older managers do not see a draft, so it cannot serve as the marked snapshot that a user may restore. */
+  readonly isDraft?: boolean
+  /** Makes a snapshot without the mark from this one. @throws {CodedError} REPOSITORY_LOCKED */
   unmark(): Promise<StoredSnapshot>
 }
 
@@ -101,8 +103,6 @@ interface Disturbance {
   readonly sinceMs: number
   /** whether only a copy of all files is left to try */
   readonly needsWholeCopy: boolean
-  /** text for users */
-  readonly cause: string
 }
 
 class Group<T extends Tree> {
@@ -236,12 +236,7 @@ class Group<T extends Tree> {
   }
 
   /** The node may be lost at any moment, so the snapshot has its mark from the start. */
-  async #storeInPlace(
-    tree: T,
-    { directory, look, canCopy }: Seen,
-    stillMs: number,
-    partsCopy?: PartsCopy,
-  ): Promise<void> {
+  async #storeInPlace(tree: T, { directory, look }: Seen, stillMs: number, partsCopy?: PartsCopy): Promise<void> {
     const { copier, clock, signal } = this.#options
     let snapshot: TreeSnapshot | undefined
     let fault: unknown
@@ -253,22 +248,17 @@ class Group<T extends Tree> {
       if (!TREE_FAULTS.has(errorCode(error) ?? '')) throw error
       fault = error
     }
-    const giveUp = (cause: string, needsWholeCopy: boolean): void => {
-      this.#disturbed.set(tree, { snapshot, sinceMs: look.sinceMs, needsWholeCopy, cause })
-      this.#isInVain = true
-    }
     const isProved = await (partsCopy
       ? isRestAsSeen(directory, partsCopy.parts, signal)
       : isAsSeen(directory, look, clock, signal))
-    if (!isProved) return giveUp(WRITTEN, partsCopy !== undefined)
-    if (!snapshot || fault) throw fault
-    try {
-      this.#stored.set(tree, await snapshot.unmark())
-    } catch (error) {
-      // From 0.17 on, restic changes tags only while no other restic has a lock. A snapshot from a copy needs no such change.
-      if (!canCopy || errorCode(error) !== 'REPOSITORY_LOCKED') throw error
-      return giveUp('the lock of another restic has kept the mark on it', true)
+    if (!isProved) {
+      const marked = snapshot?.isDraft ? undefined : snapshot
+      this.#disturbed.set(tree, { snapshot: marked, sinceMs: look.sinceMs, needsWholeCopy: partsCopy !== undefined })
+      this.#isInVain = true
+      return
     }
+    if (!snapshot || fault) throw fault
+    this.#stored.set(tree, await snapshot.unmark())
     await copier?.drop(tree)
   }
 
@@ -280,9 +270,9 @@ class Group<T extends Tree> {
   async #storeBusy(tree: T, size: TreeSize, obstacle: string): Promise<void> {
     const directory = await tree.directory()
     const stillMs = this.#options.clock.nowMs()
-    const { snapshot, cause = WRITTEN } = this.#disturbed.get(tree) ?? {}
+    const { snapshot } = this.#disturbed.get(tree) ?? {}
     const { snapshotId } = snapshot ?? (await tree.save({ directory, size, stillMs, kind: 'busy' }))
-    this.#failed.set(tree, { failure: `${cause}${obstacle && `, and ${obstacle}`}`, markedId: snapshotId })
+    this.#failed.set(tree, { failure: `${WRITTEN}${obstacle && `, and ${obstacle}`}`, markedId: snapshotId })
   }
 
   async #alone(tree: T, work: () => Promise<void>): Promise<void> {
