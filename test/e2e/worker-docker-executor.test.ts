@@ -12,7 +12,7 @@ import { firstOutput } from '../../lab/first-output.ts'
 import { encodePack } from '../../src/api/file-pack.ts'
 import type { Task } from '../../src/api/objects.ts'
 import type { ContainerSpec, TaskSpec } from '../../src/api/spec.ts'
-import { errorMessage } from '../../src/lib/errors.ts'
+import { errorCode, errorMessage } from '../../src/lib/errors.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import { SystemRandom } from '../../src/lib/random.ts'
 import { SystemClock } from '../../src/lib/time/clock.ts'
@@ -716,6 +716,27 @@ t.test('a container has the ports of `expose`, and the cluster sees only those o
   t.same(container.exposedPorts, [80])
   for (const one of [base, container]) await executor.remove(one, never)
 })
+
+t.test(
+  'log options without a driver apply to the default one, and a task runs without those that it refuses',
+  async (t) => {
+    const sizeWith = async (Options: Record<string, string>): Promise<string | undefined> => {
+      const resolved = makeResolvedTask(taskOf(shell(STEADY), { LogDriver: { Options } }))
+      const run = async () => executor.start(await executor.prepare(resolved, never))
+      const container = await run().catch((error: unknown) =>
+        errorCode(error) === 'PREPARATION_LOST' ? run() : Promise.reject(error),
+      )
+      const { HostConfig } = (await inspected(container)) as {
+        HostConfig: { LogConfig: { Config: Record<string, string> } }
+      }
+      await executor.remove(container, never)
+      return HostConfig.LogConfig.Config['max-size']
+    }
+    t.equal(await sizeWith({ 'max-size': '1m' }), '1m')
+    t.equal(await sizeWith({ 'syslog-facility': 'daemon' }), '20m', 'refused at the creation')
+    t.equal(await sizeWith({ 'max-size': 'much' }), '20m', 'refused at the start')
+  },
+)
 
 t.test('the running containers of Compose’s services are listed with what they write to', async (t) => {
   const run = (name: string, oneoff: string) => {

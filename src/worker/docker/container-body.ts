@@ -69,6 +69,9 @@ export interface BodyNetworks {
  */
 export const NETWORK_COUNT_LABEL = 'io.swarmctl.networks'
 
+/** A label on a container that has its service's log options for the engine's default driver, which may refuse them. */
+export const LOG_OPTIONS_MARK = 'io.swarmctl.log-options'
+
 export interface ContainerBodyOptions {
   /** the task's container spec, with its templates expanded */
   readonly spec: ContainerSpec
@@ -82,6 +85,8 @@ export interface ContainerBodyOptions {
   readonly lacksCreateMountpoint?: boolean
   /** the engine's default log driver, used if the task names none */
   readonly defaultLogDriver?: string | undefined
+  /** If true, log options that name no driver apply to the default one. */
+  readonly triesLogOptions?: boolean
   /** the options that the engine's configuration sets for the log driver json-file */
   readonly engineLogOptions?: LogDriverOptions | undefined
   /** replaces the engine's socket in bind mounts; undefined: containers get the engine's own socket */
@@ -114,6 +119,7 @@ export function containerBody(resolved: ResolvedTask, options: ContainerBodyOpti
     Image: spec.Image,
     Labels: {
       ...labels(task, spec, networks),
+      ...(options.triesLogOptions && { [LOG_OPTIONS_MARK]: 'true' }),
       ...(secretVariables.size > 0 && { [SECRET_VARIABLES_LABEL]: [...secretVariables.keys()].join(',') }),
     },
     Entrypoint: command.length > 0 ? command : undefined,
@@ -327,9 +333,15 @@ function mounts(
   return [...asked, ...given]
 }
 
+export function hasLogOptionsWithoutDriver(task: ResolvedTask['task']): boolean {
+  const { Name, Options } = task.spec.LogDriver ?? task.logDriver ?? {}
+  return !Name && Object.keys(Options ?? {}).length > 0
+}
+
 /** Limits the size of json-file logs, which is unlimited by default. The proxy's limit is lower: any client can make it log. */
 function logDriver(task: ResolvedTask['task'], options: ContainerBodyOptions): Driver | undefined {
-  const driver = task.spec.LogDriver ?? task.logDriver
+  const asked = task.spec.LogDriver ?? task.logDriver
+  const driver = options.triesLogOptions ? { ...asked, Name: options.defaultLogDriver ?? '' } : asked
   if ((driver?.Name || options.defaultLogDriver) !== 'json-file') return driver
   if (task.httpRole === 'proxy')
     return { Name: 'json-file', Options: { 'max-size': '10m', 'max-file': '3', ...driver?.Options } }

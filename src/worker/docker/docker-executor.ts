@@ -45,6 +45,8 @@ import {
   type ContainerBody,
   type ContainerBodyOptions,
   containerBody,
+  hasLogOptionsWithoutDriver,
+  LOG_OPTIONS_MARK,
   type SocketSource,
   TASK_ID_LABEL,
   usesVolumePlugin,
@@ -150,6 +152,8 @@ export class DockerExecutor implements Executor {
   readonly #onPlugins = new Set<string>()
   /** Ids of tasks that are only on overlay networks. Their containers need no `#adaptToOtherNetworks` after their start. */
   readonly #withOneGateway = new Set<string>()
+  /** Ids of tasks whose container has failed with log options that name no driver. Their next one goes without. */
+  readonly #withoutLogOptions = new Set<string>()
   /** the engine's settings, read again after each connection to the engine */
   #info: Promise<EngineInfo> | undefined
   #logOptions: Promise<LogDriverOptions> | undefined
@@ -340,6 +344,7 @@ export class DockerExecutor implements Executor {
       needsLabels: security.needsLabels,
       lacksCreateMountpoint: apiRank(await this.#engine.apiVersion()) < apiRank(CREATE_MOUNTPOINT_API),
       defaultLogDriver: info.LoggingDriver,
+      triesLogOptions: await this.#triesLogOptions(task, spec),
       engineLogOptions: await this.#jsonFileOptions(info, spec.Image ?? ''),
       dockerSocket,
       hostAddresses,
@@ -360,7 +365,11 @@ export class DockerExecutor implements Executor {
     })
     if (taskHookLabel(task.serviceLabels))
       await this.#hooks.keep(task.id, hookPlan(resolved, options, all.slice(atOnce.length)))
-    const containerId = await this.#create(task, body)
+    const containerId = await this.#create(task, body).catch((error: unknown) => {
+      if (!options.triesLogOptions || !isEngineError(error)) throw error
+      this.#dropLogOptions(task.id, error)
+      return this.#make(resolved, expanded, networks)
+    })
     if (typeof containerId !== 'string') return containerId
     if (networks) {
       await this.#connect(containerId, all.slice(atOnce.length))
@@ -368,6 +377,21 @@ export class DockerExecutor implements Executor {
         await this.#networkFiles.name(task.id, spec, networks, containerId.slice(0, HOSTNAME_LENGTH))
     }
     return this.#tracker.created(task.id, containerId)
+  }
+
+  async #triesLogOptions(task: Task, spec: ContainerSpec): Promise<boolean> {
+    if (!hasLogOptionsWithoutDriver(task) || this.#withoutLogOptions.has(task.id)) return false
+    // There is no second container for a task whose steps fill an anonymous volume.
+    return replicaSteps(task.serviceLabels).length === 0 || !(await hasAnonymousVolume(this.#engine, spec))
+  }
+
+  /**
+   * Swarm ignores log options without a driver, so a service may have some that this engine's driver refuses, at the container's creation or
+   * only at its start. Only the error's text would tell that. If it had another cause, the next attempt fails alike and is reported.
+   */
+  #dropLogOptions(taskId: string, error: unknown): void {
+    this.#withoutLogOptions.add(taskId)
+    this.#options.log.warn({ taskId, reason: errorMessage(error) }, 'container failed: trying without its log options')
   }
 
   async #dockerSocket(task: Task, spec: ContainerSpec): Promise<SocketSource | undefined> {
@@ -429,6 +453,7 @@ export class DockerExecutor implements Executor {
     this.#networkFiles.forget(taskId)
     this.#onPlugins.delete(taskId)
     this.#withOneGateway.delete(taskId)
+    this.#withoutLogOptions.delete(taskId)
   }
 
   #limiterOf(taskId: string): Limiter {
@@ -489,14 +514,23 @@ export class DockerExecutor implements Executor {
     return this.start(container)
   }
 
-  async #requestStart({ containerId, taskId }: ObservedContainer): Promise<void> {
+  async #requestStart({ containerId, taskId, state }: ObservedContainer): Promise<void> {
     try {
       await this.#limiterOf(taskId).run('finish', () => this.#engine.docker().getContainer(containerId).start())
     } catch (error) {
-      if (!isEngineError(error) || !(await isPruned(this.#engine, containerId))) throw error
+      if (!isEngineError(error)) throw error
+      if (!(await isPruned(this.#engine, containerId))) {
+        if (state !== 'created' || !(await this.#hasLogOptions(containerId))) throw error
+        this.#dropLogOptions(taskId, error)
+      }
       await this.#discard(containerId)
       throw preparationLost(`starting container failed: ${errorMessage(error)}`, error)
     }
+  }
+
+  async #hasLogOptions(containerId: string): Promise<boolean> {
+    const inspected = await this.#inspect(containerId).catch(() => undefined)
+    return inspected?.Config.Labels?.[LOG_OPTIONS_MARK] !== undefined
   }
 
   /** Removes a container that has never run, but not the task's files, which the next container needs. */

@@ -55,6 +55,7 @@ export function hookPlan(
     const spec = { ...stepSpec, Labels: {}, TTY: false, OpenStdin: false }
     const body = containerBody(withoutPorts, {
       ...options,
+      triesLogOptions: false, // a step has no second attempt
       spec,
       secretVariables: secretVariables(resolved, spec),
       networks: networks && {
