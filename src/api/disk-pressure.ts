@@ -1,5 +1,7 @@
 // Disk pressure: a file system of a node is nearly full. This file defines what nodes report, and the text for users.
 
+import { countText } from '../lib/text/count-text.ts'
+
 /**
  * A nearly full file system of a node. The node's description contains this report until enough space is free again.
  */
@@ -9,6 +11,8 @@ export interface DiskPressure {
   /** the free space; approximate, because the node reports it again only after a large change */
   readonly FreeBytes: number
   readonly SizeBytes: number
+  /** set only if the file system is short of inodes; approximate like `FreeBytes` */
+  readonly FreeInodes?: number
   /** true on a manager with too little space for the Raft log: it refuses requests that make the store grow */
   readonly RefusesWrites?: boolean
 }
@@ -30,8 +34,9 @@ export function pressureText(disk: DiskPressure): string {
   return `disk pressure: ${spaceLeftText(disk)}`
 }
 
-/** `1.2 GiB (3 %) left on /var/lib/docker` */
-export function spaceLeftText({ Path, FreeBytes, SizeBytes }: DiskPressure): string {
+/** `1.2 GiB (3 %) left on /var/lib/docker`, or `12 inodes and 30 GiB (75 %) left on /var/lib/docker` */
+export function spaceLeftText({ Path, FreeBytes, SizeBytes, FreeInodes }: DiskPressure): string {
+  const inodes = FreeInodes === undefined ? '' : `${countText(FreeInodes, 'inode')} and `
   const percent = SizeBytes > 0 ? Math.floor((FreeBytes / SizeBytes) * 100) : 0
-  return `${bytesText(FreeBytes)} (${percent} %) left on ${Path}`
+  return `${inodes}${bytesText(FreeBytes)} (${percent} %) left on ${Path}`
 }

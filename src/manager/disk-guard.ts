@@ -9,6 +9,7 @@ import { untilAborted } from '../lib/async/scope.ts'
 import { CodedError, errorMessage } from '../lib/errors.ts'
 import type { Log } from '../lib/log.ts'
 import { compareText } from '../lib/text/compare-text.ts'
+import { countText } from '../lib/text/count-text.ts'
 import { type Clock, sleep } from '../lib/time/clock.ts'
 import type { PeerProgress, RaftNodeStatus } from '../raft/raft-node-types.ts'
 import type { Proposer, StoreView, Transaction } from './store/types.ts'
@@ -20,6 +21,8 @@ export type ManagerDisk =
       /** swarmd's data directory */
       readonly path: string
       readonly freeBytes: number
+      /** set if it is inodes that the disk lacks */
+      readonly freeInodes?: number
       /** With this much free space, the disk no longer counts as nearly full. */
       readonly wantedBytes: number
       /** The disk is so full that even Raft's writes have recently had to wait for space, so this manager cannot lead. */
@@ -119,11 +122,11 @@ export class DiskGuard {
       return new CodedError('NOT_LEADER', 'this manager is handing leadership over', { retryable: true })
     }
     const name = this.#options.view.get('node', this.#options.nodeId)?.description.Hostname || this.#options.nodeId
-    const { path, freeBytes, wantedBytes } = disk
+    const { path, freeInodes, wantedBytes } = disk
     return managerRefusal(
       'RESOURCE_EXHAUSTED',
-      `manager ${name} has only ${bytesText(freeBytes)} free on ${path}, and no reachable manager has more: ` +
-        `new objects are refused until ${bytesText(wantedBytes)} are free there. ` +
+      `manager ${name} has only ${scarceText(disk)} free on ${path}, and no reachable manager has more: ` +
+        `new objects are refused until ${freeInodes === undefined ? `${bytesText(wantedBytes)} are free` : 'files are deleted'} there. ` +
         'Existing objects can be read, removed and scaled down, and tasks keep running',
     )
   }
@@ -161,6 +164,11 @@ export class DiskGuard {
       log.warn({ to, reason: errorMessage(error) }, 'disk full: could not hand leadership over')
     }
   }
+}
+
+/** How much is free of what the disk lacks: `12 MiB` or `3 inodes`. */
+export function scarceText({ freeBytes, freeInodes }: Extract<ManagerDisk, { readonly kind: 'low' }>): string {
+  return freeInodes === undefined ? bytesText(freeBytes) : countText(freeInodes, 'inode')
 }
 
 // Whether a manager with a nearly full disk must refuse the transaction. Changes that remove, stop or finish something always pass.

@@ -6,7 +6,13 @@ import { join } from 'node:path'
 import t from 'tap'
 import { pressureText } from '../../src/api/disk-pressure.ts'
 import { parsePressure, parseReserve } from '../../src/daemon/disk/disk-flags.ts'
-import { type DiskSpace, measuringPauseMs, nextPressure, nextReserve } from '../../src/daemon/disk/disk-level.ts'
+import {
+  type DiskSpace,
+  measuringPauseMs,
+  nextPressure,
+  nextReserve,
+  RESERVE_INODES,
+} from '../../src/daemon/disk/disk-level.ts'
 import { type DiskState, DiskWatch } from '../../src/daemon/disk/disk-watch.ts'
 import { foldersOf } from '../../src/daemon/disk/engine-folders.ts'
 import { ReserveFile } from '../../src/daemon/disk/reserve-file.ts'
@@ -85,6 +91,19 @@ t.test('two paths on one disk are reported once, unless a manager refuses writes
   t.end()
 })
 
+t.test('a disk without inodes is full, unless its file system reports no total', async (t) => {
+  const withInodes = (free: number) => [{ ...space('/d', 50 * GIB), inodes: { free, total: 4_000 } }]
+  const under = nextPressure([], withInodes(199), limit, undefined)
+  t.same(under.map(pressureText), ['disk pressure: 199 inodes and 50 GiB (50 %) left on /d'])
+  t.equal(nextPressure(under, withInodes(210), limit, undefined), under)
+  t.same(nextPressure(under, withInodes(300), limit, undefined), [])
+  t.same(nextPressure([], withInodes(0), undefined, undefined), [], 'where it is off')
+  t.same(nextPressure([], [space('/d', 50 * GIB)], limit, undefined), [])
+  t.equal(measuringPauseMs(withInodes(4_000), limit, 0), 2_000)
+  t.same(nextReserve({ isMade: true, isLow: false }, GIB, MIB, RESERVE_INODES - 1), { isLow: true, make: false })
+  t.same(nextReserve({ isMade: false, isLow: true }, GIB, MIB, 3 * RESERVE_INODES), { isLow: false, make: true })
+})
+
 t.test('disk pressure as text', (t) => {
   const disk = { Path: '/var/lib/docker', FreeBytes: 1.2 * GIB, SizeBytes: 40 * GIB }
   t.equal(pressureText(disk), 'disk pressure: 1.2 GiB (3 %) left on /var/lib/docker')
@@ -120,7 +139,7 @@ t.test('a reserve occupies its blocks, and one of another size is created again'
   await reserve.make()
   t.equal(await reserve.isMade(), true)
   t.ok(statSync(path).blocks * 512 >= 3 * MIB, 'not a hole')
-  t.same(readdirSync(folder), ['reserve'])
+  t.equal(readdirSync(folder, { recursive: true }).length, RESERVE_INODES)
   writeFileSync(path, 'small')
   t.equal(await reserve.isMade(), false)
   t.same(readdirSync(folder), [])

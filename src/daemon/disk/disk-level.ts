@@ -10,9 +10,14 @@ export interface DiskSpace {
   readonly device: number
   readonly freeBytes: number
   readonly sizeBytes: number
+  /** undefined if the file system reports no total, as Btrfs does */
+  readonly inodes?: { readonly free: number; readonly total: number } | undefined
 }
 
 // ---- a manager's reserve ----
+
+/** The inodes in a manager's reserve. LevelDB needs a few new files at each start of a log and at each compaction. */
+export const RESERVE_INODES = 32
 
 export interface ReserveState {
   /** whether the file that reserves disk space exists */
@@ -25,14 +30,16 @@ export interface ReserveState {
  * Decides whether the manager's disk is low, and whether to create the reserve now (`make`).
  * The space of the reserve counts as free. The disk becomes low when less than 2 * `reserveBytes` is free, and stays
  * low until 3 * `reserveBytes` is free. A released reserve is created again when 2 * `reserveBytes` is free.
+ * The same holds for inodes and RESERVE_INODES.
  */
 export function nextReserve(
   { isMade, isLow }: ReserveState,
   freeBytes: number,
   reserveBytes: number,
+  freeInodes = Number.POSITIVE_INFINITY,
 ): { readonly isLow: boolean; readonly make: boolean } {
-  const room = freeBytes + (isMade ? reserveBytes : 0)
-  return { isLow: room < reserveBytes * (isLow ? 3 : 2), make: !isMade && freeBytes >= 2 * reserveBytes }
+  const freeReserves = Math.min(freeBytes / reserveBytes, freeInodes / RESERVE_INODES)
+  return { isLow: freeReserves + (isMade ? 1 : 0) < (isLow ? 3 : 2), make: !isMade && freeReserves >= 2 }
 }
 
 // ---- pressure on a node ----
@@ -48,9 +55,32 @@ const RELIEF = 1.5
 /** The free space is reported again only after it has changed by this share. */
 const REPORTED_CHANGE_SHARE = 0.25
 
+/** Free inodes below which a node reports disk pressure. The most is room for a large image. */
+const INODE_LIMIT = { share: 0.05, atMost: 50_000 } as const
+
 function isUnderPressure(wasUnder: boolean, space: DiskSpace, limit: PressureLimit | undefined): boolean {
   if (limit === undefined) return false
   return space.freeBytes < limitBytes(space, limit) * (wasUnder ? RELIEF : 1)
+}
+
+function limitInodes({ inodes }: DiskSpace, limit: PressureLimit | undefined): number {
+  return limit && inodes ? Math.min(inodes.total * INODE_LIMIT.share, INODE_LIMIT.atMost) : 0
+}
+
+/** The free inodes if they are too few; otherwise undefined. */
+function scarceInodes(
+  known: DiskPressure | undefined,
+  space: DiskSpace,
+  limit: PressureLimit | undefined,
+  refusesWrites: boolean,
+): number | undefined {
+  const forTasks = limitInodes(space, limit) * (known?.FreeInodes === undefined ? 1 : RELIEF)
+  const wanted = Math.max(forTasks, refusesWrites ? 3 * RESERVE_INODES : 0)
+  return space.inodes && space.inodes.free < wanted ? space.inodes.free : undefined
+}
+
+function reported(known: number | undefined, now: number): number {
+  return known === undefined || Math.abs(known - now) > REPORTED_CHANGE_SHARE * Math.max(known, 1) ? now : known
 }
 
 function limitBytes({ sizeBytes }: DiskSpace, limit: PressureLimit | undefined): number {
@@ -76,14 +106,14 @@ export function nextPressure(
     const RefusesWrites = space.path === refusing
     const isSecond = devices.has(space.device)
     devices.add(space.device)
-    if (!RefusesWrites && (isSecond || !isUnderPressure(known !== undefined, space, limit))) continue
-    const isNews =
-      known === undefined ||
-      Math.abs(known.FreeBytes - space.freeBytes) > REPORTED_CHANGE_SHARE * Math.max(known.FreeBytes, 1)
+    const inodes = scarceInodes(known, space, limit, RefusesWrites)
+    const isShort = inodes !== undefined || isUnderPressure(known !== undefined, space, limit)
+    if (!RefusesWrites && (isSecond || !isShort)) continue
     now.push({
       Path: space.path,
-      FreeBytes: isNews ? space.freeBytes : known.FreeBytes,
+      FreeBytes: reported(known?.FreeBytes, space.freeBytes),
       SizeBytes: space.sizeBytes,
+      ...(inodes !== undefined && { FreeInodes: reported(known?.FreeInodes, inodes) }),
       ...(RefusesWrites && { RefusesWrites }),
     })
   }
@@ -95,6 +125,7 @@ export function nextPressure(
 const PAUSE_MS = { least: 2_000, most: 20_000 } as const
 /** The assumed speed of a program that fills a disk: 1 GB a second. */
 const FAST_WRITER_BYTES_PER_MS = 1e6
+const FAST_WRITER_INODES_PER_MS = 20
 
 /** The time until the disks are measured again: about as long as a fast writer would need to fill one of them almost to its limit. */
 export function measuringPauseMs(
@@ -103,8 +134,11 @@ export function measuringPauseMs(
   reserveBytes: number,
 ): number {
   if (spaces.length === 0) return PAUSE_MS.least
-  const spare = spaces.map((space) => space.freeBytes - Math.max(RELIEF * limitBytes(space, limit), 3 * reserveBytes))
-  return Math.max(PAUSE_MS.least, Math.min(PAUSE_MS.most, Math.min(...spare) / FAST_WRITER_BYTES_PER_MS))
+  const untilFullMs = spaces.flatMap((space) => [
+    (space.freeBytes - Math.max(RELIEF * limitBytes(space, limit), 3 * reserveBytes)) / FAST_WRITER_BYTES_PER_MS,
+    ((space.inodes?.free ?? Infinity) - RELIEF * limitInodes(space, limit)) / FAST_WRITER_INODES_PER_MS,
+  ])
+  return Math.max(PAUSE_MS.least, Math.min(PAUSE_MS.most, ...untilFullMs))
 }
 
 /** Lists each file system once, under the path of its first folder. */

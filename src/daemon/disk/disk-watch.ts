@@ -2,13 +2,20 @@
 // when a disk counts as full.
 
 import { stat, statfs } from 'node:fs/promises'
-import { bytesText, type DiskPressure } from '../../api/disk-pressure.ts'
+import type { DiskPressure } from '../../api/disk-pressure.ts'
 import { Mutex } from '../../lib/async/mutex.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import { type Clock, sleep } from '../../lib/time/clock.ts'
-import type { ManagerDisk } from '../../manager/disk-guard.ts'
-import { type DiskSpace, measuringPauseMs, nextPressure, nextReserve, type PressureLimit } from './disk-level.ts'
+import { type ManagerDisk, scarceText } from '../../manager/disk-guard.ts'
+import {
+  type DiskSpace,
+  measuringPauseMs,
+  nextPressure,
+  nextReserve,
+  type PressureLimit,
+  RESERVE_INODES,
+} from './disk-level.ts'
 import type { ReserveFile } from './reserve-file.ts'
 
 export interface DiskState {
@@ -38,8 +45,9 @@ const STALLED_MS = 3_000
 const ROOM: ManagerDisk = { kind: 'room' }
 
 async function measureDisk(path: string): Promise<DiskSpace> {
-  const [{ bavail, blocks, bsize }, { dev }] = await Promise.all([statfs(path), stat(path)])
-  return { path, device: dev, freeBytes: bavail * bsize, sizeBytes: blocks * bsize }
+  const [{ bavail, blocks, bsize, files, ffree }, { dev }] = await Promise.all([statfs(path), stat(path)])
+  const inodes = files > 0 ? { free: ffree, total: files } : undefined
+  return { path, device: dev, freeBytes: bavail * bsize, sizeBytes: blocks * bsize, inodes }
 }
 
 export class DiskWatch {
@@ -129,7 +137,7 @@ export class DiskWatch {
     this.#askEngine()
     const own = await measure(dataRoot)
     const engines = await Promise.all(this.#engineFolders.map((path) => measure(path).catch(() => undefined)))
-    await this.#keepReserve(own.freeBytes)
+    await this.#keepReserve(own)
     // If several folders are on one disk, only the first is reported. The engine's folders come first, because users know them better.
     const spaces = [...engines.filter((space) => space !== undefined), own]
     const refusing = this.#isLow ? own.path : undefined
@@ -137,11 +145,11 @@ export class DiskWatch {
     this.#publish({ spaces, pressure, manager: this.#managerDisk(own) })
   }
 
-  async #keepReserve(freeBytes: number): Promise<void> {
+  async #keepReserve({ freeBytes, inodes }: DiskSpace): Promise<void> {
     const { reserve } = this.#options
     if (!this.#isWanted) return
     const isMade = await reserve.isMade()
-    const next = nextReserve({ isMade, isLow: this.#isLow }, freeBytes, reserve.sizeBytes)
+    const next = nextReserve({ isMade, isLow: this.#isLow }, freeBytes, reserve.sizeBytes, inodes?.free)
     if (next.make) await this.#makeReserve()
     this.#isLow = next.isLow
   }
@@ -155,10 +163,11 @@ export class DiskWatch {
     }
   }
 
-  #managerDisk({ path, freeBytes }: DiskSpace): ManagerDisk {
+  #managerDisk({ path, freeBytes, inodes }: DiskSpace): ManagerDisk {
     if (!this.#isWanted || !this.#isLow) return ROOM
     const isStalled = this.#options.clock.nowMs() - this.#stalledMs < STALLED_MS
-    return { kind: 'low', path, freeBytes, wantedBytes: 2 * this.#options.reserve.sizeBytes, isStalled }
+    const scarce = inodes && inodes.free < 3 * RESERVE_INODES && { freeInodes: inodes.free }
+    return { kind: 'low', path, freeBytes, wantedBytes: 2 * this.#options.reserve.sizeBytes, isStalled, ...scarce }
   }
 
   #publish(state: DiskState): void {
@@ -167,10 +176,7 @@ export class DiskWatch {
     const { manager } = state
     if (manager.kind !== before.manager.kind) {
       if (manager.kind === 'low')
-        this.#options.log.warn(
-          { ...manager },
-          `disk almost full, new writes are refused: ${bytesText(manager.freeBytes)} free`,
-        )
+        this.#options.log.warn({ ...manager }, `disk almost full, new writes are refused: ${scarceText(manager)} free`)
       else this.#options.log.info({}, 'the disk has free space again: writes are accepted')
     }
     if (state.pressure === before.pressure && JSON.stringify(manager) === JSON.stringify(before.manager)) return

@@ -1,11 +1,15 @@
-// Reserves disk space for a manager with a file that occupies it. Deleting the file when the disk is full lets the manager write again.
+// Reserves disk space for a manager with a file that occupies it, and inodes with a folder of empty files. Deleting them when the disk is
+// full lets the manager write again.
 
 import { execFile } from 'node:child_process'
 import { createCipheriv } from 'node:crypto'
-import { type FileHandle, open, rename, rm, stat } from 'node:fs/promises'
+import { existsSync } from 'node:fs'
+import { type FileHandle, mkdir, open, rename, rm, stat, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { errorCode } from '../../lib/errors.ts'
 import { isDiskFull } from '../../lib/leveldb/level-file.ts'
+import { RESERVE_INODES } from './disk-level.ts'
 
 const run = promisify(execFile)
 
@@ -15,16 +19,18 @@ const ALLOCATE_TIMEOUT_MS = 20_000
 export class ReserveFile {
   readonly path: string
   readonly sizeBytes: number
+  readonly #inodes: string
 
   constructor(path: string, sizeBytes: number) {
     this.path = path
     this.sizeBytes = sizeBytes
+    this.#inodes = `${path}.inodes`
   }
 
-  /** Whether the file exists in full size. A file of another size is removed. */
+  /** Whether the whole reserve exists. A file of another size, or without the inodes, is removed. */
   async isMade(): Promise<boolean> {
     try {
-      if ((await stat(this.path)).size === this.sizeBytes) return true
+      if ((await stat(this.path)).size === this.sizeBytes && existsSync(this.#inodes)) return true
     } catch (error) {
       if (errorCode(error) === 'ENOENT') return false
       throw error
@@ -44,15 +50,19 @@ export class ReserveFile {
       } finally {
         await file.close()
       }
+      await mkdir(this.#inodes, { recursive: true, mode: 0o700 })
+      for (let count = 2; count < RESERVE_INODES; count++) await writeFile(join(this.#inodes, String(count)), '')
       await rename(beginning, this.path)
     } catch (error) {
       await rm(beginning, { force: true })
+      await this.release()
       throw error
     }
   }
 
   async release(): Promise<void> {
     await rm(this.path, { force: true })
+    await rm(this.#inodes, { force: true, recursive: true })
   }
 
   /**

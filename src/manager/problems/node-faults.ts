@@ -130,7 +130,9 @@ function disk({ description: { DiskPressure: full = [] } }: Node): Fault | undef
     Severity: refusesWrites ? 'critical' : 'warning',
     Summary: `is short of disk and ${refusesWrites ? 'refuses writes as a manager' : 'gets no new tasks'}`,
     Cause: full.map(spaceLeftText).join('; '),
-    Advice: 'See what takes the space with `docker system df` on that node, and free some.',
+    Advice: full.some(({ FreeInodes }) => FreeInodes !== undefined)
+      ? 'Find the folders with the most files with `du --inodes -x` on that node, and delete some.'
+      : 'See what takes the space with `docker system df` on that node, and free some.',
   }
 }
 
