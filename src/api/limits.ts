@@ -37,6 +37,8 @@ export const LIMITS = {
   failingRoutes: 100,
   /** the containers of Compose that a node reports as second writers */
   composeWriters: 100,
+  /** the containers that a node reports for repeated kills at their memory limit */
+  killedAtLimit: 100,
   /** Images that one node prefetches for updates at a time. Further images follow as updates end. */
   nextImages: 100,
   /** Objects of each kind in one stack: services, networks, secrets and configs. */

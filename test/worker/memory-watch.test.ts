@@ -29,6 +29,7 @@ function machine(t: Test, log = 'kmsg') {
   return {
     clock,
     shortage: () => watch.description().MemoryShortage,
+    killed: () => watch.description().KilledAtLimit,
     kill: (text: string, seconds = 7200, priority = 6) =>
       appendFileSync(
         join(proc, 'kmsg'),
@@ -109,4 +110,15 @@ t.test('without a kill, a node is out of memory when little is available and pro
   load(2, 60)
   t.match(shortage(), { HasKilled: false })
   t.equal(cause(true), 'out of memory (limit 64MiB)', "without the kernel's log, the engine's word holds")
+})
+
+t.test('a container is reported for an hour after two kills at its own limit, with either cgroup driver', async (t) => {
+  const { kill, killed, clock } = machine(t)
+  const other = 'ab'.repeat(32)
+  for (const limited of [SCOPE, '/system.slice', '/system.slice']) kill(ofLimit(limited))
+  t.equal(killed(), undefined)
+  for (const limited of [SCOPE, `/docker/${other}`, `/docker/${other}`]) kill(ofLimit(limited))
+  t.same(killed(), [other, ID])
+  await clock.advance(3_600_000)
+  t.equal(killed(), undefined)
 })

@@ -21,6 +21,8 @@ import { isJob } from '../tasks/service-settings.ts'
 import { hasEnded, isDown, isLive, isRunning, mayRun } from '../tasks/slots.ts'
 import { volumeLines } from '../volumes/problems.ts'
 import { nodeName } from '../volumes/volume-texts.ts'
+import { limitKills } from './limit-kills.ts'
+import { isStopOverdue, overdueStopText } from './overdue-stop.ts'
 import {
   errorOf,
   lastFailure,
@@ -44,9 +46,11 @@ export function whyTask(view: StoreView, task: Task, map: ClusterMap | undefined
   const because = [
     ...(placement ? [placementSummary(placement), ...roomHolders(view, task)] : []),
     ...taskObstacles(view, task),
+    ...slot.filter((one) => isStopOverdue(view, one, options.nowMs)).map((one) => overdueStopText(view, one)),
     ...(hasEnded(task) ? [afterEnd(view, service, task, slot)] : []),
     ...[failureHint(task) ?? []].flat(),
     ...(task.status.restarts ? [restartsText(task.status.restarts)] : []),
+    ...limitKills(view, [task]),
     whyCreated(view, task),
     ...(task.placement ? [placementText(view, task)] : []),
     ...view.volumesOfSlot(task.serviceName, task.slot).flatMap((volume) => volumeLines(view, volume, options.nowMs)),

@@ -157,9 +157,9 @@ function parseKill(value: unknown): NonNullable<TaskCause['OutOfMemory']> {
   return { LimitBytes: number(LimitBytes, 'limit'), ...(BelowLimit === true && { BelowLimit }) }
 }
 
-/** Validates the failing routes, the memory shortage and the second writers that a node reports in its description. */
+/** Validates the failing routes, the lack of memory and the second writers that a node reports in its description. */
 function withTroubles(description: Fields): Fields {
-  const { FailingRoutes: routes, MemoryShortage: memory, ComposeWriters: writers } = description
+  const { FailingRoutes: routes, MemoryShortage: memory, ComposeWriters: writers, KilledAtLimit: killed } = description
   const writer = (value: unknown): Fields => {
     const { Container, Service, Data } = fields(value, 'writer')
     return { Container: text(Container, 'container'), Service: text(Service, 'service'), Data: text(Data, 'data') }
@@ -173,6 +173,9 @@ function withTroubles(description: Fields): Fields {
     ...description,
     ...(routes !== undefined && { FailingRoutes: list(routes, 'routes', LIMITS.failingRoutes, route) }),
     ...(writers !== undefined && { ComposeWriters: list(writers, 'writers', LIMITS.composeWriters, writer) }),
+    ...(killed !== undefined && {
+      KilledAtLimit: list(killed, 'containers', LIMITS.killedAtLimit, (id) => text(id, 'container')),
+    }),
     ...(memory !== undefined && { MemoryShortage: withText(fields(memory, 'memory'), 'Since') }),
   }
 }

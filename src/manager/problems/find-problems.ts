@@ -13,6 +13,7 @@ import { channelProblems } from './channels.ts'
 import { composeWriterProblems } from './compose-writers.ts'
 import { encryptionHints, encryptionProblems } from './encryption.ts'
 import { jobProblem } from './jobs.ts'
+import { memoryHints } from './memory-hints.ts'
 import { moveHints } from './move-hints.ts'
 import { clockProblems, memoryProblems, nodeFaults } from './node-faults.ts'
 import { absentNodes, bypassedTasks, clonedNodes, noLeader, silentNodes } from './nodes.ts'
@@ -52,6 +53,7 @@ export function* clusterStatus(view: StoreView, facts: ProblemFacts, stacks?: re
     ? [
         ...(stacks ? [] : [...rolloutHints(view), ...encryptionHints(view), ...emptiedHints(view)]),
         ...backupHints(view, stacks),
+        ...memoryHints(view, counts),
         ...moveHints(view, counts, nowMs),
         ...(yield* spreadHints(view, whole, nowMs)),
       ]

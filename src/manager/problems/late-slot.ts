@@ -6,6 +6,7 @@ import { hookTimeMs } from '../../api/hooks/task-hooks.ts'
 import type { Service, Task, Volume } from '../../api/objects.ts'
 import { withCause } from '../../api/observe/task-cause.ts'
 import { parseTime } from '../../lib/time/clock.ts'
+import { isStopOverdue, overdueStopText } from '../diagnosis/overdue-stop.ts'
 import { slotName } from '../diagnosis/why-history.ts'
 import { awaitsNode, roomHolders } from '../diagnosis/why-placement.ts'
 import { noRestartText, taskObstacles } from '../diagnosis/why-task.ts'
@@ -36,6 +37,8 @@ export function lateSlot(
 ): LateSlot | undefined {
   const { task } = slot
   if (!isLive(task)) return { since: task.meta.updatedAt, cause: () => notRestartedText(view, task) }
+  const stuck = slot.tasks.find((one) => mayHoldUp(one, task) && isStopOverdue(view, one, nowMs))
+  if (stuck) return { since: stuck.meta.updatedAt, cause: () => overdueStopText(view, stuck) }
   const before = predecessorOf(view, task)
   const cause = () => (isUnallocated(service, task) && service.problem?.message) || waitingText(view, task, before)
   const first = firstAttempt(view, task)
@@ -51,6 +54,11 @@ export function lateSlot(
   const waitedMs = isMisdated ? Infinity : nowMs - Math.max(parseTime(since), parseTime(placedAt))
   if (waitedMs < STALLED_TIMEOUT_MS || waitedMs < timeoutMs(view, service, task, nowMs)) return undefined
   return { since, cause }
+}
+
+/** A successor that has got as far as its own start no longer waits for the old task. */
+function mayHoldUp(old: Task, task: Task): boolean {
+  return old.id === task.id || !task.status.container?.PID
 }
 
 function predecessorOf(view: StoreView, task: Task): Task | undefined {

@@ -3,6 +3,7 @@
 
 import { closeSync, constants, openSync, readFileSync, readSync } from 'node:fs'
 import { join } from 'node:path'
+import { LIMITS } from '../../api/limits.ts'
 import { MEMORY_KILL_NOTICE_MS, type MemoryShortage } from '../../api/node-troubles.ts'
 import type { TaskCause } from '../../api/observe/task-cause.ts'
 import type { NodeDescription } from '../../api/spec.ts'
@@ -35,6 +36,10 @@ const RECORD_BYTES = 8192
 /** One poll reads at most this many records of the kernel's log, in case the log is flooded. */
 const MAX_READS = 50_000
 const MAX_KILLS = 1_000
+/** A container is reported after its second kill in this time. One kill may just have ended it, which its task tells. */
+const REPEATED_KILLS_MS = 3_600_000
+/** The end of the path of a container's own cgroup, with the engine's driver cgroupfs or systemd. */
+const CONTAINER_CGROUP = /([0-9a-f]{64})(?:\.scope)?$/
 /**
  * The node is thrashing if little memory is available and processes also stall for memory. One sign alone is not enough: with ZFS, little
  * available memory is normal, and a single task at its own limit causes stalls too.
@@ -65,9 +70,9 @@ export class MemoryWatch {
 
   /**
    * The memory shortage, if any, for the node's description. The result changes only when a shortage begins or ends, or when the kernel
-   * first kills a process during the shortage.
+   * first kills a process during the shortage. The same holds for the containers with repeated kills at their limit.
    */
-  description(): Pick<NodeDescription, 'MemoryShortage'> {
+  description(): Pick<NodeDescription, 'MemoryShortage' | 'KilledAtLimit'> {
     const { clock } = this.#options
     const nowMs = clock.nowMs()
     const kill = this.#read().find(({ limited, atMs }) => !limited && nowMs - atMs < MEMORY_KILL_NOTICE_MS)
@@ -77,7 +82,20 @@ export class MemoryWatch {
       const Since = this.#shortage?.Since ?? formatTime(clock.wallMs() - (nowMs - (kill?.atMs ?? nowMs)))
       this.#shortage = { Since, HasKilled }
     }
-    return this.#shortage ? { MemoryShortage: this.#shortage } : {}
+    const KilledAtLimit = this.#killedAtLimit(nowMs)
+    return {
+      ...(this.#shortage && { MemoryShortage: this.#shortage }),
+      ...(KilledAtLimit.length > 0 && { KilledAtLimit }),
+    }
+  }
+
+  #killedAtLimit(nowMs: number): readonly string[] {
+    const [once, again] = [new Set<string>(), new Set<string>()]
+    for (const { limited = '', atMs } of this.#kills) {
+      const id = nowMs - atMs < REPEATED_KILLS_MS ? CONTAINER_CGROUP.exec(limited)?.[1] : undefined
+      if (id) (once.has(id) ? again : once).add(id)
+    }
+    return [...again].slice(-LIMITS.killedAtLimit).sort()
   }
 
   /** Closes the kernel's log when `signal` aborts. */

@@ -9,6 +9,8 @@ import { causeLine } from '../../../api/observe/task-cause.ts'
 import type { WhyJson, WhyWaitJson } from '../../../api/why.ts'
 import { formatTime } from '../../../lib/time/clock.ts'
 import { scheduleProblem, scheduleWarnings } from '../../cron/schedule-checks.ts'
+import { limitKills } from '../../diagnosis/limit-kills.ts'
+import { isStopOverdue, overdueStopText } from '../../diagnosis/overdue-stop.ts'
 import {
   errorOf,
   lastFailure,
@@ -65,6 +67,10 @@ export function whyService(
       .filter((task) => taskWait(task, nowMs)?.For === 'services')
       .slice(0, 1)
       .map(({ status }) => status.error),
+    ...few(
+      tasks.filter((task) => isStopOverdue(view, task, nowMs)),
+      (task) => overdueStopText(view, task),
+    ),
     ...job.because,
     ...update.because,
     ...rebalancing(view, service, nowMs),
@@ -74,6 +80,7 @@ export function whyService(
       tasks.filter((task) => isLive(task) && task.status.restarts),
       (task) => `${slotName(view, task)} was ${restartsText(task.status.restarts)}`,
     ),
+    ...few(limitKills(view, tasks), (line) => line),
     ...hints(slots),
     ...unready(view, slots),
     ...draining(view, slots),

@@ -1,0 +1,17 @@
+// Tells of a task that runs on, although the kernel keeps killing its other processes, such as a web server's workers.
+
+import type { Task } from '../../api/objects.ts'
+import { bytesSize } from '../../lib/go-text/units.ts'
+import type { StoreView } from '../store/types.ts'
+import { isRunning } from '../tasks/slots.ts'
+import { slotName } from './why-history.ts'
+
+/** One line for each of the tasks that this concerns. */
+export function limitKills(view: StoreView, tasks: readonly Task[]): readonly string[] {
+  return tasks.filter(isRunning).flatMap((task) => {
+    const killed = view.get('node', task.nodeId)?.description.KilledAtLimit
+    if (!killed?.includes(task.status.container?.ContainerID ?? '')) return []
+    const limitBytes = task.spec.Resources?.Limits?.MemoryBytes
+    return `the kernel keeps killing processes of ${slotName(view, task)} at its memory limit${limitBytes ? ` of ${bytesSize(limitBytes)}` : ''}`
+  })
+}
