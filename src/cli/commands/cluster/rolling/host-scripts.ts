@@ -34,7 +34,7 @@ membership() { timeout 10 ${HOST_SWARMCTL} info --format '{{.Swarm.LocalNodeStat
  * Packs the installed files again, because nobody keeps the file of a package that was installed by hand. /etc is left out: dpkg would
  * take the user's settings for the package's, and replace them at the next upgrade.
  */
-const KEEP_INSTALLED = `pack_files() { grep -v -e '^/etc/default' -e '^/\\.\\?$' | while read -r path; do [ -d "$path" ] || [ ! -e "$path" ] || echo ".$path"; done | tar -C / -cf - -T -; }
+const KEEP_INSTALLED = `pack_files() { grep -v -e '^/etc/default' -e '^/etc/needrestart' -e '^/\\.\\?$' | while read -r path; do [ -d "$path" ] || [ ! -e "$path" ] || echo ".$path"; done | tar -C / -cf - -T -; }
 name=$(program | hash_of)
 if dpkg-query -S "$(command -v swarmd)" >/dev/null 2>&1; then
   name=$name.deb
