@@ -119,6 +119,8 @@ export const LEVELS = {
   firstListener: 14,
   /** An older leader would ignore the node on which Compose ran a service, and refuse a deployer's label for `expose`. */
   movedServices: 14,
+  /** A new proxy gets Caddy 2.11.3. An older leader would replace that image with its own default. */
+  proxyImage: 14,
 } as const
 export type Feature = keyof typeof LEVELS
 

@@ -436,4 +436,6 @@ export interface ProxyReport {
   readonly Problem: string
   /** whether the proxy supports all route steps: false with Caddy 2.6; missing below feature level 8 */
   readonly HasAllSteps?: boolean
+  /** the version of Go that the proxy was built with, such as 1.26.0; missing from older workers */
+  readonly GoVersion?: string
 }

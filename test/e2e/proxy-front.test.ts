@@ -147,7 +147,7 @@ soakTest('another header names the client, and only a trusted proxy sets it', { 
 soakTest('an ACME server that the front has redirected to HTTPS gets its answer', { skip }, async (t) => {
   const { sites, store } = labelSites(
     { web: { [HTTP]: 'a.test' } },
-    { cluster: { [`${HTTP}.trusted-proxies`]: FRONT } },
+    { cluster: { [`${HTTP}.trusted-proxies`]: FRONT, [`${HTTP}.acme`]: 'https://acme.test/dir' } },
   )
   await load(sites, { thumbprint: 'thumb', settings: proxySettings(store.cluster()?.spec) })
   for (const scheme of ['http', 'https'])

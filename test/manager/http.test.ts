@@ -3,7 +3,6 @@
 
 import { X509Certificate } from 'node:crypto'
 import { setMaxListeners } from 'node:events'
-import { readFileSync } from 'node:fs'
 import t, { type Test } from 'tap'
 import { packBackup, readBackup } from '../../src/api/backup-archive.ts'
 import { clusterSettingProblem } from '../../src/api/label-checks.ts'
@@ -173,17 +172,22 @@ t.test('the proxy waits for its ports and follows the settings', async (t) => {
   t.equal(proxyService(store), undefined, 'a name does not make a service the proxy')
 })
 
-t.test('a new proxy runs the version that the tests run, and an upgrade replaces no proxy', async (t) => {
+t.test('a new proxy gets the default that every leader keeps, and an upgrade replaces no proxy', async (t) => {
   const { create, set, store } = await start(t)
   const image = () => proxyService(store)?.spec.TaskTemplate?.ContainerSpec?.Image
   await create('a', { [HTTP]: 'a.test' })
-  t.equal(image(), `caddy:${/from_conda caddy (\S+)/.exec(readFileSync('scripts/deps.sh', 'utf8'))?.[1]}`)
+  t.equal(image(), 'caddy:2.11.2')
+  await set({}, 14)
+  t.equal(image(), 'caddy:2.11.2')
+  await set({ [HTTP]: 'off' }, 14)
+  await set({}, 14)
+  t.equal(image(), 'caddy:2.11.3')
   await set({ [`${HTTP}.image`]: 'caddy:2.11' })
   await set({ [`${HTTP}.placement`]: 'node.id!=n2' })
   t.equal(image(), 'caddy:2.11')
   await set({ [`${HTTP}.image`]: 'caddy:next' })
   await set({})
-  t.equal(image(), 'caddy:2.11.2')
+  t.equal(image(), 'caddy:2.11.3')
 })
 
 t.test('keys reach only nodes with a proxy, and a change carries only its host', async (t) => {

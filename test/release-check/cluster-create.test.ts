@@ -168,7 +168,7 @@ t.test('two commands lead from nothing to a site with HTTPS', async (t) => {
 
 async function loadImages(machines: readonly string[]): Promise<void> {
   const input = readFileSync(await buildImages(undefined, 'https'))
-  const load = ['sh', '-ec', 'docker load -q; docker tag caddy:lab caddy:2.11.2']
+  const load = ['sh', '-ec', 'docker load -q; docker tag caddy:lab caddy:2.11.3']
   await Promise.all(machines.map((machine) => must(lab.machine(machine).execArgv(load), { ...LONG, input })))
 }
 

@@ -19,7 +19,7 @@ const TYPING_MS = 6_500
 const CREATE = 'swarmctl cluster create prod root@n1 deploy@n2 root@n3'
 const MOUNT = '-v /var/run/docker.sock:/run/docker.sock'
 const STATE = "docker info -f '{{.Swarm.LocalNodeState}}'"
-const STACK = 'version: "3.8"\nservices: {nap: {image: "caddy:2.11.2", command: [caddy, respond]}}'
+const STACK = 'version: "3.8"\nservices: {nap: {image: "caddy:2.11.3", command: [caddy, respond]}}'
 
 t.setTimeout(12 * WAIT_MS)
 const lab = await DebianLab.up({ name: 'rented', isRouted: true, images: 'https' })
@@ -45,7 +45,7 @@ async function type(line: string): Promise<RunResult> {
   return lab.client(['bash', '--norc', '-c', command], { cwd: folder, timeoutMs: 2 * WAIT_MS })
 }
 
-await onAll(`apt-get install -qq ufw >/dev/null 2>&1; docker tag caddy:lab caddy:2.11.2
+await onAll(`apt-get install -qq ufw >/dev/null 2>&1; docker tag caddy:lab caddy:2.11.3
   ufw default deny incoming; ufw limit ssh; ufw --force enable`)
 appendFileSync(lab.sshConfig, '  RemoteCommand tmux attach\n')
 

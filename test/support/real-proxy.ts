@@ -12,9 +12,10 @@ import type { Test } from 'tap'
 import { findServer } from '../../lab/image-sources.ts'
 import { proxySettings } from '../../src/api/http/proxy-settings.ts'
 import { PROXY_FOLDER, PROXY_START_FILE, type Site, type SitesMessage } from '../../src/api/http/site.ts'
+import type { ProxyReport } from '../../src/api/spec.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import { SystemClock } from '../../src/lib/time/clock.ts'
-import { loadConfig, loadedId } from '../../src/worker/docker/caddy-admin.ts'
+import { goVersion, loadConfig, loadedId, probe } from '../../src/worker/docker/caddy-admin.ts'
 import { TableFolder, tableMount } from '../../src/worker/docker/table-folder.ts'
 import { TaskFiles } from '../../src/worker/docker/task-files.ts'
 import { START_CONFIG } from '../../src/worker/proxy/caddy-config.ts'
@@ -52,6 +53,7 @@ export interface RealProxy {
   /** Forgets all that the worker's process knows. */
   readonly restartWorker: () => Promise<void>
   readonly pid: number
+  readonly report: () => ProxyReport | undefined
 }
 
 export interface ProxyOptions {
@@ -99,6 +101,8 @@ export async function realProxy(
       access: () => ({
         folder: new TableFolder(files, TASK, clock),
         loadedId: (signal) => loadedId(files, TASK, signal),
+        probe: (signal) => probe(files, TASK, signal),
+        goVersion: (signal) => goVersion(files, TASK, signal),
         load: async (config, signal) => {
           await loadConfig(files, TASK, edit(config), signal)
           reloads++
@@ -137,6 +141,7 @@ export async function realProxy(
     pid: caddy.pid ?? 0,
     isOld: isOldCaddy(program),
     reloads: () => reloads,
+    report: () => worker.keeper.report,
     restartWorker: async () => {
       await worker.end()
       worker = startWorker()

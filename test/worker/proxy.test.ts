@@ -10,6 +10,7 @@ import { parseLogLine } from '../../src/worker/proxy/caddy-access-log.ts'
 import { caddyConfig } from '../../src/worker/proxy/caddy-config.ts'
 import { shareLimit } from '../../src/worker/proxy/caddy-handlers.ts'
 import { aboveRegex } from '../../src/worker/proxy/caddy-steps.ts'
+import { PROBE_STATUS } from '../../src/worker/proxy/probe.ts'
 import { ProxyKeeper } from '../../src/worker/proxy/proxy-keeper.ts'
 import { underConditions } from '../../src/worker/proxy/site-rules.ts'
 import { type StreamSourceOptions, streamSource } from '../../src/worker/streams/stream-server.ts'
@@ -25,6 +26,7 @@ const message = (host: string, over: Partial<SitesMessage> = {}): SitesMessage =
   thumbprint: '',
   ...over,
 })
+const SERVING = { loadedId: async () => '', probe: async () => PROBE_STATUS, goVersion: async () => '' }
 const upTo = (count: number): readonly number[] => [...Array(count).keys()]
 
 t.test('Caddy contacts no ACME or OCSP server, and stores no keys', async (t) => {
@@ -81,7 +83,7 @@ t.test('a proxy gets only whole sets, is ready only with one, and a refusal is r
     loaded.push([...new Set(config.match(/\w\.test/g))].join())
   }
   const folder = { secret: undefined, note: undefined, write: async () => {} }
-  const access = () => ({ folder: { ...folder }, load, loadedId: async () => '' })
+  const access = () => ({ folder: { ...folder }, load, ...SERVING })
   const keeper = new ProxyKeeper({ running: () => running, access, onReport: () => {}, clock, log: silentLog })
   const stop = new AbortController()
   const ended = keeper.run(stop.signal)
@@ -113,7 +115,7 @@ t.test('the access log of a Caddy that cannot write one says why it is missing',
     if (config.includes('first_exist_fallback')) throw new CodedError('PROXY_REFUSED', 'unknown try policy')
   }
   const folder = { secret: 'secret', note: undefined, write: async () => {} }
-  const access = () => ({ folder, load, loadedId: async () => '' })
+  const access = () => ({ folder, load, ...SERVING })
   const proxies = new ProxyKeeper({ running: () => ['proxy'], access, onReport: () => {}, clock, log: silentLog })
   const stop = new AbortController()
   const ended = proxies.run(stop.signal)

@@ -43,6 +43,8 @@ export interface Site {
   /** The first route that matches takes the request. */
   readonly routes: readonly SiteRoute[]
   readonly certificate: KeyPair | undefined
+  /** true: the cluster needs no HTTP-01 challenge for this host, so its routes get such requests. Older leaders never set it. */
+  readonly passesChallenges?: boolean
 }
 
 export interface SitesMessage {

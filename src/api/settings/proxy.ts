@@ -7,8 +7,8 @@ import { isImageReference } from '../validation/image-reference.ts'
 import { flag, formatOf, textThat } from './formats.ts'
 import { rowMaker } from './setting.ts'
 
-/** The proxy's default image. scripts/deps.sh names the same version, so that the tests run it. */
-const CADDY_IMAGE = 'caddy:2.11.2'
+/** The proxy's default image: the newest Caddy that changes nothing for applications (see http/caddy-versions.ts). */
+const CADDY_IMAGE = 'caddy:2.11.3'
 
 const row = rowMaker({ scopes: ['cluster'], level: LEVELS.http })
 
@@ -30,7 +30,7 @@ export const PROXY = {
   }),
   image: row({
     label: 'io.swarmctl.http.image',
-    help: 'the image of the proxy; a change replaces the proxies one by one',
+    help: 'the image of the proxy; a change replaces the proxies one by one, and is rolled back if a new one fails',
     format: textThat('an image of Caddy 2.6 or later', [CADDY_IMAGE], isImageReference),
     byDefault: CADDY_IMAGE,
   }),

@@ -2,9 +2,10 @@
 
 import { serves } from '../../api/convergence/slot-task.ts'
 import { storedServiceSpec } from '../../api/defaults.ts'
+import { hasFeature } from '../../api/feature-levels.ts'
 import { type HttpSettings, httpSettings } from '../../api/http/proxy-settings.ts'
 import { PROXY_FOLDER, PROXY_START_FILE } from '../../api/http/site.ts'
-import type { Node, Service } from '../../api/objects.ts'
+import type { Cluster, Node, Service } from '../../api/objects.ts'
 import { PROXY_SERVICE } from '../../api/routes/route.ts'
 import { PROXY } from '../../api/settings/proxy.ts'
 import { SERVICE } from '../../api/settings/services.ts'
@@ -15,7 +16,8 @@ import { checkIngress, checkPorts } from '../addresses/port-checks.ts'
 import type { StoreView } from '../store/types.ts'
 import { hasEndpoints } from '../tasks/serving.ts'
 
-const FORMER_DEFAULT_IMAGE = 'caddy:2.11'
+const OLDER_LEADERS_IMAGE = 'caddy:2.11.2'
+const FORMER_DEFAULT_IMAGES: readonly string[] = ['caddy:2.11', OLDER_LEADERS_IMAGE]
 
 const port = (Protocol: 'tcp' | 'udp', number: number): PortConfig => ({
   Protocol,
@@ -45,10 +47,7 @@ const FIRST_SPEC: ServiceSpec = {
  * The spec of the proxy's service. The cluster's settings decide its image and constraints. A user's other changes to `spec`, such as
  * limits and logging, are kept.
  */
-export function proxySpec(
-  { image, constraints }: HttpSettings,
-  spec: ServiceSpec = storedServiceSpec(FIRST_SPEC, PROXY_SERVICE),
-): ServiceSpec {
+export function proxySpec({ image, constraints }: HttpSettings, spec: ServiceSpec): ServiceSpec {
   const { ContainerSpec, Placement } = spec.TaskTemplate ?? {}
   return {
     ...spec,
@@ -60,6 +59,12 @@ export function proxySpec(
   }
 }
 
+export function newProxySpec(cluster: Cluster | undefined): ServiceSpec {
+  const settings = httpSettings(cluster?.spec)
+  const image = settings.image ?? (hasFeature(cluster, 'proxyImage') ? undefined : OLDER_LEADERS_IMAGE)
+  return proxySpec({ ...settings, image }, storedServiceSpec(FIRST_SPEC, PROXY_SERVICE))
+}
+
 export function followsSettings({ TaskTemplate }: ServiceSpec, { image, constraints }: HttpSettings): boolean {
   const sorted = (list: readonly string[] = []): string => list.toSorted().join()
   const current = TaskTemplate?.ContainerSpec?.Image
@@ -67,11 +72,11 @@ export function followsSettings({ TaskTemplate }: ServiceSpec, { image, constrai
 }
 
 /**
- * The proxy's image: the one that the settings name, or else the default. A proxy that runs the former default image keeps it after an
+ * The proxy's image: the one that the settings name, or else the default. A proxy that runs a former default image keeps it after an
  * upgrade, because its nodes may be unable to pull another image, and an older leader would change it back at each election.
  */
 function wantedImage(named: string | undefined, current: string | undefined): string {
-  return named ?? (current === FORMER_DEFAULT_IMAGE ? current : PROXY.image.byDefault)
+  return named ?? FORMER_DEFAULT_IMAGES.find((former) => former === current) ?? PROXY.image.byDefault
 }
 
 export function proxyService(view: StoreView): Service | undefined {

@@ -4,19 +4,30 @@ import { createHash } from 'node:crypto'
 import { serves } from '../../api/convergence/slot-task.ts'
 import type { Backend, Site, SiteRoute } from '../../api/http/site.ts'
 import { type Route, routeUrl } from '../../api/routes/route.ts'
+import { PROXY } from '../../api/settings/proxy.ts'
+import { settingValue } from '../../api/settings/setting.ts'
+import type { SwarmSpec } from '../../api/spec.ts'
 import type { StoreView } from '../store/types.ts'
+import { namedDirectory } from './order-plan.ts'
 import type { HostRoutes, RouteEntry } from './route-table.ts'
 import { HOST_PREFIX } from './web-certificates.ts'
 
 const MAX_URL = 128
 
 /** What the proxies need for one host; undefined for the short time in which a host with HTTPS has no certificate yet. */
-export function siteOf(view: StoreView, host: string, { entries, certificate }: HostRoutes): Site | undefined {
+export function siteOf(view: StoreView, host: string, hostRoutes: HostRoutes): Site | undefined {
+  const { entries, certificate } = hostRoutes
   const active = entries.filter(({ isActive }) => isActive)
   const routes = active.flatMap((entry) => siteRoute(view, entry, active) ?? [])
-  if (certificate === 'none') return { host, routes, certificate: undefined }
+  const site = { host, routes, passesChallenges: !isChallenged(view.cluster()?.spec, hostRoutes) }
+  if (certificate === 'none') return { ...site, certificate: undefined }
   const pair = typeof certificate === 'object' ? certificate : view.get('certificate', `${HOST_PREFIX}${host}`)
-  return pair && { host, routes, certificate: { certPem: pair.certPem, keyPem: pair.keyPem } }
+  return pair && { ...site, certificate: { certPem: pair.certPem, keyPem: pair.keyPem } }
+}
+
+/** Whether the cluster orders the host's certificate with the HTTP-01 challenge. */
+function isChallenged(spec: SwarmSpec | undefined, routes: HostRoutes): boolean {
+  return namedDirectory(spec, routes) !== undefined && settingValue(PROXY.acmeDnsHook, spec?.Labels) === undefined
 }
 
 /**

@@ -19,6 +19,7 @@ import { clockProblems, memoryProblems, nodeFaults } from './node-faults.ts'
 import { absentNodes, bypassedTasks, clonedNodes, noLeader, silentNodes } from './nodes.ts'
 import { pathProblems } from './paths.ts'
 import { oneLine, type ProblemFacts } from './problem.ts'
+import { proxyHints } from './proxy-hints.ts'
 import { type ReplicaCount, replicaCount } from './replica-count.ts'
 import { rolloutHints } from './rollout-hints.ts'
 import { routeProblems, serviceProblem } from './services.ts'
@@ -51,7 +52,9 @@ export function* clusterStatus(view: StoreView, facts: ProblemFacts, stacks?: re
   const problems = listed(view, facts, evaluated, stacks)
   const hints = facts.hasLeader
     ? [
-        ...(stacks ? [] : [...rolloutHints(view), ...encryptionHints(view), ...emptiedHints(view)]),
+        ...(stacks
+          ? []
+          : [...rolloutHints(view), ...encryptionHints(view), ...emptiedHints(view), ...proxyHints(view)]),
         ...backupHints(view, stacks),
         ...memoryHints(view, counts),
         ...moveHints(view, counts, nowMs),

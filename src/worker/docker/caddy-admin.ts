@@ -3,13 +3,14 @@
 import { constants } from 'node:fs'
 import { chown, mkdir, open, rename } from 'node:fs/promises'
 import { request } from 'node:http'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import { PROXY_FOLDER, PROXY_START_FILE } from '../../api/http/site.ts'
 import type { ContainerSpec } from '../../api/spec.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { responseTo } from '../../lib/net/http-exchange.ts'
 import { LOG_FOLDER } from '../proxy/caddy-access-log.ts'
 import { ADMIN_SOCKET, START_CONFIG } from '../proxy/caddy-config.ts'
+import { PROBE_HOST, PROBE_SOCKET } from '../proxy/probe.ts'
 import type { FileMount } from './container-body.ts'
 import type { EngineSecurity } from './describe-engine.ts'
 import type { TaskFiles } from './task-files.ts'
@@ -19,6 +20,7 @@ const O_PATH = 0o10000000
 const TIMEOUT_MS = 60_000
 /** Only the last MAX_ERROR characters of Caddy's answer are kept, because its errors name their cause last. */
 const MAX_ERROR = 300
+const MAX_ANSWER = 65_536
 /** This setting for Caddy halves the time that Go's garbage collector takes, and costs about 20 MiB of memory. */
 const FEWER_COLLECTIONS = 'GOGC=200'
 
@@ -63,27 +65,51 @@ export async function loadedId(files: TaskFiles, taskId: string, signal: AbortSi
   return (await ask(files, taskId, { method: 'GET', path: '/config/@id' }, signal)).replaceAll('"', '')
 }
 
-/** Sends a request to Caddy's admin API, and returns the last MAX_ERROR characters of the answer. */
-async function ask(
-  files: TaskFiles,
-  taskId: string,
-  { method, path, body }: { readonly method: string; readonly path: string; readonly body?: string },
+/** The version of Go that Caddy was built with; empty if its metrics lack it. @throws like `loadConfig` */
+export async function goVersion(files: TaskFiles, taskId: string, signal: AbortSignal): Promise<string> {
+  const metrics = await ask(files, taskId, { method: 'GET', path: '/metrics' }, signal)
+  return /^go_info\{version="go(\d{1,3}(?:\.\d{1,3}){1,2})/m.exec(metrics)?.[1] ?? ''
+}
+
+/** The status of the answer to a request for the trial route. */
+export async function probe(files: TaskFiles, taskId: string, signal: AbortSignal): Promise<number> {
+  const socket = join(proxyFolderOf(files, taskId), PROBE_SOCKET)
+  return (await exchange(socket, PROBE_HOST, { method: 'GET', path: '/' }, signal)).status
+}
+
+interface Question {
+  readonly method: string
+  readonly path: string
+  readonly body?: string
+}
+
+/** Sends a request to Caddy's admin API, and returns the answer. */
+async function ask(files: TaskFiles, taskId: string, question: Question, signal: AbortSignal): Promise<string> {
+  const socket = join(proxyFolderOf(files, taskId), ADMIN_SOCKET)
+  const { status, text } = await exchange(socket, '127.0.0.1', question, signal)
+  if (status !== 200) throw new CodedError('PROXY_REFUSED', text.slice(-MAX_ERROR))
+  return text
+}
+
+async function exchange(
+  socket: string,
+  host: string,
+  { method, path, body }: Question,
   signal: AbortSignal,
-): Promise<string> {
+): Promise<{ readonly status: number; readonly text: string }> {
   // Open the socket's file without following symlinks: the container can write to the folder, and could plant a link to another socket of
   // the host. Connecting through the descriptor's path in /proc also avoids the length limit of socket paths.
-  const file = await open(join(proxyFolderOf(files, taskId), ADMIN_SOCKET), O_PATH | constants.O_NOFOLLOW)
+  const file = await open(socket, O_PATH | constants.O_NOFOLLOW)
   try {
-    if (!(await file.stat()).isSocket()) throw new CodedError('PROXY_REFUSED', `${ADMIN_SOCKET} is not a socket`)
-    const headers = { host: '127.0.0.1', 'content-type': 'application/json' }
+    if (!(await file.stat()).isSocket()) throw new CodedError('PROXY_REFUSED', `${basename(socket)} is not a socket`)
+    const headers = { host, 'content-type': 'application/json' }
     const options = { socketPath: `/proc/self/fd/${file.fd}`, method, path, headers }
     const sent = request({ ...options, signal, agent: false, timeout: TIMEOUT_MS })
     sent.on('timeout', () => sent.destroy(new Error('Caddy does not answer')))
     const answer = await responseTo(sent, body)
     let text = ''
-    for await (const chunk of answer.setEncoding('utf8')) text = `${text}${chunk as string}`.slice(-MAX_ERROR)
-    if (answer.statusCode !== 200) throw new CodedError('PROXY_REFUSED', text.trim())
-    return text.trim()
+    for await (const chunk of answer.setEncoding('utf8')) text = `${text}${chunk as string}`.slice(-MAX_ANSWER)
+    return { status: answer.statusCode ?? 0, text: text.trim() }
   } finally {
     await file.close()
   }

@@ -38,7 +38,15 @@ import {
   concernsPlainContainer,
   idsByPartName,
 } from './attachments-in-use.ts'
-import { loadConfig, loadedId, proxyContainerSpec, proxyFolder, proxyFolderOf } from './caddy-admin.ts'
+import {
+  goVersion,
+  loadConfig,
+  loadedId,
+  probe,
+  proxyContainerSpec,
+  proxyFolder,
+  proxyFolderOf,
+} from './caddy-admin.ts'
 import { composeContainers } from './compose-containers.ts'
 import {
   bindsEngineSocket,
@@ -696,6 +704,8 @@ export class DockerExecutor implements Executor {
     return {
       folder: new TableFolder(this.#files, taskId, this.#options.clock),
       load: (config, signal) => this.#reloadProxy(taskId, config, signal),
+      probe: (signal) => probe(this.#files, taskId, signal),
+      goVersion: (signal) => goVersion(this.#files, taskId, signal),
       loadedId: async (signal) => {
         // Opened here because each swarmd process calls `loadedId` first, even if the proxy is already running.
         await this.#passwords.open(taskId, proxyFolderOf(this.#files, taskId))

@@ -14,11 +14,14 @@ import {
   certificateAutomation,
   certificateServer,
   hasOddNames,
+  ifChallenged,
   type Lookup,
   lookupRoutes,
   namedRoutes,
 } from './caddy-lookup.ts'
 import { answer, type CaddyRoute, type Dialect } from './caddy-routes.ts'
+import { PROBE_SERVER, PROBE_UNLOGGED } from './probe.ts'
+import { answersChallenges } from './site-rules.ts'
 
 const STATUS = '{http.error.status_code}'
 
@@ -83,8 +86,16 @@ export function caddyConfig(
     .filter((site) => !lookup || hasOddNames(site))
     .map((site) => (isBlind ? withClosedAllowLists(site) : site))
     .sort((a, b) => compareText(a.host, b.host))
-  const first = [...(logsAccess ? [LOG_FIELDS] : []), ...frontRoutes(settings, dialect), forwardedHeaders(settings)]
-  const challenge = thumbprint ? [challengeRoute(thumbprint)] : []
+  const first = [
+    ...(logsAccess ? [LOG_FIELDS, PROBE_UNLOGGED] : []),
+    ...frontRoutes(settings, dialect),
+    forwardedHeaders(settings),
+  ]
+  const host = sites.filter(answersChallenges).map((site) => site.host)
+  const ifOwn = lookup ? ifChallenged : (handle: readonly object[]) => [{ match: [{ host }], handle }]
+  const challenge = challengeRoutes(thumbprint, ifOwn)
+  // The ACME server may ask for a new host before this proxy has its site.
+  const unrouted = challengeRoutes(thumbprint, (handle) => [{ handle }])
   const pairs = new Map(
     sites.flatMap(({ certificate }) => (certificate ? [[certificate.certPem, certificate.keyPem] as const] : [])),
   )
@@ -101,9 +112,15 @@ export function caddyConfig(
     }
   }
   const http = {
-    ...server((routesOf) => [...challenge, ...ifFrontHasHttps(settings, () => routesOf('https')), ...routesOf('http')]),
+    ...server((routesOf) => [
+      ...challenge,
+      ...ifFrontHasHttps(settings, () => routesOf('https')),
+      ...routesOf('http'),
+      ...unrouted,
+    ]),
     ...frontFields(settings, []),
     listen: [':80'],
+    // With h2c, Go before 1.26.6 never closes a silent connection (GO-2026-6089). Without it, clients that speak only h2c would fail.
     protocols: ['h1', 'h2', 'h2c'],
   }
   const https = {
@@ -118,7 +135,7 @@ export function caddyConfig(
     ...START_CONFIG,
     logging: { logs: { ...LOGS, access: logsAccess ? ACCESS_LOG : undefined } },
     apps: {
-      http: { servers: { http, https, certificates: lookup && certificateServer(lookup) } },
+      http: { servers: { http, https, probe: PROBE_SERVER, certificates: lookup && certificateServer(lookup) } },
       tls: {
         certificates: { load_pem },
         automation: lookup && certificateAutomation(lookup),
@@ -128,10 +145,16 @@ export function caddyConfig(
   }
 }
 
-/** Answers any HTTP-01 challenge (RFC 8555 §8.3). That is safe, since only the owner of the account's key can use the answer. */
-function challengeRoute(thumbprint: string): CaddyRoute {
-  return {
-    match: [{ path_regexp: { name: 'acme', pattern: String.raw`^/\.well-known/acme-challenge/([\w-]+)$` } }],
-    handle: [answer(200, `{http.regexp.acme.1}.${thumbprint}`)],
-  }
+/**
+ * Answers an HTTP-01 challenge (RFC 8555 §8.3) with any token. That is safe, since only the owner of the account's key can use the answer.
+ * @param where the routes that choose which challenges get the answer
+ */
+function challengeRoutes(
+  thumbprint: string,
+  where: (handle: readonly object[]) => readonly CaddyRoute[],
+): readonly CaddyRoute[] {
+  if (!thumbprint) return []
+  const match = [{ path_regexp: { name: 'acme', pattern: String.raw`^/\.well-known/acme-challenge/([\w-]+)$` } }]
+  const routes = where([answer(200, `{http.regexp.acme.1}.${thumbprint}`)])
+  return [{ match, handle: [{ handler: 'subroute', routes }] }]
 }

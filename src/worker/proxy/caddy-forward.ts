@@ -4,6 +4,7 @@ import { HOLD_MAX_MS } from '../../api/data-plane.ts'
 import { BACKEND_SUFFIX, HELD_PREFIX } from '../../api/http/backend-address.ts'
 import { STICKY_COOKIE } from '../../api/http/route-labels.ts'
 import type { Backend } from '../../api/http/site.ts'
+import { quoted } from '../../api/routes/go-regex.ts'
 import { type Peer, type Trust, UNAVAILABLE } from '../../api/routes/route.ts'
 import { ONLY_CLIENT } from './caddy-front.ts'
 import type { HeaderChanges } from './caddy-headers.ts'
@@ -214,6 +215,15 @@ export function adoptSharedCookie(backend: Backend): readonly CaddyRoute[] {
       handle: [{ handler: 'headers', request: { replace: { Cookie: [rename] } } }],
     },
   ]
+}
+
+/** Removes the attributes that Caddy adds to the sticky cookie since 2.11.3. `HttpOnly` would hide the cookie from an application's scripts. */
+export function plainStickyCookie({ sticky }: Backend): readonly CaddyRoute[] {
+  if (!sticky) return []
+  const cookie = String.raw`(?:${quoted(sticky)}|${STICKY_COOKIE}_\w+)=[0-9a-f]{64}; Path=/`
+  const search_regexp = `^(${cookie}); HttpOnly(?:; SameSite=Lax|(; Secure; SameSite=None))$`
+  const replace = { 'Set-Cookie': [{ search_regexp, replace: '$1$2' }] }
+  return [{ handle: [{ handler: 'headers', response: { deferred: true, replace } }] }]
 }
 
 /** The name of a service's sticky cookie. Services can share a host, so each gets its own name, unless the user has chosen one. */

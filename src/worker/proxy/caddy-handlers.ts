@@ -3,7 +3,7 @@
 import { STICKY_COOKIE } from '../../api/http/route-labels.ts'
 import type { Backend, SiteRoute } from '../../api/http/site.ts'
 import { logAs } from './caddy-access-log.ts'
-import { adoptSharedCookie, type Forwarding, forward, hasCookieOf } from './caddy-forward.ts'
+import { adoptSharedCookie, type Forwarding, forward, hasCookieOf, plainStickyCookie } from './caddy-forward.ts'
 import { lateChanges } from './caddy-headers.ts'
 import type { CaddyRoute, Dialect } from './caddy-routes.ts'
 import { stepRoutes } from './caddy-steps.ts'
@@ -16,6 +16,7 @@ export function routeHandlers({ url, steps, backend, canary }: SiteRoute, dialec
     { handle: [logAs({ route: url ?? '', service: backend.service ?? '' })] },
     ...steps.flatMap((step, index) => stepRoutes(step, index, dialect)),
     ...adoptSharedCookie(main),
+    ...plainStickyCookie(main),
     ...(canary ? canaryRoutes(main, canary, dialect, forwarding) : []),
     { handle: forward(main, dialect, forwarding) },
   ]

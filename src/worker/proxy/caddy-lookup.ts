@@ -48,6 +48,11 @@ export function lookupRoutes(scheme: SiteRoute['scheme']): readonly CaddyRoute[]
   return [readHost(), at(NAME), at(WILDCARD), at(EVERY_HOST)]
 }
 
+/** Routes that run the handlers if the table says that the proxy answers the ACME challenges of the request's host. */
+export function ifChallenged(handle: readonly object[]): readonly CaddyRoute[] {
+  return [readHost(), { match: [{ file: { root: `${TABLE_FOLDER}/challenges`, try_files: [NAME] } }], handle }]
+}
+
 export function namedRoutes({ chains }: Lookup): object {
   const field = (name: (typeof ENTRY_FIELDS)[number]): string => `{http.regexp.entry.${ENTRY_FIELDS.indexOf(name) + 1}}`
   const pattern = `^${ENTRY_FIELDS.map(() => '([^|]*)').join(String.raw`\|`)}(?P<values>(?:\\|.*)?)$`

@@ -6,6 +6,7 @@ import { promisify } from 'node:util'
 import { errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import { type Clock, sleep } from '../../lib/time/clock.ts'
+import { PROBE_ADDRESS } from './probe.ts'
 
 export interface HoldOptions {
   /** path of the network namespace of the proxy's container */
@@ -20,7 +21,11 @@ const TABLE = `table ${NAME}`
 /** The nftables script that drops new connections. The ports in its set expire, so they open again even if swarmd dies during a reload. */
 const HOLD = `${TABLE}; delete ${TABLE}; ${TABLE} {
   set ports { type inet_service; timeout 5s; elements = { 80, 443 }; }
-  chain input { type filter hook input priority filter; tcp flags & (syn | ack) == syn tcp dport @ports counter drop; }
+  chain input {
+    type filter hook input priority filter;
+    ip daddr ${PROBE_ADDRESS} accept;
+    tcp flags & (syn | ack) == syn tcp dport @ports counter drop;
+  }
 }`
 const RENEW = `flush set ${NAME} ports; add element ${NAME} ports { 80, 443 }`
 const CLIENTS: readonly string[] = [

@@ -4,11 +4,13 @@
 import { DEFAULT_PROXY_SETTINGS, hasUpstreamProxy } from '../../api/http/proxy-settings.ts'
 import type { Site, SitesMessage } from '../../api/http/site.ts'
 import type { ProxyReport } from '../../api/spec.ts'
+import { poll } from '../../lib/async/poll.ts'
 import { untilAborted } from '../../lib/async/scope.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import { type Clock, sleep } from '../../lib/time/clock.ts'
 import { type ProxyAccess, stepAborted, taskFailed } from '../executor.ts'
+import { PROBE_STATUS } from './probe.ts'
 import { type Frame, ProxyLoader } from './proxy-loader.ts'
 
 export interface ProxyKeeperOptions {
@@ -22,17 +24,22 @@ export interface ProxyKeeperOptions {
 }
 
 interface ProxyState {
+  readonly access: ProxyAccess | undefined
   readonly loader: ProxyLoader | undefined
   /** the last value of `#revision` whose configuration Caddy has accepted or refused */
   revision: number
   /** the thumbprint of the ACME account's key in Caddy's configuration; undefined until Caddy has accepted a configuration */
   thumbprint: string | undefined
   problem: string
+  /** the version of Go that Caddy was built with; undefined until it is known */
+  goVersion?: string | undefined
 }
 
 const START_POLL_MS = 25
 const START_TIMEOUT_MS = 60_000
 const RETRY_MS = 1_000
+/** A reload may disturb a single probe. */
+const PROBING = { everyMs: 250, withinMs: 5_000 } as const
 
 export class ProxyKeeper {
   readonly #options: ProxyKeeperOptions
@@ -81,7 +88,7 @@ export class ProxyKeeper {
   }
 
   /**
-   * Waits until a started proxy has the current routes, because it gets requests as soon as its task counts as running. Also resolves if
+   * Waits until a started proxy has the current routes and serves them, because it gets requests as soon as its task counts as running. Also resolves if
    * the container ends.
    * @throws {CodedError} TASK_FAILED, STEP_ABORTED
    */
@@ -92,7 +99,7 @@ export class ProxyKeeper {
     while (running().includes(taskId)) {
       const state = this.#proxies.get(taskId)
       const hasAnswered = state !== undefined && state.revision >= revision
-      if (hasAnswered && state.thumbprint !== undefined) return
+      if (hasAnswered && state.thumbprint !== undefined) return this.#probe(taskId, state, signal)
       if (signal.aborted) throw stepAborted()
       if (hasAnswered || clock.nowMs() > deadlineMs)
         throw taskFailed(state?.problem || 'no manager has sent the routes')
@@ -115,6 +122,20 @@ export class ProxyKeeper {
     }
   }
 
+  async #probe(taskId: string, { access }: ProxyState, signal: AbortSignal): Promise<void> {
+    if (!access) return
+    const { clock, running } = this.#options
+    let outcome = ''
+    const isOver = await poll(clock, { ...PROBING, signal }, async () => {
+      const status = await access.probe(signal).catch(errorMessage)
+      outcome = typeof status === 'number' ? `status ${status}` : status
+      return status === PROBE_STATUS || !running().includes(taskId)
+    })
+    if (signal.aborted) throw stepAborted()
+    if (!isOver)
+      throw taskFailed(`the proxy has accepted the routes, but does not serve them: a trial request got ${outcome}`)
+  }
+
   async #configure(taskId: string, signal: AbortSignal): Promise<void> {
     const state = this.#proxies.get(taskId) ?? this.#newState(taskId)
     this.#proxies.set(taskId, state)
@@ -122,6 +143,8 @@ export class ProxyKeeper {
     if (!this.#isWhole || state.revision === revision) return
     try {
       await state.loader?.apply(sites, frame, signal)
+      // The version is only for a hint, so a Caddy that does not tell it still serves.
+      state.goVersion ??= await state.access?.goVersion(signal).catch(() => undefined)
       const lacking =
         state.loader?.dialect === '2.6' &&
         sites.find(({ routes }) => routes.some(({ backend }) => backend.proxyProtocol))
@@ -139,14 +162,19 @@ export class ProxyKeeper {
 
   #newState(taskId: string): ProxyState {
     const access = this.#options.access(taskId)
-    return { loader: access && new ProxyLoader(access), revision: 0, thumbprint: undefined, problem: '' }
+    return { access, loader: access && new ProxyLoader(access), revision: 0, thumbprint: undefined, problem: '' }
   }
 
   #publish(): void {
     const states = [...this.#proxies.values()].filter(({ revision }) => revision > 0)
     const worst = states.find(({ problem }) => problem !== '') ?? states[0]
     const HasAllSteps = states.every(({ loader }) => loader?.dialect !== '2.6')
-    const report = worst && { Thumbprint: worst.thumbprint ?? '', Problem: worst.problem, HasAllSteps }
+    const report = worst && {
+      Thumbprint: worst.thumbprint ?? '',
+      Problem: worst.problem,
+      HasAllSteps,
+      ...(worst.goVersion && { GoVersion: worst.goVersion }),
+    }
     if (JSON.stringify(report) === JSON.stringify(this.#report)) return
     if (report?.Problem) this.#options.log.warn({ reason: report.Problem }, 'the HTTP proxy does not serve all routes')
     this.#report = report

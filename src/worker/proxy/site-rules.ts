@@ -44,6 +44,11 @@ export function siteRules(site: Site, scheme: SiteRoute['scheme'], dialect: Dial
   return { rules, refusesDots }
 }
 
+/** Whether the proxy answers the host's HTTP-01 challenges itself. No certificate for a wildcard is issued that way. */
+export function answersChallenges({ host, passesChallenges }: Site): boolean {
+  return !passesChallenges && host !== '' && !host.startsWith('*')
+}
+
 type Reading = 'traefik' | 'application'
 
 /**

@@ -4,6 +4,7 @@
 //   hosts/SCHEME/HOST/ENTRY   the first entry of a host; `+.example.com` for a wildcard, `+` for every host
 //   links/N/ID/ENTRY          all other entries, each spread over N levels of names. ID is a hash of the entry
 //   certificates/HOST         certificate and key
+//   challenges/HOST           exists if the proxy answers the host's ACME challenges
 //
 // An entry tests the path, may run a chain (chains.ts), and links to the next entry for either result. Linked entries never change,
 // so a request sees all old routes of its host or all new ones.
@@ -16,7 +17,7 @@ import { groupBy } from '../../lib/collections/group-by.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import type { Dialect } from './caddy-routes.ts'
 import { type Chain, chainOf, hashOf } from './chains.ts'
-import { PATH_ENDS, type Rule, siteRules } from './site-rules.ts'
+import { answersChallenges, PATH_ENDS, type Rule, siteRules } from './site-rules.ts'
 
 export interface TableFiles {
   /** the content of each file, by path; an entry comes after the entries that it links to, so that they are written first */
@@ -80,6 +81,7 @@ export function tableFiles(site: Site, dialect: Dialect): TableFiles {
 
   if (site.certificate)
     files.set(`certificates/${hostKey(site.host)}`, `${site.certificate.certPem}\n${site.certificate.keyPem}`)
+  if (answersChallenges(site)) files.set(`challenges/${site.host}`, '')
   for (const scheme of ['http', 'https'] as const) {
     const { rules, refusesDots } = siteRules(site, scheme, dialect)
     const first = tree(
@@ -153,7 +155,8 @@ export function otherNames(sites: readonly Site[]): readonly Site[] {
 
 function sitesOf(certificate: KeyPair): readonly Site[] {
   const sites =
-    sitesOfPairs.get(certificate) ?? dnsNamesOf(certificate).map((host): Site => ({ host, routes: [], certificate }))
+    sitesOfPairs.get(certificate) ??
+    dnsNamesOf(certificate).map((host): Site => ({ host, routes: [], certificate, passesChallenges: true }))
   sitesOfPairs.set(certificate, sites)
   return sites
 }

@@ -2,6 +2,7 @@
 
 import type { InfoJson, NodeJson, SwarmJson } from '../../../api/docker-json.ts'
 import { CLUSTER } from '../../../api/settings/cluster.ts'
+import { PROXY } from '../../../api/settings/proxy.ts'
 import type { Command, Context } from '../../command.ts'
 import type { ApiClient } from '../../docker/client.ts'
 import { CliError } from '../../line/cli-error.ts'
@@ -37,6 +38,7 @@ import {
   updateSwarm,
 } from './flags.ts'
 import { importCommand } from './import/command.ts'
+import { awaitProxyImage } from './proxy-image.ts'
 
 /** The default of --await-nodes, in nanoseconds like the durations of flags. */
 const DEFAULT_AWAIT_NS = 10 * 60 * 1e9
@@ -265,6 +267,8 @@ async function update(context: Context, flags: Flags): Promise<void> {
   const { label } = CLUSTER.encryption
   const isEnded = before.Labels?.[label] === 'on' && after.Labels?.[label] !== 'on'
   if (isEnded || flags.list('label-add').includes(`${label}=on`)) await awaitEncryption(context, client)
+  const image = after.Labels?.[PROXY.image.label]
+  if (image && image !== before.Labels?.[PROXY.image.label]) await awaitProxyImage(context, image)
 }
 
 async function unlock(context: Context): Promise<void> {

@@ -1,0 +1,88 @@
+// What must hold with each version of the real Caddy. test/soak/proxy-image.test.ts runs this file with Debian sid's.
+
+import { once } from 'node:events'
+import { connect as connectHttp2 } from 'node:http2'
+import { connect } from 'node:net'
+import t from 'tap'
+import { findServer } from '../../lab/image-sources.ts'
+import { faultyProtocols } from '../../src/api/http/caddy-versions.ts'
+import { TABLE_FOLDER } from '../../src/worker/proxy/caddy-lookup.ts'
+import { labelSites } from '../support/label-sites.ts'
+import { enterOwnNetwork } from '../support/own-network.ts'
+import { ask, isOldCaddy, realProxy } from '../support/real-proxy.ts'
+import { soakTest } from '../support/soak.ts'
+
+enterOwnNetwork()
+t.setTimeout(300_000)
+const HTTP = 'io.swarmctl.http'
+const caddy = findServer('caddy')
+const current = { skip: isOldCaddy() && 'Caddy 2.6 has no table, and sets no attributes of a cookie' }
+
+for (const hasTable of [true, false])
+  t.test(
+    `only challenges for the cluster's own hosts are answered, ${hasTable ? 'with' : 'without'} a table`,
+    async (t) => {
+      const { tasks, load } = await realProxy(t, caddy, { hasTable })
+      await tasks.start('mail', (_request, response) => response.end('own'))
+      const services = {
+        mail: { [HTTP]: 'http://mail.test,secure.test,http://*.wild.test', [`${HTTP}.acme`]: 'off' },
+        shop: { [HTTP]: 'shop.test,shop.wild.test' },
+      }
+      const answerTo = async (origin: string) => {
+        const { status, body } = await ask(`${origin}/.well-known/acme-challenge/x`)
+        return body || status
+      }
+      const acme = { [`${HTTP}.acme`]: 'https://acme.test/dir' }
+      const { sites } = labelSites(services, { cluster: acme })
+      await load(sites, { thumbprint: 'thumb' })
+      for (const origin of ['http://mail.test', 'http://MAIL.test.:80', 'http://a.wild.test', 'https://secure.test'])
+        t.equal(await answerTo(origin), 'own', origin)
+      t.equal(await answerTo('http://secure.test'), 308)
+      for (const origin of ['http://shop.test', 'http://shop.wild.test', 'http://not-here-yet.test'])
+        t.equal(await answerTo(origin), 'x.thumb', origin)
+
+      await load(labelSites(services, { cluster: { ...acme, [`${HTTP}.acme.dns-hook`]: '/hook' } }).sites, {
+        thumbprint: 'thumb',
+      })
+      t.equal(await answerTo('http://shop.test'), 308, 'the cluster orders through DNS')
+      await load(
+        sites.map(({ passesChallenges: _, ...site }) => site),
+        { thumbprint: 'thumb' },
+      )
+      t.equal(await answerTo('http://shop.test'), 'x.thumb', 'an older leader marks no site')
+    },
+  )
+
+t.test('port 80 speaks HTTP/2, and closes a silent connection unless status warns of its Go', async (t) => {
+  const edit = (config: string) => config.replaceAll('"read_header_timeout":"1m"', '"read_header_timeout":"2s"')
+  const { tasks, serve, report } = await realProxy(t, caddy, { edit })
+  await tasks.start('web', (_request, response) => response.end())
+  await serve({ web: { [HTTP]: 'http://a.test' } })
+  const session = connectHttp2('http://127.0.0.1')
+  t.match(await once(session.request({ ':authority': 'a.test' }), 'response'), [{ ':status': 200 }])
+  session.destroy()
+
+  t.match(report()?.GoVersion, /^1\.\d+/)
+  if (faultyProtocols('', report()?.GoVersion).includes('TLS')) return // the same versions of Go have GO-2026-6089
+  for (const start of ['', 'PRI * ']) {
+    const socket = connect(80, '127.0.0.1').resume()
+    socket.write(start)
+    await t.resolves(once(socket, 'close'), 'a silent connection ends')
+  }
+})
+
+t.test('scripts can read the sticky cookie, and the cookies of a task keep their attributes', current, async (t) => {
+  const { tasks, serve } = await realProxy(t)
+  const own = 'own=1; Path=/; HttpOnly; SameSite=Lax'
+  await tasks.start('web', (_request, response) => response.setHeader('Set-Cookie', own).end())
+  await serve({ web: { [HTTP]: 'http://a.test,b.test', [`${HTTP}.sticky`]: 'on' } })
+  const cookies = async (url: string) =>
+    (await ask(url)).headers['set-cookie']?.map((line) => line.replace(/^\w+=\w{64}/, ''))
+  t.same(await cookies('http://a.test'), ['; Path=/', own])
+  t.same(await cookies('https://b.test'), ['; Path=/; Secure; SameSite=None', own])
+})
+
+soakTest('a proxy that accepts its routes but does not find them fails its start', current, async (t) => {
+  const edit = (config: string) => config.replaceAll(TABLE_FOLDER, '/nowhere')
+  await t.rejects(realProxy(t, caddy, { edit }), { code: 'TASK_FAILED', message: /does not serve them.*status 404/ })
+})
