@@ -222,8 +222,10 @@ async function printGaps(t: Pick<Test, 'comment'>, when: string): Promise<void> 
   if (gaps) t.comment(`${when} (vote, result): ${(await gaps.seconds()).join(', ')}`)
 }
 
-/** The engine refuses to leave until its demotion has reached it. */
+/** Swarm goes on counting a task whose end the node has not reported. The engine refuses to leave until its demotion has reached it. */
 async function leave(host: LabHost): Promise<void> {
+  const states = () => docker(n1, 'node', 'ps', '--format', '{{.CurrentState}}', host.name)
+  await waitFor(`the tasks of ${host.name} end`, async () => !(await states()).includes('Running'), WAIT_MS)
   await docker(n1, 'node', 'demote', host.name)
   await waitFor(`${host.name} leaves`, () => docker(host, 'swarm', 'leave'), WAIT_MS)
 }
