@@ -166,16 +166,20 @@ export class ManagerRole {
   }
 
   async #prepare(change: (local: LocalManager) => Promise<void>): Promise<void> {
-    const local = await this.#createManager(undefined)
-    // The control port is opened before the manager's state is written to disk, because opening it is the step that fails most often.
-    await local.listen()
     try {
-      await change(local)
+      const local = await this.#createManager(undefined)
+      // The control port is opened before the manager's state is written to disk, because opening it is the step that fails most often.
+      await local.listen()
+      await change(local).catch(async (error: unknown) => {
+        await local.stopListening()
+        throw error
+      })
+      this.#local = local
     } catch (error) {
-      await local.stopListening()
+      // Otherwise the reserve would be written into the folder that the caller now deletes.
+      await this.#options.disk.leaveReserve()
       throw error
     }
-    this.#local = local
   }
 
   /** Runs until the signal aborts, the node is demoted, or the consensus group has removed this member. */
