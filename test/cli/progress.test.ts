@@ -213,7 +213,7 @@ function waiting(readings: readonly { readonly state: string; readonly tasks: re
     if (path === '/tasks') return tasks
     if (path === '/nodes') {
       at++
-      return [{ ID: 'n1', Status: { State: 'ready' } }]
+      return [{ ID: 'n1', Spec: { Availability: 'active' }, Status: { State: 'ready' } }]
     }
     return service({ Replicated: { Replicas: 1 } }, { UpdateStatus: { State: state, Message: `it is ${state}` } })
   }

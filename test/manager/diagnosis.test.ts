@@ -146,7 +146,7 @@ t.test('an update that holds says for what', async (t) => {
       waitsFor: 'image',
     },
   }))
-  t.match(why(c).Because.join(), /runs on until the node of its successor has the image/)
+  t.match(why(c).Because.join(), /the update waits until the node of the next new task has the image/)
   t.same(listed(c, { nowMs: c.clock.wallMs() + 60_000 }), [], 'a pull takes its time')
   t.match(listed(c, { nowMs: c.clock.wallMs() + 360_000 }), [/the update of web waits for its image/])
 })

@@ -118,6 +118,7 @@ export const WRITTEN: readonly Setting[] = [
     'the object’s node, in listings of the whole cluster; images have it too',
   ),
   own('io.swarmctl.networks', ['container'], 'how many networks the container needs before it may start'),
+  own('io.swarmctl.log-options', ['container'], 'the container has log options that name no driver'),
   own('io.swarmctl.name-server', ['container'], 'the name server that swarmd has added to a plain container'),
   own('io.swarmctl.cluster-socket', ['container'], 'that a plain container has the cluster’s Docker socket'),
   own('io.swarmctl.ports', ['container', 'endpoint'], 'the container’s host-mode ports'),
