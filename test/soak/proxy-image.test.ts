@@ -59,6 +59,12 @@ t.test('the image of a running proxy', async (t) => {
     t.ok(await serves())
   }
 
+  const interrupted = change('idle')
+  const state = () => web.swarmctl('service', 'inspect', '-f', '{{.UpdateStatus.State}}', 'swarmctl_proxy')
+  await cluster.waitFor('the update', async () => (await state()).trim() === 'updating', options.timeoutMs)
+  t.equal((await change('idle')).code, 1, 'the same command, typed again, follows the update too')
+  await interrupted
+
   t.match(await change('sid'), { code: 0, stderr: /underscore/ })
   t.notSame(await web.tasks('swarmctl_proxy', 1), before)
   t.ok(await serves())

@@ -6,6 +6,7 @@ import { failureHint } from '../../api/convergence/slot-condition.ts'
 import { LISTEN_MAX_MS } from '../../api/listening.ts'
 import type { Release, Service, Task } from '../../api/objects.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'
+import { PROXY } from '../../api/settings/proxy.ts'
 import { parseTime } from '../../lib/time/clock.ts'
 import { awaitsNode, roomHolders } from '../diagnosis/why-placement.ts'
 import { ageMs } from '../loop/waits.ts'
@@ -69,12 +70,14 @@ function rolledBack(view: StoreView, service: Service, nowMs: number): Finding |
   const { Name = '' } = service.spec
   const { StartedAt = '', CompletedAt } = service.updateStatus ?? {}
   if (!hasRolledBackItself(service) || (CompletedAt && !isRecent(CompletedAt, nowMs))) return undefined
+  const again =
+    service.httpRole === 'proxy' ? `set the cluster's label ${PROXY.image.label} again` : 'update the service again'
   return {
     Kind: 'update-paused',
     Severity: 'warning',
     Summary: `the update of ${Name} has failed and was rolled back`,
     Cause: causeOf(view, service),
-    Advice: failureHint(lastFailed(view, service)) ?? 'Correct the change and update the service again.',
+    Advice: failureHint(lastFailed(view, service)) ?? `Correct the change and ${again}.`,
     Command: command('service', 'ps', '--no-trunc', Name),
     Since: StartedAt,
   }

@@ -38,7 +38,7 @@ import {
   updateSwarm,
 } from './flags.ts'
 import { importCommand } from './import/command.ts'
-import { awaitProxyImage } from './proxy-image.ts'
+import { awaitProxyImage, isProxyUpdating } from './proxy-image.ts'
 
 /** The default of --await-nodes, in nanoseconds like the durations of flags. */
 const DEFAULT_AWAIT_NS = 10 * 60 * 1e9
@@ -268,7 +268,10 @@ async function update(context: Context, flags: Flags): Promise<void> {
   const isEnded = before.Labels?.[label] === 'on' && after.Labels?.[label] !== 'on'
   if (isEnded || flags.list('label-add').includes(`${label}=on`)) await awaitEncryption(context, client)
   const image = after.Labels?.[PROXY.image.label]
-  if (image && image !== before.Labels?.[PROXY.image.label]) await awaitProxyImage(context, image)
+  if (!image || !flags.list('label-add').includes(`${PROXY.image.label}=${image}`)) return
+  // A command that was interrupted and typed again finds its label already set.
+  if (image !== before.Labels?.[PROXY.image.label] || (await isProxyUpdating(client)))
+    await awaitProxyImage(context, image)
 }
 
 async function unlock(context: Context): Promise<void> {

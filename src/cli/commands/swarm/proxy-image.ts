@@ -21,8 +21,7 @@ export async function awaitProxyImage(context: Context, image: string): Promise<
   /** Waits until the proxy's image fits, and returns it; empty if the cluster has no proxy. */
   const imageThat = (fits: (current: string) => boolean): Promise<string | undefined> =>
     poll(context.clock, WAIT, async () => {
-      const service = await orUndefined(client.json<ServiceJson>('GET', `/services/${PROXY_SERVICE}`))
-      const current = service?.Spec.TaskTemplate?.ContainerSpec?.Image ?? ''
+      const current = (await proxyService(client))?.Spec.TaskTemplate?.ContainerSpec?.Image ?? ''
       return (current === '' || fits(current)) && current
     })
   const begun = await imageThat((current) => current === image)
@@ -42,6 +41,14 @@ export async function awaitProxyImage(context: Context, image: string): Promise<
     await waitForService(context, PROXY_SERVICE, { quiet: true, rollbackWanted: true })
     throw new CliError(`the proxy does not work with ${image}, and is rolled back to ${before}`)
   }
+}
+
+export async function isProxyUpdating(client: ApiClient): Promise<boolean> {
+  return (await proxyService(client))?.UpdateStatus?.State === 'updating'
+}
+
+function proxyService(client: ApiClient): Promise<ServiceJson | undefined> {
+  return orUndefined(client.json<ServiceJson>('GET', `/services/${PROXY_SERVICE}`))
 }
 
 async function lastError(client: ApiClient, image: string): Promise<string> {
