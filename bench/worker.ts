@@ -5,11 +5,11 @@
  */
 import Docker from 'dockerode'
 import type { Task } from '../src/api/objects.ts'
+import { Limiter } from '../src/lib/async/limiter.ts'
 import { silentLog } from '../src/lib/log.ts'
 import { SystemRandom } from '../src/lib/random.ts'
 import { SystemClock } from '../src/lib/time/clock.ts'
 import { DockerExecutor } from '../src/worker/docker/docker-executor.ts'
-import { Limiter } from '../src/worker/docker/limiter.ts'
 import { TaskManager } from '../src/worker/tasks/task-manager.ts'
 import { BOX_IMAGE, WorkerEngine } from '../test/e2e/worker-engine.ts'
 import { makeResolvedTask, makeTask } from '../test/worker/task-factory.ts'

@@ -521,6 +521,20 @@ t.test('the name server on its sockets', async (t) => {
     t.equal(world.entered.length, 3, 'the sockets of a container that has left are not kept')
   })
 
+  await t.test('a name server on the same node is asked without a process', async (t) => {
+    const before = world.entered.length
+    const { networkId } = world.locals.at(-1)!
+    world.locals.push(
+      attachment(networkId, 'resolver', '127.0.2.7'),
+      attachment(networkId, 'new', '127.0.2.9', ['127.0.2.7']),
+    )
+    world.attached()
+    t.same((await world.ask('near.example.com', '127.0.2.9')).data, ['192.0.2.7'])
+    t.equal(world.entered.length, before)
+    world.locals.splice(-2)
+    world.attached()
+  })
+
   await t.test("the engine's name servers are asked, and a query waits for what the engine announces", async (t) => {
     const attachment = { networkId: 'app', networkName: 'app', isInternal: false, names: ['store'], links: [] }
     const attachments = [

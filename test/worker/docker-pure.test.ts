@@ -2,11 +2,11 @@
 
 import t from 'tap'
 import type { Task } from '../../src/api/objects.ts'
+import { Limiter } from '../../src/lib/async/limiter.ts'
 import { containerBody, type SocketSource } from '../../src/worker/docker/container-body.ts'
 import { nodeDescription } from '../../src/worker/docker/describe-engine.ts'
 import { checkFeatures } from '../../src/worker/docker/engine-features.ts'
 import { splitReference } from '../../src/worker/docker/image-puller.ts'
-import { Limiter } from '../../src/worker/docker/limiter.ts'
 import { observed } from '../../src/worker/docker/observed.ts'
 import { makeResolvedTask, makeTask } from './task-factory.ts'
 

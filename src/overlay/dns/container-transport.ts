@@ -1,9 +1,10 @@
-// Sends DNS queries from a container's own network namespace, as the engine's resolver does. Name servers on cluster networks can be asked
-// in no other way: the data plane's only address there is the gateway's, which every node has, so no answer would return from another node.
+// Sends DNS queries from a container's own network namespace, as the engine's resolver does. Name servers on other nodes can be asked
+// in no other way: the data plane's only address on a cluster network is the gateway's, which every node has, so no answer would return.
 // Opening sockets there takes a process. So a container keeps its UDP socket, and gets its TCP sockets in batches.
 
 import type { Socket as UdpSocket } from 'node:dgram'
 import { isIP, type Socket } from 'node:net'
+import { Limiter } from '../../lib/async/limiter.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { type RawHandle, readFrom, type SocketSpec, unconnectedFrom } from '../process/raw-socket.ts'
 import { plainAddress } from './dns-clients.ts'
@@ -15,6 +16,8 @@ export type OpenSockets = (sandbox: string, specs: readonly SocketSpec[]) => Pro
 /** A TCP socket serves one query. */
 const TCP_BATCH = 32
 const UDP_NAME = 'udp'
+/** Each opening process takes about 50 MB, and all tasks of a deployment may ask at one moment. */
+const OPENING_MAX = 2
 
 export class ContainerTransport {
   readonly #open: OpenSockets
@@ -23,7 +26,8 @@ export class ContainerTransport {
 
   /** @param port of the name servers */
   constructor(open: OpenSockets, port: number) {
-    this.#open = open
+    const limiter = new Limiter(OPENING_MAX)
+    this.#open = (sandbox, specs) => limiter.run('begin', () => open(sandbox, specs))
     this.#port = port
   }
 

@@ -1,6 +1,6 @@
 // The name server of a node's containers. It answers queries for names on the container's own networks, and
 // forwards all others to the container's name servers or the host's. Containers reach it in the data plane's
-// network namespace; queries are forwarded from the host's namespace, or to a server on a cluster network from the container's.
+// network namespace; queries are forwarded from the host's namespace, unless the server is on a cluster network.
 
 import type dgram from 'node:dgram'
 import type net from 'node:net'
@@ -14,7 +14,7 @@ import { answerOf } from './answer.ts'
 import { ContainerTransport, type OpenSockets } from './container-transport.ts'
 import { type DnsClient, DnsClients, type EngineView, type KeptAnswer, Shares } from './dns-clients.ts'
 import { type Cached, Forwarder, type OnOutcome } from './forwarder.ts'
-import { type NameServer, type Transport, tcpTransport, udpTransport } from './lookup.ts'
+import { GatewayTransport, type NameServer, type Transport, tcpTransport, udpTransport } from './lookup.ts'
 import {
   encodeFault,
   encodeForwarded,
@@ -77,6 +77,7 @@ export class DnsServer {
   readonly #clients: DnsClients
   readonly #forwarder: Forwarder
   readonly #inside: ContainerTransport
+  readonly #gateway: GatewayTransport
   readonly #connections = new Set<net.Socket>()
   readonly #connectionShares = new Shares(CONNECTIONS_EACH_MAX)
   readonly #forwardShares = new Shares(FORWARDED_EACH_MAX)
@@ -91,6 +92,10 @@ export class DnsServer {
     const { state, locals, engine, clock, random, forwardPort = 53 } = options
     this.#clients = new DnsClients({ state, locals, engine })
     this.#inside = new ContainerTransport(options.openSockets, forwardPort)
+    const everywhere = options.udp.find((socket) => socket.address().address === '0.0.0.0') ?? options.udp[0]
+    this.#gateway = new GatewayTransport({ socket: everywhere, port: forwardPort })
+    const insideUdp: Transport = (server, packet, on) =>
+      (this.#clients.find(server.address) ? this.#gateway : this.#inside).udp(server, packet, on)
     const either =
       (inside: Transport, outside: Transport): Transport =>
       (server, packet, on) =>
@@ -98,7 +103,7 @@ export class DnsServer {
     this.#forwarder = new Forwarder({
       clock,
       random,
-      udp: either(this.#inside.udp, udpTransport(forwardPort)),
+      udp: either(insideUdp, udpTransport(forwardPort)),
       tcp: either(this.#inside.tcp, tcpTransport(forwardPort)),
       onOutcome: options.onOutcome,
     })
@@ -182,6 +187,7 @@ export class DnsServer {
   ): Buffer | undefined | Promise<Buffer | undefined> {
     const parsed = parseMessage(message)
     if (parsed.kind === 'fault') return encodeFault(message, parsed.rcode, parsed.questionEnd)
+    if (parsed.kind === 'response') this.#gateway.deliver(address, message)
     if (parsed.kind !== 'query') return undefined // answering a response could start an endless exchange of messages
     const { query } = parsed
     const limitBytes = limitOf(query)

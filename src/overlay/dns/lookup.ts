@@ -5,6 +5,7 @@ import dgram from 'node:dgram'
 import net from 'node:net'
 import type { Random } from '../../lib/random.ts'
 import type { Clock, Timer } from '../../lib/time/clock.ts'
+import { plainAddress } from './dns-clients.ts'
 import { encodeForward, type Query, RCODE, type Response, readResponse } from './message.ts'
 import { FrameReader, frame } from './tcp-session.ts'
 
@@ -165,4 +166,36 @@ export function askOverTcp(socket: net.Socket, packet: Buffer, on: Parameters<Tr
   socket.on('error', on.error)
   socket.on('close', () => on.error(new Error('connection closed')))
   socket.write(frame(packet))
+}
+
+/**
+ * Asks name servers in containers of this node over UDP, through the socket on which the name server also receives the queries of
+ * containers. Unlike a socket in the asking container's namespace, that one is open already.
+ */
+export class GatewayTransport {
+  readonly #send: (packet: Buffer, address: string) => void
+  /** For the address of each name server: the functions that receive its answers. */
+  readonly #waiting = new Map<string, Set<(message: Buffer) => void>>()
+
+  constructor(options: { readonly socket: dgram.Socket | undefined; readonly port: number }) {
+    const { socket, port } = options
+    this.#send = (packet, address) => socket?.send(packet, port, address)
+  }
+
+  readonly udp: Transport = ({ address }, packet, on) => {
+    const key = plainAddress(address)
+    const waiting = this.#waiting.get(key) ?? new Set()
+    this.#waiting.set(key, waiting)
+    waiting.add(on.message)
+    this.#send(packet, address)
+    return () => {
+      waiting.delete(on.message)
+      if (waiting.size === 0 && this.#waiting.get(key) === waiting) this.#waiting.delete(key)
+    }
+  }
+
+  /** Passes an answer to all lookups that wait for this server. Each lookup ignores answers to other queries. */
+  deliver(address: string, message: Buffer): void {
+    for (const take of this.#waiting.get(plainAddress(address)) ?? []) take(message)
+  }
 }

@@ -3,11 +3,11 @@
 import type { NextImage } from '../../api/images/next-image.ts'
 import type { NextImageReport } from '../../api/objects.ts'
 import { backoffMs } from '../../lib/async/backoff.ts'
+import { Limiter } from '../../lib/async/limiter.ts'
 import type { Scope } from '../../lib/async/scope.ts'
 import { AssertionError, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import { type Clock, sleep } from '../../lib/time/clock.ts'
-import { Limiter } from '../docker/limiter.ts'
 import type { Executor } from '../executor.ts'
 
 export interface ImagePrefetcherOptions {

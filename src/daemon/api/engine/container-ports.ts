@@ -4,11 +4,11 @@
 import { spawn } from 'node:child_process'
 import { Socket } from 'node:net'
 import type Docker from 'dockerode'
+import { Limiter } from '../../../lib/async/limiter.ts'
 import { withinTime } from '../../../lib/async/within-time.ts'
 import { CodedError } from '../../../lib/errors.ts'
 import { nodeProgram } from '../../../lib/process/node-program.ts'
 import type { Clock } from '../../../lib/time/clock.ts'
-import { Limiter } from '../../../worker/docker/limiter.ts'
 import type { Engine } from '../../engine/engine.ts'
 
 /** Each of the processes needs about 40 MiB. */

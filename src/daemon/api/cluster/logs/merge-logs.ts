@@ -1,8 +1,8 @@
 // Joins the logs of several tasks in the order of their timestamps. A line is sent as soon as no log can still deliver an earlier line, so
 // little of each log is in memory. A silent log delays the others only until a timeout.
 
+import { Limiter } from '../../../../lib/async/limiter.ts'
 import type { Clock } from '../../../../lib/time/clock.ts'
-import { Limiter } from '../../../../worker/docker/limiter.ts'
 
 export interface TimedLine {
   /** microseconds since 1970; NaN: the line is sorted directly after the previous line of its log */
