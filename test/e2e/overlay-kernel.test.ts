@@ -237,6 +237,11 @@ quickTest('what a host changes is repaired or named', async (t) => {
     t.match(await problems(), [{ code: 'FORWARDING_OFF', message: 'sysctl -w net.ipv4.conf.eth0.forwarding=1' }])
     onHost('sysctl', '-qw', 'net.ipv4.conf.eth0.forwarding=1')
     t.same(await problems(), [])
+    onHost('ip', 'link', 'add', 'spare', 'up', 'type', 'bridge')
+    onHost('ip', 'route', 'append', 'default', 'dev', 'eth0', 'metric', '100')
+    onHost('ip', 'route', 'add', 'default', 'dev', 'spare', 'metric', '9000')
+    onHost('sysctl', '-qw', 'net.ipv4.conf.spare.forwarding=0')
+    t.same(await problems(), [], 'a link with a fallback route carries nothing')
   })
 
   await t.test('an input chain is named only if it certainly drops what comes out of WireGuard', async (t) => {

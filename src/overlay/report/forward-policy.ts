@@ -242,10 +242,18 @@ async function listed(command: Command, ...what: readonly string[]): Promise<rea
 }
 
 async function outerLinks(command: Command, address: string): Promise<readonly string[]> {
-  const routes = await jsonOf<{ readonly dev?: string }[]>(command, ['ip', '-json', 'route', 'show', 'default'])
+  const routes = await jsonOf<{ readonly dev?: string; readonly metric?: number }[]>(command, [
+    'ip',
+    '-json',
+    'route',
+    'show',
+    'default',
+  ])
   const { status, stdout } = await command(['ip', ...SURVEY_ARGS])
   const own = deviceWith(hostSurvey(status === 0 ? stdout : '').addresses, address)
-  return [own, ...(routes ?? []).map(({ dev }) => dev)].filter((link) => link !== undefined)
+  // The kernel lists first the route that it uses. Those with a higher metric are fallbacks.
+  const used = (routes ?? []).filter(({ metric }) => metric === routes?.[0]?.metric)
+  return [own, ...used.map(({ dev }) => dev)].filter((link) => link !== undefined)
 }
 
 /**

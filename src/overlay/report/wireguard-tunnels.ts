@@ -7,6 +7,7 @@ import type { Tunnel } from './forward-policy.ts'
 
 /** Leaves out the tunnel of a cluster with IPv6 addresses, since the firewall's rules are read for IPv4 only. */
 export function wireguardTunnels(config: DataPlaneConfig, state: DesiredState): readonly Tunnel[] {
+  if (state.peers.size <= 1) return []
   const links = wireguardDevices(config)
   const carriesAll = encryptionStage(state) !== 'off' && !state.self?.address.includes(':')
   return [

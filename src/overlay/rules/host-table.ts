@@ -78,7 +78,7 @@ table inet ${name} {
     iifname != { "lo", "${link}" } ip6 daddr ${linkSubnetV6} drop
   }
 
-  # A VXLAN takes any datagram at its port for a frame of an overlay, so no program may send there.
+  # A VXLAN takes any datagram at its port for a frame of an overlay, so no program may send to that of an encrypted one.
   chain program_to_tunnel {
     oifname "lo" counter name "${GUARDED_COUNTER}" drop
     oifname "${WIREGUARD_DEVICES}" counter name "${GUARDED_COUNTER}" drop
@@ -90,8 +90,8 @@ table inet ${name} {
 
   chain raw_output {
     type filter hook output priority raw; policy accept;
-    # Only packets from a program's socket in this namespace have a user. Those of the kernel's tunnels have none.
-    udp dport @tunnels meta skuid >= 0 jump program_to_tunnel
+    # Only packets from a program's socket in this namespace have a user, so those of our tunnels have none. Those of the host's own
+    # VXLANs do, and may use the port of unencrypted overlays.
     udp dport @tunnels_sealed meta skuid >= 0 jump program_to_tunnel
     # only tunnel packets: the host may have other peers at such addresses
     oifname != "lo" oifname != "${WIREGUARD_DEVICES}" ip daddr ${config.wireguardSubnet} udp dport @tunnels_sealed drop
@@ -142,7 +142,7 @@ table inet ${name} {
     # IPv6 cannot route packets from ::1 to another device: refuse them, so that clients try 127.0.0.1
     iifname "lo" ip6 daddr ::1 meta l4proto tcp meta l4proto . th dport @ports reject with tcp reset
     # The chain raw guards the host's own addresses, but a VXLAN also receives broadcasts and multicasts.
-    udp dport { ${config.dataPathPort}, ${config.encryptedPort} } fib daddr type != local counter name "${GUARDED_COUNTER}" drop
+    udp dport @tunnels_sealed fib daddr type != local counter name "${GUARDED_COUNTER}" drop
     iifname != "${link}" accept
     ct state established,related accept
     meta l4proto . th dport @control counter name "${GUARDED_COUNTER}" drop
