@@ -27,10 +27,14 @@ export class ReserveFile {
     this.#inodes = `${path}.inodes`
   }
 
-  /** Whether the whole reserve exists. A file of another size, or without the inodes, is removed. */
+  /** Whether the whole reserve exists. A file of another size is removed. */
   async isMade(): Promise<boolean> {
     try {
-      if ((await stat(this.path)).size === this.sizeBytes && existsSync(this.#inodes)) return true
+      if ((await stat(this.path)).size === this.sizeBytes) {
+        // A reserve of 0.5.0 has no inodes. If there are none to be had, its space is still worth keeping.
+        if (!existsSync(this.#inodes)) await this.#makeInodes().catch(() => {})
+        return true
+      }
     } catch (error) {
       if (errorCode(error) === 'ENOENT') return false
       throw error
@@ -50,14 +54,18 @@ export class ReserveFile {
       } finally {
         await file.close()
       }
-      await mkdir(this.#inodes, { recursive: true, mode: 0o700 })
-      for (let count = 2; count < RESERVE_INODES; count++) await writeFile(join(this.#inodes, String(count)), '')
+      await this.#makeInodes()
       await rename(beginning, this.path)
     } catch (error) {
       await rm(beginning, { force: true })
       await this.release()
       throw error
     }
+  }
+
+  async #makeInodes(): Promise<void> {
+    await mkdir(this.#inodes, { recursive: true, mode: 0o700 })
+    for (let count = 2; count < RESERVE_INODES; count++) await writeFile(join(this.#inodes, String(count)), '')
   }
 
   async release(): Promise<void> {
