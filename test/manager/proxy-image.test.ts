@@ -30,12 +30,21 @@ async function start(t: Test) {
 t.test('an image that fails is rolled back with its label, and the running proxies stay', async (t) => {
   const { cluster, id, setImage, running, label } = await start(t)
   const before = running()
-  for (const image of ['broken', 'missing', 'broken']) {
+  for (const image of ['broken', 'broken']) {
     await setImage(image)
     await cluster.until(() => label() === 'ok', 'the old label')
     await cluster.untilUpdate(id, 'rollback_completed')
     t.same(running(), before)
   }
+})
+
+t.test('an image that cannot be pulled keeps its label, so that a login can follow', async (t) => {
+  const { cluster, id, setImage, running, label } = await start(t)
+  const before = running()
+  await setImage('missing')
+  await cluster.untilUpdate(id, 'paused')
+  await cluster.clock.advance(10_000)
+  t.same([label(), running()], ['missing', before])
 })
 
 t.test('an image that fails on the last node is taken back from the others without a gap', async (t) => {
@@ -44,7 +53,7 @@ t.test('an image that fails on the last node is taken back from the others witho
   await setImage('ok:start-900')
   await cluster.untilRunning(id, 1, 'ok:start-900')
   const changed = cluster.running(id).find((task) => imageOf(task) !== 'ok')!.nodeId
-  for (const node of nodes()) if (node !== changed) cluster.rejecting.add(node)
+  for (const node of nodes()) if (node !== changed) cluster.failOn(node)
   let fewest = 3
   await cluster.until(() => {
     fewest = Math.min(fewest, nodes().size)
@@ -57,7 +66,7 @@ t.test('a second change during an update goes back to the image that all proxies
   const { cluster, id, setImage, label } = await start(t)
   await setImage('broken:start-5000')
   await cluster.untilUpdate(id, 'updating')
-  await setImage('missing')
+  await setImage('broken')
   await cluster.untilUpdate(id, 'rollback_completed')
   t.equal(label(), 'ok')
 })

@@ -52,7 +52,7 @@ export class ProxyController implements Controller {
     else if (proxy && !followsSettings(proxy.spec, settings))
       changes.push(update(proxy, proxySpec(settings, proxy.spec)))
     else if (this.#waits && !proxyObstacle(view)) changes.push(create(random.id(), newProxySpec(cluster)))
-    else if (proxy && cluster && this.#sawPause && isPaused(proxy) && isChangingImage(proxy))
+    else if (proxy && cluster && this.#sawPause && isChangingImage(proxy) && hasFailedToRun(view, proxy))
       return { transactions: [rollBack(cluster, proxy), ...changes.map((change) => [change])] }
     return { transactions: changes.map((change) => [change]) }
   }
@@ -60,6 +60,12 @@ export class ProxyController implements Controller {
 
 function isPaused(object: StoreEvent['new']): boolean {
   return object?.kind === 'service' && object.updateStatus?.State === 'paused'
+}
+
+/** An image that a node could not pull is not rolled back: the old proxy serves on, and the user may still send a login. */
+function hasFailedToRun(view: StoreView, proxy: Service): boolean {
+  const failed = proxy.updateProgress?.failedTaskIds ?? []
+  return isPaused(proxy) && failed.some((id) => view.get('task', id)?.status.state === 'failed')
 }
 
 function imageOf(spec: ServiceSpec | undefined): string {
