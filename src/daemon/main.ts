@@ -33,7 +33,7 @@ import { hostFirewall } from './host-firewall.ts'
 import { LocalClusterAccess } from './local-cluster-access.ts'
 import type { MetricsServer } from './metrics/metrics-server.ts'
 import { Sampler } from './metrics/sampler.ts'
-import { netProgram, removeNetProcess, startNetProcess } from './net-process.ts'
+import { netProgram, netStarter, removeNetProcess } from './net-process.ts'
 import { type DaemonOptions, parseEngineAddress, parseOptions } from './options.ts'
 import { resumeCommand } from './resume-command.ts'
 import { netLog, ownLog, supportBundle } from './support/support-bundle.ts'
@@ -284,7 +284,7 @@ function newDataPlane(options: DaemonOptions, clock: Clock, log: Log): NetClient
     stateDirectory: netProcess.stateDirectory,
     program,
     build: () => buildOf(program),
-    start: () => startNetProcess(netProcess),
+    start: netStarter(netProcess),
     remove: () => removeNetProcess(netProcess),
     clock,
     log,

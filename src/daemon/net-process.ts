@@ -1,7 +1,7 @@
 // Starts swarmd-net: through systemd where its unit is installed, otherwise directly. It is a separate process that continues while swarmd
 // is stopped. Before the start, checks that this machine has everything that overlay networks need.
 
-import { spawn } from 'node:child_process'
+import { type ChildProcess, spawn } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { access, constants, mkdir, open, readFile, stat, truncate } from 'node:fs/promises'
 import { delimiter, join, resolve as resolvePath } from 'node:path'
@@ -42,28 +42,36 @@ export function netProgram(): string {
   return existsSync(bundled) ? bundled : fileURLToPath(new URL('../overlay/main.js', import.meta.url))
 }
 
-/** @throws {CodedError} DATA_PLANE_UNAVAILABLE */
-export async function startNetProcess(options: NetProcessOptions): Promise<void> {
-  const path = searchPath()
-  const lacking = await missingRequirement(path)
-  if (lacking) throw new CodedError('DATA_PLANE_UNAVAILABLE', `overlay networks do not work on this node: ${lacking}`)
-  if (hasUnit(options.runDirectory)) return startUnit()
-  await mkdir(options.runDirectory, { recursive: true, mode: 0o711 })
-  const logPath = join(options.runDirectory, 'swarmd-net.log')
-  if (((await stat(logPath).catch(() => undefined))?.size ?? 0) > LOG_BYTES_MAX) await truncate(logPath)
-  const logFile = await open(logPath, 'a', 0o600)
-  try {
-    const child = spawn(
-      nodeProgram(),
-      [netProgram(), 'start', `--state-dir=${options.stateDirectory}`, `--run-dir=${options.runDirectory}`],
-      { detached: true, cwd: '/', stdio: ['ignore', logFile.fd, logFile.fd], env: { ...process.env, PATH: path } },
-    )
-    child.on('error', (error) => options.log.error({ reason: error.message }, 'could not start swarmd-net'))
-    child.on('exit', (code, signal) => options.log.warn({ code, signal, log: logPath }, 'swarmd-net exited'))
-    child.unref()
-    options.log.info({ pid: child.pid, log: logPath }, 'swarmd-net started')
-  } finally {
-    await logFile.close()
+/**
+ * Returns a function that starts swarmd-net, unless the one that it started last still runs. On a slow machine that one may not answer yet,
+ * and each further one would slow it down. The function throws the CodedError DATA_PLANE_UNAVAILABLE.
+ */
+export function netStarter(options: NetProcessOptions): () => Promise<void> {
+  let last: ChildProcess | undefined
+  return async () => {
+    const path = searchPath()
+    const lacking = await missingRequirement(path)
+    if (lacking) throw new CodedError('DATA_PLANE_UNAVAILABLE', `overlay networks do not work on this node: ${lacking}`)
+    if (hasUnit(options.runDirectory)) return startUnit()
+    await mkdir(options.runDirectory, { recursive: true, mode: 0o711 })
+    const logPath = join(options.runDirectory, 'swarmd-net.log')
+    if (((await stat(logPath).catch(() => undefined))?.size ?? 0) > LOG_BYTES_MAX) await truncate(logPath)
+    const logFile = await open(logPath, 'a', 0o600)
+    try {
+      if (last?.exitCode === null && last.signalCode === null) return
+      const child = spawn(
+        nodeProgram(),
+        [netProgram(), 'start', `--state-dir=${options.stateDirectory}`, `--run-dir=${options.runDirectory}`],
+        { detached: true, cwd: '/', stdio: ['ignore', logFile.fd, logFile.fd], env: { ...process.env, PATH: path } },
+      )
+      last = child
+      child.on('error', (error) => options.log.error({ reason: error.message }, 'could not start swarmd-net'))
+      child.on('exit', (code, signal) => options.log.warn({ code, signal, log: logPath }, 'swarmd-net exited'))
+      child.unref()
+      options.log.info({ pid: child.pid, log: logPath }, 'swarmd-net started')
+    } finally {
+      await logFile.close()
+    }
   }
 }
 
