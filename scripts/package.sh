@@ -1,15 +1,21 @@
 #!/bin/bash
 # Builds the packages of a release in dist/packages: for each architecture a .deb, a .rpm and a .tar.gz with install.sh. Each
 # contains Node.js, so the machine needs neither Node.js nor a compiler.
-#   package.sh [--quick] [amd64|arm64]...    default: both; --quick: no .rpm, little compression
+#   package.sh [--quick] [--into FOLDER] [amd64|arm64]...    default: both; --quick: no .rpm, little compression
+#                                                            --into: adds them to FOLDER, and leaves dist/packages alone
 set -eu
-cd "$(dirname "$0")/.."
 level=6
 if [ "${1-}" = --quick ]; then
   shift
   level=1
 fi
-out=$PWD/dist/packages
+into=
+if [ "${1-}" = --into ]; then
+  into=$(realpath -m "${2:?--into needs a folder}")
+  shift 2
+fi
+cd "$(dirname "$0")/.."
+out=${into:-$PWD/dist/packages}
 
 fail() {
   echo "package: $1" >&2
@@ -52,7 +58,7 @@ build() {
   "$stage/scripts/pack.sh" "$arch" "$version" $level "$out" $([ $level = 1 ] || echo --rpm)
 }
 
-rm -rf "$out"
+[ -n "$into" ] || rm -rf "$out"
 mkdir -p "$out"
 [ $# -gt 0 ] || set -- amd64 arm64
 for arch; do build "$arch"; done
