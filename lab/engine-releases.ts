@@ -11,6 +11,9 @@ import { must, run } from './run.ts'
 /** The daemon.json that gives an older engine the image store that Engine 29 has by default. */
 export const CONTAINERD_STORE = { features: { 'containerd-snapshotter': true } } as const
 
+/** The engine that `LAB_ENGINE` names for all hosts whose lab chooses none. It runs with `CONTAINERD_STORE`. */
+export const labEngine = (): string | undefined => process.env.LAB_ENGINE || undefined
+
 const FETCH_MS = 600_000
 /** Where a folder may have `dockerd`: as Debian's packages unpack, as Docker's packages do, and as its static archive does. */
 const DOCKERD_PATHS = ['usr/sbin/dockerd', 'usr/bin/dockerd', 'dockerd']

@@ -6,7 +6,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, rmdirSync, rmSync, st
 import { join, resolve } from 'node:path'
 import { removeCgroups, thawCgroups } from './cgroups.ts'
 import { loadImages } from './engine-api.ts'
-import { unpackedEngines } from './engine-releases.ts'
+import { CONTAINERD_STORE, labEngine, unpackedEngines } from './engine-releases.ts'
 import { buildImages, type ImageSet } from './images.ts'
 import { LabHost, swarmdProgram, type UnexpectedExit } from './lab-host.ts'
 import * as layout from './layout.ts'
@@ -27,7 +27,7 @@ export interface LabOptions {
   readonly liveRestore?: boolean
   /** additional flags for all engines */
   readonly engineArgs?: readonly string[]
-  /** a host's engine, by host name: a Debian release (`trixie`, `sid`) or a folder with a slash; default: the machine's own engine */
+  /** a host's engine, by host name: a Debian release (`trixie`, `sid`) or a folder with a slash; default: `LAB_ENGINE`, or the machine's */
   readonly engines?: Readonly<Record<string, string>>
   /** The daemon.json of a host's engine, by host name: `{ n2: { 'userns-remap': 'default' } }`. */
   readonly engineConfigs?: Readonly<Record<string, Readonly<Record<string, unknown>>>>
@@ -87,7 +87,8 @@ export class Lab {
       throw new Error(`cannot set the engine of host "${unknown}": the lab has only ${plans.length} hosts`)
     await preflight({ labDir: dir })
     refuseOther(name, dir)
-    const engineRoots = await unpackedEngines(options.engines ?? {}, log)
+    const { engines, engineConfigs } = enginesOf(plans, options)
+    const engineRoots = await unpackedEngines(engines, log)
     await Lab.down({ name, dir })
 
     mkdirSync(join(dir, 'docker-config'), { recursive: true })
@@ -107,7 +108,7 @@ export class Lab {
         netns: plan.netns,
         engineSocket: layout.hostPaths(dir, plan.name).engineSocket,
         ...(engineRoots.has(plan.name) && { engineRoot: engineRoots.get(plan.name) ?? '' }),
-        ...(options.engineConfigs?.[plan.name] && { engineConfig: options.engineConfigs[plan.name] ?? {} }),
+        ...(engineConfigs[plan.name] && { engineConfig: engineConfigs[plan.name] ?? {} }),
         swarmdSocket: layout.hostPaths(dir, plan.name).swarmdSocket,
         pids: { init: null, engine: null, swarmd: null },
         startTicks: { init: null, engine: null, swarmd: null },
@@ -264,6 +265,21 @@ export class Lab {
       await Promise.all(this.hosts.map((host) => host.startSwarmd(swarmd)))
     }
   }
+}
+
+function enginesOf(
+  plans: readonly layout.HostPlan[],
+  options: LabOptions,
+): Required<Pick<LabOptions, 'engines' | 'engineConfigs'>> {
+  const engines = { ...options.engines }
+  const engineConfigs = { ...options.engineConfigs }
+  const engine = labEngine()
+  for (const { name } of plans) {
+    if (engine === undefined || name in engines) continue
+    engines[name] = engine
+    engineConfigs[name] ??= CONTAINERD_STORE
+  }
+  return { engines, engineConfigs }
 }
 
 const inodeOf = (netns: string): number => statSync(network.netnsPath(netns)).ino

@@ -1,6 +1,6 @@
 /**
  * A separate Docker Engine for tests of the worker: private namespaces, a data root in a scratch directory, and an image made from
- * busybox. `down` removes everything.
+ * busybox. `LAB_ENGINE` chooses it as for a lab host, from a release or a folder of Debian's packages. `down` removes everything.
  */
 import { spawn } from 'node:child_process'
 import { createWriteStream, existsSync } from 'node:fs'
@@ -10,6 +10,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { removeCgroups } from '../../lab/cgroups.ts'
+import { CONTAINERD_STORE, labEngine, unpackedEngines } from '../../lab/engine-releases.ts'
 import { firstOutput } from '../../lab/first-output.ts'
 import { CLOSED_HOSTS } from '../../lab/layout.ts'
 import { must, run } from '../../lab/run.ts'
@@ -31,6 +32,7 @@ mount --rbind "$d/cg" /sys/fs/cgroup
 mkdir -p /run/docker /run/containerd /run/netns
 mount -t tmpfs tmpfs /run/docker
 mount -t tmpfs tmpfs /run/containerd
+[ -z "$2" ] || mount -t overlay overlay -o "ro,lowerdir=$2/usr:/usr" /usr
 echo 1 >/proc/sys/net/ipv4/ip_forward
 echo ready
 while :; do sleep 3600 & wait $!; done
@@ -73,7 +75,8 @@ export class WorkerEngine {
   async start(flags: readonly string[] = []): Promise<void> {
     const daemon = [
       ...['dockerd', '--data-root', join(this.dir, 'data'), '--exec-root', join(this.dir, 'exec')],
-      ...['--pidfile', join(this.dir, 'pid'), '-H', `unix://${this.socket}`, '--storage-driver', 'overlay2'],
+      ...['--pidfile', join(this.dir, 'pid'), '-H', `unix://${this.socket}`],
+      ...(labEngine() ? ['--config-file', join(this.dir, 'daemon.json')] : ['--storage-driver', 'overlay2']),
       ...['--exec-opt', 'native.cgroupdriver=cgroupfs', '--cgroup-parent', this.#cgroup, ...flags],
     ]
     const namespaces = ['--net', '--mount', '--uts', '--pid']
@@ -124,8 +127,11 @@ export class WorkerEngine {
 
   async #boot(): Promise<void> {
     await writeFile(join(this.dir, 'hosts'), CLOSED_HOSTS)
+    await writeFile(join(this.dir, 'daemon.json'), JSON.stringify(CONTAINERD_STORE))
+    const engine = labEngine()
+    const roots = await unpackedEngines(engine ? { engine } : {}, () => {})
     const namespaces = ['--net', '--mount', '--uts', '--pid', '--fork', '--kill-child', '--mount-proc']
-    const init = ['--propagation', 'private', 'bash', '-c', INIT, 'init', this.dir]
+    const init = ['--propagation', 'private', 'bash', '-c', INIT, 'init', this.dir, roots.get('engine') ?? '']
     const child = spawn('unshare', [...namespaces, ...init], { stdio: ['ignore', 'pipe', 'ignore'] })
     await firstOutput(child, child.stdout)
     this.#initPid = await onlyChild(child.pid ?? 0)
