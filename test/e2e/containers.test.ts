@@ -191,7 +191,9 @@ quickTest('swarmctl exec finds a task by service and slot, and returns the comma
     })
     const other = cluster.lab.hosts.find((each) => each !== host)!
     t.match(await execute([`${other.name}/seen-plain`, '--', 'hostname']), { code: 0, stdout: /^[0-9a-f]{12}\n$/ })
-    t.match(await execute(['seen-one.1', '--', 'no-such-program']), { code: 126, stdout: /no-such-program/ })
+    // 126 on Engine 20.10, and 127 on later ones
+    const { code } = await host.docker(['exec', 'seen-plain', 'no-such-program'], { to: 'engine' })
+    t.match(await execute(['seen-one.1', '--', 'no-such-program']), { code, stdout: /no-such-program/ })
     t.match(await cluster.swarmctl(host, 'logs', 'seen-one'), '')
   }
 })

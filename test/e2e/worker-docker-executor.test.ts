@@ -19,6 +19,7 @@ import { SystemClock } from '../../src/lib/time/clock.ts'
 import { DockerExecutor } from '../../src/worker/docker/docker-executor.ts'
 import type { EngineRequest } from '../../src/worker/docker/docker-over.ts'
 import { EngineClient } from '../../src/worker/docker/engine-client.ts'
+import { apiRank } from '../../src/worker/docker/engine-features.ts'
 import { TaskFiles } from '../../src/worker/docker/task-files.ts'
 import type { ObservedContainer } from '../../src/worker/executor.ts'
 import { VolumeContainers } from '../../src/worker/volumes/volume-containers.ts'
@@ -460,17 +461,27 @@ quickTest(
   'an option that the engine does not support, or an invalid spec, fails the task with the reason',
   async (t) => {
     const message = (spec: ContainerSpec) => failure(executor.prepare(makeResolvedTask(taskOf(spec)), never))
-    t.equal(
-      await message(
-        shell(STEADY, {
-          Mounts: [{ Type: 'bind', Source: '/tmp', Target: '/t', BindOptions: { ReadOnlyNonRecursive: true } }],
-        }),
-      ),
-      'Mounts.BindOptions.ReadOnlyNonRecursive needs a Docker Engine with API 1.44 or later: this node’s has 1.41'.replace(
-        '’',
-        "'",
-      ),
-    )
+    const api = (await engine.docker('version', '--format', '{{.Server.APIVersion}}')).trim()
+    const newer = shell(STEADY, {
+      Mounts: [
+        { Type: 'bind', Source: '/tmp', Target: '/t', ReadOnly: true, BindOptions: { ReadOnlyNonRecursive: true } },
+      ],
+    })
+    if (apiRank(api) < apiRank('1.44')) {
+      t.equal(
+        await message(newer),
+        `Mounts.BindOptions.ReadOnlyNonRecursive needs a Docker Engine with API 1.44 or later: this node's has ${api}`,
+      )
+    } else {
+      const container = await executor.prepare(makeResolvedTask(taskOf(newer)), never)
+      const format = '{{(index .HostConfig.Mounts 0).BindOptions.ReadOnlyNonRecursive}}'
+      t.equal(
+        await engine.docker('inspect', '--format', format, container.containerId),
+        'true\n',
+        'a newer one gets it',
+      )
+      await executor.remove(container, never)
+    }
     t.match(
       await message(shell(STEADY, { Mounts: [{ Type: 'bind', Source: '/no/such', Target: '/x' }] })),
       /bind source path does not exist: \/no\/such/,
