@@ -301,7 +301,7 @@ quickTest('a container has all options of its service', async (t) => {
       MemorySwappiness: 10,
       PidsLimit: 50,
       LogConfig: { Type: 'local', Config: { 'max-size': '1m' } },
-      NetworkMode: 'default',
+      NetworkMode: /^(default|bridge)$/, // later engines store what `default` means
     },
   })
   const mounts = (all.Mounts as { Type: string; Source: string; Destination: string; RW: boolean }[]).map(
