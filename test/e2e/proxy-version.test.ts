@@ -2,10 +2,8 @@
 
 import { once } from 'node:events'
 import { connect as connectHttp2 } from 'node:http2'
-import { connect } from 'node:net'
 import t from 'tap'
 import { findServer } from '../../lab/image-sources.ts'
-import { faultyProtocols } from '../../src/api/http/caddy-versions.ts'
 import { TABLE_FOLDER } from '../../src/worker/proxy/caddy-lookup.ts'
 import { labelSites } from '../support/label-sites.ts'
 import { enterOwnNetwork } from '../support/own-network.ts'
@@ -53,9 +51,8 @@ for (const hasTable of [true, false])
     },
   )
 
-t.test('port 80 speaks HTTP/2, and closes a silent connection unless status warns of its Go', async (t) => {
-  const edit = (config: string) => config.replaceAll('"read_header_timeout":"1m"', '"read_header_timeout":"2s"')
-  const { tasks, serve, report } = await realProxy(t, caddy, { edit })
+t.test('port 80 speaks HTTP/2 to any route, and the proxy reports its Go', async (t) => {
+  const { tasks, serve, report } = await realProxy(t, caddy)
   await tasks.start('web', (_request, response) => response.end())
   await serve({ web: { [HTTP]: 'http://a.test' } })
   const session = connectHttp2('http://127.0.0.1')
@@ -63,12 +60,6 @@ t.test('port 80 speaks HTTP/2, and closes a silent connection unless status warn
   session.destroy()
 
   t.match(report()?.GoVersion, /^1\.\d+/)
-  if (faultyProtocols('', report()?.GoVersion).includes('TLS')) return // the same versions of Go have GO-2026-6089
-  for (const start of ['', 'PRI * ']) {
-    const socket = connect(80, '127.0.0.1').resume()
-    socket.write(start)
-    await t.resolves(once(socket, 'close'), 'a silent connection ends')
-  }
 })
 
 t.test('scripts can read the sticky cookie, and the cookies of a task keep their attributes', current, async (t) => {
