@@ -59,7 +59,23 @@ function startLoad(t: Test): () => Promise<readonly string[]> {
   }
 }
 
-t.test('no program on a node can send frames into an overlay', async (t) => {
+t.test('the cluster switches under load without a lost request, and then sends nothing in clear', async (t) => {
+  await net.whole()
+  const containers = await net.containerIds()
+  t.match(await onTheWire(), CLEAR, 'the capture shows answers in clear')
+  const lost = startLoad(t)
+  await lost()
+  await switchTo('on')
+  t.match(await ask('on'), 'The traffic between nodes is encrypted.')
+  t.same(await lost(), [])
+  t.notMatch(await onTheWire(), CLEAR)
+  t.ok(await net.whole(), 'packets of full size pass')
+  await switchTo('off')
+  t.same(await lost(), [])
+  t.same(await net.containerIds(), containers)
+})
+
+t.test('no program on a node can send frames into an encrypted overlay', async (t) => {
   await net.whole()
   const bytes = 1200
   const wireguard = /100\.97\.[\d.]+/.exec(await shell(n2, 'ip -4 address show swc-wg0a'))?.[0] ?? ''
@@ -87,6 +103,7 @@ t.test('no program on a node can send frames into an overlay', async (t) => {
       ],
     ],
   ] as const) {
+    if (network === 'plain') await switchTo('on')
     const [from, to] = await net.tasks(network)
     const vni = Number(/vxlanid_list": "(\d+)/.exec(await net.swarmctl(`network inspect ${network}`))?.[1])
     const address = (await addressesOf(to!)).find((one) => one.startsWith('10.0.')) ?? ''
@@ -108,22 +125,7 @@ t.test('no program on a node can send frames into an overlay', async (t) => {
       t.ok((await received()) - before < bytes / 2, `${who} to ${target}:${port}`)
     }
   }
-})
-
-t.test('the cluster switches under load without a lost request, and then sends nothing in clear', async (t) => {
-  await net.whole()
-  const containers = await net.containerIds()
-  t.match(await onTheWire(), CLEAR, 'the capture shows answers in clear')
-  const lost = startLoad(t)
-  await lost()
-  await switchTo('on')
-  t.match(await ask('on'), 'The traffic between nodes is encrypted.')
-  t.same(await lost(), [])
-  t.notMatch(await onTheWire(), CLEAR)
-  t.ok(await net.whole(), 'packets of full size pass')
   await switchTo('off')
-  t.same(await lost(), [])
-  t.same(await net.containerIds(), containers)
 })
 
 soakTest('a closed port holds the change and is named, and traffic goes on', async (t) => {

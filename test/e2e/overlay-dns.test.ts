@@ -393,7 +393,8 @@ quickTest(
       const own = [await addressIn(client, '10.201.1.')]
       const answers = async () => typeof (await askOne(client, 'A', 'small.test')) !== 'string'
       await cluster.waitFor(`the resolver answers on ${client.host.name}`, answers, WAIT_MS)
-      t.same(await ask(client, ['A', 'small.test'], ['A', 'large.test']), [own, own], client.host.name)
+      const overUdp = client.host === resolver!.host ? ['10.201.1.1'] : own // its own node asks from the gateway
+      t.same(await ask(client, ['A', 'small.test'], ['A', 'large.test']), [overUdp, own], client.host.name)
     }
   },
 )
