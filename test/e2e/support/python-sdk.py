@@ -121,10 +121,13 @@ secret.remove()
 config.remove()
 wait("no network", lambda: network.remove() is None)
 
-seen = client.events(since=began, until=int(time.time()) + 1, decode=True)
-told = {(one["Type"], one["Action"]) for one in seen if one.get("scope") == "swarm" or one.get("Type") == "network"}
-for kind in ("service", "secret", "config", "network"):
-    for action in ("create", "remove"):
-        assert (kind, action) in told, (kind, action, told)
-assert ("service", "update") in told and ("node", "update") in told, told
+# The second time, the end has passed.
+ended = int(time.time()) + 1
+for _ in range(2):
+    seen = client.events(since=began, until=ended, decode=True)
+    told = {(one["Type"], one["Action"]) for one in seen if one.get("scope") == "swarm" or one.get("Type") == "network"}
+    for kind in ("service", "secret", "config", "network"):
+        for action in ("create", "remove"):
+            assert (kind, action) in told, (kind, action, told)
+    assert ("service", "update") in told and ("node", "update") in told, told
 print("ok")

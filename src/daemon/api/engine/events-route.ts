@@ -9,7 +9,7 @@ import { type Filters, parseFilters } from '../../../manager/control/filters.ts'
 import type { Engine } from '../../engine/engine.ts'
 import { asObject, asText, parseJson } from '../../engine/engine-json.ts'
 import type { EventHub } from '../event-hub.ts'
-import { breakOff, type Call, parameter, sendAnswer, sendText } from '../http/call.ts'
+import { breakOff, type Call, parameter, sendAnswer } from '../http/call.ts'
 import { eventFormat } from '../http/event-format.ts'
 import type { ServerContext } from '../server-context.ts'
 import { engineSearch } from './container-routes.ts'
@@ -91,7 +91,9 @@ async function past(server: ServerContext, call: Call, path: string, filters: Fi
   const own = recorded(hub, filters, span).map((event) => encodeEvent(event).trimEnd())
   const lines = inOrder([...shown, ...own])
   const { contentType, encode } = eventFormat(call.request, call.version)
-  sendText(call, 200, contentType, encode(lines.map((line) => `${line}\n`).join('')))
+  // In chunks, without a length: Docker's Python SDK takes any other answer for a single JSON value, and then yields no event.
+  call.response.writeHead(200, { 'Content-Type': contentType })
+  call.response.end(encode(lines.map((line) => `${line}\n`).join('')))
 }
 
 async function live(server: ServerContext, call: Call, path: string, filters: Filters, span: Span): Promise<void> {
