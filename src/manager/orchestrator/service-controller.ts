@@ -15,7 +15,7 @@ import { type Change, type StoreEvent, type StoreView, type Transaction, updateT
 import { asJob } from '../tasks/job-runs.ts'
 import { ownerOf } from '../tasks/pods.ts'
 import { isGlobal, isJob, type ServiceKind, serviceKind } from '../tasks/service-settings.ts'
-import { hasEnded, isDown, isInvalidNode, isLive } from '../tasks/slots.ts'
+import { hasEnded, isDown, isInvalidNode, isLive, mayRun } from '../tasks/slots.ts'
 import { isUnderWay } from '../tasks/update-run.ts'
 import { reconcileGlobal } from './global.ts'
 import { hasNoNode } from './handover.ts'
@@ -148,7 +148,8 @@ function traitsOf(node: Node): readonly unknown[] {
 
 function* nodeConcerns(nodeId: string, node: Node | undefined, view: StoreView): Iterable<string> {
   for (const task of view.tasksOfNode(nodeId)) {
-    if (isUnknown(task)) yield task.serviceId
+    // A successor may be waiting for the task's end, or for the verdict on it.
+    if (!isLive(task) && mayRun(task)) yield task.serviceId
     if (!isLive(task)) continue
     const constraints = view.get('service', task.serviceId)?.spec.TaskTemplate?.Placement?.Constraints
     if (!isInvalidNode(node) && !constraints?.length && !task.spec.Resources?.Reservations) continue
