@@ -582,9 +582,57 @@ t.test('reboots and drains use up no attempts of the restart policy', async (t) 
   const drain = ({ nodeId }: Task) => cluster.setAvailability(nodeId, 'drain')
   const crash = (task: Task) => cluster.kill(task)
   const counts = []
-  for (const end of [reboot, drain, reboot, drain, crash, crash]) counts.push(await servesAfter(end))
+  for (const end of [reboot, drain, reboot, crash, drain, crash]) counts.push(await servesAfter(end))
   t.same(counts, [1, 1, 1, 1, 1, 0])
   await cluster.stop()
+})
+
+t.test('a task on a dead node pushes no attempt out of the history', async (t) => {
+  const TaskTemplate = { ContainerSpec: { Image: OLD }, RestartPolicy: { MaxAttempts: 2 } }
+  const cluster = await started(spec(1, {}, { TaskTemplate }))
+  for (const _lost of [1, 2]) {
+    await cluster.takeDown(serving(cluster)[0]!.nodeId)
+    await cluster.clock.advance(30_000)
+  }
+  const counts = []
+  for (const _crash of [1, 2, 3]) {
+    await cluster.kill(serving(cluster)[0]!)
+    await cluster.clock.advance(30_000)
+    counts.push(serving(cluster).length)
+  }
+  t.same(counts, [1, 1, 0])
+  await cluster.stop()
+})
+
+t.test('a successor starts as soon as the node of a task that is stopping goes down', async (t) => {
+  const cluster = await onOneNode(spec(1))
+  cluster.stallOn('n1')
+  await cluster.setAvailability('n1', 'drain')
+  await cluster.clock.advance(5_000)
+  t.equal(serving(cluster).length, 0)
+  await cluster.takeDown('n1')
+  await cluster.clock.advance(2_000)
+  t.equal(serving(cluster).length, 1)
+  await cluster.stop()
+})
+
+t.test('replicas that lose their node before a new task serves keep their version', async (t) => {
+  const dead = await started(spec(4), 2)
+  dead.stallOn('n1')
+  await dead.setImage('web', 'broken')
+  await dead.clock.advance(2_500)
+  await dead.takeDown('n1')
+  await dead.clock.advance(60_000)
+  t.equal(old(dead).length, 3, 'a node goes down before the first turn')
+  await dead.stop()
+
+  const rebooted = await started(spec(4), 2)
+  await rebooted.setImage('web', 'ok:start=900000')
+  await rebooted.clock.advance(2_500)
+  for (const task of old(rebooted)) await report(rebooted, task, { state: 'failed', cause: { EndedByNode: true } })
+  await rebooted.clock.advance(5_000)
+  t.equal(old(rebooted).length, 3, 'the nodes reboot in the first turn')
+  await rebooted.stop()
 })
 
 t.test('a replica that a reboot has ended returns without the restart delay', async (t) => {

@@ -1,6 +1,7 @@
 // Collects the changes of one pass over a service. A pass writes each task and the service at most once; further changes wait for the next
 // pass, which follows as soon as these changes are applied.
 
+import { isEndedByNode } from '../../api/convergence/failure-series.ts'
 import { isBeforeTurn, serves } from '../../api/convergence/slot-task.ts'
 import { hasFeature } from '../../api/feature-levels.ts'
 import { type NextImageState, nextImageOn } from '../../api/images/next-image.ts'
@@ -24,7 +25,7 @@ import { lossOf, objectChecks } from '../tasks/lost-objects.ts'
 import { isMigration, isRunningMigration, isToBeRepeated } from '../tasks/migrations.ts'
 import { shouldRestart } from '../tasks/restart-policy.ts'
 import { currentUpdateSettings, isJob, serviceKind, type UpdateSettings } from '../tasks/service-settings.ts'
-import { hasEnded, isDown, isLive, isRunning, keepsUnknownTasks, mayRun } from '../tasks/slots.ts'
+import { hasEnded, isDown, isLive, isRunning, keepsUnknownTasks, mayRun, slotKey } from '../tasks/slots.ts'
 import { DirtyTasks } from '../tasks/task-dirty.ts'
 import { isPaused, progressOf, startsFirst, waitsForPort } from '../tasks/update-run.ts'
 import { AwaitedPorts, type ExpectedPorts } from './awaited-ports.ts'
@@ -241,12 +242,12 @@ export class ServicePlan {
     return isOld && isRepeatable(this.#view, service, task)
   }
 
-  /** Whether the task has lost its node while other slots make the first attempt with the new version. */
+  /** Whether the task has worked and lost its node before its turn, while no task has shown that the new version works. */
   #isLostInFirstTurn(task: Task): boolean {
-    if (this.service.updateStatus?.State !== 'updating' || !serves(task) || !this.hasLostNode(task)) return false
+    const isLost = this.hasLostNode(task) || isEndedByNode(task)
+    if (this.service.updateStatus?.State !== 'updating' || !isLost || (task.failures && !serves(task))) return false
     this.#newTasks ??= this.storedTasks().filter((one) => isLive(one) && !isBeforeTurn(one) && !this.isDirty(one))
-    const isOpen = (one: Task): boolean => one.slot !== task.slot && (!serves(one) || isUnproven(one))
-    return this.#newTasks.length > 0 && this.#newTasks.every(isOpen)
+    return this.#newTasks.every((one) => slotKey(one) !== slotKey(task) && (!serves(one) || isUnproven(one)))
   }
 
   /** Whether the task is outdated, and its successor gets the service's current spec. */
