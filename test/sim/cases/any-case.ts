@@ -1,7 +1,7 @@
 // The generator of cases. fast-check shrinks towards the first constant of each choice, so the plainest one stands first.
 
 import fc from 'fast-check'
-import { type Action, type Case, type Program, type Shape, type Step, TRAITS } from './case.ts'
+import type { Action, Case, Program, Shape, Step, Trait } from './case.ts'
 
 const MOST = { nodes: 4, replicas: 5, steps: 5 } as const
 
@@ -10,36 +10,76 @@ const oneOf = fc.constantFrom
 const service = oneOf(0, 0, 0, 1, 2, 3)
 const node = fc.nat(MOST.nodes * 3 - 1)
 const replica = fc.nat(MOST.replicas - 1)
-/** Shorter than a heartbeat period, a little longer, long, and longer than every wait for a node. */
-const seconds = fc.oneof({ weight: 30, arbitrary: oneOf(3, 8, 20, 40) }, { weight: 1, arbitrary: oneOf(330) })
+/** Shorter than a heartbeat period, a little longer, longer than a failover, and longer than the waits of a job and of a drain. */
+const seconds = weighted([10, 3], [15, 8], [15, 20], [25, 45], [4, 80], [1, 330])
 
-/** how many of ten services have the trait */
-const TENTHS = { volume: 4, bind: 2, pod: 1, 'host port': 2, constraint: 3, 'health check': 3 } as const
+function weighted<const T>(...choices: readonly (readonly [weight: number, T])[]): fc.Arbitrary<T> {
+  return oneOf(...choices.flatMap(([weight, value]) => Array<T>(weight).fill(value)))
+}
 
-const shape: fc.Arbitrary<Shape> = fc.record({
-  replicas: oneOf<Shape['replicas'][]>(1, 2, 2, 3, 3, 4, MOST.replicas, 'global'),
-  order: oneOf('stop-first', 'start-first'),
-  parallelism: oneOf(1, 1, 1, 2),
-  onFailure: oneOf('pause', 'pause', 'rollback'),
-  program: oneOf<Program[]>('good', 'good', 'good', 'good', 'good', 'slow', 'slow', 'peers', 'peers', 'good', 'broken'),
-  traits: fc
-    .tuple(...TRAITS.map((trait) => fc.nat(9).map((tenth) => tenth >= 10 - TENTHS[trait])))
-    .map((has) => TRAITS.filter((_, at) => has[at])),
-})
+/** A service has at most one trait of each row. The numbers say how many of twenty services have it. */
+const TRAITS: readonly (readonly (readonly [number, Trait])[])[] = [
+  [[4, 'volume']],
+  [[3, 'bind']],
+  [[2, 'pod']],
+  [
+    [4, 'host port'],
+    [4, 'no port'],
+    [4, 'memory'],
+  ],
+  [[2, 'reservation']],
+  [[8, 'health check']],
+  [[4, 'restart limit']],
+]
 
-const program = oneOf<Program[]>('good', 'good', 'slow', 'peers', 'broken', 'broken')
+function traitsOf(rows: typeof TRAITS): fc.Arbitrary<readonly Trait[]> {
+  const picks = rows.map((row) => weighted([row.reduce((rest, [share]) => rest - share, 20), undefined], ...row))
+  return fc.tuple(...picks).map((picked) => picked.filter((trait) => trait !== undefined))
+}
+
+function shapeOf(program: fc.Arbitrary<Program>, rows: typeof TRAITS): fc.Arbitrary<Shape> {
+  return fc.record({
+    replicas: oneOf<Shape['replicas'][]>(1, 1, 1, 2, 2, 2, 3, 3, 4, MOST.replicas, 'global'),
+    order: oneOf('stop-first', 'start-first'),
+    parallelism: oneOf(1, 1, 1, 2),
+    onFailure: oneOf('pause', 'pause', 'rollback'),
+    program,
+    traits: traitsOf(rows),
+  })
+}
+
+const server = shapeOf(weighted([12, 'good'], [4, 'slow'], [3, 'peers'], [1, 'broken']), TRAITS)
+/** the Redis or the database of a small site */
+const single = shapeOf(oneOf('good'), [
+  [
+    [12, 'memory'],
+    [8, 'no port'],
+  ],
+]).map((shape): Shape => ({ ...shape, replicas: 1 }))
+const job = shapeOf(oneOf('job'), [])
+const application = shapeOf(oneOf('good'), [[[20, 'database']], [[14, 'restart limit']]])
+
+const program = weighted(
+  [16, 'good'],
+  [8, 'slow'],
+  [5, 'peers'],
+  [10, 'broken'],
+  [6, 'late'],
+  [3, 'missing'],
+  [1, 'migrating'],
+)
 const ACTIONS: readonly (readonly [weight: number, fc.Arbitrary<Action>])[] = [
-  [6, fc.record({ kind: oneOf('update'), service, program })],
+  [8, fc.record({ kind: oneOf('update'), service, program })],
   [1, fc.record({ kind: oneOf('rollback'), service })],
   [2, fc.record({ kind: oneOf('scale'), service, replicas: fc.nat(MOST.replicas) })],
-  [5, fc.record({ kind: oneOf('drain', 'drain', 'activate'), node })],
-  [3, fc.record({ kind: oneOf('unlabel', 'unlabel', 'label'), node })],
+  [4, fc.record({ kind: oneOf('drain', 'drain', 'drain', 'activate'), node })],
+  [3, fc.record({ kind: oneOf('unlabel', 'unlabel', 'unlabel', 'label'), node })],
   [1, fc.record({ kind: oneOf('rebalance'), withVolumes: fc.boolean() })],
-  [2, fc.record({ kind: oneOf('move'), service, replica, node })],
-  [2, fc.record({ kind: oneOf('crash'), service, replica })],
-  [4, fc.record({ kind: oneOf('cut', 'power off'), node, seconds })],
-  [1, fc.record({ kind: oneOf('cut leader'), seconds })],
-  [2, fc.record({ kind: oneOf('election') })],
+  [1, fc.record({ kind: oneOf('move'), service, replica, node })],
+  [3, fc.record({ kind: oneOf('crash', 'crash', 'docker stop'), service, replica })],
+  [7, fc.record({ kind: oneOf('cut', 'split', 'power off', 'kill swarmd'), node, seconds })],
+  [3, fc.record({ kind: oneOf('cut leader', 'reboot leader', 'reboot leader'), seconds })],
+  [1, fc.record({ kind: oneOf('election') })],
 ]
 
 const step: fc.Arbitrary<Step> = fc.record({
@@ -47,12 +87,29 @@ const step: fc.Arbitrary<Step> = fc.record({
   action: fc.oneof(...ACTIONS.map(([weight, arbitrary]) => ({ weight, arbitrary }))),
 })
 
-export const ANY_CASE: fc.Arbitrary<Case> = fc.record({
-  steps: fc.array(step, { minLength: 1, maxLength: MOST.steps }),
-  services: fc
-    .tuple(shape, fc.oneof({ withCrossShrink: true }, { weight: 3, arbitrary: oneOf(undefined) }, shape))
-    .map(([first, second]) => (second ? [first, second] : [first])),
-  nodes: oneOf(2, 3, 3, MOST.nodes),
-  hasLeftovers: fc.boolean(),
-  seed: fc.noShrink(fc.nat(999)),
-})
+export const ANY_CASE: fc.Arbitrary<Case> = fc
+  .record({
+    steps: fc.array(step, { minLength: 1, maxLength: MOST.steps }),
+    services: fc.oneof(
+      { weight: 8, arbitrary: fc.tuple(server) },
+      { weight: 2, arbitrary: fc.tuple(single) },
+      fc.tuple(job),
+      fc.tuple(server, server),
+      fc.tuple(server, application),
+    ),
+    nodes: oneOf(1, 2, 2, 2, 3, 3, 3, 3, MOST.nodes),
+    hasLeftovers: fc.boolean(),
+    seed: fc.noShrink(fc.nat(999)),
+  })
+  .map(withEffect)
+
+/** A label matters only to a constraint, and a move only to a volume. So the first service gets what the steps need. */
+function withEffect(given: Case): Case {
+  const [first, ...others] = given.services as [Shape, ...Shape[]]
+  const traits = new Set(first.traits)
+  for (const { action } of given.steps) {
+    if (action.kind === 'unlabel') traits.add('constraint')
+    if (action.kind === 'move' && first.program !== 'job') traits.add('volume')
+  }
+  return { ...given, services: [{ ...first, traits: [...traits] }, ...others] }
+}

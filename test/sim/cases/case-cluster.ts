@@ -22,6 +22,7 @@ import { SIMULATED_STEPS } from '../machine/simulated-backups.ts'
 import { SimulatedNetwork } from '../world/network.ts'
 import type { VirtualClock } from '../world/virtual-clock.ts'
 import { type Case, nodesOf } from './case.ts'
+import type { CaseKernel } from './case-kernel.ts'
 import { CaseNode, LEADER } from './case-node.ts'
 import { LABELS } from './service-spec.ts'
 
@@ -43,9 +44,9 @@ export class CaseCluster {
   readonly #random: SeededRandom
   readonly #network: SimulatedNetwork
   readonly #log: SmallLog
-  /** by host: the number of faults that cut it off now */
-  readonly #cuts = new Map<string, number>()
-  #leader: { readonly leadership: Leadership; readonly dispatcher: Dispatcher } | undefined
+  /** Each has the hosts on one side of a cut. */
+  readonly #cuts = new Set<readonly string[]>()
+  #leader: Leadership | undefined
 
   constructor(options: CaseClusterOptions) {
     const { store } = this
@@ -57,27 +58,24 @@ export class CaseCluster {
     this.#random = random
     this.#network = network
     this.#log = new SmallLog(store, clock, random.fork())
-    this.nodes = nodesOf(given).map(
-      (name) => new CaseNode({ name, clock, network, random: random.fork(), log: options.log(name), fail }),
-    )
-    network.listen(LEADER.address, (connection, path) => {
-      const dispatcher = this.#leader?.dispatcher
-      if (!dispatcher) redirect(connection, undefined, store)
-      else if (path === '/session') dispatcher.accept(connection)
-      else dispatcher.acceptStream(connection)
+    this.nodes = nodesOf(given).map((name) => {
+      const reach = (to: string): CaseKernel | undefined =>
+        this.passes(name, to) ? this.nodes.find((node) => node.name === to)?.kernel : undefined
+      return new CaseNode({ name, clock, network, reach, random: random.fork(), log: options.log(name), fail })
     })
   }
 
-  get isLeaderCutOff(): boolean {
-    return this.isCutOff(LEADER.host)
+  get hasLeader(): boolean {
+    return this.#leader !== undefined
   }
 
-  isCutOff(host: string): boolean {
-    return (this.#cuts.get(host) ?? 0) > 0
+  passes(from: string, to: string): boolean {
+    return this.#network.passes(from, to)
   }
 
   /** What the API gives to the handler of one request. */
   request(): ControlContext {
+    if (!this.hasLeader) throw new CodedError('NOT_LEADER', 'the cluster has no leader')
     return {
       view: this.store,
       proposer: this.#log,
@@ -102,31 +100,44 @@ export class CaseCluster {
   }
 
   /** The next leader knows only the store. Open proposals of the old one are lost or applied. */
-  async elect(): Promise<void> {
+  async elect(afterMs = ELECTION_MS): Promise<void> {
     const old = this.#leader
     if (!old) return
     this.#leader = undefined
     this.#log.newTerm()
-    await old.leadership.end()
-    await sleep(this.clock, ELECTION_MS)
+    await old.end()
+    await sleep(this.clock, afterMs)
     this.#lead()
   }
 
-  /** Nothing passes between the host and any other for this long. */
-  async cut(host: string, forMs: number): Promise<void> {
-    const hosts = [LEADER.host, ...this.nodes.map(({ name }) => name)].filter((other) => other !== host)
-    this.#cuts.set(host, (this.#cuts.get(host) ?? 0) + 1)
-    for (const other of hosts) this.#network.cut(host, other)
+  async rebootLeader(forMs: number): Promise<void> {
+    if (this.hasLeader) this.#network.powerOff(LEADER.host)
+    await this.elect(forMs)
+  }
+
+  /** Nothing passes between these hosts and the others for this long. */
+  async cut(side: readonly string[], forMs: number): Promise<void> {
+    const others = [LEADER.host, ...this.nodes.map(({ name }) => name)].filter((host) => !side.includes(host))
+    const pairs = side.flatMap((a) => others.map((b) => [a, b] as const))
+    this.#cuts.add(side)
+    for (const [a, b] of pairs) this.#network.cut(a, b)
     await sleep(this.clock, forMs)
-    this.#cuts.set(host, this.#cuts.get(host)! - 1)
-    for (const other of hosts) if (!this.isCutOff(host) && !this.isCutOff(other)) this.#network.heal(host, other)
+    this.#cuts.delete(side)
+    for (const [a, b] of pairs)
+      if ([...this.#cuts].every((cut) => cut.includes(a) === cut.includes(b))) this.#network.heal(a, b)
   }
 
   #lead(): void {
     const { store } = this
+    this.#network.powerOn(LEADER.host)
+    this.#network.listen(LEADER.address, (connection, path) => {
+      if (!this.hasLeader) redirect(connection, undefined, store)
+      else if (path === '/session') dispatcher.accept(connection)
+      else dispatcher.acceptStream(connection)
+    })
     const proposer: Proposer = {
       propose: async (transaction) => {
-        if (this.#leader?.leadership !== leadership) throw new CodedError('NOT_LEADER', 'the leader has changed')
+        if (this.#leader !== leadership) throw new CodedError('NOT_LEADER', 'the leader has changed')
         return this.#log.propose(transaction)
       },
     }
@@ -150,7 +161,7 @@ export class CaseCluster {
       reachability: () => 'reachable',
       readIndex: async () => store.index,
     })
-    this.#leader = { leadership, dispatcher }
+    this.#leader = leadership
     leadership.begin(1, new AbortController().signal, this.#options.fail)
   }
 }

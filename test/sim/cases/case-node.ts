@@ -1,20 +1,18 @@
 // A node of a case: the production agent on a simulated engine, data plane and volumes.
 
-import type { Task } from '../../../src/api/objects.ts'
 import type { Log } from '../../../src/lib/log.ts'
 import type { SeededRandom } from '../../../src/lib/random.ts'
 import type { Clock } from '../../../src/lib/time/clock.ts'
 import { OWN_FEATURE_LEVEL } from '../../../src/manager/store/own-level.ts'
-import type { DesiredChange } from '../../../src/overlay/records/desired-state.ts'
 import { Agent } from '../../../src/worker/agent.ts'
 import { MemoryWorkerStorage } from '../../worker/memory-worker-storage.ts'
-import { SimulatedDataPlane } from '../machine/simulated-data-plane.ts'
-import { type Behaviour, SimulatedEngine } from '../machine/simulated-engine.ts'
+import { SimulatedEngine } from '../machine/simulated-engine.ts'
 import { SimulatedExecutor } from '../machine/simulated-executor.ts'
 import { SimulatedSockets } from '../machine/simulated-sockets.ts'
 import { SimulatedVolumes } from '../machine/simulated-volumes.ts'
 import type { SimulatedNetwork } from '../world/network.ts'
-import { programOf } from './service-spec.ts'
+import { CaseKernel, type CaseKernelOptions } from './case-kernel.ts'
+import { NODE_SIZE } from './service-spec.ts'
 
 export const LEADER = { host: 'leader', address: 'leader:2377' } as const
 
@@ -23,65 +21,66 @@ export interface CaseNodeOptions {
   readonly clock: Clock
   readonly network: SimulatedNetwork
   readonly random: SeededRandom
+  readonly reach: CaseKernelOptions['reach']
   readonly log: Log
   readonly fail: (error: unknown) => void
-}
-
-class Kernel extends SimulatedDataPlane {
-  onChange: () => void = () => {}
-
-  override async apply(change: DesiredChange): Promise<void> {
-    await super.apply(change)
-    this.onChange()
-  }
 }
 
 export class CaseNode {
   readonly name: string
   readonly engine: SimulatedEngine
   readonly volumes: SimulatedVolumes
-  readonly kernel: Kernel
+  readonly kernel: CaseKernel
   readonly #options: CaseNodeOptions
   readonly #storage = new MemoryWorkerStorage()
-  #power: AbortController | undefined
+  #isOn = false
+  #swarmd: AbortController | undefined
 
   constructor(options: CaseNodeOptions) {
     const { name, clock, random } = options
     this.name = name
     this.#options = options
-    const description = { Hostname: name, Platform: { OS: 'linux', Architecture: 'x86_64' } }
-    this.engine = new SimulatedEngine({ clock, description, behaviour: behaviourOf })
+    const description = { Hostname: name, Platform: { OS: 'linux', Architecture: 'x86_64' }, Resources: NODE_SIZE }
+    this.engine = new SimulatedEngine({ clock, description })
     this.volumes = new SimulatedVolumes(this.engine, clock, random.fork())
-    this.kernel = new Kernel({ clock })
+    this.kernel = new CaseKernel({ clock, random: random.fork(), engine: this.engine, reach: options.reach })
   }
 
   get isOn(): boolean {
-    return this.#power !== undefined
+    return this.#isOn
   }
 
-  /**
-   * Whether this node's kernel sends new connections to the task.
-   * @param reached the nodes that answer its probes
-   */
-  sendsTo(taskId: string, reached: readonly CaseNode[]): boolean {
-    return this.kernel.sendsTo(
-      taskId,
-      'ingress',
-      ({ nodeId }) => reached.some(({ name }) => name === nodeId),
-      () => reached.map((node) => ({ nodeId: node.name, taskIds: node.#deadTaskIds() })),
-    )
-  }
-
-  #deadTaskIds(): readonly string[] {
-    return this.engine.containers().flatMap(({ state, taskId }) => (state === 'exited' ? taskId : []))
+  get hasSwarmd(): boolean {
+    return this.#swarmd !== undefined
   }
 
   powerOn(): void {
+    this.#isOn = true
+    this.#options.network.powerOn(this.name)
+    this.engine.goUp()
+    this.kernel.startProbes()
+    this.startSwarmd()
+  }
+
+  powerOff(): void {
+    this.#isOn = false
+    this.#options.network.powerOff(this.name)
+    this.killSwarmd()
+    this.kernel.stopProbes()
+    this.engine.goDown()
+  }
+
+  killSwarmd(): void {
+    this.#options.network.killProcess(this.name)
+    this.#swarmd?.abort()
+    this.#swarmd = undefined
+  }
+
+  startSwarmd(): void {
+    if (this.hasSwarmd || !this.isOn) return
     const { name, clock, network, random, log, fail } = this.#options
     const identity = { nodeId: name, clusterId: 'c', role: 'worker' } as const
     const sockets = new SimulatedSockets({ host: name, network, clock, random, mark: () => {}, fail })
-    network.powerOn(name)
-    this.engine.goUp()
     const agent = new Agent({
       nodeId: name,
       dialer: network.dialer(name, identity),
@@ -102,30 +101,7 @@ export class CaseNode {
       describe: (description) => description,
       onClusterChange: () => {},
     })
-    this.#power = new AbortController()
-    agent.run({ signal: this.#power.signal }).catch(fail)
-  }
-
-  powerOff(): void {
-    this.#options.network.powerOff(this.name)
-    this.#power?.abort()
-    this.#power = undefined
-    this.engine.goDown()
-  }
-}
-
-function behaviourOf({ spec }: Task): Behaviour {
-  const passesAfter = (afterMs: number): Behaviour =>
-    spec.ContainerSpec?.Healthcheck ? { health: [{ afterMs, verdict: 'healthy' }] } : {}
-  switch (programOf(spec.ContainerSpec?.Image)) {
-    case 'good':
-      return passesAfter(300)
-    case 'slow':
-      return { pullMs: 1_500, listensAfterMs: 4_000, stop: { afterMs: 3_000, code: 0 }, ...passesAfter(4_300) }
-    case 'broken':
-      return { ports: [], exit: { afterMs: 700, code: 1 }, ...passesAfter(1_000) }
-    case 'peers':
-      // The watch knows the containers of all nodes, so it lets the check pass.
-      return { health: [] }
+    this.#swarmd = new AbortController()
+    agent.run({ signal: this.#swarmd.signal }).catch(fail)
   }
 }

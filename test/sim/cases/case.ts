@@ -1,12 +1,28 @@
 // A small case: some nodes, one or two services, and the steps that happen to them. It is plain JSON, so that a command can repeat it.
 
-/**
- * `slow` listens 4 s after its start, and needs 3 s to stop. `broken` exits before it listens. `peers` becomes healthy only when a majority
- * of the possible replicas runs, as a member of etcd does.
- */
-export type Program = 'good' | 'slow' | 'broken' | 'peers'
+/** programs.ts says what each does. */
+export type Program = 'good' | 'slow' | 'peers' | 'migrating' | 'broken' | 'late' | 'missing' | 'job'
 
-export const TRAITS = ['volume', 'bind', 'pod', 'host port', 'constraint', 'health check'] as const
+export type Trait =
+  /** Each replica has its own. */
+  | 'volume'
+  | 'bind'
+  /** A second service runs in this one's network. */
+  | 'pod'
+  | 'host port'
+  | 'no port'
+  /** The program keeps acknowledged writes in memory. At each node, one client writes over new connections, and one holds a connection. */
+  | 'memory'
+  | 'constraint'
+  /** A replica reserves more than half a node. */
+  | 'reservation'
+  | 'health check'
+  | 'restart limit'
+  /** The program exits while it does not reach the first service. */
+  | 'database'
+
+/** the attempts of a service with a `restart limit` */
+export const MAX_ATTEMPTS = 2
 
 export interface Shape {
   readonly replicas: number | 'global'
@@ -14,8 +30,7 @@ export interface Shape {
   readonly parallelism: number
   readonly onFailure: 'pause' | 'rollback'
   readonly program: Program
-  /** Each replica has its own `volume`. A `pod` adds a second service that runs in this one's network. */
-  readonly traits: readonly (typeof TRAITS)[number][]
+  readonly traits: readonly Trait[]
 }
 
 /** Services, nodes and replicas are numbers that wrap around, so that a step stays valid while the rest of its case shrinks. */
@@ -26,9 +41,9 @@ export type Action =
   | { readonly kind: 'drain' | 'activate' | 'unlabel' | 'label'; readonly node: number }
   | { readonly kind: 'rebalance'; readonly withVolumes: boolean }
   | { readonly kind: 'move'; readonly service: number; readonly replica: number; readonly node: number }
-  | { readonly kind: 'crash'; readonly service: number; readonly replica: number }
-  | { readonly kind: 'cut' | 'power off'; readonly node: number; readonly seconds: number }
-  | { readonly kind: 'cut leader'; readonly seconds: number }
+  | { readonly kind: 'crash' | 'docker stop'; readonly service: number; readonly replica: number }
+  | { readonly kind: 'cut' | 'split' | 'power off' | 'kill swarmd'; readonly node: number; readonly seconds: number }
+  | { readonly kind: 'cut leader' | 'reboot leader'; readonly seconds: number }
   | { readonly kind: 'election' }
 
 /** A step waits only for its time, so it may overlap with what earlier steps have begun. */
@@ -64,6 +79,15 @@ export function servicesOf({ services }: Case): readonly NamedService[] {
       { name: `${name}-joiner`, shape: { ...shape, program: 'good', traits }, owner: name },
     ]
   })
+}
+
+export function has({ shape }: NamedService, ...anyOf: readonly Trait[]): boolean {
+  return anyOf.some((trait) => shape.traits.includes(trait))
+}
+
+/** Whether the program never gets to answer a client. */
+export function isBad(program: Program): boolean {
+  return program === 'broken' || program === 'late' || program === 'missing'
 }
 
 export function nodesOf({ nodes }: Case): readonly string[] {
@@ -110,6 +134,14 @@ export function textOf(given: Case, action: Action): string {
       return `move volume ${action.replica + 1} of ${service} to ${node}`
     case 'crash':
       return `container ${action.replica + 1} of ${service} crashes`
+    case 'docker stop':
+      return `docker stop on container ${action.replica + 1} of ${service}`
+    case 'kill swarmd':
+      return `swarmd of ${node} is dead for ${action.seconds} s`
+    case 'split':
+      return `the leader and ${node} are cut off from the other nodes for ${action.seconds} s`
+    case 'reboot leader':
+      return `the leader and n1 have no power for ${action.seconds} s`
     case 'cut':
       return `${node} is cut off for ${action.seconds} s`
     case 'power off':

@@ -1,9 +1,10 @@
-// Runs generated cases, and prints each failure at once. After the search, the first failure of each invariant is shrunk.
+// Runs generated cases, and prints each failure at once. After the search, the first failure of each check is shrunk.
 
 import { randomInt } from 'node:crypto'
 import { parseArgs } from 'node:util'
 import { errorMessage } from '../../../src/lib/errors.ts'
-import { type Case, linesOf } from './case.ts'
+import { type Case, linesOf, servicesOf } from './case.ts'
+import { LIMITS, limitsOf } from './limits.ts'
 import { runCase } from './run-case.ts'
 import { caseOf, type Finding, report, search, shrink } from './search.ts'
 
@@ -44,7 +45,7 @@ function readRequest(): Request {
 
 async function passesOne(given: Case, { traces }: Request): Promise<boolean> {
   const failure = await runCase(given, { trace: traces ? console.log : undefined })
-  console.log(failure ? `the case breaks ${failure.invariant}: ${failure.text}` : 'the case passes')
+  console.log(failure ? `the case breaks ${failure.check}: ${failure.text}` : 'the case passes')
   return !failure
 }
 
@@ -53,16 +54,27 @@ async function passesAll({ first, count }: Request): Promise<boolean> {
   const firsts = new Map<string, Finding>()
   let failures = 0
   for await (const finding of search(first, count)) {
-    const { seed, invariant, text } = finding
+    const { seed, check, text } = finding
     failures++
-    console.log(`seed ${seed} breaks ${invariant}: ${text}`)
-    if (!firsts.has(invariant)) firsts.set(invariant, finding)
+    console.log(`seed ${seed} breaks ${check}: ${text}`)
+    if (!firsts.has(check)) firsts.set(check, finding)
   }
   const { user, system } = process.cpuUsage()
   const times = `${process.uptime().toFixed(0)} s (${((user + system) / 1e6).toFixed(0)} s of processor time)`
   console.log(`${count} cases from seed ${first} in ${times}: ${failures} failed`)
+  printLimits(first, count)
   for (const finding of firsts.values()) console.log(`\n${report(await shrink(finding))}`)
   return failures === 0
+}
+
+function printLimits(first: number, count: number): void {
+  const applied = Array.from({ length: count }, (_, at) => caseOf(first + at)).map((given) =>
+    servicesOf(given).flatMap((service) => limitsOf(given, service)),
+  )
+  for (const limit of LIMITS) {
+    const percent = (100 * applied.filter((limits) => limits.includes(limit)).length) / count
+    console.log(`${percent.toFixed(1).padStart(5)} % are exempt from ${limit.exempts.join(', ')}: "${limit.row} …"`)
+  }
 }
 
 const request = readRequest()

@@ -10,7 +10,7 @@ import { moveVolume } from '../../../src/manager/control/volumes/volumes.ts'
 import { ClusterMap } from '../../../src/manager/placement/cluster-map.ts'
 import { type Action, type Case, servicesOf, wrapped } from './case.ts'
 import type { CaseCluster } from './case-cluster.ts'
-import { LEADER } from './case-node.ts'
+import { type CaseNode, LEADER } from './case-node.ts'
 import { LABELS, volumeName, withProgram } from './service-spec.ts'
 
 const NODE_CHANGES = {
@@ -28,13 +28,18 @@ const NODE_CHANGES = {
 export async function perform(cluster: CaseCluster, given: Case, action: Action, version: number): Promise<void> {
   const service = wrapped(servicesOf(given), 'service' in action ? action.service : 0)
   const node = wrapped(cluster.nodes, 'node' in action ? action.node : 0)
+  const isJob = service.shape.program === 'job'
+  const forMs = 'seconds' in action ? action.seconds * 1_000 : 0
   switch (action.kind) {
     case 'update':
-      return changeService(cluster, service.name, (spec) => withProgram(spec, service, action.program, version))
+      return changeService(cluster, service.name, (spec) =>
+        withProgram(spec, service, isJob ? 'job' : action.program, version),
+      )
     case 'rollback':
+      if (isJob) return
       return changeService(cluster, service.name, (spec) => spec, 'previous')
     case 'scale': {
-      if (service.shape.replicas === 'global') return
+      if (service.shape.replicas === 'global' || isJob) return
       const Mode = { Replicated: { Replicas: action.replicas } }
       return changeService(cluster, service.name, (spec) => ({ ...spec, Mode }))
     }
@@ -51,7 +56,8 @@ export async function perform(cluster: CaseCluster, given: Case, action: Action,
         replicas === 'global' ? wrapped(cluster.nodes, action.replica).name : `${(action.replica % replicas) + 1}`
       return moveVolume(cluster.request(), volumeName(service.name, place), node.name)
     }
-    case 'crash': {
+    case 'crash':
+    case 'docker stop': {
       const crashes = cluster.nodes.flatMap(({ engine }) =>
         engine
           .containers()
@@ -60,20 +66,33 @@ export async function perform(cluster: CaseCluster, given: Case, action: Action,
       )
       if (crashes.length === 0) return
       const { engine, taskId } = wrapped(crashes, action.replica)
-      return engine.crash(taskId, 1)
+      return action.kind === 'crash' ? engine.crash(taskId, 1) : engine.stopByHand(taskId)
     }
     case 'cut':
-      return cluster.cut(node.name, action.seconds * 1_000)
+      return cluster.cut([node.name], forMs)
     case 'cut leader':
-      return cluster.cut(LEADER.host, action.seconds * 1_000)
+      return cluster.cut([LEADER.host], forMs)
+    case 'split':
+      return cluster.cut([LEADER.host, node.name], forMs)
     case 'power off':
-      if (!node.isOn) return
-      node.powerOff()
-      await sleep(cluster.clock, action.seconds * 1_000)
-      return node.powerOn()
+      return reboot(cluster, node, forMs)
+    case 'reboot leader':
+      await Promise.all([cluster.rebootLeader(forMs), reboot(cluster, node, forMs)])
+      return
+    case 'kill swarmd':
+      node.killSwarmd()
+      await sleep(cluster.clock, forMs)
+      return node.startSwarmd()
     case 'election':
       return cluster.elect()
   }
+}
+
+async function reboot({ clock }: CaseCluster, node: CaseNode, forMs: number): Promise<void> {
+  if (!node.isOn) return
+  node.powerOff()
+  await sleep(clock, forMs)
+  node.powerOn()
 }
 
 function serviceOf({ store }: CaseCluster, taskId: string): string | undefined {

@@ -2,19 +2,22 @@
 
 import { CodedError, errorMessage } from '../../../src/lib/errors.ts'
 import { type Log, silentLog } from '../../../src/lib/log.ts'
+import { createNetwork } from '../../../src/manager/control/networks/networks.ts'
 import { createService } from '../../../src/manager/control/services/services.ts'
 import { BoundedClock } from './bounded-clock.ts'
-import { type Action, type Case, servicesOf, textOf } from './case.ts'
+import { type Action, type Case, isBad, textOf } from './case.ts'
 import { CaseCluster } from './case-cluster.ts'
-import { type Breach, INVARIANTS, type Invariant, type InvariantName } from './invariants.ts'
+import { type CheckName, isMigrating } from './checks.ts'
+import { Judge } from './judge.ts'
 import { perform } from './perform.ts'
-import { nameOf, type Service } from './scene.ts'
-import { serviceSpec } from './service-spec.ts'
-import { Watch } from './watch.ts'
+import { Programs } from './programs.ts'
+import type { Service } from './scene.ts'
+import { NETWORK, serviceSpec } from './service-spec.ts'
+import { TICK_MS, Watch } from './watch.ts'
 
 export interface Failure {
   /** `no-error`: the leader or a worker has logged an error, or has ended. `no-livelock`: see bounded-clock.ts. */
-  readonly invariant: InvariantName | 'no-error' | 'no-livelock'
+  readonly check: CheckName | 'no-error' | 'no-livelock'
   readonly text: string
 }
 
@@ -22,12 +25,10 @@ export interface RunOptions {
   readonly trace?: ((line: string) => void) | undefined
 }
 
-const RULES = Object.entries(INVARIANTS) as readonly (readonly [InvariantName, Invariant])[]
-const LOOK_MS = 1_000
 /** Longer than the monitor period of an update, so that a late stop or rollback is seen. */
 const QUIET_MS = 7_000
-/** Longer than the deadline of a drain. */
-const RECOVERY_MS = 480_000
+/** These may ask for a replica whose stop is on its way. */
+const TAKE_BACKS: readonly Action['kind'][] = ['activate', 'label', 'scale']
 
 /** Resolves with the first failure; undefined if the case passes. */
 export function runCase(given: Case, options: RunOptions = {}): Promise<Failure | undefined> {
@@ -39,6 +40,8 @@ class Run {
   readonly #options: RunOptions
   readonly #cluster: CaseCluster
   readonly #watch: Watch
+  readonly #judge: Judge
+  readonly #programs: Programs
   #failure: Failure | undefined
   #versions = 0
   /** the steps that are not over */
@@ -58,13 +61,11 @@ class Run {
     this.#watch = new Watch(
       this.#cluster,
       given,
-      (moment, container) => {
-        for (const [name, rule] of RULES) {
-          if (rule.at === moment) this.#failure ??= this.#judge(name, rule.check(container, this.#watch.scene))
-        }
-      },
-      (container, what) => options.trace && this.#trace(`${nameOf(container)} ${what}`),
+      (moment) => this.#judge.judge(moment),
+      (text) => this.#trace(text),
     )
+    this.#judge = new Judge(given, this.#watch.scene, (check, text) => this.#fail(check, text))
+    this.#programs = new Programs(this.#cluster, this.#watch.scene)
     if (options.trace) this.#traceTasks()
   }
 
@@ -75,67 +76,61 @@ class Run {
 
   async #play(): Promise<void> {
     const cluster = this.#cluster
-    await cluster.clock.advance(LOOK_MS)
-    for (const [at, service] of servicesOf(this.#given).entries())
-      await cluster.clock.wait(createService(cluster.request(), serviceSpec(service, 8_000 + at), ''), LOOK_MS)
-    await this.#settle(LOOK_MS)
+    const { clock } = cluster
+    const { services } = this.#watch.scene
+    await clock.wait(createNetwork(cluster.request(), { Name: NETWORK }), TICK_MS)
+    await clock.advance(TICK_MS)
+    for (const [at, service] of services.entries())
+      await clock.wait(createService(cluster.request(), serviceSpec(service, at), ''), TICK_MS)
+    this.#tick()
+    // The steps should meet a job at work.
+    if (services[0]!.program !== 'job') await this.#settle()
     for (const { afterMs, action } of this.#given.steps) {
-      await cluster.clock.advance(afterMs)
+      await clock.advance(afterMs)
       if (this.#failure) return
       void this.#perform(action)
     }
-    await this.#settle(QUIET_MS)
-    const { services } = this.#watch.scene
+    await this.#settle()
     for (const service of services.filter(needsMending))
       void this.#perform({ kind: 'update', service: services.indexOf(service), program: 'good' })
-    if (this.#open > 0) await this.#settle(QUIET_MS)
+    if (this.#open > 0) await this.#settle()
   }
 
-  /** Advances until the steps are over, and the services that need no mending have been as they should for a while. */
-  async #settle(quietMs: number): Promise<void> {
+  #tick(): void {
+    this.#programs.tick()
+    this.#watch.tick()
+    this.#judge.tick()
+    this.#cluster.clock.setTimer(TICK_MS, () => this.#tick())
+  }
+
+  /** Advances until the steps are over, and every promise has been kept for a while. */
+  async #settle(): Promise<void> {
     const { clock } = this.#cluster
-    let [overMs, wrongMs] = [clock.nowMs(), clock.nowMs()]
-    while (!this.#failure && clock.nowMs() - wrongMs < quietMs) {
-      if (this.#open > 0) overMs = clock.nowMs()
-      await clock.advance(LOOK_MS)
-      const lack = this.#lack()
-      if (lack || this.#open > 0) wrongMs = clock.nowMs()
-      if (clock.nowMs() - overMs > RECOVERY_MS) this.#failure ??= lack
+    let busyMs = clock.nowMs()
+    while (!this.#failure && clock.nowMs() - busyMs < QUIET_MS) {
+      await clock.advance(TICK_MS)
+      if (this.#open > 0 || !this.#judge.isSatisfied || this.#watch.scene.services.some(isMigrating))
+        busyMs = clock.nowMs()
     }
-  }
-
-  #lack(): Failure | undefined {
-    this.#watch.look()
-    const { scene } = this.#watch
-    for (const service of scene.services) {
-      if (needsMending(service) || scene.services.some((one) => one.name === service.owner && needsMending(one)))
-        continue
-      for (const [name, rule] of RULES) {
-        const failure = rule.at === 'end' && this.#judge(name, rule.check(service, scene))
-        if (failure) return failure
-      }
-    }
-    return undefined
-  }
-
-  #judge(invariant: InvariantName, breach: Breach | undefined): Failure | undefined {
-    return breach && { invariant, text: `at ${this.#seconds()} s, ${breach.text}` }
   }
 
   async #perform(action: Action): Promise<void> {
     this.#trace(`STEP ${textOf(this.#given, action)}`)
-    this.#open++
-    this.#watch.look()
-    if (action.kind === 'election') this.#watch.scene.electionMs = this.#cluster.clock.nowMs()
     const done = perform(this.#cluster, this.#given, action, ++this.#versions)
-    this.#watch.look()
+    this.#countStep(1)
+    if (TAKE_BACKS.includes(action.kind)) this.#watch.scene.surpriseMs = this.#watch.scene.nowMs
     try {
       await done
     } catch (error) {
       if (error instanceof CodedError) this.#trace(`refused: ${error.message}`)
       else this.#error(error)
     }
-    this.#open--
+    this.#countStep(-1)
+  }
+
+  #countStep(change: 1 | -1): void {
+    this.#open += change
+    this.#watch.scene.stepMs = this.#cluster.clock.nowMs()
     this.#watch.look()
   }
 
@@ -143,8 +138,8 @@ class Run {
     this.#fail('no-error', errorMessage(error))
   }
 
-  #fail(invariant: Failure['invariant'], text: string): void {
-    this.#failure ??= { invariant, text: `at ${this.#seconds()} s, ${text}` }
+  #fail(check: Failure['check'], text: string): void {
+    this.#failure ??= { check, text: `at ${this.#seconds()} s, ${text}` }
   }
 
   #logOf(who: string): Log {
@@ -182,6 +177,6 @@ class Run {
 }
 
 /** Whether only a new version can make the service whole. */
-function needsMending({ program, pausedMs }: Service): boolean {
-  return program === 'broken' || pausedMs !== undefined
+function needsMending({ program, updateState }: Service): boolean {
+  return isBad(program) || updateState.endsWith('paused')
 }

@@ -1,25 +1,27 @@
-// All that the invariants may know: what the user has asked for, what the machines do, and what a client gets from each container. No
-// state of a task in the store is part of it.
+// All that the checks may know: what the user has asked for, what commands have said, and what programs and clients have seen.
 
-import type { NamedService, Program } from './case.ts'
+import { has, type NamedService, type Program } from './case.ts'
 
-/** What the user has asked for that may cost a container its life. `pod`: the container whose network it uses has to go. */
-export type Reason = 'update' | 'scale' | 'drain' | 'label' | 'rebalance' | 'move' | 'named node' | 'pod'
+export interface Scene {
+  nowMs: number
+  /** when a step of the case last began or ended */
+  stepMs: number
+  /** the last time at which the leader's picture was wrong: a working program crashed, `node ls` was wrong, or the user took a drain or a scale back */
+  surpriseMs: number
+  readonly machines: readonly Machine[]
+  readonly services: readonly Service[]
+}
 
 export interface Machine {
   readonly name: string
   isDrained: boolean
   hasLabel: boolean
-  /** It has power, and its cable is in. */
-  isReachable: boolean
-  /** It or the leader is not reachable. */
-  isSilent: boolean
-  /** when its last drain began */
-  drainedMs: number
-  /** when it last fell silent */
-  silentMs: number
-  /** the last time at which it was silent, or at which its availability or label changed */
-  unsettledMs: number
+  /** Its swarmd can reach a leader. */
+  isConnected: boolean
+  /** At some time, it has been without a leader, drained or unlabelled. */
+  wasAway: boolean
+  /** its state in `node ls`; undefined without a leader */
+  listed?: string | undefined
 }
 
 export interface Service extends NamedService {
@@ -28,13 +30,28 @@ export interface Service extends NamedService {
   program: Program
   /** as `service inspect` shows it; empty before the first update */
   updateState: string
-  /** the last change of the image or of the replicas */
-  changedMs: number
-  /** since when its update is paused */
-  pausedMs: number | undefined
+  /** Whether `service inspect` or `service ps` gives a reason for a wait. */
+  namesWait: boolean
+  /** by place: where `volume ls` shows its data */
+  homes: ReadonlyMap<string, readonly Machine[]>
+  /** the places for which a registry has refused an image */
+  readonly failedPulls: Set<string>
   /** all that have ever started, the oldest first */
   readonly containers: Container[]
+  /** one at each machine that is on its network */
+  clients: readonly Client[]
 }
+
+export interface Client {
+  readonly machine: Machine
+  /** where its new connections go */
+  targets: readonly Container[]
+  /** where its one lasting connection goes */
+  held?: Container | undefined
+}
+
+/** `node`: a drain or a removed label. `pod`: the container whose network it uses has to go. */
+export type Request = 'update' | 'scale' | 'node' | 'move' | 'pod'
 
 export interface Container {
   readonly id: string
@@ -44,67 +61,76 @@ export interface Container {
   readonly machine: Machine
   readonly image: string
   readonly program: Program
-  readonly hasCheck: boolean
-  readonly startMs: number
   /** the container in whose network it runs */
   readonly owner: Container | undefined
   /** how many of the writes to its volume were missing at its start */
   readonly missingWrites: number
-  /** each reason that has applied, with the last time at which it did */
-  readonly reasons: Map<Reason, number>
+  /** its last start: a node without a leader starts a container again */
+  startMs: number
   /** Its program would answer a connection. */
   answers: boolean
   hasAnswered: boolean
-  /** The kernel of a node that is not silent sends it connections. */
-  getsTraffic: boolean
-  /** since when no kernel does so any more */
-  withdrawnMs: number | undefined
-  /** when the leader ordered its stop; a silence delays the signal */
-  orderedMs?: number | undefined
-  /** whether the leader did so before it had heard that the container runs */
-  isCalledOff?: boolean
-  /** whether it did so during a rollback */
-  isRolledBack?: boolean
-  /** the reachable machines whose kernels send it connections; kept only while some container of its service `wasSilent` */
-  senders: readonly Machine[]
-  /** when a client first got an answer from it */
-  servedMs: number | undefined
-  /** when the cluster signalled or killed it */
-  stopMs: number | undefined
-  endMs: number | undefined
-  /** Its node was silent while it ran. */
-  wasSilent: boolean
-  /** for how long after its crash nothing of its task answered, while its node had power but no leader */
-  downAloneMs: number
+  /** for how long it has acknowledged writes that it keeps in memory */
+  writtenForMs: number
+  /** A client has got an answer from it. */
+  hasServed: boolean
+  /** the commands that have asked for its end, and since when */
+  readonly askedBy: Set<Request>
+  askedMs?: number
+  /** Its node has lost the leader while it ran. */
+  wasCutOff: boolean
+  /** A cut has left its place with two containers, and it is one of them. */
+  hasRival: boolean
+  /** It has served, and then crashed on a node that has had no leader since. */
+  isDownAlone: boolean
+  /** who has ended it, or has sent it the stop signal */
+  endedBy?: 'cluster' | 'operator' | 'power' | 'crash' | 'success' | undefined
+  /** It has ended at least once without the cluster's or the machine's doing. */
+  hasFailed: boolean
+  endMs?: number | undefined
 }
 
-export interface Scene {
-  nowMs: number
-  /** the last time at which a container crashed, or a node was silent */
-  faultMs: number
-  /** when the last election began */
-  electionMs: number
-  readonly machines: readonly Machine[]
-  readonly services: readonly Service[]
-}
-
-export function has({ shape }: Service, trait: Service['shape']['traits'][number]): boolean {
-  return shape.traits.includes(trait)
-}
+export const UNSTARTED = {
+  startMs: 0,
+  answers: false,
+  hasAnswered: false,
+  hasServed: false,
+  writtenForMs: 0,
+  wasCutOff: false,
+  hasRival: false,
+  isDownAlone: false,
+  hasFailed: false,
+} as const
 
 export function running({ containers }: Service): readonly Container[] {
   return containers.filter(({ endMs }) => endMs === undefined)
 }
 
-/** Whether a client gets answers from it now. A joiner is reached through its owner, and a host port without the load balancer. */
-export function serves(container: Container): boolean {
-  const { answers, machine, owner, service, getsTraffic } = container
-  return answers && machine.isReachable && (owner ? serves(owner) : getsTraffic || has(service, 'host port'))
+export function answering({ containers }: Service): readonly Container[] {
+  return containers.filter(({ answers }) => answers)
 }
 
-/** Whether it has ended although the cluster did not stop it. */
-export function hasFailed({ endMs, stopMs }: Container): boolean {
-  return endMs !== undefined && stopMs === undefined
+/** The containers that answer on the leader's side. */
+export function serving(service: Service): readonly Container[] {
+  return answering(service).filter(({ machine }) => machine.isConnected)
+}
+
+/** The containers of each place, the oldest first. */
+export function places({ containers }: Service): readonly (readonly Container[])[] {
+  return [...new Set(containers.map(({ place }) => place))].map((place) =>
+    containers.filter((one) => one.place === place),
+  )
+}
+
+/** The containers that have started in its place before it. */
+export function earlier(one: Container): readonly Container[] {
+  const { containers } = one.service
+  return containers.slice(0, containers.indexOf(one)).filter(({ place }) => place === one.place)
+}
+
+/** The other containers that run in its place. */
+export function beside(one: Container): readonly Container[] {
+  return running(one.service).filter((other) => other !== one && other.place === one.place)
 }
 
 /** Whether the user allows the service on the machine. */
@@ -112,33 +138,33 @@ export function allows(machine: Machine, service: Service): boolean {
   return !machine.isDrained && (machine.hasLabel || !has(service, 'constraint'))
 }
 
-/** How many replicas the service can have on these machines. */
-export function room(service: Service, machines: readonly Machine[]): number {
-  const { length } = machines.filter((machine) => allows(machine, service))
-  if (service.replicas === 'global') return length
-  return Math.min(service.replicas, has(service, 'host port') || length === 0 ? length : Infinity)
+export function isUpdating({ updateState }: Service): boolean {
+  return updateState === 'updating' || updateState === 'rollback_started'
 }
 
-/** The replicas that must serve: those that have room, and whose volume is not on a node that the constraint rules out. */
-export function leastOf(service: Service, scene: Scene): number {
+export function fillsNode(service: Service): boolean {
+  return service.replicas === 'global' || has(service, 'host port', 'reservation')
+}
+
+/** How many replicas the user has asked for. */
+export function wantedReplicas(service: Service, { machines }: Scene): number {
+  return service.replicas === 'global' ? machines.filter((one) => allows(one, service)).length : service.replicas
+}
+
+/** How many replicas have their data where they cannot run. Only a drain takes a volume along. */
+function strandedReplicas(service: Service): number {
+  const strands = (home: Machine): boolean =>
+    !home.isConnected || (has(service, 'volume') && !home.isDrained && !allows(home, service))
+  return [...service.homes.values()].filter((homes) => homes.some(strands)).length
+}
+
+/** How many replicas have a node now, with their data and their pod. */
+export function dueReplicas(service: Service, scene: Scene): number {
   const owner = scene.services.find(({ name }) => name === service.owner)
-  if (owner) {
-    const owners = running(owner).filter(serves).length
-    if (owner.replicas === 'global') return owners
-    // Any joiner may belong to the replica of the owner that has no room.
-    return owners > 0 && owners >= owner.replicas ? room(service, scene.machines) : 0
-  }
-  if (service.replicas === 'global' || !has(service, 'volume')) return room(service, scene.machines)
-  const strands = (machine: Machine): boolean => !allows(machine, service) && !machine.isDrained
-  const stranded = latest(service).filter(({ machine, reasons, endMs }) =>
-    reasons.has('move') && endMs !== undefined ? scene.machines.some(strands) : strands(machine),
-  )
-  return Math.min(room(service, scene.machines), service.replicas - stranded.length)
-}
-
-/** The last container of each place. */
-export function latest({ containers }: Service): readonly Container[] {
-  return [...new Map(containers.map((container) => [container.place, container])).values()]
+  if (owner && serving(owner).length < Math.max(1, wantedReplicas(owner, scene))) return 0
+  const nodes = scene.machines.filter((one) => one.isConnected && allows(one, service)).length
+  const room = fillsNode(service) || nodes === 0 ? nodes : Infinity
+  return Math.min(room, wantedReplicas(service, scene) - strandedReplicas(service))
 }
 
 export function nameOf({ service, place, image, machine }: Container): string {

@@ -27,15 +27,15 @@ export async function* search(first: number, count: number): AsyncIterable<Findi
   }
 }
 
-/** The smallest case that fast-check reaches from the seed's own, and that breaks the same invariant. */
+/** The smallest case that fast-check reaches from the seed's own, and that breaks the same check. */
 export async function shrink(finding: Finding, run: typeof runCase = runCase): Promise<Finding> {
-  const { seed, invariant } = finding
+  const { seed, check } = finding
   let smallest = finding
   let runs = 0
   const holds = async (given: Case): Promise<boolean> => {
     if (++runs > MOST_SHRINKS) return true
     const found = await run(given)
-    if (found?.invariant !== invariant) return true
+    if (found?.check !== check) return true
     smallest = { ...found, seed, given }
     return false
   }
@@ -44,9 +44,9 @@ export async function shrink(finding: Finding, run: typeof runCase = runCase): P
 }
 
 /** The failure, its case, and the command that repeats it. */
-export function report({ seed, invariant, text, given }: Finding): string {
+export function report({ seed, check, text, given }: Finding): string {
   const command = `node build/test/sim/cases/main.js --trace --case '${JSON.stringify(given)}'`
-  return [`seed ${seed} breaks ${invariant}: ${text}`, ...linesOf(given).map((line) => `  ${line}`), command].join('\n')
+  return [`seed ${seed} breaks ${check}: ${text}`, ...linesOf(given).map((line) => `  ${line}`), command].join('\n')
 }
 
 /** The seed is mixed, because fast-check draws similar values from neighbouring seeds. */

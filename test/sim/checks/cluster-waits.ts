@@ -1,14 +1,11 @@
 // The commands that wait for a service, with the production ServiceWatch. When one ends with exit code 0, the client must agree.
 
-import { ServiceWatch } from '../../../src/api/convergence/service-watch.ts'
-import type { NodeJson } from '../../../src/api/docker-json.ts'
 import type { Service } from '../../../src/api/objects.ts'
 import { listTasks } from '../../../src/manager/control/services/tasks.ts'
-import { serviceJson, taskJson } from '../../../src/manager/render/render.ts'
-import { isUpToDate } from '../../../src/manager/specs/up-to-date.ts'
 import type { StoreView } from '../../../src/manager/store/types.ts'
 import { isRunning, isStarting, slotKey } from '../../../src/manager/tasks/slots.ts'
 import type { SimulatedCluster } from '../cluster/simulated-cluster.ts'
+import { WaitingCommand } from '../users/waiting-command.ts'
 import { ClusterViolation } from '../world/cluster-violation.ts'
 import type { Client } from './cluster-client.ts'
 
@@ -21,7 +18,7 @@ export class Waits {
   readonly #cluster: SimulatedCluster
   readonly #client: Client
   /** by the ids of services; a later command takes the place of an earlier one */
-  readonly #watches = new Map<string, ServiceWatch>()
+  readonly #watches = new Map<string, WaitingCommand>()
   /** by the names of services */
   readonly #exits = new Map<string, Exit>()
 
@@ -32,9 +29,7 @@ export class Waits {
 
   /** A command has made `service` of `before`. */
   begin(service: Service, before: Service | undefined): void {
-    const rollbackWanted = service.updateStatus?.State === 'rollback_started'
-    const options = { isNew: !before, before: before && serviceJson(before).Spec, rollbackWanted }
-    this.#watches.set(service.id, new ServiceWatch(options))
+    this.#watches.set(service.id, new WaitingCommand(service, before))
     this.#exits.delete(service.spec.Name ?? '')
   }
 
@@ -60,18 +55,8 @@ export class Waits {
     }
   }
 
-  #exitOf(watch: ServiceWatch, service: Service, view: StoreView): Exit | undefined {
-    const tasks = view.tasksOfService(service.id).filter((task) => isUpToDate(view, task))
-    const nodes = view.list('node').map(
-      ({ id, spec, description, status }): NodeJson => ({
-        ID: id,
-        Spec: spec,
-        Description: description,
-        Status: { State: status.state },
-      }),
-    )
-    const reading = { service: serviceJson(service), tasks: tasks.map((task) => taskJson(task)), nodes }
-    const { stage } = watch.look(reading, this.#cluster.clock.nowMs())
+  #exitOf(watch: WaitingCommand, service: Service, view: StoreView): Exit | undefined {
+    const stage = watch.look(view, service, this.#cluster.clock.nowMs())
     if (stage.kind === 'failed') return { code: 1, reason: stage.reason }
     return stage.kind === 'converged' ? { code: 0, reason: '' } : undefined
   }

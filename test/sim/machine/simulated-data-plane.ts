@@ -1,7 +1,7 @@
 // Simulates a machine's data plane on virtual time, for the simulator and for tests. The data plane outlives the worker, needs time for
 // changes, and can be unreachable.
 
-import { type DataPlaneReport, leastSuspected, type Peer } from '../../../src/api/data-plane.ts'
+import type { DataPlaneKey, DataPlaneReport } from '../../../src/api/data-plane.ts'
 import type { ProbeAnswer } from '../../../src/api/network-check.ts'
 import { completeRanges, DEFAULT_NODE_RANGES } from '../../../src/api/node-ranges.ts'
 import { untilAborted } from '../../../src/lib/async/scope.ts'
@@ -9,8 +9,6 @@ import { CodedError } from '../../../src/lib/errors.ts'
 import { silentLog } from '../../../src/lib/log.ts'
 import { type Clock, sleep } from '../../../src/lib/time/clock.ts'
 import type { DataPlane, DataPlaneFacts, DrainOptions } from '../../../src/overlay/control/client.ts'
-import { Bypass } from '../../../src/overlay/probe/bypass.ts'
-import type { Findings } from '../../../src/overlay/probe/path-watch.ts'
 import {
   type DesiredChange,
   type DesiredState,
@@ -68,34 +66,8 @@ export class SimulatedDataPlane implements DataPlane {
     return this.#kernel.state
   }
 
-  /**
-   * Whether new connections to the task's service can go to the task, by production's choice.
-   * @param answers whether this node's probes return from a peer
-   * @param deadTasks what those peers answer about their containers
-   */
-  sendsTo(
-    taskId: string,
-    networkId: string,
-    answers: (peer: Peer) => boolean,
-    deadTasks: () => Findings['deadTasks'],
-  ): boolean {
-    const { state } = this
-    const own = state.endpoints.get(`${taskId}/${networkId}`)
-    if (!own?.unknown) return own?.serving === true
-    const endpoints = new Map(
-      [...state.endpoints].filter(([, one]) => one.serviceId === own.serviceId && one.networkId === networkId),
-    )
-    const bypass = new Bypass(
-      () => ({ ...state, endpoints }),
-      (peer) => (answers(peer) ? 'answers' : 'silent'),
-    )
-    bypass.avoid({ paths: [], deadTasks: deadTasks() })
-    const silent = new Set([...state.peers.values()].flatMap((peer) => (answers(peer) ? [] : peer.number)))
-    const probed = [...bypass.state.endpoints.values()].map((one) =>
-      silent.has(one.nodeNumber) ? ({ ...one, doubt: 'silent' } as const) : one,
-    )
-    return leastSuspected(probed).some((one) => one.taskId === taskId)
-  }
+  /** Called when these records have changed in `state`. */
+  protected follow(_keys: readonly DataPlaneKey[]): void {}
 
   goDown(): void {
     this.#up = false
@@ -123,6 +95,7 @@ export class SimulatedDataPlane implements DataPlane {
       this.#holds.follow(keys)
       this.changes.push(change)
       this.#spares.follow(keys)
+      this.follow(keys)
       const { subnet, ipv6Prefix } = completeRanges(change.self?.ranges)
       if (subnet !== this.#report.nodeSubnet || ipv6Prefix !== this.#report.ipv6Prefix)
         this.say({ nodeSubnet: subnet, ipv6Prefix })

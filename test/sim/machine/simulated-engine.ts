@@ -31,12 +31,14 @@ export interface Behaviour {
   readonly listensAfterMs?: number
   readonly exit?: { readonly afterMs: number; readonly code: number; readonly outOfMemory?: true }
   /** results of the container's health check, in order; undefined: it has no health check */
-  readonly health?: readonly {
-    readonly afterMs: number
-    readonly verdict: 'starting' | 'healthy' | 'unhealthy'
-    /** set if the check exits with 1 */
-    readonly output?: string
-  }[]
+  readonly health?:
+    | readonly {
+        readonly afterMs: number
+        readonly verdict: 'starting' | 'healthy' | 'unhealthy'
+        /** set if the check exits with 1 */
+        readonly output?: string
+      }[]
+    | undefined
   /** how long the container runs on after the stop signal, and its exit code; by default it ends at once with 0 */
   readonly stop?: { readonly afterMs: number; readonly code: number }
   readonly output?: readonly string[]

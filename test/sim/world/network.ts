@@ -32,7 +32,8 @@ export const CALM: NetworkFaults = {
   latencyMs: [0.2, 0.6],
   breakRate: 0,
   dialTimeoutRate: 0,
-  stallMs: [4_000, 8_000],
+  // TCP outlasts every deadline of the product, so a silent peer is never mistaken for one that has closed its connection.
+  stallMs: [40_000, 120_000],
   bytesPerMs: 100_000,
 }
 

@@ -1,0 +1,386 @@
+// What the cluster promises in every case, by the order of harms. A check reads only the scene, and says how its promise is broken.
+// limits.ts lists the cases for which the manual withdraws a promise.
+
+import { has, isBad, MAX_ATTEMPTS } from './case.ts'
+import {
+  allows,
+  answering,
+  beside,
+  type Container,
+  dueReplicas,
+  earlier,
+  fillsNode,
+  isUpdating,
+  nameOf,
+  places,
+  running,
+  type Scene,
+  type Service,
+  serving,
+  wantedReplicas,
+} from './scene.ts'
+
+type Breach = string | false | undefined
+
+/** A check of a moment is silent for `marginMs` after the leader's last surprise. */
+export type Check = {
+  readonly marginMs: number
+} /** The leader has started a container, a node has started it again, or it is about to get the cluster's stop signal. */ & (
+  | { readonly at: 'start' | 'restart' | 'stop'; readonly breach: (one: Container, scene: Scene) => Breach }
+  /** A command has exited with 0 or an update has completed; an update has paused or rolls back by itself. */
+  | { readonly at: 'success' | 'failure'; readonly breach: (service: Service, scene: Scene) => Breach }
+  /** This one fails when it has given the same text for `marginMs`, with no step of the case in between. */
+  | { readonly at: 'all times'; readonly breach: (service: Service, scene: Scene) => Breach }
+)
+
+/** A node that has lost its session gets the leader's orders within this time. */
+const NEWS_MS = 5_000
+/** A node is down after this time, and all others have heard of it. */
+const DETECTION_MS = 15_000
+/** Detection or the longest restart delay, and then a slow start. */
+const RECOVERY_MS = 30_000
+/** An update waits a minute for a program to listen, or for a silent node. So does a job. */
+const LONGEST_WAIT_MS = 90_000
+/** A drain stops its tasks anyway after this time, and a replica leaves the folder of a silent node. */
+const DEADLINE_MS = 300_000
+const RESTART_DELAY_MS = 5_000
+
+const DATA = {
+  /** A replica starts with all that it has written to its volume. */
+  'volume-follows': {
+    at: 'start',
+    marginMs: 0,
+    breach: ({ missingWrites }) => missingWrites > 0 && `starts without ${missingWrites} writes`,
+  },
+
+  /** A replica stays on the node of its bind-mounted folder. */
+  'folder-stays': {
+    at: 'start',
+    marginMs: 0,
+    breach: (one) => {
+      const last = earlier(one).at(-1)
+      return has(one.service, 'bind') && last && last.machine !== one.machine && `leaves the folder of ${nameOf(last)}`
+    },
+  },
+
+  /** With stop-first, a container starts only when the one before it has ended, or was cut off without a volume. */
+  'one-writer': {
+    at: 'start',
+    marginMs: 0,
+    breach: (one) => {
+      const other = beside(one).find(({ wasCutOff }) => !wasCutOff || has(one.service, 'volume'))
+      return one.service.shape.order === 'stop-first' && other && `starts beside ${nameOf(other)}`
+    },
+  },
+
+  /** A container that the operator has stopped stays stopped, so that a rescue container can have its data. */
+  'stop-lasts': {
+    at: 'restart',
+    marginMs: 0,
+    breach: ({ endedBy }) => endedBy === 'operator' && 'starts again after `docker stop`',
+  },
+
+  /** As in Docker Swarm, a successor that keeps clients' writes in memory never gives way to an older container. */
+  'memory-stays': {
+    at: 'stop',
+    marginMs: 0,
+    breach: (one) => {
+      const older = earlier(one).find(({ answers }) => answers)
+      return one.writtenForMs > NEWS_MS && !isAsked(one) && older && `loses its writes to ${nameOf(older)}`
+    },
+  },
+
+  /** The old and the new connections to a single replica reach the same container. */
+  'one-copy': {
+    at: 'all times',
+    marginMs: DETECTION_MS,
+    breach: ({ replicas, clients }) => {
+      const split = clients.find(
+        ({ machine, held, targets }) => machine.isConnected && held && targets.some((one) => one !== held),
+      )
+      return replicas === 1 && split && `has clients at ${split.machine.name} that write to two copies`
+    },
+  },
+
+  /** Each task of a job does its work once. */
+  'job-runs-once': {
+    at: 'start',
+    marginMs: 0,
+    breach: (one) => {
+      const first = earlier(one).find(({ image, endedBy = 'success' }) => image === one.image && endedBy === 'success')
+      return one.program === 'job' && first && `repeats the work of ${nameOf(first)}`
+    },
+  },
+} as const satisfies Record<string, Check>
+
+const REPORTS = {
+  /** After exit code 0 or `completed`, every replica that has a node has answered with the new version, or has done its job. */
+  'success-is-true': {
+    at: 'success',
+    marginMs: NEWS_MS,
+    breach: (service, scene) => {
+      const [done, due] = [donePlaces(service), dueReplicas(service, scene)]
+      const old = serving(service).filter(({ image }) => image !== service.image).length
+      return (done < due || old > 0) && `reports success with ${done} of ${due} new replicas, and ${old} old ones`
+    },
+  },
+
+  /** An update pauses or rolls back only if its version has failed. So no migration is cut short. */
+  'failure-is-true': {
+    at: 'failure',
+    marginMs: 0,
+    breach: ({ image, program, containers }) =>
+      program !== 'missing' &&
+      !containers.some((one) => one.image === image && one.hasFailed) &&
+      `gives up ${image}, which has not failed`,
+  },
+
+  /** An update ends, unless its program migrates or a command says what it waits for. One whose version cannot start ends anyway. */
+  'update-ends': {
+    at: 'all times',
+    marginMs: LONGEST_WAIT_MS,
+    breach: (service, { stepMs }) => {
+      const failures = service.containers.filter(
+        (one) => one.image === service.image && one.hasFailed && one.startMs > stepMs,
+      )
+      const mayWait = isMigrating(service) || (service.namesWait && failures.length <= MAX_ATTEMPTS)
+      return isUpdating(service) && !mayWait && `is still updating, with ${list(serving(service))}`
+    },
+  },
+} as const satisfies Record<string, Check>
+
+const AVAILABILITY = {
+  /** A lost replica that can run answers again, also during a fault and in a paused update. */
+  'replica-returns': {
+    at: 'all times',
+    marginMs: RECOVERY_MS,
+    breach: (service, scene) => {
+      const due = ableReplicas(service, scene)
+      return serving(service).length < due && `could have ${due} replicas, but has ${list(serving(service))}`
+    },
+  },
+
+  /** A node without a leader starts a crashed replica again. */
+  'node-restarts-alone': {
+    at: 'all times',
+    marginMs: RECOVERY_MS,
+    breach: (service) => {
+      const down = service.containers.find(({ isDownAlone }) => isDownAlone)
+      return down && !has(service, 'restart limit') && `leaves ${nameOf(down)} down`
+    },
+  },
+
+  /** A job completes each task that has a node. */
+  'job-completes': {
+    at: 'all times',
+    marginMs: LONGEST_WAIT_MS,
+    breach: (service, scene) =>
+      service.program === 'job' &&
+      donePlaces(service) < dueReplicas(service, scene) &&
+      `has done only ${donePlaces(service)} tasks`,
+  },
+
+  /** While a replica answers, so does every new connection. */
+  'clients-are-served': {
+    at: 'all times',
+    marginMs: DETECTION_MS,
+    breach: (service) => {
+      const refused = service.clients.find(
+        ({ machine, targets }) =>
+          machine.isConnected && (targets.length === 0 || targets.some(({ answers }) => !answers)),
+      )
+      return (
+        serving(service).length > 0 && refused && `sends clients at ${refused.machine.name} to ${list(refused.targets)}`
+      )
+    },
+  },
+
+  /** No node sends new connections to a container that gets its stop signal. */
+  'traffic-leaves-first': {
+    at: 'stop',
+    marginMs: NEWS_MS,
+    breach: (one) =>
+      one.service.clients.some(({ machine, targets }) => machine.isConnected && targets.includes(one)) &&
+      'stops while it gets traffic',
+  },
+
+  /** A bad version takes no more working replicas than the update's parallelism. */
+  'bad-version-takes-few': {
+    at: 'start',
+    marginMs: 0,
+    breach: ({ service, image, program }) => {
+      const hasWorked = (last: Container | undefined): boolean =>
+        last?.hasAnswered === true && !last.hasFailed && !last.answers
+      const taken = service.containers.filter(
+        (one) => one.image === image && one.askedBy.size === 0 && hasWorked(earlier(one).at(-1)),
+      )
+      return isBad(program) && placeCount(taken) > service.shape.parallelism && `is one too many of ${list(taken)}`
+    },
+  },
+
+  /** Updates, drains and moves together empty as many places at a time as the parallelism allows, and none with start-first. */
+  'stops-take-turns': {
+    at: 'stop',
+    marginMs: NEWS_MS,
+    breach: (one, scene) => {
+      const { service, askedMs = scene.nowMs } = one
+      if (!emptiesPlace(one) || scene.nowMs - askedMs >= DEADLINE_MS) return false
+      const emptied = 1 + places(service).filter(isBeingReplaced).length
+      const missed = Math.min(emptied, dueReplicas(service, scene) - (serving(service).length - 1))
+      const overlaps = service.shape.order === 'start-first' && !has(service, 'pod', 'volume', 'bind')
+      return missed > (overlaps ? 0 : service.shape.parallelism) && `stops, so that ${missed} replicas are missing`
+    },
+  },
+
+  /** A replica whose volume is on a silent node uses up a turn of an update, because the others may need it for a quorum. */
+  'member-holds-update': {
+    at: 'stop',
+    marginMs: NEWS_MS,
+    breach: (one) => {
+      const { homes, replicas, shape, updateState } = one.service
+      const away = [...homes.values()].filter((nodes) => nodes.every(({ isConnected }) => !isConnected)).length
+      const isUpdated = updateState === 'updating' && one.askedBy.size === 1 && one.askedBy.has('update')
+      return (
+        isUpdated &&
+        emptiesPlace(one) &&
+        has(one.service, 'volume') &&
+        homes.size === replicas &&
+        away >= shape.parallelism &&
+        `stops while ${away} members are away`
+      )
+    },
+  },
+
+  /** Updates, drains and scales take effect without a pause, while the version works and all replicas have nodes and room. */
+  'commands-take-effect': {
+    at: 'all times',
+    marginMs: RECOVERY_MS,
+    breach: (service, scene) => {
+      const all = serving(service)
+      const isDone =
+        all.length <= wantedReplicas(service, scene) &&
+        all.every(({ image, machine }) => image === service.image && allows(machine, service))
+      const hasNodes =
+        scene.machines.every(({ isConnected }) => isConnected) && dueReplicas(service, scene) >= service.homes.size
+      const hasRoom = service.shape.order === 'stop-first' || !fillsNode(service)
+      const works = !isInDoubt(service) && ableReplicas(service, scene) === dueReplicas(service, scene)
+      return !isDone && works && hasNodes && hasRoom && `stands still with ${list(all)}`
+    },
+  },
+
+  /** Whatever else happens, a container leaves a node that the user has ruled out. */
+  'drain-ends': {
+    at: 'all times',
+    marginMs: DEADLINE_MS + LONGEST_WAIT_MS,
+    breach: (service) =>
+      serving(service).some(({ machine }) => !allows(machine, service)) && `still runs ${list(serving(service))}`,
+  },
+
+  /** No two replicas share a node while another node, which was always there, has none. A scale down or a move may choose otherwise. */
+  'replicas-spread': {
+    at: 'all times',
+    marginMs: RECOVERY_MS,
+    breach: (service, { machines }) => {
+      const all = serving(service)
+      const isChosen =
+        service.owner || service.containers.some(({ askedBy }) => askedBy.has('scale') || askedBy.has('move'))
+      const free = machines.find((one) => !one.wasAway && !service.containers.some(({ machine }) => machine === one))
+      const isShared = all.length === service.replicas && new Set(all.map(({ machine }) => machine)).size < all.length
+      return isShared && !isChosen && free && `leaves ${free.name} free, with ${list(all)}`
+    },
+  },
+
+  /** A container starts only on a node that the user allows, and that has its port and its reservation free. */
+  'starts-where-it-fits': {
+    at: 'start',
+    marginMs: NEWS_MS,
+    breach: (one, { nowMs, stepMs }) => {
+      const { service, machine } = one
+      const isFull =
+        has(service, 'host port', 'reservation') && answering(service).some((other) => other.machine === machine)
+      return (isFull || (!allows(machine, service) && nowMs - stepMs > NEWS_MS)) && 'does not fit there'
+    },
+  },
+} as const satisfies Record<string, Check>
+
+const RESTARTS = {
+  /** A container stops only if a command asks for that, or if a cut has left two in its place. Of several plain replicas, the first stays. */
+  'no-needless-stop': {
+    at: 'stop',
+    marginMs: 0,
+    breach: (one) => {
+      const isPlain = one.service.replicas !== 1 && !has(one.service, 'volume', 'bind', 'pod')
+      const mayGiveWay = one.hasRival && !(isPlain && earlier(one).length === 0 && !one.hasFailed)
+      return one.answers && !isAsked(one) && !mayGiveWay && 'is stopped without a reason'
+    },
+  },
+
+  /** The leader restarts a crashed program only after the restart delay, and only as often as its limit allows. */
+  'restart-policy-holds': {
+    at: 'start',
+    marginMs: 0,
+    breach: (one, { nowMs, stepMs }) => {
+      const crashed = earlier(one).filter(
+        (old) =>
+          old.image === one.image && old.endedBy === 'crash' && old.startMs > stepMs && !old.wasCutOff && !isAsked(old),
+      )
+      if (has(one.service, 'restart limit') && crashed.length > MAX_ATTEMPTS) return 'exceeds its restart limit'
+      return (
+        nowMs - (crashed.at(-1)?.endMs ?? -Infinity) < RESTART_DELAY_MS && 'starts before the restart delay is over'
+      )
+    },
+  },
+} as const satisfies Record<string, Check>
+
+export const CHECKS = { ...DATA, ...REPORTS, ...AVAILABILITY, ...RESTARTS } as const
+export type CheckName = keyof typeof CHECKS
+
+export function isMigrating(service: Service): boolean {
+  return running(service).some(({ program, answers }) => program === 'migrating' && !answers)
+}
+
+function isInDoubt(service: Service): boolean {
+  return isBad(service.program) || isMigrating(service) || service.updateState.endsWith('paused')
+}
+
+/** How many replicas have a node, a version that works, their database, and restart attempts left. */
+function ableReplicas(service: Service, scene: Scene): number {
+  if (service.program === 'job' || (has(service, 'database') && serving(scene.services[0]!).length === 0)) return 0
+  const isDoubtful = isInDoubt(service)
+  const works = (all: readonly Container[]): boolean =>
+    all.some((one) => serving(service).includes(one)) ||
+    (all.at(-1)!.hasAnswered && !service.failedPulls.has(all[0]!.place))
+  const isSpent = (all: readonly Container[]): boolean =>
+    has(service, 'restart limit') && all.filter(({ hasFailed }) => hasFailed).length > MAX_ATTEMPTS
+  const all = places(service)
+  const untried = Math.max(0, wantedReplicas(service, scene) - all.length)
+  const unable = all.filter((one) => isSpent(one) || (isDoubtful && !works(one))).length + (isDoubtful ? untried : 0)
+  return dueReplicas(service, scene) - unable
+}
+
+function donePlaces({ containers, image }: Service): number {
+  return placeCount(containers.filter((one) => one.image === image && (one.hasAnswered || one.endedBy === 'success')))
+}
+
+/** A joiner's turn is that of its pod. */
+function emptiesPlace(one: Container): boolean {
+  return one.hasServed && one.answers && !one.askedBy.has('pod') && !beside(one).some(({ answers }) => answers)
+}
+
+/** Whether the cluster has stopped the place's last working container, and the successor has neither answered nor failed. */
+function isBeingReplaced(all: readonly Container[]): boolean {
+  const last = all.findLast(({ hasAnswered, hasFailed }) => hasAnswered || hasFailed)
+  return last?.endedBy === 'cluster' && last.hasServed && !all.some(({ answers }) => answers)
+}
+
+function isAsked({ askedBy }: Container): boolean {
+  return askedBy.size > 0
+}
+
+function placeCount(containers: readonly Container[]): number {
+  return new Set(containers.map(({ place }) => place)).size
+}
+
+function list(containers: readonly Container[]): string {
+  return containers.map(nameOf).join(', ') || 'none'
+}

@@ -1,0 +1,91 @@
+// The cases for which the manual withdraws a promise. Each limit is a predicate on the case as it was drawn, so nothing that the cluster
+// does can earn it an exemption.
+
+import { type Action, type Case, has, isBad, type NamedService, type Program, servicesOf, wrapped } from './case.ts'
+import type { CheckName } from './checks.ts'
+
+export interface Limit {
+  /** how its row in docs/reference/known-limits.md begins */
+  readonly row: string
+  readonly exempts: readonly CheckName[]
+  /** @param actions those of the case, without the ones for another service */
+  readonly applies: (service: NamedService, actions: readonly Action[], nodes: number) => boolean
+}
+
+export const LIMITS: readonly Limit[] = [
+  {
+    row: 'A replica leaves its bind-mounted folder',
+    exempts: ['folder-stays'],
+    applies: (service, actions) =>
+      has(service, 'bind') &&
+      (hasAny(actions, 'drain', 'unlabel', 'rebalance', 'move') || faultSeconds(actions) >= 300),
+  },
+  {
+    row: 'After a cut, a service with several replicas',
+    exempts: ['memory-stays'],
+    applies: (service, actions) => has(service, 'memory') && (service.shape.replicas !== 1 || hasAny(actions, 'scale')),
+  },
+  {
+    row: "A job's task on a node that is down",
+    exempts: ['job-runs-once'],
+    applies: ({ shape }, actions) =>
+      shape.program === 'job' && faultSeconds(actions) >= (hasAny(actions, 'drain', 'unlabel') ? 1 : 60),
+  },
+  {
+    row: 'Without a health check, only a replica that listens',
+    exempts: ['success-is-true', 'clients-are-served', 'stops-take-turns', 'bad-version-takes-few'],
+    applies: (service, actions) => {
+      const programs = programsOf(service, actions)
+      const startsLate = programs.some((one) => one === 'slow' || one === 'late' || one === 'migrating')
+      const mayLackModel = programs[0] === 'broken' || programs.length > 2 || hasAny(actions, 'rollback')
+      return !has(service, 'health check') && (programs.includes('migrating') || (startsLate && mayLackModel))
+    },
+  },
+  {
+    row: 'A volume moves only to a node that can pull',
+    exempts: ['drain-ends', 'replica-returns'],
+    applies: (service, actions) =>
+      has(service, 'volume') && hasAny(actions, 'drain') && programsOf(service, actions).includes('missing'),
+  },
+  {
+    row: 'Replicas that wait for a node or for their pod',
+    exempts: ['bad-version-takes-few'],
+    applies: (service, actions, nodes) =>
+      programsOf(service, actions).slice(1).some(isBad) &&
+      (service.owner !== undefined || mayLackNode(service, actions, nodes)),
+  },
+]
+
+export function limitsOf(given: Case, service: NamedService): readonly Limit[] {
+  const actions = given.steps
+    .map(({ action }) => action)
+    .filter((action) => !('service' in action) || wrapped(servicesOf(given), action.service).name === service.name)
+  return LIMITS.filter(({ applies }) => applies(service, actions, given.nodes))
+}
+
+function hasAny(actions: readonly Action[], ...kinds: readonly Action['kind'][]): boolean {
+  return actions.some(({ kind }) => kinds.includes(kind))
+}
+
+function faultSeconds(actions: readonly Action[]): number {
+  return actions.reduce((sum, action) => sum + ('seconds' in action ? action.seconds : 0), 0)
+}
+
+function mayLackNode(service: NamedService, actions: readonly Action[], nodes: number): boolean {
+  const costs: Partial<Record<Action['kind'], number>> = {
+    drain: 1,
+    unlabel: 1,
+    cut: 1,
+    'power off': 1,
+    'kill swarmd': 1,
+    'reboot leader': 1,
+    split: nodes - 1,
+    'cut leader': nodes,
+  }
+  const isTied = service.shape.replicas === 'global' || has(service, 'volume', 'bind', 'host port', 'reservation')
+  return actions.reduce((lost, { kind }) => lost + (costs[kind] ?? 0), 0) >= (isTied ? 1 : nodes)
+}
+
+function programsOf({ shape }: NamedService, actions: readonly Action[]): readonly Program[] {
+  return [shape.program, ...actions.flatMap((action) => (action.kind === 'update' ? action.program : []))]
+}
