@@ -11,7 +11,7 @@ SEED ?=
 ARGS ?=
 LAB := node build/lab/main.js
 
-.PHONY: help deps deps-lab deps-bench deps-tests deps-soak deps-release deps-package deps-node build docs check unit e2e test demo lab-up lab-down sim bench package soak release-check soak-left clean install uninstall
+.PHONY: help deps deps-lab deps-bench deps-tests deps-soak deps-release deps-package deps-node build docs check unit e2e test demo lab-up lab-down sim mutations bench package soak release-check soak-left clean install uninstall
 
 help: ## show this
 	@sed -nE 's/^([a-z0-9-]+):.*## (.*)/  \1\t\2/p' $(MAKEFILE_LIST) | expand -t 17
@@ -72,6 +72,9 @@ lab-down: deps-node ## remove them
 sim: build ## run the simulator; SEED=n repeats a run
 	@node build/test/sim/main.js $(SEED)
 
+mutations: build ## count how many negated conditions of the orchestrator the tests catch; ARGS="--seed n" repeats a run
+	@node build/test/mutations/main.js $(ARGS)
+
 bench: deps-bench build ## measure, beside the engine's own Swarm mode
 	@node build/bench/main.js $(ARGS)
 
@@ -89,7 +92,7 @@ soak-left: build ## list the files of those two that have not passed on these pr
 	@node build/test/runner/main.js --left
 
 clean: ## remove what was built
-	rm -rf build dist .build .tap coverage
+	rm -rf build dist .build .tap coverage .mutated-*
 
 install: build ## place swarmd and swarmctl below PREFIX (/usr/local), with units and completion
 	@PREFIX="$(PREFIX)" DESTDIR="$(DESTDIR)" scripts/install.sh
