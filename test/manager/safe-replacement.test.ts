@@ -587,20 +587,16 @@ t.test('reboots and drains use up no attempts of the restart policy', async (t) 
   await cluster.stop()
 })
 
-t.test('a task on a dead node pushes no attempt out of the history', async (t) => {
-  const TaskTemplate = { ContainerSpec: { Image: OLD }, RestartPolicy: { MaxAttempts: 2 } }
-  const cluster = await started(spec(1, {}, { TaskTemplate }))
-  for (const _lost of [1, 2]) {
-    await cluster.takeDown(serving(cluster)[0]!.nodeId)
-    await cluster.clock.advance(30_000)
-  }
-  const counts = []
-  for (const _crash of [1, 2, 3]) {
-    await cluster.kill(serving(cluster)[0]!)
-    await cluster.clock.advance(30_000)
-    counts.push(serving(cluster).length)
-  }
-  t.same(counts, [1, 1, 0])
+t.test('a node that returns in the first turn of a global update does not start the version that it had', async (t) => {
+  const cluster = await started(spec(1, {}, { Mode: { Global: {} } }))
+  const [lost] = cluster.store.tasksOfNode('n3')
+  await cluster.takeDown('n3')
+  await cluster.setImage('web', 'ok:start=900000')
+  await cluster.clock.advance(2_500)
+  await report(cluster, lost!, { state: 'failed', cause: { EndedByNode: true } })
+  await cluster.bringBack('n3')
+  await cluster.clock.advance(2_500)
+  t.same(cluster.store.tasksOfNode('n3').filter(isLive).map(imageOf), ['ok:start=900000'])
   await cluster.stop()
 })
 

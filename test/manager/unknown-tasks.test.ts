@@ -254,28 +254,6 @@ t.test('a global job does not count as failed while one of its nodes is silent',
   t.equal(await afterCut(c, finishOthers), 'stays')
 })
 
-t.test(
-  'a global job runs again on a node that returns from a power loss, if its restart policy allows that',
-  async (t) => {
-    for (const [Condition, states] of [
-      ['on-failure', ['failed', 'running']],
-      ['none', ['failed']],
-    ] as const) {
-      const TaskTemplate = { ContainerSpec: { Image: SLOW_JOB.image }, RestartPolicy: { Condition } }
-      const c = await withService(replicatedSpec(1, { TaskTemplate, Mode: { GlobalJob: {} } }))
-      await afterCut(c, () => c.kill(c.store.tasksOfNode('n1')[0]!))
-      t.strictSame(
-        c.store
-          .tasksOfNode('n1')
-          .map(({ status }) => status.state)
-          .sort(),
-        states,
-      )
-      await c.stop()
-    }
-  },
-)
-
 t.test('with an older manager or worker, the task stops as before', async (t) => {
   t.equal(await afterCut(await withService(replicatedSpec(3), 12)), 'stops')
 

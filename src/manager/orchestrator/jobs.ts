@@ -2,15 +2,13 @@
 // completed, each in its own slot; slots are numbered from 0, as Docker's clients expect. A global job completes once on every node,
 // including nodes that join later. A new iteration of a job runs all tasks again.
 
-import { hasExited } from '../../api/convergence/slot-task.ts'
 import type { StepJob } from '../../api/hooks/step-job.ts'
-import type { Service, Task } from '../../api/objects.ts'
+import type { Task } from '../../api/objects.ts'
 import { compareTaskStates } from '../../api/spec.ts'
 import { parseTime } from '../../lib/time/clock.ts'
 import { endOfWatch } from '../loop/waits.ts'
 import { constraintsOf, nodeMeets } from '../tasks/constraint.ts'
 import { currentRun, keptIterations } from '../tasks/job-runs.ts'
-import { shouldRestart } from '../tasks/restart-policy.ts'
 import { jobSize } from '../tasks/service-settings.ts'
 import {
   hasEnded,
@@ -107,7 +105,7 @@ export function reconcileGlobalJob(plan: ServicePlan, tasks: readonly Task[]): v
       for (const task of slot?.live.filter((one) => one.status.state !== 'complete') ?? []) {
         plan.add(...plan.stop(task, 'shutdown'))
       }
-    } else if (slot && !isVacated(plan.service, slot)) superviseSlot(plan, slot)
+    } else if (slot && !isVacated(slot)) superviseSlot(plan, slot)
     else if (!waits && isReadyAndActive(node) && nodeMeets(node, constraints)) {
       plan.add(plan.create({ slot: 0, nodeId: node.id, desiredState: 'complete', origin: { kind: 'job' } }))
     }
@@ -116,13 +114,12 @@ export function reconcileGlobalJob(plan: ServicePlan, tasks: readonly Task[]): v
 }
 
 /**
- * Whether the slot's last task ended because of its node, so that the node has to run the job again: it was stopped, for example in a drain,
- * or it has failed while the node was down, and its restart policy allows another attempt.
+ * Whether the slot's last task ended because of its node, for example because the node was drained, so that the node has to run the job
+ * again.
  */
-export function isVacated(service: Service, slot: Slot): boolean {
+export function isVacated(slot: Slot): boolean {
   const last = newest(slot.tasks)
-  if (!last || isLive(last) || !hasEnded(last)) return false
-  return !hasExited(last) || (last.unknownSince !== undefined && shouldRestart(service, last, slot.tasks))
+  return last !== undefined && !isLive(last) && ['shutdown', 'orphaned'].includes(last.status.state)
 }
 
 /**

@@ -9,9 +9,8 @@ import type { Controller, Decision, ReconcileContext } from '../loop/controller.
 import { keepsRoom, mayKeepRoom } from '../placement/kept-room.ts'
 import type { Change, StoreEvent, StoreView } from '../store/types.ts'
 import { keptIterations } from '../tasks/job-runs.ts'
-import { attemptsOf } from '../tasks/restart-policy.ts'
 import { DEFAULT_TASK_HISTORY, isJob, serviceKind } from '../tasks/service-settings.ts'
-import { hasEnded, isLive, isOlder } from '../tasks/slots.ts'
+import { hasEnded, isLive, isOlder, newest } from '../tasks/slots.ts'
 import { isPaused } from '../tasks/update-run.ts'
 import { lastHolder } from './kept-version.ts'
 
@@ -103,22 +102,19 @@ function historyOf(cluster: Cluster | undefined): number {
 function excessOf(tasks: readonly Task[], service: Service | undefined, cluster: Cluster | undefined): readonly Task[] {
   if (!service) return []
   const { maxAttempts } = restartSettings(service.spec.TaskTemplate ?? {})
+  // The restart policy counts earlier attempts by the tasks in the store, so these tasks must stay.
   const limit = maxAttempts > 0 ? maxAttempts + 1 : historyOf(cluster)
   if (limit < 0 || tasks.length <= limit) return []
-  const byAge = tasks.toSorted((a, b) => (isOlder(a, b) ? -1 : 1))
-  const last = byAge.at(-1)!
+  // During a pause, the task that the slot had last decides the version of the next one, even if failed attempts are newer.
   const needed = [
-    last,
-    // The restart policy counts earlier attempts by the tasks in the store.
-    ...attemptsOf(service, last, byAge).toReversed().slice(0, maxAttempts),
-    // During a pause, the task that the slot had last decides the version of the next one, even if failed attempts are newer.
+    newest(tasks),
     ...(isPaused(service.updateStatus?.State) ? [...tasks.filter(isLive), lastHolder(tasks)] : []),
   ]
   const kept = keptIterations(service)
-  const dead = byAge.filter(
+  const dead = tasks.filter(
     (task) => !needed.includes(task) && isHistory(task) && !isResult(task, service) && !kept.has(task.jobIteration),
   )
-  return dead.slice(0, tasks.length - limit)
+  return dead.toSorted((a, b) => (isOlder(a, b) ? -1 : 1)).slice(0, tasks.length - limit)
 }
 
 function isHistory(task: Task): boolean {

@@ -68,11 +68,10 @@ export function tasksOfIteration(view: StoreView, { id }: Service, iteration: nu
   return view.tasksOfService(id).filter((task) => (task.jobIteration ?? 0) === iteration)
 }
 
-function lacksTasks(view: StoreView, service: Service, slots: readonly Slot[]): boolean {
-  const { spec } = service
+function lacksTasks(view: StoreView, { spec }: Service, slots: readonly Slot[]): boolean {
   if (!isGlobal(spec)) return slots.length < jobSize(spec).totalCompletions
   const constraints = constraintsOf(spec.TaskTemplate?.Placement?.Constraints)
-  const served = new Set(slots.filter((slot) => !isVacated(service, slot)).map(({ nodeId }) => nodeId))
+  const served = new Set(slots.filter((slot) => !isVacated(slot)).map(({ nodeId }) => nodeId))
   // A node whose state is unknown, as after an election, still needs its task. Only down, drained and paused nodes do not.
   return view
     .list('node')

@@ -30,23 +30,16 @@ export function shouldRestart(service: Service, task: Task, slotTasks: readonly 
     return attempts.length <= (maxAttempts || RESTARTS_IN_A_RUN)
   }
   if (maxAttempts === 0) return true
-  if (!isJob(service.spec) && (task.status.cause?.EndedByNode || !hasExited(task))) return true
-  const restarts = attemptsOf(service, task, slotTasks)
+  // Reboots and drains must not use up a service's attempts. For a job, every attempt counts, because it may have done part of its work.
+  const countsAll = isJob(service.spec)
+  if (!countsAll && (task.status.cause?.EndedByNode || !hasExited(task))) return true
+  const isAttempt = ({ origin }: Task): boolean => origin?.kind === 'restart' && (countsAll || !origin.isAfterLostNode)
+  // A worker's own restarts do not count: without a leader, the task may have failed only because the lost manager ran its database.
+  const restarts = slotTasks.filter((one) => one.specVersion === task.specVersion && isAttempt(one))
   if (windowMs === 0) return restarts.length < maxAttempts
   const endedMs = endOf(task)
   const timesMs = restarts.map(({ meta }) => parseTime(meta.createdAt))
   return timesMs.filter((madeMs) => madeMs > endedMs - windowMs && madeMs < endedMs).length < maxAttempts
-}
-
-/**
- * The restarts of the task's version that count against its limit. Reboots and drains must not use up a service's attempts, but those of a
- * job, which may have done part of its work. A worker's own restarts do not count: without a leader, the task may have failed only because
- * the lost manager ran its database.
- */
-export function attemptsOf({ spec }: Service, { specVersion }: Task, slotTasks: readonly Task[]): readonly Task[] {
-  const isAttempt = ({ origin }: Task): boolean =>
-    origin?.kind === 'restart' && (isJob(spec) || !origin.isAfterLostNode)
-  return slotTasks.filter((one) => one.specVersion === specVersion && isAttempt(one))
 }
 
 /**
