@@ -2,7 +2,7 @@
 
 import { execFileSync, spawn } from 'node:child_process'
 import t from 'tap'
-import type { DataPlaneRecord } from '../../src/api/data-plane.ts'
+import { type DataPlaneKey, type DataPlaneRecord, dataPlaneKey } from '../../src/api/data-plane.ts'
 import { hostCommand } from '../../src/overlay/kernel/commands.ts'
 import { KernelDataPlane } from '../../src/overlay/kernel/kernel-data-plane.ts'
 import { bridgePort, containerPort, dataPlaneConfig, peerMark } from '../../src/overlay/records/data-plane-config.ts'
@@ -264,6 +264,47 @@ quickTest('what a host changes is repaired or named', async (t) => {
         rules,
       )
       onHost('nft', 'delete table inet own')
+    }
+  })
+})
+
+quickTest("the guard of the tunnels spares the host's own traffic", async (t) => {
+  const lab = new KernelLab('u', [1, 2])
+  t.teardown(() => lab.down())
+  const [one, two] = await lab.overlay(front, addresses)
+  if (!one || !two) throw new Error('no hosts')
+  const { dataPlane, store, host } = one
+  /** The kernel tells the sender at once if a rule drops its datagram. */
+  const send = (address: string, port: number): string =>
+    inNamespace(host.namespace, 'bash', '-c', `echo 2>&1 >/dev/udp/${address}/${port} && echo sent || :`).trim()
+
+  await t.test('a VXLAN of the host may use the port of unencrypted overlays', async (t) => {
+    for (const { namespace, number } of lab.hosts) {
+      const other = number === 1 ? two.host : host
+      ip('-n', namespace, ...`link add own up type vxlan id 7 remote ${other.address} dstport 4789`.split(' '))
+      ip('-n', namespace, 'addr', 'add', `192.168.7.${number}/24`, 'dev', 'own')
+    }
+    t.ok(await pings(host.namespace, '192.168.7.2'))
+  })
+
+  await t.test('programs may use the port of encrypted networks on loopback while nothing is encrypted', async (t) => {
+    let revision = 1
+    const change = (set: readonly DataPlaneRecord[], removed: readonly DataPlaneKey[]) =>
+      dataPlane.apply(
+        store.state,
+        store.apply({ self: host.self, revision: ++revision, complete: false, set, removed }),
+      )
+    t.equal(send('127.0.0.1', 5789), 'sent')
+    t.not(send(two.host.address, 5789), 'sent', 'another node may have an encrypted network')
+    const subnets = [{ subnet: '10.0.2.0/24', gateway: '10.0.2.1' }]
+    for (const record of [
+      { kind: 'overlay-network', network: network('sealed', 4098, { encrypted: true, subnets }) },
+      { kind: 'end-point', endpoint: endpoint('far', 'ingress', 2, ['100.64.4.9'], { encrypted: true }) },
+    ] as const) {
+      await change([record], [])
+      t.not(send('127.0.0.1', 5789), 'sent', `an encrypted ${record.kind}`)
+      await change([], [dataPlaneKey(record)])
+      t.equal(send('127.0.0.1', 5789), 'sent')
     }
   })
 })

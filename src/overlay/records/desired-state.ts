@@ -180,3 +180,14 @@ export class DesiredStore {
     }
   }
 }
+
+/** Whether this node has an encrypted network, or forwards published ports to tasks on such a network. */
+export function hasEncryptedNetwork(state: DesiredState): boolean {
+  for (const network of state.networks.values()) if (network.encrypted) return true
+  for (const endpoint of state.endpoints.values()) if (endpoint.encrypted) return true
+  return false
+}
+
+export function usesWireguard(state: DesiredState): boolean {
+  return encryptionStage(state) !== 'off' || hasEncryptedNetwork(state)
+}

@@ -1,8 +1,7 @@
 // Says which VXLANs a node receives through WireGuard, so that forward-policy.ts can ask whether the host's firewall accepts them.
 
 import { type DataPlaneConfig, wireguardDevices } from '../records/data-plane-config.ts'
-import { type DesiredState, encryptionStage } from '../records/desired-state.ts'
-import { hasEncryptedNetwork } from '../wireguard/encryption.ts'
+import { type DesiredState, encryptionStage, hasEncryptedNetwork } from '../records/desired-state.ts'
 import type { Tunnel } from './forward-policy.ts'
 
 /** Leaves out the tunnel of a cluster with IPv6 addresses, since the firewall's rules are read for IPv4 only. */

@@ -49,6 +49,8 @@ table inet ${name} {
   set tunnels { type inet_service; }
   # the same for VXLANs over WireGuard
   set tunnels_sealed { type inet_service; }
+  # the one of them that programs of this host may use, because this node encrypts nothing
+  set tunnels_unused { type inet_service; }
   # UDP ports that accept no packet in clear, because the cluster encrypts all traffic
   set encrypted_only { type inet_service; }
   # ports that containers may not reach on any node
@@ -80,6 +82,7 @@ table inet ${name} {
 
   # A VXLAN takes any datagram at its port for a frame of an overlay, so no program may send to that of an encrypted one.
   chain program_to_tunnel {
+    oifname "lo" udp dport @tunnels_unused return
     oifname "lo" counter name "${GUARDED_COUNTER}" drop
     oifname "${WIREGUARD_DEVICES}" counter name "${GUARDED_COUNTER}" drop
     oifname "${link}" ip daddr ${dataPlaneLinkAddress} counter name "${GUARDED_COUNTER}" drop
@@ -142,7 +145,7 @@ table inet ${name} {
     # IPv6 cannot route packets from ::1 to another device: refuse them, so that clients try 127.0.0.1
     iifname "lo" ip6 daddr ::1 meta l4proto tcp meta l4proto . th dport @ports reject with tcp reset
     # The chain raw guards the host's own addresses, but a VXLAN also receives broadcasts and multicasts.
-    udp dport @tunnels_sealed fib daddr type != local counter name "${GUARDED_COUNTER}" drop
+    udp dport @tunnels_sealed udp dport != @tunnels_unused fib daddr type != local counter name "${GUARDED_COUNTER}" drop
     iifname != "${link}" accept
     ct state established,related accept
     meta l4proto . th dport @control counter name "${GUARDED_COUNTER}" drop

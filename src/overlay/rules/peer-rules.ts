@@ -16,7 +16,7 @@ import {
   peerMark,
   peerZone,
 } from '../records/data-plane-config.ts'
-import type { Self } from '../records/desired-state.ts'
+import { type DesiredState, type Self, usesWireguard } from '../records/desired-state.ts'
 import { elementFragment, type Fragment, type SetElement } from './fragment.ts'
 import { PROBE_MARKS } from './probe-rules.ts'
 import { endpointAddresses } from './service-rules.ts'
@@ -84,6 +84,12 @@ export function peersFragment(view: PeersView): Fragment {
     elements.push({ table: 'dataPlane', set: 'gateways6', key: gatewayIpv6(config, address), value: '' })
   }
   return elementFragment(elements)
+}
+
+/** Leaves the port of encrypted networks to the host's programs while this node encrypts nothing. */
+export function unusedPortFragment({ encryptedPort }: DataPlaneConfig, state: DesiredState): Fragment {
+  const element: SetElement = { table: 'host', set: 'tunnels_unused', key: String(encryptedPort), value: '' }
+  return elementFragment(usesWireguard(state) ? [] : [element])
 }
 
 function entryElements({ mac, address }: GatewayBlock, number: number): readonly SetElement[] {

@@ -21,7 +21,7 @@ import { type FragmentId, FragmentMap } from './fragment-map.ts'
 import { type HostLinks, hostLinksFragment, hostTable, NO_HOST_LINKS } from './host-table.ts'
 import { MemberNumbers } from './members.ts'
 import { networksFragment } from './network-rules.ts'
-import { peerFragment, peersFragment, sealedFragment } from './peer-rules.ts'
+import { peerFragment, peersFragment, sealedFragment, unusedPortFragment } from './peer-rules.ts'
 import { portSecurityFragment } from './port-security.ts'
 import { proxyFragment } from './proxy-rules.ts'
 import {
@@ -103,7 +103,7 @@ export class RuleSet {
     for (const [key, service] of state.services) this.#indexService(key, service)
     this.#gateway = gatewayNetwork(state.networks.values())
     this.#followIpv4Only(state)
-    const ids = new Set(['peers', 'networks', 'links', ...[...state.peers.keys()].map(peerId)])
+    const ids = new Set(['peers', 'networks', 'links', 'unused-port', ...[...state.peers.keys()].map(peerId)])
     for (const key of state.services.keys()) ids.add(serviceId(key))
     for (const key of state.endpoints.keys()) for (const id of this.#idsOfEndpoint(state, key)) ids.add(id)
     for (const key of this.#locals.keys()) ids.add(localId(key))
@@ -280,11 +280,12 @@ export class RuleSet {
   #concerned(state: DesiredState, key: DataPlaneKey): readonly FragmentId[] {
     switch (key.kind) {
       case 'peer':
-        return ['peers', peerId(key.id)]
+        return ['peers', 'unused-port', peerId(key.id)]
       case 'overlay-network':
         return [
           ...this.#followGateway(state),
           'networks',
+          'unused-port',
           ...[...this.#servicesOfNetwork.of(key.id)].map(serviceId),
           ...[...this.#endpoints].flatMap(([id, { networkId }]) =>
             networkId === key.id ? this.#idsOfEndpoint(state, id) : [],
@@ -323,7 +324,7 @@ export class RuleSet {
     if (!endpoint) return []
     const ids = [serviceId(serviceKey(endpoint))]
     if (endpoint.httpRole) ids.push(`http ${key}`)
-    if (endpoint.encrypted) ids.push(`sealed ${key}`)
+    if (endpoint.encrypted) ids.push(`sealed ${key}`, 'unused-port')
     if (endpoint.nodeNumber === self?.number) ids.push(`confined ${endpoint.taskId}`)
     return ids
   }
@@ -369,6 +370,8 @@ export class RuleSet {
       }
       case 'networks':
         return networksFragment(this.#options.config, state.networks.values())
+      case 'unused-port':
+        return unusedPortFragment(this.#options.config, state)
       case 'links':
         return hostLinksFragment(this.#options.config, this.#hostLinks)
       case 'service':

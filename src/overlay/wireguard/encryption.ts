@@ -15,7 +15,7 @@ import type { Clock, Timer } from '../../lib/time/clock.ts'
 import { type Command, hostCommand } from '../kernel/commands.ts'
 import { wireguardSettings, writing } from '../kernel/settings.ts'
 import { type DataPlaneConfig, wireguardDevice, wireguardSubnetV6 } from '../records/data-plane-config.ts'
-import { type DesiredState, encryptionStage, type Self } from '../records/desired-state.ts'
+import { type DesiredState, encryptionStage, type Self, usesWireguard } from '../records/desired-state.ts'
 import type { TunnelDriver } from './driver.ts'
 import { KernelDriver } from './kernel-driver.ts'
 import { makeKey, readKeys, writeKeys } from './key-file.ts'
@@ -129,7 +129,7 @@ export class Encryption {
    */
   async apply(state: DesiredState): Promise<void> {
     const peers = [...state.peers.values()]
-    const needed = encryptionStage(state) !== 'off' || hasEncryptedNetwork(state)
+    const needed = usesWireguard(state)
     const left = this.#self !== undefined && state.self === undefined
     const hasMoved = JSON.stringify(this.#self?.ranges) !== JSON.stringify(state.self?.ranges)
     if (hasMoved) this.#isDown = false
@@ -419,11 +419,4 @@ export class Encryption {
 
 function subnetOf(self: Self | undefined): string {
   return halvesOf(completeRanges(self?.ranges)).wireguard
-}
-
-/** Whether this node has an encrypted network, or forwards published ports to tasks on such a network. */
-export function hasEncryptedNetwork(state: DesiredState): boolean {
-  for (const network of state.networks.values()) if (network.encrypted) return true
-  for (const endpoint of state.endpoints.values()) if (endpoint.encrypted) return true
-  return false
 }
