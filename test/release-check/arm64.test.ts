@@ -1,6 +1,6 @@
 // The programs of the arm64 package, with its Node.js and its LevelDB, as the only manager of a cluster whose worker is this machine's build.
 // qemu-user emulates only these programs: the kernel, the engine, the containers, `ip` and `nft` are this machine's.
-// Runs alone: an emulated program needs seconds to start, and swarmd-net gives its helpers ten.
+// Runs alone: an emulated program needs seconds to start, and swarmd-net gives its helpers thirty.
 
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'

@@ -27,7 +27,8 @@ export interface Channel {
   onClose(listener: () => void): void
 }
 
-const OPEN_TIMEOUT_MS = 10_000
+/** Ends a hang. Node.js can take over ten seconds to start on a busy machine, and another try only adds to the load. */
+const OPEN_TIMEOUT_MS = 30_000
 export const PING_EVERY_MS = 5000
 /**
  * A server process that sends nothing for this time is killed: it hangs, and so would all calls of the engine to it.
