@@ -17,6 +17,9 @@ const PORT = 'pb'
 const STEP_MS = 1_800_000
 const LIFE_MS = 14_400_000
 const POLL_MS = 2000
+/** The emulator translates a program again at each new address, and empties its caches at each switch between processes. */
+const SPARE_THE_EMULATOR = `echo 0 >/proc/sys/kernel/randomize_va_space; cd /sys/kernel/debug/sched
+  echo 50000000 >base_slice_ns; echo NO_WAKEUP_PREEMPTION >features; echo none >preempt`
 
 interface Power {
   readonly cut: AbortController
@@ -67,6 +70,7 @@ export class BootedMachine {
       const end = await Promise.race([ended, sleep(POLL_MS)])
       if (end || performance.now() > deadlineMs) throw new Error(`no boot: ${end?.stderr ?? ''}${this.console}`)
     }
+    await this.shell(SPARE_THE_EMULATOR)
     await this.shell('systemctl is-system-running --wait || :')
   }
 
