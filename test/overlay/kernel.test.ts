@@ -582,6 +582,7 @@ t.test('recognises changes of other firewalls’ forwarding rules in the output 
     'delete rule ip6 filter FORWARD handle 12',
     'insert rule ip filter DOCKER-USER handle 3 tcp dport 80 drop',
     'add table inet firewalld',
+    'delete rule inet firewalld filter_INPUT_ZONES handle 9',
     'delete rule ip nat PREROUTING handle 4',
     'delete table ip filter',
   ])

@@ -127,3 +127,20 @@ t.test("an encrypted cluster works with firewalld if only WireGuard's ports are 
   await cluster.waitFor('the new key is in use', () => shell(n2, 'ip route | grep swc-wg0b'), WAIT_MS)
   t.ok(await works(n2), 'with new keys')
 })
+
+t.test("firewalld keeps the host's other ports closed on the WireGuard links", async (t) => {
+  const address = /100\.97\.[\d.]+/.exec(await shell(n2, 'ip -4 address show swc-wg0b'))?.[0] ?? ''
+  await shell(n2, 'busybox httpd -p 8099 -h /etc; busybox httpd -p 8098 -h /etc; firewall-cmd --add-port=8098/tcp')
+  const answers = async (port: number) =>
+    (await n1.exec(['curl', '-fsS', '-m', '20', `http://${address}:${port}/hosts`])).code === 0
+  t.ok(await cluster.waitFor('a port that the owner has opened answers', () => answers(8098), WAIT_MS))
+  t.notOk(await answers(8099))
+})
+
+t.test('encrypted traffic returns in another default zone of firewalld, and after a reload', async (t) => {
+  await shell(n2, 'firewall-cmd --zone=work --add-port=51833-51834/udp; firewall-cmd --set-default-zone=work')
+  t.ok(await works(n2))
+  await shell(n2, 'firewall-cmd --reload; firewall-cmd --add-port=51833-51834/udp')
+  await shell(n2, 'firewall-cmd --zone=public --add-port=51833-51834/udp')
+  t.ok(await works(n2), 'after a reload')
+})

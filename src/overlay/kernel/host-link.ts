@@ -4,7 +4,7 @@
 import { isIP } from 'node:net'
 import { CodedError, errorMessage } from '../../lib/errors.ts'
 import { formatAddress, type IpFamily, parseAddress } from '../../lib/ip/cidr.ts'
-import { type DataPlaneConfig, LINK_PREFIX, LINK_PREFIX_V6, wireguardDevices } from '../records/data-plane-config.ts'
+import { type DataPlaneConfig, LINK_PREFIX, LINK_PREFIX_V6, wireguardSubnetV6 } from '../records/data-plane-config.ts'
 import { type Commands, problemOf, succeed } from './commands.ts'
 import { engineBridges, forwardChanges, GUARD_CHAIN, guardChanges, USER_CHAIN } from './forward-chain.ts'
 import type { HostSurvey, ListedLink } from './host-survey.ts'
@@ -43,6 +43,8 @@ export class HostLink {
   /** The IP families that the host forwards only because of the data plane. They get the guard chain (see forward-chain.ts). */
   readonly #guarded = new Set<IpFamily>()
   #firewallProblem = ''
+  /** firewalld's jumps to its zones when it last took the tunnels' rules. They change with the default zone. */
+  #zoneJumps: string | undefined
   /** Whether the cluster sends all traffic through WireGuard, so that the host's firewall must accept it there. */
   encryptsAll = false
 
@@ -234,24 +236,42 @@ export class HostLink {
     return ports.map((port) => ['INPUT', '-i', 'swc-wg+', '-p', 'udp', '--dport', String(port), '-j', 'ACCEPT'])
   }
 
-  /**
-   * firewalld decides by a link's zone whether to accept and forward its packets. Our links are put into the engine's zone
-   * `docker`. If that zone does not exist, `trusted` has the same effect. The WireGuard links get theirs before they exist, so that
-   * neither the start of encryption nor new keys lose a packet.
-   */
   async #openFirewalld(change: Change): Promise<readonly string[]> {
     const table = await this.#commands.host('nft', ['list', 'table', 'inet', 'firewalld']).catch(() => undefined)
     if (table?.status !== 0) return []
-    const hasZone = (link: string): boolean => table.stdout.includes(`iifname "${link}" `)
-    const wireguard = hasZone('swc-wg*') ? [] : wireguardDevices(this.#config)
-    const links = [this.#config.hostLink, ...wireguard].filter((link) => !hasZone(link))
-    if (links.length === 0) return []
+    return [...(await this.#giveZone(table.stdout, change)), ...(await this.#acceptTunnels(table.stdout, change))]
+  }
+
+  /**
+   * firewalld decides by a link's zone whether to accept and forward its packets. Our link is put into the engine's zone
+   * `docker`. If that zone does not exist, `trusted` has the same effect.
+   */
+  async #giveZone(table: string, change: Change): Promise<readonly string[]> {
+    const { hostLink } = this.#config
+    if (table.includes(`iifname "${hostLink}" `)) return []
     const zones = await this.#commands.host('firewall-cmd', ['--get-zones']).catch(() => undefined)
     const zone = zones?.stdout.split(/\s+/).includes('docker') ? 'docker' : 'trusted'
-    const done: string[] = []
-    for (const link of links)
-      done.push(...(await change('firewall-cmd', [`--zone=${zone}`, `--change-interface=${link}`])))
-    return done
+    return change('firewall-cmd', [`--zone=${zone}`, `--change-interface=${hostLink}`])
+  }
+
+  /**
+   * The WireGuard links stay in the default zone: `docker` would open all ports to other nodes, and a new zone needs a reload, which drops
+   * the owner's runtime rules. The rules come before the links exist, so that the start of encryption loses no packet.
+   */
+  async #acceptTunnels(table: string, change: Change): Promise<readonly string[]> {
+    const { wireguardSubnet, dataPathPort, encryptedPort } = this.#config
+    const hasRules = table.includes(`daddr ${wireguardSubnet} `) && table.includes(`dport ${encryptedPort} `)
+    const zoneJumps = table.match(/(goto|jump) filter_IN_\S+/g)?.join() ?? ''
+    if (hasRules && zoneJumps === this.#zoneJumps) return []
+    const rule = (family: IpFamily, subnet: string, port: number): string =>
+      `--add-rich-rule=rule family=ipv${family} destination address=${subnet} port port=${port} protocol=udp accept`
+    const done = await change('firewall-cmd', [
+      rule(4, wireguardSubnet, dataPathPort),
+      rule(4, wireguardSubnet, encryptedPort),
+      rule(6, wireguardSubnetV6(this.#config), dataPathPort),
+    ])
+    if (done.length > 0) this.#zoneJumps = zoneJumps
+    return hasRules ? [] : done
   }
 
   /** Names of the engine's bridges, as of the last `openFirewalls`. */

@@ -51,14 +51,14 @@ export function reportsHostLoss(line: string, hostTable: string): boolean {
 
 /**
  * Whether a line of `nft monitor` in the host's namespace reports that another firewall changed its forwarding
- * rules. Such a change may have removed the rules that `HostLink.openFirewalls` added, or those of the engine.
+ * rules or its zones. Such a change may have removed the rules that `HostLink.openFirewalls` added, or those of the engine.
  */
 export function reportsFirewallChange(line: string): boolean {
   return FIREWALL_CHANGE.test(line)
 }
 
 const FIREWALL_CHANGE =
-  /^(?:(?:add|insert|delete) rule ip6? filter (?:FORWARD|DOCKER-USER)|delete rule ip nat (?:PRE|POST)ROUTING|delete table ip6? (?:filter|nat|docker-bridges)|add table inet firewalld)(?: |$)/
+  /^(?:(?:add|insert|delete) rule ip6? filter (?:FORWARD|DOCKER-USER)|delete rule ip nat (?:PRE|POST)ROUTING|delete table ip6? (?:filter|nat|docker-bridges)|add table inet firewalld|delete rule inet firewalld filter_INPUT_(?:ZONES|POLICIES))(?: |$)/
 const HOST_LOSS = /^(?:delete (?:table|chain|rule|set|element|counter)|add rule) inet (\S+)(?: (\S+))?/
 
 /** @param failures how often in a row the monitor ended soon after its start */
