@@ -61,6 +61,13 @@ t.test('a scale up and down while the holder is off leaves the first slot waitin
   t.equal(await places(c), 'n1')
 })
 
+t.test('a task names each volume whose newest data it lacks', async (t) => {
+  const c = await start(spec([DATA, { ...DATA, Source: 'log', Target: '/log' }], 2))
+  await c.takeDown('n1')
+  t.equal(await places(c), 'n2 n2')
+  t.match(c.running('db').find(({ slot }) => slot === 1)?.volumeNotice, /stays in n1\/data.*; .*stays in n1\/log/)
+})
+
 t.test('a replica says that it borrows a volume, and returns to its own when the lender is scaled away', async (t) => {
   const c = await start(spec([DATA], 2))
   await c.takeDown('n1')

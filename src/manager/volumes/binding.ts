@@ -65,7 +65,8 @@ export function bindVolumes(view: StoreView, given: Task, nodeId: string, contex
       : [],
   )
   const requiredVolumes = bound.flatMap(({ required }) => required ?? [])
-  const volumeNotice = bound.find(({ notice }) => notice)?.notice ?? sharedBindNotice(view, given, nodeId)
+  const notices = [...bound.map(({ notice }) => notice), sharedBindNotice(view, given, nodeId)]
+  const volumeNotice = [...new Set(notices.filter(Boolean))].join('; ')
   const soleWriterOf = written.flatMap(({ mount, settings }) => (settings.hasOneWriter ? [mount.name] : []))
   const aloneMs = hasLastingSlot(view, task)
     ? Math.min(...written.map(({ settings }) => stopAloneAfterMs(task, settings)))
