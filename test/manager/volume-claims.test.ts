@@ -148,6 +148,16 @@ t.test(
   },
 )
 
+t.test('a replica returns to data that it wrote last, if a restore has brought back its former name', async (t) => {
+  const c = await start(spec([DATA], 2))
+  await report(c, 'n1', {})
+  const lineage = granted(firstLineage('data', 's2'), { serviceName: 'renamed', slot: 1 }, '2026-01-01T00:00:00Z')
+  await report(c, 'n2', { lineage })
+  await remove(c, 'db')
+  await c.create('renamed', spec([DATA]))
+  t.equal(await places(c, 'renamed'), 'n2')
+})
+
 t.test('a replica that only reads another volume does not follow the volume of its neighbour', async (t) => {
   const c = await start(spec([DATA, { ...READ, Source: 'settings', Target: '/settings' }], 2))
   t.equal(await places(c), 'n1 n2')

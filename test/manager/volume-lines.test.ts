@@ -43,6 +43,8 @@ import {
 } from './support/volume-cluster.ts'
 
 const write = (lineage: Lineage): Lineage => granted(lineage, { serviceName: 'db', slot: 1 }, '2026-01-01T00:00:00Z')
+const writeAsSecond = (serviceName: string, lineage: Lineage): Lineage =>
+  granted(lineage, { serviceName, slot: 2 }, '2026-01-01T00:00:00Z')
 const capture = (lineage: Lineage) =>
   captured(lineage, { name: 'data', holders: ['n2'], history: '', stillAt: '' }, true)
 const branching = (branch: string, replaced: Lineage) => ({
@@ -219,6 +221,24 @@ t.test('a service that the backup does not know waits for every node, and then f
   await c.bringBack('n3')
   await hear(c, 'n3', [{ name: 'other' }])
   t.equal(await places(c, 'new'), 'n3')
+})
+
+t.test('a replica that has written two volumes since the backup starts on neither before a choice', async (t) => {
+  const c = await restored()
+  await hear(c, 'n1', [{ lineage: OLD }])
+  for (const id of ['n2', 'n3']) await hear(c, id, [{ lineage: writeAsSecond('db', firstLineage('data', id)) }])
+  await c.scale('db', 2)
+  t.equal(await places(c), 'n1')
+  t.match(waitText(c), /^waiting for a choice: n2\/data and n3\/data have diverged/)
+})
+
+t.test('a renamed replica returns to its own data after a restore, not to a volume that it has borrowed', async (t) => {
+  const c = await restored()
+  await hear(c, 'n1', [{ lineage: writeAsSecond('former', OLD) }])
+  await hear(c, 'n2', [])
+  await hear(c, 'n3', [{ lineage: writeAsSecond('former', firstLineage('data', 'own')) }])
+  await c.scale('db', 2)
+  t.equal(await places(c), 'n1 n3')
 })
 
 t.test('data that comes back with a machine that has joined again is a divergence, and holds its node', async (t) => {

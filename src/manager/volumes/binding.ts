@@ -96,15 +96,13 @@ export function claimFoundData(view: StoreView, given: Task): Pick<Binding, 'cha
     const data = slotData(view, task, mount)
     return mount.writes && data.kind === 'found' ? [data.volumes[0]] : []
   })
-  return {
-    changes: volumes.map((volume) =>
-      updated(volume, {
-        slots: [...volume.slots, newClaim(task, seniorityOfNew(view, task, inUseSince(volume)))],
-        isUnexplained: undefined,
-      }),
-    ),
-    places: volumes.map(placeOf),
-  }
+  return { changes: volumes.map((volume) => updateTo(claimedBy(view, task, volume))), places: volumes.map(placeOf) }
+}
+
+/** The record of found data, once the task's slot has claimed it. */
+export function claimedBy(view: StoreView, task: Task, volume: Volume): Volume {
+  const claim = newClaim(task, seniorityOfNew(view, task, inUseSince(volume)))
+  return { ...volume, slots: [...volume.slots, claim], isUnexplained: undefined }
 }
 
 function newClaim(task: Task, since: string): VolumeSlot {

@@ -84,17 +84,17 @@ function forWriter(view: StoreView, task: Task, mount: DataMount, namesakes: rea
     .filter((volume) => volume.slots.length === 0 && holdsData(view, volume))
     .sort(byLastWriter)
   const written = unclaimed.filter((volume) => hasWriter(view, volume, task))
-  const isOwn = (volume: Volume): boolean =>
-    lineageOf(volume)?.writers.some(({ service }) => service === task.serviceName) === true &&
-    !isContested(view, volume) &&
-    !isAbandoned(view, volume)
-  const own = written.find(isOwn)
+  const valid = written.filter((volume) => !isContested(view, volume) && !isAbandoned(view, volume))
+  const own = valid.find((volume) => lineageOf(volume)?.writers.some(({ service }) => service === task.serviceName))
   if (own) return found([own])
+  const regained = namesakes.find((volume) => isRegained(view, volume, task))
+  if (regained) return found([regained])
   const free = unclaimed.filter((volume) => admits(view, task, volume) && !isOfOtherReplica(view, task, volume))
   const inherited = leftTo(view, task, mount)
   const isEmpty = inherited?.presence === 'present' && !mayHaveContents(inherited)
   const left = isFirst && isEmpty && free.some(hasContents) ? undefined : inherited
-  const known = claimedByOthers(view, task, mount, namesakes, { isFirst, left }) ?? written[0]
+  const known =
+    claimedByOthers(view, task, mount, namesakes, { isFirst, left, hasOwnData: valid.length > 0 }) ?? written[0]
   if (known) {
     const others = known === left ? leftByOthers(view, known) : []
     const rivals = others.filter((volume) => admits(view, task, volume))
@@ -135,13 +135,18 @@ function awaitsChoice(view: StoreView, task: Task, { isPerSlot }: DataMount): bo
  * @param isFirst whether the task's slot is the service's first. Only that slot shares another service's volume, so that the other replicas
  *   still spread over the nodes.
  * @param left the volume that the slot inherits from a removed service
+ * @param hasOwnData whether the slot has written an unclaimed volume, under an earlier name of its service
  */
 function claimedByOthers(
   view: StoreView,
   task: Task,
   mount: DataMount,
   namesakes: readonly Volume[],
-  { isFirst, left }: { readonly isFirst: boolean; readonly left: Volume | undefined },
+  {
+    isFirst,
+    left,
+    hasOwnData,
+  }: { readonly isFirst: boolean; readonly left: Volume | undefined; readonly hasOwnData: boolean },
 ): Volume | undefined {
   const mayShare = !mountSettings(view, task.serviceId, mount, undefined).hasOneWriter
   const admitted = namesakes.filter((volume) => admits(view, task, volume))
@@ -157,7 +162,7 @@ function claimedByOthers(
   // A slot that has left data elsewhere had only borrowed the other replica's volume.
   if (left && !isSuccessor) return joined
   if (left && joined?.sizeBytes === 0 && mayHaveContents(left) && admitted.includes(left)) return left
-  return joined ?? left ?? sharedBefore
+  return joined ?? left ?? (hasOwnData ? undefined : sharedBefore)
 }
 
 function forReader(view: StoreView, task: Task, mount: DataMount, namesakes: readonly Volume[]): SlotData {
@@ -187,6 +192,18 @@ function isOfOtherReplica(view: StoreView, task: Task, volume: Volume): boolean 
     !volumeOfSlot(view, { ...task, slot }, volume.spec.Name)
   const isFar = view.volumesOfSlot(task.serviceName, task.slot).some(({ nodeId }) => nodeId !== volume.nodeId)
   return others.some((writer) => isFar || returns(writer))
+}
+
+/** Whether the slot was the last to write data that only removed services claim, because a restore has undone a renaming. */
+function isRegained(view: StoreView, volume: Volume, task: Task): boolean {
+  const [last] = lineageOf(volume)?.writers ?? []
+  return (
+    last?.service === task.serviceName &&
+    last.slot === task.slot &&
+    task.slot > 0 &&
+    volume.slots.length > 0 &&
+    isLeft(view, volume)
+  )
 }
 
 /** Whether the data's last writer has continued with another volume, as after `volume rm --force` for a node that was down. */

@@ -16,6 +16,7 @@ import { mountSettings } from '../tasks/mount-settings.ts'
 import { isOfGlobalService } from '../tasks/service-settings.ts'
 import { isLive, mayRun } from '../tasks/slots.ts'
 import { usesFolder } from '../tasks/stored-folders.ts'
+import { claimedBy } from './binding.ts'
 import { nodesInDoubt, unheardNodes } from './history.ts'
 import { contestedVolumes, isContested } from './lines.ts'
 import { isRestoring, type Restoring } from './restores.ts'
@@ -59,7 +60,8 @@ export function volumeFilter(view: StoreView, given: Task, others: readonly Filt
       for (const nodeId of takenFrom(view, task, mount)) closed.add(nodeId)
     } else if (data.kind === 'own')
       ties.push({ volume: data.volume, nodeIds: nodesFor(view, task, mount, data.volume, others) })
-    else if (data.kind === 'found') ties.push({ volume: data.volumes[0], nodeIds: usableNodes(view, data.volumes) })
+    else if (data.kind === 'found')
+      ties.push({ volume: data.volumes[0], nodeIds: nodesWithFound(view, task, mount, data.volumes) })
     // A task that is not tied to its volume still prefers the node on which its `pre_start` steps have written.
     else if (releaseSteps(task.serviceLabels).length > 0)
       preferredNodeId ??= volumeOfSlot(view, task, mount.name)?.nodeId
@@ -179,6 +181,15 @@ function usableNodes(view: StoreView, volumes: readonly Volume[]): readonly stri
     !isContested(view, volume) &&
     nodesInDoubt(view, volume).length === 0
   return volumes.filter(isUsable).map(({ nodeId }) => nodeId)
+}
+
+/**
+ * Two volumes that a slot has written since the backup count as diverged only when it claims one of them. So the task must not start
+ * together with such a claim. Its slot claims the volume while it waits, and the user is then asked to choose.
+ */
+function nodesWithFound(view: StoreView, task: Task, mount: DataMount, volumes: readonly Volume[]): readonly string[] {
+  const claims = mount.writes && hasLastingSlot(view, task)
+  return usableNodes(view, claims ? volumes.filter((one) => !isContested(view, claimedBy(view, task, one))) : volumes)
 }
 
 function nodesFor(
