@@ -116,9 +116,20 @@ t.test('the claim goes to recovered data, in whichever order the nodes report', 
   ]) {
     const c = await restored()
     for (const id of order) await hear(c, id, [{ lineage: id === 'n1' ? OLD : RECOVERED }])
+    await hear(c, 'n3', [])
     t.equal(await places(c), 'n2')
     t.match(record(c, 'n2').leftBehind, [{ nodeId: 'n1', keepAs: /^data\.lost-/ }])
   }
+})
+
+t.test('data that was recovered since the backup waits for each node that is not down', async (t) => {
+  const c = await restored()
+  await hear(c, 'n2', [{ lineage: RECOVERED }])
+  await hear(c, 'n3', [])
+  t.equal(await places(c), '', 'a user may have gone back to the data on n1')
+  t.match(waitText(c), /^waiting for node n1, which has not reported/)
+  await c.takeDown('n1')
+  t.equal(await places(c), 'n2')
 })
 
 t.test('a copy or a kept volume of a later branch keeps the task from the old data', async (t) => {

@@ -64,7 +64,11 @@ export function nodesInDoubt(view: StoreView, volume: Volume): readonly string[]
   const hasJoinedLater = (id: string): boolean =>
     id !== volume.nodeId && !view.get('node', id) && !history.nodeIds.includes(id)
   // A user may have chosen data that a node had set aside (`volume use`). That is rare, so wait for such nodes only if they are not down.
-  const keepers = view.volumesKeptFrom(volume.spec.Name).map(({ nodeId }) => nodeId)
+  // If the data has moved or was recovered since the backup, no record says which nodes these are.
+  const keepers =
+    volume.isUnexplained && lineage?.past.length
+      ? history.nodeIds
+      : view.volumesKeptFrom(volume.spec.Name).map(({ nodeId }) => nodeId)
   return [
     ...new Set([
       ...holders.filter((id) => isUnheard(view, id) || hasJoinedLater(id)),
