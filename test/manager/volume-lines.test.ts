@@ -15,7 +15,8 @@ import {
   type Lineage,
 } from '../../src/api/volumes/lineage.ts'
 import { clusterEvent } from '../../src/manager/control/events/events.ts'
-import { isRedundant } from '../../src/manager/control/volumes/volume-maintenance.ts'
+import { useVolume } from '../../src/manager/control/volumes/volume-choice.ts'
+import { isRedundant, type MaintenanceContext } from '../../src/manager/control/volumes/volume-maintenance.ts'
 import { newHistory } from '../../src/manager/membership/new-history.ts'
 import { newVolume, updated } from '../../src/manager/volumes/binding.ts'
 import { choiceText } from '../../src/manager/volumes/choice-texts.ts'
@@ -30,6 +31,7 @@ import { volumeReference } from '../../src/manager/volumes/volume-texts.ts'
 import type { SmallCluster } from './support/small-cluster.ts'
 import {
   COPIED,
+  DATA,
   inventory,
   keep,
   places,
@@ -167,6 +169,16 @@ t.test('diverged data is named everywhere, and stays until a user chooses', asyn
   )
   await hear(c, 'n2', [{ lineage: { ...chosen(RECOVERED, branching('s3', revived)), stamp: 's2', history: 'h' } }])
   t.equal(await places(c), 'n2')
+})
+
+t.test('a choice replaces all volumes of the losing replica, also one that has not diverged', async (t) => {
+  const c = await start(spec([DATA, { ...DATA, Source: 'log', Target: '/log' }], 2))
+  await report(c, 'n1', { lineage: write(OLD) }, { name: 'log', lineage: firstLineage('log', 'l1') })
+  await report(c, 'n2', { lineage: RECOVERED }, { name: 'log', lineage: firstLineage('log', 'l2') })
+  const nodes = { commands: { call: async () => {} }, surveyor: { survey: async () => inventory() } }
+  const context = { view: c.store, clock: c.clock, signal: new AbortController().signal, ...nodes }
+  const { Replaced } = await useVolume(context as unknown as MaintenanceContext, 'n2/data')
+  t.same(Replaced, ['n1/data', 'n1/log'])
 })
 
 t.test('what a failed move has left never replaces a volume that may have gone on', async (t) => {

@@ -64,9 +64,11 @@ function choicesFor(view: StoreView, volume: Volume): readonly [Choice, ...Choic
   const first = choiceOf(view, volume)
   const claimed = [volume, ...first.losers].find(({ slots }) => slots.length > 0)
   const partners = claimed ? groupOf(view, claimed).filter(({ spec }) => spec.Name !== first.name) : []
+  // The slots of a loser come to the chosen node, so they need their other volumes there too.
+  const followers = first.losers.flatMap((loser) => groupOf(view, loser))
   const counterparts = partners.flatMap((partner) => {
     const found = counterpartOf(view, partner, volume)
-    if (found) return choiceOf(view, found)
+    if (found) return choiceOf(view, found, followers)
     // If the slot's other volume is lost anyway, do not refuse the choice. The task will wait for that volume and say how to proceed.
     if (partner.presence === 'missing' || !view.get('node', partner.nodeId)) return []
     throw refused(
@@ -91,9 +93,11 @@ function counterpartOf(view: StoreView, partner: Volume, chosen: Volume): Volume
     : (present ?? latest)
 }
 
-function choiceOf(view: StoreView, volume: Volume): Choice {
+/** @param followers those of the volume's name lose too, even if their data is unrelated */
+function choiceOf(view: StoreView, volume: Volume, followers: readonly Volume[] = []): Choice {
   const name = volume.spec.Labels[KEPT_LABEL] ?? volume.spec.Name
-  const losers = losersTo(view, volume, name)
+  const namesakes = followers.filter((other) => other !== volume && other.spec.Name === name)
+  const losers = [...new Set([...losersTo(view, volume, name), ...namesakes])]
   const obstacle = obstacleTo(view, volume, name, losers)
   if (obstacle) throw refused(view, volume, obstacle)
   return { volume, name, losers }
