@@ -468,6 +468,23 @@ t.test("another replica's data under the name of a volume that has moved on gets
   t.notMatch(waitText(c), /volume use n1\/data`/, 'the first replica is not offered the data of the second')
 })
 
+t.test('a slot finds data that has moved, although the backup is older than its first report', async (t) => {
+  const c = await start(spec([COPIED]))
+  for (const transaction of newHistory(c.store, 'h')) await c.write(transaction)
+  await c.kill(c.running('db')[0]!)
+  for (const id of ['n1', 'n2', 'n3']) await hear(c, id, id === 'n2' ? [{ lineage: RECOVERED }] : [])
+  t.equal(await places(c), 'n2')
+})
+
+t.test('a task that misses a volume without a lineage names the data that its node has kept', async (t) => {
+  const c = await start(spec([DATA]))
+  await report(c, 'n1', {})
+  await report(c, 'n1', { name: 'data.moved', labels: { [KEPT_LABEL]: 'data' }, lineage: firstLineage('data', 'k') })
+  await c.kill(c.running('db')[0]!)
+  t.equal(await places(c), '')
+  t.match(waitText(c), 'volume use n1/data.moved')
+})
+
 t.test('a task does not start afresh on a volume that may have come and gone since the backup', async (t) => {
   const c = await start(spec([COPIED]))
   for (const transaction of newHistory(c.store, 'h')) await c.write(transaction)

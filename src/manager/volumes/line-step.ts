@@ -30,11 +30,13 @@ export function lineStep(view: StoreView, volume: Volume, context: ReconcileCont
 }
 
 /**
- * Finds the data of a record that has no stamp (the backup predates the volume's first report) and whose node is gone. The data is
- * recognized by its lineage, which lists a slot that claims this record as a writer. undefined unless exactly one volume matches.
+ * Finds the data of a record that has no stamp (the backup predates the volume's first report) and whose node is gone or lacks it.
+ * The data is recognized by its lineage, which lists a slot that claims this record as a writer. undefined unless exactly one volume matches.
  */
-function matchByWriters(view: StoreView, { stamp, nodeId, awaits, slots, spec, copies }: Volume): Volume | undefined {
-  if (stamp !== '' || awaits || copies.length > 0 || view.get('node', nodeId)) return undefined
+function matchByWriters(view: StoreView, volume: Volume): Volume | undefined {
+  const { stamp, nodeId, awaits, slots, spec, copies, presence } = volume
+  const isGone = presence === 'missing' || !view.get('node', nodeId)
+  if (stamp !== '' || awaits || copies.length > 0 || !isGone) return undefined
   const isClaimed = ({ service, slot }: Lineage['writers'][number]): boolean =>
     slots.some((claim) => claim.service === service && claim.slot === slot)
   const matches = view

@@ -153,9 +153,12 @@ export function remediesFor(view: StoreView, volume: Volume, nowMs: number): rea
  */
 function otherData(view: StoreView, volume: Volume): readonly Volume[] {
   const line = lineageOf(volume)?.line
+  // The record of an older swarmd, or from before the first report, has no lineage. What its own node has set aside is then the best guess.
+  const mayBeOwn = ({ nodeId, lineage }: Volume): boolean =>
+    !volume.lineage && lineage !== undefined && nodeId === volume.nodeId
   const kept = view
     .volumesKeptFrom(volume.spec.Name)
-    .filter((one) => line !== undefined && lineageOf(one)?.line === line)
+    .filter((one) => mayBeOwn(one) || (line !== undefined && lineageOf(one)?.line === line))
     .sort((a, b) => compareText(lineageOf(a)?.writtenAt ?? '', lineageOf(b)?.writtenAt ?? ''))
   const related = [...relativesOf(view, volume).map(({ other }) => other), ...kept.slice(-1)]
   const isInReach = volume.isReplaced && !isDown(view.get('node', volume.nodeId))
