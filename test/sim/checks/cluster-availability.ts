@@ -13,7 +13,7 @@ import { currentUpdateSettings, updateSettings } from '../../../src/manager/task
 import { failsEarly, isSound, versionOf } from '../cluster/cluster-programs.ts'
 import type { SimulatedCluster } from '../cluster/simulated-cluster.ts'
 import { ClusterViolation } from '../world/cluster-violation.ts'
-import { type Client, placeOf } from './cluster-client.ts'
+import { type Client, NEWS_MS, placeOf } from './cluster-client.ts'
 
 /** What a command may do to the replicas of a service. */
 interface Allowance {
@@ -37,6 +37,8 @@ export class AvailabilityWatch {
   readonly #floors = new Map<string, number>()
   /** services that a user is about to change */
   readonly #changing = new Map<string, number>()
+  /** by task: when the store first showed it as running */
+  readonly #runningSinceMs = new Map<string, number>()
 
   constructor(cluster: SimulatedCluster, client: Client) {
     this.#cluster = cluster
@@ -71,6 +73,7 @@ export class AvailabilityWatch {
   /** @throws {ClusterViolation} */
   observe({ old, new: task }: StoreEvent, view: StoreView): void {
     if (task?.kind !== 'task' || old?.kind !== 'task') return
+    if (isUp(task) && old.status.state !== 'running') this.#runningSinceMs.set(task.id, this.#cluster.clock.nowMs())
     const service = view.get('service', task.serviceId)
     if (service && (isUp(task) || (isWanted(task) && task.status.state === 'complete')))
       this.#emptiedOf(service).delete(placeOf(task))
@@ -78,9 +81,16 @@ export class AvailabilityWatch {
     // A drain has emptied this place of a global service, so no update is to blame if it is down when its node returns.
     if (isDrained(view, placeOf(task))) for (const places of this.#replaced.values()) places.delete(placeOf(task))
     const allowance = service && this.#client.works(task.id) && allowanceFor(task, service, view)
-    if (!allowance) return
+    if (!allowance || this.#hasJustStarted(task)) return
     if (this.#client.isCalm()) this.#checkStop(task, service, allowance, view)
     if (allowance.command === 'update') this.#checkPace(task, service, allowance, view)
+  }
+
+  /** The one margin for stops: the leader may have ordered this one before the report of the start was stored, which a disk can delay. */
+  #hasJustStarted({ id }: Task): boolean {
+    const { clock, profile } = this.#cluster
+    const marginMs = NEWS_MS + (this.#client.isCalm() || profile.diskStallRate === 0 ? 0 : profile.diskStallMs)
+    return clock.nowMs() - (this.#runningSinceMs.get(id) ?? 0) < marginMs
   }
 
   #emptiedOf({ id, specVersion }: Service): Set<string> {

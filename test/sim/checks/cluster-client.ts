@@ -27,7 +27,7 @@ export interface Run {
 }
 
 /** Without faults, managers have heard of an event after this time, and have acted on it. */
-const NEWS_MS = 500
+export const NEWS_MS = 500
 const FAILURES_IN_A_LOOP = 3
 /** how long a program tries to reach the service that it needs */
 const CONNECT_MS = 300
