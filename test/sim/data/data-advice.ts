@@ -5,6 +5,7 @@ import { dataMounts } from '../../../src/api/data-mounts.ts'
 import type { Task } from '../../../src/api/objects.ts'
 import { holdsLevel } from '../../../src/api/rollout.ts'
 import { WRITERS_LABEL } from '../../../src/api/volumes/labels.ts'
+import { errorMessage } from '../../../src/lib/errors.ts'
 import { matchingVolumes } from '../../../src/manager/control/volumes/volumes.ts'
 import type { StoreView } from '../../../src/manager/store/types.ts'
 import type { SimMachine } from '../cluster/cluster-machine.ts'
@@ -24,6 +25,10 @@ export class DataAdvice {
   #isBusy: () => boolean = () => false
   #actedMs: number | undefined
   #checkedMs = 0
+  /** why the last command that has failed did so, until the operator acts on it */
+  #refusal = ''
+  /** the services that the operator has scaled to 0 to choose a volume */
+  readonly #stopped = new Set<string>()
   /** the times of the failed copies that the operator has asked for again; a refusal leaves the problem as it is */
   readonly #retried = new Set<string>()
 
@@ -62,7 +67,8 @@ export class DataAdvice {
       !cluster.machines.some(({ volumes }) => volumes.isOld)
     )
       return open
-    const operation = chore ?? (isChecked ? this.#advised(view, waiting, calmMs) : undefined)
+    const operation =
+      chore ?? (isChecked ? (this.#afterRefusal(waiting) ?? this.#advised(view, waiting, calmMs)) : undefined)
     if (operation) {
       this.#actedMs = nowMs
       this.#give(leader, operation)
@@ -79,7 +85,12 @@ export class DataAdvice {
     let isOver = false
     this.#isBusy = () => !isOver && leader.manager === manager
     void requests
-      .track(leader, text, () => perform(requests.contextOf(leader)))
+      .track(leader, text, () =>
+        perform(requests.contextOf(leader)).catch((error: unknown) => {
+          this.#refusal = errorMessage(error)
+          throw error
+        }),
+      )
       .then(() => {
         isOver = true
       })
@@ -93,11 +104,29 @@ export class DataAdvice {
     if (holdsLevel(view.cluster()?.spec)) return commands.holdLevel(false)
     const idle = cluster.machines.find(({ files }) => !files)
     if (idle) return commands.command('swarm join', idle.host, () => admit(this.#formation, leader, idle, 'worker'))
+    const stopped = [...this.#stopped].find(
+      (name) => view.byName('service', name)?.spec.Mode?.Replicated?.Replicas === 0,
+    )
+    if (stopped && commands.problems.flatMap(choicesIn).length === 0) return commands.scale(stopped, 1)
     const nodes = view.list('node')
     const gone = nodes.find(({ id }) => !cluster.machineOf(id))
     if (gone) return commands.removeNode(gone, true)
     const closed = nodes.find(({ spec }) => (spec.Availability ?? 'active') !== 'active')
     return closed && commands.setAvailability(closed, 'active')
+  }
+
+  /** Removes the cause for which a command was refused. */
+  #afterRefusal(waiting: readonly Task[]): Operation | undefined {
+    const [, user] = /the service (\S+) runs on \S+ scale it to 0 first/.exec(this.#refusal) ?? []
+    const opposed = constrainedIn(this.#refusal)
+    this.#refusal = ''
+    if (user) {
+      this.#stopped.add(user)
+      return this.#commands.scale(user, 0)
+    }
+    // Services with opposite constraints can come to share volumes when their node changes its role. No move helps then.
+    const isOther = opposed && !waiting.some(({ serviceName }) => serviceName === opposed)
+    return isOther ? this.#commands.removeConstraints(opposed) : undefined
   }
 
   #advised(view: StoreView, waiting: readonly Task[], calmMs: number): Operation | undefined {
@@ -129,11 +158,18 @@ export class DataAdvice {
     if (stray && together) return commands.move(stray, together)
     const moved = volumeAt(/volume move (\S+) NODE/.exec(text)?.[1])
     if (moved) return commands.move(moved, pick(view.list('node'))!.id)
+    const constrained = constrainedIn(text)
+    if (constrained) return commands.removeConstraints(constrained)
     const hopeless = calmMs >= GIVE_UP_AFTER_MS ? volumeAt(/volume rm --force ([\w./-]+)/.exec(text)?.[1]) : undefined
     if (!hopeless) return undefined
     commands.checker.advisedToGiveUp(hopeless)
     return commands.remove(hopeless, true)
   }
+}
+
+/** The service whose constraints keep a volume from a node, if the text names one. */
+function constrainedIn(text: string): string | undefined {
+  return /(\S+) cannot run there: scheduling constraints/.exec(text)?.[1]
 }
 
 /** Whether the task waits because other replicas of its service take the nodes that it needs. */

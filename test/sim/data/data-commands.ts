@@ -134,12 +134,19 @@ export class DataCommands {
   }
 
   scaleDown(serviceId: string): Operation {
-    return this.command('service scale down', serviceId, async (context) => {
-      const { meta, spec } = find(context.view, 'service', serviceId)
-      const Mode = { Replicated: { Replicas: replicas(spec) - 1 } }
-      const unchanged = { registryAuth: '', registryAuthFrom: '', rollback: '' }
-      await updateService(context, { service: serviceId, version: meta.version, spec: { ...spec, Mode }, ...unchanged })
-    })
+    return this.#update('service scale down', serviceId, (spec) => ({
+      Mode: { Replicated: { Replicas: replicas(spec) - 1 } },
+    }))
+  }
+
+  scale(service: string, Replicas: number): Operation {
+    return this.#update(`service scale to ${Replicas}`, service, () => ({ Mode: { Replicated: { Replicas } } }))
+  }
+
+  removeConstraints(service: string): Operation {
+    return this.#update('service update --constraint-rm', service, ({ TaskTemplate }) => ({
+      TaskTemplate: { ...TaskTemplate, Placement: { ...TaskTemplate?.Placement, Constraints: [] } },
+    }))
   }
 
   prune(): Operation {
@@ -214,6 +221,14 @@ export class DataCommands {
       if (machine.up) await this.#occupy(machine, () => machine.stop())
       machine.volumes.isOld = false
       machine.start()
+    })
+  }
+
+  #update(verb: string, service: string, change: (spec: ServiceSpec) => ServiceSpec): Operation {
+    return this.command(verb, service, async (context) => {
+      const { meta, spec } = find(context.view, 'service', service)
+      const unchanged = { registryAuth: '', registryAuthFrom: '', rollback: '' }
+      await updateService(context, { service, version: meta.version, spec: { ...spec, ...change(spec) }, ...unchanged })
     })
   }
 
