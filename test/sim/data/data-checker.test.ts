@@ -168,6 +168,12 @@ t.test('a task starts on the newest data, or says that it does not', async (t) =
   t.match(await afterCopy((play) => play.start(play.assign('m1', {}, true))), /newest data: reader/)
   t.equal(await afterCopy((play, notice) => play.run('w3', notice)), 'allowed')
   t.match(await afterCopy((play) => play.run('w3', play.notice('w2'))), /lacks writes from before its time/)
+  const volumeNotice = 'runs without the data of w2/log, on a volume of its own node'
+  t.match(
+    await afterCopy((play) => play.run('w3', { volumeNotice })),
+    /an older data on w3/,
+    'a notice about another volume does not count',
+  )
   const afterRemoval = (isRefused: boolean) =>
     afterCopy(async (play) => {
       const { refused } = play.checker.removing(play.record('w2'), true)
@@ -209,28 +215,26 @@ t.test('a slot keeps its claim while it borrows, and when its node goes', async 
   t.match(await retired(false), /keeps its claim: w2 is retired/)
 })
 
-t.test(
-  'a slot whose single-writer volume went to another replica keeps the one that it got with a notice',
-  async (t) => {
-    const notice = { volumeNotice: 'runs without the data of w2/data, on a volume of its own node' }
-    const displaced = ({ heir = 'w2', told = notice as Partial<Task>, last = 'w3', writers = '1' }) =>
-      verdict(
-        async (play) => {
-          await play.ran('w2')
-          await play.ran(heir as Host, { slot: 2 })
-          await play.ran('w3', told)
-          await play.run(last as Host)
-        },
-        { [WRITERS_LABEL]: writers },
-      )
-    t.equal(await displaced({}), 'allowed')
-    t.match(await displaced({ last: 'w2' }), /another data on w2/)
-    t.match(await displaced({ told: {} }), /an empty data on w3/)
-    t.match(await displaced({ told: { volumeNotice: 'runs without its own data' } }), /another data on w3/)
-    t.match(await displaced({ heir: 'm1' }), /another data on w3/)
-    t.match(await displaced({ writers: '' }), /another data on w3/)
-  },
-)
+t.test('a slot whose volume went to another replica keeps the one that it got with a notice', async (t) => {
+  const notice = { volumeNotice: 'runs without the data of w2/data, on a volume of its own node' }
+  const displaced = ({ heir = 'w2', told = notice as Partial<Task>, last = 'w3', writers = '1', former = 'db' }) =>
+    verdict(
+      async (play) => {
+        await play.ran('w2', { serviceName: former })
+        play.put(play.record(heir as Host, { slots: [{ service: 'db', serviceId: 'db', slot: 2 }] }))
+        await play.ran('w3', told)
+        await play.run(last as Host)
+      },
+      { [WRITERS_LABEL]: writers },
+    )
+  t.equal(await displaced({}), 'allowed')
+  t.match(await displaced({ last: 'w2' }), /another data on w2/)
+  t.match(await displaced({ told: {} }), /an empty data on w3/)
+  t.match(await displaced({ told: { volumeNotice: 'runs without its own data' } }), /another data on w3/)
+  t.match(await displaced({ heir: 'm1' }), /another data on w3/)
+  t.equal(await displaced({ writers: '', former: 'old' }), 'allowed')
+  t.match(await displaced({ writers: '' }), /another data on w3/)
+})
 
 t.test('after a restore, only data on a node of the cluster counts', async (t) => {
   const restored = (action: (play: Play) => void) =>
@@ -243,6 +247,19 @@ t.test('after a restore, only data on a node of the cluster counts', async (t) =
   t.match(await restored(() => {}), /an empty data on w3/)
   t.equal(await restored((play) => play.drop('w2')), 'allowed')
   t.equal(await restored((play) => play.on('w2').replace()), 'allowed')
+})
+
+t.test('a replica that starts on unrelated data after a restore takes no other claim along', async (t) => {
+  const found = await verdict(async (play) => {
+    await play.ran('w3', { slot: 3 })
+    await play.ran('w2')
+    await play.ran('w2', { slot: 2 })
+    play.drop('w2')
+    play.rewind()
+    await play.ran('w3', { slot: 2 })
+    await play.run('w2')
+  })
+  t.equal(found, 'allowed')
 })
 
 t.test('diverged data has to be named, and then waits for a choice', async (t) => {

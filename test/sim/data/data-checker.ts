@@ -99,6 +99,7 @@ export class DataChecker {
     for (const one of names) this.#divergences.decided(one)
     const refused = this.#claims.giveUp(names.flatMap((one) => this.#claims.named(one)))
     const done = (): void => {
+      for (const one of names) this.#claims.used(contentsAt(machine, one))
       // A task may have started on the replaced data while the command waited for a node.
       const isReplaced = (claim: Claim): boolean => claim.writes !== contentsAt(machine, claim.name)
       this.#claims.giveUp(names.flatMap((one) => this.#claims.named(one)).filter(isReplaced))
@@ -183,7 +184,7 @@ export class DataChecker {
     const assignment = this.#times.assignment(task)
     const recovered: (readonly [Start, Claim])[] = []
     for (const mount of dataMounts(task).filter(({ isBind }) => !isBind)) {
-      const start = { machine, task, mount, assignment, view: this.#view }
+      const start = { machine, task: withNoticeOf(task, mount.name), mount, assignment, view: this.#view }
       const found = contentsAt(machine, mount.name)
       if (found.some(({ id }) => id === 'torn'))
         throw new ClusterViolation('a recovery keeps its promises', `${task.id} starts on a torn ${mount.name}`)
@@ -203,7 +204,7 @@ export class DataChecker {
       const { writes = [], machine: holder, since, isMute } = verdict.from
       if (verdict.kind === 'recovery') recovered.push([start, verdict.from])
       // A node that was removed has only an id, and the node of a copy that a restored store has found has no name at all.
-      const called = cluster.machines.find(({ host }) => host === promiseOf(task)?.host)
+      const called = cluster.machines.find(({ host }) => host === promiseOf(start.task)?.host)
       const isCalledLost = verdict.kind === 'recovery' && (!called || called === holder)
       if (!isCalledLost && !isMute && since.rewinds < cluster.rewinds && isSameLine(found, writes))
         this.#divergences.leftBehind(mount.name, writes)
@@ -217,7 +218,10 @@ export class DataChecker {
     const { old, new: next } = event
     this.#view = view
     const assigned = this.#times.observe(event, view)
-    if (assigned?.volumeNotice) for (const { name } of dataMounts(assigned)) this.#claims.told(name)
+    if (assigned?.volumeNotice)
+      for (const { name } of dataMounts(assigned))
+        if (withNoticeOf(assigned, name).volumeNotice) this.#claims.told(name)
+    if (old?.kind === 'node' && next?.kind === 'node' && old.surveyedIn !== next.surveyedIn) this.#claims.heard(next.id)
     if (old?.kind === 'node' && !next) this.#divergences.dissolved()
     if (old?.kind === 'task' && next?.kind === 'task' && !isWaiting(old) && isWaiting(next))
       cluster.mark('a task waits for its data')
@@ -263,6 +267,13 @@ export class DataChecker {
       return isLive && task.slot === slot && dataMounts(task).some((mount) => mount.name === name && mount.writes)
     })
   }
+}
+
+/** The task without the notices about its other volumes, which neither excuse nor promise anything for this one. */
+function withNoticeOf({ volumeNotice: all = '', ...task }: Task, name: string): Task {
+  const isAbout = (notice: string): boolean => (/(?:: the volume |\/)([\w-]+)/.exec(notice)?.[1] ?? name) === name
+  const volumeNotice = all.split('; ').find(isAbout)
+  return { ...task, ...(volumeNotice && { volumeNotice }) }
 }
 
 function isWaiting({ status }: Task): boolean {

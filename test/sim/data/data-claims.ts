@@ -59,6 +59,12 @@ export class Claims {
   readonly #recoveredMs = new Map<string, number>()
   /** the nodes that the cluster knew at its last rewind, and therefore has to wait for */
   #awaited: ReadonlySet<string> = new Set()
+  /** the claims whose data the operator has given up */
+  readonly #givenUp = new Set<Claim>()
+  /** the data that the operator has chosen with `volume use` */
+  readonly #used = new Set<Contents>()
+  /** by node: when it first reported its volumes after the last rewind */
+  readonly #heardMs = new Map<string, number>()
   /** wall time */
   #rewoundMs = 0
 
@@ -87,7 +93,16 @@ export class Claims {
     return (this.#recoveredMs.get(name) ?? 0) > since.atMs
   }
 
+  used(writes: Contents): void {
+    this.#used.add(writes)
+  }
+
+  heard(nodeId: string): void {
+    this.#heardMs.set(nodeId, this.#cluster.clock.nowMs())
+  }
+
   rewound(view: StoreView): void {
+    this.#heardMs.clear()
     this.#rewoundMs = this.#cluster.clock.wallMs()
     this.#awaited = new Set(view.list('node').map(({ id }) => id))
   }
@@ -108,10 +123,12 @@ export class Claims {
   giveUp(places: readonly Place[]): () => void {
     const since = { atMs: this.#cluster.clock.nowMs(), rewinds: this.#cluster.rewinds }
     const before = new Map(places.map((place) => [keyOf(place), this.#claims.get(keyOf(place))]))
+    for (const claim of before.values()) if (claim) this.#givenUp.add(claim)
     const nothing = { writes: undefined, machine: undefined, nodeId: '', service: '' }
     for (const { name, slot } of places) this.#set({ name, slot, ...nothing, since })
     return () => {
       for (const [key, claim] of before) {
+        if (claim) this.#givenUp.delete(claim)
         if (this.#claims.get(key)?.since !== since) continue
         if (claim) this.#set(claim)
         else this.#claims.delete(key)
@@ -147,10 +164,14 @@ export class Claims {
     const isEmptyCopy = found.length === 0 && task.volumeNotice?.startsWith('runs on a copy') === true
     if (isTold && (isSameLine(found, claim.writes) || isEmptyCopy))
       return this.#adopt(start, claim, { kind: 'recovery', from: claim })
-    const isUnknown = contains(found, this.#knowable(claim, start.view)) || this.#hasGoneOn(found, claim, start.view)
+    const isUnknown = contains(found, this.#knowable(claim, start.view)) || this.#isOutOfSight(start, claim)
     // A slot that borrows returns to its own data.
     if (isUnknown && !(isBorrowing(task) && !mount.isPerSlot))
       return this.#adopt(start, claim, { kind: 'unknown', from: claim })
+    if (this.#returnsToGivenUp(found, claim)) {
+      this.#cluster.mark('start on data that a restore has given back')
+      return this.#adopt(start, undefined, { kind: 'fine' })
+    }
     const isReplaced = this.#isOn('kept', claim) && !this.#isOn('volume', claim)
     if (
       isReplaced &&
@@ -184,6 +205,7 @@ export class Claims {
     const allows = (claim: Claim): boolean =>
       assignment.atMs < claim.since.atMs ||
       contains(found, this.#knowable(claim, view)) ||
+      this.#isOutOfSight(start, claim) ||
       (hasNotice && (this.#isOn('kept', claim) || claim.since.rewinds < this.#cluster.rewinds)) ||
       (isSameLine(found, claim.writes ?? []) && (hasNotice || this.#isTold(claim) || this.isRecovered(claim)))
     const awaitsWriter = view
@@ -201,20 +223,34 @@ export class Claims {
     if (!isLeft(own) || isBorrowing(task)) return undefined
     return this.named(mount.name)
       .filter((other) => isLeft(other) && other.writes && contains(found, other.writes))
+      .sort((a, b) => b.slot - a.slot)
       .find((other) => task.slot > 1 || beganMs(other) < beganMs(own) + START_TAKES_MS)
   }
 
   /**
-   * Whether the task says that it lacks data which another replica has taken over as its one writer, as after `volume use` or a renaming.
-   * Rule 4 forbids the slot to return there.
+   * A known limit: a renaming, or `volume use` of a volume with one writer, can give the data of a slot to another replica. `volume ls`
+   * shows that, and the slot's task says that it goes on with a new volume.
    */
-  #isDisplaced({ task, mount }: Start, { writes = [], since }: Claim): boolean {
-    const isHeir = (other: Claim): boolean =>
-      other.service === task.serviceName && other.since.atMs > since.atMs && contains(other.writes ?? [], writes)
+  #isDisplaced({ task, mount, view }: Start, { writes = [], service }: Claim): boolean {
+    const hasHeir = ({ nodeId, slots }: Volume): boolean =>
+      contains(contentsAt(this.#cluster.machineOf(nodeId), mount.name), writes) &&
+      slots.some((heir) => heir.service === task.serviceName && heir.slot !== task.slot)
     return (
-      mount.labels[WRITERS_LABEL] === '1' &&
+      (service !== task.serviceName || mount.labels[WRITERS_LABEL] === '1') &&
       task.volumeNotice?.startsWith('runs without the data of') === true &&
-      this.named(mount.name).some(isHeir)
+      view.volumesNamed(mount.name).some(hasHeir)
+    )
+  }
+
+  /**
+   * A known limit: a restore returns a slot to a volume that was given up after the backup, if the slot has shared another replica's
+   * volume since. The disks look the same as if it had only borrowed that one.
+   */
+  #returnsToGivenUp(found: Contents, claim: Claim): boolean {
+    return (
+      claim.since.rewinds < this.#cluster.rewinds &&
+      this.named(claim.name).some(({ slot, writes }) => slot !== claim.slot && writes === claim.writes) &&
+      [...this.#givenUp].some(({ slot, writes }) => slot === claim.slot && writes === found)
     )
   }
 
@@ -223,7 +259,7 @@ export class Claims {
     const { name } = mount
     const isMute = machine.volumes.isOld || view.cluster()?.featureLevel !== OWN_FEATURE_LEVEL
     const place = { writes: contentsAt(machine, name), machine, nodeId: task.nodeId, isMute }
-    const isGone = verdict.kind === 'unknown' && place.writes.length === 0
+    const isGone = verdict.kind === 'unknown' && !isSameLine(place.writes, verdict.from.writes ?? [])
     const sharers = this.named(name).filter(
       ({ writes }) => writes && writes === former?.writes && writes !== place.writes && !isGone,
     )
@@ -260,11 +296,15 @@ export class Claims {
     return slot > 1 && length <= foundLength ? [] : writes.slice(0, length)
   }
 
-  /** Whether a task that was left over has written to this data since the rewind, while the node with the claim has not reported. */
-  #hasGoneOn(found: Contents, { writes = [], since, nodeId }: Claim, view: StoreView): boolean {
-    const isSilent = view.get('node', nodeId)?.surveyedIn !== view.cluster()?.history?.id
-    const isWritten = (found.at(-1)?.wallMs ?? 0) > this.#rewoundMs
-    return since.rewinds < this.#cluster.rewinds && isSilent && isWritten && isSameLine(found, writes)
+  /**
+   * A known limit: after a rewind, a task does not wait for a silent node whose data only `volume use` has made the valid one. Nor does it
+   * if a left-over task has gone on writing to older data.
+   */
+  #isOutOfSight({ machine, mount, assignment }: Start, { writes = [], since, nodeId }: Claim): boolean {
+    const found = contentsAt(machine, mount.name)
+    const wasSilent = since.rewinds < this.#cluster.rewinds && (this.#heardMs.get(nodeId) ?? Infinity) > assignment.atMs
+    const hasGoneOn = isSameLine(found, writes) && found.at(-1)!.wallMs > this.#rewoundMs
+    return wasSilent && (hasGoneOn || (found.length > 0 && this.#used.has(writes)))
   }
 
   #isTold({ name, since }: Claim): boolean {

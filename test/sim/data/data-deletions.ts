@@ -71,7 +71,7 @@ export class Deletions {
   }
 }
 
-/** The limit in docs/reference/volumes.md: without lineages, a later copy of the line replaces an earlier one, even across a recovery. */
+/** A known limit: without lineages, a later copy of the line replaces an earlier one, even across a recovery. */
 function isOverwritten({ isMute, machine, writes }: PlacedDisk, disks: readonly PlacedDisk[]): boolean {
   const isLater = (other: Contents): boolean =>
     isSameLine(other, writes) && other.at(-1)!.wallMs > writes.at(-1)!.wallMs
