@@ -600,6 +600,22 @@ t.test('a node that returns in the first turn of a global update does not start 
   await cluster.stop()
 })
 
+t.test('the new task of a node that returns late in an update gets its monitor period', async (t) => {
+  const cluster = await started(spec(1, { Order: 'start-first' }, { Mode: { Global: {} } }))
+  await cluster.takeDown('n3')
+  await cluster.clock.advance(1_000)
+  await cluster.setImage('web', 'ok:start=4000')
+  await cluster.until(() => fresh(cluster).length === 2, 'two new tasks')
+  await cluster.clock.advance(3_000)
+  await cluster.heal('n3')
+  await cluster.until(() => fresh(cluster).length === 3, 'the third one')
+  await cluster.clock.advance(2_000)
+  await cluster.kill(fresh(cluster).find(({ nodeId }) => nodeId === 'n3')!)
+  await cluster.clock.advance(1_000)
+  t.equal(cluster.service('web').updateStatus?.State, 'paused')
+  await cluster.stop()
+})
+
 t.test('a successor starts as soon as the node of a task that is stopping goes down', async (t) => {
   const cluster = await onOneNode(spec(1))
   cluster.stallOn('n1')
@@ -623,11 +639,13 @@ t.test('replicas that lose their node before a new task serves keep their versio
   await dead.stop()
 
   const rebooted = await started(spec(4), 2)
+  for (const task of old(rebooted)) await rebooted.kill(task)
+  await rebooted.clock.advance(20_000)
   await rebooted.setImage('web', 'ok:start=900000')
   await rebooted.clock.advance(2_500)
   for (const task of old(rebooted)) await report(rebooted, task, { state: 'failed', cause: { EndedByNode: true } })
   await rebooted.clock.advance(5_000)
-  t.equal(old(rebooted).length, 3, 'the nodes reboot in the first turn')
+  t.equal(old(rebooted).length, 3, 'the nodes reboot in the first turn, soon after a crash')
   await rebooted.stop()
 })
 

@@ -242,10 +242,10 @@ export class ServicePlan {
     return isOld && isRepeatable(this.#view, service, task)
   }
 
-  /** Whether the task has worked and has just lost its node before its turn, while no task has shown that the new version works. */
+  /** Whether the task has just lost its node before its turn, while no task has shown that the new version works. */
   #isLostInFirstTurn(task: Task): boolean {
     const isLost = isLive(task) && (this.hasLostNode(task) || isEndedByNode(task))
-    if (this.service.updateStatus?.State !== 'updating' || !isLost || (task.failures && !serves(task))) return false
+    if (this.service.updateStatus?.State !== 'updating' || !isLost) return false
     this.#newTasks ??= this.storedTasks().filter((one) => isLive(one) && !isBeforeTurn(one) && !this.isDirty(one))
     return this.#newTasks.every((one) => slotKey(one) !== slotKey(task) && (!serves(one) || isUnproven(one)))
   }

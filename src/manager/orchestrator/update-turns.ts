@@ -52,7 +52,7 @@ export class UpdateTurns {
     const turns = this.#turns
     const { holder } = turns
     const prepared = this.#all.filter((one) => this.#isPreparedAhead(one))
-    for (const one of this.#due.get('idle') ?? []) this.#begin(one)
+    for (const one of this.#due.get('idle') ?? []) if (!holder || !isComingBack(one.task)) this.#begin(one)
     for (const one of prepared) {
       if (turns.isHeld(one) || !turns.hasTurn(one)) continue
       // A stop that its node cannot hear would strike whenever the node returns.
@@ -146,5 +146,11 @@ function urgencyOf(plan: ServicePlan, task: Task): Urgency {
   if (hasNoNode(task)) return plan.dataOf(task).length > 0 ? 'free' : 'unplaced'
   // Nobody starts an outdated task, and the replica that has the turn may need this one as its peer.
   if (task.desiredState === 'ready' && !isRunning(task) && !isDelayed(plan, task)) return 'free'
-  return task.failures || (hasFailed(task) && task.status.state !== 'complete') ? 'free' : 'idle'
+  const isFailing = task.failures && !isComingBack(task)
+  return isFailing || (hasFailed(task) && task.status.state !== 'complete') ? 'free' : 'idle'
+}
+
+/** Whether the task starts with the old version after the loss of a node. Its replica may have served until then, whatever failed before. */
+function isComingBack(task: Task): boolean {
+  return task.hasKeptVersion === true && task.origin?.isAfterLostNode === true && !hasEnded(task)
 }

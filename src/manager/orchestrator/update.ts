@@ -14,7 +14,7 @@ import type { Obstacle } from './closed-task.ts'
 import { reconcileSlots } from './reconciler.ts'
 import type { ServicePlan } from './service-plan.ts'
 import { actOnFailure, hasFailed } from './update-failures.ts'
-import { isOutdated, outcomeOf } from './update-outcome.ts'
+import { isOfUpdate, isOutdated, outcomeOf } from './update-outcome.ts'
 
 /**
  * Reconciles the slots, and keeps the record of their update.
@@ -110,7 +110,15 @@ function finish(
       plan.requeueAt(nowMs + watchMs)
       return
     }
-    const endMs = endOfWatch(parseTime(progress.lastSlotDoneAt), watchMs, plan)
+    // A node that has returned since then may have brought another slot.
+    const doneMs = plan
+      .storedTasks()
+      .filter((task) => isOfUpdate(plan, task) && isRunning(task))
+      .reduce(
+        (lastMs, { settledAt }) => Math.max(lastMs, settledAt ? parseTime(settledAt) : 0),
+        parseTime(progress.lastSlotDoneAt),
+      )
+    const endMs = endOfWatch(doneMs, watchMs, plan)
     if (endMs > nowMs) {
       plan.requeueAt(endMs)
       return
