@@ -92,7 +92,7 @@ soak-left: build ## list the files of those two that have not passed on these pr
 	@node build/test/runner/main.js --left
 
 clean: ## remove what was built
-	rm -rf build dist .build .tap coverage .mutated-*
+	rm -rf build dist .build .tap coverage .mutated
 
 install: build ## place swarmd and swarmctl below PREFIX (/usr/local), with units and completion
 	@PREFIX="$(PREFIX)" DESTDIR="$(DESTDIR)" scripts/install.sh

@@ -3,7 +3,7 @@
 
 import { spawnSync } from 'node:child_process'
 import { randomInt } from 'node:crypto'
-import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { projectRoot } from '../../lab/layout.ts'
@@ -109,7 +109,7 @@ function install(build: string, mutations: readonly Mutation[]): void {
 
 function run(args: readonly string[], env: NodeJS.ProcessEnv, usual?: Run): Run {
   const startMs = performance.now()
-  const { status, signal, stdout } = spawnSync(process.execPath, args, {
+  const { status, stdout } = spawnSync(process.execPath, args, {
     cwd: projectRoot,
     env: { ...process.env, TAP_BAIL: '1', TAP_TIMEOUT: '3600', ...env },
     encoding: 'utf8',
@@ -117,7 +117,6 @@ function run(args: readonly string[], env: NodeJS.ProcessEnv, usual?: Run): Run 
     timeout: usual && Math.ceil(SLOWDOWN * usual.tookMs) + 60_000,
     killSignal: 'SIGKILL',
   })
-  if (signal === 'SIGINT') process.exit(130)
   return { passes: status === 0, lines: stdout.split('\n').filter(Boolean), tookMs: performance.now() - startMs }
 }
 
@@ -135,7 +134,7 @@ function tryCases(build: string, mutations: readonly Mutation[], { seed, cases }
     const mutated = run([program, ...seeds], { MUTATION: `${id}` }, usual)
     const last = resultsOf(mutated).at(-1)
     const caught = mutated.passes ? last?.check && `case ${last.seed} breaks ${last.check}` : 'a case crashes or hangs'
-    console.log(`${id} ${text}\n    ${caught ?? `${seeds.length} cases reach it, and pass`}`)
+    console.log(`${id} ${text}\n    ${caught ?? `not caught; ${seeds.length} cases reach it`}`)
     return !caught
   })
 }
@@ -166,9 +165,9 @@ function tryUnitTests(build: string, mutations: readonly Mutation[]): readonly M
 
 const request = readRequest()
 // Tests find the project's files relative to their own, so the copy stands beside build/.
-const build = mkdtempSync(join(projectRoot, '.mutated-'))
+const build = join(projectRoot, '.mutated')
+rmSync(build, { recursive: true, force: true })
 process.once('exit', () => rmSync(build, { recursive: true, force: true }))
-process.once('SIGINT', () => process.exit(130))
 process.env.NODE_COMPILE_CACHE = join(build, 'compiled')
 cpSync(join(projectRoot, 'build'), build, { recursive: true })
 const mutations = draw(build, request)

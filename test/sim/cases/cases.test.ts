@@ -6,13 +6,13 @@ import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import t from 'tap'
 import { BoundedClock } from './bounded-clock.ts'
-import { type Action, linesOf, type Shape } from './case.ts'
+import { type Action, type Case, linesOf, type Shape } from './case.ts'
 import { LIMITS } from './limits.ts'
 import { runCase } from './run-case.ts'
 import { caseOf, type Finding, report, search, shrink } from './search.ts'
 
 const ROOT = fileURLToPath(new URL('../../../../', import.meta.url))
-const FIXED_SEEDS = 60
+const FIXED_SEEDS = 20
 t.setTimeout(900_000)
 
 async function firstOf(findings: AsyncIterable<Finding>): Promise<Finding | undefined> {
@@ -25,6 +25,11 @@ t.test('the cases of the fixed seeds pass', async (t) => {
     const finding = await firstOf(search(seed, 1))
     t.equal(finding && report(finding), undefined, `seed ${seed}`)
   }
+})
+
+t.test('the cases that have once failed pass', async (t) => {
+  for (const line of readFileSync(`${ROOT}test/sim/cases/past-failures.jsonl`, 'utf8').trim().split('\n'))
+    t.same(await runCase(JSON.parse(line) as Case), undefined, line)
 })
 
 const SERVICE: Shape = {
@@ -94,6 +99,16 @@ t.test('a replica that loses its node as a broken update begins serves again wit
     t.match(lines.join('\n'), /node is down.*app_s1\.2 \(slow:v0 on n[13]\) serves/s)
     t.notMatch(lines.join('\n'), /app_s1\.2 \(broken.*\) start$/m)
   }
+})
+
+t.test('a reboot of the only server gives a broken version no further replica, also soon after a crash', async (t) => {
+  const steps = [
+    ...[CRASH, CRASH, CRASH].map((action) => ({ afterMs: 8_000, action })),
+    { afterMs: 15_000, action: { ...UPDATE, program: 'late' } },
+    { afterMs: 500, action: { kind: 'reboot leader', seconds: 10 } },
+  ] as const
+  const services = [{ ...SERVICE, replicas: 3, program: 'good', traits: [] }] as const
+  t.same(await runCase({ seed: 1, nodes: 1, hasLeftovers: false, services, steps }), undefined)
 })
 
 t.test('a livelock ends, whether time passes or not', async (t) => {

@@ -34,7 +34,7 @@ export type Check = {
 )
 
 /** A node that has lost its session gets the leader's orders within this time. */
-const NEWS_MS = 5_000
+export const NEWS_MS = 5_000
 /** A node is down after this time, and all others have heard of it. */
 const DETECTION_MS = 15_000
 /** Detection or the longest restart delay, and then a slow start. */
@@ -73,14 +73,14 @@ const DATA = {
     },
   },
 
-  /** A container that the operator has stopped stays stopped, so that a rescue container can have its data. */
+  /** A node without a leader does not undo `docker stop`, so that a rescue container can have the data. */
   'stop-lasts': {
     at: 'restart',
     marginMs: 0,
     breach: ({ endedBy }) => endedBy === 'operator' && 'starts again after `docker stop`',
   },
 
-  /** As in Docker Swarm, a successor that keeps clients' writes in memory never gives way to an older container. */
+  /** As in Docker Swarm, a successor that has kept clients' writes in memory for some seconds never gives way to an older container. */
   'memory-stays': {
     at: 'stop',
     marginMs: 0,
@@ -90,7 +90,7 @@ const DATA = {
     },
   },
 
-  /** The old and the new connections to a single replica reach the same container. */
+  /** A node's old and new connections to a single replica reach the same container. */
   'one-copy': {
     at: 'all times',
     marginMs: DETECTION_MS,
@@ -107,7 +107,9 @@ const DATA = {
     at: 'start',
     marginMs: 0,
     breach: (one) => {
-      const first = earlier(one).find(({ image, endedBy = 'success' }) => image === one.image && endedBy === 'success')
+      const first = earlier(one).find(
+        ({ image, endedBy }) => image === one.image && (!endedBy || endedBy === 'success'),
+      )
       return one.program === 'job' && first && `repeats the work of ${nameOf(first)}`
     },
   },
@@ -160,7 +162,7 @@ const AVAILABILITY = {
     },
   },
 
-  /** A node without a leader starts a crashed replica again. */
+  /** A node without a leader starts a crashed replica again, if its restart policy has no limit. */
   'node-restarts-alone': {
     at: 'all times',
     marginMs: RECOVERY_MS,
@@ -180,7 +182,7 @@ const AVAILABILITY = {
       `has done only ${donePlaces(service)} tasks`,
   },
 
-  /** While a replica answers, so does every new connection. */
+  /** While a replica answers, no node keeps sending new connections to nowhere or to a dead container. */
   'clients-are-served': {
     at: 'all times',
     marginMs: DETECTION_MS,
@@ -218,7 +220,10 @@ const AVAILABILITY = {
     },
   },
 
-  /** Updates, drains and moves together empty as many places at a time as the parallelism allows, and none with start-first. */
+  /**
+   * Until a drain's deadline, updates, drains and moves together empty as many places at a time as the parallelism allows. With start-first
+   * they empty none, unless the replica is a pod or moves with its data.
+   */
   'stops-take-turns': {
     at: 'stop',
     marginMs: NEWS_MS,
@@ -227,19 +232,22 @@ const AVAILABILITY = {
       if (!emptiesPlace(one) || scene.nowMs - askedMs >= DEADLINE_MS) return false
       const emptied = 1 + places(service).filter(isBeingReplaced).length
       const missed = Math.min(emptied, dueReplicas(service, scene) - (serving(service).length - 1))
-      const overlaps = service.shape.order === 'start-first' && !has(service, 'pod', 'volume', 'bind')
+      const overlaps =
+        service.shape.order === 'start-first' &&
+        !has(service, 'pod') &&
+        (isOnlyUpdated(one) || !has(service, 'volume', 'bind'))
       return missed > (overlaps ? 0 : service.shape.parallelism) && `stops, so that ${missed} replicas are missing`
     },
   },
 
-  /** A replica whose volume is on a silent node uses up a turn of an update, because the others may need it for a quorum. */
+  /** An update stops no replica while as many as its parallelism have their volumes on silent nodes. It may be needed for a quorum. */
   'member-holds-update': {
     at: 'stop',
     marginMs: NEWS_MS,
     breach: (one) => {
       const { homes, replicas, shape, updateState } = one.service
       const away = [...homes.values()].filter((nodes) => nodes.every(({ isConnected }) => !isConnected)).length
-      const isUpdated = updateState === 'updating' && one.askedBy.size === 1 && one.askedBy.has('update')
+      const isUpdated = updateState === 'updating' && isOnlyUpdated(one)
       return (
         isUpdated &&
         emptiesPlace(one) &&
@@ -256,7 +264,7 @@ const AVAILABILITY = {
     at: 'all times',
     marginMs: RECOVERY_MS,
     breach: (service, scene) => {
-      const all = serving(service)
+      const all = running(service)
       const isDone =
         all.length <= wantedReplicas(service, scene) &&
         all.every(({ image, machine }) => image === service.image && allows(machine, service))
@@ -268,7 +276,7 @@ const AVAILABILITY = {
     },
   },
 
-  /** Whatever else happens, a container leaves a node that the user has ruled out. */
+  /** A replica leaves a node that the user has ruled out, even if it can run nowhere else. */
   'drain-ends': {
     at: 'all times',
     marginMs: DEADLINE_MS + LONGEST_WAIT_MS,
@@ -276,7 +284,7 @@ const AVAILABILITY = {
       serving(service).some(({ machine }) => !allows(machine, service)) && `still runs ${list(serving(service))}`,
   },
 
-  /** No two replicas share a node while another node, which was always there, has none. A scale down or a move may choose otherwise. */
+  /** No two replicas share a node while another node, which was always there, has never had one. A scale down or a move may choose otherwise. */
   'replicas-spread': {
     at: 'all times',
     marginMs: RECOVERY_MS,
@@ -290,7 +298,7 @@ const AVAILABILITY = {
     },
   },
 
-  /** A container starts only on a node that the user allows, and that has its port and its reservation free. */
+  /** A container starts only on a node that the user allows, and where no other replica answers with its host port or reservation. */
   'starts-where-it-fits': {
     at: 'start',
     marginMs: NEWS_MS,
@@ -310,7 +318,8 @@ const RESTARTS = {
     marginMs: 0,
     breach: (one) => {
       const isPlain = one.service.replicas !== 1 && !has(one.service, 'volume', 'bind', 'pod')
-      const mayGiveWay = one.hasRival && !(isPlain && earlier(one).length === 0 && !one.hasFailed)
+      const mayGiveWay =
+        one.hasRival && !(isPlain && !earlier(one).some(({ hasRival }) => hasRival) && one.hasServed && !one.hasFailed)
       return one.answers && !isAsked(one) && !mayGiveWay && 'is stopped without a reason'
     },
   },
@@ -375,6 +384,10 @@ function isBeingReplaced(all: readonly Container[]): boolean {
 
 function isAsked({ askedBy }: Container): boolean {
   return askedBy.size > 0
+}
+
+function isOnlyUpdated({ askedBy }: Container): boolean {
+  return askedBy.size === 1 && askedBy.has('update')
 }
 
 function placeCount(containers: readonly Container[]): number {

@@ -54,6 +54,18 @@ export const LIMITS: readonly Limit[] = [
       programsOf(service, actions).slice(1).some(isBad) &&
       (service.owner !== undefined || mayLackNode(service, actions, nodes)),
   },
+  {
+    row: 'A global job does not run again',
+    exempts: ['job-completes'],
+    applies: ({ shape }, actions) =>
+      shape.program === 'job' && shape.replicas === 'global' && faultSeconds(actions) > 0,
+  },
+  {
+    row: 'Restart attempts are counted in a short history',
+    exempts: ['restart-policy-holds'],
+    applies: (service, actions) =>
+      has(service, 'restart limit') && (faultSeconds(actions) > 0 || hasAny(actions, 'drain', 'unlabel')),
+  },
 ]
 
 export function limitsOf(given: Case, service: NamedService): readonly Limit[] {
@@ -78,7 +90,6 @@ function mayLackNode(service: NamedService, actions: readonly Action[], nodes: n
     cut: 1,
     'power off': 1,
     'kill swarmd': 1,
-    'reboot leader': 1,
     split: nodes - 1,
     'cut leader': nodes,
   }

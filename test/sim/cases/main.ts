@@ -35,6 +35,8 @@ function readRequest(): Request {
     if (!/^[1-9]\d{0,6}$/.test(count)) throw new Error('--count takes a number from 1 to 9999999')
     const drawn = trace ? caseOf(Number(seed)) : undefined
     const only = json === undefined ? drawn : (JSON.parse(json) as Case)
+    if (json !== undefined && !(only?.services?.length && only.steps && only.nodes))
+      throw new Error('--case needs nodes, services and steps')
     if (only !== undefined) console.log(linesOf(only).join('\n'))
     return { first: Number(seed), count: Number(count), only, traces: trace }
   } catch (error) {

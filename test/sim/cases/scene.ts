@@ -76,7 +76,7 @@ export interface Container {
   hasServed: boolean
   /** the commands that have asked for its end, and since when */
   readonly askedBy: Set<Request>
-  askedMs?: number
+  askedMs?: number | undefined
   /** Its node has lost the leader while it ran. */
   wasCutOff: boolean
   /** A cut has left its place with two containers, and it is one of them. */

@@ -6,6 +6,7 @@ import { namesWait, WaitingCommand } from '../users/waiting-command.ts'
 import { type Case, has, isBad, servicesOf } from './case.ts'
 import type { CaseCluster } from './case-cluster.ts'
 import { type CaseNode, LEADER } from './case-node.ts'
+import { NEWS_MS } from './checks.ts'
 import type { Moment } from './judge.ts'
 import {
   allows,
@@ -31,7 +32,10 @@ export class Watch {
   readonly #onMoment: (moment: Moment) => void
   readonly #trace: (text: string) => void
   readonly #containers = new Map<string, Container>()
+  /** the volume of each write that was ever made */
+  readonly #writes = new Map<string, string>()
   readonly #commands = new Map<Service, WaitingCommand>()
+  /** A scale down may cost any container, until all nodes have heard of it. */
   readonly #scaledDown = new Set<Service>()
 
   constructor(cluster: CaseCluster, given: Case, onMoment: (moment: Moment) => void, trace: (text: string) => void) {
@@ -84,7 +88,7 @@ export class Watch {
         one.isDownAlone &&= !one.machine.isConnected && this.#nodeOf(one.machine).hasSwarmd && !one.owner?.endedBy
       for (const one of running(service)) {
         for (const request of this.#requestsFor(one, stored)) one.askedBy.add(request)
-        if (one.askedBy.size > 0) one.askedMs ??= scene.nowMs
+        one.askedMs = one.askedBy.size > 0 ? (one.askedMs ?? scene.nowMs) : undefined
         one.wasCutOff ||= !one.machine.isConnected
         one.hasRival ||= beside(one).some((other) => other.wasCutOff || one.wasCutOff)
       }
@@ -95,8 +99,11 @@ export class Watch {
   tick(): void {
     const { store, hasLeader } = this.#cluster
     this.look()
+    const { nowMs, surpriseMs, stepMs, machines } = this.scene
+    const isCalm = nowMs - Math.max(surpriseMs, stepMs) > NEWS_MS && machines.every(({ isConnected }) => isConnected)
     for (const service of this.scene.services) {
       this.#sendRequests(service)
+      if (isCalm && this.#scaledDown.delete(service)) for (const one of running(service)) one.askedBy.delete('scale')
       service.namesWait =
         isUpdating(service) && (!hasLeader || namesWait(store, store.byName('service', service.name)!))
     }
@@ -182,6 +189,7 @@ export class Watch {
     const known = this.#containers.get(task.id)
     const one = known ?? this.#add(node, task)
     this.#trace(`${nameOf(one)} ${kind}`)
+    for (const { id, name } of node.volumes.disks().flatMap(({ writes }) => writes)) this.#writes.set(id, name)
     node.kernel.attachmentsChanged()
     this.look()
     if (kind === 'start') {
@@ -236,8 +244,8 @@ export class Watch {
 
   #missingWrites(node: CaseNode, volume: string): number {
     const own = new Set(node.volumes.volumes.get(volume)?.writes.map(({ id }) => id))
-    const all = this.#cluster.nodes.flatMap(({ volumes }) => volumes.disks()).flatMap(({ writes }) => writes)
-    return new Set(all.filter(({ name, id }) => name === volume && !own.has(id)).map(({ id }) => id)).size
+    const all = [...this.#writes].filter(([, name]) => name === volume)
+    return all.filter(([id]) => !own.has(id)).length
   }
 
   #nodeOf(machine: Machine): CaseNode {
