@@ -5,6 +5,7 @@ import { faultyProtocols, knownChanges } from '../../src/api/http/caddy-versions
 import { PROXY } from '../../src/api/settings/proxy.ts'
 import { proxyService } from '../../src/manager/http/proxy-service.ts'
 import { proxyHints } from '../../src/manager/problems/proxy-hints.ts'
+import { updateProblem } from '../../src/manager/problems/updates.ts'
 import { updateTo } from '../../src/manager/store/types.ts'
 import { aNetwork } from '../support/objects.ts'
 import { imageOf, replicatedSpec, SmallCluster, withImage } from './support/small-cluster.ts'
@@ -45,6 +46,11 @@ t.test('an image that cannot be pulled keeps its label, so that a login can foll
   await cluster.untilUpdate(id, 'paused')
   await cluster.clock.advance(10_000)
   t.same([label(), running()], ['missing', before])
+  t.match(
+    updateProblem(cluster.store, cluster.service(id), 0)?.Command,
+    /^swarmctl why /,
+    'a rollback would be refused',
+  )
 })
 
 t.test('an image that fails on the last node is taken back from the others without a gap', async (t) => {

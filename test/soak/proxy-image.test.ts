@@ -65,6 +65,9 @@ t.test('the image of a running proxy', async (t) => {
   t.equal((await change('idle')).code, 1, 'the same command, typed again, follows the update too')
   await interrupted
 
+  for (const attempt of ['a missing image', 'the same command, typed again'])
+    t.match(await change('missing'), { code: 1, stderr: /No such image.*not every proxy runs/s }, attempt)
+
   t.match(await change('sid'), { code: 0, stderr: /underscore/ })
   t.notSame(await web.tasks('swarmctl_proxy', 1), before)
   t.ok(await serves())

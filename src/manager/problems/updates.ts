@@ -43,10 +43,15 @@ export function updateProblem(view: StoreView, service: Service, nowMs: number):
 }
 
 /** The command that undoes the service's last update; undefined if there is none, it would be refused, or the last change was a rollback. */
-export function rollbackCommand(view: StoreView, { spec, previousSpec, updateStatus }: Service): string | undefined {
+export function rollbackCommand(
+  view: StoreView,
+  { spec, previousSpec, updateStatus, httpRole }: Service,
+): string | undefined {
   const state = updateStatus?.State
   const isUpdate = state === 'updating' || state === 'paused' || state === 'completed'
-  return isUpdate && isWayBack(view, previousSpec) ? command('service', 'rollback', spec.Name ?? '') : undefined
+  return isUpdate && httpRole !== 'proxy' && isWayBack(view, previousSpec)
+    ? command('service', 'rollback', spec.Name ?? '')
+    : undefined
 }
 
 function paused(view: StoreView, service: Service): Finding | undefined {

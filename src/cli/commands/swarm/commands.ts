@@ -38,7 +38,7 @@ import {
   updateSwarm,
 } from './flags.ts'
 import { importCommand } from './import/command.ts'
-import { awaitProxyImage, isProxyUpdating } from './proxy-image.ts'
+import { awaitProxyImage, hasUnfinishedProxyUpdate } from './proxy-image.ts'
 
 /** The default of --await-nodes, in nanoseconds like the durations of flags. */
 const DEFAULT_AWAIT_NS = 10 * 60 * 1e9
@@ -270,7 +270,7 @@ async function update(context: Context, flags: Flags): Promise<void> {
   const image = after.Labels?.[PROXY.image.label]
   if (!image || !flags.list('label-add').includes(`${PROXY.image.label}=${image}`)) return
   // A command that was interrupted and typed again finds its label already set.
-  if (image !== before.Labels?.[PROXY.image.label] || (await isProxyUpdating(client)))
+  if (image !== before.Labels?.[PROXY.image.label] || (await hasUnfinishedProxyUpdate(client)))
     await awaitProxyImage(context, image)
 }
 

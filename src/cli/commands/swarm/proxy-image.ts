@@ -33,18 +33,22 @@ export async function awaitProxyImage(context: Context, image: string): Promise<
   } catch (error) {
     if (!(error instanceof CliError)) throw error
     const before = await imageThat((current) => current !== image)
-    if (!before) throw error
     context.stderr.write(`${error.message}\n`)
-    // The error lacks the cause if the wait has seen the short pause before the rollback.
+    // The error of a paused update lacks the cause.
     const cause = await lastError(client, image)
     if (!error.message.includes(cause)) context.stderr.write(`${printable(cause)}\n`)
+    if (!before)
+      throw new CliError(
+        `not every proxy runs ${image}: correct the label, or try again with "swarmctl service update --with-registry-auth ${PROXY_SERVICE}"`,
+      )
     await waitForService(context, PROXY_SERVICE, { quiet: true, rollbackWanted: true })
     throw new CliError(`the proxy does not work with ${image}, and is rolled back to ${before}`)
   }
 }
 
-export async function isProxyUpdating(client: ApiClient): Promise<boolean> {
-  return (await proxyService(client))?.UpdateStatus?.State === 'updating'
+export async function hasUnfinishedProxyUpdate(client: ApiClient): Promise<boolean> {
+  const state = (await proxyService(client))?.UpdateStatus?.State
+  return state === 'updating' || state === 'paused'
 }
 
 function proxyService(client: ApiClient): Promise<ServiceJson | undefined> {
