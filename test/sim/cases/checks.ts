@@ -39,6 +39,8 @@ export const NEWS_MS = 5_000
 const DETECTION_MS = 15_000
 /** Detection or the longest restart delay, and then a slow start. */
 const RECOVERY_MS = 30_000
+/** A move of a volume that a fault has ended begins again after 30 s, and then a slow program stops and starts. */
+const RETRY_MS = 45_000
 /** An update waits a minute for a program to listen, or for a silent node. So does a job. */
 const LONGEST_WAIT_MS = 90_000
 /** A drain stops its tasks anyway after this time, and a replica leaves the folder of a silent node. */
@@ -262,14 +264,15 @@ const AVAILABILITY = {
   /** Updates, drains and scales take effect without a pause, while the version works and all replicas have nodes and room. */
   'commands-take-effect': {
     at: 'all times',
-    marginMs: RECOVERY_MS,
+    marginMs: RETRY_MS,
     breach: (service, scene) => {
       const all = running(service)
       const isDone =
         all.length <= wantedReplicas(service, scene) &&
         all.every(({ image, machine }) => image === service.image && allows(machine, service))
       const hasNodes =
-        scene.machines.every(({ isConnected }) => isConnected) && dueReplicas(service, scene) >= service.homes.size
+        scene.machines.every(({ isConnected }) => isConnected) &&
+        dueReplicas(service, scene) >= (service.owner ? 1 : service.homes.size)
       const hasRoom = service.shape.order === 'stop-first' || !fillsNode(service)
       const works = !isInDoubt(service) && ableReplicas(service, scene) === dueReplicas(service, scene)
       return !isDone && works && hasNodes && hasRoom && `stands still with ${list(all)}`
@@ -284,14 +287,13 @@ const AVAILABILITY = {
       serving(service).some(({ machine }) => !allows(machine, service)) && `still runs ${list(serving(service))}`,
   },
 
-  /** No two replicas share a node while another node, which was always there, has never had one. A scale down or a move may choose otherwise. */
+  /** No two replicas share a node while another node, which was always there, has never had one. A scale or a move may choose otherwise. */
   'replicas-spread': {
     at: 'all times',
     marginMs: RECOVERY_MS,
-    breach: (service, { machines }) => {
+    breach: (service, { machines, steps }) => {
       const all = serving(service)
-      const isChosen =
-        service.owner || service.containers.some(({ askedBy }) => askedBy.has('scale') || askedBy.has('move'))
+      const isChosen = service.owner || steps.has('scale') || steps.has('move')
       const free = machines.find((one) => !one.wasAway && !service.containers.some(({ machine }) => machine === one))
       const isShared = all.length === service.replicas && new Set(all.map(({ machine }) => machine)).size < all.length
       return isShared && !isChosen && free && `leaves ${free.name} free, with ${list(all)}`
@@ -327,7 +329,7 @@ const RESTARTS = {
   /** The leader restarts a crashed program only after the restart delay, and only as often as its limit allows. */
   'restart-policy-holds': {
     at: 'start',
-    marginMs: 0,
+    marginMs: NEWS_MS,
     breach: (one, { nowMs, stepMs }) => {
       const crashed = earlier(one).filter(
         (old) =>

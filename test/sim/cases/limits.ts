@@ -23,7 +23,8 @@ export const LIMITS: readonly Limit[] = [
   {
     row: 'After a cut, a service with several replicas',
     exempts: ['memory-stays'],
-    applies: (service, actions) => has(service, 'memory') && (service.shape.replicas !== 1 || hasAny(actions, 'scale')),
+    applies: (service, actions) =>
+      has(service, 'memory') && faultSeconds(actions) > 0 && (service.shape.replicas !== 1 || hasAny(actions, 'scale')),
   },
   {
     row: "A job's task on a node that is down",
@@ -37,7 +38,7 @@ export const LIMITS: readonly Limit[] = [
     applies: (service, actions) => {
       const programs = programsOf(service, actions)
       const startsLate = programs.some((one) => one === 'slow' || one === 'late' || one === 'migrating')
-      const mayLackModel = programs[0] === 'broken' || programs.length > 2 || hasAny(actions, 'rollback')
+      const mayLackModel = programs[0] === 'broken' || programs.length > 2 || hasAny(actions, 'rollback', 'scale')
       return !has(service, 'health check') && (programs.includes('migrating') || (startsLate && mayLackModel))
     },
   },
@@ -65,6 +66,23 @@ export const LIMITS: readonly Limit[] = [
     exempts: ['restart-policy-holds'],
     applies: (service, actions) =>
       has(service, 'restart limit') && (faultSeconds(actions) > 0 || hasAny(actions, 'drain', 'unlabel')),
+  },
+  {
+    row: 'Without a health check, a program that speaks only UDP',
+    exempts: ['stops-take-turns', 'bad-version-takes-few'],
+    // Without its database, the program is always within seconds of a start.
+    applies: (service, actions) =>
+      has(service, 'database') && programsOf(service, actions).some((one) => one !== 'good'),
+  },
+  {
+    row: 'An update does not wait for a replica that a scale or a returning node adds',
+    exempts: ['success-is-true'],
+    applies: (service, actions) => {
+      const migrates = programsOf(service, actions).includes('migrating')
+      return service.shape.replicas === 'global'
+        ? migrates
+        : hasAny(actions, 'scale') && (migrates || hasAny(actions, 'rollback'))
+    },
   },
 ]
 

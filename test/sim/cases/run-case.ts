@@ -117,6 +117,7 @@ class Run {
   async #perform(action: Action): Promise<void> {
     this.#trace(`STEP ${textOf(this.#given, action)}`)
     const done = perform(this.#cluster, this.#given, action, ++this.#versions)
+    this.#watch.scene.steps.add(action.kind)
     this.#countStep(1)
     if (TAKE_BACKS.includes(action.kind)) this.#watch.scene.surpriseMs = this.#watch.scene.nowMs
     try {

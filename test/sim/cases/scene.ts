@@ -1,9 +1,11 @@
 // All that the checks may know: what the user has asked for, what commands have said, and what programs and clients have seen.
 
-import { has, type NamedService, type Program } from './case.ts'
+import { type Action, has, type NamedService, type Program } from './case.ts'
 
 export interface Scene {
   nowMs: number
+  /** the kinds of steps that have begun */
+  readonly steps: Set<Action['kind']>
   /** when a step of the case last began or ended */
   stepMs: number
   /** the last time at which the leader's picture was wrong: a working program crashed, `node ls` was wrong, or the user took a drain or a scale back */

@@ -59,7 +59,7 @@ export class Watch {
         clients: [],
       }
     })
-    this.scene = { nowMs: 0, stepMs: 0, surpriseMs: -Infinity, machines, services }
+    this.scene = { nowMs: 0, steps: new Set(), stepMs: 0, surpriseMs: -Infinity, machines, services }
     for (const node of cluster.nodes) node.engine.onProgram = (task, event) => this.#follow(node, task, event)
     cluster.store.subscribe((events) => {
       for (const { old, new: next } of events)
