@@ -468,6 +468,21 @@ t.test("another replica's data under the name of a volume that has moved on gets
   t.notMatch(waitText(c), /volume use n1\/data`/, 'the first replica is not offered the data of the second')
 })
 
+t.test('an unfinished recovery from a copy of 0.2.0 replaces no volume, and serves no other replica', async (t) => {
+  const c = await start(spec([DATA], 2))
+  const own = firstLineage('data', 's1')
+  await report(c, 'n1', { lineage: own })
+  await report(c, 'n2', { lineage: firstLineage('data', 's7') })
+  await c.scale('db', 1)
+  t.equal(await places(c), 'n1')
+  for (const transaction of newHistory(c.store, 'h')) await c.write(transaction)
+  await hear(c, 'n1', [{ lineage: own }])
+  await hear(c, 'n3', [])
+  await hear(c, 'n2', [{ lineage: installed('data', undefined, branching('s2', own)) }])
+  t.equal(await places(c), 'n1')
+  t.match(record(c), { stamp: 's1', slots: { length: 1 }, leftBehind: [{ nodeId: 'n2', stamp: 's2' }] })
+})
+
 t.test('a slot finds data that has moved, although the backup is older than its first report', async (t) => {
   const c = await start(spec([COPIED]))
   for (const transaction of newHistory(c.store, 'h')) await c.write(transaction)

@@ -119,7 +119,20 @@ function mayHaveRejoined(view: StoreView, { nodeId, rivals }: Volume): boolean {
  */
 function isUnusedSpare(spare: Side, parent: Side): boolean {
   const hasNoClaim = spare.volume.slots.length === 0 && parent.volume.presence !== 'missing'
-  return hasNoClaim && isSpareOf(spare.lineage, parent.lineage)
+  // A volume that was made from a copy of 0.2.0 begins with one grant, as an archive does (`unpacked`).
+  const {
+    state,
+    grants,
+    writers,
+    past: [origin],
+  } = spare.lineage
+  const isUnusedOldCopy =
+    state === 1 &&
+    grants === 1 &&
+    writers.length === 0 &&
+    origin?.state === -1 &&
+    origin.branch === parent.lineage.branch
+  return hasNoClaim && (isSpareOf(spare.lineage, parent.lineage) || (isUnusedOldCopy && parent.volume.slots.length > 0))
 }
 
 /**

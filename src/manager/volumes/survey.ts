@@ -274,9 +274,10 @@ function isOfOtherSlots(view: StoreView, volume: Volume, { lineage, isEmpty }: F
   const own = lineageOf(volume)
   if (historyOf(view) === '' || !own || !lineage || isEmpty || lineage.line === own.line || volume.slots.length === 0)
     return false
-  const isClaimant = ({ slot }: Lineage['writers'][number]): boolean =>
-    volume.slots.some((claim) => claim.slot === slot)
-  return lineage.writers.length > 0 && !lineage.writers.some(isClaimant)
+  // Data of 0.2.0 names no writers, but the record of the volume that it descends from has their claims.
+  const relatives = view.volumesNamed(volume.spec.Name).filter((other) => lineageOf(other)?.line === lineage.line)
+  const writers = lineage.writers.length > 0 ? lineage.writers : relatives.flatMap(({ slots }) => slots)
+  return writers.length > 0 && !writers.some(({ slot }) => volume.slots.some((claim) => claim.slot === slot))
 }
 
 /** The fields that mark a volume's record as being on an unknown node. */
