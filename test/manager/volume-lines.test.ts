@@ -14,6 +14,7 @@ import {
   isReverted,
   type Lineage,
 } from '../../src/api/volumes/lineage.ts'
+import { formatTime } from '../../src/lib/time/clock.ts'
 import { clusterEvent } from '../../src/manager/control/events/events.ts'
 import { useVolume } from '../../src/manager/control/volumes/volume-choice.ts'
 import { isRedundant, type MaintenanceContext } from '../../src/manager/control/volumes/volume-maintenance.ts'
@@ -34,6 +35,7 @@ import {
   DATA,
   inventory,
   keep,
+  labelled,
   places,
   random,
   record,
@@ -270,6 +272,24 @@ t.test('data that comes back with a machine that has joined again is a divergenc
   await hear(c, 'n3', [{ lineage: write(firstLineage('data', 'late')) }])
   t.same(record(c, 'n3').rivals, ['n1/data'])
   t.match(volumeHolds(c.store, 'n3', 0), [{ Passes: false, State: 'it has diverged from other data' }])
+})
+
+t.test('a new replica does not take the data that a machine brings back as a new node', async (t) => {
+  const c = await start(spec([labelled({ writers: '1' })]))
+  await report(c, 'n1', { lineage: OLD })
+  const { description } = c.store.get('node', 'n1')!
+  for (const id of ['n2', 'n3']) await c.setAvailability(id, 'pause')
+  await c.takeDown('n1')
+  await c.scale('db', 2)
+  await c.clock.advance(90_000)
+  await c.addNode('n4', { description, readySince: formatTime(c.clock.wallMs()) })
+  await c.clock.advance(1_000)
+  await report(c, 'n4', { lineage: OLD })
+  await keep(c)
+  await c.setAvailability('n2', 'active')
+  await c.clock.advance(3_000)
+  const nodesOf = (slot: number) => c.store.volumesOfSlot('db', slot).map(({ nodeId }) => nodeId)
+  t.same([1, 2].map(nodesOf), [['n4'], ['n2']])
 })
 
 t.test('a volume that has moved since the backup waits for the silent node, and leaves no empty twin', async (t) => {

@@ -1,5 +1,6 @@
-// Holds back the placement of a service's tasks for a few seconds while nodes return, after an election or after a silence.
+// Holds back the placement of a service's tasks for a few seconds while nodes return, after an election, after a silence, or as new nodes.
 
+import { dataMounts } from '../../api/data-mounts.ts'
 import { isUnknown } from '../../api/object-facts.ts'
 import type { Node, Task } from '../../api/objects.ts'
 import { TIMES } from '../../api/times.ts'
@@ -10,11 +11,17 @@ import { tasksInSlotOf } from '../placement/slot-room.ts'
 import type { StoreView } from '../store/types.ts'
 import { isRunning } from '../tasks/slots.ts'
 
+/** A node reports its volumes within this time after it has connected. */
+const REPORTS_VOLUMES_MS = 3_000
+/** A machine connects within this time after it has joined. */
+const CONNECTS_MS = 60_000
+
 /**
  * The tasks that need not wait for returning nodes.
- * @param tasks waiting tasks of one service
+ * @param waiting the waiting tasks of one service
  */
-export function readyToPlace(view: StoreView, tasks: readonly Task[], context: ReconcileContext): readonly Task[] {
+export function readyToPlace(view: StoreView, waiting: readonly Task[], context: ReconcileContext): readonly Task[] {
+  const tasks = withoutUnreportedData(view, waiting, context.nowMs)
   if (tasks.length === 0 || awaitsLeaderSearch(view, tasks, context)) return []
   const unknown = view.tasksOfService(tasks[0]!.serviceId).filter(isUnknown)
   if (unknown.length === 0) return tasks
@@ -28,6 +35,24 @@ export function readyToPlace(view: StoreView, tasks: readonly Task[], context: R
     returned.some(({ readySince = '' }) => readySince > unknownSince)
   const awaited = new Set(unknown.filter(mayFollow).map(({ slot }) => slot))
   return tasks.filter(({ nodeId, slot }) => nodeId !== '' || !awaited.has(slot))
+}
+
+/**
+ * A machine that joins again brings its volumes along, and no record shows them before its first report. A slot that looks for a new volume
+ * meanwhile could write to another replica's data there. It waits, because on one of the other nodes it might have to share a volume.
+ */
+function withoutUnreportedData(view: StoreView, tasks: readonly Task[], nowMs: number): readonly Task[] {
+  if (!tasks.some((task) => dataMounts(task).length > 0)) return tasks
+  const isNew = ({ meta, readySince = '' }: Node): boolean =>
+    ageMs(parseTime(meta.createdAt), nowMs) < CONNECTS_MS && ageMs(parseTime(readySince), nowMs) < REPORTS_VOLUMES_MS
+  const joined = view.list('node').filter(isNew)
+  if (joined.length === 0) return tasks
+  const mayBeBrought = ({ serviceName, slot }: Task, name: string): boolean =>
+    !view.volumesOfSlot(serviceName, slot).some(({ spec }) => spec.Name === name) &&
+    view.volumesNamed(name).some(({ meta }) => joined.some((node) => meta.createdAt < node.meta.createdAt))
+  return tasks.filter(
+    (task) => task.nodeId !== '' || !dataMounts(task).some(({ name, writes }) => writes && mayBeBrought(task, name)),
+  )
 }
 
 /** Tasks whose predecessors run can wait. Otherwise they would all go to the first node that has found the new leader. */
