@@ -153,6 +153,19 @@ t.test('further replicas, and services that are not tied to their volumes, still
   t.equal(await places(loose, 'a', 'b'), 'n1 n2')
 })
 
+t.test('a reader that runs without the data does not keep volumes from coming together', async (t) => {
+  const shop = await start(t)
+  await shop.deploy(APART)
+  await survey(shop, { va: 5, vb: 500 })
+  const others = [...APART, service('reader', 'va:ro', { on: '==n3' })]
+  await shop.deploy(others)
+  t.equal(await places(shop, 'a', 'b', 'reader'), 'n1 n2 n3')
+  await shop.submit([...others, service('both', 'va vb')])
+  await shop.pass(5_000)
+  await keep(shop.cluster)
+  t.same(moves(shop), ['va gathering n2'])
+})
+
 t.test('volumes that cannot come together stay, the task says why, and they move once one can', async (t) => {
   const shop = await start(t)
   const [a, b, both] = [

@@ -14,7 +14,7 @@ import { type MovingGroup, movingGroup, suitsAll, tasksNeeding } from './moving-
 import { type Choice, neededVolumes } from './needed-volumes.ts'
 import { moveObstacle, unpinnedWriterObstacle } from './targets.ts'
 import { nodeName, volumeReference } from './volume-texts.ts'
-import { groupOf, isLost, namesOf, type VolumeGroup } from './volume-users.ts'
+import { admits, groupOf, isLost, namesOf, type VolumeGroup } from './volume-users.ts'
 
 /** The most nodes whose refusals the message of a waiting task lists. */
 const MAX_REFUSALS = 3
@@ -106,7 +106,11 @@ function obstacleOn(view: StoreView, task: Task, moving: readonly MovingGroup[],
       (other && `node ${name} has other data under the name ${other}`)
     if (obstacle) return `${volumes[0].spec.Name} cannot move: ${obstacle}`
   }
-  const tasks = [task, ...moving.flatMap((one) => one.tasks)]
+  // A companion whose constraints keep it from all of the task's volumes runs without them, wherever they come together.
+  const needed = neededVolumes(view, task).flat()
+  const follows = (other: Task): boolean =>
+    neededVolumes(view, other).length > 0 || needed.some((volume) => admits(view, other, volume))
+  const tasks = [task, ...moving.flatMap((one) => one.tasks).filter(follows)]
   const services = [...new Set(tasks.map(({ serviceName }) => serviceName))].sort(compareText)
   return suitsAll(view, tasks, nodeId)
     ? ''
