@@ -153,7 +153,7 @@ export class DataAdvice {
     if (recovered && node && !text.includes('cannot take it') && (!chosen || random.float() < 0.5))
       return commands.recover(recovered, node)
     if (chosen) return commands.use(chosen)
-    const [, apart, together] = /volume move (\S+) (\S+)` brings/.exec(text) ?? []
+    const [apart, together] = gatheringIn(text)
     const stray = volumeAt(apart)
     if (stray && together) return commands.move(stray, together)
     const moved = volumeAt(/volume move (\S+) NODE/.exec(text)?.[1])
@@ -165,6 +165,15 @@ export class DataAdvice {
     commands.checker.advisedToGiveUp(hopeless)
     return commands.remove(hopeless, true)
   }
+}
+
+/** The arguments of the `volume move` that brings a task's volumes together; empty if the text suggests none. */
+export function gatheringIn(text: string): readonly string[] {
+  // The cluster leaves it to the user to set other data aside.
+  const [, volumes, node] = /on different nodes \((.*?)\).* node (\S+) has other data/.exec(text) ?? []
+  const stray = volumes?.split(', ').find((reference) => !reference.startsWith(`${node}/`))
+  if (stray && node) return [stray, node]
+  return /volume move (\S+) (\S+)` brings/.exec(text)?.slice(1) ?? []
 }
 
 /** The service whose constraints keep a volume from a node, if the text names one. */
