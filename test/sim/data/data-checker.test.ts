@@ -3,7 +3,7 @@
 
 import t from 'tap'
 import type { StoreObject, Task, Volume } from '../../../src/api/objects.ts'
-import type { Labels, ServiceSpec } from '../../../src/api/spec.ts'
+import type { Labels, MountSpec, ServiceSpec } from '../../../src/api/spec.ts'
 import { KEPT_LABEL, WAIT_LABEL } from '../../../src/api/volumes/labels.ts'
 import { SeededRandom } from '../../../src/lib/random.ts'
 import { formatTime } from '../../../src/lib/time/clock.ts'
@@ -234,6 +234,56 @@ t.test('a slot whose volume went to another replica keeps the one that it got wi
   t.match(await displaced({ heir: 'm1' }), /another data on w3/)
   t.equal(await displaced({ writers: '', former: 'old' }), 'allowed')
   t.match(await displaced({ writers: '' }), /another data on w3/)
+})
+
+t.test('a service that is renamed and renamed back has its former slots again', async (t) => {
+  const renamedBack = (isGivenUp: boolean, first: Host) =>
+    verdict(async (play) => {
+      await play.ran('w2', { serviceName: 'a', desiredState: 'shutdown' })
+      await play.pass(10_000)
+      await play.ran('w3', { serviceName: 'a', desiredState: 'shutdown', slot: 2 })
+      if (isGivenUp) play.checker.removing(play.record('w3', { slots: [] }), true)
+      await play.ran('w2', { serviceName: 'b', desiredState: 'shutdown', slot: 2 })
+      await play.ran(first, { serviceName: 'a' })
+      await play.ran('w3', { serviceName: 'a', slot: 2 })
+    })
+  t.equal(await renamedBack(false, 'w2'), 'allowed')
+  t.equal(await renamedBack(true, 'w2'), 'allowed')
+  t.match(await renamedBack(false, 'm1'), /an empty data on m1/)
+})
+
+t.test('a replica that began beside another service keeps its own volume when that service goes', async (t) => {
+  const afterRemoval = (last: Host) =>
+    verdict(async (play) => {
+      await play.ran('w2', { slot: 2 })
+      await play.ran('w3', { serviceName: 'other', slot: 2 })
+      play.drop('db')
+      await play.run(last, { serviceName: 'other', slot: 2 })
+    })
+  t.equal(await afterRemoval('w3'), 'allowed')
+  t.match(await afterRemoval('m1'), /an empty data on m1/)
+})
+
+t.test('a reader does not start on an empty volume because a writer once was assigned there', async (t) => {
+  const found = await verdict(async (play) => {
+    await play.ran('w2')
+    play.assign('w3', { slot: 2 })
+    await play.pass(60_000)
+    await play.start(play.assign('w3', {}, true))
+  })
+  t.match(found, /newest data: reader/)
+})
+
+t.test('a running reader has to follow the writer, unless it has a volume of its own', async (t) => {
+  const complaints = async (...own: readonly MountSpec[]) => {
+    const play = new Play({}, {})
+    const Mounts = [{ Type: 'volume', Source: NAME, Target: '/data', ReadOnly: true } as const, ...own]
+    await play.run('w3', { serviceName: 'reader', spec: { ContainerSpec: { Mounts } } })
+    await play.run('w2')
+    return play.checker.complaints()
+  }
+  t.same(await complaints(), ['reader.1 on w3 reads an empty data, which is written elsewhere'])
+  t.same(await complaints({ Type: 'volume', Source: 'notes', Target: '/notes' }), [])
 })
 
 t.test('after a restore, only data on a node of the cluster counts', async (t) => {

@@ -92,10 +92,7 @@ export class DataChecker {
     const machine = this.#cluster.machineOf(nodeId)
     const writes = contentsAt(machine, spec.Name)
     const names = this.#partners.get(name) ?? [name]
-    // Data that an old swarmd has written cannot name the further replica that had it.
-    const ofLine = this.#claims
-      .named(name)
-      .filter((claim) => isSameLine(claim.writes ?? [], writes) && !(claim.isMute && claim.slot > 1))
+    const ofLine = this.#claims.named(name).filter((claim) => isSameLine(claim.writes ?? [], writes))
     for (const one of names) this.#divergences.decided(one)
     const refused = this.#claims.giveUp(names.flatMap((one) => this.#claims.named(one)))
     const done = (): void => {
@@ -103,7 +100,11 @@ export class DataChecker {
       // A task may have started on the replaced data while the command waited for a node.
       const isReplaced = (claim: Claim): boolean => claim.writes !== contentsAt(machine, claim.name)
       this.#claims.giveUp(names.flatMap((one) => this.#claims.named(one)).filter(isReplaced))
-      if (contentsAt(machine, name) === writes) this.#claims.choose(ofLine, { writes, machine, nodeId })
+      if (contentsAt(machine, name) === writes)
+        this.#claims.choose(
+          ofLine.filter((claim) => !this.#claims.lacksLineage(claim, true)),
+          { writes, machine, nodeId },
+        )
     }
     return { refused, done }
   }
@@ -201,12 +202,17 @@ export class DataChecker {
       const verdict = this.#claims.writerStarts(start)
       if (verdict.kind === 'left over') cluster.mark('a left-over task starts')
       if (!('from' in verdict)) continue
-      const { writes = [], machine: holder, since, isMute } = verdict.from
+      const { writes = [], machine: holder, since } = verdict.from
       if (verdict.kind === 'recovery') recovered.push([start, verdict.from])
       // A node that was removed has only an id, and the node of a copy that a restored store has found has no name at all.
       const called = cluster.machines.find(({ host }) => host === promiseOf(start.task)?.host)
       const isCalledLost = verdict.kind === 'recovery' && (!called || called === holder)
-      if (!isCalledLost && !isMute && since.rewinds < cluster.rewinds && isSameLine(found, writes))
+      if (
+        !isCalledLost &&
+        since.rewinds < cluster.rewinds &&
+        isSameLine(found, writes) &&
+        !this.#claims.lacksLineage(verdict.from)
+      )
         this.#divergences.leftBehind(mount.name, writes)
     }
     if (recovered.length > 0) cluster.mark('start on a copy')

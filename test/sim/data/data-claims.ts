@@ -1,14 +1,16 @@
 // Rules 1 and 2: a task starts on the newest data of its slot, or says that it does not. A slot's claim is the disk on which its last task
 // started. Claims belong to the volume's name and the slot's number, so they outlast the name of the service.
 
-import { type DataMount, dataMounts } from '../../../src/api/data-mounts.ts'
+import type { DataMount } from '../../../src/api/data-mounts.ts'
 import type { Task, Volume } from '../../../src/api/objects.ts'
 import { OWN_FEATURE_LEVEL } from '../../../src/manager/store/own-level.ts'
 import type { StoreView } from '../../../src/manager/store/types.ts'
+import { isLive } from '../../../src/manager/tasks/slots.ts'
 import type { SimMachine } from '../cluster/cluster-machine.ts'
 import type { SimulatedCluster } from '../cluster/simulated-cluster.ts'
 import { ClusterViolation } from '../world/cluster-violation.ts'
 import { allDisks, type Contents, commonLength, contains, contentsAt, isSameLine } from './data-contents.ts'
+import { exempts } from './data-limits.ts'
 import type { Assignment } from './data-task-times.ts'
 import { WRITERS_LABEL } from './data-writers.ts'
 
@@ -18,7 +20,7 @@ export interface Place {
 }
 
 export interface Claim extends Place {
-  /** the name that the service had when the slot's last task started */
+  /** the name that the service had when the slot's last task started; empty if a renaming has given the claim to this slot since */
   readonly service: string
   /** the list on the disk, so it grows with each write; undefined: the operator has given the data up */
   readonly writes: Contents | undefined
@@ -26,8 +28,8 @@ export interface Claim extends Place {
   readonly nodeId: string
   /** A task that was assigned before this is left over on a node that was out of reach, and its writes do not count. */
   readonly since: Assignment
-  /** A swarmd or a cluster that was not upgraded has written the data, so it cannot say what it is. */
-  readonly isMute?: boolean
+  /** The slot's last task started before its node or the cluster was upgraded from 0.2.0. */
+  readonly isOld?: boolean
   /** how many writes the data had when the slot first started on it */
   readonly foundLength?: number
   /** other data on which the slot has started with a notice */
@@ -53,6 +55,8 @@ export const START_TAKES_MS = 5_000
 export class Claims {
   readonly #cluster: SimulatedCluster
   readonly #claims = new Map<string, Claim>()
+  /** by service and place: the data of a further replica, while another service has the claim of that place */
+  readonly #beside = new Map<string, Contents>()
   /** by name: when the user was last told that a task does not get the newest data, or has asked for that */
   readonly #toldMs = new Map<string, number>()
   /** by name: when the cluster last announced a recovery */
@@ -152,14 +156,20 @@ export class Claims {
     const claim = this.#claims.get(keyOf({ name: mount.name, slot: task.slot }))
     if (claim && assignment.atMs < claim.since.atMs) return { kind: 'left over' }
     if (!claim?.writes && isBorrowing(task)) return { kind: 'fine' }
-    if (!claim?.writes || contains(found, claim.writes)) return this.#adopt(start, claim, { kind: 'fine' })
+    if (claim?.writes && contains(found, claim.writes)) return this.#adopt(start, claim, { kind: 'fine' })
+    if (!claim) return this.#adopt(start, undefined, { kind: 'fine' })
+    const ownKey = `${task.serviceName} ${keyOf(claim)}`
     const isOfOtherService = claim.service !== task.serviceName && start.view.byName('service', claim.service)
-    if (isOfOtherService && task.slot > 1 && !mount.isPerSlot && this.#isOn('volume', claim)) return { kind: 'fine' }
-    const inherited = this.#inherited(start, claim)
-    if (inherited) {
-      this.#set({ ...claim, slot: inherited.slot })
-      return this.#adopt(start, undefined, { kind: 'fine' })
+    if (isOfOtherService && task.slot > 1 && !mount.isPerSlot && this.#isOn('volume', claim)) {
+      this.#beside.set(ownKey, found)
+      return { kind: 'fine' }
     }
+    const beside = this.#beside.get(ownKey)
+    this.#beside.delete(ownKey)
+    if (beside && contains(found, beside)) return this.#adopt(start, undefined, { kind: 'fine' })
+    const inherited = this.#inherited(start, claim)
+    if (inherited) this.#set({ ...claim, slot: inherited.slot, service: '' })
+    if (inherited || !claim.writes) return this.#adopt(start, undefined, { kind: 'fine' })
     const isTold = task.volumeNotice !== undefined || this.#isTold(claim)
     const isEmptyCopy = found.length === 0 && task.volumeNotice?.startsWith('runs on a copy') === true
     if (isTold && (isSameLine(found, claim.writes) || isEmptyCopy))
@@ -168,25 +178,16 @@ export class Claims {
     // A slot that borrows returns to its own data.
     if (isUnknown && !(isBorrowing(task) && !mount.isPerSlot))
       return this.#adopt(start, claim, { kind: 'unknown', from: claim })
-    if (this.#returnsToGivenUp(found, claim)) {
-      this.#cluster.mark('start on data that a restore has given back')
-      return this.#adopt(start, undefined, { kind: 'fine' })
-    }
+    if (this.#returnsToGivenUp(found, claim)) return this.#adopt(start, undefined, { kind: 'fine' })
     const isReplaced = this.#isOn('kept', claim) && !this.#isOn('volume', claim)
-    if (
-      isReplaced &&
-      (isTold || (claim.isMute && task.slot > 1) || (claim.standIn && contains(found, claim.standIn)))
-    ) {
+    if (isReplaced && (isTold || this.lacksLineage(claim, true) || (claim.standIn && contains(found, claim.standIn)))) {
       this.#cluster.mark('start after the data of a slot was replaced')
       return this.#adopt(start, undefined, { kind: 'fine' })
     }
     if (task.volumeNotice === undefined || mount.isPerSlot) throw violation(start, claim)
     // A replica that a rebalancing moves without the volume that it shares does not return to it.
     if (task.origin?.kind === 'move') return this.#adopt(start, undefined, { kind: 'fine' })
-    if (this.#isDisplaced(start, claim)) {
-      this.#cluster.mark('start after the data of a slot went to another replica')
-      return this.#adopt(start, undefined, { kind: 'fine' })
-    }
+    if (this.#isDisplaced(start, claim)) return this.#adopt(start, undefined, { kind: 'fine' })
     this.#cluster.mark('start on the volume of another replica')
     this.#set({ ...claim, standIn: found, since: { ...claim.since, atMs: assignment.atMs } })
     return { kind: 'fine' }
@@ -208,23 +209,31 @@ export class Claims {
       this.#isOutOfSight(start, claim) ||
       (hasNotice && (this.#isOn('kept', claim) || claim.since.rewinds < this.#cluster.rewinds)) ||
       (isSameLine(found, claim.writes ?? []) && (hasNotice || this.#isTold(claim) || this.isRecovered(claim)))
-    const awaitsWriter = view
-      .tasksOfNode(task.nodeId)
-      .some((other) => other.slot > 1 && dataMounts(other).some(({ name, writes }) => writes && name === mount.name))
-    if (claims.length > 0 && !awaitsWriter && !claims.some(allows)) throw violation(start, claims[0]!)
+    if (claims.length > 0 && !claims.some(allows)) throw violation(start, claims[0]!)
     if (found.length > 0) this.#cluster.mark('reader starts on data')
   }
 
+  /**
+   * A known limit: 0.2.0 stores no lineage, so only the store says whose data it is. A restore loses that, and so does a further replica
+   * whose data is replaced or chosen.
+   */
+  lacksLineage({ isOld = false, since, slot }: Claim, isReplaced = false): boolean {
+    return exempts(this.#cluster, 'noLineage', isOld && (isReplaced ? slot > 1 : since.rewinds < this.#cluster.rewinds))
+  }
+
   /** A renamed service may number the volumes of one name anew, as long as its first slot gets no younger data than before. */
-  #inherited({ machine, task, mount }: Start, own: Claim): Claim | undefined {
+  #inherited({ machine, task, mount, view }: Start, own: Claim): Claim | undefined {
     const found = contentsAt(machine, mount.name)
     const beganMs = ({ writes }: Claim): number => writes?.[0]?.wallMs ?? 0
     const isLeft = (claim: Claim): boolean => claim.service !== task.serviceName
     if (!isLeft(own) || isBorrowing(task)) return undefined
+    // A slot without data may also just share the volume of one that goes on.
+    const isFree = ({ slot }: Claim): boolean =>
+      own.writes !== undefined || !view.tasksOfSlot(task.serviceId, slot).some(isLive)
     return this.named(mount.name)
-      .filter((other) => isLeft(other) && other.writes && contains(found, other.writes))
+      .filter((other) => isLeft(other) && isFree(other) && other.writes && contains(found, other.writes))
       .sort((a, b) => b.slot - a.slot)
-      .find((other) => task.slot > 1 || beganMs(other) < beganMs(own) + START_TAKES_MS)
+      .find((other) => task.slot > 1 || !own.writes || beganMs(other) < beganMs(own) + START_TAKES_MS)
   }
 
   /**
@@ -235,10 +244,12 @@ export class Claims {
     const hasHeir = ({ nodeId, slots }: Volume): boolean =>
       contains(contentsAt(this.#cluster.machineOf(nodeId), mount.name), writes) &&
       slots.some((heir) => heir.service === task.serviceName && heir.slot !== task.slot)
-    return (
+    return exempts(
+      this.#cluster,
+      'displaced',
       (service !== task.serviceName || mount.labels[WRITERS_LABEL] === '1') &&
-      task.volumeNotice?.startsWith('runs without the data of') === true &&
-      view.volumesNamed(mount.name).some(hasHeir)
+        task.volumeNotice?.startsWith('runs without the data of') === true &&
+        view.volumesNamed(mount.name).some(hasHeir),
     )
   }
 
@@ -247,18 +258,20 @@ export class Claims {
    * volume since. The disks look the same as if it had only borrowed that one.
    */
   #returnsToGivenUp(found: Contents, claim: Claim): boolean {
-    return (
+    return exempts(
+      this.#cluster,
+      'givenBack',
       claim.since.rewinds < this.#cluster.rewinds &&
-      this.named(claim.name).some(({ slot, writes }) => slot !== claim.slot && writes === claim.writes) &&
-      [...this.#givenUp].some(({ slot, writes }) => slot === claim.slot && writes === found)
+        this.named(claim.name).some(({ slot, writes }) => slot !== claim.slot && writes === claim.writes) &&
+        [...this.#givenUp].some(({ slot, writes }) => slot === claim.slot && writes === found),
     )
   }
 
   /** Slots that have shared a disk share its successor too, if it has one. */
   #adopt({ machine, task, mount, assignment, view }: Start, former: Claim | undefined, verdict: Verdict): Verdict {
     const { name } = mount
-    const isMute = machine.volumes.isOld || view.cluster()?.featureLevel !== OWN_FEATURE_LEVEL
-    const place = { writes: contentsAt(machine, name), machine, nodeId: task.nodeId, isMute }
+    const isOld = machine.volumes.isOld || view.cluster()?.featureLevel !== OWN_FEATURE_LEVEL
+    const place = { writes: contentsAt(machine, name), machine, nodeId: task.nodeId, isOld }
     const isGone = verdict.kind === 'unknown' && !isSameLine(place.writes, verdict.from.writes ?? [])
     const sharers = this.named(name).filter(
       ({ writes }) => writes && writes === former?.writes && writes !== place.writes && !isGone,
@@ -269,31 +282,40 @@ export class Claims {
         ? Math.min(before.foundLength ?? 0, place.writes.length)
         : place.writes.length
     }
-    // Nothing can tell a restored cluster of a further replica whose writes the successor lacks.
-    const isForgotten = ({ slot, since, writes = [], foundLength: length = 0 }: Claim): boolean =>
-      slot > 1 &&
-      slot !== task.slot &&
-      since.rewinds < this.#cluster.rewinds &&
-      commonLength(place.writes, writes) <= length
-    this.giveUp(sharers.filter(isForgotten))
-    for (const { slot } of [...sharers.filter((one) => !isForgotten(one)), task])
+    const late = sharers.filter(
+      (one) => one.slot !== task.slot && this.#isLateSharer(one, commonLength(place.writes, one.writes ?? [])),
+    )
+    this.giveUp(late)
+    for (const { slot } of [...sharers.filter((one) => !late.includes(one)), task])
       this.#set({ name, slot, ...place, service: task.serviceName, since: assignment, foundLength: foundLength(slot) })
     return verdict
   }
 
   /** The part of the claim that the cluster can know of: after a rewind, only what lies on the nodes that it has to wait for. */
-  #knowable({ writes = [], since, nodeId, isMute, slot, foundLength = 0 }: Claim, view: StoreView): Contents {
+  #knowable(claim: Claim, view: StoreView): Contents {
+    const { writes = [], since, nodeId } = claim
     const { machines, rewinds } = this.#cluster
     const disks = allDisks(machines).filter(({ kind }) => kind !== 'kept')
     if (since.rewinds === rewinds)
       return view.get('node', nodeId) || disks.some((disk) => isSameLine(disk.writes, writes)) ? writes : []
-    if (isMute) return []
+    if (this.lacksLineage(claim)) return []
     const lengths = disks
       .filter(({ machine: { files } }) => files && this.#awaited.has(files.nodeId) && view.get('node', files.nodeId))
       .map((disk) => commonLength(disk.writes, writes))
     const length = Math.max(0, ...lengths)
-    // What is left of the data may be from before a further replica came to share it.
-    return slot > 1 && length <= foundLength ? [] : writes.slice(0, length)
+    return length > 0 && this.#isLateSharer(claim, length) ? [] : writes.slice(0, length)
+  }
+
+  /**
+   * A known limit: after a restore, nothing ties a further replica to a volume that it has shared, if what is left of that volume is from
+   * before its first write.
+   */
+  #isLateSharer({ slot, since, foundLength = 0 }: Claim, leftLength: number): boolean {
+    return exempts(
+      this.#cluster,
+      'lateSharer',
+      slot > 1 && since.rewinds < this.#cluster.rewinds && leftLength <= foundLength,
+    )
   }
 
   /**
@@ -304,7 +326,11 @@ export class Claims {
     const found = contentsAt(machine, mount.name)
     const wasSilent = since.rewinds < this.#cluster.rewinds && (this.#heardMs.get(nodeId) ?? Infinity) > assignment.atMs
     const hasGoneOn = isSameLine(found, writes) && found.at(-1)!.wallMs > this.#rewoundMs
-    return wasSilent && (hasGoneOn || (found.length > 0 && this.#used.has(writes)))
+    return exempts(
+      this.#cluster,
+      'outOfSight',
+      wasSilent && (hasGoneOn || (found.length > 0 && this.#used.has(writes))),
+    )
   }
 
   #isTold({ name, since }: Claim): boolean {

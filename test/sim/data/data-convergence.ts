@@ -9,6 +9,7 @@ import type { SimMachine } from '../cluster/cluster-machine.ts'
 import type { SimulatedCluster } from '../cluster/simulated-cluster.ts'
 import { type Claim, type Claims, START_TAKES_MS } from './data-claims.ts'
 import { allDisks, contentsAt, isSameLine } from './data-contents.ts'
+import { isTiedReader } from './data-limits.ts'
 
 /** how long a copy may take after it is due */
 const COPY_TAKES_MS = 30_000
@@ -37,7 +38,9 @@ function strayReader({ cluster, machine, task }: Running): string | undefined {
     ({ name, writes }) =>
       !writes && contentsAt(machine, name).length === 0 && cluster.machines.some((one) => isWrittenOn(one, name)),
   )
-  return stray && !task.volumeNotice ? `reads an empty ${stray.name}, which is written elsewhere` : undefined
+  return stray && !task.volumeNotice && !isTiedReader(cluster, task)
+    ? `reads an empty ${stray.name}, which is written elsewhere`
+    : undefined
 }
 
 /** Scaling up and down again must not leave the newcomer's data in place of the first slot's. */
