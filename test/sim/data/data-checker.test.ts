@@ -252,6 +252,17 @@ t.test('a service that is renamed and renamed back has its former slots again', 
   t.match(await renamedBack(false, 'm1'), /an empty data on m1/)
 })
 
+t.test('a renamed service may inherit data that a removed service of its name has written last', async (t) => {
+  const inherits = (serviceId: string) =>
+    verdict(async (play) => {
+      await play.ran('w3', { serviceName: 'b', serviceId, slot: 3 })
+      await play.ran('w2', { serviceName: 'a', slot: 2 })
+      await play.run('w3', { serviceName: 'b', slot: 2 })
+    })
+  t.equal(await inherits('removed'), 'allowed')
+  t.match(await inherits('db'), /another data on w3/)
+})
+
 t.test('a replica that began beside another service keeps its own volume when that service goes', async (t) => {
   const afterRemoval = (last: Host) =>
     verdict(async (play) => {
@@ -274,16 +285,17 @@ t.test('a reader does not start on an empty volume because a writer once was ass
   t.match(found, /newest data: reader/)
 })
 
-t.test('a running reader has to follow the writer, unless it has a volume of its own', async (t) => {
-  const complaints = async (...own: readonly MountSpec[]) => {
+t.test('a running reader has to follow the writer, unless its own volume or its constraints hold it', async (t) => {
+  const complaints = async (own: readonly MountSpec[] = [], Constraints: readonly string[] = []) => {
     const play = new Play({}, {})
     const Mounts = [{ Type: 'volume', Source: NAME, Target: '/data', ReadOnly: true } as const, ...own]
-    await play.run('w3', { serviceName: 'reader', spec: { ContainerSpec: { Mounts } } })
+    await play.run('w3', { serviceName: 'reader', spec: { ContainerSpec: { Mounts }, Placement: { Constraints } } })
     await play.run('w2')
     return play.checker.complaints()
   }
   t.same(await complaints(), ['reader.1 on w3 reads an empty data, which is written elsewhere'])
-  t.same(await complaints({ Type: 'volume', Source: 'notes', Target: '/notes' }), [])
+  t.same(await complaints([{ Type: 'volume', Source: 'notes', Target: '/notes' }]), [])
+  t.same(await complaints([], ['node.id==w3']), [])
 })
 
 t.test('after a restore, only data on a node of the cluster counts', async (t) => {

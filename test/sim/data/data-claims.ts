@@ -22,6 +22,7 @@ export interface Place {
 export interface Claim extends Place {
   /** the name that the service had when the slot's last task started; empty if a renaming has given the claim to this slot since */
   readonly service: string
+  readonly serviceId?: string
   /** the list on the disk, so it grows with each write; undefined: the operator has given the data up */
   readonly writes: Contents | undefined
   readonly machine: SimMachine | undefined
@@ -231,7 +232,8 @@ export class Claims {
     const isFree = ({ slot }: Claim): boolean =>
       own.writes !== undefined || !view.tasksOfSlot(task.serviceId, slot).some(isLive)
     return this.named(mount.name)
-      .filter((other) => isLeft(other) && isFree(other) && other.writes && contains(found, other.writes))
+      .filter((other) => isLeft(other) || other.serviceId !== task.serviceId)
+      .filter((other) => isFree(other) && other.writes && contains(found, other.writes))
       .sort((a, b) => b.slot - a.slot)
       .find((other) => task.slot > 1 || !own.writes || beganMs(other) < beganMs(own) + START_TAKES_MS)
   }
@@ -271,7 +273,7 @@ export class Claims {
   #adopt({ machine, task, mount, assignment, view }: Start, former: Claim | undefined, verdict: Verdict): Verdict {
     const { name } = mount
     const isOld = machine.volumes.isOld || view.cluster()?.featureLevel !== OWN_FEATURE_LEVEL
-    const place = { writes: contentsAt(machine, name), machine, nodeId: task.nodeId, isOld }
+    const place = { writes: contentsAt(machine, name), machine, nodeId: task.nodeId, serviceId: task.serviceId, isOld }
     const isGone = verdict.kind === 'unknown' && !isSameLine(place.writes, verdict.from.writes ?? [])
     const sharers = this.named(name).filter(
       ({ writes }) => writes && writes === former?.writes && writes !== place.writes && !isGone,

@@ -32,8 +32,12 @@ export function dataComplaints(cluster: SimulatedCluster, view: StoreView, claim
   )
 }
 
-function strayReader({ cluster, machine, task }: Running): string | undefined {
-  const isWrittenOn = (one: SimMachine, name: string): boolean => one.volumes.writersOf(name).length > 0
+/** A reader follows the writer only to a node that its constraints allow. */
+function strayReader({ cluster, view, machine, task }: Running): string | undefined {
+  const isWrittenOn = ({ files, volumes }: SimMachine, name: string): boolean => {
+    const node = view.get('node', files?.nodeId ?? '')
+    return volumes.writersOf(name).length > 0 && (!node || nodeMeetsExpressions(node, task.spec.Placement?.Constraints))
+  }
   const stray = dataMounts(task).find(
     ({ name, writes }) =>
       !writes && contentsAt(machine, name).length === 0 && cluster.machines.some((one) => isWrittenOn(one, name)),
