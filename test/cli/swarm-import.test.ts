@@ -8,16 +8,14 @@ import { projectRoot } from '../../lab/layout.ts'
 import type { Cluster } from '../../src/api/objects.ts'
 import { nodeInfoOf } from '../../src/manager/placement/cluster-map.ts'
 import { volumeFilter } from '../../src/manager/volumes/volume-filter.ts'
-import { ask } from '../support/api-client.ts'
 import { aNode, aTask, statusOf } from '../support/objects.ts'
-import { serveApi } from '../support/served-api.ts'
+import { serveSwarm } from '../support/served-api.ts'
 import { type Ran, swarmctl } from './compose-run.ts'
 
 type Test = Pick<typeof t, 'teardown'>
 
 async function serve(test: Test, Hostname = 'n1', over: Partial<Cluster> = {}) {
-  const { folder, socket, cluster } = await serveApi(test)
-  await ask(socket, 'POST', '/swarm/init', { body: { ListenAddr: '127.0.0.1:2377' } })
+  const { folder, socket, cluster } = await serveSwarm(test)
   const description = { Hostname }
   const made = cluster.store.cluster()!
   cluster.apply([

@@ -90,7 +90,7 @@ const skip = !existsSync(DESCRIPTION) && 'the description of the API is not besi
 
 t.test('responses match Docker’s description', { skip }, async (t) => {
   const description = asObject(parse(readFileSync(DESCRIPTION, 'utf8')))
-  const { socket, cluster } = await serveApi(t, '1.55')
+  const { socket, cluster } = await serveApi(t, { apiVersion: '1.55' })
 
   const ajv = new Ajv({ strict: false, allErrors: true })
   const check = async (method: string, template: string, path = template, body?: unknown) => {

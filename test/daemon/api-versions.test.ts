@@ -7,20 +7,14 @@ import { run } from '../../src/cli/run.ts'
 import { ask, open } from '../support/api-client.ts'
 import { NODE_ID } from '../support/api-cluster.ts'
 import { aNode, aTask, statusOf } from '../support/objects.ts'
-import { type ServedApi, serveApi } from '../support/served-api.ts'
+import { serveApi, serveSwarm } from '../support/served-api.ts'
 
 const CLUSTER = { 'X-Swarmd-View': 'cluster' }
 
-async function serveSwarm(test: Parameters<typeof serveApi>[0], apiVersion: string): Promise<ServedApi> {
-  const served = await serveApi(test, apiVersion)
-  await ask(served.socket, 'POST', '/swarm/init', { body: { ListenAddr: '127.0.0.1:2377' } })
-  return served
-}
-
 /** A manager with API 1.55, and a node whose swarmd ends at 1.51. */
 async function mixedCluster(test: Parameters<typeof serveApi>[0]) {
-  const here = await serveSwarm(test, '1.55')
-  const { engine: older } = await serveApi(test, '1.51')
+  const here = await serveSwarm(test, { apiVersion: '1.55' })
+  const { engine: older } = await serveApi(test, { apiVersion: '1.51' })
   here.cluster.apply([{ kind: 'create', object: aNode('older', { description: { Hostname: 'older' } }) }])
   here.cluster.dialed = async (nodeId) => connect({ path: nodeId === NODE_ID ? here.socket : older.path })
   return { here, older, seen: (path: string) => ask(here.socket, 'GET', path, { headers: CLUSTER }) }
@@ -28,7 +22,7 @@ async function mixedCluster(test: Parameters<typeof serveApi>[0]) {
 
 t.test('clients and the engine agree on a version, even on one that is newer than swarmd', async (t) => {
   for (const version of ['1.55', '1.60']) {
-    const { socket, engine } = await serveSwarm(t, version)
+    const { socket, engine } = await serveSwarm(t, { apiVersion: version })
     t.equal((await ask(socket, 'GET', '/_ping')).headers['api-version'], version)
     t.match((await ask(socket, 'GET', '/version')).json, { ApiVersion: version })
     t.equal((await ask(socket, 'GET', `/v${version}/services`)).status, 200)
@@ -46,7 +40,7 @@ t.test('clients and the engine agree on a version, even on one that is newer tha
 })
 
 t.test('swarmctl sets the swap of a service', async (t) => {
-  const { socket, folder } = await serveSwarm(t, '1.55')
+  const { socket, folder } = await serveSwarm(t, { apiVersion: '1.55' })
   const streams = { stdin: new PassThrough(), stdout: new PassThrough(), stderr: new PassThrough() }
   const flags = '--limit-memory 20m --memory-swap 1m --memory-swappiness 28'
   const words = `service create -d --no-resolve-image --name web ${flags} nginx`.split(' ')
@@ -57,7 +51,7 @@ t.test('swarmctl sets the swap of a service', async (t) => {
 })
 
 t.test('a network counts its addresses', async (t) => {
-  const { socket, cluster } = await serveSwarm(t, '1.55')
+  const { socket, cluster } = await serveSwarm(t, { apiVersion: '1.55' })
   const Config = [
     { Subnet: '192.168.0.0/24', IPRange: '192.168.0.0/25', AuxiliaryAddresses: { router: '192.168.0.200' } },
     { Subnet: 'fd00:8::/64' },
@@ -83,7 +77,7 @@ t.test('a network counts its addresses', async (t) => {
 })
 
 t.test('events come in the media type that the client likes best', async (t) => {
-  const { socket } = await serveSwarm(t, '1.55')
+  const { socket } = await serveSwarm(t, { apiVersion: '1.55' })
   const cases = [
     ['1.51', '', 'application/json', '{'],
     ['1.55', '*/*', 'application/jsonl', '{'],

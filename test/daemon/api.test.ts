@@ -9,57 +9,17 @@ import { join } from 'node:path'
 import t from 'tap'
 import { encodeFrame, STREAM } from '../../src/api/logs/log-frames.ts'
 import type { Task } from '../../src/api/objects.ts'
-import { ApiServer } from '../../src/daemon/api/api-server.ts'
 import { type Call, sendList } from '../../src/daemon/api/http/call.ts'
 import { parseListenAddress } from '../../src/daemon/api/http/connections.ts'
 import { CodedError } from '../../src/lib/errors.ts'
-import { silentLog } from '../../src/lib/log.ts'
 import { type Clock, SystemClock, sleep, type Timer } from '../../src/lib/time/clock.ts'
 import type { Transaction } from '../../src/manager/store/types.ts'
 import { DriftingClock } from '../sim/world/virtual-clock.ts'
-import { ask, open, speak, standInEngine } from '../support/api-client.ts'
+import { ask, open, speak } from '../support/api-client.ts'
 import { ApiCluster, NODE_ID } from '../support/api-cluster.ts'
+import { listen, type Teardown } from '../support/listen.ts'
 import { aNode, aSecret, aTask, statusOf } from '../support/objects.ts'
-
-type Test = Pick<typeof t, 'teardown' | 'equal'>
-
-async function serve(test: Test, clock: Clock = new SystemClock()) {
-  const folder = mkdtempSync(join(tmpdir(), 'swarmd-api-'))
-  const engine = await standInEngine(join(folder, 'engine.sock'))
-  const cluster = new ApiCluster()
-  const server = newServer(cluster, engine.path, clock)
-  const socket = join(folder, 'swarmd.sock')
-  await server.listen({ kind: 'unix', path: socket })
-  test.teardown(async () => {
-    await server.close()
-    await engine.close()
-    rmSync(folder, { recursive: true })
-  })
-  const call = (method: string, path: string, body?: unknown, headers?: Readonly<Record<string, string>>) =>
-    ask(socket, method, path, {
-      ...(body === undefined ? {} : { body }),
-      ...(headers === undefined ? {} : { headers }),
-    })
-  return { folder, engine, cluster, server, socket, call }
-}
-
-function newServer(cluster: ApiCluster, enginePath: string, clock: Clock = new SystemClock()): ApiServer {
-  return new ApiServer({
-    cluster,
-    engine: { kind: 'unix', path: enginePath },
-    clock,
-    random: cluster.random,
-    log: silentLog,
-    version: '1.2.3',
-  })
-}
-
-async function serveSwarm(test: Test, clock?: Clock) {
-  const served = await serve(test, clock)
-  const { status } = await served.call('POST', '/swarm/init', { ListenAddr: '127.0.0.1:2377' })
-  test.equal(status, 200)
-  return served
-}
+import { follow, serveApi, serveSwarm } from '../support/served-api.ts'
 
 const LISTEN = { ListenAddr: '0.0.0.0:2377' }
 const SERVICE = { Name: 'web', TaskTemplate: { ContainerSpec: { Image: 'nginx' } } }
@@ -69,7 +29,7 @@ function idOf(json: unknown): string {
 }
 
 t.test('a node outside a swarm answers with Docker’s text', async (t) => {
-  const { call } = await serve(t)
+  const { call } = await serveApi(t)
   const text =
     'This node is not a swarm manager. Use "docker swarm init" or "docker swarm join" to connect this node to swarm and try again.'
   for (const path of ['/swarm', '/v1.41/services', '/nodes', '/tasks/x', '/secrets']) {
@@ -86,7 +46,7 @@ t.test('a node outside a swarm answers with Docker’s text', async (t) => {
 })
 
 t.test('a worker answers that it is not a manager', async (t) => {
-  const { call, cluster } = await serve(t)
+  const { call, cluster } = await serveApi(t)
   cluster.current = {
     kind: 'worker',
     nodeId: 'w',
@@ -111,7 +71,7 @@ t.test('a worker answers that it is not a manager', async (t) => {
 })
 
 t.test('ping and version return the engine’s newest version', async (t) => {
-  const { call } = await serve(t)
+  const { call } = await serveApi(t)
   const ping = await call('GET', '/_ping')
   t.match(ping, {
     status: 200,
@@ -150,7 +110,7 @@ t.test('swarm paths accept versions 1.24 to 1.55', async (t) => {
 })
 
 t.test('init passes a complete request to the daemon', async (t) => {
-  const { call, cluster } = await serve(t)
+  const { call, cluster } = await serveApi(t)
   t.match(await call('POST', '/swarm/init?fromSnapshot=7', {}), { status: 400, message: /is for ForceNewCluster/ })
   for (const [text, message] of [
     ['-1', 'invalid index of a snapshot: "-1"'],
@@ -211,7 +171,7 @@ t.test('init passes a complete request to the daemon', async (t) => {
 })
 
 t.test('autolock has a key while it is on, a new one on request, and none while it is off', async (t) => {
-  const { call, cluster } = await serve(t)
+  const { call, cluster } = await serveApi(t)
   t.equal((await call('POST', '/swarm/init', { ...LISTEN, AutoLockManagers: true })).status, 200)
   t.match(cluster.inits, [{ spec: { EncryptionConfig: { AutoLockManagers: true } } }])
   const update = async (AutoLockManagers: boolean, query = '') => {
@@ -243,7 +203,7 @@ t.test('autolock has a key while it is on, a new one on request, and none while 
 })
 
 t.test('a locked manager answers that it is locked', async (t) => {
-  const { call, cluster } = await serve(t)
+  const { call, cluster } = await serveApi(t)
   cluster.current = { kind: 'locked' }
   const locked =
     'Swarm is encrypted and needs to be unlocked before it can be used. Please use "docker swarm unlock" to unlock it.'
@@ -262,7 +222,7 @@ t.test('a locked manager answers that it is locked', async (t) => {
 })
 
 t.test('join passes the request to the daemon', async (t) => {
-  const { call, cluster } = await serve(t)
+  const { call, cluster } = await serveApi(t)
   t.match(await call('POST', '/swarm/join', { ...LISTEN, RemoteAddrs: [] }), {
     status: 400,
     message: 'at least 1 RemoteAddr is required to join',
@@ -274,21 +234,12 @@ t.test('join passes the request to the daemon', async (t) => {
 })
 
 t.test('an engine in its own swarm is refused', async (t) => {
-  const { folder } = await serve(t)
   const engine = createServer((request, response) => {
     response.setHeader('Api-Version', '1.41')
     response.end(request.url === '/_ping' ? 'OK' : JSON.stringify({ Swarm: { LocalNodeState: 'active' } }))
   })
-  const path = join(folder, 'swarming.sock')
-  engine.listen(path)
-  await once(engine, 'listening')
-  const server = newServer(new ApiCluster(), path)
-  const socket = join(folder, 'other.sock')
-  await server.listen({ kind: 'unix', path: socket })
-  t.teardown(async () => {
-    await server.close()
-    engine.close()
-  })
+  const path = await listen(t, engine)
+  const { socket } = await serveApi(t, { enginePath: path })
   t.match(await ask(socket, 'POST', '/swarm/init', { body: LISTEN }), {
     status: 503,
     message: new RegExp(`docker -H unix://${path} swarm leave`),
@@ -408,7 +359,7 @@ t.test('networks of the cluster and of the engine are in one list', async (t) =>
 })
 
 t.test('all other requests reach the engine, in a version that it supports', async (t) => {
-  const { call, engine, socket } = await serve(t)
+  const { call, engine, socket } = await serveApi(t)
   t.match(await call('GET', '/v1.51/containers/json?all=1'), { status: 200, json: [{ Name: 'bridge' }] })
   t.match(await call('GET', '/containers/json'), { status: 200 })
   t.match(await call('GET', '/v1.30/containers/json'), { status: 200 })
@@ -422,27 +373,14 @@ t.test('all other requests reach the engine, in a version that it supports', asy
 })
 
 t.test('an engine that hangs does not delay the cluster’s requests', async (t) => {
-  const folder = mkdtempSync(join(tmpdir(), 'swarmd-hung-'))
-  const path = join(folder, 'engine.sock')
   const hung = createServer(() => {})
-  hung.listen(path)
-  await once(hung, 'listening')
-  const cluster = new ApiCluster()
+  const { cluster, socket } = await serveApi(t, { enginePath: await listen(t, hung) })
   cluster.become()
-  const server = newServer(cluster, path)
-  const socket = join(folder, 'swarmd.sock')
-  await server.listen({ kind: 'unix', path: socket })
-  t.teardown(async () => {
-    await server.close()
-    hung.closeAllConnections()
-    hung.close()
-    rmSync(folder, { recursive: true })
-  })
   t.equal((await ask(socket, 'GET', '/v1.41/nodes')).status, 200)
 })
 
 t.test('the error for a stopped engine names its address', async (t) => {
-  const { call, engine } = await serve(t)
+  const { call, engine } = await serveApi(t)
   await engine.close()
   t.match(await call('GET', '/containers/json'), {
     status: 503,
@@ -457,7 +395,7 @@ t.test('the error for a stopped engine names its address', async (t) => {
 })
 
 t.test('an upgraded connection carries both directions until each has ended', async (t) => {
-  const { socket, engine } = await serve(t)
+  const { socket, engine } = await serveApi(t)
   const head =
     'POST /v1.51/exec/abc/start HTTP/1.1\r\nHost: docker\r\nConnection: Upgrade\r\nUpgrade: tcp\r\nContent-Type: application/json\r\nContent-Length: 2\r\n\r\n{}'
   const heard = await speak(socket, head, { rest: ['more'] })
@@ -467,7 +405,7 @@ t.test('an upgraded connection carries both directions until each has ended', as
 })
 
 t.test('old clients can take over a connection without an upgrade', async (t) => {
-  const { socket, engine } = await serve(t)
+  const { socket, engine } = await serveApi(t)
   const heard = await speak(
     socket,
     'POST /v1.51/exec/abc/start HTTP/1.1\r\nHost: docker\r\nContent-Length: 2\r\n\r\n{}',
@@ -477,7 +415,7 @@ t.test('old clients can take over a connection without an upgrade', async (t) =>
 })
 
 t.test('two requests on one connection are answered in order', async (t) => {
-  const { socket } = await serve(t)
+  const { socket } = await serveApi(t)
   const heard = await speak(
     socket,
     'GET /_ping HTTP/1.1\r\nHost: a\r\n\r\nGET /v1.41/version HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n',
@@ -486,44 +424,11 @@ t.test('two requests on one connection are answered in order', async (t) => {
   t.match(heard, /OKHTTP\/1\.1 200 OK[\s\S]*"swarmd"/)
 })
 
-/** A second manager that follows the first; its control port passes forwarded requests to the first. */
-async function serveFollower(test: Test) {
+async function serveFollower(test: Teardown) {
   const leader = await serveSwarm(test)
-  const forwarded: string[] = []
-  const control = createServer((request, response) => {
-    forwarded.push(request.url ?? '')
-    leader.server.handleForwarded(request, response)
-  })
-  const controlSocket = join(leader.folder, 'control.sock')
-  control.listen(controlSocket)
-  await once(control, 'listening')
   const cluster = new ApiCluster()
-  cluster.store = leader.cluster.store
-  cluster.leaderSocket = controlSocket
-  cluster.become({
-    nodeId: 'follower',
-    isLeader: false,
-    proposer: { propose: () => Promise.reject(new Error('a follower proposes nothing')) },
-  })
-  const server = newServer(cluster, leader.engine.path)
-  const socket = join(leader.folder, 'follower.sock')
-  await server.listen({ kind: 'unix', path: socket })
-  test.teardown(async () => {
-    await server.close()
-    control.closeAllConnections()
-    control.close()
-  })
-  return {
-    leader,
-    forwarded,
-    follower: {
-      cluster,
-      server,
-      socket,
-      call: (method: string, path: string, body?: unknown) =>
-        ask(socket, method, path, body === undefined ? {} : { body }),
-    },
-  }
+  const forwarded = await follow(test, leader, cluster)
+  return { leader, forwarded, follower: await serveApi(test, { cluster, enginePath: leader.engine.path }) }
 }
 
 t.test('a follower forwards writes and answers reads', async (t) => {
@@ -670,10 +575,7 @@ t.test('a removal whose answer was lost with the connection is repeated', async 
     leader.server.handleForwarded(request, response)
     response.writeHead = () => response.destroy()
   })
-  follower.cluster.leaderSocket = join(leader.folder, 'broken.sock')
-  broken.listen(follower.cluster.leaderSocket)
-  await once(broken, 'listening')
-  t.teardown(() => broken.close())
+  follower.cluster.leaderSocket = await listen(t, broken)
   t.equal((await follower.call('DELETE', '/services/web')).status, 200)
   t.equal(leader.cluster.store.count('service'), 0)
 })
@@ -684,7 +586,7 @@ function logLines(...lines: readonly (readonly [number, string])[]): Buffer {
   )
 }
 
-async function serveLogs(test: Test, tty = false) {
+async function serveLogs(test: Teardown, tty = false) {
   const served = await serveSwarm(test)
   const created = await served.call('POST', '/services/create', {
     Name: 'web',
@@ -893,15 +795,12 @@ t.test('a long listing is written in slices that let other work run', async (t) 
 })
 
 t.test('sockets are for the owner and group, and the socket of a dead daemon is replaced', async (t) => {
-  const { socket, folder, engine } = await serve(t)
+  const { socket, folder, server } = await serveApi(t)
   t.equal(statSync(socket).mode & 0o777, 0o660)
-  const second = newServer(new ApiCluster(), engine.path)
+  const { server: second } = await serveApi(t)
   await t.rejects(second.listen({ kind: 'unix', path: socket }), { code: 'ADDRESS_IN_USE' })
   const port = await second.listen({ kind: 'tcp', host: '127.0.0.1', port: 0 })
-  await t.rejects(
-    newServer(new ApiCluster(), engine.path).listen({ kind: 'tcp', host: '127.0.0.1', port: port ?? 0 }),
-    { code: 'ADDRESS_IN_USE' },
-  )
+  await t.rejects(server.listen({ kind: 'tcp', host: '127.0.0.1', port: port ?? 0 }), { code: 'ADDRESS_IN_USE' })
   t.equal(await (await fetch(`http://127.0.0.1:${port}/_ping`)).text(), 'OK')
   await second.close()
   t.same(parseListenAddress('unix:///run/x.sock'), { kind: 'unix', path: '/run/x.sock' })
@@ -924,7 +823,7 @@ t.test('a read is repeated if the manager could not answer because it was stoppi
 
 t.test('without a leader a read fails as soon as a write; a slow leader is waited for', async (t) => {
   const clock = new DriftingClock(new SystemClock(), { rate: 50 })
-  const { cluster, call } = await serveSwarm(t, clock)
+  const { cluster, call } = await serveSwarm(t, { clock })
   cluster.readIndex = () => sleep(clock, 10_000)
   t.equal((await call('GET', '/secrets')).status, 200)
   cluster.become({ isLeader: false, leader: undefined })
@@ -940,7 +839,7 @@ t.test('without a leader a read fails as soon as a write; a slow leader is waite
 })
 
 t.test('the snapshots on this manager’s disk can be listed and read', async (t) => {
-  const { call, cluster } = await serve(t)
+  const { call, cluster } = await serveApi(t)
   t.match(await call('GET', '/swarmd/snapshots'), { status: 503, message: /not a swarm manager/ })
   await call('POST', '/swarm/init', { ListenAddr: '127.0.0.1:2377' })
   cluster.apply([{ kind: 'create', object: aSecret('word') }])

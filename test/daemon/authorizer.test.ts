@@ -1,22 +1,20 @@
 // The authorizer of the API: who a request is from, what his role lets in, and what ends when he loses a right.
 
 import { once } from 'node:events'
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { connect, createServer, type Socket } from 'node:net'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { ADMIN, type Rights } from '../../src/api/rbac/rights.ts'
 import { STACK_LABEL } from '../../src/api/stack-plan.ts'
-import { ApiServer } from '../../src/daemon/api/api-server.ts'
 import { CURRENT_MS } from '../../src/daemon/api/authorization/is-current.ts'
 import { callerHeader } from '../../src/daemon/api/http/passed-headers.ts'
 import { noLeader } from '../../src/daemon/api/node-state.ts'
-import { silentLog } from '../../src/lib/log.ts'
 import { type Clock, SystemClock, type Timer } from '../../src/lib/time/clock.ts'
 import { ask, open, speak } from '../support/api-client.ts'
 import { ApiCluster } from '../support/api-cluster.ts'
+import { listen } from '../support/listen.ts'
 import { swarmctlAt } from '../support/rbac-api.ts'
+import { serveApi } from '../support/served-api.ts'
 import { type ServedAuthorizer, serveAuthorizer, setUser } from '../support/served-authorizer.ts'
 
 const DEPLOYER: Rights = { role: 'deployer', stacks: ['shop'] }
@@ -283,7 +281,6 @@ t.test('each request on a connection is checked, also a pipelined one', async (t
 })
 
 t.test('a connection that the engine does not take over is no pipe to the engine', async (t) => {
-  const folder = mkdtempSync(join(tmpdir(), 'swarmd-door-'))
   const heard: Promise<string>[] = []
   // This engine refuses everything, and ignores `Connection: close`.
   const engine = createServer((socket) => {
@@ -292,18 +289,9 @@ t.test('a connection that the engine does not take over is no pipe to the engine
     socket.once('data', () => socket.write('HTTP/1.1 409 Conflict\r\nContent-Length: 0\r\n\r\n'))
     heard.push(once(socket, 'close').then(() => text))
   })
-  await once(engine.listen(join(folder, 'engine')), 'listening')
-  const cluster = new ApiCluster()
-  const options = { cluster, clock: new SystemClock(), random: cluster.random, log: silentLog, version: '1' }
-  const server = new ApiServer({ ...options, engine: { kind: 'unix', path: join(folder, 'engine') } })
-  await server.listen({ kind: 'unix', path: join(folder, 'api') })
-  t.teardown(async () => {
-    await server.close()
-    engine.close()
-    rmSync(folder, { recursive: true })
-  })
+  const api = await serveApi(t, { enginePath: await listen(t, engine) })
   for (const way of ['', UPGRADE]) {
-    const client = connect(join(folder, 'api'))
+    const client = connect(api.socket)
     client.write(`${head('POST /exec/a/start', way, '{}')}${head('GET /pipelined')}`)
     t.match(String(await once(client, 'data')), /^HTTP\/1\.1 409/)
     await once(client.end(head('GET /later')), 'close')

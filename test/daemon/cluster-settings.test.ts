@@ -8,11 +8,10 @@ import { newAgeKey } from '../../src/lib/crypto/age-file.ts'
 import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
 import { swarmctl } from '../cli/compose-run.ts'
 import { ask } from '../support/api-client.ts'
-import { serveApi } from '../support/served-api.ts'
+import { type serveApi, serveSwarm } from '../support/served-api.ts'
 
 async function start(test: Parameters<typeof serveApi>[0], Labels: Labels, featureLevel = OWN_FEATURE_LEVEL) {
-  const { folder, socket, cluster } = await serveApi(test)
-  await ask(socket, 'POST', '/swarm/init', { body: { ListenAddr: '127.0.0.1:2377' } })
+  const { folder, socket, cluster } = await serveSwarm(test)
   const stored = () => cluster.store.cluster()!
   const setLevel = (level: number, labels = stored().spec.Labels ?? {}): void => {
     const object = { ...stored(), featureLevel: level, spec: { ...stored().spec, Labels: labels } }

@@ -1,29 +1,25 @@
 // The cluster's view of containers: how users can name a container, and how listings are combined.
 
 import { once } from 'node:events'
-import { mkdtempSync, rmSync } from 'node:fs'
 import { createServer as createHttpServer } from 'node:http'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t from 'tap'
-import { ApiServer } from '../../src/daemon/api/api-server.ts'
 import { taskToReach } from '../../src/daemon/api/cluster/services/forward-routes.ts'
 import type { ClusterAccess } from '../../src/daemon/api/cluster-access.ts'
 import { ClusterEngines } from '../../src/daemon/api/view/cluster-engines.ts'
 import { taskContainer } from '../../src/daemon/api/view/cluster-view.ts'
-import { silentLog } from '../../src/lib/log.ts'
 import { SystemClock } from '../../src/lib/time/clock.ts'
 import { ask, open } from '../support/api-client.ts'
-import { ApiCluster, NODE_ID } from '../support/api-cluster.ts'
+import { NODE_ID } from '../support/api-cluster.ts'
+import { listen } from '../support/listen.ts'
 import { aNode, aService, aTask, statusOf } from '../support/objects.ts'
-import { serveApi } from '../support/served-api.ts'
+import { serveApi, serveSwarm } from '../support/served-api.ts'
 
 const HEX = 'abcdef0123456789'.repeat(4)
 
 t.test('a task’s container is found by its id, its task, its slot or its service', async (t) => {
-  const { cluster, socket } = await serveApi(t)
-  await ask(socket, 'POST', '/swarm/init', { body: { ListenAddr: '127.0.0.1:2377' } })
+  const { cluster } = await serveSwarm(t)
   const service = aService('service0000000000000000web', { spec: { Name: 'web' } })
   const task = (id: string, slot: number, container: string | undefined) =>
     aTask(id.padEnd(25, '0'), service.id, {
@@ -59,8 +55,7 @@ t.test('a task’s container is found by its id, its task, its slot or its servi
 })
 
 t.test('a slot or a service means its live task, not one on a lost node or one that stops', async (t) => {
-  const { cluster, socket } = await serveApi(t)
-  await ask(socket, 'POST', '/swarm/init', { body: { ListenAddr: '127.0.0.1:2377' } })
+  const { cluster } = await serveSwarm(t)
   const lost = aNode('lost')
   cluster.apply([
     { kind: 'create', object: aService('web', { spec: { Name: 'web' } }) },
@@ -83,8 +78,7 @@ t.test('a slot or a service means its live task, not one on a lost node or one t
 })
 
 t.test('exec, cp and port-forward reach a task that is still starting, but prefer one that runs', async (t) => {
-  const { cluster, socket } = await serveApi(t)
-  await ask(socket, 'POST', '/swarm/init', { body: { ListenAddr: '127.0.0.1:2377' } })
+  const { cluster } = await serveSwarm(t)
   const service = aService('web', { spec: { Name: 'web' } })
   cluster.apply([{ kind: 'create', object: service }])
   const add = (id: string, slot: number, state: 'ready' | 'starting' | 'running'): void => {
@@ -109,9 +103,8 @@ const CLUSTER = { 'X-Swarmd-View': 'cluster' }
 
 /** Two machines with an engine each; the second is a node of the first one's cluster. With `silent`, it cannot be reached. */
 async function twoMachines(t: Parameters<typeof serveApi>[0], { silent = false } = {}) {
-  const here = await serveApi(t)
+  const here = await serveSwarm(t)
   const there = await serveApi(t)
-  await ask(here.socket, 'POST', '/swarm/init', { body: { ListenAddr: '127.0.0.1:2377' } })
   const node = (id: string, Hostname: string) => aNode(id, { description: { Hostname } })
   here.cluster.apply([
     { kind: 'create', object: node(OTHER, 'other') },
@@ -270,19 +263,8 @@ t.test('an engine that hangs holds no resources of clients that have gone, on th
     open.add(response)
     response.on('close', () => open.delete(response))
   })
-  const folder = mkdtempSync(join(tmpdir(), 'swarmd-hung-'))
-  const path = join(folder, 'engine.sock')
-  await once(hung.listen(path), 'listening')
-  const cluster = new ApiCluster()
   const clock = new SystemClock()
-  const { random } = cluster
-  const server = new ApiServer({ cluster, engine: { kind: 'unix', path }, clock, random, log: silentLog, version: '1' })
-  t.teardown(async () => {
-    await server.close()
-    hung.closeAllConnections()
-    hung.close()
-    rmSync(folder, { recursive: true })
-  })
+  const { server } = await serveApi(t, { clock, enginePath: await listen(t, hung) })
   const dialNode = async () => server.dial()
   const engines = new ClusterEngines({ dialNode } as unknown as ClusterAccess, clock)
   // The first client leaves during the request for the engine's version, the second during the request for its volumes.

@@ -10,7 +10,7 @@ import { DirtyTasks } from '../../src/manager/tasks/task-dirty.ts'
 import { containerBody } from '../../src/worker/docker/container-body.ts'
 import { ask } from '../support/api-client.ts'
 import { aService, aTask } from '../support/objects.ts'
-import { serveApi } from '../support/served-api.ts'
+import { serveSwarm } from '../support/served-api.ts'
 import { makeResolvedTask, makeTask } from '../worker/task-factory.ts'
 
 interface Example {
@@ -117,8 +117,7 @@ t.test('every option has an example with the expected fields for the engine', as
 })
 
 t.test('the API accepts valid and permitted options and refuses the others with the reason', async (t) => {
-  const { socket, cluster } = await serveApi(t)
-  await ask(socket, 'POST', '/swarm/init', { body: { ListenAddr: '127.0.0.1:2377' } })
+  const { socket, cluster } = await serveSwarm(t)
   let count = 0
   const create = async (Labels: Readonly<Record<string, string>>, TaskTemplate: object = {}) => {
     const body = { Name: `s${count++}`, Labels, TaskTemplate: { ContainerSpec: { Image: 'x' }, ...TaskTemplate } }

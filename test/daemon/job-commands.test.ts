@@ -14,10 +14,9 @@ import { VOLUME_TIES } from '../../src/manager/volumes/volume-ties.ts'
 import { swarmctl } from '../cli/compose-run.ts'
 import { ask } from '../support/api-client.ts'
 import { NODE_ID } from '../support/api-cluster.ts'
-import { serveApi } from '../support/served-api.ts'
+import { serveSwarm } from '../support/served-api.ts'
 
-const { folder, socket, cluster } = await serveApi(t)
-await ask(socket, 'POST', '/swarm/init', { body: { ListenAddr: '127.0.0.1:2377' } })
+const { folder, socket, cluster } = await serveSwarm(t)
 const { store, random } = cluster
 const run = (line: string, ...more: string[]) =>
   swarmctl([...line.split(' '), ...more], { HOME: folder, DOCKER_HOST: `unix://${socket}` })

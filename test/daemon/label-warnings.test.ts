@@ -5,12 +5,10 @@ import { join } from 'node:path'
 import t from 'tap'
 import { volumeLines } from '../../src/manager/volumes/problems.ts'
 import { swarmctl } from '../cli/compose-run.ts'
-import { ask } from '../support/api-client.ts'
 import { UNSTORED } from '../support/objects.ts'
-import { serveApi } from '../support/served-api.ts'
+import { serveSwarm } from '../support/served-api.ts'
 
-const { folder, socket, cluster } = await serveApi(t)
-await ask(socket, 'POST', '/swarm/init', { body: { ListenAddr: '127.0.0.1:2377' } })
+const { folder, socket, cluster } = await serveSwarm(t)
 const run = (line: string) => swarmctl(line.split(' '), { HOME: folder, DOCKER_HOST: `unix://${socket}` }, 'data')
 await run('network create -d overlay --ingress ingress')
 const nodeId = cluster.store.list('node')[0]?.id

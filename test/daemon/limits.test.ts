@@ -5,10 +5,9 @@ import { LIMITS } from '../../src/api/limits.ts'
 import type { ContainerSpec, Labels, ServiceSpec } from '../../src/api/spec.ts'
 import { parseExactJson, writeExactJson } from '../../src/lib/encoding/exact-json.ts'
 import { ask } from '../support/api-client.ts'
-import { serveApi } from '../support/served-api.ts'
+import { serveSwarm } from '../support/served-api.ts'
 
-const { socket, cluster } = await serveApi(t)
-await ask(socket, 'POST', '/swarm/init', { body: { ListenAddr: '127.0.0.1:2377' } })
+const { socket, cluster } = await serveSwarm(t)
 
 const post = (path: string, body: unknown) =>
   ask(socket, 'POST', path, typeof body === 'string' ? { raw: body } : { body })

@@ -1,19 +1,12 @@
 // The engine's containers, networks and events, rewritten as Docker shows them in a swarm. A small server stands for an engine with parts
 // of the cluster's networks.
 
-import { once } from 'node:events'
-import { mkdtempSync, rmSync } from 'node:fs'
 import { createServer } from 'node:http'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import t from 'tap'
-import { ApiServer } from '../../src/daemon/api/api-server.ts'
 import { shownContainer } from '../../src/daemon/api/engine/network-view.ts'
 import type { NetworkPart } from '../../src/daemon/engine/network-parts.ts'
-import { silentLog } from '../../src/lib/log.ts'
-import { SystemClock } from '../../src/lib/time/clock.ts'
-import { ask } from '../support/api-client.ts'
-import { ApiCluster } from '../support/api-cluster.ts'
+import { listen } from '../support/listen.ts'
+import { serveApi } from '../support/served-api.ts'
 
 const FRONT = 'f'.repeat(25)
 const id = (letter: string) => letter.repeat(64)
@@ -81,7 +74,6 @@ const EVENTS = [
 /** @param failures how many of the first requests for the networks fail */
 async function serve(test: Pick<typeof t, 'teardown'>, failures = 0) {
   let failing = failures
-  const folder = mkdtempSync(join(tmpdir(), 'swarmd-view-'))
   const seen: string[] = []
   const engine = createServer((request, response) => {
     const [path = '', search = ''] = (request.url ?? '').split('?')
@@ -101,21 +93,9 @@ async function serve(test: Pick<typeof t, 'teardown'>, failures = 0) {
     if (name === '/events') return response.end(EVENTS.map((each) => `${JSON.stringify(each)}\n`).join(''))
     return response.writeHead(404, { 'content-type': 'application/json' }).end('{"message":"no such thing"}')
   })
-  engine.listen(join(folder, 'engine.sock'))
-  await once(engine, 'listening')
-  const cluster = new ApiCluster()
-  const address = { kind: 'unix', path: join(folder, 'engine.sock') } as const
-  const options = { clock: new SystemClock(), random: cluster.random, log: silentLog, version: '1.2.3' }
-  const server = new ApiServer({ cluster, engine: address, ...options })
-  const socket = join(folder, 'swarmd.sock')
-  await server.listen({ kind: 'unix', path: socket })
-  test.teardown(async () => {
-    await server.close()
-    engine.close()
-    rmSync(folder, { recursive: true })
-  })
+  const { cluster, call } = await serveApi(test, { enginePath: await listen(test, engine) })
   cluster.current = { kind: 'worker', nodeId: 'n1', nodeAddress: '127.0.0.1', managers: [] }
-  return { seen, call: (method: string, path: string) => ask(socket, method, path) }
+  return { seen, call }
 }
 
 t.test("containers are shown with the cluster's networks and without internal ones", async (t) => {

@@ -1,37 +1,15 @@
 // /networks for cluster networks, with Docker's answers and errors.
 
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import t from 'tap'
-import { ApiServer } from '../../src/daemon/api/api-server.ts'
 import { parsePruneTime } from '../../src/daemon/api/engine/engine-prune.ts'
-import { silentLog } from '../../src/lib/log.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
-import { SystemClock } from '../../src/lib/time/clock.ts'
 import { Allocator } from '../../src/manager/allocator/allocator.ts'
-import { ask, standInEngine } from '../support/api-client.ts'
-import { ApiCluster, NODE_ID } from '../support/api-cluster.ts'
+import { type ApiCluster, NODE_ID } from '../support/api-cluster.ts'
 import { aTask, statusOf } from '../support/objects.ts'
+import { serveSwarm } from '../support/served-api.ts'
 
-async function serveSwarm(test: Pick<typeof t, 'teardown' | 'equal'>) {
-  const folder = mkdtempSync(join(tmpdir(), 'swarmd-networks-'))
-  const engine = await standInEngine(join(folder, 'engine.sock'))
-  const cluster = new ApiCluster()
-  const clock = new SystemClock()
-  const address = { kind: 'unix', path: engine.path } as const
-  const { random } = cluster
-  const server = new ApiServer({ cluster, engine: address, clock, random, log: silentLog, version: '1.2.3' })
-  const socket = join(folder, 'swarmd.sock')
-  await server.listen({ kind: 'unix', path: socket })
-  test.teardown(async () => {
-    await server.close()
-    await engine.close()
-    rmSync(folder, { recursive: true })
-  })
-  const call = (method: string, path: string, body?: unknown) =>
-    ask(socket, method, path, body === undefined ? {} : { body })
-  test.equal((await call('POST', '/swarm/init', { ListenAddr: '127.0.0.1:2377' })).status, 200)
+async function withIngress(test: Pick<typeof t, 'teardown'>) {
+  const { call, cluster, engine } = await serveSwarm(test)
   cluster.addIngress()
   const create = (Name: string, more: object = {}) =>
     call('POST', '/networks/create', { Name, Driver: 'overlay', ...more })
@@ -52,7 +30,7 @@ function allocate(cluster: ApiCluster): void {
 }
 
 t.test('an overlay network has Docker’s format', async (t) => {
-  const { call, create } = await serveSwarm(t)
+  const { call, create } = await withIngress(t)
   t.equal((await create('plain')).status, 201)
   t.match((await call('GET', '/networks/plain')).json, {
     Name: 'plain',
@@ -99,7 +77,7 @@ t.test('an overlay network has Docker’s format', async (t) => {
 })
 
 t.test('an invalid network is refused and changes nothing', async (t) => {
-  const { create, cluster } = await serveSwarm(t)
+  const { create, cluster } = await withIngress(t)
   const vxlan = 'com.docker.network.driver.overlay.vxlanid_list'
   const vni = String(cluster.store.ingressNetwork()?.allocated?.vni)
   const ipam = (...Config: readonly object[]) => ({ IPAM: { Config } })
@@ -157,7 +135,7 @@ const publishing = {
 }
 
 t.test('services, tasks and networks show their addresses', async (t) => {
-  const { call, create, cluster, allocate } = await serveSwarm(t)
+  const { call, create, cluster, allocate } = await withIngress(t)
   const { Id: front } = (await create('front')).json as { Id: string }
   const { ID: id } = (await call('POST', '/services/create', publishing)).json as { ID: string }
   const service = cluster.store.get('service', id)!
@@ -226,7 +204,7 @@ t.test('services, tasks and networks show their addresses', async (t) => {
 })
 
 t.test('a task keeps a network that its service has left', async (t) => {
-  const { call, create, cluster, allocate } = await serveSwarm(t)
+  const { call, create, cluster, allocate } = await withIngress(t)
   await create('front')
   const { ID: id } = (await call('POST', '/services/create', publishing)).json as { ID: string }
   const spec = cluster.store.get('service', id)?.spec.TaskTemplate ?? {}
@@ -240,7 +218,7 @@ t.test('a task keeps a network that its service has left', async (t) => {
 })
 
 t.test('a service fails if its network is removed while it is created', async (t) => {
-  const { call, create, cluster } = await serveSwarm(t)
+  const { call, create, cluster } = await withIngress(t)
   const { Id: id } = (await create('front')).json as { Id: string }
   cluster.beforeApply = () => {
     cluster.beforeApply = () => {}
@@ -251,7 +229,7 @@ t.test('a service fails if its network is removed while it is created', async (t
 })
 
 t.test('the ingress network can be replaced', async (t) => {
-  const { call, create, cluster } = await serveSwarm(t)
+  const { call, create, cluster } = await withIngress(t)
   t.equal((await call('DELETE', '/networks/ingress')).status, 204)
   const { EndpointSpec } = publishing
   const service = { Name: 'web', TaskTemplate: { ContainerSpec: { Image: 'nginx' } }, EndpointSpec }
@@ -276,7 +254,7 @@ t.test('the ingress network can be replaced', async (t) => {
 })
 
 t.test('prune removes unused networks of this engine and of the cluster, but never the ingress network', async (t) => {
-  const { call, create, cluster, engine } = await serveSwarm(t)
+  const { call, create, cluster, engine } = await withIngress(t)
   await create('front')
   await create('spare', { Labels: { keep: 'no' } })
   await create('kept', { Labels: { keep: 'yes' } })

@@ -1,19 +1,17 @@
 // GET /swarmd/overview: who gets what, and when a followed overview ends.
 
 import { once } from 'node:events'
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import type { OverviewJson } from '../../src/api/observe/overview.ts'
 import type { Rights } from '../../src/api/rbac/rights.ts'
-import { ApiServer } from '../../src/daemon/api/api-server.ts'
 import { noLeader } from '../../src/daemon/api/node-state.ts'
-import { silentLog } from '../../src/lib/log.ts'
 import { type Clock, SystemClock } from '../../src/lib/time/clock.ts'
 import { ask, open } from '../support/api-client.ts'
 import { ApiCluster, NODE_ID } from '../support/api-cluster.ts'
+import { socketFolder } from '../support/listen.ts'
 import { aService } from '../support/objects.ts'
+import { type ServedApi, serveApi } from '../support/served-api.ts'
 import { serveRoles } from '../support/served-roles.ts'
 
 const FOLLOW = '/swarmd/overview?follow=1'
@@ -30,24 +28,15 @@ const ended = ({ incoming }: Stream): Promise<unknown> =>
   new Promise((resolve) => (incoming.closed ? resolve(true) : incoming.once('close', resolve)))
 
 /** A manager whose clock runs fast. */
-async function hasty(t: Test): Promise<{ cluster: ApiCluster; socket: string }> {
+async function hasty(t: Test): Promise<ServedApi> {
   const real = new SystemClock()
   const clock: Clock = {
     nowMs: () => real.nowMs() * SPEED,
     wallMs: () => real.wallMs(),
     setTimer: (delayMs, fire) => real.setTimer(delayMs / SPEED, fire),
   }
-  const cluster = await ApiCluster.inSwarm()
-  const folder = mkdtempSync(join(tmpdir(), 'swarmd-overview-'))
-  const socket = join(folder, 'swarmd.sock')
-  const engine = { kind: 'unix', path: `${socket}-no-engine` } as const
-  const server = new ApiServer({ cluster, engine, clock, random: cluster.random, log: silentLog, version: '1.2.3' })
-  await server.listen({ kind: 'unix', path: socket })
-  t.teardown(async () => {
-    await server.close()
-    rmSync(folder, { recursive: true })
-  })
-  return { cluster, socket }
+  const enginePath = join(socketFolder(t), 'no-engine')
+  return serveApi(t, { cluster: await ApiCluster.inSwarm(), clock, enginePath })
 }
 
 t.test('a follower answers, and a viewer gets only his stacks', async (t) => {
@@ -94,7 +83,7 @@ t.test('the overview ends when its caller loses or gains a stack', async (t) => 
   for (const stacks of [['blog'], ['blog', 'shop']]) {
     const stream = await open(socketOf('viewer'), FOLLOW)
     await stream.until(/\n/)
-    const user = cluster.store.get('user', 'viewer')!
+    const user = cluster.store.byName('user', 'viewer')!
     const rights: Rights = { role: 'viewer', stacks }
     cluster.apply([{ kind: 'update', object: { ...user, rights }, expectedVersion: user.meta.version }])
     await t.resolves(ended(stream), stacks.join())

@@ -3,56 +3,19 @@
 
 import { X509Certificate } from 'node:crypto'
 import { once } from 'node:events'
-import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { readFileSync, statSync, writeFileSync } from 'node:fs'
 import type { IncomingMessage } from 'node:http'
 import { type RequestOptions, request } from 'node:https'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { PassThrough } from 'node:stream'
 import t from 'tap'
 import { contextTlsFolder } from '../../src/cli/docker/docker-config.ts'
-import { run } from '../../src/cli/run.ts'
-import { ApiServer } from '../../src/daemon/api/api-server.ts'
-import { AccessGuard } from '../../src/daemon/api/authorization/access-guard.ts'
 import { CodedError } from '../../src/lib/errors.ts'
-import { silentLog } from '../../src/lib/log.ts'
 import { nodeIdentity } from '../../src/lib/net/x509-node.ts'
-import { SystemClock } from '../../src/lib/time/clock.ts'
-import { standInEngine } from '../support/api-client.ts'
-import { ApiCluster } from '../support/api-cluster.ts'
 import { TestAuthority } from '../support/credentials.ts'
+import { rbacApi, swarmctlAt } from '../support/rbac-api.ts'
 
-const folder = mkdtempSync(join(tmpdir(), 'swarmd-access-'))
-const engine = await standInEngine(join(folder, 'engine.sock'))
-const cluster = await ApiCluster.inSwarm()
-const clock = new SystemClock()
-const { random } = cluster
-const guard = new AccessGuard({ cluster, verify: true, clock, random, log: silentLog })
-const server = new ApiServer({
-  cluster,
-  engine: { kind: 'unix', path: engine.path },
-  clock,
-  random,
-  log: silentLog,
-  version: '1.2.3',
-})
-const socket = join(folder, 'swarmd.sock')
-await server.listen({ kind: 'unix', path: socket })
-const port = await server.listen({ kind: 'tcp', host: '127.0.0.1', port: 0, tls: guard })
-guard.refresh()
-t.teardown(async () => {
-  guard.close()
-  await server.close()
-  await engine.close()
-  rmSync(folder, { recursive: true })
-})
-
-async function swarmctl(...words: readonly string[]) {
-  const [stdin, stdout, stderr] = [new PassThrough(), new PassThrough(), new PassThrough()]
-  stdin.end()
-  const code = await run(words, { HOME: folder, DOCKER_HOST: `unix://${socket}` }, { stdin, stdout, stderr })
-  return { code, stdout: String(stdout.read() ?? ''), stderr: String(stderr.read() ?? '') }
-}
+const { folder, socket, cluster, guard, port } = await rbacApi(t)
+const swarmctl = (...words: readonly string[]) => swarmctlAt(socket, words)
 
 async function imported(name: string, file: string): Promise<Pick<RequestOptions, 'ca' | 'cert' | 'key'>> {
   const { code, stderr } = await swarmctl('context', 'import', name, file)

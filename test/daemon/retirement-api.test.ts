@@ -23,7 +23,7 @@ import { ask } from '../support/api-client.ts'
 import { NODE_ID } from '../support/api-cluster.ts'
 import { TestAuthority } from '../support/credentials.ts'
 import { aNode, aService, aTask } from '../support/objects.ts'
-import { type ServedApi, serveApi } from '../support/served-api.ts'
+import { type ServedApi, serveApi, serveSwarm } from '../support/served-api.ts'
 
 const MOVE: VolumeMove = { id: 'm', toNodeId: 'b', cause: 'drain', phase: 'installing' }
 const MOVING: HoldJson = { ID: 'v', Subject: 'volume data', Passes: true, State: 'moving' }
@@ -34,8 +34,7 @@ const mounting = (Source: string): Task['spec'] => ({
 
 /** A manager and the workers a and b. The service `db` has its volume on a. */
 async function withData(t: Test, over: Partial<Node> = {}): Promise<ServedApi> {
-  const api = await serveApi(t)
-  await ask(api.socket, 'POST', '/swarm/init', { body: { ListenAddr: '127.0.0.1:2377' } })
+  const api = await serveSwarm(t)
   const objects = [
     aNode('a', { description: { Hostname: 'a', VolumeProblem: '' }, ...over }),
     aNode('b', { description: { Hostname: 'b', VolumeProblem: '' } }),

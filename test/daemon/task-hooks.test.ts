@@ -15,7 +15,7 @@ import { Store } from '../../src/manager/store/store.ts'
 import { DirtyTasks } from '../../src/manager/tasks/task-dirty.ts'
 import { ask } from '../support/api-client.ts'
 import { aCluster, aNode, aService, aTask, statusOf } from '../support/objects.ts'
-import { serveApi } from '../support/served-api.ts'
+import { serveSwarm } from '../support/served-api.ts'
 
 const PRE_STOP = 'io.swarmctl.pre-stop'
 const HOOK: Labels = { [PRE_STOP]: '[{"command":["bye"],"environment":{"A":"sesame"}}]' }
@@ -24,8 +24,7 @@ const withSecret = (Name: string, SecretID = 'id', SecretName = 'key'): TaskSpec
 })
 
 t.test('the API refuses a secret that cannot be a variable, and a target that names none', async (t) => {
-  const { socket } = await serveApi(t)
-  await ask(socket, 'POST', '/swarm/init', { body: { ListenAddr: '127.0.0.1:2377' } })
+  const { socket } = await serveSwarm(t)
   const create = async (Name: string, value: string, target: string): Promise<unknown> => {
     const secret = await ask(socket, 'POST', '/secrets/create', { body: { Name, Data: btoa(value) } })
     const TaskTemplate = withSecret(target, (secret.json as { ID: string }).ID, Name)

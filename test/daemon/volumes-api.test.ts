@@ -10,10 +10,9 @@ import { VOLUME_METRICS } from '../../src/daemon/metrics/volume-metrics.ts'
 import { newVolume } from '../../src/manager/volumes/binding.ts'
 import { ask } from '../support/api-client.ts'
 import { aNode } from '../support/objects.ts'
-import { serveApi } from '../support/served-api.ts'
+import { serveSwarm } from '../support/served-api.ts'
 
-const { folder, socket, cluster } = await serveApi(t)
-await ask(socket, 'POST', '/swarm/init', { body: { ListenAddr: '127.0.0.1:2377' } })
+const { folder, socket, cluster } = await serveSwarm(t)
 
 async function swarmctl(line: string): Promise<string> {
   const [stdin, stdout] = [new PassThrough().end(), new PassThrough()]

@@ -1,25 +1,14 @@
 // /swarmd/why, and the output of `swarmctl why`.
 
-import { PassThrough } from 'node:stream'
 import t from 'tap'
 import type { WhyJson } from '../../src/api/why.ts'
-import { run } from '../../src/cli/run.ts'
-import { ask } from '../support/api-client.ts'
 import { NODE_ID } from '../support/api-cluster.ts'
 import { aNode, aTask, statusOf } from '../support/objects.ts'
+import { swarmctlAt } from '../support/rbac-api.ts'
 import { serveApi } from '../support/served-api.ts'
 
-const { folder, socket, cluster } = await serveApi(t)
-const call = (method: string, path: string, body?: unknown) =>
-  ask(socket, method, path, body === undefined ? {} : { body })
-
-async function swarmctl(...words: readonly string[]) {
-  const [stdin, stdout, stderr] = [new PassThrough(), new PassThrough(), new PassThrough()]
-  stdin.end()
-  const code = await run(words, { HOME: folder, DOCKER_HOST: `unix://${socket}` }, { stdin, stdout, stderr })
-  const text = (stream: PassThrough) => String(stream.read() ?? '')
-  return { code, stdout: text(stdout), stderr: text(stderr) }
-}
+const { socket, cluster, call } = await serveApi(t)
+const swarmctl = (...words: readonly string[]) => swarmctlAt(socket, words)
 
 const ENDED = '2026-01-01T00:00:10.000000000Z'
 

@@ -1,40 +1,22 @@
 // swarmd's API between real docker clients and a real engine: all of Swarm's commands that need no worker, and the pass-through with its
 // streams. The cluster is one manager in this process, and tasks do not run.
 
-import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, writeFileSync } from 'node:fs'
 import { connect } from 'node:net'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import t from 'tap'
 import { type RunResult, run } from '../../lab/run.ts'
-import { ApiServer } from '../../src/daemon/api/api-server.ts'
-import { silentLog } from '../../src/lib/log.ts'
-import { SystemClock } from '../../src/lib/time/clock.ts'
 import { ask, open } from '../support/api-client.ts'
-import { ApiCluster, NODE_ID } from '../support/api-cluster.ts'
+import { NODE_ID } from '../support/api-cluster.ts'
+import { serveApi } from '../support/served-api.ts'
 import { firstOrRest } from '../support/soak.ts'
 import { sharedLab } from './support/shared-lab.ts'
 
 const PREFIX = 'apitest'
 const lab = await sharedLab(t)
 const engine = lab.host('n1').paths.engineSocket
-const folder = mkdtempSync(join(tmpdir(), 'swarmd-e2e-api-'))
-const cluster = new ApiCluster()
-const server = new ApiServer({
-  cluster,
-  engine: { kind: 'unix', path: engine },
-  clock: new SystemClock(),
-  random: cluster.random,
-  log: silentLog,
-  version: '0.0.0',
-})
-const socket = join(folder, 'swarmd.sock')
-await server.listen({ kind: 'unix', path: socket })
-t.teardown(async () => {
-  await server.close()
-  rmSync(folder, { recursive: true })
-})
+const { folder, socket, cluster } = await serveApi(t, { enginePath: engine })
 const env = { DOCKER_HOST: `unix://${socket}`, DOCKER_CONFIG: join(folder, 'config'), PATH: process.env.PATH ?? '' }
 
 /** Debian's client, and a newer one if it is installed. */
@@ -205,7 +187,7 @@ for (const client of firstOrRest(CLIENTS)) {
   t.test(`${client}: containers of this machine, with their streams`, async (t) => {
     const name = `${PREFIX}-box`
     t.teardown(() => docker(['rm', '-f', name]))
-    t.match(await succeeds(t, 'version'), /swarmd:\n\s+Version:\s+0\.0\.0/)
+    t.match(await succeeds(t, 'version'), /swarmd:\n\s+Version:\s+1\.2\.3/)
     const events = await open(socket, '/events')
     t.equal(await succeeds(t, 'run', '--rm', 'busybox', 'echo', 'hello'), 'hello')
     await events.until(/"die"/)

@@ -5,7 +5,7 @@ import { encodeLogin } from '../../src/api/registry-login.ts'
 import { AssignmentSet } from '../../src/manager/dispatcher/assignment-set.ts'
 import { ask } from '../support/api-client.ts'
 import { aTask, statusOf } from '../support/objects.ts'
-import { serveApi } from '../support/served-api.ts'
+import { serveSwarm } from '../support/served-api.ts'
 import { nanos, replicatedSpec, SmallCluster } from './support/small-cluster.ts'
 
 const IMAGE = 'registry.test/shop:1'
@@ -14,8 +14,7 @@ const UNPADDED = LOGIN.replace(/=+$/, '')
 const NONE = encodeLogin({})
 
 async function withService(test: Pick<typeof t, 'teardown'>, login: string, image = IMAGE) {
-  const { socket, cluster } = await serveApi(test)
-  await ask(socket, 'POST', '/swarm/init', { body: { ListenAddr: '127.0.0.1:2377' } })
+  const { socket, cluster } = await serveSwarm(test)
   const post = (path: string, header: string, Image: string) =>
     ask(socket, 'POST', path, {
       body: { Name: 'shop', TaskTemplate: { ContainerSpec: { Image } } },

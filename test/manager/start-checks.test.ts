@@ -6,10 +6,9 @@ import type { ContainerSpec, MountSpec } from '../../src/api/spec.ts'
 import { swarmctl } from '../cli/compose-run.ts'
 import { ask } from '../support/api-client.ts'
 import { aNode, aService } from '../support/objects.ts'
-import { serveApi } from '../support/served-api.ts'
+import { serveSwarm } from '../support/served-api.ts'
 
-const api = await serveApi(t)
-await ask(api.socket, 'POST', '/swarm/init', { body: { ListenAddr: '127.0.0.1:2377' } })
+const api = await serveSwarm(t)
 const environment = { HOME: api.folder, DOCKER_HOST: `unix://${api.socket}` }
 
 const specOf = (container: ContainerSpec) => ({ TaskTemplate: { ContainerSpec: { Image: 'x', ...container } } })

@@ -1,21 +1,18 @@
 // The API of one manager in this process, with clients for its users. Users and certificates are made as an admin makes them.
 
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
-import { PassThrough } from 'node:stream'
 import type { Test } from 'tap'
 import type { Identity } from '../../src/api/rbac/caller.ts'
 import type { Rights } from '../../src/api/rbac/rights.ts'
 import { rightsJson } from '../../src/api/rbac/user-json.ts'
-import { run } from '../../src/cli/run.ts'
-import { ApiServer } from '../../src/daemon/api/api-server.ts'
 import { AccessGuard } from '../../src/daemon/api/authorization/access-guard.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import { SystemClock } from '../../src/lib/time/clock.ts'
 import { userNamed } from '../../src/manager/rbac/users.ts'
-import { type Answer, type Asked, ask, type StandInEngine, standInEngine } from './api-client.ts'
+import { swarmctl as runSwarmctl } from '../cli/compose-run.ts'
+import { type Answer, type Asked, ask } from './api-client.ts'
 import { ApiCluster } from './api-cluster.ts'
+import { type ServedApi, serveApi } from './served-api.ts'
 
 export interface Ran {
   readonly code: number
@@ -36,11 +33,8 @@ export interface UserClient extends Client {
   readonly contextFile: string
 }
 
-export interface RbacApi {
-  readonly cluster: ApiCluster
-  readonly server: ApiServer
-  readonly engine: StandInEngine
-  readonly folder: string
+export interface RbacApi extends ServedApi {
+  readonly guard: AccessGuard
   /** on 127.0.0.1, with TLS */
   readonly port: number
   /** the local socket */
@@ -52,32 +46,22 @@ export interface RbacApi {
   clientFor(identity: Identity): Promise<Client>
 }
 
-export async function rbacApi(t: Pick<Test, 'teardown'>, given?: ApiCluster): Promise<RbacApi> {
-  const folder = mkdtempSync(join(tmpdir(), 'swarmd-people-'))
-  const engine = await standInEngine(join(folder, 'engine.sock'))
-  const cluster = given ?? (await ApiCluster.inSwarm())
-  const shared = { cluster, clock: new SystemClock(), random: cluster.random, log: silentLog }
-  const guard = new AccessGuard({ ...shared, verify: true })
-  const server = new ApiServer({ ...shared, engine: { kind: 'unix', path: engine.path }, version: '1.2.3' })
+export async function rbacApi(t: Pick<Test, 'teardown'>): Promise<RbacApi> {
+  const api = await serveApi(t, { cluster: await ApiCluster.inSwarm() })
+  const { cluster, server, folder } = api
+  const guard = new AccessGuard({
+    cluster,
+    clock: new SystemClock(),
+    random: cluster.random,
+    log: silentLog,
+    verify: true,
+  })
   const port = (await server.listen({ kind: 'tcp', host: '127.0.0.1', port: 0, tls: guard })) ?? 0
   guard.refresh()
-  t.teardown(async () => {
-    guard.close()
-    await server.close()
-    await engine.close()
-    rmSync(folder, { recursive: true })
-  })
+  t.teardown(() => guard.close())
   let made = 0
-  const clientFor = async (identity?: Identity): Promise<Client> => {
-    const socket = join(folder, `${made++}.sock`)
-    await server.listen({ kind: 'unix', path: socket, ...(identity && { identity }) })
-    return {
-      socket,
-      ask: (method, path, asked) => ask(socket, method, path, asked),
-      swarmctl: (...words) => swarmctlAt(socket, words),
-    }
-  }
-  const admin = await clientFor()
+  const clientFor = async (identity: Identity): Promise<Client> => clientAt(await api.socketFor(identity))
+  const admin = clientAt(api.socket)
   const exported = async (name: string, ...flags: readonly string[]): Promise<UserClient> => {
     const context = `context-${made++}`
     const contextFile = join(folder, context)
@@ -86,7 +70,7 @@ export async function rbacApi(t: Pick<Test, 'teardown'>, given?: ApiCluster): Pr
     const serial = userNamed(cluster.store, name)?.certificate?.serial ?? ''
     return {
       ...(await clientFor({ kind: 'user', name, serial })),
-      swarmctl: (...words) => swarmctl({ HOME: folder, DOCKER_CONTEXT: context }, words),
+      swarmctl: (...words) => swarmctl({ HOME: folder, DOCKER_HOST: '', DOCKER_CONTEXT: context }, words),
       contextFile,
     }
   }
@@ -95,7 +79,15 @@ export async function rbacApi(t: Pick<Test, 'teardown'>, given?: ApiCluster): Pr
     if (created.status !== 201) throw new Error(created.text)
     return exported(name, ...flags)
   }
-  return { cluster, server, engine, folder, port, admin, user, exported, clientFor }
+  return { ...api, guard, port, admin, user, exported, clientFor }
+}
+
+function clientAt(socket: string): Client {
+  return {
+    socket,
+    ask: (method, path, asked) => ask(socket, method, path, asked),
+    swarmctl: (...words) => swarmctlAt(socket, words),
+  }
 }
 
 /** Runs swarmctl in this process. */
@@ -104,17 +96,8 @@ export function swarmctlAt(socket: string, words: readonly string[]): Promise<Ra
 }
 
 async function swarmctl(environment: Readonly<Record<string, string>>, words: readonly string[]): Promise<Ran> {
-  const [stdin, stdout, stderr] = [new PassThrough(), new PassThrough(), new PassThrough()]
-  const ran = { code: 0, stdout: '', stderr: '' }
-  stdin.end()
-  stdout.on('data', (chunk: Buffer) => {
-    ran.stdout += String(chunk)
-  })
-  stderr.on('data', (chunk: Buffer) => {
-    ran.stderr += String(chunk)
-  })
-  ran.code = await run(words, environment, { stdin, stdout, stderr })
-  return ran
+  const { exitCode, ...output } = await runSwarmctl(words, environment)
+  return { code: exitCode, ...output }
 }
 
 function succeeded({ code, stderr }: Ran): void {

@@ -1,20 +1,17 @@
 // A leader, a follower and a worker in one process, with users and the stacks of two-stacks.ts. The tasks of both stacks run on the worker.
 // Every engine keeps what it receives.
 
-import { once } from 'node:events'
-import { mkdtempSync, rmSync } from 'node:fs'
 import { createServer, type IncomingHttpHeaders, type IncomingMessage, type ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { User } from '../../src/api/objects.ts'
 import type { Rights } from '../../src/api/rbac/rights.ts'
-import { ApiServer } from '../../src/daemon/api/api-server.ts'
-import { silentLog } from '../../src/lib/log.ts'
 import { type Clock, SystemClock } from '../../src/lib/time/clock.ts'
 import { trustDigests } from '../../src/manager/trust/trusted-roots.ts'
 import { ApiCluster, NODE_ID } from './api-cluster.ts'
+import { listen, socketFolder, type Teardown } from './listen.ts'
 import { aNode, UNSTORED } from './objects.ts'
+import { follow, type ServedApi, serveApi } from './served-api.ts'
 import { stackObjects } from './two-stacks.ts'
 
 export const WORKER_ID = 'node000000000000000worker'
@@ -26,11 +23,7 @@ export interface Received {
   readonly body: string
 }
 
-export interface ServedNode {
-  readonly cluster: ApiCluster
-  readonly server: ApiServer
-  /** the local socket, for admins */
-  readonly socket: string
+export interface ServedNode extends ServedApi {
   /** what its engine has received, except swarmd's own questions for the engine's version */
   readonly received: Received[]
   readonly auditFile: string
@@ -44,16 +37,10 @@ export interface ServedAuthorizer {
   readonly worker: ServedNode
 }
 
-interface Test {
-  teardown(handler: () => Promise<void> | void): void
-}
-
-export async function serveAuthorizer(test: Test, clock: Clock = new SystemClock()): Promise<ServedAuthorizer> {
-  const folder = mkdtempSync(join(tmpdir(), 'swarmd-door-'))
-  test.teardown(() => rmSync(folder, { recursive: true }))
-  const leader = await serveNode(test, await ApiCluster.inSwarm(), join(folder, 'leader'), clock)
-  const follower = await serveNode(test, new ApiCluster(), join(folder, 'follower'), clock)
-  const worker = await serveNode(test, new ApiCluster(), join(folder, 'worker'), clock)
+export async function serveAuthorizer(test: Teardown, clock: Clock = new SystemClock()): Promise<ServedAuthorizer> {
+  const leader = await serveNode(test, await ApiCluster.inSwarm(), clock)
+  const follower = await serveNode(test, new ApiCluster(), clock)
+  const worker = await serveNode(test, new ApiCluster(), clock)
   const objects = [
     aNode(WORKER_ID, { description: { Hostname: 'worker' } }),
     ...stackObjects('shop', WORKER_ID),
@@ -61,12 +48,7 @@ export async function serveAuthorizer(test: Test, clock: Clock = new SystemClock
   ]
   leader.cluster.apply(objects.map((object) => ({ kind: 'create', object })))
   worker.cluster.current = { kind: 'worker', nodeId: WORKER_ID, nodeAddress: '127.0.0.1', managers: [] }
-  follower.cluster.store = leader.cluster.store
-  follower.cluster.leaderSocket = join(folder, 'control')
-  follower.cluster.become({ nodeId: 'follower', isLeader: false })
-  await listen(test, follower.cluster.leaderSocket, (request, response) =>
-    leader.server.handleForwarded(request, response),
-  )
+  await follow(test, leader, follower.cluster)
   for (const { cluster } of [leader, follower]) {
     cluster.dialed = async (nodeId) => (nodeId === NODE_ID ? leader : worker).server.dial()
   }
@@ -84,45 +66,18 @@ export function setUser(cluster: ApiCluster, name: string, rights: Rights | unde
   else cluster.apply([stored ? { kind: 'update', object, expectedVersion } : { kind: 'create', object }])
 }
 
-async function serveNode(test: Test, cluster: ApiCluster, path: string, clock: Clock): Promise<ServedNode> {
+async function serveNode(test: Teardown, cluster: ApiCluster, clock: Clock): Promise<ServedNode> {
   const received: Received[] = []
-  const auditFile = `${path}.audit`
-  const engine = await listen(test, `${path}.engine`, (request, response) => void answer(request, response, received))
+  const auditFile = join(socketFolder(test), 'audit.log')
+  const engine = createServer((request, response) => void answer(request, response, received))
   engine.on('upgrade', (request: IncomingMessage, socket: Socket, head: Buffer) => {
     received.push(receivedOf(request, head.toString()))
     socket.write('HTTP/1.1 101 UPGRADED\r\nConnection: Upgrade\r\nUpgrade: tcp\r\n\r\n')
     socket.on('error', () => {}).pipe(socket)
   })
-  const { random } = cluster
-  const server = new ApiServer({
-    cluster,
-    engine: { kind: 'unix', path: `${path}.engine` },
-    clock,
-    random,
-    log: silentLog,
-    auditFile,
-    version: '1',
-  })
-  test.teardown(() => server.close())
-  await server.listen({ kind: 'unix', path })
-  let sockets = 0
-  const socketOf: ServedNode['socketOf'] = async (name, options) => {
-    const own = `${path}.${++sockets}`
-    await server.listen({ kind: 'unix', path: own, identity: { kind: 'user', name, serial: '01' }, ...options })
-    return own
-  }
-  return { cluster, server, socket: path, received, auditFile, socketOf }
-}
-
-async function listen(test: Test, path: string, handle: (request: IncomingMessage, response: ServerResponse) => void) {
-  const sockets = new Set<Socket>()
-  const server = createServer(handle).on('connection', (socket) => sockets.add(socket))
-  await once(server.listen(path), 'listening')
-  test.teardown(() => {
-    server.close()
-    for (const socket of sockets) socket.destroy()
-  })
-  return server
+  const api = await serveApi(test, { cluster, clock, auditFile, enginePath: await listen(test, engine) })
+  const socketOf: ServedNode['socketOf'] = (name, view) => api.socketFor({ kind: 'user', name, serial: '01' }, view)
+  return { ...api, received, auditFile, socketOf }
 }
 
 function receivedOf({ method, url = '', headers }: IncomingMessage, body: string): Received {

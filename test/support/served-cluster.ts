@@ -1,21 +1,17 @@
 // swarmd's API before a leader's real loops, for swarmctl in this process. Containers behave as their image's name says (SmallCluster).
 // The time is virtual, and passes only while a request waits for a write or all commands sleep, so no result depends on the machine.
 
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { PassThrough, Readable } from 'node:stream'
 import type { Environment } from '../../src/cli/line/flags.ts'
 import { run } from '../../src/cli/run.ts'
-import { ApiServer } from '../../src/daemon/api/api-server.ts'
-import { silentLog } from '../../src/lib/log.ts'
 import { type Clock, SystemClock } from '../../src/lib/time/clock.ts'
 import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
 import type { Transaction } from '../../src/manager/store/types.ts'
 import type { Ran } from '../cli/compose-run.ts'
 import { SmallCluster } from '../manager/support/small-cluster.ts'
-import { standInEngine } from './api-client.ts'
 import { ApiCluster } from './api-cluster.ts'
+import type { Teardown } from './listen.ts'
+import { type ServedApi, serveApi } from './served-api.ts'
 
 /** Each short timer of swarmctl takes this long, so that polls are few. Longer ones are limits for requests, which take no virtual time. */
 const SLEEP_MS = 1_000
@@ -31,26 +27,28 @@ export interface RunOptions {
 }
 
 export class ServedCluster {
-  readonly folder: string = mkdtempSync(join(tmpdir(), 'swarmd-cluster-'))
-  readonly socket: string = join(this.folder, 'swarmd.sock')
-  readonly access: ApiCluster = new ApiCluster()
+  readonly folder: string
+  readonly socket: string
+  readonly access: ApiCluster
   readonly cluster: SmallCluster
   /** runs before each write of a request */
   beforeWrite: (transaction: Transaction) => Promise<unknown> | undefined = () => undefined
   /** what the engine answers, by path */
-  engineAnswers: Map<string, unknown> = new Map()
+  readonly engineAnswers: Map<string, unknown>
   #turn: Promise<unknown> = Promise.resolve()
 
-  private constructor(cluster: SmallCluster) {
+  private constructor(cluster: SmallCluster, api: ServedApi) {
     this.cluster = cluster
+    this.folder = api.folder
+    this.socket = api.socket
+    this.access = api.cluster
+    this.engineAnswers = api.engine.answers
   }
 
-  static async start(
-    test: { teardown(handler: () => Promise<void>): void },
-    featureLevel: number = OWN_FEATURE_LEVEL,
-  ): Promise<ServedCluster> {
-    const served = new ServedCluster(await SmallCluster.start({ nodes: 1, cluster: { featureLevel } }))
-    const { access, cluster, folder } = served
+  static async start(test: Teardown, featureLevel: number = OWN_FEATURE_LEVEL): Promise<ServedCluster> {
+    const cluster = await SmallCluster.start({ nodes: 1, cluster: { featureLevel } })
+    test.teardown(() => cluster.stop())
+    const access = new ApiCluster()
     const propose = async (transaction: Transaction): Promise<number> => {
       await served.beforeWrite(transaction)
       return await served.#inTurn(() => cluster.write(transaction))
@@ -58,24 +56,13 @@ export class ServedCluster {
     cluster.namesContainers = true
     access.store = cluster.store
     access.become({ nodeId: 'n1', proposer: { propose } })
-    const engine = await standInEngine(join(folder, 'engine.sock'))
-    served.engineAnswers = engine.answers
     const real = new SystemClock()
-    const server = new ApiServer({
-      cluster: access,
-      engine: { kind: 'unix', path: engine.path },
-      clock: { nowMs: () => real.nowMs(), wallMs: () => cluster.clock.wallMs(), setTimer: real.setTimer.bind(real) },
-      random: access.random,
-      log: silentLog,
-      version: '1.2.3',
-    })
-    await server.listen({ kind: 'unix', path: served.socket })
-    test.teardown(async () => {
-      await server.close()
-      await engine.close()
-      await cluster.stop()
-      rmSync(folder, { recursive: true })
-    })
+    const clock = {
+      nowMs: () => real.nowMs(),
+      wallMs: () => cluster.clock.wallMs(),
+      setTimer: real.setTimer.bind(real),
+    }
+    const served = new ServedCluster(cluster, await serveApi(test, { cluster: access, clock }))
     return served
   }
 

@@ -1,13 +1,8 @@
 // Three real managers with Raft and their API servers in one process. Messages go through memory, forwarded requests through unix sockets.
 
-import { once } from 'node:events'
-import { mkdtempSync, rmSync } from 'node:fs'
 import { type ClientRequest, createServer, type RequestOptions, request } from 'node:http'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import type { Test } from 'tap'
 import type { ManagerAddress } from '../../src/api/manager-address.ts'
-import { ApiServer } from '../../src/daemon/api/api-server.ts'
 import type { ClusterState } from '../../src/daemon/api/node-state.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import { SeededRandom, SystemRandom } from '../../src/lib/random.ts'
@@ -20,7 +15,9 @@ import type { RaftTransport, TransportHandlers } from '../../src/raft/transport.
 import { SimulatedDisk } from '../sim/world/disk.ts'
 import { type StandInEngine, standInEngine } from './api-client.ts'
 import { ApiCluster } from './api-cluster.ts'
+import { listen, socketFolder, type Teardown } from './listen.ts'
 import { aNode } from './objects.ts'
+import { serveApi } from './served-api.ts'
 
 const clock = new SystemClock()
 
@@ -31,13 +28,13 @@ export async function eventually(isTrue: () => boolean | Promise<boolean>): Prom
 export class Member extends ApiCluster {
   readonly manager: Manager
   readonly raftId: string
-  readonly socket: string
+  socket = ''
   readonly auditFile: string
   /** Raft's messages do not reach this member. */
   isDeaf = false
   #handlers: TransportHandlers | undefined
   #stop: (() => Promise<void>) | undefined
-  readonly #folder: string
+  #controlSocket = ''
   readonly #group: readonly Member[]
   readonly #disk = new SimulatedDisk({
     clock,
@@ -47,10 +44,8 @@ export class Member extends ApiCluster {
 
   constructor(nodeId: string, folder: string, group: readonly Member[]) {
     super()
-    this.#folder = folder
     this.#group = group
     this.raftId = `${nodeId}-1`
-    this.socket = join(folder, `${nodeId}.sock`)
     this.auditFile = join(folder, nodeId, 'audit.log')
     const keys = { current: { id: 'k1', key: new Uint8Array(32) } }
     const random = new SystemRandom()
@@ -80,24 +75,18 @@ export class Member extends ApiCluster {
   }
 
   override requestLeader(leader: ManagerAddress, options: RequestOptions): ClientRequest {
-    return request({ ...options, socketPath: join(this.#folder, `${leader.nodeId}.control`), agent: false })
+    const member = this.#group.find(({ manager }) => manager.nodeId === leader.nodeId)!
+    return request({ ...options, socketPath: member.#controlSocket, agent: false })
   }
 
-  async start(enginePath: string): Promise<void> {
+  async start(t: Teardown, enginePath: string): Promise<void> {
     const abort = new AbortController()
     const ended = this.manager.run({ signal: abort.signal })
-    const server = new ApiServer({
-      cluster: this,
-      engine: { kind: 'unix', path: enginePath },
-      auditFile: this.auditFile,
-      clock,
-      random: new SystemRandom(),
-      log: silentLog,
-      version: '1.2.3',
-    })
-    await server.listen({ kind: 'unix', path: this.socket })
+    const { auditFile } = this
+    const { server, socket } = await serveApi(t, { cluster: this, enginePath, auditFile, random: new SystemRandom() })
+    this.socket = socket
     const control = createServer((incoming, response) => server.handleForwarded(incoming, response))
-    await once(control.listen(join(this.#folder, `${this.manager.nodeId}.control`)), 'listening')
+    this.#controlSocket = await listen(t, control)
     this.#stop = async () => {
       this.isDeaf = true
       control.close().closeAllConnections()
@@ -136,9 +125,9 @@ export class Member extends ApiCluster {
 
 /** The first member leads. */
 export async function threeManagers(
-  t: Pick<Test, 'teardown'>,
+  t: Teardown,
 ): Promise<{ readonly members: readonly [Member, Member, Member]; readonly engine: StandInEngine }> {
-  const folder = mkdtempSync(join(tmpdir(), 'swarmd-three-'))
+  const folder = socketFolder(t)
   const engine = await standInEngine(join(folder, 'engine.sock'))
   const group: Member[] = []
   const members = [
@@ -147,11 +136,7 @@ export async function threeManagers(
     new Member('m3', folder, group),
   ] as const
   group.push(...members)
-  t.teardown(async () => {
-    await Promise.all(group.map((member) => member.stop()))
-    await engine.close()
-    rmSync(folder, { recursive: true })
-  })
+  t.teardown(() => engine.close())
   const places = group.map(({ manager: { nodeId }, raftId }) => ({
     nodeId,
     raftId,
@@ -169,7 +154,8 @@ export async function threeManagers(
   const [{ manager: first, raftId }] = members
   first.store.restore(0, [(await ApiCluster.inSwarm()).store.cluster()!, ...nodes])
   await first.raft.bootstrap({ id: raftId, address: 'm1:2377' })
-  for (const member of group) await member.start(engine.path)
+  for (const member of group) await member.start(t, engine.path)
+  t.teardown(() => Promise.all(group.map((member) => member.stop())))
   await eventually(() => first.isLeader)
   for (const place of places.slice(1)) await first.addMember(place)
   return { members, engine }
