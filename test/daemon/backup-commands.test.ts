@@ -8,11 +8,11 @@ import type { NodeCommand } from '../../src/api/node-command.ts'
 import { STACK_LABEL } from '../../src/api/stack-plan.ts'
 import { secretsOf } from '../../src/daemon/support/redact.ts'
 import { CodedError } from '../../src/lib/errors.ts'
-import { silentLog } from '../../src/lib/log.ts'
 import { BackupRunner } from '../../src/manager/backups/backup-runner.ts'
 import { repositoryOf, requireRepository } from '../../src/manager/backups/repository.ts'
 import { updateTo } from '../../src/manager/store/types.ts'
 import { newVolume } from '../../src/manager/volumes/binding.ts'
+import { LeaderLoops } from '../manager/support/leader-loops.ts'
 import { ScriptedNodes } from '../manager/support/scripted-nodes.ts'
 import { aNode } from '../support/objects.ts'
 import { ServedCluster } from '../support/served-cluster.ts'
@@ -27,12 +27,8 @@ const { store, clock } = cluster
 const nodes = new ScriptedNodes(clock)
 const loops = { ...access.volumeLoops(), commands: nodes }
 access.volumeLoops = () => loops
-const leadership = new AbortController()
-t.teardown(() => leadership.abort())
-void new BackupRunner({
-  ...{ ...loops, view: store, subscribe: store.subscribe.bind(store), proposer: cluster.log, clock },
-  ...{ random: access.random, log: silentLog, steps: { state: async () => 'snapshot 0123abcd' } },
-}).run(leadership)
+const steps = { state: async () => 'snapshot 0123abcd' }
+LeaderLoops.start(t, () => [new BackupRunner({ ...cluster.context(access.random), ...loops, steps })])
 
 const description = (Hostname: string, ResticProblem = '') => ({ Hostname, VolumeProblem: '', ResticProblem })
 await cluster.changeNode('n1', () => ({ role: 'manager', description: description('n1') }))

@@ -1,12 +1,11 @@
 // What `swarmctl backup restore` and `ls` say and ask, before the API of one manager. The restores themselves are in manager/backup-restore.
 
 import t, { type Test } from 'tap'
-import { REPOSITORY_ID } from '../../src/api/backups/records.ts'
 import { tagsOf } from '../../src/api/backups/snapshot-tags.ts'
 import { formatTime } from '../../src/lib/time/clock.ts'
 import { newVolume, updated } from '../../src/manager/volumes/binding.ts'
 import { ScriptedNodes } from '../manager/support/scripted-nodes.ts'
-import { UNSTORED } from '../support/objects.ts'
+import { aRepository } from '../support/objects.ts'
 import { ServedCluster } from '../support/served-cluster.ts'
 
 const served = await ServedCluster.start(t)
@@ -20,15 +19,7 @@ await cluster.changeNode('n1', () => ({
   role: 'manager',
   description: { Hostname: 'n1', VolumeProblem: '', ResticProblem: '' },
 }))
-const repository = {
-  access: { address: '/srv/backups', password: 'p', environment: {}, id: 'r' },
-  keys: { recipient: '', sealedIdentity: '' },
-  servedUntilMs: 0,
-  succeededAt: '',
-}
-await cluster.write([
-  { kind: 'create', object: { kind: 'repository', id: REPOSITORY_ID, meta: UNSTORED, ...repository } },
-])
+await cluster.write([{ kind: 'create', object: aRepository() }])
 const time = formatTime(clock.wallMs())
 for (const name of ['data', 'wal']) {
   const fields = { nodeId: 'n1', storage: 'plain', presence: 'present', stamp: name } as const

@@ -1,19 +1,18 @@
 // The leader's loops, the API and `swarmctl route renew` with two real ACME servers. Debian 12's Pebble has no renewal
 // information; test/soak/acme-renewal.test.ts runs this file with a newer one.
 
-import { setMaxListeners } from 'node:events'
 import { setTimeout } from 'node:timers/promises'
 import t, { type Test } from 'tap'
 import { run } from '../../lab/run.ts'
 import { orderCertificate } from '../../src/daemon/acme/order-certificate.ts'
 import { renewalInfo } from '../../src/daemon/acme/renewal-info.ts'
-import { Scope } from '../../src/lib/async/scope.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import { formatTime, SystemClock } from '../../src/lib/time/clock.ts'
 import { createControlLoops } from '../../src/manager/control-loops.ts'
 import type { AcmeClient } from '../../src/manager/http/acme-client.ts'
 import { AcmeOrders } from '../../src/manager/proxy/acme-orders.ts'
 import { RenewalWatch } from '../../src/manager/proxy/renewal-watch.ts'
+import { LeaderLoops } from '../manager/support/leader-loops.ts'
 import { aConfig, aSecret, aService } from '../support/objects.ts'
 import { enterOwnNetwork } from '../support/own-network.ts'
 import { pebbles } from '../support/pebble.ts'
@@ -46,16 +45,11 @@ const acme: AcmeClient = {
   renewalInfo: (request, signal) => renewalInfo(request, clock, signal),
 }
 const options = { ...state, clock, random: cluster.random, log: silentLog, acme }
-let scope = new Scope()
-async function elect(): Promise<void> {
-  await scope.close()
-  scope = new Scope()
-  setMaxListeners(0, scope.signal)
-  for (const loop of [...createControlLoops(options), new AcmeOrders(options), new RenewalWatch(options)])
-    scope.spawn('loop', (signal) => loop.run({ signal }))
-}
-await elect()
-t.teardown(() => scope.close())
+const loops = LeaderLoops.start(t, () => [
+  ...createControlLoops(options),
+  new AcmeOrders(options),
+  new RenewalWatch(options),
+])
 
 function set(server: string, more: Readonly<Record<string, string>> = {}): void {
   const old = store.cluster()!
@@ -162,7 +156,8 @@ async function movesRenewal(t: Test): Promise<void> {
       Certificate: old.certPem,
       ARIResponse: JSON.stringify({ suggestedWindow }),
     })
-    await elect()
+    await loops.stop()
+    loops.elect()
   }
   const soonMs = clock.wallMs() + 3_600_000
   await suggest(soonMs)

@@ -2,7 +2,7 @@
 
 import { PassThrough } from 'node:stream'
 import t from 'tap'
-import { type BackupRun, REPOSITORY_ID } from '../../src/api/backups/records.ts'
+import type { BackupRun } from '../../src/api/backups/records.ts'
 import { type ListedSnapshot, tagsOf } from '../../src/api/backups/snapshot-tags.ts'
 import { LEVELS } from '../../src/api/feature-levels.ts'
 import type { NodeCommand } from '../../src/api/node-command.ts'
@@ -13,7 +13,7 @@ import { imagesStep } from '../../src/manager/backups/images-step.ts'
 import { requireRepository } from '../../src/manager/backups/repository.ts'
 import type { StepContext } from '../../src/manager/backups/step-context.ts'
 import { NodeCommands, type OpenCommand } from '../../src/manager/links/node-commands.ts'
-import { UNSTORED } from '../support/objects.ts'
+import { aRepository } from '../support/objects.ts'
 import { SmallCluster } from './support/small-cluster.ts'
 import { spec } from './support/volume-cluster.ts'
 
@@ -57,9 +57,7 @@ t.test('an image that an older node has stored is stored again, by a node that e
         description: { ...node.description, ResticProblem: '' },
       }))
   }
-  const access = { address: '/srv/backups', password: 'p', environment: {}, id: 'r' }
-  const fields = { access, keys: { recipient: '', sealedIdentity: '' }, servedUntilMs: 0, succeededAt: '' }
-  await c.write([{ kind: 'create', object: { kind: 'repository', id: REPOSITORY_ID, meta: UNSTORED, ...fields } }])
+  await c.write([{ kind: 'create', object: aRepository() }])
   await c.create('app', spec([]))
   const commands = new ImageNodes(() => Promise.reject(new Error('no tunnel is needed')), clock)
   const step = (more: Partial<BackupRun> = {}): Promise<string> => {

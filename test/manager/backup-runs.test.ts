@@ -1,11 +1,10 @@
 // The leader's runs of backups, on the real store and controllers.
 
 import t, { type Test } from 'tap'
-import { type BackupRun, REPOSITORY_ID } from '../../src/api/backups/records.ts'
+import type { BackupRun } from '../../src/api/backups/records.ts'
 import type { MountSpec, ServiceSpec } from '../../src/api/spec.ts'
 import { STACK_LABEL } from '../../src/api/stack-plan.ts'
 import { CodedError } from '../../src/lib/errors.ts'
-import { silentLog } from '../../src/lib/log.ts'
 import { BackupRunner } from '../../src/manager/backups/backup-runner.ts'
 import { migratedSince } from '../../src/manager/backups/migrated-since.ts'
 import { changeRepository, requireRepository } from '../../src/manager/backups/repository.ts'
@@ -13,7 +12,8 @@ import { requestRun, runsJson } from '../../src/manager/control/backups/runs.ts'
 import { Links } from '../../src/manager/links/links.ts'
 import { updateTo } from '../../src/manager/store/types.ts'
 import { newVolume, updated } from '../../src/manager/volumes/binding.ts'
-import { UNSTORED } from '../support/objects.ts'
+import { aRepository } from '../support/objects.ts'
+import { LeaderLoops } from './support/leader-loops.ts'
 import { after, ReleasedStack, shopJob, shopService } from './support/released-stack.ts'
 import { ScriptedNodes } from './support/scripted-nodes.ts'
 import { finishStep, runningStep, stepped } from './support/stepped-stack.ts'
@@ -41,28 +41,19 @@ async function start(t: Test, schedule = 'never') {
       return 'stored'
     },
   }
-  let leadership = new AbortController()
-  const elect = (): void => {
-    leadership.abort()
-    leadership = new AbortController()
-    const subscribe = store.subscribe.bind(store)
-    const shared = { view: store, subscribe, proposer: cluster.log, commands: nodes, clock, random, log: silentLog }
-    const loops = { surveyor: { catchUp: async () => {} }, keeper: { isBusy: (id: string) => busy.has(id) } }
-    void new BackupRunner({ ...shared, ...loops, links: new Links(shared), steps }).run(leadership)
-  }
-  t.teardown(() => leadership.abort())
   for (const { id } of store.list('node'))
     await cluster.changeNode(id, ({ description }) => ({
       description: { ...description, VolumeProblem: '', ResticProblem: '' },
     }))
   const own = store.cluster()!
-  const access = { address: '/srv/backups', password: 'p', environment: {}, id: 'r' }
-  const fields = { access, keys: { recipient: '', sealedIdentity: '' }, servedUntilMs: clock.wallMs(), succeededAt: '' }
   await cluster.write([
     updateTo({ ...own, volumesStay: true, spec: { ...own.spec, Labels: { [SCHEDULE]: schedule } } }),
-    { kind: 'create', object: { kind: 'repository', id: REPOSITORY_ID, meta: UNSTORED, ...fields } },
+    { kind: 'create', object: aRepository({ servedUntilMs: clock.wallMs() }) },
   ])
-  elect()
+  const shared = { ...cluster.context(random), commands: nodes, steps }
+  const others = { surveyor: { catchUp: async () => {} }, keeper: { isBusy: (id: string) => busy.has(id) } }
+  const loops = LeaderLoops.start(t, () => [new BackupRunner({ ...shared, ...others, links: new Links(shared) })])
+  const elect = (): void => loops.elect()
   const run = (): BackupRun => requireRepository(store).run!
   const ended = async (id: string): Promise<BackupRun> => {
     await cluster.until(() => run()?.id === id && run().endedAt !== '', 'the end of the run', HOUR_MS)

@@ -827,13 +827,7 @@ t.test('a plain container can be attached to an attachable network and detached 
   await cluster.write(
     creation(dual, overlay('tiny', '10.0.2.0/30', open, 4097), overlay('closed', '10.0.3.0/24', {}, 4098)),
   )
-  const attachments = new Attachments({
-    view: cluster.store,
-    subscribe: (listener) => cluster.store.subscribe(listener),
-    proposer: cluster.log,
-    clock: cluster.clock,
-    random: new SeededRandom(3),
-  })
+  const attachments = new Attachments(cluster.context(new SeededRandom(3)))
   const attach = (network: string, addresses: readonly string[] = []) =>
     cluster.clock.wait(
       attachments.attach('n1', { network, containerName: 'probe', aliases: ['tester'], addresses }),

@@ -169,7 +169,7 @@ t.test('a worker reports only on tasks of its own node, and gets the acknowledge
   await cluster.clock.advance(10)
   t.equal(cluster.store.get('task', 'mine')?.status.state, 'running', 'what was reported only rises')
 
-  cluster.failure = new CodedError('PROPOSAL_UNKNOWN', 'no quorum')
+  cluster.log.failure = new CodedError('PROPOSAL_UNKNOWN', 'no quorum')
   worker.status(3, { taskId: 'mine', status: statusOf('failed', { timestamp: TIMESTAMP }) })
   await cluster.clock.advance(20)
   t.same(
@@ -225,10 +225,10 @@ t.test('a node is marked as down even if the first write fails', async (t) => {
   const cluster = await Dispatched.start(node('n1'))
   const worker = await cluster.session('n1')
   worker.silence()
-  cluster.failure = new CodedError('PROPOSAL_QUEUE_FULL', 'busy', { retryable: true })
+  cluster.log.failure = new CodedError('PROPOSAL_QUEUE_FULL', 'busy', { retryable: true })
   await cluster.clock.advance(10_000)
   t.equal(cluster.state('n1'), 'ready')
-  cluster.failure = undefined
+  cluster.log.failure = undefined
   await cluster.clock.advance(1_000)
   t.equal(cluster.state('n1'), 'down')
 })

@@ -2,18 +2,16 @@
 // certificates are ordered and renewed.
 
 import { X509Certificate } from 'node:crypto'
-import { setMaxListeners } from 'node:events'
 import t, { type Test } from 'tap'
 import { packBackup, readBackup } from '../../src/api/backup-archive.ts'
 import { clusterSettingProblem } from '../../src/api/label-checks.ts'
 import type { Labels } from '../../src/api/spec.ts'
 import type { Scrape } from '../../src/daemon/metrics/metric.ts'
 import { ROUTE_METRICS } from '../../src/daemon/metrics/route-metrics.ts'
-import { Scope, untilAborted } from '../../src/lib/async/scope.ts'
+import { untilAborted } from '../../src/lib/async/scope.ts'
 import { createLeafCertificate, publicKeyOf } from '../../src/lib/crypto/x509.ts'
 import { encode } from '../../src/lib/encoding/codec.ts'
 import { CodedError } from '../../src/lib/errors.ts'
-import { silentLog } from '../../src/lib/log.ts'
 import { issuerOf, newSerial, nodeIdentity } from '../../src/lib/net/x509-node.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import { SystemClock } from '../../src/lib/time/clock.ts'
@@ -31,6 +29,7 @@ import { newHostCertificate, newWebRoot } from '../../src/manager/http/web-certi
 import { AcmeOrders } from '../../src/manager/proxy/acme-orders.ts'
 import { ANN } from '../support/htpasswd.ts'
 import { Dispatched, node } from './support/dispatched.ts'
+import { LeaderLoops } from './support/leader-loops.ts'
 
 const HTTP = 'io.swarmctl.http'
 const DAY_MS = 24 * 3_600_000
@@ -41,20 +40,20 @@ async function start(t: Test, order?: AcmeClient['order']) {
   const world = await Dispatched.start(...[1, 2, 3].map((number) => node(`n${number}`, { number })))
   const { store, clock } = world
   const random = new SeededRandom(1)
-  const shared = { view: store, subscribe: store.subscribe.bind(store), proposer: world, clock, random, log: silentLog }
+  const shared = world.context(random)
   const context = () => ({ ...shared, objectId: random.id() })
   const done = async <T>(work: Promise<T>): Promise<T> => {
     const result = await clock.wait(work, 1_000)
     await clock.advance(300)
     return result
   }
-  let scope = new Scope()
-  const elect = async (): Promise<void> => {
-    await done(scope.close())
-    scope = new Scope()
-    setMaxListeners(0, scope.signal)
+  const loops = new LeaderLoops(() => {
     const orders = order ? [new AcmeOrders({ ...shared, acme: { order, renewalInfo: async () => undefined } })] : []
-    for (const loop of [...createControlLoops(shared), ...orders]) scope.spawn('loop', (signal) => loop.run({ signal }))
+    return [...createControlLoops(shared), ...orders]
+  })
+  const elect = async (): Promise<void> => {
+    await done(loops.stop())
+    loops.elect()
     await clock.advance(300)
   }
   const set = (Labels: Labels, featureLevel = 5) => {
@@ -77,7 +76,7 @@ async function start(t: Test, order?: AcmeClient['order']) {
   await set({})
   await done(createNetwork(context(), { Name: 'ingress', Ingress: true }))
   await elect()
-  t.teardown(() => done(scope.close()))
+  t.teardown(() => done(loops.stop()))
   return {
     world,
     store,

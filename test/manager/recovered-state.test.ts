@@ -1,7 +1,6 @@
 // The cluster that `backup recover` makes of a stored state, with the leader's loops.
 
 import t from 'tap'
-import { REPOSITORY_ID } from '../../src/api/backups/records.ts'
 import { isOwnSnapshot } from '../../src/api/backups/recovery.ts'
 import type { Snapshot } from '../../src/api/backups/snapshot-tags.ts'
 import type { Repository } from '../../src/api/objects.ts'
@@ -15,6 +14,7 @@ import { unplacedServices } from '../../src/manager/backups/unplaced-services.ts
 import { imageSources } from '../../src/manager/dispatcher/image-sources.ts'
 import { updatedService } from '../../src/manager/specs/service-changes.ts'
 import { updateTo } from '../../src/manager/store/types.ts'
+import { aRepository } from '../support/objects.ts'
 import { replicatedSpec, SmallCluster } from './support/small-cluster.ts'
 import { DATA, labelled, places, random, record, report, spec, waitText } from './support/volume-cluster.ts'
 
@@ -29,9 +29,7 @@ function snapshot(id: string, number = 2): Snapshot {
 
 async function original(fields: Partial<Repository> = {}): Promise<SmallCluster> {
   const c = await SmallCluster.start({ nodes: 1, cluster: { id: 'cluster' } })
-  const meta = { version: 0, createdAt: '', updatedAt: '' }
-  const rest = { access, keys: { recipient: '', sealedIdentity: '' }, servedUntilMs: 0, succeededAt: '', ...fields }
-  await c.write([{ kind: 'create', object: { kind: 'repository', id: REPOSITORY_ID, meta, ...rest } }])
+  await c.write([{ kind: 'create', object: aRepository({ access, ...fields }) }])
   return c
 }
 

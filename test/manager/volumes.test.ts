@@ -7,12 +7,10 @@ import type { Labels, MountSpec, ServiceSpec } from '../../src/api/spec.ts'
 import type { Tunnel } from '../../src/api/tunnel.ts'
 import type { Inventory } from '../../src/api/volumes/commands.ts'
 import { CodedError } from '../../src/lib/errors.ts'
-import { silentLog } from '../../src/lib/log.ts'
 import { sleep } from '../../src/lib/time/clock.ts'
 import { Links } from '../../src/manager/links/links.ts'
 import { NodeCommands } from '../../src/manager/links/node-commands.ts'
 import { KeyedLoop } from '../../src/manager/loop/keyed-loop.ts'
-import type { Subscribe } from '../../src/manager/loop/loop-options.ts'
 import { TurnBudget } from '../../src/manager/loop/turn-budget.ts'
 import { newHistory } from '../../src/manager/membership/new-history.ts'
 import { removed, updated } from '../../src/manager/volumes/binding.ts'
@@ -22,6 +20,7 @@ import { surveyNode, unboundTasks } from '../../src/manager/volumes/survey.ts'
 import { Surveyor } from '../../src/manager/volumes/surveyor.ts'
 import { Transfer } from '../../src/manager/volumes/transfer.ts'
 import { VolumeKeeper } from '../../src/manager/volumes/volume-keeper.ts'
+import { LeaderLoops } from './support/leader-loops.ts'
 import {
   COPIED,
   DATA,
@@ -240,15 +239,12 @@ t.test('a copy that meets a starting or stopping task begins again five times be
       if (kind !== 'link') attempts++
       throw new CodedError(code, 'refused')
     }, c.clock)
-    const subscribe: Subscribe = (listener) => c.store.subscribe(listener)
-    const options = { view: c.store, subscribe, proposer: c.log, commands, clock: c.clock, random, log: silentLog }
+    const options = { ...c.context(random), commands }
     const keeper = new VolumeKeeper({ ...options, links: new Links(options), surveyor: new Surveyor(options) })
     const loop = new KeyedLoop({ ...options, controller: keeper, budget: new TurnBudget(c.clock) })
-    const leadership = new AbortController()
-    const ended = Promise.all([keeper.run(leadership), loop.run(leadership)])
+    const loops = LeaderLoops.start(t, () => [keeper, loop])
     await c.until(() => record(c).problem?.message.endsWith('has failed: refused') === true, 'the failure', 30_000)
-    leadership.abort()
-    await c.clock.wait(ended, 10_000, 'the end of the loop')
+    await c.clock.wait(loops.stop(), 10_000, 'the end of the loop')
     return attempts
   }
   t.equal(await attemptsUntilFailure('WRITERS_CHANGED'), 6)

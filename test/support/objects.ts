@@ -1,5 +1,6 @@
 // Creates store objects for tests, with defaults for everything that does not matter.
 
+import { REPOSITORY_ID } from '../../src/api/backups/records.ts'
 import type {
   Cluster,
   Config,
@@ -7,6 +8,7 @@ import type {
   Network,
   Node,
   Release,
+  Repository,
   Secret,
   Service,
   Task,
@@ -33,6 +35,21 @@ export function aCluster(over: Partial<Cluster> = {}): Cluster {
     dataPathPort: 4789,
     featureLevel: 1,
     unlockKey: '',
+    ...over,
+  }
+}
+
+export function aRepository(over: Partial<Repository> = {}): Repository {
+  const access = { address: '/srv/backups', password: 'p', environment: {}, id: 'r' }
+  const keys = { recipient: '', sealedIdentity: '' }
+  return {
+    kind: 'repository',
+    id: REPOSITORY_ID,
+    meta: UNSTORED,
+    access,
+    keys,
+    servedUntilMs: 0,
+    succeededAt: '',
     ...over,
   }
 }

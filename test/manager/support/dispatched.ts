@@ -8,8 +8,6 @@ import {
 } from '../../../src/api/dispatcher.ts'
 import type { Node, TaskStatus } from '../../../src/api/objects.ts'
 import { decode, encode } from '../../../src/lib/encoding/codec.ts'
-import { CodedError } from '../../../src/lib/errors.ts'
-import { silentLog } from '../../../src/lib/log.ts'
 import type { CloseInfo, Connection, PeerIdentity } from '../../../src/lib/net/connection.ts'
 import { SeededRandom } from '../../../src/lib/random.ts'
 import { Dispatcher } from '../../../src/manager/dispatcher/dispatcher.ts'
@@ -17,15 +15,12 @@ import type { ImageCopier } from '../../../src/manager/dispatcher/image-supply.t
 import type { SecretDrivers } from '../../../src/manager/dispatcher/secret-request.ts'
 import { SiteDispatch } from '../../../src/manager/proxy/site-dispatch.ts'
 import { imagesOfReleases } from '../../../src/manager/specs/release-needs.ts'
-import { decodeEntry, encodeEntry, encodeTransaction } from '../../../src/manager/store/entry.ts'
-import { Store } from '../../../src/manager/store/store.ts'
 import type { Proposer, Transaction } from '../../../src/manager/store/types.ts'
 import { SimulatedNetwork } from '../../sim/world/network.ts'
-import { StallingClock } from '../../sim/world/stalling-clock.ts'
-import { VirtualClock } from '../../sim/world/virtual-clock.ts'
+import type { VirtualClock } from '../../sim/world/virtual-clock.ts'
 import { aCluster, aNode } from '../../support/objects.ts'
-
-const ENTRY_MS = 2
+import { LeaderLoops } from './leader-loops.ts'
+import { SmallLeader } from './small-leader.ts'
 
 export class FakeWorker {
   readonly heard: ManagerMessage[] = []
@@ -95,36 +90,26 @@ export class FakeWorker {
   }
 }
 
-export class Dispatched implements Proposer {
-  readonly clock = new VirtualClock()
-  /** the leader's clock */
-  readonly machine = new StallingClock(this.clock)
-  readonly store = new Store()
+export class Dispatched extends SmallLeader implements Proposer {
   readonly network: SimulatedNetwork
   readonly dispatcher: Dispatcher
   /** the answers of secret drivers */
   driver: SecretDrivers['get'] = () => Promise.reject(new Error('no driver'))
   copyImage: ImageCopier = () => Promise.resolve(false)
-  /** while set, proposals fail with this error */
-  failure: CodedError | undefined
-  #leadership = new AbortController()
-  #running: Promise<void> = Promise.resolve()
-  #index = 0
+  readonly #loops = new LeaderLoops(() => [this.dispatcher])
 
   private constructor() {
+    super(new SeededRandom(1))
     const random = new SeededRandom(5)
     this.network = new SimulatedNetwork({ clock: this.clock, random: random.fork() })
     this.dispatcher = new Dispatcher({
-      view: this.store,
-      subscribe: (listener) => this.store.subscribe(listener),
+      ...this.context(random),
       proposer: this,
       siteFeed: (given) => new SiteDispatch(given),
       imagesOfReleases,
       secretDrivers: { get: (...asked) => this.driver(...asked) },
       copyImage: (...asked) => this.copyImage(...asked),
       clock: this.machine,
-      random,
-      log: silentLog,
     })
     this.network.listen('m1:2377', (connection, path) => {
       if (path === '/session') this.dispatcher.accept(connection)
@@ -145,34 +130,15 @@ export class Dispatched implements Proposer {
   }
 
   lead(): void {
-    this.#leadership = new AbortController()
-    this.#running = this.dispatcher.run({ signal: this.#leadership.signal })
+    this.#loops.elect()
   }
 
   async stopLeading(): Promise<void> {
-    this.#leadership.abort()
-    await this.clock.wait(this.#running, 1_000, 'the end of the dispatcher')
+    await this.clock.wait(this.#loops.stop(), 1_000, 'the end of the dispatcher')
   }
 
   propose(transaction: Transaction): Promise<number> {
-    const bytes = encodeTransaction(transaction)
-    return new Promise((resolve, reject) => {
-      this.clock.setTimer(ENTRY_MS, () => {
-        if (this.failure) {
-          reject(this.failure)
-          return
-        }
-        const index = ++this.#index
-        const entry = decodeEntry(encodeEntry(this.clock.wallMs(), undefined, [bytes]))
-        const result = this.store.apply(index, entry.wallMs, entry.transactions)[0]!
-        if (result.kind === 'applied') resolve(index)
-        else reject(new CodedError(result.code, result.message, { retryable: result.code === 'OUT_OF_SEQUENCE' }))
-      })
-    })
-  }
-
-  write(transaction: Transaction): Promise<number> {
-    return this.clock.wait(this.propose(transaction), 1_000, 'a write')
+    return this.log.propose(transaction)
   }
 
   /** Connects a node's worker, which sends nothing yet. */

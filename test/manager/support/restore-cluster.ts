@@ -4,7 +4,6 @@ import { createHash } from 'node:crypto'
 import { PassThrough } from 'node:stream'
 import type { Test } from 'tap'
 import type { BackupCommandOf, Download, StoredVolumes } from '../../../src/api/backup-commands.ts'
-import { REPOSITORY_ID } from '../../../src/api/backups/records.ts'
 import type { RestoreJson, RestoreRequest } from '../../../src/api/backups/restore-json.ts'
 import { type ListedSnapshot, tagsOf, type VolumeSubject } from '../../../src/api/backups/snapshot-tags.ts'
 import type { NodeCommand } from '../../../src/api/node-command.ts'
@@ -14,7 +13,6 @@ import type { Tunnel } from '../../../src/api/tunnel.ts'
 import type { FoundCopies, VolumeCommand } from '../../../src/api/volumes/commands.ts'
 import { unlessAborted } from '../../../src/lib/async/scope.ts'
 import { CodedError } from '../../../src/lib/errors.ts'
-import { silentLog } from '../../../src/lib/log.ts'
 import { formatTime, sleep } from '../../../src/lib/time/clock.ts'
 import { restoreVolumes } from '../../../src/manager/control/backups/restore.ts'
 import type { MaintenanceContext } from '../../../src/manager/control/volumes/volume-maintenance.ts'
@@ -33,7 +31,8 @@ import { isKept, lineageOf } from '../../../src/manager/volumes/volume-users.ts'
 import { applyVolumeCommand } from '../../../src/worker/volumes/node-volumes.ts'
 import { SimulatedEngine } from '../../sim/machine/simulated-engine.ts'
 import { SimulatedVolumes, type Write } from '../../sim/machine/simulated-volumes.ts'
-import { UNSTORED } from '../../support/objects.ts'
+import { aRepository } from '../../support/objects.ts'
+import { LeaderLoops } from './leader-loops.ts'
 import { SmallCluster } from './small-cluster.ts'
 import { random } from './volume-cluster.ts'
 
@@ -56,7 +55,7 @@ export class RestoreCluster extends NodeCommands {
   readonly #machines = new Map<string, Machine>()
   readonly #snapshots: (ListedSnapshot & { readonly writes: readonly Write[] })[] = []
   #runs = 0
-  #leadership = new AbortController()
+  readonly #leadership = new LeaderLoops(() => this.#createLoops())
   #loops!: Pick<MaintenanceContext, 'links' | 'surveyor' | 'keeper'>
 
   constructor(c: SmallCluster) {
@@ -80,13 +79,9 @@ export class RestoreCluster extends NodeCommands {
   static async start(t: Test): Promise<RestoreCluster> {
     const made = new RestoreCluster(await SmallCluster.start({ nodes: 0, cluster: { volumesStay: true } }))
     for (const id of ['n1', 'n2', 'n3']) await made.addNode(id)
-    const access = { address: '/srv/backups', password: 'p', environment: {}, id: 'r' }
-    const fields = { access, keys: { recipient: '', sealedIdentity: '' }, servedUntilMs: 0, succeededAt: '' }
-    await made.c.write([
-      { kind: 'create', object: { kind: 'repository', id: REPOSITORY_ID, meta: UNSTORED, ...fields } },
-    ])
+    await made.c.write([{ kind: 'create', object: aRepository() }])
     made.elect()
-    t.teardown(() => made.#leadership.abort())
+    t.teardown(() => void made.#leadership.stop())
     return made
   }
 
@@ -99,21 +94,16 @@ export class RestoreCluster extends NodeCommands {
   }
 
   elect(): void {
-    const { store, log, clock } = this.c
-    this.#leadership.abort()
-    this.#leadership = new AbortController()
     this.c.elect()
-    const subscribe = store.subscribe.bind(store)
-    const shared = { view: store, subscribe, proposer: log, commands: this, clock, random, log: silentLog }
+    this.#leadership.elect()
+  }
+
+  #createLoops() {
+    const shared = { ...this.c.context(random), commands: this }
     const [links, surveyor] = [new Links(shared), new Surveyor(shared)]
     const keeper = new VolumeKeeper({ ...shared, links, surveyor })
     this.#loops = { links, surveyor, keeper }
-    for (const part of [
-      surveyor,
-      keeper,
-      new KeyedLoop({ ...shared, controller: keeper, budget: new TurnBudget(clock) }),
-    ])
-      void part.run(this.#leadership)
+    return [surveyor, keeper, new KeyedLoop({ ...shared, controller: keeper, budget: new TurnBudget(shared.clock) })]
   }
 
   disk(nodeId: string): SimulatedVolumes {

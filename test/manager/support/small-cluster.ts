@@ -1,7 +1,6 @@
 // A leader's loops with the real store and workers on virtual time. Entries take 2 ms to be applied, and containers behave as the image's
 // name says. There is no Raft and no network, but the leader may change at any moment.
 
-import { setMaxListeners } from 'node:events'
 import { HOLD_MAX_MS } from '../../../src/api/data-plane.ts'
 import { closedPorts } from '../../../src/api/listening.ts'
 import { isUnknown } from '../../../src/api/object-facts.ts'
@@ -9,22 +8,19 @@ import type { Cluster, Node, Service, Task, TaskStatus } from '../../../src/api/
 import type { TaskCause } from '../../../src/api/observe/task-cause.ts'
 import { compareTaskStates, isTerminal, type ServiceSpec, type TaskState } from '../../../src/api/spec.ts'
 import { CodedError } from '../../../src/lib/errors.ts'
-import { silentLog } from '../../../src/lib/log.ts'
 import { SeededRandom } from '../../../src/lib/random.ts'
 import { AwakeClock } from '../../../src/lib/time/awake-clock.ts'
 import { formatTime } from '../../../src/lib/time/clock.ts'
 import { createControlLoops } from '../../../src/manager/control-loops.ts'
 import type { KeyedLoop } from '../../../src/manager/loop/keyed-loop.ts'
 import { OWN_FEATURE_LEVEL } from '../../../src/manager/store/own-level.ts'
-import { Store } from '../../../src/manager/store/store.ts'
 import type { StoreEvent, Transaction } from '../../../src/manager/store/types.ts'
 import { withLiveSpecs } from '../../../src/manager/tasks/live-specs.ts'
 import type { ObservedContainer } from '../../../src/worker/executor.ts'
 import { listenWait } from '../../../src/worker/tasks/listen-wait.ts'
-import { StallingClock } from '../../sim/world/stalling-clock.ts'
-import { VirtualClock } from '../../sim/world/virtual-clock.ts'
 import { aCluster, aNode, aService } from '../../support/objects.ts'
-import { SmallLog } from './small-log.ts'
+import { LeaderLoops } from './leader-loops.ts'
+import { SmallLeader } from './small-leader.ts'
 
 /**
  * The behaviour of containers, by image: `ok`, `ok:start=300` (ms until RUNNING), `crash=500` (fails this long after RUNNING), `exit=500`
@@ -36,23 +32,18 @@ function behaviourOf(image: string): Readonly<Record<string, number>> {
   return Object.fromEntries(parts.map(([name = '', value]) => [name, value === undefined ? 1 : Number(value)]))
 }
 
-export class SmallCluster {
-  readonly clock = new VirtualClock()
-  /** the leader's clock */
-  readonly machine = new StallingClock(this.clock)
+export class SmallCluster extends SmallLeader {
   /** Noticing stalls takes four timers a second, which tests that pass days cannot afford. */
   #awake: AwakeClock | undefined
-  readonly store = new Store()
-  readonly log: SmallLog
   readonly events: StoreEvent[] = []
   /** how far the workers' clocks are ahead */
   workersAheadMs = 0
   /** whether workers name the containers of tasks, which the API needs for their logs */
   namesContainers = false
   readonly #random: SeededRandom
-  #leadership = new AbortController()
-  #loops: readonly KeyedLoop[] = []
-  #running: Promise<unknown> = Promise.resolve()
+  readonly #loops = new LeaderLoops(() =>
+    createControlLoops({ ...this.context(this.#random.fork()), clock: this.#awake ?? this.clock }),
+  )
   readonly #failing = new Set<string>()
   /** Tasks that are assigned to these nodes are rejected. */
   readonly rejecting = new Set<string>()
@@ -63,8 +54,9 @@ export class SmallCluster {
   readonly #steps = new Map<string, string>()
 
   constructor(seed = 1) {
-    this.#random = new SeededRandom(seed)
-    this.log = new SmallLog(this.store, this.clock, this.#random.fork())
+    const random = new SeededRandom(seed)
+    super(random.fork())
+    this.#random = random
     this.store.subscribe((events) => {
       this.events.push(...events)
       for (const event of events) if (event.new?.kind === 'task') this.#work(event.new)
@@ -89,35 +81,18 @@ export class SmallCluster {
   }
 
   get loops(): readonly KeyedLoop[] {
-    return this.#loops
+    return this.#loops.current
   }
 
   /** A new leader takes over; the old one's open proposals are lost or applied. */
   elect(): void {
-    this.#leadership.abort()
+    void this.#loops.stop()
     this.log.newTerm()
-    this.#leadership = new AbortController()
-    setMaxListeners(0, this.#leadership.signal) // every loop listens to it
-    this.#loops = createControlLoops({
-      view: this.store,
-      subscribe: (listener) => this.store.subscribe(listener),
-      proposer: this.log,
-      clock: this.#awake ?? this.clock,
-      random: this.#random.fork(),
-      log: silentLog,
-    })
-    const { signal } = this.#leadership
-    this.#running = Promise.all([this.#running, ...this.#loops.map((loop) => loop.run({ signal }))])
+    this.#loops.elect()
   }
 
   async stop(): Promise<void> {
-    this.#leadership.abort()
-    await this.clock.wait(this.#running, 10_000, 'the end of the loops')
-  }
-
-  /** Proposes like the API. */
-  write(transaction: Transaction): Promise<number> {
-    return this.clock.wait(this.log.propose(transaction), 1_000, 'a write')
+    await this.clock.wait(this.#loops.stop(), 10_000, 'the end of the loops')
   }
 
   addNode(id: string, over: Partial<Node> = {}): Promise<number> {

@@ -18,6 +18,8 @@ export class SmallLog implements Proposer {
   #term = 0
   #index = 0
   refused = 0
+  /** while set, proposals fail with this error */
+  failure: CodedError | undefined
 
   constructor(store: Store, clock: VirtualClock, random: SeededRandom) {
     this.store = store
@@ -40,6 +42,10 @@ export class SmallLog implements Proposer {
     const bytes = encodeTransaction(transaction)
     return new Promise((resolve, reject) => {
       this.#clock.setTimer(ENTRY_MS, () => {
+        if (this.failure) {
+          reject(this.failure)
+          return
+        }
         const dethroned = term !== this.#term
         if (dethroned && this.#random.below(2) === 0) {
           reject(new CodedError('PROPOSAL_UNKNOWN', 'the leader changed'))
