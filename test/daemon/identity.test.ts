@@ -13,34 +13,19 @@ import { CurrentIdentity, certificateOf, type Identity } from '../../src/daemon/
 import { IdentityFile } from '../../src/daemon/identity/identity-file.ts'
 import { joinCluster } from '../../src/daemon/identity/join-cluster.ts'
 import { CertificateRenewer, renewalTimeMs } from '../../src/daemon/identity/renewal.ts'
-import { serveCaOn } from '../../src/daemon/identity/serve-ca.ts'
 import { createKey, createRequest, readRequest } from '../../src/lib/crypto/x509.ts'
-import { CodedError } from '../../src/lib/errors.ts'
-import { createLog, silentLog } from '../../src/lib/log.ts'
+import { silentLog } from '../../src/lib/log.ts'
 import type { CloseInfo, Connection } from '../../src/lib/net/connection.ts'
 import { LEADER_NAME } from '../../src/lib/net/tls.ts'
 import { PeerClient, type PeerRequest, readBody, requestOverTls } from '../../src/lib/net/tls-request.ts'
 import { WsDialer } from '../../src/lib/net/ws-connection.ts'
 import { createNodeCertificate, createRootCa } from '../../src/lib/net/x509-node.ts'
-import { SystemRandom } from '../../src/lib/random.ts'
-import { type Clock, SystemClock, type Timer } from '../../src/lib/time/clock.ts'
-import { authorizeNode } from '../../src/manager/ca/authorize.ts'
-import { askCa, forwardIssue } from '../../src/manager/ca/ca-routes.ts'
-import { CertificateAuthority } from '../../src/manager/ca/certificate-authority.ts'
-import { createCluster, createFirstNode } from '../../src/manager/ca/create-cluster.ts'
+import type { Clock, Timer } from '../../src/lib/time/clock.ts'
+import { askCa } from '../../src/manager/ca/ca-routes.ts'
 import { parseIssueReply } from '../../src/manager/ca/issue-request.ts'
-import { Store } from '../../src/manager/store/store.ts'
-import { StoreMachine } from '../../src/manager/store/store-machine.ts'
-import { StoreProposer } from '../../src/manager/store/store-proposer.ts'
 import { makeJoinToken, rootDigest } from '../../src/manager/trust/join-token.ts'
 import { TestAuthority } from '../support/credentials.ts'
-import { noExternalCa } from '../support/no-external-ca.ts'
-
-const random = new SystemRandom()
-const systemClock = new SystemClock()
-const TIMEOUT_MS = 10_000
-
-type Teardown = Pick<typeof t, 'teardown'>
+import { joinAsManager, joinWith, random, startCaManager, systemClock, TIMEOUT_MS } from './support/ca-manager.ts'
 
 const directory = mkdtempSync(join(tmpdir(), 'identity-'))
 t.teardown(() => rmSync(directory, { recursive: true }))
@@ -69,97 +54,6 @@ class ManualClock implements Clock {
     this.#nowMs += durationMs
     for (const timer of [...this.#timers]) if (timer.atMs <= this.#nowMs && this.#timers.delete(timer)) timer.fire()
   }
-}
-
-interface TestManager {
-  readonly address: string
-  readonly port: ControlPort
-  readonly store: Store
-  readonly proposer: StoreProposer
-  readonly authority: CertificateAuthority
-  readonly identity: CurrentIdentity
-  readonly tokens: { readonly worker: string; readonly manager: string }
-  readonly logged: () => string
-}
-
-/** A manager with its control port and a real store, without Raft. */
-async function startManager(
-  t: Teardown,
-  options: { readonly clock?: Clock; readonly certExpiryMs?: number; readonly leader?: TestManager } = {},
-): Promise<TestManager> {
-  const { clock = systemClock, certExpiryMs = 3_600_000, leader } = options
-  const store = leader?.store ?? new Store()
-  const machine = new StoreMachine({ store, log: silentLog })
-  const propose = async (data: Uint8Array) => machine.apply({ index: store.index + 1, data })
-  const proposer = new StoreProposer({
-    propose,
-    cluster: () => store.cluster(),
-    takeCheckpoint: () => undefined,
-    clock,
-  })
-  let lines = ''
-  const destination = { write: (line: string) => (lines += line) } as unknown as NodeJS.WritableStream
-  const log = createLog({ level: 'debug', destination })
-  const identity = new CurrentIdentity(leader ? await joinAsManager(leader) : await found())
-
-  async function found(): Promise<Identity> {
-    const spec = { CAConfig: { NodeCertExpiry: certExpiryMs * 1e6 } }
-    const cluster = createCluster({ wallMs: clock.wallMs(), random, featureLevel: 1, spec })
-    const keyPem = createKey()
-    const { node, certPem } = createFirstNode({
-      cluster,
-      requestPem: createRequest({ keyPem, subject: { commonName: 'first' } }),
-      availability: 'active',
-      manager: { raftId: 'r1', address: '127.0.0.1:2377', featureLevel: 1 },
-      address: '127.0.0.1',
-      wallMs: clock.wallMs(),
-      random,
-    })
-    await proposer.propose([
-      { kind: 'create', object: cluster },
-      { kind: 'create', object: node },
-    ])
-    return { clusterId: cluster.id, nodeId: node.id, certPem, keyPem, rootsPem: [cluster.rootCa.certPem] }
-  }
-
-  const client = new PeerClient({ credentials: identity.credentials, clock })
-  const authority = new CertificateAuthority({
-    view: store,
-    proposer,
-    isLeader: () => leader === undefined,
-    forwardToLeader: (request) => {
-      if (!leader) throw new CodedError('NO_LEADER', 'The swarm does not have a leader.', { retryable: true })
-      const target = { address: leader.address, nodeId: leader.identity.value.nodeId }
-      return forwardIssue((exchange) => client.request(target, exchange), request, { timeoutMs: TIMEOUT_MS })
-    },
-    external: noExternalCa,
-    clock,
-    random,
-    log,
-  })
-  const port = new ControlPort({
-    credentials: identity.value,
-    authorize: (peer, access) => authorizeNode(store, peer, access, true),
-    clock,
-    log,
-  })
-  identity.subscribe((renewed) => port.renew(renewed))
-  serveCaOn(port, authority, log)
-  const { port: number } = await port.listen({ host: '127.0.0.1', port: 0 })
-  t.teardown(async () => {
-    client.close()
-    await port.close()
-  })
-  const tokens = store.cluster()!.rootCa.joinTokens
-  return { address: `127.0.0.1:${number}`, port, store, proposer, authority, identity, tokens, logged: () => lines }
-}
-
-async function joinAsManager(leader: TestManager): Promise<Identity> {
-  return (await joinWith(leader.tokens.manager, leader.address)).identity
-}
-
-function joinWith(token: string, ...addresses: readonly string[]) {
-  return joinCluster({ addresses, token, clock: systemClock, random, timeoutMs: TIMEOUT_MS })
 }
 
 function dial(address: string, identity: Identity, path: string): Promise<Connection> {
@@ -197,8 +91,8 @@ class Caller {
 }
 
 t.test('a machine joins with a token, through the leader or a follower, and can connect then', async (t) => {
-  const leader = await startManager(t)
-  const follower = await startManager(t, { leader })
+  const leader = await startCaManager(t)
+  const follower = await startCaManager(t, { leader })
   for (const manager of [leader, follower]) {
     const joined = await joinWith(leader.tokens.worker, manager.address)
     t.equal(joined.role, 'worker')
@@ -216,8 +110,8 @@ t.test('a machine joins with a token, through the leader or a follower, and can 
 })
 
 t.test('an invalid join is refused with a reason and creates no node', async (t) => {
-  const manager = await startManager(t)
-  const other = await startManager(t)
+  const manager = await startCaManager(t)
+  const other = await startCaManager(t)
   await t.rejects(joinWith('SWMTKN-1-nonsense', manager.address), {
     code: 'INVALID_JOIN_TOKEN',
     message: 'invalid join token',
@@ -240,7 +134,7 @@ t.test('an invalid join is refused with a reason and creates no node', async (t)
 })
 
 t.test('a join whose answer came too late is repeated and gives the same node', async (t) => {
-  const manager = await startManager(t)
+  const manager = await startCaManager(t)
   /** Delays between attempts pass at once; the time limit of an attempt is advanced explicitly. */
   class AttemptsClock extends ManualClock {
     override setTimer(delayMs: number, fire: () => void): Timer {
@@ -267,7 +161,7 @@ t.test('a join whose answer came too late is repeated and gives the same node', 
 })
 
 t.test('a man in the middle that has the root certificate but not its key gets no token', async (t) => {
-  const manager = await startManager(t)
+  const manager = await startCaManager(t)
   const impostor = new TestAuthority().credentials({ role: 'manager' })
   const port = new ControlPort({
     credentials: impostor,
@@ -290,7 +184,7 @@ t.test('a man in the middle that has the root certificate but not its key gets n
 })
 
 t.test('every path requires its role, and the refused side learns the reason', async (t) => {
-  const manager = await startManager(t)
+  const manager = await startCaManager(t)
   const { port, address, store, proposer } = manager
   port.onConnection('/raft', 'raft', echo)
   port.onConnection('/session', 'node', echo)
@@ -316,7 +210,7 @@ t.test('every path requires its role, and the refused side learns the reason', a
 })
 
 t.test('removal and demotion close the node’s connections and no others', async (t) => {
-  const manager = await startManager(t)
+  const manager = await startCaManager(t)
   const { port, address, store, proposer } = manager
   port.onConnection('/raft', 'raft', echo)
   port.onConnection('/session', 'node', echo)
@@ -339,7 +233,7 @@ t.test('removal and demotion close the node’s connections and no others', asyn
 })
 
 t.test('requests with streams and upgrades work; demotion ends the manager’s open request', async (t) => {
-  const manager = await startManager(t)
+  const manager = await startCaManager(t)
   const { port, address, store, proposer } = manager
   port.onRequest('/v1/', 'manager', {
     request: (message, response, client) => {
@@ -388,7 +282,7 @@ t.test('requests with streams and upgrades work; demotion ends the manager’s o
 })
 
 t.test('the error for a used port contains the port', async (t) => {
-  const { address, identity } = await startManager(t)
+  const { address, identity } = await startCaManager(t)
   const port = new ControlPort({
     credentials: identity.value,
     authorize: () => undefined,
@@ -472,7 +366,7 @@ t.test('renewal happens after 50 to 80 % of a certificate’s life', async (t) =
 t.test('certificates with a life of two minutes are renewed repeatedly during one connection', async (t) => {
   // OpenSSL's clock stays behind this one, within the hour before the certificate's issue.
   const clock = new ManualClock()
-  const manager = await startManager(t, { clock, certExpiryMs: 120_000 })
+  const manager = await startCaManager(t, { clock, certExpiryMs: 120_000 })
   manager.port.onConnection('/session', 'node', echo)
   const { identity: first } = await joinWith(manager.tokens.worker, manager.address)
   const worker = new CurrentIdentity(first)
@@ -543,7 +437,7 @@ t.test('certificates with a life of two minutes are renewed repeatedly during on
 })
 
 t.test('an expired certificate gets its node a new one, and nothing else', async (t) => {
-  const manager = await startManager(t)
+  const manager = await startCaManager(t)
   manager.port.onConnection('/session', 'node', echo)
   const { identity } = await joinWith(manager.tokens.worker, manager.address)
   const issue = async (
@@ -586,7 +480,7 @@ t.test('an expired certificate gets its node a new one, and nothing else', async
 })
 
 t.test('a manager whose certificate has expired renews it by itself, since the others refuse it', async (t) => {
-  const manager = await startManager(t)
+  const manager = await startCaManager(t)
   const { rootCa } = manager.store.cluster()!
   const { nodeId, clusterId } = manager.identity.value
   const keyPem = createKey()
@@ -617,7 +511,7 @@ t.test('a manager whose certificate has expired renews it by itself, since the o
 })
 
 t.test('a changed role is renewed at once; an expired certificate is logged with the remedy', async (t) => {
-  const manager = await startManager(t)
+  const manager = await startCaManager(t)
   const { identity } = await joinWith(manager.tokens.worker, manager.address)
   const node = manager.store.get('node', identity.nodeId)!
   const promoted = { ...node, role: 'manager' } as const
@@ -673,7 +567,7 @@ function misdated(identity: Identity, root: { certPem: string; keyPem: string },
 }
 
 t.test('a certificate from the future opens no session, and gets its node a new one', async (t) => {
-  const manager = await startManager(t)
+  const manager = await startCaManager(t)
   manager.port.onConnection('/session', 'node', echo)
   const { identity } = await joinWith(manager.tokens.worker, manager.address)
   const future = misdated(identity, manager.store.cluster()!.rootCa, YEAR_MS)
@@ -691,7 +585,7 @@ t.test('a certificate from the future opens no session, and gets its node a new 
 })
 
 t.test('a node that refuses a manager for its dates, or is refused, still tells its time', async (t) => {
-  const manager = await startManager(t)
+  const manager = await startCaManager(t)
   manager.port.onConnection('/session', 'node', echo)
   const { identity } = await joinWith(manager.tokens.worker, manager.address)
   const { rootCa } = manager.store.cluster()!
