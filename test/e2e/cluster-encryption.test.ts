@@ -8,7 +8,7 @@ import t, { type Test } from 'tap'
 import type { LabHost } from '../../lab/lab-host.ts'
 import type { EncryptionJson } from '../../src/api/cluster-encryption.ts'
 import { ownLab } from '../soak/own-lab.ts'
-import { IS_SOAK, soakTest } from '../support/soak.ts'
+import { IS_SOAK, soakTest, variants } from '../support/soak.ts'
 import { captured } from './support/capture.ts'
 import { bareLab, leaveAll } from './support/fresh-cluster.ts'
 import { addressesOf, pings } from './support/inside.ts'
@@ -80,7 +80,7 @@ t.test('no program on a node can send frames into an encrypted overlay', async (
   const bytes = 1200
   const wireguard = /100\.97\.[\d.]+/.exec(await shell(n2, 'ip -4 address show swc-wg0a'))?.[0] ?? ''
   const broadcast = n2.address.replace(/\d+$/, '255')
-  for (const [network, port, ways] of [
+  for (const [network, port, ways] of variants([
     [
       'sealed',
       5789,
@@ -102,7 +102,7 @@ t.test('no program on a node can send frames into an encrypted overlay', async (
         [n1, broadcast],
       ],
     ],
-  ] as const) {
+  ])) {
     if (network === 'plain') await switchTo('on')
     const [from, to] = await net.tasks(network)
     const vni = Number(/vxlanid_list": "(\d+)/.exec(await net.swarmctl(`network inspect ${network}`))?.[1])
@@ -124,8 +124,8 @@ t.test('no program on a node can send frames into an encrypted overlay', async (
       const who = sender === 'container' ? 'a plain container' : `a user of ${sender.name}`
       t.ok((await received()) - before < bytes / 2, `${who} to ${target}:${port}`)
     }
+    if (network === 'plain') await switchTo('off')
   }
-  await switchTo('off')
 })
 
 soakTest('a closed port holds the change and is named, and traffic goes on', async (t) => {

@@ -96,7 +96,8 @@ async function sharesNames(t: Test, server: LabHost, others: readonly LabHost[],
   for (const one of [user, ...neighbours]) t.equal(await one.type(`docker ${inspect}`), all('bridge'))
 }
 
-quickTest("Compose's networks and the project's do not block each other", options(), async (t) => {
+soakTest("Compose's networks and the project's do not block each other", options(), async (t) => {
+  await leaveAll(lab)
   await form('manager', 'worker')
   await sharesNames(t, n1, [n2], 'engine')
 })

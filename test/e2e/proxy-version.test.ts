@@ -8,7 +8,7 @@ import { TABLE_FOLDER } from '../../src/worker/proxy/caddy-lookup.ts'
 import { labelSites } from '../support/label-sites.ts'
 import { enterOwnNetwork } from '../support/own-network.ts'
 import { ask, isOldCaddy, realProxy } from '../support/real-proxy.ts'
-import { soakTest } from '../support/soak.ts'
+import { soakTest, variants } from '../support/soak.ts'
 
 enterOwnNetwork()
 t.setTimeout(300_000)
@@ -16,7 +16,7 @@ const HTTP = 'io.swarmctl.http'
 const caddy = findServer('caddy')
 const current = { skip: isOldCaddy() && 'Caddy 2.6 has no table, and sets no attributes of a cookie' }
 
-for (const hasTable of [true, false])
+for (const hasTable of variants([true, false]))
   t.test(
     `only challenges for the cluster's own hosts are answered, ${hasTable ? 'with' : 'without'} a table`,
     async (t) => {
