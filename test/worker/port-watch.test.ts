@@ -11,9 +11,9 @@ const MINUTE_MS = 60_000
 
 function watched(given: Partial<Task> = {}, ports = [80], state: TaskStatus['state'] = 'running') {
   const clock = new VirtualClock()
-  const program = { ports, looks: 0 }
+  const program = { ports, connections: 0, looks: 0 }
   const executor = {
-    socketCount: () => program.ports.length,
+    socketCount: () => program.ports.length + program.connections,
     listeningPorts: async () => {
       program.looks++
       return { ports: program.ports, isOnLoopback: false }
@@ -105,4 +105,28 @@ t.test('a successor says when its start has stopped being quick', async (t) => {
   t.equal(watch.facts.quickPorts, undefined)
   await clock.advance(100)
   t.strictSame(watch.facts.quickPorts, [])
+})
+
+const ON_OVERLAY = { attachments: [{} as Task['attachments'][number]] }
+
+t.test('a new task on an overlay that opens no socket has its ports read six times in 11 s', async (t) => {
+  const { clock, program, watch } = watched(ON_OVERLAY, [], 'starting')
+  watch.hurry()
+  await clock.advance(11_000)
+  t.equal(program.looks, 6)
+})
+
+t.test('its first port counts as quick, even if a connection closes as the port opens', async (t) => {
+  for (const [connections, listensMs, seenMs] of [
+    [0, 4_100, 4_500],
+    [1, 2_100, 4_000],
+    [1, 9_900, 10_000],
+  ] as const) {
+    const { clock, program, watch } = watched(ON_OVERLAY, [], 'starting')
+    program.connections = connections
+    watch.hurry()
+    clock.setTimer(listensMs, () => Object.assign(program, { ports: [80], connections: 0 }))
+    await clock.advance(seenMs)
+    t.same(watch.facts.quickPorts, [80])
+  }
 })

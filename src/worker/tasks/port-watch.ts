@@ -28,7 +28,7 @@ const PACE = {
 }
 /**
  * For this long after the watch begins, every poll reads the ports, even if the number of sockets is unchanged: a starting program may
- * replace one listener by another.
+ * replace one listener by another. The frequent polls of `PACE.opening` do so only when the task's age has doubled, and at HOLD_MAX_MS.
  */
 const SETUP_MS = 60_000
 /** A program that listens within this time causes no report before the one that it runs. */
@@ -164,7 +164,9 @@ export class PortWatch {
   #isUnchanged(sockets: number | undefined, nowMs: number): boolean {
     const last = this.#lastLook
     if (this.isWaiting || this.#missed.length > 0 || sockets === undefined || sockets !== last?.sockets) return false
-    return last.atMs - this.#sinceMs >= SETUP_MS && nowMs - last.atMs < PACE.running.mostMs
+    const readAtAgeMs = last.atMs - this.#sinceMs
+    if (this.#pace === PACE.opening) return this.#quickForMs > 0 && nowMs - last.atMs < readAtAgeMs
+    return readAtAgeMs >= SETUP_MS && nowMs - last.atMs < PACE.running.mostMs
   }
 
   #lookLater(): void {
