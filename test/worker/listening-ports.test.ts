@@ -1,8 +1,9 @@
 // The ports of a real process, from the kernel's tables. It shares this test's network, as a container on the network host does.
 
-import { spawn } from 'node:child_process'
+import { execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { createServer } from 'node:net'
+import { open } from 'node:fs/promises'
+import { type AddressInfo, createServer } from 'node:net'
 import t from 'tap'
 import { listeningPorts, socketCount } from '../../src/worker/docker/container-processes.ts'
 
@@ -61,4 +62,22 @@ t.test('the name server in every container is not the program', async (t) => {
   })
   t.same(await listeningPorts({ pid: 1, containerId: '' }, proc), { ports: [], isOnLoopback: false })
   t.same(await listeningPorts({ pid: 2, containerId: '' }, proc), { ports: [], isOnLoopback: true })
+})
+
+t.test('listeners that fill several pages of the table are all found', async (t) => {
+  const servers = Array.from({ length: 120 }, (_, at) => createServer().listen(0, at % 2 ? '0.0.0.0' : undefined))
+  for (const server of servers) t.teardown(() => server.close())
+  await Promise.all(servers.map((server) => once(server, 'listening')))
+  const ports = servers.map((server) => (server.address() as AddressInfo).port).sort((a, b) => a - b)
+  t.same((await listeningPorts({ pid: process.pid, containerId: '' }))?.ports, ports)
+})
+
+t.test('a short table takes one read', async (t) => {
+  const proc = t.testdir({ 1: { cgroup: '', net: { sockstat: 'TCP: inuse 1\n' } } })
+  // A second read of this pipe would never return.
+  execFileSync('mkfifo', [`${proc}/1/net/tcp`])
+  const table = await open(`${proc}/1/net/tcp`, 'r+')
+  t.teardown(() => table.close())
+  await table.write('sl\n0: 0B00007F:0050 00000000:0000 0A 0 0 0 0 0 1\n')
+  t.same(await listeningPorts({ pid: 1, containerId: '' }, proc), { ports: [], isOnLoopback: false })
 })

@@ -1,8 +1,8 @@
 // Finds out from /proc whether a container runs, and on which TCP ports it accepts connections from outside. This also works while the
 // engine is down. The ports come from the kernel's socket table, so the container's program notices no connection.
 
-import { createReadStream, existsSync, readFileSync } from 'node:fs'
-import { readdir, readFile, readlink } from 'node:fs/promises'
+import { existsSync, readFileSync } from 'node:fs'
+import { open, readdir, readFile, readlink } from 'node:fs/promises'
 import type { Listeners, ObservedContainer } from '../executor.ts'
 import { lines } from './engine-client.ts'
 
@@ -94,8 +94,7 @@ function socketsIn(proc: string, pid: number, table: Table): number {
 
 async function listeners(proc: string, pid: number, table: Table): Promise<readonly Listener[]> {
   const found: Listener[] = []
-  const file = createReadStream(`${proc}/${pid}/net/${table}`, { highWaterMark: PAGE_BYTES })
-  for await (const line of lines(file)) {
+  for await (const line of lines(pagesOf(`${proc}/${pid}/net/${table}`))) {
     const [number, local = '', , state, , , , , , inode = ''] = line.trim().split(/\s+/)
     if (number === 'sl') continue
     // The listeners come first, and a busy server has thousands of connections after them.
@@ -105,6 +104,23 @@ async function listeners(proc: string, pid: number, table: Table): Promise<reado
       found.push({ port: Number.parseInt(port, 16), inode, isLoopback: LOOPBACK.test(address) })
   }
   return found
+}
+
+/**
+ * Reads a socket table. The kernel fills each page with as many lines as fit, so a half-empty page is the last. Reading on to the end of
+ * the file would make the kernel search all connections of the machine a second time.
+ */
+async function* pagesOf(path: string): AsyncIterable<Uint8Array> {
+  const file = await open(path)
+  try {
+    for (;;) {
+      const { buffer, bytesRead } = await file.read({ buffer: Buffer.alloc(PAGE_BYTES) })
+      yield buffer.subarray(0, bytesRead)
+      if (bytesRead < PAGE_BYTES / 2) return
+    }
+  } finally {
+    await file.close()
+  }
 }
 
 /** Whether the container is on the host's network. Its socket table then lists the sockets of the whole machine. */

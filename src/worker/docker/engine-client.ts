@@ -135,11 +135,11 @@ const LINE_CHARS_MAX = 1024 * 1024
  * Splits a stream into its non-empty lines. The engine streams events and progress as one JSON object per line.
  * @throws {CodedError} LINE_TOO_LONG, or the error of the stream
  */
-export async function* lines(body: Readable): AsyncIterable<string> {
+export async function* lines(body: AsyncIterable<Uint8Array>): AsyncIterable<string> {
   const decoder = new TextDecoder()
   let rest = ''
   for await (const chunk of body) {
-    rest += decoder.decode(chunk as Uint8Array, { stream: true })
+    rest += decoder.decode(chunk, { stream: true })
     const complete = rest.split('\n')
     rest = complete.pop() ?? ''
     for (const line of complete) if (line.trim() !== '') yield line
