@@ -1,7 +1,7 @@
 // Completes the setup of a container on cluster networks: redirects the container's DNS queries from 127.0.0.11 to our name server, renames
 // its links, and corrects the lines for its own host name in its /etc/hosts.
 
-import { statfsSync } from 'node:fs'
+import { existsSync, statfsSync } from 'node:fs'
 import { completeRanges } from '../../api/node-ranges.ts'
 import { withinTime } from '../../lib/async/within-time.ts'
 import { errorMessage } from '../../lib/errors.ts'
@@ -242,7 +242,8 @@ export class ContainerSetup {
 
 function hasNamespace(sandbox: string): boolean {
   try {
-    return statfsSync(sandbox).type === NSFS
+    // Most polls find no file, and an exception costs far more than the system call.
+    return existsSync(sandbox) && statfsSync(sandbox).type === NSFS
   } catch {
     return false
   }
