@@ -12,7 +12,7 @@ import { type Clock, SystemClock, sleep } from '../lib/time/clock.ts'
 import { VERSION } from '../lib/version.ts'
 import { CONTROL_FILE } from '../overlay/control/control-protocol.ts'
 import { NetClient } from '../overlay/control/net-client.ts'
-import { buildOf } from '../overlay/process/build-of.ts'
+import { cachedBuildOf } from '../overlay/process/build-of.ts'
 import { hostRoutes } from '../overlay/report/host-facts.ts'
 import { RoleSockets } from '../worker/docker/role-sockets.ts'
 import { TaskSocket } from '../worker/docker/task-socket.ts'
@@ -283,7 +283,7 @@ function newDataPlane(options: DaemonOptions, clock: Clock, log: Log): NetClient
     socketPath: join(runDirectory, CONTROL_FILE),
     stateDirectory: netProcess.stateDirectory,
     program,
-    build: () => buildOf(program),
+    build: cachedBuildOf(program),
     start: netStarter(netProcess),
     remove: () => removeNetProcess(netProcess),
     clock,

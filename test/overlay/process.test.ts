@@ -2,7 +2,7 @@
 
 import { execFileSync, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { appendFileSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { appendFileSync, mkdtempSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { createServer, type Socket } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -15,6 +15,7 @@ import type { VersionAnswer } from '../../src/overlay/control/control-protocol.t
 import { NetClient } from '../../src/overlay/control/net-client.ts'
 import { createMethodServer } from '../../src/overlay/driver/http-methods.ts'
 import type { Answer } from '../../src/overlay/driver/network-driver.ts'
+import { buildOf, cachedBuildOf } from '../../src/overlay/process/build-of.ts'
 import { Holder } from '../../src/overlay/process/holder.ts'
 import type { FromServer } from '../../src/overlay/process/holder-protocol.ts'
 import { stateLockPath } from '../../src/overlay/process/instance.ts'
@@ -432,6 +433,18 @@ t.test('sockets of systemd are taken by name, and only by the process for which 
   t.same(Object.fromEntries(inheritedSockets(env, 7)), { plugin: 3, control: 4 })
   t.equal(inheritedSockets(env, 8).size, 0)
   t.equal(inheritedSockets({}, 7).size, 0)
+})
+
+t.test('the program is hashed once, and again when an upgrade has replaced it', async (t) => {
+  const folder = t.testdir({ program: 'a'.repeat(1e6), next: 'b'.repeat(1e6) })
+  const program = join(folder, 'program')
+  const bytesRead = (): number => Number(/rchar: (\d+)/.exec(readFileSync('/proc/self/io', 'utf8'))?.[1])
+  const build = cachedBuildOf(program)
+  const [first, before] = [await build(), bytesRead()]
+  t.equal(await build(), first)
+  t.ok(bytesRead() - before < 1e6)
+  renameSync(join(folder, 'next'), program)
+  t.equal(await build(), await buildOf(program))
 })
 
 t.test('unknown flags and commands are refused', async (t) => {

@@ -2,7 +2,7 @@
 // swarmd-net of another build.
 
 import { createHash } from 'node:crypto'
-import { readFile } from 'node:fs/promises'
+import { readFile, stat } from 'node:fs/promises'
 
 const LENGTH = 16
 
@@ -15,4 +15,15 @@ export async function buildOf(program: string): Promise<string> {
     .update(await readFile(program))
     .digest('hex')
     .slice(0, LENGTH)
+}
+
+/** Returns a `buildOf` that reads the file again only after it has changed. swarmd asks before each call to swarmd-net. */
+export function cachedBuildOf(program: string): () => Promise<string> {
+  let last = { stamp: '', build: '' }
+  return async () => {
+    const { ino, size, ctimeMs } = await stat(program)
+    const stamp = `${ino} ${size} ${ctimeMs}`
+    if (stamp !== last.stamp) last = { stamp, build: await buildOf(program) }
+    return last.build
+  }
 }
