@@ -229,6 +229,13 @@ quickTest('with the table', withTable, async (t) => {
     }
   })
 
+  await t.test('the proxy asks only for IPv4 addresses, also while a service has no task', async (t) => {
+    await serve({ one: route('a.test'), none: route('b.test', { timeout: '1s' }) })
+    t.equal(await taskOf('https://a.test'), 'one.1')
+    t.has(await ask('https://b.test'), { status: 503 })
+    t.same([...new Set(tasks.questions)], ['A'])
+  })
+
   await t.test('a renewed certificate serves at once, also for a name that a wildcard covers', async (t) => {
     const { sites } = labelSites({ one: route('a.w.test,*.w.test') })
     await load(sites)

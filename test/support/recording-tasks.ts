@@ -40,6 +40,8 @@ export class RecordingTasks {
   readonly received: Received[] = []
   /** the answers of the name server, by the id of a service */
   readonly addresses = new Map<string, readonly string[]>()
+  /** the type of each question to the name server */
+  readonly questions: string[] = []
   readonly #tasks: RecordingTask[] = []
   readonly #names = createSocket('udp4')
   #count = 0
@@ -83,6 +85,7 @@ export class RecordingTasks {
   #answer(message: Buffer): Buffer {
     const { id = 0, questions = [] } = dnsPacket.decode(message)
     const { name = '', type } = questions[0] ?? {}
+    this.questions.push(String(type))
     const addresses = this.addresses.get(name.replace(BACKEND_SUFFIX, '')) ?? []
     return dnsPacket.encode({
       type: 'response',

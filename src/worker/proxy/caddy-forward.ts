@@ -97,7 +97,7 @@ export function forward(to: Backend, dialect: Dialect, { changes, isLastServer }
   const first = reverseProxy(backend, dialect, isLastServer ? POOLED : UNPOOLED, '1ns')
   const tryFor = (mostMs: number): object =>
     reverseProxy(backend, dialect, UNPOOLED, `${Math.min(backend.timeoutMs ?? mostMs, mostMs)}ms`)
-  const later = onError(holdQuestion(backend), 'held', '^dial ', tryFor(HOLD_MAX_MS), tryFor(RETRY_MS))
+  const later = onError(holdQuestion(backend, dialect), 'held', '^dial ', tryFor(HOLD_MAX_MS), tryFor(RETRY_MS))
   const fail = { handler: 'error', status_code: '{http.error.status_code}', error: '{http.error.message}' }
   return [onError(first, 'unsent', NOT_CONNECTED, later, fail)]
 }
@@ -112,15 +112,10 @@ function onError(attempt: object, name: string, regex: string, matched: object, 
  * Asks the node's name server whether the service's connections are held, since a reload for each hold would disturb all routes. The
  * handler always fails: with a refused dial if the name resolves, because nothing can listen on port 0, and else for lack of upstreams.
  */
-function holdQuestion({ serviceId }: Backend): object {
+function holdQuestion({ serviceId }: Backend, dialect: Dialect): object {
   return {
     handler: 'reverse_proxy',
-    dynamic_upstreams: {
-      source: 'a',
-      name: `${HELD_PREFIX}${serviceId}${BACKEND_SUFFIX}.`,
-      port: '0',
-      refresh: '100ms',
-    },
+    dynamic_upstreams: upstreamsNamed(`${HELD_PREFIX}${serviceId}`, 0, dialect),
     load_balancing: { try_duration: '1ns', retry_match: ONLY_UNSENT },
   }
 }
@@ -148,7 +143,7 @@ function reverseProxy(
   const host = hidesHost ? '{http.reverse_proxy.upstream.hostport}' : tls && '{http.request.hostport}'
   return {
     handler: 'reverse_proxy',
-    dynamic_upstreams: { source: 'a', name: `${serviceId}${BACKEND_SUFFIX}.`, port: String(port), refresh: '100ms' },
+    dynamic_upstreams: upstreamsNamed(serviceId, port, dialect),
     load_balancing: {
       selection_policy: selectionPolicy(backend),
       try_duration: tryDuration,
@@ -177,6 +172,12 @@ function reverseProxy(
     flush_interval: '100ms',
     stream_close_delay: dialect === 'current' ? '876000h' : undefined,
   }
+}
+
+/** Back ends have only IPv4 addresses (see `backendAddress`), whatever their own networks have. Caddy 2.6 always asks for both families. */
+function upstreamsNamed(name: string, port: number, dialect: Dialect): object {
+  const versions = dialect === 'current' ? { ipv4: true, ipv6: false } : undefined
+  return { source: 'a', name: `${name}${BACKEND_SUFFIX}.`, port: String(port), refresh: '100ms', versions }
 }
 
 function tlsOf({ name, roots, verifies }: Trust): object {

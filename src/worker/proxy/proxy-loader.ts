@@ -36,7 +36,7 @@ const OLDER: Partial<Record<Form, { readonly refusal: RegExp; readonly form: For
   table: { refusal: /unknown (?:field|module|try policy)|module not registered/, form: 'current' },
   current: {
     refusal:
-      /unknown field \W+(?:named_routes|stream_close_delay|proxy_protocol|trusted_proxies|client_ip|fallback_policy|ca\b)|\.(?:client_ip|proxy_protocol|intercept|invoke)\b/,
+      /unknown field \W+(?:named_routes|stream_close_delay|proxy_protocol|trusted_proxies|client_ip|fallback_policy|versions|ca\b)|\.(?:client_ip|proxy_protocol|intercept|invoke)\b/,
     form: '2.6',
   },
 }
