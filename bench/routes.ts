@@ -3,7 +3,7 @@
  * (route-peers.ts), and the time until a new route answers. One node runs all of them, since all hosts share the cores.
  */
 import { join } from 'node:path'
-import { httpsLoad } from '../lab/https-load.ts'
+import { type HttpsLoad, httpsLoad } from '../lab/https-load.ts'
 import type { LabHost } from '../lab/lab-host.ts'
 import type { ContainerSpec, Labels, SwarmSpec } from '../src/api/spec.ts'
 import { SeededRandom } from '../src/lib/random.ts'
@@ -26,6 +26,26 @@ const PUBLISHED = 'a published port'
 const ECHO: ContainerSpec = { Image: 'echo:1' }
 const ECHO_PORT = 8080
 const HEADERS: Labels = { 'io.swarmctl.http.hsts': 'on', 'io.swarmctl.http.response-header.X-Frame-Options': 'DENY' }
+const SERVICES_IN_TURN = 10
+/** About 70 requests a second. */
+const QUIET = {
+  id: 'quiet',
+  title: '10 quiet routes',
+  hosts: 10,
+  clients: 1,
+  pauseMs: 13,
+  maxMs: 8_000,
+  peerPort: 8443,
+}
+const SPREAD = {
+  id: 'spread',
+  title: '1,000 routes, load on all',
+  hosts: 1_000,
+  clients: CLIENTS,
+  pauseMs: 0,
+  maxMs: LOAD_MS.keepAlive,
+  peerPort: 8444,
+}
 
 interface Proxy {
   readonly title: string
@@ -44,31 +64,83 @@ export const routes: Measure = {
   name: 'routes',
   minutes: 3,
   hasOwnLab: true,
-  run: (outer) =>
+  run: onOneNode(async (bench, node) => {
+    const proxies = await startProxies(bench, node)
+    return [...(await newRoutes(bench, node)), ...(await requests(bench, node, proxies))]
+  }),
+}
+
+/** Requests that take all hosts in turn. Load on one host hides the proxy's DNS questions, because it caches each answer for 100 ms. */
+export const sites: Measure = {
+  name: 'sites',
+  minutes: 3,
+  hasOwnLab: true,
+  run: onOneNode(async (bench, node) => [await inTurn(bench, node, QUIET), await inTurn(bench, node, SPREAD)]),
+}
+
+function onOneNode(measure: (bench: Bench, node: LabHost) => Promise<readonly Figure[]>): Measure['run'] {
+  return (outer) =>
     inNewLab(
       outer.labName,
       outer.swarmd,
       async (lab) => {
-        const bench = { ...outer, ours: await BenchCluster.form(lab, 'swarmd') }
-        const node = lab.managers[0]!
-        const proxies = await startProxies(bench, node)
-        return [...(await newRoutes(bench, node)), ...(await requests(bench, node, proxies))]
+        const [ours, node] = [await BenchCluster.form(lab, 'swarmd'), lab.managers[0]!]
+        await setLabels(ours, { 'io.swarmctl.http.image': await loadProxyImage(ours) })
+        await ours.api(node, 'POST', '/networks/create', { Name: 'routes', Driver: 'overlay' })
+        return measure({ ...outer, ours }, node)
       },
       1,
-    ),
+    )
+}
+
+/** The other proxies, which lead all of `names` to one service, and the root of their certificates. */
+function peersFor(node: LabHost, names: readonly string[], host: string, service: string) {
+  const context = { nowMs: Date.now(), random: new SeededRandom(1) }
+  const root = newWebRoot('bench', context)
+  const hosts = new Map(names.map((name) => [name, newHostCertificate(root, name, context)]))
+  const folder = join(node.paths.dir, `peers-${service}`)
+  return { root, others: routePeers({ folder, hosts, host, task: `tasks.${service}:${ECHO_PORT}` }) }
+}
+
+async function inTurn(bench: Bench, node: LabHost, shape: typeof QUIET): Promise<Figure> {
+  const { ours } = bench
+  const { id, peerPort, pauseMs, maxMs } = shape
+  const hosts = Array.from({ length: shape.hosts }, (_, at) => `${id}${at}.test`)
+  const host = hosts[0]!
+  const create = (body: object) => ours.api(node, 'POST', '/services/create', body)
+  for (let number = 0; number < SERVICES_IN_TURN; number++)
+    await create(spec(`${id}${number}`, ECHO, hosts.filter((_, at) => at % SERVICES_IN_TURN === number).join()))
+  const { root, others } = peersFor(node, hosts, host, `${id}0`)
+  const all: Proxy[] = [{ title: ours.title, name: 'swarmctl_proxy', port: 443 }]
+  const traefik = others.find(({ title }) => title === PEER_TITLES.loggingTraefik)
+  if (traefik) {
+    await create({ ...spec(`peer-${id}`, traefik.container), ...published(peerPort, PEER_PORT) })
+    all.push({ title: traefik.title, name: `peer-${id}`, port: peerPort })
+  }
+  for (const { port } of all)
+    for (const last of hosts.slice(-SERVICES_IN_TURN)) await answers(ours, node, `https://${last}:${port}`)
+  const { Certificate } = await ours.api<{ Certificate: string }>(node, 'GET', '/swarmd/routes/ca')
+  const addresses = Array<string>(shape.clients).fill(node.address)
+  const plan = { addresses, host, hosts, ca: root.certPem + Certificate, keepAlive: true, pauseMs, maxMs }
+  const cpu = new Values()
+  for (const round of rounds(bench))
+    for (const proxy of round % 2 === 0 ? all : all.toReversed())
+      cpu.add(proxy.title, (await underLoad(bench, node, proxy, plan)).cpuUs)
+  const name = `${shape.title}: proxy CPU for a request, beside Traefik`
+  return cpu.figure(bench, { name, unit: 'µs', better: 'lower' }, PEER_TITLES.loggingTraefik)
+}
+
+async function underLoad({ ours, say }: Bench, node: LabHost, { title, name, port }: Proxy, plan: HttpsLoad) {
+  const before = await usage(node, name)
+  const { answered, failures } = await httpsLoad(ours.lab, { ...plan, port })
+  if (Object.keys(failures).length > 0) say(`${title}: failed requests: ${JSON.stringify(failures)}`)
+  const { cpuMs, memoryMiB } = await usage(node, name)
+  return { perSecond: (answered * 1e3) / plan.maxMs, cpuUs: ((cpuMs - before.cpuMs) * 1e3) / answered, memoryMiB }
 }
 
 async function startProxies({ ours, say }: Bench, node: LabHost): Promise<Proxies> {
-  await setLabels(ours, { 'io.swarmctl.http.image': await loadProxyImage(ours) })
-  await ours.api(node, 'POST', '/networks/create', { Name: 'routes', Driver: 'overlay' })
-  const context = { nowMs: Date.now(), random: new SeededRandom(1) }
-  const root = newWebRoot('bench', context)
-  const hosts = new Map([...HOSTS, SPLIT_SITE.host].map((host) => [host, newHostCertificate(root, host, context)]))
-  const folder = join(node.paths.dir, 'peers')
-  const peers = routePeers({ folder, hosts, host: HOST, task: `tasks.shop:${ECHO_PORT}` }).map((peer, at) => ({
-    ...peer,
-    port: 8443 + at,
-  }))
+  const { root, others } = peersFor(node, [...HOSTS, SPLIT_SITE.host], HOST, 'shop')
+  const peers = others.map((peer, at) => ({ ...peer, port: 8443 + at }))
   if (!peers.some(({ title }) => title === PEER_TITLES.traefik)) say('there is no Traefik to compare with')
   const idle = { Mode: { Replicated: { Replicas: 0 } }, TaskTemplate: { ContainerSpec: ECHO } }
   const specs = [
@@ -121,15 +193,10 @@ async function newRoutes(bench: Bench, node: LabHost): Promise<readonly Figure[]
 async function requests(bench: Bench, node: LabHost, { all, ca }: Proxies): Promise<readonly Figure[]> {
   const { ours } = bench
   const { caddy, loggingCaddy, traefik, loggingTraefik } = PEER_TITLES
-  const turn = async ({ title, name, port }: Proxy, keepAlive: boolean, host = HOST, path = '/') => {
+  const turn = (proxy: Proxy, keepAlive: boolean, host = HOST, path = '/') => {
     const maxMs = keepAlive ? LOAD_MS.keepAlive : LOAD_MS.handshakes
     const addresses = Array<string>(CLIENTS).fill(node.address)
-    const before = await usage(node, name)
-    const plan = { addresses, port, host, path, ca, keepAlive, pauseMs: 0, maxMs }
-    const { answered, failures } = await httpsLoad(ours.lab, plan)
-    if (Object.keys(failures).length > 0) bench.say(`${title}: failed requests: ${JSON.stringify(failures)}`)
-    const { cpuMs, memoryMiB } = await usage(node, name)
-    return { perSecond: (answered * 1e3) / maxMs, cpuUs: ((cpuMs - before.cpuMs) * 1e3) / answered, memoryMiB }
+    return underLoad(bench, node, proxy, { addresses, host, path, ca, keepAlive, pauseMs: 0, maxMs })
   }
   const [rate, cpu, handshake, memory] = [new Values(), new Values(), new Values(), new Values()]
   const splitRate = new Values()

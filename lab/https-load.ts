@@ -10,6 +10,8 @@ export interface HttpsLoad {
   readonly addresses: readonly string[]
   readonly port?: number
   readonly host: string
+  /** values of the Host header, which the requests take in turn; default: `host` */
+  readonly hosts?: readonly string[]
   readonly path?: string
   readonly ca: string
   readonly keepAlive: boolean
