@@ -25,7 +25,7 @@ import { realClock } from '../lib/time/awake-clock.ts'
 import { type Clock, sleep, type Timer, untilMultipleMs } from '../lib/time/clock.ts'
 import type { DataPlaneStatistics, DrainOptions } from './control/client.ts'
 import type { EngineView } from './dns/dns-clients.ts'
-import { NameService } from './dns/name-service.ts'
+import { dnsSockets, NameService } from './dns/name-service.ts'
 import { EngineRecall } from './driver/engine-recall.ts'
 import { EngineState, Leftovers } from './driver/engine-state.ts'
 import type { OnEnded } from './kernel/connection-ender.ts'
@@ -33,7 +33,7 @@ import { KernelDataPlane } from './kernel/kernel-data-plane.ts'
 import { containerLinks } from './kernel/namespace.ts'
 import { sctpEndpoints } from './ports/port-sockets.ts'
 import { type HostPort, ReservedPorts } from './ports/reserved-ports.ts'
-import { PathKeeper } from './probe/path-keeper.ts'
+import { PathKeeper, probeSocket } from './probe/path-keeper.ts'
 import type { HolderLink } from './process/holder-link.ts'
 import { driverName } from './process/instance.ts'
 import {
@@ -439,6 +439,7 @@ export class NodeDataPlane {
       await kernel.open(this.state, [...this.engine.locals()])
       await this.#findLinkless(kernel)
       this.#kernel = kernel
+      await this.#openSockets(config)
       await this.#names.audit(config)
       void this.#paths.audit(config)
       this.#names.changed(keys)
@@ -452,6 +453,13 @@ export class NodeDataPlane {
     await this.#encryption.apply(this.state)
     await this.#kernel.apply(this.state, keys)
     this.#names.changed(keys)
+  }
+
+  /** Opens all sockets of the namespace at once, since each opening starts a process. The audits retry and report what fails here. */
+  async #openSockets(config: DataPlaneConfig): Promise<void> {
+    const namespace = namespacePath(config)
+    const sockets = [...dnsSockets(namespace, config.dnsAddress), probeSocket(namespace)]
+    await this.#options.holder.open(namespace, sockets).catch(() => {})
   }
 
   /** Finds the end points whose network link is missing. No container can join a network meanwhile, since `#kernel` is not set yet. */

@@ -138,27 +138,28 @@ export function namespaceId(path: string): string {
   return String(statSync(path).ino)
 }
 
+/** The names contain the namespace's id, so that sockets of a deleted namespace are never reused. */
+export function dnsSockets(namespace: string, address: string): readonly [SocketSpec, SocketSpec, SocketSpec] {
+  const id = namespaceId(namespace)
+  return [
+    { kind: 'udp', name: `${DNS_UDP_SOCKET}-own@${id}`, host: address, port: DNS_PORT },
+    { kind: 'udp', name: `${DNS_UDP_SOCKET}-any@${id}`, host: '0.0.0.0', port: DNS_PORT },
+    { kind: 'tcp', name: `${DNS_TCP_SOCKET}@${id}`, host: '0.0.0.0', port: DNS_PORT },
+  ]
+}
+
 /**
- * Returns the sockets that the holder process has, after it has opened the missing ones. Socket names contain
- * the namespace's id, so that sockets of a deleted namespace are never reused.
+ * Returns the sockets that the holder process has, after it has opened the missing ones.
  * @throws {CodedError} SOCKET_FAILED
  */
 async function openDnsSockets(holder: HolderLink, namespace: string, address: string): Promise<DnsSockets> {
-  const id = namespaceId(namespace)
-  const own = `${DNS_UDP_SOCKET}-own@${id}`
-  const any = `${DNS_UDP_SOCKET}-any@${id}`
-  const stream = `${DNS_TCP_SOCKET}@${id}`
-  const specs: readonly SocketSpec[] = [
-    { kind: 'udp', name: own, host: address, port: DNS_PORT },
-    { kind: 'udp', name: any, host: '0.0.0.0', port: DNS_PORT },
-    { kind: 'tcp', name: stream, host: '0.0.0.0', port: DNS_PORT },
-  ]
+  const specs = dnsSockets(namespace, address)
+  const [own, any, stream] = specs
   // closes the sockets of deleted namespaces, since an open socket keeps its namespace alive
   const wanted = new Set(specs.map(({ name }) => name))
   holder.drop(dnsNames(holder).filter((name) => !wanted.has(name)))
-  const missing = specs.filter(({ name }) => !holder.socket(name))
-  if (missing.length > 0) await holder.open(namespace, missing)
-  const handle = (name: string): RawHandle => {
+  await holder.open(namespace, specs)
+  const handle = ({ name }: SocketSpec): RawHandle => {
     const found = holder.socket(name)
     if (!found) throw new CodedError('SOCKET_FAILED', `${name} was not opened`)
     return found

@@ -13,7 +13,7 @@ import { realClock } from '../../lib/time/awake-clock.ts'
 import type { Clock } from '../../lib/time/clock.ts'
 import { namespaceId } from '../dns/name-service.ts'
 import type { HolderLink } from '../process/holder-link.ts'
-import { readFrom } from '../process/raw-socket.ts'
+import { readFrom, type SocketSpec } from '../process/raw-socket.ts'
 import { type DataPlaneConfig, gatewayBlock, gatewayNetwork, namespacePath } from '../records/data-plane-config.ts'
 import type { DesiredState, LocalAttachment } from '../records/desired-state.ts'
 import type { Connection } from '../rules/open-connections.ts'
@@ -47,8 +47,6 @@ export class PathKeeper {
   readonly #openings = new Mutex()
   #config: DataPlaneConfig | undefined
   #socket: { readonly name: string; readonly udp: Socket } | undefined
-  /** Whether there has been a peer to probe. The socket is opened only then, because opening it starts a process. */
-  #isWanted = false
   /** The peers' addresses on the gateway network, by node number. */
   readonly #addresses = new Map<number, string | undefined>()
 
@@ -60,7 +58,7 @@ export class PathKeeper {
     this.#watch = new PathWatch({
       state: records,
       locals,
-      canSend: () => this.#canSend(),
+      canSend: () => this.#socket !== undefined,
       send: (peer, channel, datagram) => this.#send(peer, channel, datagram),
       onFindings: (findings) => this.#onFindings(findings),
       onEndedByPeer: options.onEndedByPeer,
@@ -121,25 +119,16 @@ export class PathKeeper {
     this.#socket = undefined
   }
 
-  #canSend(): boolean {
-    if (!this.#isWanted) {
-      this.#isWanted = true
-      void this.audit(this.#config)
-    }
-    return this.#socket !== undefined
-  }
-
   async #reopen(): Promise<void> {
     const { holder, log } = this.#options
     const namespace = this.#config && namespacePath(this.#config)
-    const name = namespace && `${SOCKET}${namespaceId(namespace)}`
+    const name = namespace && probeSocket(namespace).name
     if (this.#socket && name === this.#socket.name) return
     this.#socket?.udp.close()
     this.#socket = undefined
     holder.drop(holder.names.filter((other) => other.startsWith(SOCKET) && other !== name))
-    if (!namespace || !name || !this.#isWanted) return
-    if (!holder.socket(name))
-      await holder.open(namespace, [{ kind: 'udp', name, host: '0.0.0.0', port: PATH_PORTS.notice }])
+    if (!namespace || !name) return
+    await holder.open(namespace, [probeSocket(namespace)])
     const handle = holder.socket(name)
     if (!handle) return
     const udp = await readFrom(handle, 'udp4')
@@ -171,6 +160,11 @@ export class PathKeeper {
       .run(() => writeFindings(this.#file, this.#watch.findings))
       .catch((error: unknown) => this.#options.log.debug({ reason: errorMessage(error) }, 'could not save the bypass'))
   }
+}
+
+/** @param namespace path of the data plane's network namespace */
+export function probeSocket(namespace: string): SocketSpec {
+  return { kind: 'udp', name: `${SOCKET}${namespaceId(namespace)}`, host: '0.0.0.0', port: PATH_PORTS.notice }
 }
 
 const FORMAT = 1

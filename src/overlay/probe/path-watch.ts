@@ -46,7 +46,7 @@ export type Channel = 'probe' | 'encrypted-probe' | 'notice'
 export interface PathWatchOptions {
   readonly state: () => DesiredState
   readonly locals: () => Iterable<LocalAttachment>
-  /** While this returns false, no probes are sent, so none can fail. Called only if there are peers. */
+  /** While this returns false, no probes are sent, so none can fail. */
   readonly canSend: () => boolean
   readonly send: (peer: Peer, channel: Channel, datagram: Buffer) => void
   /** Called when the findings have changed, or `contactWith` a node that is down. */

@@ -91,11 +91,13 @@ export class HolderLink {
   }
 
   /**
-   * Asks the holder to open sockets in a network namespace and to keep them open.
+   * Asks the holder to open sockets in a network namespace and to keep them open. Skips those that it already has.
    * @param netns path of the namespace
    * @throws {CodedError} SOCKET_FAILED
    */
-  async open(netns: string, sockets: readonly SocketSpec[]): Promise<void> {
+  async open(netns: string, wanted: readonly SocketSpec[]): Promise<void> {
+    const sockets = wanted.filter(({ name }) => !this.#sockets.has(name))
+    if (sockets.length === 0) return
     const id = this.#nextId++
     const failures = await new Promise<readonly OpenFailure[]>((resolve) => {
       this.#opening.set(id, resolve)

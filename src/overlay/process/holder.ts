@@ -3,13 +3,20 @@
 
 import { type ChildProcess, spawn } from 'node:child_process'
 import { backoffMs } from '../../lib/async/backoff.ts'
-import { errorMessage } from '../../lib/errors.ts'
+import { errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import { nodeProgram } from '../../lib/process/node-program.ts'
 import { signalProcess } from '../../lib/process/signal-process.ts'
 import { type Clock, type Timer, untilMultipleMs } from '../../lib/time/clock.ts'
 import { type FromHolder, type FromServer, HOLDER_PROTOCOL, type OpenFailure } from './holder-protocol.ts'
-import { type OpenerMessage, type RawHandle, receivedHandle, type SocketSpec } from './raw-socket.ts'
+import {
+  type OpenerMessage,
+  openSocket,
+  opensPassively,
+  type RawHandle,
+  receivedHandle,
+  type SocketSpec,
+} from './raw-socket.ts'
 
 export interface HolderOptions {
   /** Path of swarmd-net's main file. */
@@ -74,7 +81,8 @@ export class Holder {
    * @param netns path of a network namespace; empty: this process's own
    */
   async open(netns: string, sockets: readonly SocketSpec[]): Promise<readonly OpenFailure[]> {
-    const { opened, failures } = await openInChild(this.#options, netns, sockets)
+    const needsChild = netns !== '' || !sockets.every(opensPassively)
+    const { opened, failures } = await (needsChild ? openInChild(this.#options, netns, sockets) : openHere(sockets))
     for (const [name, handle] of opened) this.hold(name, handle)
     return failures
   }
@@ -276,6 +284,19 @@ export function parentChannel(): Channel {
 interface OpenedSockets {
   readonly opened: ReadonlyMap<string, RawHandle>
   readonly failures: readonly OpenFailure[]
+}
+
+async function openHere(sockets: readonly SocketSpec[]): Promise<OpenedSockets> {
+  const opened = new Map<string, RawHandle>()
+  const failures: OpenFailure[] = []
+  for (const spec of sockets) {
+    try {
+      opened.set(spec.name, await openSocket(spec))
+    } catch (error) {
+      failures.push({ name: spec.name, code: errorCode(error) ?? '', message: errorMessage(error) })
+    }
+  }
+  return { opened, failures }
 }
 
 /** Opens sockets in a child process. Never throws: if the child fails, each of its sockets is listed in `failures`. */

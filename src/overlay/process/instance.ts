@@ -4,6 +4,7 @@
 // tables.
 
 import { createHash } from 'node:crypto'
+import { existsSync } from 'node:fs'
 import { mkdir, readFile, rm, stat, writeFile } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { poll } from '../../lib/async/poll.ts'
@@ -69,7 +70,8 @@ export function noFreeInstance(): CodedError {
 }
 
 async function noteOf(instance: number): Promise<string | undefined> {
-  const note = await readFile(join(NOTES, String(instance)), 'utf8').catch(() => undefined)
+  const path = join(NOTES, String(instance))
+  const note = existsSync(path) ? await readFile(path, 'utf8').catch(() => undefined) : undefined
   return note?.trim()
 }
 
@@ -108,6 +110,8 @@ export async function stopUnsupervised(stateDirectory: string, clock: Clock, log
 
 async function lockHolders(stateDirectory: string): Promise<readonly number[]> {
   const name = `@${stateLockPath(stateDirectory).slice(1)}`
+  // `ss -p` reads the descriptors of all processes, and at a boot there is nobody to find.
+  if (!(await readFile('/proc/net/unix', 'utf8')).includes(name)) return []
   const { stdout } = await hostCommand('')(['ss', '-Hlpx'])
   const line = stdout.split('\n').find((one) => one.includes(name)) ?? ''
   return [...line.matchAll(/,pid=(\d+),/g)].map(([, pid]) => Number(pid))

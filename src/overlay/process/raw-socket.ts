@@ -52,12 +52,17 @@ export function receivedHandle(value: unknown): RawHandle | undefined {
   return isRaw(value) ? value : undefined
 }
 
+/** Whether the process that opens this socket takes no client from it. An abstract socket is a lock, and so has no clients. */
+export function opensPassively(spec: SocketSpec): boolean {
+  return spec.kind === 'fd' || (spec.kind === 'unix' && spec.path.startsWith('\0'))
+}
+
 /**
- * Opens a socket. Call this only in a process that exits soon after it has sent the handle to its parent: until then,
- * Node.js accepts connections here that are meant for the parent.
+ * Opens a socket. Unless it `opensPassively`, call this only in a process that exits soon after it has sent the handle to its parent:
+ * until then, Node.js accepts connections here that are meant for the parent.
  * @throws system errors (EADDRINUSE …)
  */
-async function openSocket(spec: SocketSpec): Promise<RawHandle> {
+export async function openSocket(spec: SocketSpec): Promise<RawHandle> {
   if (spec.kind === 'udp') {
     const socket = createSocket({ type: spec.host.includes(':') ? 'udp6' : 'udp4', reuseAddr: true })
     await new Promise<void>((resolve, reject) => {
@@ -79,7 +84,7 @@ async function openSocket(spec: SocketSpec): Promise<RawHandle> {
   const server = createServer((connection) => connection.destroy())
   const address = spec.kind === 'unix' ? { path: spec.path } : { host: spec.host, port: spec.port }
   await new Promise<void>((resolve, reject) => {
-    server.once('error', reject)
+    server.on('error', reject)
     server.listen({ ...address, backlog: BACKLOG }, resolve)
   })
   return handleOfServer(server)

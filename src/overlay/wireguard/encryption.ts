@@ -181,8 +181,8 @@ export class Encryption {
   /** Removes a node's devices and routes, but not its keys. */
   static async remove(options: Omit<EncryptionOptions, 'changed'>): Promise<void> {
     const encryption = new Encryption({ ...options, changed: () => {} })
-    await encryption.#removeDevices(encryption.#userspace(), SLOTS)
     const links = await observeLinks(encryption.#command, options.config)
+    await encryption.#removeDevices(encryption.#userspace(), SLOTS, links)
     await encryption.#command(
       ['ip', '-batch', '-'],
       `${blackholeCommands(options.config, links, [], false).join('\n')}\n`,
@@ -260,8 +260,9 @@ export class Encryption {
   async #takeDown(driver: TunnelDriver): Promise<void> {
     if (this.#isDown) return
     const { config } = this.#options
-    await this.#removeDevices(driver, SLOTS)
-    const stale = blackholeCommands(config, await observeLinks(this.#command, config), [subnetOf(this.#self)], false)
+    const links = await observeLinks(this.#command, config)
+    await this.#removeDevices(driver, SLOTS, links)
+    const stale = blackholeCommands(config, links, [subnetOf(this.#self)], false)
     if (stale.length > 0) await this.#ip(stale)
     this.#isDown = true
   }
@@ -318,7 +319,7 @@ export class Encryption {
     done.push(...commands)
     for (const slot of SLOTS) {
       const name = wireguardDevice(config, slot)
-      if (!names.includes(name) && fresh.devices.has(name)) await this.#removeDevices(driver, [slot])
+      if (!names.includes(name) && fresh.devices.has(name)) await this.#removeDevices(driver, [slot], fresh)
     }
     return tunnels.unreached
   }
@@ -394,9 +395,8 @@ export class Encryption {
     this.#options.changed()
   }
 
-  async #removeDevices(driver: TunnelDriver, slots: readonly Slot[]): Promise<void> {
+  async #removeDevices(driver: TunnelDriver, slots: readonly Slot[], links: ObservedLinks): Promise<void> {
     const { config } = this.#options
-    const links = await observeLinks(this.#command, config)
     for (const slot of slots) {
       const name = wireguardDevice(config, slot)
       if (!links.devices.has(name) && !this.#configured.has(name)) continue
