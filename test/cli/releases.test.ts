@@ -115,7 +115,7 @@ quickTest('--rollback-on-failure follows the way back, and says that a migration
     '--rollback-on-failure',
   )
   t.equal(exitCode, 1)
-  t.match(stdout, /Taking it back: release 3 restores release 1\n[\s\S]*shop_web: 2 out of 2 tasks, converged\n/)
+  t.match(stdout, /Rolling back: release 3 restores release 1\n[\s\S]*shop_web: 2 out of 2 tasks, converged\n/)
   t.notMatch(stdout.slice(stdout.indexOf('Taking')), /shop_migrate: 0 out of/)
   t.match(
     stderr,
@@ -155,7 +155,7 @@ soakTest('an automatic rollback that fails is reported', async (t) => {
   served.cluster.failOn('n1')
   t.match(await deploy(web('ok:v2'), '--rollback-on-failure'), {
     exitCode: 1,
-    stderr: /Release 3 of stack shop has failed\nThe return to release 1 has failed too/,
+    stderr: /Release 3 of stack shop has failed\nThe rollback to release 1 has failed too/,
   })
 })
 
@@ -206,7 +206,7 @@ quickTest('a deployment of other services waits for the running release', async 
     { exitCode: 1, stderr: 'Release 1 of stack shop has not ended within 1s, so no service was changed\n' },
     {
       exitCode: 0,
-      stdout: /^Release 1 of stack shop is still running: waiting for its end\nCreating service shop_api\n/,
+      stdout: /^Release 1 of stack shop is still running: waiting for it to finish\nCreating service shop_api\n/,
     },
   ])
   t.same([imageOf('web'), imageOf('api')], ['ok:start-3000', 'ok:api'])
@@ -283,7 +283,7 @@ quickTest('the plan shows when a pruned service goes', async (t) => {
   const stdin = 'services: {b: {image: ok}, pg: {image: ok, volumes: ["data:/d"]}}\nvolumes: {data: {}}'
   t.match(
     (await stack('plan --resolve-image=never --prune -c - shop', { stdin })).stdout,
-    /\+ service shop_b\n- service shop_db .*; goes before shop_pg, which needs its volume shop_data\n\+ service shop_pg\n- service shop_a .*; goes last/,
+    /\+ service shop_b\n- service shop_db .*; is removed before shop_pg, which needs its volume shop_data\n\+ service shop_pg\n- service shop_a .*; is removed last/,
   )
 })
 

@@ -257,7 +257,7 @@ t.test('a plan shows the steps of a deployment and changes nothing', async (t) =
     ~ TaskTemplate.ContainerSpec.Env[A]: 1 → 3
     - TaskTemplate.ContainerSpec.Env[B]: 2
     + TaskTemplate.ContainerSpec.Env[C]: 4
-- service st_old  stops 0 tasks; goes last, when all other services have converged
+- service st_old  stops 0 tasks; is removed last, when all other services have converged
 
 0 to create, 1 to change (2 tasks replaced), 1 to remove (0 tasks stopped), 1 as they are.
 Release 1 is running, and would be overtaken.
@@ -302,11 +302,11 @@ t.test('a saved plan is applied unchanged, or refused if the cluster has changed
   t.match(await deploy(), {
     exitCode: 1,
     stderr:
-      'the plan creates secrets (st_s), and no plan holds the contents of secrets: name the Compose files again with --compose-file. Nothing was changed.\n',
+      'the plan creates secrets (st_s), but a plan does not store their contents: name the Compose files again with --compose-file. Nothing was changed.\n',
   })
   t.match(await deploy('-c', compose), {
     exitCode: 1,
-    stderr: 'secret st_s is not what it was when the plan was made. Nothing was changed.\n',
+    stderr: 'secret st_s has changed since the plan was made. Nothing was changed.\n',
   })
   const without = served.write('without.yml', 'services: {web: {image: "nginx:1"}}\n')
   t.match(await deploy('-c', without), {
@@ -321,7 +321,7 @@ t.test('a saved plan is applied unchanged, or refused if the cluster has changed
   t.match(await deploy(), {
     exitCode: 1,
     stderr:
-      /^the stack has moved since the plan was made:\n {2}network st_default is new\n {2}secret st_s is new\n {2}service st_web is new\n/,
+      /^the stack has changed since the plan was made:\n {2}network st_default is new\n {2}secret st_s is new\n {2}service st_web is new\n/,
   })
   await make()
   served.write('s.txt', 'what an unchanged secret is read for no more')
@@ -553,7 +553,7 @@ t.test('settings that the cluster does not allow are ignored with a warning, or 
 
   const ran = await served.deploy(file)
   t.equal(ran.exitCode, 0, ran.stderr)
-  t.match(ran.stderr, /Ignoring options that give power over the nodes .*\n {2}st_web: pid, privileged\n/)
+  t.match(ran.stderr, /Ignoring options that give access to the hosts .*\n {2}st_web: pid, privileged\n/)
   const { Labels = {} } = served.service('st_web').spec
   t.equal(Labels['io.swarmctl.container.shm-size'], '1048576')
   t.same(

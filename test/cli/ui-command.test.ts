@@ -105,5 +105,5 @@ t.test('a file is deployed only after its plan, and closing an action ends only 
   await until(() => readdirSync(folder, { recursive: true }).length === 1)
   await served.pass(60_000)
   t.match(await served.swarmctl(['stack', 'services', 'shop']), { stdout: /shop_web .* 1\/1/ })
-  t.match(await run({ kind: 'deploy', ...fields }), { exitCode: 1, output: /the stack has moved since the plan/ })
+  t.match(await run({ kind: 'deploy', ...fields }), { exitCode: 1, output: /the stack has changed since the plan/ })
 })

@@ -87,7 +87,7 @@ t.test('a renamed folder keeps its volume, and is not read', async (t) => {
   const keeping = (volume: string): string => `${db('./pg:/d')}x-swarmctl: {volumes: {./pg: ${volume}}}`
   t.match(await upWith(db('./pg:/d')), { exitCode: 1, stderr: '"./pg": dir-pgdata\n' })
   t.match(await upWith(keeping('dir-typo')), { exitCode: 1, stderr: /would now get the volume myshop_dir-typo/ })
-  t.match(await upWith(keeping('a/b')), { exitCode: 1, stderr: /"a\/b" is no name of a volume/ })
+  t.match(await upWith(keeping('a/b')), { exitCode: 1, stderr: /"a\/b" is not a valid volume name/ })
   t.match(await upWith(keeping('dir-pgdata')), { exitCode: 0, stderr: /^$/, stdout: /is unchanged/ })
   t.equal(source(), 'myshop_dir-pgdata')
 })

@@ -50,7 +50,7 @@ async function restore(t: Test, line: string, typed: string | undefined, expecte
 }
 
 t.test('a restore of more than was named says so, and asks only at a terminal', async (t) => {
-  const question = /This also sets back n1\/wal; --only restores data alone.\nRestore all 2 volumes\? \[y\/N\] $/
+  const question = /This also restores n1\/wal; --only restores data alone.\nRestore all 2 volumes\? \[y\/N\] $/
   t.match(await restore(t, 'data', 'n\n', ''), { exitCode: 1, stdout: question, stderr: 'Nothing was restored' })
   t.match(await restore(t, 'data', 'y\n', 'data:0 wal:2'), { exitCode: 0, stdout: question })
   t.match(await restore(t, 'data', undefined, 'data:0 wal:2'), { exitCode: 0, stdout: /data alone.\n$/ })

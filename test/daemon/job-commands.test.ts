@@ -145,7 +145,7 @@ t.test('job stop ends a run; other services and jobs without a schedule are told
   t.match((await run('job history --format {{.State}} yearly')).stdout, /^stopped\n/)
   await run('service create -d --no-resolve-image --name web busybox')
   await run('service create -d --no-resolve-image --name once --mode replicated-job busybox')
-  t.match(await run('job run web'), { exitCode: 1, stderr: 'service web is no job' })
+  t.match(await run('job run web'), { exitCode: 1, stderr: 'service web is not a job' })
   t.match(await run('job pause once gone'), { exitCode: 1, stderr: /job once has no schedule\n.*gone/ })
   t.equal((await run('job history --format {{.By}}:{{.State}} once')).stdout, 'deployment:running\n')
 })

@@ -165,7 +165,7 @@ t.test('the labels of the cluster set size and age, and a bad value is refused',
 t.test('prune-logs fails for a name that neither a service nor a kept log has', async (t) => {
   t.match(await served.swarmctl(['service', 'prune-logs', 'wbe']), {
     exitCode: 1,
-    stderr: /no kept log has the name wbe/,
+    stderr: /no service or kept log has the name wbe/,
   })
 })
 

@@ -86,7 +86,7 @@ t.test('the command prints a short history', async (t) => {
   t.equal(code, 0)
   t.match(
     stdout,
-    /^task web\.1 \(new0+1\): pending since 2026-01-01 00:00:10Z\n {2}- no node will do: 2 nodes considered/,
+    /^task web\.1 \(new0+1\): pending since 2026-01-01 00:00:10Z\n {2}- no node is suitable: 2 nodes considered/,
   )
   t.match(stdout, /Nodes:\n {2}NODE +TASKS +WHY\n/)
   t.match(

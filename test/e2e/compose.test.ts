@@ -127,7 +127,7 @@ t.test('containers have the options in the file, and Docker’s own clients pres
 soakTest('options with access to the host need the cluster’s permission', async (t) => {
   const refused = await deploy(POWERFUL, 'powerful', '-d', '--strict')
   t.not(refused.code, 0)
-  t.match(refused.stderr, /Ignoring options that give power over the nodes .*host-access=allow\)/)
+  t.match(refused.stderr, /Ignoring options that give access to the hosts .*host-access=allow\)/)
   t.notMatch((await swarmctl('network', 'ls')).stdout, /powerful/, 'and nothing of the stack is made')
   await cluster.swarmctl(leader, 'swarm', 'update', '--label-add', 'io.swarmctl.host-access=allow')
   const ran = await deploy(POWERFUL, 'powerful')

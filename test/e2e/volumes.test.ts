@@ -210,7 +210,7 @@ soakTest('kept data becomes the volume again, and what it replaces is kept in tu
   await lab.swarmctl('service scale keep=0')
   t.equal((await n3.docker(['ps', '--quiet', '--filter', `volume=${NAME}`])).stdout, '', 'the scale awaits the stop')
   await inVolume(n3, 'echo later >later')
-  t.match(await lab.swarmctl(`volume use ${lost.Name}`), 'Tasks go on with n3/keep_data.')
+  t.match(await lab.swarmctl(`volume use ${lost.Name}`), 'Tasks now use n3/keep_data.')
   await lab.swarmctl('service scale --detach keep=1')
   await lab.runningOn('keep', n3)
   t.equal(await inVolume(n3, 'cat late; ls later || true'), 'late\n')
@@ -229,7 +229,7 @@ soakTest('prune spares writes that nothing else has', async (t) => {
     'later\n',
     "neither our prune nor the engine's deletes the last writes",
   )
-  t.match(await lab.refusal(`volume rm ${lost.Name}`), 'it may have writes that no volume on a node that answers has')
+  t.match(await lab.refusal(`volume rm ${lost.Name}`), 'it may have writes that no reachable volume has')
 })
 
 t.test('rm leaves nothing on the nodes', async (t) => {

@@ -177,7 +177,7 @@ t.test('a stack comes from one whole run, and volumes that were read together co
   r.mark('late')
   const all = () => [r.marks('n1', 'shop_data'), r.marks('n1', 'shop_wal'), r.marks('n2', 'shop_files')]
   t.same((await r.restore({ Name: 'shop_wal' })).Notes, [
-    'n1/shop_data was read at the same moment, and comes back too.',
+    'n1/shop_data was backed up at the same moment, and is restored too.',
   ])
   t.same(all(), ['a@n1 b@n1', 'a@n1 b@n1', 'a@n2 b@n2 late@n2'])
   t.match((await r.restore({ Name: 'shop' })).Notes, [/lacks n2\/shop_files, so an earlier one is taken/])
@@ -562,10 +562,10 @@ t.test('a volume comes back alone if the user says so, and never with more than 
   const { r, second } = await start(t, service([DATA, mount('shop_wal')], 'node.id==n1'))
   t.same((await r.begin({ Name: 'shop_wal', DryRun: true })).Unnamed, ['n1/shop_data'])
   t.same((await r.begin({ Name: 'shop', DryRun: true })).Unnamed, [])
-  await t.rejects(r.begin({ Name: 'shop_wal', Agreed: second.slice(1) }), /other snapshots than you have agreed to/)
+  await t.rejects(r.begin({ Name: 'shop_wal', Agreed: second.slice(1) }), /have changed since you confirmed them/)
   const { Unnamed, Notes } = await r.restore({ Name: 'shop_wal', Only: true })
   t.same([Unnamed, r.marks('n1', 'shop_wal'), r.marks('n1', 'shop_data')], [[], 'a@n1 b@n1', 'a@n1 b@n1 late@n1'])
-  t.match(Notes, [/^WARNING: n1\/shop_data was read at the same moment, and stays/])
+  t.match(Notes, [/^WARNING: n1\/shop_data was backed up at the same moment, but is not restored/])
 })
 
 t.test("a restore names the task's volume that has no snapshot of that moment", async (t) => {

@@ -127,7 +127,7 @@ t.test('a promoted node that does not join the managers is listed after a minute
   await c.changeNode('n1', ({ spec }) => ({ spec: { ...spec, Role: 'manager' }, role: 'manager' }))
   t.same(listed(c, later(c, 59_000)), [])
   t.same(listed(c, later(c, 61_000)), [
-    'warning manager-unreachable: node n1 is to be a manager, but has not joined the others',
+    'warning manager-unreachable: node n1 has the manager role, but has not joined the other managers',
   ])
   await c.changeNode('n1', () => ({ manager: { raftId: 'n1-a', address: 'n1:2377', featureLevel: OWN_FEATURE_LEVEL } }))
   t.same(listed(c, later(c, 61_000)), [])

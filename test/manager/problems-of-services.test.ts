@@ -308,7 +308,7 @@ t.test('a release that was rolled back is listed for an hour, or until its stack
   await shop.deploy([shopService('shop_web', 'missing')], { RollbackOnFailure: true })
   t.same(await listsDuring(c, 60), ['release-failed service/shop_web'])
   t.match(problemsOf(c), [
-    { Stack: 'shop', Summary: 'release 2 of stack shop has failed and was taken back to 1', Cause: /No such image/ },
+    { Stack: 'shop', Summary: 'release 2 of stack shop has failed and was rolled back to 1', Cause: /No such image/ },
   ])
   t.same(listed(c, { nowMs: c.clock.wallMs() + HOUR_MS }), [])
   await c.write([{ kind: 'remove', objectKind: 'service', id: shop.service('shop_web').id }])

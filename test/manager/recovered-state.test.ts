@@ -149,7 +149,7 @@ t.test('servers start again whatever their restart policy says, and finished wor
     c.store.tasksOfNode('new').map(({ serviceId }) => serviceId),
     ['server'],
   )
-  t.match(noticesOf(c), /^halfway had not finished, and does not go on/)
+  t.match(noticesOf(c), /^halfway had not finished, and is not resumed/)
 })
 
 t.test("only a rehearsal runs no schedule, and does not write to the original's file server", async (t) => {

@@ -82,9 +82,7 @@ t.test('a job that hangs through its due times is listed until its run is stoppe
     const { stack, lists } = await scheduled(t, 'ok', '@every 5s', overlap)
     t.same(await lists(55), [''])
     t.same(await lists(60), ['', 'run 1 of job job does not end'])
-    t.match(problemsOf(stack.cluster), [
-      { Cause: /kept 2\d due times from running/, Command: 'swarmctl job logs job 1' },
-    ])
+    t.match(problemsOf(stack.cluster), [{ Cause: /blocked 2\d scheduled runs/, Command: 'swarmctl job logs job 1' }])
     await stack.request((context) => stopJob(context, 'job', 'ann'))
     t.same(await lists(30), [''])
   }
@@ -130,11 +128,11 @@ t.test(
     t.match(ofNodes(), [
       { Key: 'node/n1/memory', Summary: 'node n1 is out of memory', Cause: /, also of service blog_hog$/ },
     ])
-    t.match(ofNodes(seenBy(c, 'shop')), [{ Cause: /of their own$/ }])
+    t.match(ofNodes(seenBy(c, 'shop')), [{ Cause: /their own memory limit$/ }])
     await c.clock.advance(600_000)
     t.same(ofNodes(), [])
     await report(c, 'n1', { MemoryShortage: { Since: formatTime(0), HasKilled: false } })
-    t.match(ofNodes(), [{ Cause: /its programs wait for it/ }])
+    t.match(ofNodes(), [{ Cause: /its programs stall/ }])
   },
 )
 

@@ -801,7 +801,7 @@ t.test('a monitor period that ends before a health check can fail causes a warni
     return serviceWarnings({ TaskTemplate: { ContainerSpec }, ...(config && { UpdateConfig: config }) })
   }
   t.same(warned({ Monitor: nanos(9_000) }), [
-    'the update monitor (9s) is shorter than what the health check takes to find a task unhealthy (10s: start period + ' +
+    'the update monitor (9s) is shorter than the time that the health check needs to find a task unhealthy (10s: start period + ' +
       'interval × retries): one that turns unhealthy after the monitor may come too late to stop the update; --update-monitor 10s would see it',
   ])
   t.match(warned({ Parallelism: 1 }), [/update monitor \(5s\)/], "Docker's default")

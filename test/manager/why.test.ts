@@ -69,7 +69,10 @@ t.test('a task that fits nowhere names the filter that refuses each node, and th
       ],
     },
   })
-  t.match(lines(answer), /2 of its tasks wait for a node; no node will do: 3 nodes considered; refused: 2 insufficient/)
+  t.match(
+    lines(answer),
+    /2 of its tasks wait for a node; no node is suitable: 3 nodes considered; refused: 2 insufficient/,
+  )
   t.match(ask(cluster, 'web.1'), { Kind: 'task', Name: 'web.1', Placement: { Waiting: 1, Fit: 0 } })
   t.match(lines(ask(cluster, 'n3')), /it was paused: it keeps its tasks and gets no new ones/)
   t.match(lines(ask(cluster, 'n2')), /not chosen for 2 waiting tasks of service web: insufficient resources \(9 CPUs/)
@@ -163,7 +166,7 @@ t.test('a node that is down or drained is reported, with the tasks that it lost'
   const moved = cluster.tasks('web').find((task) => task.origin?.kind === 'restart')!
   t.match(lines(ask(cluster, moved.id)), /created because node n1 is down/)
   const original = moved.origin!.predecessorId!
-  t.match(lines(ask(cluster, original)), /if it returns with the task healthy, the task may go on/)
+  t.match(lines(ask(cluster, original)), /if the node returns and the task is healthy, the task may keep running/)
   cluster.stallOn('n2')
   await cluster.heal('n1')
   await cluster.clock.advance(1_000)

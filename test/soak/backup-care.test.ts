@@ -118,7 +118,7 @@ t.test('a damaged pack is found, is a problem and a notification, and both end w
   writeFileSync(pack, Buffer.concat([Buffer.from([whole[0]! ^ 1]), whole.subarray(1)]))
   const failed = await n1.swarmctl(['backup', 'run'])
   t.equal(failed.code, 1)
-  t.match(failed.stdout + failed.stderr, /check: FAILED: .* is damaged.*prune: put off/s)
+  t.match(failed.stdout + failed.stderr, /check: FAILED: .* is damaged.*prune: postponed/s)
   t.same(
     [await states(store), namesIn('locks').length],
     [[0, 1, 2, 3, 4, 5], 1],

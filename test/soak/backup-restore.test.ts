@@ -139,7 +139,7 @@ t.test('a dropped table comes back, a second call changes nothing, and `volume u
   const output = await lab.swarmctl('backup restore shop_data --at', '1 second ago')
   t.comment(output)
   t.match(output, /^n3\/shop_data gets the snapshot [0-9a-f]{8} of \d{4}-/)
-  t.match(output, 'n3/shop_wal was read at the same moment, and comes back too.')
+  t.match(output, 'n3/shop_wal was backed up at the same moment, and is restored too.')
   await checkRows(t)
   t.match(await lab.swarmctl('service ps --no-trunc shop_db'), 'runs on a restored backup')
   t.match(await lab.swarmctl('backup restore shop'), /was restored earlier from .*That restore is done already/s)

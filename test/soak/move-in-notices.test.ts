@@ -79,7 +79,7 @@ volumes: {rows: {}}`
   t.match(first, /systemctl disable/)
   await user.type(`${/docker compose -p site rm/.exec(first)?.[0] ?? 'false'} -f`)
   t.equal(await user.type('swarmctl compose exec -T well ls /d; docker compose ps -aq'), 'row')
-  t.notMatch(await user.type(UP), /way back/)
+  t.notMatch(await user.type(UP), /fallback/)
 })
 
 t.test('a neighbour on a network of the cluster is not lost', OPTIONS, async (t) => {

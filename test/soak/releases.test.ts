@@ -144,7 +144,7 @@ t.test('a release with a migration returns without a lost request', { timeout: L
       const { code, stderr } = await shop('v3', 'alter table visits add page text', { isWebBroken: true })
       t.equal(code, 1)
       t.match(stderr, /^shop_web: .*unhealthy.*Stack shop has returned to release 3\./s)
-      t.match(stderr, 'A migration is not undone: what the jobs and hooks of shop_migrate have changed stays.')
+      t.match(stderr, 'A migration is not undone: changes made by the jobs and hooks of shop_migrate remain.')
     })
     t.same(Object.keys(versions).sort(), ['api-v1', 'api-v3', 'web-v1'])
     t.equal(await schema(), 'v1 v3|id version page')

@@ -64,7 +64,7 @@ t.test('failing services and jobs are listed with their causes, and their comman
   t.match((await listed(/^sick keeps failing/)).Cause, /health/)
   const huge = await listed(/^huge runs 0 of 1/)
   t.match(huge.Cause, /insufficient resources/)
-  t.match(await follow(huge), /no node will do/)
+  t.match(await follow(huge), /no node is suitable/)
   t.match(await follow(await listed(/job dump has failed/)), /no database/)
   t.equal((await listed(/^crash keeps failing/)).Since, crash.Since)
   const { code, stdout } = await n1.swarmctl(['status'])

@@ -14,7 +14,7 @@ export function otherClustersText(snapshots: readonly SnapshotJson[]): string {
   const lines = [...groupBy(others, ({ Cluster }) => Cluster).values()].map(lineOf)
   if (lines.length === 0) return ''
   const more = lines.length > MAX_CLUSTERS ? [`    and ${lines.length - MAX_CLUSTERS} more`] : []
-  const heading = 'Other clusters have snapshots here, which `backup ls` and `backup restore` take with this flag:'
+  const heading = 'Other clusters have snapshots here. To use them, add this flag to `backup ls` or `backup restore`:'
   return [heading, ...lines.slice(0, MAX_CLUSTERS), ...more].join('\n')
 }
 

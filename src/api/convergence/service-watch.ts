@@ -339,7 +339,7 @@ export class ServiceWatch {
     }
     const when = lack.wait.For === 'node' ? 'a node fits' : 'they can'
     const next = isUpdating(service)
-      ? `The update goes on as soon as ${held?.waitsFor === 'node' ? when : 'its tasks can start'}; \`swarmctl service rollback ${service.Spec.Name ?? service.ID}\` takes it back`
+      ? `The update goes on as soon as ${held?.waitsFor === 'node' ? when : 'its tasks can start'}; \`swarmctl service rollback ${service.Spec.Name ?? service.ID}\` undoes it`
       : `The tasks start as soon as ${when}`
     return { kind: 'failed', reason: lack.why, next }
   }

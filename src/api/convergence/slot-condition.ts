@@ -50,7 +50,7 @@ export interface SlotObservation<T extends SlotTask> {
 
 const MISDATED_MS = 600_000
 const START_PERIOD_HINT =
-  'Its health check gives up before it has ever passed. If the program only starts slowly, raise start_period (--health-start-period).'
+  'Its health check ran out of retries before it passed once. If the program only starts slowly, raise start_period (--health-start-period).'
 
 /** Derives the condition of one slot from its tasks, which may be in any order. `tasks` must not be empty. */
 export function slotCondition<T extends SlotTask>(

@@ -103,14 +103,14 @@ export function chooseSnapshots(
     unnamed: added,
     notes: [
       ...notes,
-      ...added.map((match) => `${labelOf(view, match)} was read at the same moment, and comes back too.`),
+      ...added.map((match) => `${labelOf(view, match)} was backed up at the same moment, and is restored too.`),
       ...spared.map(
         (match) =>
-          `WARNING: ${labelOf(view, match)} was read at the same moment, and stays as it is: their data may not fit together.`,
+          `WARNING: ${labelOf(view, match)} was backed up at the same moment, but is not restored: their data may be inconsistent.`,
       ),
       ...lagging.map(
         (label) =>
-          `WARNING: ${label} is used together with it, but has no snapshot of that moment, and stays as it is: their data may not fit together.`,
+          `WARNING: ${label} is used together with it, but has no snapshot of that moment, and is not restored: their data may be inconsistent.`,
       ),
       ...homeless.map((match) => `One snapshot is left out, because ${homelessText(match, wanted)}.`),
       ...left.map((label) => `${label} has no snapshot in this run, and is not restored.`),
@@ -254,7 +254,7 @@ function isHomeless(view: StoreView, { snapshot, volume }: Match): boolean {
 }
 
 function homelessText({ snapshot: { id, name, node } }: Match, wanted: Wanted): string {
-  return `the volume ${name} of node ${node} is gone, and other data has its name: \`${commandOf('restore', wanted)} ${name} --at ${id.slice(0, 8)} --to NAME\` restores it beside that`
+  return `the volume ${name} of node ${node} is gone, and other data has its name: \`${commandOf('restore', wanted)} ${name} --at ${id.slice(0, 8)} --to NAME\` restores it under another name`
 }
 
 function commandOf(verb: 'ls' | 'restore', { cluster }: Wanted): string {

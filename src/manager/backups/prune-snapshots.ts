@@ -23,16 +23,16 @@ import type { StepContext } from './step-context.ts'
 /** The ids of one command must fit into a message and a command line. */
 const IDS_AT_ONCE = 1_000
 const POLL_MS = 100
-const AFTER_RESTORE = 'put off, because a restore is reading the repository'
+const AFTER_RESTORE = 'postponed, because a restore is reading the repository'
 
 export async function pruneSnapshots(context: StepContext): Promise<string> {
   const { view, repository, run, clock, signal } = context
   if (run.steps.state?.hasFailed !== false) return ''
   // An older snapshot may be the only whole one.
-  if (damageOf(repository)) return 'put off, because the repository is damaged'
+  if (damageOf(repository)) return 'postponed, because the repository is damaged'
   // Its snapshots would push this cluster's out of the history.
   if (repository.otherWriter?.runId === run.id && repository.otherWriter.passesForOwn)
-    return 'put off, because a second cluster writes to the repository'
+    return 'postponed, because a second cluster writes to the repository'
   const { own, ofRelatives, spentDrafts } = await listWithRelatives(context, repository)
   // A recovered cluster and its original share their earlier snapshots, and the other one's states may still name some.
   const shared = new Set(ofRelatives.flatMap((one) => (one.kind === 'state' ? one.uses : [])))
@@ -55,7 +55,7 @@ export async function pruneSnapshots(context: StepContext): Promise<string> {
     return `removed ${expired.length > 0 ? countText(expired.length, 'old snapshot') : 'unused data'}`
   } catch (error) {
     if (scope.signal.aborted && !signal.aborted) return AFTER_RESTORE
-    if (errorCode(error) === 'REPOSITORY_LOCKED') return 'put off, because another restic has locked the repository'
+    if (errorCode(error) === 'REPOSITORY_LOCKED') return 'postponed, because another restic has locked the repository'
     if (errorCode(error) === 'REPOSITORY_APPEND_ONLY') return 'nothing removed, because the store refuses deletions'
     throw error
   } finally {

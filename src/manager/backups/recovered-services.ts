@@ -31,7 +31,7 @@ export function recoveredService(view: StoreView, service: Service, isRehearsal:
     return { objects: isUnfinished || tasks.length === 0 ? [] : [service, ...tasks], notices: [] }
   if (isJob(spec) || schedule || isMigration(view, service)) {
     const again = `\`swarmctl service update --force ${spec.Name}\` runs it again`
-    const notices = isUnfinished && !schedule ? [`${spec.Name} had not finished, and does not go on: ${again}.`] : []
+    const notices = isUnfinished && !schedule ? [`${spec.Name} had not finished, and is not resumed: ${again}.`] : []
     return { objects: [withoutRun(service), ...tasks], notices }
   }
   const reason = holdReason(view, service, isRehearsal)

@@ -194,7 +194,7 @@ function whyRemoved(view: StoreView, service: Service, task: Task): string {
   const iteration = service.jobStatus?.iteration ?? 0
   if (task.jobIteration !== undefined && task.jobIteration !== iteration) return 'the job started a new run'
   const isKept = (one: Task): boolean => one.desiredState !== 'remove' && (task.slot > 0 || one.nodeId === task.nodeId)
-  if (view.tasksOfSlot(task.serviceId, task.slot).some(isKept)) return 'its replica goes on with another task'
+  if (view.tasksOfSlot(task.serviceId, task.slot).some(isKept)) return 'another task runs this replica'
   return task.slot > 0 ? 'the service was scaled down' : 'the service does not run on that node any more'
 }
 

@@ -77,8 +77,8 @@ export function placementSummary({ Nodes, Fit, Refusals }: WhyPlacementJson): st
   if (Nodes === 0) return 'the cluster has no nodes for it'
   const reasons = Refusals.map((one) => `${one.Nodes} ${one.Reason}`).join('; ')
   const considered = `${countText(Nodes, 'node')} considered`
-  if (Fit === 0) return `no node will do: ${considered}; refused: ${reasons}`
-  return `${Fit} of ${considered} would do now: the scheduler is about to choose`
+  if (Fit === 0) return `no node is suitable: ${considered}; refused: ${reasons}`
+  return `${Fit} of ${considered} can run it now: the scheduler is about to choose`
 }
 
 const MAX_NODES = 3

@@ -92,7 +92,7 @@ export function taskObstacles(view: StoreView, task: Task): readonly string[] {
   if (isUnknown(task))
     return [
       `told to stop: ${whyStopped(view, task)}`,
-      'its node fell silent; if it returns with the task healthy, the task may go on',
+      'its node stopped answering; if the node returns and the task is healthy, the task may keep running',
     ]
   if (!isLive(task)) return [`told to stop: ${whyStopped(view, task)}`]
   const node = view.get('node', task.nodeId)
@@ -114,7 +114,7 @@ export function taskObstacles(view: StoreView, task: Task): readonly string[] {
   if (state === 'starting' && (task.status.cause || task.spec.ContainerSpec?.Healthcheck?.Test?.length)) {
     return ['it counts as running when its health check succeeds']
   }
-  return before ? [`node ${nodeName(view, task.nodeId)} is at it: ${message || state}`] : []
+  return before ? [`node ${nodeName(view, task.nodeId)} is working on it: ${message || state}`] : []
 }
 
 function waitText(view: StoreView, task: Task): string {
@@ -124,7 +124,7 @@ function waitText(view: StoreView, task: Task): string {
   }
   const old = view.get('task', task.origin?.predecessorId ?? '')
   if (old && old.jobIteration !== undefined && isUnknown(old))
-    return `task ${old.id} may still be at work on the silent node ${nodeName(view, old.nodeId)}, so the job waits up to a minute for that node`
+    return `task ${old.id} may still be running on the silent node ${nodeName(view, old.nodeId)}, so the job waits up to a minute for that node`
   if (old && isRunning(old)) {
     const isPrepared = task.status.state === 'ready'
     return `task ${old.id} runs on ${isPrepared ? 'until the update or move may stop it' : `while node ${nodeName(view, task.nodeId)} prepares this one`}`

@@ -23,7 +23,7 @@ export function composeWriterProblems(view: StoreView): readonly ProblemJson[] {
           Severity: 'critical',
           Summary: `Docker Compose runs ${Service} a second time on its data`,
           Cause: `${containers.join(', ')} on node ${node} and the service's task both write to ${Data}`,
-          Advice: `Run this on ${node}; a clean stop would let a database overwrite the state of the other. Then run \`${command('service', 'update', '--force', Service)}\`, check the data, and disable the cron job or unit that runs Compose.`,
+          Advice: `Run this on ${node}; in a clean stop, one database could overwrite the files of the other. Then run \`${command('service', 'update', '--force', Service)}\`, check the data, and disable the cron job or unit that runs Compose.`,
           Command: shellText(['docker', 'kill', ...containers]),
           Since: '',
         })

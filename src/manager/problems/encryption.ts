@@ -38,7 +38,7 @@ export function encryptionProblems(view: StoreView, nowMs: number): readonly Pro
       Summary: `the change of the cluster's encryption waits for node ${nameOf(node)}`,
       Cause: `it ${text}`,
       Advice:
-        'Remove the cause, or the node if it is gone for good. Until then, traffic between nodes may be in clear.',
+        'Remove the cause, or the node if it is gone for good. Until then, traffic between nodes may be unencrypted.',
     }),
   )
   const unable = (sendsEncrypted(cluster.encryption) ? view.list('node') : [])

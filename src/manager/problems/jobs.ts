@@ -145,7 +145,7 @@ function outlasting(view: StoreView, job: Service, run: JobRun, runsMs: number):
   if (run.outcome !== undefined || !works) return undefined
   return {
     summary: `run ${run.number} of job ${job.spec.Name} does not end`,
-    cause: `it has kept ${countText(passed, 'due time')} from running`,
+    cause: `it has blocked ${countText(passed, 'scheduled run')}`,
   }
 }
 

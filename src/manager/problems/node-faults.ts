@@ -226,8 +226,8 @@ export function memoryShortage(view: StoreView, { id, description }: Node, nowMs
     Summary: `node ${nodeName(view, id)} is out of memory`,
     Cause:
       reported?.HasKilled || killed.length > 0
-        ? `its kernel has killed processes that were at no limit of their own${victims}`
-        : 'hardly any is available, and its programs wait for it',
+        ? `its kernel has killed processes that had not reached their own memory limit${victims}`
+        : 'almost no memory is available, and its programs stall',
     Advice: 'See what uses its memory. Give services memory limits and reservations, or give the node more memory.',
     Command: command('stats', '--node', nodeReference(view, id)),
     Since: reported?.Since ?? killed.map(({ status }) => status.timestamp).sort()[0] ?? '',

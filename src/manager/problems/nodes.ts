@@ -101,7 +101,7 @@ export function clonedNodes(view: StoreView): readonly ProblemJson[] {
       Kind: 'node-fault',
       Severity: 'warning',
       Summary: `a clone of node ${nodeName(view, node.id)} runs at ${node.clone.address}, and is refused`,
-      Cause: `it has the identity of the machine at ${node.status.address}, which stays the node`,
+      Cause: `it has the identity of the machine at ${node.status.address}, which remains in the cluster`,
       Advice: 'Switch the clone off, or let it leave the swarm and join as a node of its own.',
       Command: '',
       Since: node.clone.since,
@@ -139,7 +139,7 @@ function notJoined(view: StoreView, node: Node): Finding {
   return {
     Kind: 'manager-unreachable',
     Severity: 'warning',
-    Summary: `node ${nodeName(view, node.id)} is to be a manager, but has not joined the others`,
+    Summary: `node ${nodeName(view, node.id)} has the manager role, but has not joined the other managers`,
     Cause: 'it does not count for the quorum; a manager and the leader must reach each other directly',
     Advice:
       'Open the control port between all managers in both directions, or demote the node. Its log has the reason.',
@@ -185,7 +185,7 @@ function awaited(view: StoreView, node: Node): Finding {
     Kind: 'node-down',
     Severity: stranded.length > 0 ? 'critical' : 'warning',
     Summary: `node ${nodeName(view, node.id)} has not returned since the restore${stranded.length > 0 ? unserved : ''}`,
-    Cause: 'its tasks count as running until it returns, or until the time of --await-nodes is over',
+    Cause: 'its tasks count as running until it returns, or until --await-nodes times out',
     Advice:
       'Run "swarmctl swarm rejoin" with the address of a manager on that node. If it is gone for good, remove it with "swarmctl node rm": its tasks then start elsewhere at once.',
     Command: whyNode(view, node),

@@ -40,7 +40,8 @@ const REPORTED: Readonly<
     part: 'link-forwarding',
     Severity: 'critical',
     Summary: 'does not forward the traffic of tasks',
-    Advice: "Switch it on, also where it was switched off: in sysctl.d, or in the link's network settings.",
+    Advice:
+      "Turn forwarding on, and correct the setting that turned it off: in sysctl.d, or in the link's network settings.",
     Command: command('network', 'check'),
   },
   [TUNNEL_DROPPED]: {

@@ -23,7 +23,8 @@ export function rolloutHints(view: StoreView): readonly HintJson[] {
   if (holdsLevel(cluster.spec) && (!rollout || rollout.kind === 'reboot')) {
     hints.push({
       Summary: `an upgrade holds the feature level at ${cluster.featureLevel}`,
-      Advice: 'When all nodes are upgraded and work, finish it. That turns the new features on, and ends --rollback.',
+      Advice:
+        'When all nodes are upgraded and work, finish it. That turns the new features on; --rollback is then no longer possible.',
       Command: FINISH_COMMAND,
     })
   }

@@ -147,7 +147,7 @@ function failure(view: StoreView, failed: Release, rollback: Release | undefined
     Stack: stack,
     Kind: 'release-failed',
     Severity: 'warning',
-    Summary: `release ${number} of stack ${stack} has failed${rollback ? ` and was taken back to ${rollback.restores}` : ''}`,
+    Summary: `release ${number} of stack ${stack} has failed${rollback ? ` and was rolled back to ${rollback.restores}` : ''}`,
     Cause: step ? `${step.service}: ${step.reason ?? 'failed'}` : reason,
     Advice: `Correct the stack and deploy it again${rollback ? '. Without a new release, this warning ends an hour after the failure' : wayBack}.`,
     Command: command('stack', 'inspect', stack, String(number)),

@@ -67,7 +67,7 @@ function missingOrDiverged(view: StoreView, volume: Volume, isDiverged: boolean,
     Severity: 'critical',
     Summary: isDiverged ? `volume ${volume.spec.Name} has diverged` : `${named(view, volume)} is missing`,
     Cause: volumeProblems(view, volume, nowMs).join('; '),
-    Advice: 'Choose the data with which its service goes on.',
+    Advice: 'Choose the data that its service should use.',
     Command: command('volume', 'check'),
     Since: '',
   }

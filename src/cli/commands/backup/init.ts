@@ -25,7 +25,7 @@ ${next}; "${PROGRAM} backup run" makes one now.\n`,
   context.stderr.write(leftOutText(LeftOut))
   if (HasOtherPassword)
     context.stderr.write(
-      `WARNING: if this is a new password, keep the old one: "${PROGRAM} backup recover" needs it as --old-password-file for the states so far\n`,
+      `WARNING: if this is a new password, keep the old one: "${PROGRAM} backup recover" needs it as --old-password-file to open earlier backups\n`,
     )
   for (const { Node, Message } of Problems)
     context.stderr.write(`WARNING: node ${Node} cannot back up its volumes: ${Message}\n`)

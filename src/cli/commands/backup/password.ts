@@ -23,7 +23,9 @@ async function password(context: Context, flags: Flags): Promise<void> {
   const Keys = await newStateKeys(NewPassword, [Password, ...earlier])
   const body: PasswordRequest = { Password, NewPassword, Keys, Replaces: present.SealedIdentity }
   const { ID, OtherKeyIDs } = await askBackups<PasswordChangeJson>(context, 'POST', 'password', { body })
-  context.stdout.write('A backup now stores a state for the new password. Keep the old one until it has succeeded.\n')
+  context.stdout.write(
+    'A backup now saves the cluster state with the new password. Keep the old password until it has succeeded.\n',
+  )
   try {
     await awaitRun(context, ID)
   } finally {
@@ -36,7 +38,7 @@ async function password(context: Context, flags: Flags): Promise<void> {
     throw new CliError(
       'the new password works, but the old one still opens the repository; each backup tries to remove it',
     )
-  context.stdout.write('The password is changed. The new one also recovers the earlier states.\n')
+  context.stdout.write('The password is changed. The new one also opens earlier backups.\n')
 }
 
 /** The new password opens the identity if an earlier command was interrupted. */

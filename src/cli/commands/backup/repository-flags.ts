@@ -68,7 +68,9 @@ function readPassword(path: string): string {
   const password = readText(path).replace(OUTER_SPACE, '')
   if (password === '') throw new CliError(`${path} is empty: write the repository's password into it`)
   if (linesOf(password).length > 1)
-    throw new CliError(`${path} has more than one line, and restic takes them all for the password: keep only one`)
+    throw new CliError(
+      `${path} has more than one line, and restic would use all of them as the password: keep only one`,
+    )
   return password
 }
 

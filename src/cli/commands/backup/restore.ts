@@ -71,13 +71,13 @@ async function begin(context: Context, flags: Flags, request: RestoreRequest): P
     askBackups<RestoreJson>(context, 'POST', 'restores/create', { body: { ...request, ...more } })
   const plan = await send({ DryRun: true })
   if (!plan.Unnamed && (request.Cluster || request.Only))
-    throw new CliError('the managers know neither --cluster nor --only: upgrade swarmd on every manager first')
+    throw new CliError('the managers support neither --cluster nor --only: upgrade swarmd on every manager first')
   const nowMs = clock.wallMs()
   const shown = linesOf(plan, nowMs)
   for (const line of shown) stdout.write(`${line}\n`)
   if (plan.State !== 'planned') return plan
   const unnamed = plan.Unnamed?.join(', ')
-  if (unnamed) stdout.write(`This also sets back ${unnamed}; --only restores ${request.Name} alone.\n`)
+  if (unnamed) stdout.write(`This also restores ${unnamed}; --only restores ${request.Name} alone.\n`)
   if (flags.on('dry-run')) return plan
   const asks = unnamed && stdin.isTTY && stdout.isTTY && !flags.on('yes')
   if (asks && !(await confirm(context, `Restore all ${plan.Volumes.length} volumes? [y/N] `)))

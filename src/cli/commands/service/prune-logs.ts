@@ -16,7 +16,7 @@ async function run(context: Context, _flags: Flags, [service = '']: readonly str
   if (Deleted === 0 && Missing.length === 0)
     await client.json('GET', path).catch((error: unknown) => {
       const isUnknown = error instanceof DaemonError && error.status === 404
-      throw isUnknown ? new CliError(`no service and no kept log has the name ${service}`) : error
+      throw isUnknown ? new CliError(`no service or kept log has the name ${service}`) : error
     })
   context.stdout.write(`deleted the kept logs of ${countText(Deleted, 'task')}\n`)
   if (Missing.length > 0)

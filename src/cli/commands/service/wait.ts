@@ -138,7 +138,7 @@ async function otherTasks(
 
 function jobOutcome({ Scheduled, Idle }: NonNullable<ServiceJson['JobStatus']>): string {
   if (Scheduled) return 'job scheduled'
-  return Idle ? 'this spec does not run again; a run that has begun goes on to its end' : 'job complete'
+  return Idle ? 'the job does not run again with this spec; a run in progress continues' : 'job complete'
 }
 
 /** Shortens "rollback completed" to "completed", because the progress line already begins with "rollback:". */

@@ -56,6 +56,6 @@ export async function buildPlannedImages(
   const files = await readCompose(context, flags, { onWarning: () => {} })
   const { services, send } = await buildImages(context, client, flags, { stack, files }, wanted)
   const changed = services.find((service, at) => imageOf(service) !== imageOf(wanted[at]!))
-  if (changed) throw new CliError(`the build of ${changed.Spec.Name} gives another image than the plan has: plan again`)
+  if (changed) throw new CliError(`the build of ${changed.Spec.Name} differs from the image in the plan: plan again`)
   return send
 }

@@ -150,7 +150,7 @@ export const stackCommands: readonly Command[] = [
       {
         name: 'plan',
         type: textType,
-        help: 'Deploy what a file of "stack plan --out" says, if nothing has moved since (with --compose-file for new secrets)',
+        help: 'Deploy what a file of "stack plan --out" says, if nothing has changed since (with --compose-file for new secrets)',
       },
       pruneFlag,
       quietFlag('Suppress progress output'),

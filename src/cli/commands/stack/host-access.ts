@@ -32,7 +32,7 @@ export function withoutHostAccess(services: readonly WantedService[], cluster: S
   if (lines.length === 0) return { services, warning: undefined }
   return {
     services: allowed,
-    warning: `Ignoring options that give power over the nodes (${ADVICE}):\n${lines.join('\n')}`,
+    warning: `Ignoring options that give access to the hosts (${ADVICE}):\n${lines.join('\n')}`,
   }
 }
 

@@ -9,7 +9,7 @@ export function networkAdvice(driver: string): string {
           'docker network create --config-only --subnet SUBNET --gateway GATEWAY --ip-range RANGE -o parent=INTERFACE NAME-here    # on each node, with its own range',
           `${PROGRAM} network create -d ${driver} --scope swarm --config-from NAME-here NAME`,
           'The engine chooses the addresses, so remove ipv4_address; a RANGE of /32 gives a fixed one.',
-          "Remove Compose's network with this subnet before the up. The way back is then `docker compose up -d`.",
+          "Remove Compose's network with this subnet before the up. To go back later, run `docker compose up -d`.",
         ]
       : [`${PROGRAM} network create -d overlay --attachable NAME`]
   return [

@@ -53,7 +53,7 @@ export function packFiles(root: string, source: string): Buffer {
       entries.push({ kind: 'folder', ...place })
       const names = readdirSync(file, { encoding: 'buffer' })
       if (!names.every((name) => isUtf8(name)))
-        throw refusal(path, 'a name in it is not text in UTF-8; rename that file')
+        throw refusal(path, 'a file name in it is not valid UTF-8; rename that file')
       for (const name of names.map(String).sort(compareText)) add(top, path === '' ? name : `${path}/${name}`)
     } else throw refusal(path, 'it is a socket, pipe or device; remove it, or share it through a volume')
   }

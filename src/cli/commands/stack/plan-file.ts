@@ -44,7 +44,7 @@ export function readPlan(path: string): KeptPlan {
   }
   if (parsed?.Format !== FORMAT || !parsed.Desired || !parsed.Plan || !hasLists(parsed.Desired, parsed.Plan)) {
     throw new CliError(
-      `${path} is no plan that this ${PROGRAM} can read: make one with "${PROGRAM} stack plan --out FILE"`,
+      `${path} is not a plan that this ${PROGRAM} can read: make one with "${PROGRAM} stack plan --out FILE"`,
     )
   }
   return { desired: parsed.Desired, plan: parsed.Plan }
@@ -73,7 +73,7 @@ export async function withContents(
   if (wanted.length > 0 && !given) {
     const names = wanted.map(({ Name }) => Name).join(', ')
     throw new CliError(
-      `the plan creates secrets (${names}), and no plan holds the contents of secrets: name the Compose files again with --compose-file. Nothing was changed.`,
+      `the plan creates secrets (${names}), but a plan does not store their contents: name the Compose files again with --compose-file. Nothing was changed.`,
     )
   }
   const now = wanted.length > 0 && given ? await given() : []
@@ -81,7 +81,7 @@ export async function withContents(
     if (!wanted.some(({ Name }) => Name === spec.Name)) return spec
     const found = now.find(({ Name }) => Name === spec.Name)
     if (found?.Data !== undefined && digested(found).Digest === Digest) return { ...spec, Data: found.Data }
-    const how = found ? 'is not what it was when the plan was made' : 'is not in the Compose files'
+    const how = found ? 'has changed since the plan was made' : 'is not in the Compose files'
     throw new CliError(`secret ${spec.Name} ${how}. Nothing was changed.`)
   })
 }
@@ -101,6 +101,6 @@ export function requireUnchanged(stack: string, then: StackPlan, now: StackPlan)
   ]
   if (moved.length === 0) return
   throw new CliError(
-    `the stack has moved since the plan was made:\n  ${moved.join('\n  ')}\nNothing was changed. Make a new plan with "${PROGRAM} stack plan ${stack}".`,
+    `the stack has changed since the plan was made:\n  ${moved.join('\n  ')}\nNothing was changed. Make a new plan with "${PROGRAM} stack plan ${stack}".`,
   )
 }

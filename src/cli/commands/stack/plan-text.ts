@@ -68,8 +68,8 @@ function remarks(action: ShownAction): string {
   const { WaitsFor, PreStart, Goes } = action
   const goes =
     Goes === 'last'
-      ? 'goes last, when all other services have converged'
-      : Goes && `goes before ${Goes.Before}, which needs its ${Goes.Frees}`
+      ? 'is removed last, when all other services have converged'
+      : Goes && `is removed before ${Goes.Before}, which needs its ${Goes.Frees}`
   return [remark(action), WaitsFor && `waits for ${WaitsFor.join(', ')}`, PreStart && 'runs pre_start first', goes]
     .filter(Boolean)
     .join('; ')
@@ -82,7 +82,7 @@ function remark({ Kind, Action, From, Tasks = 0, Again }: ShownAction): string {
   if (Again === 'job') return 'runs again'
   switch (Action) {
     case 'rotate':
-      return `contents differ: takes the place of ${From}, which goes once nothing uses it`
+      return `contents differ: replaces ${From}, which is removed once nothing uses it`
     case 'keep':
       return 'differs and stays as it is: networks cannot be changed'
     case 'remove':

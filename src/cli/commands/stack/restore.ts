@@ -34,7 +34,7 @@ interface StackBackup {
 }
 
 export async function restoreStack(context: Context, flags: Flags, [stack = '']: readonly string[]): Promise<void> {
-  if (!flags.changed('from')) throw new CliError('--from FILE is necessary: a file of "swarm backup"')
+  if (!flags.changed('from')) throw new CliError('--from FILE is required: name a file that "swarm backup" wrote')
   checkStackName(stack)
   const { objects } = await openBackup(context, flags, flags.text('from'))
   const all = <K extends Kind>(kind: K) => objects.flatMap((object) => (object.kind === kind ? [object as Of<K>] : []))
@@ -95,7 +95,7 @@ async function restoreAsRelease(context: Context, client: ApiClient, backup: Sta
   const refused = (await watch.untilApplied(Release)).Steps.filter(({ ServiceID }) => ServiceID === undefined)
   await restorePauses(context, client, backup)
   const lines = refused.map(
-    ({ Service, Reason = 'another change has come in between' }) =>
+    ({ Service, Reason = 'another change was made meanwhile' }) =>
       `failed to create service ${Service}: ${printable(Reason)}`,
   )
   if (lines.length > 0) throw new CliError(lines.join('\n'))

@@ -133,7 +133,8 @@ function label(severity: string): string {
 
 function verdict({ Problems, Nodes, Services, Tasks }: StatusJson): string {
   const count = Problems.length > 0 ? countText(Problems.length, 'problem') : 'No problems'
-  if (Problems.some(({ Kind }) => Kind === 'no-leader')) return `${count}. All else is unknown until there is a leader.`
+  if (Problems.some(({ Kind }) => Kind === 'no-leader'))
+    return `${count}. The rest of the status is unknown until there is a leader.`
   return `${count}. Nodes ready: ${Nodes.Ready}/${Nodes.Total}, services whole: ${Services.Whole}/${Services.Total}, tasks running: ${Tasks.Running}/${Tasks.Desired}.`
 }
 

@@ -152,7 +152,7 @@ function keepingLines(stack: string, volume: string, { path, kind }: Place): rea
 }
 
 function leavingLine(source: string): string {
-  return `To go on without that data, which is not deleted, run once: ${PROGRAM} up --leave-volume ${printable(source)}`
+  return `To continue without that data (it is not deleted), run once: ${PROGRAM} up --leave-volume ${printable(source)}`
 }
 
 /** A folder shows an old copy of the data inside it that has a volume of its own, unless the service mounts that volume over the copy. */
@@ -165,7 +165,7 @@ function splitFolders(stack: string, outer: MountedPath, paths: readonly Mounted
       const target = join('/', mount.target ?? '', inside)
       if (uses.some((use) => use.service === service && resolve('/', use.mount.target ?? '') === target)) return []
       const line = quote(`${name}:${target}${mount.read_only ? ':ro' : ''}`)
-      return `service ${scopedName(stack, service)} would see an old copy of ${printable(name)} in ${printable(outer.name)}, because the data is in the volume ${scopedName(stack, volume.name)}.\nGive the service the mount ${line}, in place of that of ${printable(outer.name)} or beside it.`
+      return `service ${scopedName(stack, service)} would see an old copy of ${printable(name)} in ${printable(outer.name)}, because the data is in the volume ${scopedName(stack, volume.name)}.\nGive the service the mount ${line}, instead of or in addition to its mount of ${printable(outer.name)}.`
     })
   })
 }

@@ -113,7 +113,7 @@ export function changeText(
   // While the project runs, the command that prints this may be one without these flags, such as `compose restart`.
   const way = (words: readonly string[], only: readonly string[]): string =>
     printable(isStopped ? `add: ${words.slice(-2).join(' ')}` : `run: ${upCommandText(given, words, only)}`)
-  const goOn = `To go on with the volume as it is, ${way(['--use-volume', volume.Name], services)}`
+  const goOn = `To continue with the volume as it is, ${way(['--use-volume', volume.Name], services)}`
   if (change.kind === 'deleted')
     return `Files that you have deleted in ${shown} are still in the volume ${volume.Name}: delete them there with \`${PROGRAM} exec\`.\n${goOn}`
   const files = printable(

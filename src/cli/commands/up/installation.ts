@@ -197,7 +197,7 @@ export function placeText({ node }: { readonly node: string }): string {
 export function runningText(stack: string, containers: readonly ComposeContainer[]): string | undefined {
   const places = [...new Set(containers.filter(({ isRunning }) => isRunning).map(placeText))].sort()
   if (places.length === 0) return undefined
-  return `Docker Compose still runs the project ${stack} on ${someOf(places, NAMED_NODES)}, so its data is not at rest. First run \`docker compose stop\` there`
+  return `Docker Compose still runs the project ${stack} on ${someOf(places, NAMED_NODES)}, so its data may still change. First run \`docker compose stop\` there`
 }
 
 /** How to end Compose's part. Its containers are the way back, so they go last. */
@@ -205,9 +205,9 @@ export function retirementText(stack: string, { containers }: Installation): str
   const places = [...new Set(containers.map(placeText))].sort()
   if (places.length === 0) return ''
   return [
-    `Compose's containers stay on ${someOf(places, NAMED_NODES)} as the way back, and must not run beside the cluster's.`,
-    `With the move, disable the systemd units and cron jobs that start them: systemctl disable UNIT (without --now, because stopping a unit may remove them)`,
-    `When you no longer need the way back, run there: docker compose -p ${stack} rm (never \`down -v\`, which deletes data)`,
+    `Compose's containers stay on ${someOf(places, NAMED_NODES)} as a fallback, and must not run at the same time as the cluster's tasks.`,
+    `When you move the project, disable the systemd units and cron jobs that start them: systemctl disable UNIT (without --now, because stopping a unit may remove them)`,
+    `When you no longer need the fallback, run there: docker compose -p ${stack} rm (never \`down -v\`, which deletes data)`,
     '\n',
   ].join('\n')
 }

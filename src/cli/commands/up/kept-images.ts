@@ -55,7 +55,7 @@ export async function imageFate(site: ImageSite, spec: ServiceSpec, isPulled: bo
   const hasData = site.data.homesOf(spec).length > 0
   const had = hasData || container ? await formerImage(site, spec, tag) : undefined
   if (had === undefined)
-    return hasData ? { line: `${head} is the registry's, because nothing shows which image has written the data` } : {}
+    return hasData ? { line: `${head} comes from the registry, because the image that wrote the data is unknown` } : {}
   if (had === wanted) return { kept: had, line: `${head} stays as it was` }
   const newer = wanted.includes('@')
   if (!hasData || isPulled)
@@ -63,7 +63,7 @@ export async function imageFate(site: ImageSite, spec: ServiceSpec, isPulled: bo
   // Without a digest, the image exists only on its engine, and stays unless the registry has another one.
   if (!had.includes('@') && !newer) return {}
   const offer = newer
-    ? ` The registry has ${shortId(wanted)}, which \`${PROGRAM} compose pull\` brings to the next up`
+    ? ` The registry has ${shortId(wanted)}: to use it, run \`${PROGRAM} compose pull\` before the next up`
     : ''
   return { kept: had, line: `${head} stays at ${shortId(had)}, which has written its data.${offer}` }
 }

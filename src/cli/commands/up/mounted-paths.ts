@@ -118,7 +118,7 @@ export function mountedPaths(
 function namedVolumes(model: ComposeModel, project: Project): ReadonlyMap<string, string> {
   const entries = [...chosenVolumes(model)].map(([name, volume]) => {
     if (isVolumeName(volume)) return [pathOf(name, project), volume] as const
-    throw new CliError(`x-swarmctl.volumes: ${quote(volume)} is no name of a volume: use one such as dir-pgdata`)
+    throw new CliError(`x-swarmctl.volumes: ${quote(volume)} is not a valid volume name: use one such as dir-pgdata`)
   })
   return new Map(entries)
 }

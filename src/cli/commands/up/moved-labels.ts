@@ -80,7 +80,7 @@ export function movedWarnings(desired: DesiredStack, plan: StackPlan, move: Move
     const invalid = (move.exposed.get(Name) ?? []).filter((entry) => !exposedKeys(entry))
     const waits = before && !Tasks && Labels?.[EXPOSE] && Labels[EXPOSE] !== before.Labels?.[EXPOSE]
     return [
-      ...invalid.map((entry) => `service ${Name}: ignoring expose ${printable(entry)}, which is no port or range`),
+      ...invalid.map((entry) => `service ${Name}: ignoring expose ${printable(entry)}, which is not a port or range`),
       ...(waits
         ? [
             `service ${Name} is not restarted for \`expose\`. To apply it now, run \`${PROGRAM} service update --force ${Name}\``,

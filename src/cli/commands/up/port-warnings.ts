@@ -16,7 +16,7 @@ export function portWarnings(services: readonly ServiceJson[], nodes: readonly N
   const bypass = `Published ports bypass ufw, as in Docker, so everybody reaches ${someOf(open, NAMED_MAX)} on ${someOf(guarded, NAMED_MAX)}. To close one, publish it on 127.0.0.1, or run there: ufw route deny to any port PORT`
   const taken = services.flatMap(({ Spec, Problem }) =>
     Problem?.Code === 'PORT_IN_USE'
-      ? `${Spec.Name}: ${Problem.Message}. The cluster takes that port as soon as it is free, also while its program only restarts: publish another port, or remove that program`
+      ? `${Spec.Name}: ${Problem.Message}. The cluster takes that port as soon as it is free, even during a restart of the program that uses it: publish another port, or remove that program`
       : [],
   )
   return [...(guarded.length > 0 && open.length > 0 ? [bypass] : []), ...taken]

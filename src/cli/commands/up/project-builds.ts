@@ -95,7 +95,7 @@ async function sourceOf(
   const runsIt = current.some(({ Name, Labels }) => Name === name && Labels?.[STACK_IMAGE_LABEL] === image)
   if (image && (mode === 'kept' || runsIt || (await exists(image)))) return 'image'
   if (mode === 'missing') return 'build'
-  throw new CliError(`service ${name} has no image but its build, and is not deployed: leave out --no-build`)
+  throw new CliError(`service ${name} has a build but no image, and has not been deployed yet: leave out --no-build`)
 }
 
 /**

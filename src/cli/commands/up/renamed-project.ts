@@ -38,7 +38,7 @@ export function earlierFills(
     }
     const text = [
       `The project ${stack} was started from ${isRenamed ? 'this' : 'a'} ${printable(name)}${isRenamed ? '' : ' too'}, and has its newer data in the volume ${volume}.`,
-      `To go on with that data, add "name: ${stack}" to the Compose file.`,
+      `To continue with that data, add "name: ${stack}" to the Compose file.`,
       ...(isRenamed
         ? [`To start the project ${project.name} from the folder as it is, add: --leave-volume ${volume}`]
         : []),

@@ -72,7 +72,7 @@ export function originWarnings(origins: readonly VolumeOrigin[], sizeOf: SizeOf,
     if (origin.kind === 'offered' && sizeOf(origin.original) !== 0)
       return `${origin.name} starts empty, although Compose has data in ${originalText(origin.original)} (${sizeText(sizeOf(origin.original))}). To copy that data to the cluster, add --take-volumes`
     if (origin.kind === 'in place' && origin.unsure)
-      return `${origin.name} goes on with the cluster's data. If ${originalText(origin.unsure)} is newer, add --take-volumes`
+      return `${origin.name} keeps the cluster's data. If ${originalText(origin.unsure)} is newer, add --take-volumes`
     if (origin.kind !== 'in place' || origin.records.length > 0 || origin.nodes.length >= nodeCount) return []
     return `volume ${origin.name} exists only on ${origin.nodes.join(', ')}, and a task on another node gets a new, empty one: create it there too, or give its service a placement constraint`
   })
@@ -93,14 +93,14 @@ export function originRefusals(
     if (origin.kind === 'rivals' && !used.includes(name))
       return [
         `The volume ${name} is on ${origin.ofCluster.Node}, but Compose has another one of that name on ${origin.ofCompose.Node}.`,
-        `To go on with Compose's data, run: ${PROGRAM} volume use ${origin.ofCompose.Node}/${name}`,
-        `To go on with the cluster's data, add: --use-volume ${name}`,
+        `To continue with Compose's data, run: ${PROGRAM} volume use ${origin.ofCompose.Node}/${name}`,
+        `To continue with the cluster's data, add: --use-volume ${name}`,
       ].join('\n')
     if (origin.kind !== 'outdated' || used.includes(name)) return []
     return [
       `Compose ${origin.original.container ? 'has' : 'may have'} run on ${originalText(origin.original)} since that was copied to the volume ${name}.`,
       "To copy it again, and keep the volume's present data in another volume, add: --take-volumes",
-      `To go on with the volume as it is, add: --use-volume ${name}`,
+      `To continue with the volume as it is, add: --use-volume ${name}`,
     ].join('\n')
   })
 }

@@ -192,5 +192,7 @@ async function followUp(context: Context, planned: PlannedProject, deployed: Pre
   await deployPrepared(silent, flags, { ...next, plan: { ...next.plan, Warnings: [] } }, asked)
   // The survey ties the running tasks to these volumes.
   if (isAdmin) await clusterVolumes(client, true)
-  context.stdout.write('A further release keeps the data in the volumes of the images, and has restarted nothing\n')
+  context.stdout.write(
+    'An extra release makes the data in the VOLUME paths of the images persistent. No task was restarted\n',
+  )
 }

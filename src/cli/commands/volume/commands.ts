@@ -50,7 +50,7 @@ const VOLUME_SHAPE = struct('volume.Volume', {
 })
 
 const PRUNE_QUESTION = `WARNING! This will remove on all nodes:
-  - kept data (state "kept" in "${PROGRAM} volume ls") whose writes another volume has
+  - kept data (state "kept" in "${PROGRAM} volume ls") whose changes are all in another volume
   - all copies that no label io.swarmctl.copies asks for
 Are you sure you want to continue? [y/N] `
 
@@ -168,7 +168,7 @@ async function use(context: Context, _flags: Flags, [volume = '']: readonly stri
     Replaced.length > 0
       ? ` The data that ${Replaced.join(' and ')} had until now is kept under another name: see \`${PROGRAM} volume ls\`.`
       : ''
-  context.stdout.write(`Tasks go on with ${Used.join(' and ')}.${kept}\n`)
+  context.stdout.write(`Tasks now use ${Used.join(' and ')}.${kept}\n`)
 }
 
 const detachFlag: Flag = noWaitFlag('the end')

@@ -45,7 +45,7 @@ export async function changePassword(
       if (errorCode(error) !== 'REPOSITORY_PASSWORD') throw error
     })
     if (opened && opened.id !== access.id)
-      throw new CodedError('REPOSITORY_OTHER', "the address leads to another repository than the cluster's")
+      throw new CodedError('REPOSITORY_OTHER', "the repository at this address is not the cluster's")
     return opened?.passwordKeyId
   }
   // restic itself, or an interrupted request, may have added the new key or removed the old one.

@@ -211,7 +211,7 @@ function planRestore(
   if (Agreed && choice.matches.some(({ snapshot }) => !Agreed.includes(snapshot.id)))
     throw new CodedError(
       'CONFLICT',
-      'the restore would now take other snapshots than you have agreed to: repeat the command',
+      'the snapshots to restore have changed since you confirmed them: repeat the command',
     )
   const notes = [...choice.notes, ...(To ? [] : new Set(choice.matches.flatMap((match) => migrationNote(view, match))))]
   if (choice.matches.length > MAX_VOLUMES)
@@ -276,7 +276,10 @@ function requireOwn(view: StoreView, rights: Rights, all: readonly VolumeSnapsho
       hidden.some((other) => other.runId === runId && other.timeMs === timeMs && other.node === node),
   )
   if (foreign)
-    throw sharedRefusal(`volume ${foreign.snapshot.name} is shared with`, 'restore it; --to restores it beside that')
+    throw sharedRefusal(
+      `volume ${foreign.snapshot.name} is shared with`,
+      'restore it; --to restores it under another name',
+    )
 }
 
 /** Any node can write a snapshot with any path, so only a service's label makes a folder the target of a restore. */

@@ -22,7 +22,7 @@ export function listJobs(view: StoreView): readonly Service[] {
 export function findJob(view: StoreView, input: string): Service {
   const service = find(view, 'service', input)
   if (hasRuns(service)) return service
-  const message = `service ${service.spec.Name} is no job: its mode is neither replicated-job nor global-job`
+  const message = `service ${service.spec.Name} is not a job: its mode is neither replicated-job nor global-job`
   throw new CodedError('INVALID_ARGUMENT', message)
 }
 

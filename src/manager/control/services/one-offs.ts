@@ -31,7 +31,9 @@ export async function createOneOff(context: ControlContext, input: string, reque
     if (view.get('service', id)) return undefined
     const service = find(view, 'service', input)
     if (standInOf(service) || service.httpRole === 'proxy' || !service.spec.TaskTemplate?.ContainerSpec)
-      throw refusal(`${service.spec.Name} takes no one-off command: name a service of your own that runs containers`)
+      throw refusal(
+        `${service.spec.Name} cannot run a one-off command: name a service of your own that runs containers`,
+      )
     if (rights.role !== 'admin') requireConfined(wholeView(view), slotOf(service, 0))
     // An admin may have given the service a secret or network that the caller cannot see. `exec` reaches those too.
     const whole = wholeView(view)

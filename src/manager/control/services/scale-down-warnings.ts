@@ -38,7 +38,7 @@ export function scaleDownWarnings(visible: StoreView, spec: ServiceSpec): readon
   )
   return [...groupBy(lost, ({ place }) => place)].map(([place, group]) => {
     const names = someOf([...new Set(group.map(({ replica }) => replica))], MAX_NAMES)
-    return `the scale down keeps ${names}, whose data is ${place}. The oldest data comes first, so other replicas stop even if they serve`
+    return `the scale down keeps ${names}, whose data is ${place}. The replicas with the oldest data are kept, so others stop even if they serve traffic`
   })
 }
 

@@ -100,7 +100,7 @@ function loopbackWarnings({ Labels, EndpointSpec }: ServiceSpec): readonly strin
   const ports = (EndpointSpec?.Ports ?? []).filter((port) => addressesOfPort(Labels, port).some(isLoopback6))
   return ports.map(
     (port) =>
-      `${portName(port)} is refused at ::1, from which the kernel has no way to a container; it is open on its other addresses`,
+      `${portName(port)} is refused at ::1, which the kernel cannot forward to a container; it is open on its other addresses`,
   )
 }
 
@@ -127,7 +127,7 @@ function monitorWarning(
   const { monitorMs, failureAction } = updateSettings(config)
   if (failureAction === 'continue' || monitorMs >= detectionMs) return []
   return [
-    `the ${what} monitor (${monitorMs / 1e3}s) is shorter than what the health check takes to find a task unhealthy ` +
+    `the ${what} monitor (${monitorMs / 1e3}s) is shorter than the time that the health check needs to find a task unhealthy ` +
       `(${detectionMs / 1e3}s: start period + interval × retries): one that turns unhealthy after the monitor may come too late ` +
       `to stop the ${what}; --${what}-monitor ${detectionMs / 1e3}s would see it`,
   ]

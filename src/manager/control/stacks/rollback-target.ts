@@ -19,7 +19,7 @@ export function rollbackTarget(view: StoreView, history: readonly Release[], num
   if (target) return target
   throw new CodedError(
     'FAILED_PRECONDITION',
-    `${whyNoTarget(view, history)}. "swarmctl stack history" lists all, and a rollback takes the number of any`,
+    `${whyNoTarget(view, history)}. "swarmctl stack history" lists all releases, and you can roll back to any of them by number`,
   )
 }
 

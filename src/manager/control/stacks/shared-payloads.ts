@@ -168,11 +168,11 @@ function leftBehind(
   return [
     ...named,
     ...(more > 0
-      ? [`${old} also stays with ${countText(more, 'other service')}, which the next deployments name`]
+      ? [`${old} also stays with ${countText(more, 'other service')}; later deployments will list them`]
       : []),
     ...(hidden > 0
       ? [
-          `${old} stays with ${countText(hidden, 'service')} that you may not see. An admin who plans this stack is told the command that brings the new one`,
+          `${old} stays with ${countText(hidden, 'service')} that you may not see. Ask an admin to run "swarmctl stack plan" for this stack, which shows how to update them`,
         ]
       : []),
   ]

@@ -48,7 +48,7 @@ export async function checkVolumes(context: MaintenanceContext): Promise<VolumeC
     ),
     ...volumes.filter(isAlone).map((volume) => {
       const reference = volumeReference(view, volume)
-      return `volume ${reference} may have writes that no other volume has: \`swarmctl volume use ${reference}\` goes on with it, \`swarmctl volume rm --force ${reference}\` deletes it`
+      return `volume ${reference} may have writes that no other volume has: \`swarmctl volume use ${reference}\` switches to it, \`swarmctl volume rm --force ${reference}\` deletes it`
     }),
     ...context.links.detours().map(({ nodeIds, reason }) => {
       const names = nodeIds.map((id) => nodeName(view, id)).sort()

@@ -55,7 +55,7 @@ export type MaintenanceContext = ControlContext & VolumeLoops & { readonly signa
 const NODES_AT_ONCE = 8
 const ANSWER_WITHIN_MS = 15_000
 const SAVE = 'save it with `swarmctl volume backup`'
-const ONLY_HERE = 'it may have writes that no volume on a node that answers has'
+const ONLY_HERE = 'it may have writes that no reachable volume has'
 
 /** Each node's inventory, or why there is none, by the node's id. */
 export type Answers = ReadonlyMap<string, Inventory | string>
@@ -142,7 +142,7 @@ export async function removeVolume(context: MaintenanceContext, id: string, forc
       ...(answers &&
         !isRedundant(volume, answers) && { kept: `${ONLY_HERE}: ${SAVE}, then use --force to delete them` }),
       ...(isAwaited(view, volume) && {
-        unused: `a task that waits has written to it: ${SAVE}, then use --force to delete the data`,
+        unused: `a waiting task has written to it: ${SAVE}, then use --force to delete the data`,
       }),
       ...((relativesOf(view, volume).length > 0 || hasClaimedTwin(view, volume)) && {
         unused: `it may have newer data than the volume that its service uses: ${SAVE}, then use --force to delete the data`,

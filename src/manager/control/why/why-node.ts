@@ -66,7 +66,7 @@ function availability(node: Node, tasks: readonly Task[]): readonly string[] {
     lines.push(`it ${what}${since}: its tasks are replaced elsewhere, and it gets no new ones`)
   } else if (isSpared(node)) {
     lines.push(
-      'it is silent like many others: it keeps its tasks for some minutes or until a drain, and gets no new ones',
+      'it is one of many nodes that do not answer: it keeps its tasks for some minutes or until a drain, and gets no new ones',
     )
   } else if (state !== 'ready') {
     lines.push(`its state is ${state}: it has not connected since the last election, and gets no tasks until it does`)
@@ -121,7 +121,7 @@ function waitingFor(view: StoreView, info: NodeInfo): readonly string[] {
     const [first] = group
     const what = `${countText(group.length, 'waiting task')} of service ${first!.serviceName}`
     const refusal = refusalOf(filtersWithVolumes(wholeView(view), storedObject(view, first!)), info)
-    if (!refusal) return `it would do for ${what}`
+    if (!refusal) return `it is suitable for ${what}`
     return `not chosen for ${what}: ${refusal.reason}${refusal.detail ? ` (${refusal.detail})` : ''}`
   })
   return lines.length > MAX_SERVICES ? [...lines.slice(0, MAX_SERVICES), 'and for more services'] : lines

@@ -98,9 +98,9 @@ function failUnlessInteractive(context: Context, message: string): void {
 async function followAutomaticRollback(context: Context, number: number, options: Awaiting): Promise<string> {
   const { releases, watch, detach } = options
   const stored = await watch.find(number)
-  if (!stored) return `Release ${number}, which takes it back, is gone.`
+  if (!stored) return `Release ${number}, which rolls it back, no longer exists.`
   const target = `release ${stored.Restores ?? 0}`
-  context.stdout.write(`Taking it back: release ${number} restores ${target}\n`)
+  context.stdout.write(`Rolling back: release ${number} restores ${target}\n`)
   const note = await migrationNote(releases, stored)
   const watched = detach ? { release: stored, open: [] } : await watch.follow(stored)
   const { release } = watched
@@ -110,8 +110,8 @@ async function followAutomaticRollback(context: Context, number: number, options
       ...note,
       ...(await runningJobs(context, release)),
     ].join('\n')
-  if (release.State === 'running') return [`The return to ${target} goes on in the background.`, ...note].join('\n')
-  const end = `The return to ${target} has ${release.State === 'failed' ? 'failed too' : 'not ended'}: \`${PROGRAM} stack ps ${release.Stack}\` shows what runs.`
+  if (release.State === 'running') return [`The rollback to ${target} continues in the background.`, ...note].join('\n')
+  const end = `The rollback to ${target} has ${release.State === 'failed' ? 'failed too' : 'not ended'}: \`${PROGRAM} stack ps ${release.Stack}\` shows what runs.`
   return [await failureText(context, watched, 0), end, ...note].join('\n')
 }
 
@@ -174,9 +174,9 @@ export async function migrationNote(releases: StackReleases, back: ReleaseJson):
     }
   } catch (error) {
     if (!(error instanceof CliError)) throw error
-    return [`${NOTE}: what jobs and hooks have changed stays.`]
+    return [`${NOTE}: changes made by jobs and hooks remain.`]
   }
-  return names.size === 0 ? [] : [`${NOTE}: what the jobs and hooks of ${[...names].join(', ')} have changed stays.`]
+  return names.size === 0 ? [] : [`${NOTE}: changes made by the jobs and hooks of ${[...names].join(', ')} remain.`]
 }
 
 /**

@@ -58,7 +58,8 @@ async function readHistory(context: Context, stack: string): Promise<History> {
 /** Reads "12", "v12" or "#12". @throws {CliError} unless the history has this release */
 function keptNumber({ releases: { stack }, kept }: History, text: string): number {
   const digits = /^[v#]?(\d{1,15})$/.exec(text.trim())?.[1]
-  if (digits === undefined) throw new CliError(`invalid release ${quote(text)}: must be a number of "stack history"`)
+  if (digits === undefined)
+    throw new CliError(`invalid release ${quote(text)}: must be a number that "stack history" lists`)
   const numbers = kept.map((release) => release.Number)
   if (numbers.includes(Number(digits))) return Number(digits)
   throw new CliError(`stack ${stack} has no release ${Number(digits)}: it keeps ${numbers.join(', ')}`)

@@ -120,7 +120,7 @@ export class ReleaseWatch {
   async #untilEnded(other: ReleaseJson): Promise<void> {
     const { clock, stdout } = this.#context
     const { timeoutMs } = this.#options
-    stdout.write(`${titleOf(other)} is still running: waiting for its end\n`)
+    stdout.write(`${titleOf(other)} is still running: waiting for it to finish\n`)
     const startMs = clock.nowMs() - this.#queuedMs
     for (;;) {
       await sleep(clock, POLL_MS)
@@ -147,7 +147,7 @@ export class ReleaseWatch {
     } catch (error) {
       if (!(error instanceof CliError) || error instanceof GoneError) throw error
       throw new CliError(
-        `${error.message}\n${titleOf(release)} goes on without this command: \`${PROGRAM} stack history ${release.Stack}\` shows its result.`,
+        `${error.message}\n${titleOf(release)} continues in the background: \`${PROGRAM} stack history ${release.Stack}\` shows its result.`,
       )
     }
   }
