@@ -35,8 +35,8 @@ export interface VolumeToStore {
 export type BackupCommand =
   /**
    * Answers with an OpenedRepository. With `creates`, the node creates the repository if the address has none. With `addedPassword`, it
-   * adds a key, which `isForUser` does not label as the nodes'. With `namesKey`, it tells which key the password opens, for which it may take
-   * a lock. Otherwise it writes nothing.
+   * adds a key, and labels it as the nodes' key unless `isForUser` is set. With `namesKey`, it tells which key the password opens, for
+   * which it may take a lock. Otherwise it writes nothing.
    */
   | {
       readonly kind: 'open-repository'
@@ -55,7 +55,7 @@ export type BackupCommand =
       readonly kind: 'store-volumes'
       readonly volumes: readonly VolumeToStore[]
       readonly maxPauseMs: number
-      /** Lets the answer have a FailedVolume. Without it, as a leader of 0.4.0 needs it, the command fails if a volume does. */
+      /** Allows a FailedVolume in the answer. Without it, one failed volume fails the whole command, as a 0.4.0 leader expects. */
       readonly takesFailures?: boolean
       /** gives the snapshots the mark `replaced` */
       readonly isReplaced?: boolean
@@ -72,7 +72,7 @@ export type BackupCommand =
     } & Storing)
   /** Stores what `docker save` gives for the image's name, as IMAGE_FILE. Answers with a StoredSnapshot. */
   | ({ readonly kind: 'store-image'; readonly subject: ImageSubject } & Storing)
-  /** Sends a file of a snapshot as bytes, or for an empty name a tar of all. They are complete only if the command succeeds. */
+  /** Streams one file of a snapshot, or a tar of all files if the name is empty. The output is complete only if the command succeeds. */
   | ({ readonly kind: 'fetch-file'; readonly snapshotId: string; readonly name: string } & InRepository)
   /**
    * Makes a snapshot the complete copy `generation` of the volume with the record `id`, which `install` can use. Without `lineage`, the
@@ -86,7 +86,7 @@ export type BackupCommand =
       readonly id: string
       readonly generation: number
       readonly lineage?: Lineage | undefined
-      /** If the snapshot fits only in place of this volume's data, the node just proves that it can read the snapshot. */
+      /** If there is room for the snapshot only after deleting this volume's data, the node only checks that the snapshot is readable. */
       readonly mayReplace?: RequiredVolume | undefined
       /** The node first deletes this volume's data, if it still has it. */
       readonly deletes?: RequiredVolume | undefined
@@ -107,7 +107,7 @@ export type BackupCommand =
   | ({ readonly kind: 'repair-repository' } & InRepository)
   /** Answers with the ids of the snapshots that need data which the index lacks. */
   | ({ readonly kind: 'list-broken-snapshots' } & InRepository)
-  /** Answers with the ids of the keys; with `before`, only of those that are older than this key; with `ofUsers`, of those that are not for nodes. */
+  /** Answers with key ids. `before` selects the keys that are older than that key; `ofUsers` leaves out the nodes' keys. */
   | ({ readonly kind: 'list-keys'; readonly before?: string; readonly ofUsers?: boolean } & InRepository)
   /** Succeeds only if the key is gone. */
   | ({ readonly kind: 'remove-key'; readonly id: string } & InRepository)
@@ -149,9 +149,9 @@ export interface StoredSnapshot {
 }
 
 export interface Download {
-  /** Nothing was downloaded, because the data of `mayReplace` has to go first. */
+  /** Nothing was downloaded, because the data of `mayReplace` must be deleted first. */
   readonly needsRoom: boolean
-  /** for a `folder`: its path behind symbolic links */
+  /** for a `folder`: its path with symbolic links resolved */
   readonly path?: string | undefined
 }
 

@@ -16,7 +16,7 @@ export type EncryptionStage = (typeof ENCRYPTION_STAGES)[number]
 export interface EncryptionReport {
   /** the stage that its kernel has */
   readonly stage: EncryptionStage
-  /** in the stage `handshakes`: the ids of the nodes with which it has had none */
+  /** in the stage `handshakes`: the ids of the nodes with which it has had no handshake */
   readonly unreached: readonly string[]
 }
 

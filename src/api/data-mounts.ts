@@ -57,7 +57,7 @@ export function isInMemory(driver: Driver | undefined): boolean {
   return /^(tmpfs|ramfs)$/i.test(driver?.Options?.type ?? '')
 }
 
-/** Whether other nodes may reach the volume. Nobody knows where a plugin keeps its volumes. */
+/** Whether other nodes may reach the volume. A plugin's volume counts, because its location is unknown. */
 export function mayBeShared(driver: Driver | undefined): boolean {
   return (driver?.Name || 'local') !== 'local' || (storageOf(driver) === 'shared' && !isInMemory(driver))
 }

@@ -140,7 +140,7 @@ export interface OverlayEndpoint {
 const DOUBTS = ['narrow', 'silent', 'dead'] as const
 export type Doubt = (typeof DOUBTS)[number]
 
-/** `unsure`: some probes were lost, or none has returned yet. `long-silent`: the silence is no hiccup any more. */
+/** `unsure`: some probes were lost, or none has returned yet. `long-silent`: the silence has lasted too long to be a brief outage. */
 export type Contact = 'answers' | 'unsure' | 'silent' | 'long-silent'
 
 export interface PublishedPort {
@@ -166,7 +166,7 @@ export interface ConnectionHold {
   readonly id: string
   /** the successors, whose own connections do not wait */
   readonly taskIds: readonly string[]
-  /** The addresses of successors for which other services hold. They do not wait either, or two that call each other would both hang. */
+  /** The addresses of other held services' successors. They are exempt too; otherwise two that call each other would both hang. */
   readonly callers?: readonly string[]
   /** the container's ports on which no successor answers yet; never empty */
   readonly ports: readonly number[]
@@ -264,7 +264,7 @@ export interface DataPlaneReport {
 
 export interface SpareReport {
   readonly serviceId: string
-  /** false only if the node knows that nobody has come through a published port or a route */
+  /** false only if the node knows that no client has connected through a published port or a route */
   readonly hasClients: boolean
 }
 

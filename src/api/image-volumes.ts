@@ -1,6 +1,6 @@
-// The `VOLUME`s of an image that a service does not mount. Under Compose their data outlives a container, so a worker gives them names.
-// Only the worker knows the image for certain. The spec lists the same volumes as marked mounts, so that the managers keep the slot with
-// its data. A task has these volumes with and without such mounts, so they replace no task.
+// Handles the `VOLUME`s of an image that a service does not mount. Under Compose their data outlives a container, so the worker gives them
+// named volumes; only it knows the image for certain. The spec lists the same volumes as marked mounts, so that the managers keep the slot
+// with its data. A task gets the volumes either way, so adding these mounts replaces no task.
 
 import { resolve } from 'node:path/posix'
 import { engineFields } from './container-labels.ts'

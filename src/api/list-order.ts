@@ -1,4 +1,4 @@
-// Says for each list in a spec how much of its order has a meaning. Clients sort these lists in different ways, and that must restart nothing.
+// Defines where order matters in the lists of a spec. Clients sort these lists in different ways, which must not restart tasks.
 
 import { compareText } from '../lib/text/compare-text.ts'
 import type {
@@ -50,7 +50,7 @@ export function isSequence(field: string): boolean {
   return !KEYS.has(field)
 }
 
-/** The items in an order that is the same for all lists with the same meaning. */
+/** Sorts the items into a canonical order, so that equivalent lists become equal. */
 export function inFixedOrder(items: readonly unknown[], field: string): readonly unknown[] {
   const keyOf = KEYS.get(field)
   if (!keyOf) return items

@@ -6,7 +6,7 @@ import type { EndpointSpec } from './spec.ts'
 
 /** How long a new task without a health check may take to listen on the same ports as the replicas that serve. */
 export const LISTEN_MAX_MS = 60_000
-/** An update says that it waits for a task that has lacked its public port for this long. Most programs open it sooner. */
+/** After this time, an update reports that it is waiting for a task to open its public port. Most programs open it sooner. */
 export const CLOSED_NOTICE_MS = 10_000
 /** How long an update waits for a new task to open a public port, unless the service has a progress deadline. */
 export const CLOSED_MAX_MS = 10 * 60_000
@@ -38,7 +38,7 @@ export function closedPorts(
   need: Task['publicPorts'],
   { listeningPorts, exposedPorts = [] }: Ports,
 ): readonly number[] {
-  // A full list may be cut off before the port.
+  // A list at the size limit may be truncated, and so lack the port.
   if (!need || !listeningPorts || listeningPorts.length >= LIMITS.listeningPorts) return []
   const ports = [...new Set([...need.ports, ...(need.orExposed && exposedPorts.length === 1 ? exposedPorts : [])])]
   return ports.some((port) => listeningPorts.includes(port)) ? [] : ports

@@ -19,7 +19,7 @@ export function ownPorts({ spec, endpoint }: Service): readonly PortConfig[] {
   return [...(spec.EndpointSpec?.Ports ?? []), ...(endpoint?.ports ?? [])]
 }
 
-/** Also the ports that only old tasks have. They are no claims: another service may ask for them (manager/tasks/contests.ts). */
+/** Includes the ports that only old tasks have. These are not claims: another service may request them (manager/tasks/contests.ts). */
 export function heldPorts(service: Service): readonly PortConfig[] {
   return [...ownPorts(service), ...(service.liveSpecs ?? []).flatMap(({ ports }) => ports)]
 }

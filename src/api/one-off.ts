@@ -28,7 +28,7 @@ export interface OneOffRequest {
   readonly Cmd?: readonly string[]
   /** replaces the entrypoint of the service and of its image; `['']` means none */
   readonly Entrypoint?: readonly string[]
-  /** In place of `Cmd`, the service's own command runs. Older managers know neither this nor the next three. */
+  /** Runs the service's own command instead of `Cmd`. Older managers do not know this field or the next three. */
   readonly HasDefaultCmd?: boolean
   /** adds to the service's variables */
   readonly Env?: readonly string[]

@@ -1,4 +1,5 @@
-// A task's restart policy with Docker Swarm's defaults, and the delay that follows from it. The leader and a worker without one share them.
+// A task's restart policy with Docker Swarm's defaults, and the delay that follows from it. Used by the leader, and by workers that have no
+// leader.
 
 import { backoffMs } from '../lib/async/backoff.ts'
 import { restartMaxDelayMs } from './service-labels.ts'

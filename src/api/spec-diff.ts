@@ -31,7 +31,7 @@ function* differences(before: unknown, after: unknown, path: string, field: stri
     const listOf = (list: unknown): readonly unknown[] => inFixedOrder(Array.isArray(list) ? list : [], field)
     const changes = [...ofLists(listOf(was), listOf(is), path)]
     yield* changes
-    // Without a changed item, the lists can still differ in an order that has a meaning.
+    // Even if no item has changed, the order may have changed in a way that matters.
     if (changes.length > 0) return
   }
   if (isEqual(was, is, field)) return

@@ -1,7 +1,6 @@
-// Compares what two specs request. Clients differ in which empty fields they send, and Docker treats absent, null,
-// empty and zero values alike, except in fields where an absent value means a default. A plain comparison would see a
-// change in the first `docker service update` of a service that was created through the API, and restart all its tasks.
-// An order without a meaning is no difference either (list-order.ts).
+// Compares what two specs request. Clients differ in which empty fields they send, and Docker treats absent, null, empty and zero values
+// alike, except in fields where an absent value means a default. A plain comparison would see a change in the first `docker service update`
+// of a service that was created through the API, and restart all its tasks. List order is ignored where it does not matter (list-order.ts).
 
 import { inFixedOrder } from './list-order.ts'
 import type { ServiceSpec } from './spec.ts'
@@ -30,8 +29,8 @@ export function specsEqual(a: unknown, b: unknown): boolean {
 }
 
 /**
- * Whether a service with the spec `a` need not be written to get `b`. A label or an option with an empty value can have an effect, so it must
- * be stored, although it replaces no task.
+ * Whether changing a service's spec from `a` to `b` needs no write. A label or option with an empty value can have an effect, so it must be
+ * stored, although it replaces no task.
  */
 export function isSameSpec(a: ServiceSpec, b: ServiceSpec): boolean {
   return a === b || (specsEqual(a, b) && specsEqual(withEmptyEntries(a), withEmptyEntries(b)))

@@ -316,7 +316,7 @@ export interface NodeDescription {
   readonly ClearKeys?: string
   /** The state of the engine's own Swarm mode, such as `active`; undefined if that is off. */
   readonly EngineSwarm?: string
-  /** `ufw` if that guards the machine */
+  /** `ufw` if ufw is active on the machine */
   readonly Firewall?: string
   /** Why the Docker Engine does not answer; undefined if it does. */
   readonly EngineProblem?: string
@@ -342,8 +342,8 @@ export interface NodeDescription {
   /** what the node has at the paths that services bind; undefined from older workers */
   readonly BindSources?: BindSourceStates
   /**
-   * The digests of the local paths that services write to; empty for one that is large, unreadable or has just changed, and those of other
-   * empty folders. No client may see them, because a short secret can be guessed from its digest.
+   * Digests of the local paths that services write to, and of other bind sources that are empty folders. The digest is '' if the path is
+   * large, unreadable or has just changed. Hidden from clients, because a short secret can be guessed from its digest.
    */
   readonly BindContents?: Readonly<Record<string, string>>
   readonly RemovedVolumes?: readonly RemovedVolume[]

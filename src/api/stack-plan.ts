@@ -91,7 +91,7 @@ export interface PlannedAction {
   readonly From?: string
   /** for secrets and configs: the name in the Compose file; `Name` may have a version number at its end */
   readonly Base?: string
-  /** for a secret or config that stacks share and that is updated: its labels, which are not only those of the Compose file */
+  /** for an update of a shared secret or config: all its labels, including those that are not in the Compose file */
   readonly Labels?: Labels
   readonly Changes: readonly FieldChange[]
   /** for services: how many running tasks are replaced or stopped */
@@ -141,7 +141,7 @@ export interface StackPlan {
   readonly Warnings?: readonly string[]
   /** The unmounted `VOLUME`s of each service whose image a node has. undefined if the cluster cannot keep them (image-volumes.ts). */
   readonly ImageVolumes?: Readonly<Record<string, readonly string[]>>
-  /** The cluster's feature level, which says what labels it takes. Leaders before level 14 do not tell it. */
+  /** The cluster's feature level, which determines the labels that it accepts. Leaders before level 14 omit it. */
   readonly FeatureLevel?: number
   /** All existing objects that the plan depends on. If one of them has changed, the plan must not be applied. */
   readonly Base: readonly BaseObject[]

@@ -7,9 +7,9 @@ import { BACKUPS } from './settings/backups.ts'
 import { settingValue } from './settings/setting.ts'
 import type { Labels } from './spec.ts'
 
-/** The name under which a restore keeps the former contents must fit as well. */
+/** The length limit leaves room for the suffix under which a restore keeps the former contents. */
 const FOLDER = /^\/[^\p{C}]{1,219}$/u
-/** A restore replaces the whole folder, which a machine would not survive for these. */
+/** System folders. A restore replaces the whole folder, which would break the machine. */
 const OF_MACHINE =
   /^\/(s?bin|boot|etc|home|lib\w*|mnt|opt|root|srv|tmp|usr(\/(s?bin|lib\w*|local|share))?|var(\/(lib|log|tmp))?)$/
 

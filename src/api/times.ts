@@ -48,11 +48,11 @@ export const TIMES = {
 
   /** After a planned stop of swarmd, its node counts as up for at most this time. */
   plannedStopMs: 60_000,
-  /** The witness leaves a manager that has not answered for this long. */
+  /** swarmd-net tries another manager if one has not answered for this long. */
   witnessAnswerMs: 3_000,
-  /** The witness may be silent for at most this time while the engine is down too: the machine was probably powered off. */
+  /** How long swarmd-net may be silent while the engine is down too. After that, the machine was probably powered off. */
   witnessWithoutEngineMs: 2_000,
-  /** If the witness's connection ends within this time of a report, its machine has closed it and still runs. */
+  /** If swarmd-net's connection closes within this time of a report, its machine closed it, and so is still running. */
   witnessClosedMs: 2_000,
 
   // Fenced tasks, which stop when their node has no contact with a leader
@@ -115,7 +115,7 @@ export interface PeriodTimes {
   readonly longestAnswerMs: number
   /** The leader waits this long for two workers with one identity to answer. That delays the session of a node with a new address. */
   readonly rollCallMs: number
-  /** The witness may be silent for this long. It is short, because silence during a planned stop more likely means a power-off. */
+  /** How long swarmd-net may be silent during a planned stop. This is short, because such silence probably means a power-off. */
   readonly witnessSilenceMs: number
 }
 

@@ -1,4 +1,5 @@
-// Where a slot writes, apart from its local volumes. Services often share such a place, so only a writer that goes away holds up another.
+// Finds where a slot writes, apart from its local volumes. Services often share such a place, so a writer blocks another only while it is
+// being removed.
 
 import { bindSources } from './bind-sources.ts'
 import { isInMemory, type SlotSpec, storageOf } from './data-mounts.ts'

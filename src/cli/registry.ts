@@ -16,7 +16,7 @@ export interface GroupEntry {
   load(): Promise<readonly Command[]>
   /** Loads only the group's `ls` command. For groups whose `ls` is used far more often than their other commands. */
   loadList?(): Promise<Command>
-  /** For a group with flags before its commands, which all have these flags too. */
+  /** Loads the flags that may precede the group's commands. Each command accepts them too. */
   loadFlags?(): Promise<readonly Flag[]>
   /** What to do instead of commands that users may expect in the group, by their names. */
   loadAdvice?(): Promise<Readonly<Record<string, string>>>

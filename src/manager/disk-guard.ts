@@ -21,7 +21,7 @@ export type ManagerDisk =
       /** swarmd's data directory */
       readonly path: string
       readonly freeBytes: number
-      /** set if it is inodes that the disk lacks */
+      /** set if the disk is short of inodes */
       readonly freeInodes?: number
       /** With this much free space, the disk no longer counts as nearly full. */
       readonly wantedBytes: number
@@ -166,7 +166,7 @@ export class DiskGuard {
   }
 }
 
-/** How much is free of what the disk lacks: `12 MiB` or `3 inodes`. */
+/** The free amount of the scarce resource: `12 MiB` or `3 inodes`. */
 export function scarceText({ freeBytes, freeInodes }: Extract<ManagerDisk, { readonly kind: 'low' }>): string {
   return freeInodes === undefined ? bytesText(freeBytes) : countText(freeInodes, 'inode')
 }

@@ -35,7 +35,7 @@ export interface PasswordJson {
 }
 
 export interface PasswordChangeJson {
-  /** of the run that completes the change */
+  /** the id of the backup run that completes the change */
   readonly ID: string
   /** the keys that stay, apart from the new password's and the nodes' */
   readonly OtherKeyIDs: readonly string[]
@@ -99,7 +99,7 @@ export interface RunVolumeJson {
 export interface SnapshotJson {
   /** restic's full id */
   readonly ID: string
-  /** A marked snapshot has its mark here, so that no client takes it for a volume's backup. */
+  /** A marked snapshot has its mark here, so that no client mistakes it for a regular backup of the volume. */
   readonly Kind: SnapshotSubject['kind'] | SnapshotMark
   /** the name of the volume or image; empty for the state */
   readonly Name: string

@@ -39,11 +39,11 @@ export interface RepositoryRecord {
   readonly readBack?: ReadBack | undefined
   /** Damage that was seen outside such a check. Only a repair ends it. */
   readonly damage?: Damage | undefined
-  /** Grows when a repair has removed damaged packs, and when it has ended. What an earlier read has met may be gone then. */
+  /** Incremented when a repair removes damaged packs, and again when it ends. Damage found under an earlier count may be gone. */
   readonly repairCount?: number | undefined
   /** The last time that a run has found snapshots of a second cluster with this one's id. `backup init` clears it. */
   readonly otherWriter?: OtherWriter | undefined
-  /** When a leader has first seen this `Cluster.history.id`. Until its first run, every later snapshot is another cluster's. */
+  /** When a leader first saw this `Cluster.history.id`. Until the first run in this history, any newer snapshot is another cluster's. */
   readonly historyBegan?: { readonly id: string; readonly at: string } | undefined
   /** Set from the removal of a snapshot until that of its data. */
   readonly hasUnusedData?: true | undefined
@@ -55,11 +55,11 @@ export interface RepositoryRecord {
 /** `backup init` of any version replaces this as a whole, so the ids never belong to another password than `sealedIdentity`. */
 export interface RecordedKeys extends StateKeys {
   /**
-   * restic's keys without which the user's password may no longer open the repository. Undefined after an `init` of 0.4.0, until a run has
-   * looked; empty if none was left then.
+   * The restic keys that the user's password may depend on. Undefined after a 0.4.0 `init`, until a run lists the keys; empty if that run
+   * found none.
    */
   readonly passwordKeyIds?: readonly string[] | undefined
-  /** restic's keys for earlier passwords. They are removed when a state opens with the present one. */
+  /** restic's keys for earlier passwords. They are removed once a state has been stored with the current password. */
   readonly replacedKeyIds?: readonly string[] | undefined
 }
 
@@ -74,7 +74,7 @@ export interface OtherWriter {
   readonly runId: string
   readonly message: string
   readonly at: string
-  /** whether no tag tells its snapshots from this cluster's, as one does after `backup recover` */
+  /** whether its snapshots have the same tags as this cluster's; after `backup recover`, one tag differs */
   readonly passesForOwn: boolean
 }
 
@@ -109,7 +109,7 @@ export interface BackupRun {
   readonly history: string
   /** Set if the run first takes damaged data out of the repository. */
   readonly repair?: Repair | undefined
-  /** The last run before this one that has read the repository, in the same history. Whatever came after it is another cluster's. */
+  /** The previous run in the same history that read the repository. Another cluster wrote any snapshot that came after that run. */
   readonly previous?: Pick<BackupRun, 'id' | 'number' | 'startedAt'> | undefined
   readonly startedAt: string
   /** empty while the run lasts */
@@ -147,7 +147,7 @@ export interface VolumeBackup {
   /** restic's id of the repository */
   readonly repositoryId: string
   readonly stored?: StoredVolume | undefined
-  /** While another volume of its task fails: its own snapshot of the moment of that volume's last one. A recovery takes this. */
+  /** Set while backups of another volume of the task fail: the snapshot taken together with that volume's last one. A recovery uses it. */
   readonly matching?: StoredVolume | undefined
   /** Set instead of `stored` if the repository no longer has that snapshot. */
   readonly isLost?: true | undefined

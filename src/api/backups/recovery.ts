@@ -30,7 +30,7 @@ export interface StoredImage {
   readonly snapshotId: string
   /** No manager had the image, and its name does not prove its content. A recovery loads it only if the user asks for that. */
   readonly isUnverified?: true
-  /** Its node has seen all layers in the archive. Nodes before 0.5.0 do not look. */
+  /** The node has verified that the archive contains all layers. Nodes before 0.5.0 do not check this. */
   readonly isWhole?: true
 }
 

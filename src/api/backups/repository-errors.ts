@@ -36,7 +36,7 @@ export function repositoryError(code: RepositoryErrorCode, message: string): Cod
 export class RepositoryDamage extends CodedError {
   /** the message without its advice, which needs a cluster */
   readonly finding: string
-  /** restic reads no snapshot's data while one file of the index is damaged. */
+  /** While an index file is damaged, restic cannot read the data of any snapshot. */
   readonly isInIndex: boolean
 
   constructor(finding: string, advice: string, isInIndex: boolean) {

@@ -13,7 +13,7 @@ export interface RestoreRequest {
   readonly To?: string
   /** For admins: the id of the other cluster whose snapshots are taken. */
   readonly Cluster?: string
-  /** Leaves the volumes as they are that were read at the same moment as the named ones. */
+  /** Restores only the named volumes, not those that were backed up at the same moment. */
   readonly Only?: boolean
   /** The ids of the snapshots that the user has agreed to. The request is refused if it would take any other. */
   readonly Agreed?: readonly string[]

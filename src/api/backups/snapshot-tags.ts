@@ -29,7 +29,7 @@ export interface VolumeIdentity {
 export interface VolumeSubject extends VolumeIdentity {
   readonly kind: 'volume'
   readonly sizeBytes: number
-  /** what the files take on a disk with their holes, and with the holes filled; unknown for a snapshot of 0.4.0 */
+  /** the files' size on disk, with sparse files kept sparse and fully allocated; unknown for a 0.4.0 snapshot */
   readonly diskBytes?: number | undefined
   readonly fullBytes?: number | undefined
   /** whether the volume has no file, apart from folders */
@@ -68,19 +68,19 @@ export type Snapshot<Subject extends SnapshotSubject = SnapshotSubject> = Snapsh
 /** The first tag of every snapshot. Its number is the format of the tags, and of the files in the snapshot. */
 export const FORMAT_TAG = 'swarmctl=1'
 export const SNAPSHOT_ID = /^[0-9a-f]{64}$/
-/** The kind of a marked snapshot in its tags. 0.4.0 ignores a kind that it does not know, but would overlook a further tag. */
+/** The kind in the tags of a marked snapshot. 0.4.0 skips snapshots of an unknown kind, but would not notice an extra tag. */
 const MARKED_KIND = 'marked-volume'
 /**
- * The time of a *draft*: a snapshot of a volume that already has the tags of a good one, but is not proved yet. From 0.17 on, restic changes
- * tags only while no other restic has a lock, but a time at any moment. A draft counts as inconsistent, and has its real time in a tag.
- * Versions up to 0.5.0 ignore a snapshot of this time.
+ * The timestamp of a *draft*: a volume snapshot that has its final tags, but is not yet verified as consistent. The timestamp marks it
+ * because restic 0.17 and later need an exclusive lock to change tags, but not to change a time. A draft counts as inconsistent, and has
+ * its real time in a tag. Versions up to 0.5.0 ignore snapshots with this timestamp.
  */
 export const DRAFT_TIME_MS = 0
 const LABEL_PREFIX = 'label:'
 const MAX_TAGS = 2_000
 const MAX_TAGS_LENGTH = 256 * 1024
 const ID = /^[\w-]{1,255}$/
-/** 0.4.0 knows no path of a bind mount here, and so ignores such a snapshot. */
+/** 0.4.0 does not accept a bind mount's path as a name, so it ignores such a snapshot. */
 const VOLUME_NAME = /^([a-zA-Z0-9][\w.-]{0,254}|\/[^\p{C}]{1,254})$/u
 const OPTIONAL_NAME = /^[^\p{C}]{0,255}$/u
 const IMAGE_NAME = /^\w[\w.:/@[\]-]{0,511}$/

@@ -9,7 +9,7 @@ export interface StateKeys {
   readonly recipient: string
   /** the private key in an age file, as text, which the user's password opens */
   readonly sealedIdentity: string
-  /** the passwords before the last `backup password`, which open the earlier states, in an age file that the user's password opens */
+  /** an age file, encrypted with the user's password, that holds the earlier passwords; these open the earlier states */
   readonly sealedPasswords?: string | undefined
 }
 
@@ -17,7 +17,7 @@ export interface StateKeys {
 export const STATE_FILE = 'state.age'
 export const IDENTITY_FILE = 'identity.age'
 export const MAX_SEALED_IDENTITY_BYTES = 2048
-/** `backup recover` needs a second for each one that it tries. */
+/** `backup recover` takes about one second for each password that it tries. */
 const MAX_EARLIER_PASSWORDS = 20
 const MAX_SEALED_PASSWORDS_BYTES = 512 * 1024
 const SEALED = /^-----BEGIN AGE ENCRYPTED FILE-----\n[A-Za-z0-9+/=\n]+-----END AGE ENCRYPTED FILE-----\n$/

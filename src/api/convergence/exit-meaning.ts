@@ -12,7 +12,7 @@ const DEFAULT_DELAY_NS = 5e9
  */
 export type ExitMeaning = 'final' | 'periodic' | 'limited' | 'unexpected'
 
-/** @param watchMs how long the caller watches a task; a restart delay that outlasts this, and the default, is a period */
+/** @param watchMs how long the caller watches a task; a restart delay longer than both this and the default means `periodic` */
 export function exitMeaning({ RestartPolicy }: TaskSpec = {}, isJob = false, watchMs = Infinity): ExitMeaning {
   const { Condition, Delay = DEFAULT_DELAY_NS, MaxAttempts = 0 } = RestartPolicy ?? {}
   if (isJob || (Condition || 'any') !== 'any') return 'final'

@@ -34,7 +34,7 @@ export function failureSeries<T extends SlotTask>(tasks: readonly T[], nowMs: nu
   let series = forgottenSeries(tasks[0]!)
   for (const [at, task] of tasks.entries()) {
     const next = tasks[at + 1]
-    // The history keeps the tasks of a silent node, and deletes later ones instead.
+    // The task history can have a gap: it keeps the tasks of a silent node, and deletes newer ones instead.
     if (at > 0 && task.origin?.predecessorId && !tasks.some(({ id }) => id === task.origin?.predecessorId))
       series ??= forgottenSeries(task)
     if (!next && !hasExited(task)) break

@@ -120,7 +120,7 @@ export class ServiceWatch {
   readonly #onProbation = new Set<string>()
   /** The managers' wall time minus the caller's `nowMs`, estimated from the timestamps of tasks. */
   #wallOffsetMs = Number.NEGATIVE_INFINITY
-  /** By node id: when it was seen to go down. Its job's task counts as given up for a moment after its return too. */
+  /** When each node was seen to go down, by node id. A job's task still appears abandoned for a moment after its node returns. */
   readonly #downAtMs = new Map<string, number>()
   readonly #noProgress = new NoProgressTimer()
 

@@ -14,7 +14,7 @@ export interface OwnRestarts {
 }
 
 /**
- * Where a task stands between the end of its container and its next service. Its state stays `running`, and it has an error.
+ * The phases of a task from the exit of its container until it serves again. Its state stays `running`, and it has an error.
  * - `stopping`: the last restart has failed, and the container must end first.
  * - `failed`, `complete`: the container has ended. The task gets this state as soon as a leader answers.
  * - `with-owner`: the task waits for the restart of the task whose network it shares.

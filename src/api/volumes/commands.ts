@@ -64,7 +64,7 @@ export type VolumeCommand =
       readonly pauses?: boolean
     }
   /**
-   * Marks the unfinished copy as complete. If that is empty and the copy before it is not, the earlier one becomes a kept volume
+   * Marks the unfinished copy as complete. If it is empty and the previous copy is not, the previous copy becomes a kept volume
    * (EMPTIED_SUFFIX), and the command returns true.
    */
   | { readonly kind: 'seal'; readonly id: string; readonly generation: number }
@@ -171,8 +171,8 @@ export interface FoundCopies {
 export const KEPT_COPY_SUFFIX = '-copy'
 
 /**
- * The suffix in the name of a kept volume that has the last files of an emptied volume. It has no time, so that a volume which is often
- * empty, such as a queue, cannot fill the disk.
+ * The suffix in the name of a kept volume that has the last files of an emptied volume. It has no timestamp, so that a volume which is
+ * often empty, such as a queue, cannot fill the disk.
  */
 export const EMPTIED_SUFFIX = '.emptied'
 

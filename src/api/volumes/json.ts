@@ -148,7 +148,7 @@ export interface VolumeClaimJson {
   readonly Slots?: readonly { readonly Service?: string; readonly Slot?: number }[]
 }
 
-/** The body of `PUT /swarmd/volumes/{id}/source`. With `IsFill`, the volume has just got all of that data. */
+/** The body of `PUT /swarmd/volumes/{id}/source`. With `IsFill`, the volume has just been filled from that source. */
 export type VolumeSourceRequest = Partial<Omit<VolumeSource, 'FilledAt'>> & { readonly IsFill?: boolean }
 
 /** The body of `POST /swarmd/volumes/{id}/compare`. */

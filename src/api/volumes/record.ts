@@ -77,7 +77,7 @@ export interface VolumeSource {
   readonly Files: number
   /** by the client's clock (RFC 3339) */
   readonly SeenAt: string
-  /** when the volume last got all of that data, by the leader's clock; empty if unknown */
+  /** when the volume was last filled from this source, by the leader's clock; empty if unknown */
   readonly FilledAt: string
 }
 

@@ -20,11 +20,11 @@ export interface VolumeRestore {
   readonly reached?: 'downloaded' | 'stopped' | undefined
   /** whether the target had data under the volume's name when the tasks had stopped */
   readonly replacesData?: boolean | undefined
-  /** Set if the target has no room for both. It then downloads the snapshot only in the phase `installing`, after deleting the data. */
+  /** Set if the target has no room for both the old data and the snapshot. It then deletes the data first, in the phase `installing`. */
   readonly isInPlace?: boolean | undefined
-  /** with `isInPlace`: the marked snapshot that has the volume's data from after its tasks had stopped */
+  /** with `isInPlace`: the marked snapshot of the old data, taken after the volume's tasks stopped */
   readonly replacedId?: string | undefined
-  /** for a folder: its path behind symbolic links on the target, where the former contents stay */
+  /** for a folder: its path on the target with symbolic links resolved; the former contents stay there */
   readonly path?: string | undefined
   /** whether a damaged snapshot is restored as far as it is readable */
   readonly isPartial?: boolean | undefined

@@ -13,12 +13,12 @@ export const ENCRYPT_COMMAND = `${PROGRAM} swarm update --label-add ${CLUSTER.en
 /** WireGuard repeats a lost handshake after 5 s. */
 const WAIT = { everyMs: 250, withinMs: 15_000 } as const
 
-/** The command has done its work, so an error only means that nothing is known. */
+/** The command has already succeeded, so an error here only returns undefined. */
 function readEncryption(client: ApiClient): Promise<EncryptionJson | undefined> {
   return client.json<EncryptionJson>('GET', '/swarmd/encryption').catch(ignoreCliError)
 }
 
-/** Waits a while for the stage that the cluster's setting asks for, and says what has come of it. */
+/** Waits briefly for the encryption stage that the cluster's setting asks for, and prints the result. */
 export async function awaitEncryption({ clock, stdout, stderr }: Context, client: ApiClient): Promise<void> {
   const isReached = ({ Stage, IsWanted }: EncryptionJson): boolean => Stage === (IsWanted ? 'on' : 'off')
   await poll(clock, WAIT, async () => {

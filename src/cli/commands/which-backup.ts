@@ -1,4 +1,4 @@
-// Tells the commands for backups apart, in the help of each.
+// Help text that compares the backup and restore commands.
 
 export const WHICH_BACKUP = `  swarmctl backup init      # the usual way: daily backups of everything
   swarmctl volume backup    # one volume, once, as a tar archive

@@ -175,7 +175,7 @@ function steps(node: Node, options: CanonicalOptions): Node {
   return eachItem(node, (step) => withKey(withKey(step, 'environment', pairsToMap), 'command', words))
 }
 
-/** Splits the command of a project. That of a stack stays a text, which fields.ts splits by other rules. */
+/** Splits a project's command into words. A stack's command stays a string, which fields.ts splits by other rules. */
 function words(node: Node, { isProject, warn }: CanonicalOptions): Node {
   if (!isProject || node.kind !== 'scalar' || isNull(node)) return node
   const { words, dropped } = located(node, () => composeWords(textOf(node)))

@@ -59,7 +59,7 @@ class Substitution {
     while (this.#at < this.#text.length) {
       const char = this.#text[this.#at]!
       if (char === '{' && this.#options.nestsBraces) open++
-      // The last brace of the text ends the default, even if it has opened more than it has closed.
+      // The last closing brace in the text ends the default value, even if the braces are unbalanced.
       if (char === end && (open-- === 0 || !this.#text.includes(end, this.#at + 1))) {
         this.#at++
         return out

@@ -104,6 +104,6 @@ function sshConnection(address: Address): Duplex {
   const open = (options: readonly string[]): CommandConnection =>
     new CommandConnection('ssh', sshArguments(target, options), advice, ['ssh', ...sshArguments(target)].join(' '))
   const shared = SharedLogin.of(quotedLogin(target))
-  // A login that the user shares outlasts this command, so the next one starts sooner.
+  // Prefer the user's own ssh connection sharing: it outlasts this command, so the next command starts sooner.
   return shared && !shared.isSharedByUser ? shared.connect(open) : open([])
 }

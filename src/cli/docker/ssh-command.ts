@@ -106,14 +106,14 @@ export class SharedLogin {
     return Math.max(0, this.#last.atMs + RETRY_MS - this.#clock.nowMs())
   }
 
-  /** Call this when ssh has failed. It counts only if the login itself is missing. */
+  /** Call this when ssh has failed. The failure counts only if the shared login is not open. */
   failed(error: Error): void {
     if (existsSync(this.#socket)) return
     this.#failures++
     this.#last = { error, atMs: this.#clock.nowMs() }
   }
 
-  /** Opens a connection, or during a pause one that fails as the last did. */
+  /** Opens a connection. During a pause, the connection fails with the last error. */
   connect(open: (options: readonly string[]) => CommandConnection): Duplex {
     if (this.pauseMs === 0) return open(this.options).once('error', (error) => this.failed(error))
     const error = this.#last?.error

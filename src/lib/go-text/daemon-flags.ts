@@ -12,7 +12,7 @@ export interface DaemonFlag {
   readonly alias?: string
   /** Whether all values count if the flag is repeated. Otherwise the last one does. */
   readonly array?: boolean
-  /** A flag with a text as its default may stand without a value. */
+  /** A flag with a string default may be given without a value. */
   readonly default?: unknown
 }
 

@@ -11,7 +11,7 @@ const MAX_STDERR_CHARACTERS = 4096
 const MAX_GREETING_BYTES = 64 * 1024
 const ANSWER_START = 'HTTP/1.'
 
-/** They share one listener, because Node warns of more than ten. */
+/** The children share one listener, because Node warns about more than ten. */
 const running = new Set<ChildProcess>()
 const killAll = (): void => {
   for (const child of running) child.kill()

@@ -8,7 +8,10 @@ import { findOptional } from '../store/lookup.ts'
 import type { StoreView } from '../store/types.ts'
 import { addressOnly, requestedAddresses } from './static-addresses.ts'
 
-/** The other services whose earlier specs hold an address that `specs` ask for, without it. Store them before `specs`, in one transaction. */
+/**
+ * Returns the other services whose earlier specs hold an address that `specs` request, with that address released. Store them before
+ * `specs`, in one transaction.
+ */
 export function givingWay(view: StoreView, specs: readonly ServiceSpec[]): readonly Service[] {
   const networks = specs.flatMap(({ Labels, TaskTemplate }) =>
     (TaskTemplate?.Networks ?? [])
@@ -37,7 +40,7 @@ export function withoutTaken<T extends Pick<Endpoint, 'virtualIps'>>(
   return { ...held, virtualIps: held.virtualIps.filter(({ networkId }) => !networks.has(networkId)) }
 }
 
-/** Whether `next` is a result of `givingWay`. That follows from the taker's write, and is no change that a user makes to this service. */
+/** Whether `next` is a result of `givingWay`: a side effect of another service's update, not a user's change to this one. */
 export function isGivingWay(view: StoreView, next: StoreObject): boolean {
   const stored = view.get('service', next.id)
   if (next.kind !== 'service' || !stored || next.liveSpecs === stored.liveSpecs) return false

@@ -27,7 +27,7 @@ export interface Wanted {
   readonly idPrefix: string
   /** The data goes into a new volume, so no other volume comes back with it. */
   readonly isBeside: boolean
-  /** The volumes that were read at the same moment stay as they are. */
+  /** Whether to skip the other volumes that were backed up at the same moment. */
   readonly isAlone: boolean
   /** the id of the other cluster that has written the snapshots; empty if they are the cluster's own */
   readonly cluster: string
@@ -35,7 +35,7 @@ export interface Wanted {
 
 export interface Choice {
   readonly matches: readonly Match[]
-  /** those of `matches` that come back only because they were read together with a named one */
+  /** the `matches` that are restored only because they were backed up together with a named volume */
   readonly unnamed: readonly Match[]
   readonly notes: readonly string[]
 }
@@ -183,7 +183,7 @@ function lacking(view: StoreView, run: readonly Match[], earlier: readonly (read
     .map((volume) => volumeReference(view, volume))
 }
 
-/** The volumes that a run reads together with the restored ones, and of which the moment has no snapshot. */
+/** The volumes that are normally backed up together with the restored ones, but have no snapshot from that moment. */
 function withoutMoment(view: StoreView, matches: readonly Match[], ofMoment: readonly Match[]): readonly Volume[] {
   const partners = new Set(matches.flatMap(({ volume }) => (volume ? groupOf(view, volume) : [])))
   return [...partners].filter(

@@ -40,7 +40,7 @@ function coverageOfFolder(view: StoreView, volume: Volume): Coverage {
   return { kind: 'uncovered', reason: bindReason(view, nodeId, spec.Name) }
 }
 
-/** A service counts also while it has no task, as a job mostly does. */
+/** A service counts even while it has no task, which is usual for a job. */
 function isUsedFolder(view: StoreView, { nodeId, spec, slots }: Volume): boolean {
   if (tasksMounting(view, nodeId, [spec.Name]).length > 0) return true
   return view

@@ -82,7 +82,7 @@ function keptVolumes(
   })
 }
 
-/** Inconsistent snapshots have a history of their own, until the volume has a consistent one again. */
+/** Inconsistent snapshots are retained separately, until the volume has a consistent one again. */
 function keptMarked(newestFirst: readonly Snapshot<VolumeSubject>[], length: HistoryLength): readonly Snapshot[] {
   return [...groupBy(newestFirst, ({ line }) => line).values()].flatMap((own) => {
     const soundRun = own.find(({ mark }) => !mark)?.number ?? -1

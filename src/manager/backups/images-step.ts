@@ -96,7 +96,7 @@ async function imagesOn(
 
 /** The record for an image whose content the repository has already, maybe under another name. */
 function reused({ name, isUnverified, holders }: ImageChoice, stored: readonly StoredImage[]): StoredImage | undefined {
-  // An image that nobody has checked is stored again as soon as a node can do that.
+  // An unverified image is stored again as soon as a node can verify it.
   const needsCheck = holders.some(checksImages)
   const same = stored.filter(
     ({ fingerprint, isWhole }) => fingerprint === holders[0]?.image.fingerprint && (isWhole || !needsCheck),

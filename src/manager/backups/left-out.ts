@@ -16,7 +16,7 @@ export function leftOut(view: StoreView, anonymous: readonly AnonymousData[]): r
   return [...recorded, ...unrecorded(view, anonymous)]
 }
 
-/** The mounts without a volume record. A record speaks for the others. */
+/** The left-out mounts that have no volume record. The others are reported through their records. */
 export function unrecorded(view: StoreView, anonymous?: readonly AnonymousData[]): readonly RunVolumeJson[] {
   const hasRecord = ({ nodeId, name }: UnstoredMount): boolean =>
     [name, `${name}/`].some((one) => view.volumeAt(nodeId, one))

@@ -4,18 +4,18 @@ import type { Snapshot, VolumeSubject } from '../../api/backups/snapshot-tags.ts
 
 type VolumeSnapshot = Snapshot<VolumeSubject>
 
-/** The snapshots from which a restore chooses. A marked one shares its moment with no other, so it comes alone. */
+/** The snapshots from which a restore chooses. A marked snapshot is consistent with no other, so it is restored alone. */
 export function restorable(snapshots: readonly VolumeSnapshot[], idPrefix: string): readonly VolumeSnapshot[] {
   const named = snapshots.filter(({ id }) => idPrefix !== '' && id.startsWith(idPrefix))
   return named.some(({ mark }) => mark) ? named : snapshots.filter(({ mark }) => !mark)
 }
 
-/** An append-only store keeps the marked version of a snapshot that its node has proved. That says nothing while the proved one is there. */
+/** Hides a marked snapshot if its verified version exists. An append-only store keeps both. */
 export function withoutMarkedTwins(snapshots: readonly Snapshot[]): readonly Snapshot[] {
   return withoutProved(snapshots, ({ timeMs }) => timeMs)
 }
 
-/** A run reads a volume again if it was written during the first read. Only the pruning has to know the snapshot of that one. */
+/** A run reads a volume again if it changed during the first read. This hides the first snapshot, which only pruning needs. */
 export function withoutRepeatedReads(snapshots: readonly Snapshot[]): readonly Snapshot[] {
   return withoutProved(snapshots, ({ number }) => number)
 }

@@ -21,7 +21,7 @@ export async function recordOtherWriter(
   const isUnknown = ({ number, runId, kind, timeMs }: Snapshot): boolean => {
     // A restored cluster does not know the runs between its state and the restore.
     if (!previous) return began?.id === run.history && timeMs > parseTime(began.at)
-    // A run that has stored nothing in time shares its number with the next one, but it has no state.
+    // A run that stored nothing in time shares its number with the next run, but has no state snapshot.
     return runId !== previous.id && (number > previous.number || (number === previous.number && kind === 'state'))
   }
   const since = previous?.startedAt ?? repository.recovery?.at ?? repository.setAt

@@ -15,7 +15,7 @@ export async function requirePasswordKey(context: StepContext): Promise<void> {
   if (!hasFeature(view.cluster(), 'checkedBackups')) return
   const repository = accessOf(context.repository)
   const known = context.repository.keys.passwordKeyIds
-  // 0.4.0 has noted no key. Its `init` has added that of the nodes, so the user's is among the older ones.
+  // 0.4.0 recorded no key id. Its `init` added the nodes' key, so the user's key is among the older ones.
   const command = {
     kind: 'list-keys',
     repository,

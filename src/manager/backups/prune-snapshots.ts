@@ -30,7 +30,7 @@ export async function pruneSnapshots(context: StepContext): Promise<string> {
   if (run.steps.state?.hasFailed !== false) return ''
   // An older snapshot may be the only whole one.
   if (damageOf(repository)) return 'postponed, because the repository is damaged'
-  // Its snapshots would push this cluster's out of the history.
+  // The other cluster's snapshots would make this cluster's expire.
   if (repository.otherWriter?.runId === run.id && repository.otherWriter.passesForOwn)
     return 'postponed, because a second cluster writes to the repository'
   const { own, ofRelatives, spentDrafts } = await listWithRelatives(context, repository)
@@ -48,7 +48,7 @@ export async function pruneSnapshots(context: StepContext): Promise<string> {
     void scope.close()
   })
   try {
-    // A draft has no data of its own, so it is no reason to prune. It goes first, because it would be listed without its proved snapshot.
+    // A draft has no data of its own, so it needs no prune. Forget drafts first: without its verified snapshot, a draft would be listed.
     await forget({ ...context, signal: scope.signal }, spentDrafts, async () => {})
     if (!isDue) return ''
     await remove({ ...context, signal: scope.signal }, expired)

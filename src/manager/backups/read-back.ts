@@ -1,5 +1,5 @@
 // The step of a run that has restic check the repository. Each run checks that no pack is missing or has the wrong size, because new
-// snapshots use old packs unseen. About once a day it also reads a part of the data, so that all data is read in turn.
+// snapshots reuse old packs without reading them. About once a day it also reads a part of the data, so that all data is read in turn.
 
 import type { ReadBack } from '../../api/backups/records.ts'
 import { hasFeature } from '../../api/feature-levels.ts'
@@ -26,7 +26,7 @@ export async function readBack(context: StepContext): Promise<string> {
   const { view, commands, repository, clock, signal } = context
   const { readBack: last, damage } = repository
   if (context.run.repair || damage?.isRemoved) return endDamage(context)
-  // New snapshots may be built on the damaged data, and the part that is due need not have it.
+  // Keep failing on known damage: new snapshots may depend on it, and this run may read a different part.
   if (damage) throw new CodedError('REPOSITORY_DAMAGED', damage.message)
   const part = duePart(last, clock.wallMs())
   const feature = part === undefined ? 'checkedBackups' : 'basics'

@@ -107,7 +107,7 @@ function repositoryNotices(repository: RepositoryRecord, options: RecoveryOption
   ]
 }
 
-/** A cluster of 0.4.0 does not notice a second one, but its state shows that it does not know the state before it. */
+/** A 0.4.0 cluster does not detect a second writer. But its state reveals one if it does not know the preceding state. */
 function otherWriterOf(
   { otherWriter, stateRun, failure }: RepositoryRecord,
   { snapshot, listed }: RecoveryOptions,

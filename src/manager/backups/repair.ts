@@ -1,5 +1,5 @@
-// The two halves of `backup repair`. Before a run stores, the damaged packs leave restic's index, so that the run stores their data again.
-// After it, the damage ends if no snapshot lacks data.
+// The two halves of `backup repair`. Before the run, it removes the damaged packs from restic's index, so that the run stores their data
+// again. After the run, it clears the damage if no snapshot lacks data.
 
 import type { Snapshot } from '../../api/backups/snapshot-tags.ts'
 import { CodedError } from '../../lib/errors.ts'
@@ -70,7 +70,7 @@ export async function endDamage(context: StepContext): Promise<string> {
     throw new CodedError('REPOSITORY_DAMAGED', message)
   }
   await changeRepository(context, ({ readBack, damage, repairCount = 0 }) =>
-    // A restore may have met other damage meanwhile. During a repair it meets the known one.
+    // Keep new damage that a restore has found meanwhile. During a repair, a restore only finds the known damage.
     signal.aborted || !(run.repair || damage?.isRemoved)
       ? undefined
       : { damage: undefined, readBack: readBack && { ...readBack, damage: undefined }, repairCount: repairCount + 1 },

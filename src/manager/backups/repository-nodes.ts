@@ -52,9 +52,9 @@ export function noRestic(view: StoreView, who: 'node' | 'manager'): CodedError {
 }
 
 /**
- * Calls `work` with one node after the other, as long as the node may be the cause of a failure.
- * @param feature what the node must know
- * @throws the first node's error then
+ * Calls `work` on one node after another, while the failure may be specific to the node.
+ * @param feature what the node must support
+ * @throws the first node's error if all fail
  */
 export async function onRepositoryNode<T>(
   { view, signal }: { readonly view: StoreView; readonly signal: AbortSignal },

@@ -44,7 +44,7 @@ export function accessOf(repository: Repository): KnownRepository {
   }
 }
 
-/** The damage that a check or anybody else has seen, and that has not ended. */
+/** The unrepaired damage that a check or any other read has found. */
 export function damageOf({ damage, readBack }: RepositoryRecord): Damage | undefined {
   return damage ?? (readBack?.damage ? { message: readBack.damage, at: readBack.at } : undefined)
 }

@@ -52,7 +52,7 @@ export async function storeVolumes(context: StepContext, group: VolumeGroup): Pr
     if ('failure' in one) log.warn({ volumes: [group[at]!.spec.Name], nodeId, err: one.failure }, FAILURE_LOG)
 }
 
-/** Records that the run gives these volumes up. */
+/** Records that these volumes have failed in this run. */
 export async function failVolumes(context: StepContext, group: VolumeGroup, message: string): Promise<void> {
   await record(context, group, (volume) => failed(context, volume, message))
   const volumes = group.map(({ spec }) => spec.Name)

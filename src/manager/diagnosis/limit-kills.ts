@@ -1,4 +1,4 @@
-// Tells of a task that runs on, although the kernel keeps killing its other processes, such as a web server's workers.
+// Reports a task that keeps running while the kernel repeatedly kills its other processes, such as a web server's workers.
 
 import type { Task } from '../../api/objects.ts'
 import { bytesSize } from '../../lib/go-text/units.ts'
@@ -6,7 +6,7 @@ import type { StoreView } from '../store/types.ts'
 import { isRunning } from '../tasks/slots.ts'
 import { slotName } from './why-history.ts'
 
-/** One line for each of the tasks that this concerns. */
+/** One line for each affected task. */
 export function limitKills(view: StoreView, tasks: readonly Task[]): readonly string[] {
   return tasks.filter(isRunning).flatMap((task) => {
     const killed = view.get('node', task.nodeId)?.description.KilledAtLimit

@@ -1,4 +1,4 @@
-// Tells of a container that its engine has not ended in time. The engine waits until its log driver has taken the last line, so a log server
+// Reports a container that its engine has not ended in time. The engine waits until its log driver has taken the last line, so a log server
 // that reads nothing holds a killed container for ever. A successor that needs its volume or its port cannot start meanwhile.
 
 import { hookTimeMs } from '../../api/hooks/task-hooks.ts'

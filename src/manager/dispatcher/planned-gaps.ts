@@ -15,7 +15,7 @@ import { dueMs, isDown } from '../tasks/slots.ts'
 
 type OnHold = (serviceId: string, hold: ConnectionHold | undefined) => void
 
-/** Each costs every held service a rule. */
+/** Each caller adds one rule to every held service. */
 const MAX_CALLERS = 50
 
 export class PlannedGaps {
@@ -102,7 +102,7 @@ export class PlannedGaps {
   }
 }
 
-/** Each port is released on its own, so a port that the new version has given up delays no other. */
+/** Each port is released separately, so that a port which the new version no longer uses does not delay the others. */
 function holdFor(successors: readonly Task[]): ConnectionHold | undefined {
   const serving = successors.filter(serves)
   // A worker of 0.3.0 reports no ports.

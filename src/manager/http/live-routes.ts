@@ -1,6 +1,6 @@
 // The routes of a service whose tasks have different specs (tasks/live-specs.ts). A route stays as long as any of these specs has it. If
 // several have it, the proxy follows the spec of the oldest task that serves, so that a failed update never reconfigures the proxy. The
-// data plane leads the proxy's connections to the own port of each other task.
+// data plane redirects the proxy's connections to the port that each other task uses.
 
 import { serves } from '../../api/convergence/slot-task.ts'
 import type { OverlayEndpoint } from '../../api/data-plane.ts'
@@ -25,7 +25,7 @@ export interface SpecRoute {
 export interface LiveRoute extends SpecRoute {
   /** the route in the service's current spec; undefined if only outdated tasks have it */
   readonly wanted: SpecRoute | undefined
-  /** whether a task serves whose own spec has the route */
+  /** whether a serving task has the route in its own spec */
   readonly serves: boolean
 }
 
@@ -58,7 +58,7 @@ export function liveRoutes(view: StoreView, service: Service, read: RouteReader)
   return [...keys].flatMap((key) => chosen.get(key) ?? [])
 }
 
-/** For each port that another spec names in one of the task's routes: the port that the task's own spec names there. */
+/** Maps the port that a route has in another spec to the port that it has in the task's own spec. */
 export function ownRoutePorts(view: StoreView, task: Task): OverlayEndpoint['routePorts'] {
   const service = view.get('service', task.serviceId)
   if (!service || !hasFeature(view.cluster(), 'liveSpecs')) return undefined
@@ -95,7 +95,7 @@ function keyOf(route: Route): string {
   return `${route.scheme} ${routeClaim(route) ?? routeUrl(route)}`
 }
 
-/** An access check never waits for an update, which may never end. */
+/** New access checks apply at once, because the update may never finish. */
 function withNewGuards({ route, ports }: SpecRoute, wanted: SpecRoute | undefined): Omit<LiveRoute, 'serves'> {
   const known = new Set(route.steps.map((step) => JSON.stringify(step)))
   const steps = wanted?.route.steps ?? []

@@ -52,7 +52,7 @@ export function namesIn({ steps, options }: Route, kind: Kind): readonly string[
   return [...names, ...ofOptions.flatMap((name) => name ?? [])]
 }
 
-/** Leaves out a certificate that is set for all routes of a service, and that this one has no use for. */
+/** Leaves out a certificate that is set for all routes of a service if this route does not need it. */
 export function neededNames(route: Route, kind: Kind): readonly string[] {
   const { scheme, options } = route
   const { certificate, tlsCa, ...rest } = options

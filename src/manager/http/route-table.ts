@@ -74,7 +74,7 @@ function derive(view: StoreView): RouteTable {
     .flatMap((service) =>
       liveRoutes(view, service, read).map((live) => ({ service, live, claim: routeClaim(live.route) })),
     )
-  // A route that moves to another service stays with the outdated tasks of the first, until a task of the other one serves with it.
+  // When a route moves between services, the old service's outdated tasks keep it until a task of the new service serves it.
   const left = new Set(claims.flatMap(({ live, claim }) => (live.wanted ? [] : claim)))
   const rank = ({ live: { wanted, serves }, claim }: (typeof claims)[number]): number =>
     left.has(claim) ? rankOf({ isWanted: wanted !== undefined, serves }) : 0

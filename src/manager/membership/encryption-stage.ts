@@ -36,7 +36,7 @@ export function encryptionObstacles(view: StoreView): readonly EncryptionObstacl
   return nodes.flatMap((node) => {
     const fault = beginsToSend ? (faultOf(view, node) ?? sharedAddress(node, owners)) : undefined
     if (fault !== undefined) return { node, text: fault }
-    // A node that is down may still send in clear, so only the way back goes on without it.
+    // A node that is down may still send unencrypted, so it blocks turning encryption on, but not turning it off.
     if (node.status.state === 'down') return isWanted(cluster) && stage !== 'off' ? { node, text: 'is down' } : []
     return hasCaughtUp(cluster, node) ? [] : { node, text: 'has not taken the last step yet' }
   })

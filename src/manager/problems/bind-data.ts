@@ -48,8 +48,8 @@ function leftBehind(view: StoreView, volume: Volume, claim: VolumeSlot): Problem
 }
 
 /**
- * Whether the directory has what the replica found on its new node, or what is there now. A node that returns may report other contents, if
- * the old task wrote after the node's last report.
+ * Whether the old directory has the same contents as the one on the new node, at the time of the move or now. A node that returns may
+ * report other contents, if the old task wrote after the node's last report.
  */
 function holdsNothingNew(
   view: StoreView,

@@ -1,4 +1,4 @@
-// Tells of a cluster that sends in clear over public addresses, and of nodes that keep it from encrypting.
+// Reports unencrypted traffic over public addresses, and nodes that keep the cluster from encrypting.
 
 import { sendsEncrypted, talkInPublic } from '../../api/cluster-encryption.ts'
 import type { HintJson, ProblemJson } from '../../api/observe/problems.ts'
@@ -13,7 +13,7 @@ import { command, ofNode } from './problem.ts'
 /** WireGuard repeats a lost handshake after 5 s. */
 const PATIENCE_MS = 20_000
 
-/** A setting with the value `off` says that the owner has decided. */
+/** No hint is given if the user has explicitly set encryption to `off`. */
 export function encryptionHints(view: StoreView): readonly HintJson[] {
   if (view.cluster()?.spec.Labels?.[CLUSTER.encryption.label] !== undefined) return []
   if (!talkInPublic(view.list('node').map(addressOf))) return []

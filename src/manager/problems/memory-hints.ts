@@ -1,4 +1,4 @@
-// Tells of services whose processes the kernel keeps killing. That is no problem, because their tasks run and may serve well enough.
+// Reports services whose processes the kernel keeps killing. This is only a hint, because their tasks still run and may serve.
 
 import type { HintJson } from '../../api/observe/problems.ts'
 import { limitKills } from '../diagnosis/limit-kills.ts'

@@ -7,7 +7,7 @@ import { mayBeMigrating } from '../tasks/may-be-migrating.ts'
 import { isLive } from '../tasks/slots.ts'
 import { command, type Finding } from './problem.ts'
 
-/** The advice in place of that remedy; undefined if no task of the service may be migrating. */
+/** The advice to give instead of a rollback; undefined if no task of the service may be migrating. */
 export function migrationAdvice(view: StoreView, service: Service): Pick<Finding, 'Advice' | 'Command'> | undefined {
   const tasks = view.tasksOfService(service.id)
   if (!tasks.some((task) => isLive(task) && isClosed(task) && mayBeMigrating(service, task, tasks))) return undefined

@@ -1,4 +1,4 @@
-// Tells of tasks that are slow to leave their node. That is no problem, because they serve meanwhile.
+// Reports tasks that are slow to leave their node. This is only a hint, because they serve meanwhile.
 
 import type { Task } from '../../api/objects.ts'
 import type { HintJson } from '../../api/observe/problems.ts'

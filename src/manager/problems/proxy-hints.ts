@@ -1,5 +1,5 @@
-// Tells that the proxy, which faces the internet, runs a version with known faults. That is no problem: it serves, and a later version may
-// change what applications get.
+// Reports that the internet-facing proxy runs a version with known faults. This is only a hint: the proxy works, and a later version may
+// behave differently for applications.
 
 import { faultyProtocols } from '../../api/http/caddy-versions.ts'
 import type { HintJson } from '../../api/observe/problems.ts'

@@ -1,5 +1,5 @@
-// Tells of services whose replicas all run on one node, as after the reboot of the other one. That is no problem, because they serve. The
-// planner of `service rebalance` decides which services are named, so that the hint appears only if its command would move a replica.
+// Reports services whose replicas all run on one node, as after another node's reboot. This is only a hint, because they serve. The planner
+// of `service rebalance` decides which services are named, so that the hint appears only if its command would move a replica.
 
 import type { Service } from '../../api/objects.ts'
 import type { HintJson } from '../../api/observe/problems.ts'
@@ -61,7 +61,7 @@ function isOnOneNode(view: StoreView, { id }: Service): boolean {
   return live.every(({ nodeId }) => nodeId === live[0]?.nodeId)
 }
 
-/** The services of which one rebalancing of all would move a replica, in the order of their moves. */
+/** The services that would have a replica moved if all were rebalanced together, in the order of the moves. */
 function* movable(view: StoreView, candidates: readonly Service[], nowMs: number): Steps<readonly Crowded[]> {
   const map = new ClusterMap()
   yield* map.build(view)
@@ -79,7 +79,7 @@ function* movable(view: StoreView, candidates: readonly Service[], nowMs: number
   return crowded
 }
 
-/** Spares the planner the services that are pinned to their node. They stay on it for good, and a plan ranks all nodes for each. */
+/** Filters out services that are pinned to their node. They can never move, and the planner would rank all nodes for each. */
 function fitsElsewhere(view: StoreView, map: ClusterMap, service: Service): boolean {
   const [task] = obstacleOf(view, service, false) ? [] : movableTasks(view, service)
   if (!task) return false

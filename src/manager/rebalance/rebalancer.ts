@@ -193,7 +193,7 @@ class Pass {
     }
     const changes: Change[] = []
     let begun = 0
-    // A move that only waits for its turn would keep a place from another service.
+    // Start no more moves than can run: a waiting move would count against the limit that all services share.
     const parallelism =
       moveOrder(service) === 'stop-first' ? updateSettings(service.spec.UpdateConfig).parallelism : Infinity
     const turns = parallelism - underWay.filter(({ stage }) => stage === 'starting').length

@@ -24,14 +24,14 @@ export function keepingOpenUpdate(view: StoreView, current: Service, next: Servi
     return kept
   const { updateStatus } = current
   if (updateStatus?.State === 'paused') return { ...kept, updateStatus }
-  // Scaling down removes the task for which the update waits, so the update would go on to one that serves.
+  // Scaling down removes the task that the update waits for. Pause the update, or it would next replace a serving task.
   if (updateStatus?.State !== 'updating' || !waitsForPort(current) || replicas(next.spec) > replicas(current.spec))
     return kept
   const Message = 'update paused as the service was scaled down while a new task did not listen on its port'
   return { ...kept, updateStatus: { ...updateStatus, State: 'paused', Message } }
 }
 
-/** Only running tasks keep the version that works through a paused update. */
+/** During a paused update, only the running tasks still have the working version. */
 export function lastOldTasksWarning(view: StoreView, current: Service, { spec }: Service): readonly string[] {
   const isStopped = spec.Mode?.Replicated?.Replicas === 0 && specsEqual(spec.TaskTemplate, current.spec.TaskTemplate)
   if (!isStopped || current.updateStatus?.State !== 'paused' || !hasOldServing(view, current)) return []

@@ -44,7 +44,7 @@ export function declares({ Labels }: ServiceSpec, { spec }: Payload): boolean {
 }
 
 /**
- * The newest version that a stack declares and uses, or else the newest of all. A newer one that its stack does not use was taken back.
+ * The newest version that a stack declares and uses, or else the newest of all. A newer one that its stack does not use was rolled back.
  * @param versions newest first
  */
 export function currentVersion(view: StoreView, versions: readonly Payload[]): Payload | undefined {
@@ -109,7 +109,7 @@ export function oldValueText(
   const stack = spec.Labels?.[STACK_LABEL] ?? ''
   const allowed = wholeView(view).byName('stack', stack)?.exceptions[`${kind}s`] ?? []
   const head = `service ${spec.Name} still has the old value of the ${kind} ${baseName(old)}. ${when}`
-  // An exception is for one version, so that a stack which must not get the new value does not get it unnoticed.
+  // An exception covers one version only, so that no stack gets a new value without an admin's approval.
   if (!allowed.includes(name) || allowed.includes(next)) return `${head}, run: ${update}`
   return `${head}, an admin runs: ${shellText(['swarmctl', 'stack', 'allow', stack, `--${kind}`, next])} && ${update}`
 }

@@ -21,7 +21,7 @@ export function requireWayBack(view: StoreView, earlier: ServiceSpec): void {
   throw invalidArgument(`${loss.kind} not found: ${loss.name}. ${why}`)
 }
 
-/** What to do about a paused update or rollback that has no way back. */
+/** Advice for a paused update or rollback whose previous spec cannot be restored. */
 export function lossAdvice(view: StoreView, { spec, previousSpec, updateStatus }: Service): string | undefined {
   const state = updateStatus?.State
   const loss = isPaused(state) && lossOf(wholeView(view), state === 'paused' ? previousSpec : spec)

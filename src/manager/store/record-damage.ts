@@ -1,4 +1,4 @@
-// Remembers that somebody has met damage in the repository of backups. restic does not, and would build later snapshots on the damaged data.
+// Records damage found in the backup repository. restic does not remember it, and would build later snapshots on the damaged data.
 
 import { REPOSITORY_ID } from '../../api/backups/records.ts'
 import type { Repository } from '../../api/objects.ts'
@@ -7,7 +7,7 @@ import { type Clock, formatTime } from '../../lib/time/clock.ts'
 import { proposeCurrent } from './propose-current.ts'
 import { type Proposer, type StoreView, updateTo } from './types.ts'
 
-/** Whether a repair has changed the repository since it had this record. */
+/** Whether a repair has changed the repository since the record `before` was read. */
 export function isRepairedSince(view: StoreView, before: Repository): boolean {
   return view.get('repository', REPOSITORY_ID)?.repairCount !== before.repairCount
 }

@@ -9,7 +9,7 @@ export const clusterFlag: Flag = {
   help: 'Take the snapshots of the other cluster with this ID, which "backup ls" shows',
 }
 
-/** Empty for the cluster's own snapshots. An empty variable in a script must not choose those. */
+/** Returns '' for the cluster's own snapshots. An empty value is refused, because it may come from an unset variable in a script. */
 export function clusterOf(flags: Flags): string {
   if (flags.changed('cluster') && !flags.text('cluster')) throw new CliError('--cluster needs the ID of a cluster')
   return flags.text('cluster')

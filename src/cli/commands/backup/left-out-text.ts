@@ -3,13 +3,13 @@
 import type { RunVolumeJson } from '../../../api/backups/json.ts'
 import { BACKUPS } from '../../../api/settings/backups.ts'
 
-/** A line for each, and then how to include a bind mount. */
+/** One warning for each entry, followed by advice on how to include bind mounts. */
 export function leftOutText(leftOut: readonly RunVolumeJson[]): string {
   const lines = leftOut.map((one) => `WARNING: the backups leave out ${nameOf(one)}: ${one.Reason}\n`)
   return `${lines.join('')}${bindAdvice(leftOut)}`
 }
 
-/** A line; empty if no bind mount is left out. */
+/** One line of advice; empty if no bind mount is left out. */
 export function bindAdvice(volumes: readonly RunVolumeJson[]): string {
   const hasBind = volumes.some(({ Name, State }) => State === 'skipped' && Name.startsWith('/'))
   return hasBind ? `A service's label ${BACKUPS.binds.label}=true includes the local folders that it writes to.\n` : ''

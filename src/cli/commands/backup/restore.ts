@@ -64,7 +64,7 @@ async function restore(context: Context, flags: Flags, [Name = '']: readonly str
   if (flags.on('partial')) stdout.write(`Each file that could not be read in full ends with "${DAMAGED_SUFFIX}".\n`)
 }
 
-/** Shows the plan before anything changes, and asks at a terminal if it sets back more than was named. */
+/** Shows the plan before anything changes. At a terminal, asks for confirmation if it restores more volumes than the user named. */
 async function begin(context: Context, flags: Flags, request: RestoreRequest): Promise<RestoreJson> {
   const { stdin, stdout, clock } = context
   const send = (more: RestoreRequest): Promise<RestoreJson> =>

@@ -1,4 +1,4 @@
-// The commands of `swarmctl compose`: Docker Compose's daily words for the project in this folder.
+// The commands of `swarmctl compose`: Docker Compose's everyday commands for the project in this folder.
 
 import type { Command } from '../../command.ts'
 import { SWARMD_SOCKET } from '../../docker/address.ts'

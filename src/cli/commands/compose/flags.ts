@@ -36,7 +36,10 @@ export interface ComposeCommand extends Command {
   readonly hasDryRun?: true
 }
 
-/** Adds the flags of `swarmctl compose` itself, whose letters the command may need, and refuses those that have no meaning on a cluster. */
+/**
+ * Adds the global flags of `swarmctl compose` without their short forms, which the command may need. Refuses flags that do not apply to a
+ * cluster.
+ */
 export function composeCommand({ instead = {}, hasDryRun, ...command }: ComposeCommand): Command {
   const refused = Object.entries(instead).map(([name, advice]) => ({ flag: accepted(name)[0]!, advice }))
   const inherited = composeFlags.map(({ short: _, ...flag }) => ({ ...flag, isHidden: true }) as const)

@@ -11,7 +11,7 @@ import { deployedServices, type ProjectService } from './services.ts'
 import { hasMounts, silentPlan, warnOfEdits } from './unsent-edits.ts'
 import { noteTimeout, replaceTasks, upFlags } from './up.ts'
 
-/** Under Compose, a restart shows a container its edited files. So these travel, but no other change of the project does. */
+/** Under Compose, a restarted container sees its edited files. So this deploys those edits, but no other change to the project. */
 export async function restart(context: Context, flags: Flags, names: readonly string[]): Promise<void> {
   noteTimeout(context, flags)
   const { stack, services } = await deployedServices(context, flags, names)
@@ -19,7 +19,7 @@ export async function restart(context: Context, flags: Flags, names: readonly st
   const planned = await silentPlan(context, given, services.filter(hasMounts))
   const changesOf = ({ service }: ProjectService): readonly string[] =>
     planned?.prepared.plan.Actions.find(({ ID }) => ID === service.ID)?.Changes.map(({ Path }) => Path) ?? []
-  // A secret or config may come from variables that this shell lacks, so they alone are no reason to deploy.
+  // Secrets and configs may come from variables that this shell lacks, so only services with mounted files are deployed.
   const hasOnlyEdits = (one: ProjectService): boolean =>
     packedMounts(one.service.Spec.TaskTemplate?.ContainerSpec ?? {}).length > 0 &&
     changesOf(one).length > 0 &&

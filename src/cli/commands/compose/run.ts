@@ -59,8 +59,8 @@ async function lowestSlot(context: Context, service: string): Promise<number> {
 }
 
 /**
- * The command runs as the file has the service now. If the cluster has another version of it or none, a service without replicas stands in
- * for it meanwhile.
+ * Runs the command with the service's current definition in the file. If that version is not deployed, it uses a temporary service without
+ * replicas.
  */
 export async function run(context: Context, flags: Flags, [name = '', ...Cmd]: readonly string[]): Promise<void> {
   const entrypoint = flags.maybe('entrypoint')

@@ -23,7 +23,7 @@ import { deployedServices, type ProjectService, wholeModel } from './services.ts
 const LAST_LINES_MS = 2_000
 const RESOLVING: Readonly<Record<string, string | undefined>> = { always: 'always', never: 'never' }
 
-/** The flags of `swarmctl up` for those of Compose. Compose pulls with the user's login, and so do the nodes. */
+/** Translates Compose's flags into those of `swarmctl up`. Compose pulls with the user's login, and so do the nodes. */
 export function upFlags(flags: Flags): Flags {
   const pull = flags.maybe('pull') ?? 'policy'
   if (!['always', 'missing', 'never', 'policy'].includes(pull))
@@ -70,7 +70,7 @@ export async function up(context: Context, flags: Flags, services: readonly stri
   const names = untouched
     .map(({ Name }) => Name)
     .filter((name) => isNamed(name) || (services.length === 0 && flags.on('force-recreate')))
-  // Whoever names a service that has done its work wants it to run again.
+  // A completed service runs again if the user names it.
   const again = flags.on('force-recreate') ? names : await completed(context, names)
   if (planned && !(await upPlanned(context, planned, again))) return
   const deployed = await deployedServices(context, flags, services)
@@ -104,7 +104,7 @@ function scaleOf(flags: Flags): ReadonlyMap<string, number> {
   return new Map(pairs)
 }
 
-/** They go first, as in Compose, so that a renamed service never runs beside its old self. Services of other profiles stay. */
+/** As in Compose, orphans are removed first, so that a renamed service never runs twice. Services of other profiles stay. */
 async function removeOrphans(context: Context, flags: Flags): Promise<void> {
   const project = await findProject(context, flags)
   if (!flags.on('remove-orphans') && !project.isOn('COMPOSE_REMOVE_ORPHANS')) return

@@ -37,7 +37,6 @@ const LOGS_CUT =
 
 /** How `swarmctl compose logs` differs. */
 export interface LogStyle {
-  /** what stands before each line */
   readonly prefixOf?: (slot: string, node: string) => string
   /** gets the standard error of the tasks */
   readonly stderr?: Context['stdout']

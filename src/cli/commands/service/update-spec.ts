@@ -242,13 +242,13 @@ function updatedTexts(
   removals: Removals,
 ): string[] {
   const added = flags.list(`${name}-add`)
-  // A removal that names only an added text is no mistake, so it gets no warning.
+  // Removing a value that the same command adds is not a mistake, so it gets no warning.
   const left = removals.left(`${name}-rm`, [...new Set([...(current ?? []), ...added])], String, ways)
   return [...new Set([...left, ...added])]
 }
 
 function updatedMounts(current: readonly MountSpec[], flags: Flags, removals: Removals): readonly MountSpec[] {
-  // Docker's Swarm and older managers would replace the tasks for another order.
+  // Keep the order: Docker Swarm and older managers replace the tasks if it changes.
   if (!flags.changed('mount-add', 'mount-rm')) return current
   const added = flags.list('mount-add').map(parseMount)
   const targets = new Set(added.map(({ Target = '' }) => Target))

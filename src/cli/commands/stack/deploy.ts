@@ -52,7 +52,7 @@ export interface StackSource {
   /** the services to deploy; empty: all */
   readonly only: readonly string[]
   readonly files: ComposeModel
-  /** Whoever deploys a part of a project has chosen its dependencies already. */
+  /** Set by `up`, which has already selected the dependencies of the named services. */
   readonly isProject?: true
   /** what the files have and a deployment ignores */
   readonly warnings: readonly string[]
@@ -174,7 +174,7 @@ export async function prepareStack(
   const current = await stackServices(client, stack)
   const currentSpecs = current.map(({ Spec }) => Spec)
   for (const { text, isDatabase } of wanted.prune ? [] : secondWriters(specs, inFile, currentSpecs)) {
-    // `stack deploy` keeps Docker's meaning.
+    // Only `up` refuses. `stack deploy` just warns, to stay compatible with Docker.
     if (isDatabase && source.isProject && !flags.on('dry-run')) throw new CliError(`${text}\nNothing was changed.`)
     context.stderr.write(`${text}\n`)
   }
@@ -237,7 +237,7 @@ export async function requireManager(client: ApiClient): Promise<InfoJson> {
   )
 }
 
-/** The cluster's own refusal has Docker's text, which names no way out. */
+/** Refuses early with advice, because the cluster's own error has Docker's text, which suggests no fix. */
 async function refuseNodeNetworks(client: ApiClient, { networks }: DesiredStack): Promise<void> {
   for (const { Name, Driver } of networks.own.filter((one) => NODE_LOCAL_DRIVERS.has(one.Driver))) {
     const network = await orUndefined(client.json<NetworkJson>('GET', `/networks/${encodeURIComponent(Name)}`))

@@ -35,7 +35,7 @@ export interface DesiredStack {
   readonly alwaysResolved?: readonly string[]
   /** whether tasks that have ended for good start again */
   readonly startsEnded?: boolean
-  /** whether `up` deploys it, whose lines need not be Docker's */
+  /** whether `up` deploys it; the output then need not match Docker's */
   readonly isProject?: boolean
 }
 

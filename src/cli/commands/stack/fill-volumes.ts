@@ -19,9 +19,9 @@ export interface DataSource {
   /** where the data lies, for messages */
   readonly origin: string
   readonly hasData: boolean
-  /** for the volume, beside those of its mount */
+  /** labels for the volume, in addition to those of its mount */
   readonly labels: Labels
-  /** what the volume remembers of it */
+  /** what the volume's record stores about this source */
   readonly seen: VolumeSourceRequest
   /** @throws {CliError} if it cannot be read */
   check(): void
@@ -92,7 +92,10 @@ export async function fillVolumes(context: Context, fills: readonly Fill[], reme
   }
 }
 
-/** Gives a volume that no container writes to the data of its source. The node keeps the old data. @throws {CliError} */
+/**
+ * Replaces a volume's data with that of its source. No container may be writing to it. The node keeps the old data.
+ * @throws {CliError}
+ */
 export async function replaceVolume(
   context: Context,
   { ID, Node }: VolumeJson,
@@ -106,7 +109,7 @@ export async function replaceVolume(
   if (remembers) await rememberSource(client, `${Node}/${source.volume}`, { ...source.seen, IsFill: true })
 }
 
-/** An empty volume that no slot claims has no record, and nothing to remember. */
+/** Stores the source in the volume's record, if there is one. An empty volume that no slot claims has no record. */
 export async function rememberSource(client: ApiClient, volume: string, body: VolumeSourceRequest): Promise<void> {
   await orUndefined(client.text('PUT', `${volumePath(volume)}/source`, { body }))
 }

@@ -1,4 +1,4 @@
-// Says how a project gets a network of the cluster in place of one that ends at its engine.
+// Explains how to replace a project's engine-local network with a cluster network.
 
 import { PROGRAM } from '../../line/program.ts'
 

@@ -76,7 +76,10 @@ async function removeStack(context: Context, client: ApiClient, stack: string, w
   return (await removeNetworks(context, client, held, true)).length === 0 && isComplete && end.kind !== 'stuck'
 }
 
-/** Gives each secret or config that another stack declares too to that stack. @returns the others, which are to be removed */
+/**
+ * Hands each shared secret or config over to another stack that declares it.
+ * @returns the others, which are to be removed
+ */
 async function unshared(
   context: Context,
   client: ApiClient,

@@ -13,7 +13,7 @@ const DATABASE_FOLDER = /^\/(?:(?:var\/lib|bitnami)\/(?:postgresql|mysql|mariadb
 
 export interface SecondWriter {
   readonly text: string
-  /** One database would run twice. Other programs may well share their data, such as two web servers their uploads. */
+  /** Whether one database would run twice. Other programs can often share data safely, as two web servers share uploads. */
   readonly isDatabase: boolean
 }
 

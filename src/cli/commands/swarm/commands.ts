@@ -269,7 +269,7 @@ async function update(context: Context, flags: Flags): Promise<void> {
   if (isEnded || flags.list('label-add').includes(`${label}=on`)) await awaitEncryption(context, client)
   const image = after.Labels?.[PROXY.image.label]
   if (!image || !flags.list('label-add').includes(`${PROXY.image.label}=${image}`)) return
-  // A command that was interrupted and typed again finds its label already set.
+  // If the user repeats an interrupted command, the label is already set.
   if (image !== before.Labels?.[PROXY.image.label] || (await hasUnfinishedProxyUpdate(client)))
     await awaitProxyImage(context, image)
 }

@@ -1,6 +1,6 @@
-// Gives services what they have under Compose without a key in the file: time for a slow first start, and lasting data in the `VOLUME`s of
-// their images. Neither replaces a task. But any new release runs jobs again, so a deployed service gets them only with its next change, or
-// if it has such data. Pure.
+// Gives services two defaults of Compose: time for a slow first start, and persistent data in the `VOLUME`s of their images. Neither
+// replaces a task. But every new release runs jobs again, so a deployed service gets them only with its next change, or if it has such
+// data. Pure.
 
 import { dependenciesOf } from '../../../api/depends-on.ts'
 import { releaseSteps } from '../../../api/hooks/pre-start.ts'
@@ -59,7 +59,7 @@ export function withPlannedHabits(desired: DesiredStack, plan: StackPlan, known:
   return hasChanges(plan) ? next : { ...next, services: next.services.filter(({ Spec }) => !isJob(Spec)), prune: false }
 }
 
-/** A node gives the anonymous volume of a running task its name only when it replaces that task itself. */
+/** A running task's anonymous volume becomes a named one only when the task is replaced on the same node. */
 export function adoptionWarnings(
   { services }: DesiredStack,
   plan: StackPlan,
@@ -84,7 +84,7 @@ function pathsIn({ TaskTemplate }: ServiceSpec): readonly string[] {
   return (TaskTemplate?.ContainerSpec?.Mounts ?? []).filter(isImageVolume).map(({ Target = '' }) => Target)
 }
 
-/** Until a node has the image, the volumes of its last version count. */
+/** Until a node has the image, assume that it has the same `VOLUME`s as its previous version. */
 function guessedPaths(spec: ServiceSpec, { stack, volumes, containers }: Known): readonly string[] {
   const isOwn = (name: string, path: string): boolean =>
     name === firstVolumeName(imageVolumeMount(stack, spec.Name ?? '', path).Source ?? '')

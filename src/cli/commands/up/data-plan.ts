@@ -44,9 +44,9 @@ export interface DataSite {
 export interface DataPlan {
   readonly text: string
   readonly warnings: readonly string[]
-  /** Where the data that a new service writes to has lain: host names, or '' for this machine. Empty if it has no data yet. */
+  /** Where a new service's data has been so far: host names, or '' for this machine. Empty if it has no data yet. */
   homesOf(spec: ServiceSpec): readonly string[]
-  /** whether the service gets other data than it has last had in the cluster */
+  /** whether the service gets different data from what it last had in the cluster */
   isRefilled(spec: ServiceSpec): boolean
   apply(): Promise<void>
 }
@@ -57,7 +57,7 @@ interface Draft {
   /** data for volumes that the cluster lacks */
   readonly sources: DataSource[]
   readonly steps: (() => Promise<void>)[]
-  /** by volume name: where the data that it is about to get lies, as in `homesOf` */
+  /** by volume name: the location of the data that will fill it, as in `homesOf` */
   readonly coming: Map<string, string>
   /** by absolute path */
   readonly states: Map<string, FolderState>
@@ -189,7 +189,7 @@ async function planFolder(site: DataSite, mounted: MountedPath, draft: Draft): P
   const record = namesakes.find(({ Source, Labels }) => Source ?? FILLED_FROM_LABEL in Labels) ?? namesakes[0]
   if (!hasData) return
   if (record) {
-    // Whoever names the volume of a path knows where its data is from.
+    // If the user named the volume and it was not filled from this folder, do not compare the two.
     if (own.isNamed && record.Source?.FolderID !== state.id) return
     const services = change.wanted.filter(mounts).map(({ Name = '' }) => Name.slice(change.stack.length + 1))
     const folder = { name, state, services, volume: record, isStopped: !change.current.some(mounts) }
@@ -222,7 +222,7 @@ async function planEdits(
           .catch(ignoreDaemonError)
       : undefined,
   )
-  // After a choice against a whole folder, the two sides stay unrelated, so that no later edit mixes their files.
+  // If the user keeps the volume instead of the whole folder, unlink the two, so that no later edit mixes their files.
   const seen = change.kind === 'all' ? { ...source.seen, FolderID: '' } : source.seen
   const remember = (): Promise<void> => rememberSource(client, volume.ID, seen)
   const text = changeText(folder, change, flags)

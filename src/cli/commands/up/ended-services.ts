@@ -1,4 +1,4 @@
-// Names the services that have ended with 0 and stay down. The cluster takes them for one-shot work, which may be a wrong guess. Pure.
+// Warns about services that have exited with 0 and stay down. The cluster treats them as one-shot work, which may be wrong. Pure.
 
 import { newestFirst } from '../../../api/convergence/slot-state.ts'
 import { dependenciesOf } from '../../../api/depends-on.ts'

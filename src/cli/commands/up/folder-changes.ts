@@ -21,7 +21,7 @@ export interface FilledFolder {
   readonly volume: VolumeJson
   /** whether no deployed service mounts the volume */
   readonly isStopped: boolean
-  /** those of the command that mount it, without the stack's name */
+  /** the selected services that mount it, without the stack's prefix */
   readonly services: readonly string[]
 }
 
@@ -29,7 +29,7 @@ export type FolderChange =
   /** With `isNews`, the volume should remember the folder as it is now. */
   | { readonly kind: 'none'; readonly isNews: boolean }
   | { readonly kind: 'deleted' }
-  /** `files` can be sent one by one. `all` replaces the volume, because a mix of two databases is none. */
+  /** `files` can be sent one by one. `all` replaces the whole volume, because mixing the files of two databases corrupts them. */
   | {
       readonly kind: 'files' | 'all'
       readonly edits: readonly FolderFile[]
@@ -52,7 +52,7 @@ export async function folderChange(
   const filledAt = source?.FilledAt || (wasFilled ? CreatedAt : '')
   const seenMs = parseTime(source?.SeenAt ?? filledAt) || 0
   const isSameFolder = source?.FolderID === state.id
-  // A file that was moved here keeps its time. But in a copy of the folder, every file has a new ctime.
+  // A file that was moved here keeps its mtime, so check its ctime too. But in a copy of the folder, every file has a new ctime.
   const newer = state.files.filter((file) => Math.max(file.modifiedMs, isSameFolder ? file.changedMs : 0) > seenMs)
   const isNews = state.isReadable && (isSameFolder || !source)
   const hasLost = isSameFolder && state.isReadable && state.files.length < source.Files
@@ -70,7 +70,7 @@ export async function folderChange(
   const clashes = (file: FolderFile): boolean =>
     (theirs.get(file.path)?.ModifiedMs ?? 0) > ownSinceMs && isBinary(state, file)
   const fits = compared && isListed && edits.reduce((sum, file) => sum + file.sizeBytes, 0) <= LIMITS.syncBytes
-  // If nothing in the volume can be lost, the whole folder also brings its deletions.
+  // If the volume has no changes to lose, send the whole folder, which also applies deletions.
   const isSpare = isStopped && isSameFolder && compared?.IsChanged === false
   return {
     kind: fits && !isSpare && !edits.some(clashes) ? 'files' : 'all',
@@ -102,7 +102,7 @@ function isBinary(state: FolderState, file: FolderFile): boolean {
   }
 }
 
-/** What has not arrived, and the ways to go on; undefined if nothing is missing. */
+/** Describes the changes that the volume lacks, and the user's options; undefined if nothing is missing. */
 export function changeText(
   { name, volume, isStopped, services }: FilledFolder,
   change: FolderChange,
@@ -110,7 +110,7 @@ export function changeText(
 ): string | undefined {
   if (change.kind === 'none') return undefined
   const shown = printable(name)
-  // While the project runs, the command that prints this may be one without these flags, such as `compose restart`.
+  // For a running project, print a full `up` command: the current one, such as `compose restart`, may lack these flags.
   const way = (words: readonly string[], only: readonly string[]): string =>
     printable(isStopped ? `add: ${words.slice(-2).join(' ')}` : `run: ${upCommandText(given, words, only)}`)
   const goOn = `To continue with the volume as it is, ${way(['--use-volume', volume.Name], services)}`

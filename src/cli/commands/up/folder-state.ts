@@ -1,4 +1,4 @@
-// Looks at a project's data folder, or at a single file that is data, so that a later look can tell whether it has changed.
+// Records the state of a project's data folder or data file, so that a later run can detect changes.
 
 import { createHash } from 'node:crypto'
 import { lstatSync, readdirSync, readFileSync, readlinkSync, realpathSync, type Stats, statSync } from 'node:fs'
@@ -18,7 +18,7 @@ export interface FolderFile {
 export interface FolderState {
   readonly path: string
   readonly id: string
-  /** Files and links. A folder that cannot be read stands here too, and its time tells of changes in it. */
+  /** Files and links. An unreadable folder is listed too, because its timestamp shows changes in it. */
   readonly files: readonly FolderFile[]
   readonly isReadable: boolean
   readonly sizeBytes: number
@@ -28,7 +28,7 @@ export interface FolderState {
   sourceOf(file: FolderFile): string
 }
 
-/** Up to this size the digest is of the contents, so that it is the same in every checkout. Above it, it is of sizes and times. */
+/** Up to this size, the digest covers the contents, so it is the same in every checkout. Above it, it covers sizes and times. */
 const READ = { files: 1_000, bytes: 16 * 1024 * 1024 }
 /** Git changes these by itself. */
 const IGNORED = new Set(['.git', '.gitkeep', '.gitignore'])

@@ -1,4 +1,4 @@
-// Finds what a service uses of the machine that it runs on, so that another machine would not do. Pure.
+// Finds the host resources that tie a service to the machine that it runs on. Pure.
 
 import { isSystemPath } from '../../../api/bind-sources.ts'
 import { containerLabel } from '../../../api/container-labels.ts'
@@ -9,7 +9,7 @@ import type { ServiceSpec } from '../../../api/spec.ts'
 export interface HostTie {
   /** completes "the service uses …" */
   readonly what: string
-  /** True for what projects that never ran under Compose use too, and what other warnings cover. */
+  /** True if the tie is common and other warnings cover it. It is then reported only if Compose ran the service on a node. */
   readonly isCommon?: boolean
 }
 
@@ -17,7 +17,7 @@ const SAME_EVERYWHERE = /^\/(etc\/(localtime|timezone|ssl\/certs)|usr\/share\/zo
 const OF_HARDWARE = ['devices', 'device-requests', 'device-cgroup-rules', 'blkio', 'runtime']
 const NAMESPACES = ['pid', 'ipc', 'uts', 'cgroup']
 
-/** @param all the project's services; one that runs in the network of this one has no choice of node */
+/** @param all the project's services; those that share this one's network namespace run on its node, so their ties count too */
 export function hostTies(spec: ServiceSpec, all: readonly ServiceSpec[]): readonly HostTie[] {
   if (spec.Mode?.Global || spec.Mode?.GlobalJob) return []
   const joiners = all.filter(({ Labels }) => networkOwnerName(Labels) === spec.Name)

@@ -1,4 +1,4 @@
-// Reads what Docker Compose has left of a project: on the nodes, and on this machine's engine, which may be no node.
+// Reads a project's Compose containers and volumes from the nodes, and from this machine's engine, which need not be a node.
 
 import { validKey } from '../../../api/compose-key.ts'
 import type { NodeJson } from '../../../api/docker-json.ts'
@@ -17,7 +17,7 @@ import { localEngine } from './local-engine.ts'
 export interface ComposeContainer {
   readonly id: string
   readonly name: string
-  /** the host name of its node; empty on this machine's engine, if that is no node */
+  /** the host name of its node; empty on this machine's engine, if that is not a node */
   readonly node: string
   /** the name of its service in the cluster */
   readonly service: string
@@ -161,7 +161,7 @@ async function containersOf(
   return (await Promise.all(found)).flat()
 }
 
-/** The engine calls every stopped container unhealthy, so only the count of failures tells. */
+/** The engine reports every stopped container as unhealthy, so use the number of failed checks instead. */
 function failingCheck({ State, Config: { Healthcheck } }: Inspected): readonly string[] | undefined {
   const fails = (State.Health?.FailingStreak ?? 0) >= (Healthcheck?.Retries || DEFAULT_RETRIES)
   return fails ? (Healthcheck?.Test ?? []) : undefined
@@ -200,7 +200,7 @@ export function runningText(stack: string, containers: readonly ComposeContainer
   return `Docker Compose still runs the project ${stack} on ${someOf(places, NAMED_NODES)}, so its data may still change. First run \`docker compose stop\` there`
 }
 
-/** How to end Compose's part. Its containers are the way back, so they go last. */
+/** Advice on retiring Compose. Its containers are the fallback, so the user removes them last. */
 export function retirementText(stack: string, { containers }: Installation): string {
   const places = [...new Set(containers.map(placeText))].sort()
   if (places.length === 0) return ''
@@ -212,7 +212,7 @@ export function retirementText(stack: string, { containers }: Installation): str
   ].join('\n')
 }
 
-/** After a reboot, such a container would write to the same volumes as its task. */
+/** Keeps Compose's containers from starting at a reboot, when they would write to the same volumes as the tasks. */
 export async function keepStopped(context: Context, { containers }: Installation): Promise<void> {
   const client = await context.client()
   for (const { id, name, node, startsWithEngine } of containers) {

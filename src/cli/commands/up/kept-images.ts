@@ -1,5 +1,5 @@
-// Keeps a service that starts on existing data on the image that it had. Compose pulls no image that it has, so a tag such as `latest` may
-// stand for a much newer version in the registry, which could not read the data or would convert it.
+// Pins a service that starts on existing data to its previous image. Compose does not pull an image that is present, so a tag such as
+// `latest` may stand for a much newer version in the registry, which could not read the data or would convert it.
 
 import { parseBuiltImage } from '../../../api/images/built-image.ts'
 import { isImageId } from '../../../api/images/image-id.ts'

@@ -30,7 +30,7 @@ export function mountsText(stack: string, paths: readonly MountedPath[], data: M
   return `${alignColumns(lines.join('\n'), LISTING)}\nTo change one, set x-swarmctl.mounts.PATH to files, data or node in the Compose file.\n\n`
 }
 
-/** People copy such folders off-site. It is said when their volumes are new, and so only once. */
+/** Warns that these folders get no more writes, because users may back them up. Printed only once, when their volumes are new. */
 export function frozenText({ stack, paths, wanted }: DataChange): string {
   const writes = ({ service, mount }: PathUse): boolean =>
     !mount.read_only && wanted.some(({ Name }) => Name === scopedName(stack, service))

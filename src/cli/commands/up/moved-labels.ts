@@ -1,5 +1,5 @@
-// Gives services the labels for `expose` and for the node on which Compose ran them. Neither replaces a task. Only the plan shows whether
-// the cluster knows them, so it is first made with the deployed values. Pure.
+// Gives services the labels for `expose` and for the node on which Compose ran them. Neither replaces a task. Only a plan shows whether the
+// cluster supports these labels, so the first plan uses the deployed values. Pure.
 
 import { exposedKeys } from '../../../api/exposed-keys.ts'
 import { LEVELS } from '../../../api/feature-levels.ts'
@@ -74,7 +74,7 @@ export function movedWarnings(desired: DesiredStack, plan: StackPlan, move: Move
   return all.flatMap((spec) => {
     const { Action, Tasks } = actionOf(plan, spec) ?? {}
     const { Name = '', Labels } = spec
-    // The stand-in of `compose run` is no service of the project.
+    // The temporary service of `compose run` is not part of the project.
     if (Action === 'none' || !move.exposed.has(Name)) return []
     const before = move.current.find((one) => one.Name === Name)
     const invalid = (move.exposed.get(Name) ?? []).filter((entry) => !exposedKeys(entry))

@@ -36,7 +36,10 @@ export function onNode(desired: DesiredStack, node: string): DesiredStack {
   })
 }
 
-/** A global service sees each node. @param node the one to suggest */
+/**
+ * Warns that the Docker socket shows only one node's containers. Global services are exempt, because they run on every node.
+ * @param node the one to suggest
+ */
 export function socketWarnings(wanted: readonly ServiceSpec[], nodeCount: number, node: string): readonly string[] {
   const placements = new Set(wanted.map(({ TaskTemplate }) => TaskTemplate?.Placement?.Constraints?.join() ?? ''))
   const isTogether = placements.size === 1 && /node\.(hostname|id) *==/.test([...placements].join())

@@ -42,14 +42,14 @@ export interface ProjectChoice {
   readonly extent?: 'both' | 'services' | 'dependencies'
   /** leaves deployed services as they are */
   readonly isOnlyMissing?: boolean
-  /** The services only lend their specs to a command, and are not deployed. */
+  /** The services are not deployed; a one-off command only uses their specs. */
   readonly isOneOff?: boolean
   readonly scale?: ReadonlyMap<string, number>
 }
 
 export interface PlannedProject {
   readonly project: FoundProject
-  /** of the `stack deploy` that `up` stands for */
+  /** the flags of the equivalent `stack deploy` */
   readonly flags: Flags
   readonly paths: readonly MountedPath[]
   readonly current: readonly ServiceSpec[]

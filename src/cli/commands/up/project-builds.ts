@@ -31,16 +31,16 @@ export interface BuildChoice {
 }
 
 export interface ProjectBuilds {
-  /** has `build` only where that is to happen */
+  /** has `build` only for the services that will be built */
   readonly model: ComposeModel
   /** the services that keep their built image */
   readonly unbuilt: readonly string[]
-  /** those of them that only a dry run leaves out */
+  /** the services in `unbuilt` that are skipped only because this is a dry run */
   readonly skipped: readonly string[]
   readonly warnings: readonly string[]
 }
 
-/** Stands in the plan for an image that has never been built. */
+/** The plan's placeholder for an image that has never been built. */
 const NO_FINGERPRINT = '0'.repeat(25)
 
 /** @throws {CliError} if a service needs a build, and must not get one */

@@ -33,7 +33,7 @@ export function earlierFills(
     const isRenamed = isGone && !project.isNamed && normalized(basename(oldRoot)) === stack
     if (!isRenamed && /^(\.\.|~)/.test(name)) {
       const text = `The project ${stack} has its own copy of ${printable(name)}. To share that data, mount the external volume ${volume}`
-      // shared-folders.ts speaks of a folder that is still there.
+      // If the folder still exists, shared-folders.ts warns about it.
       return source && !isGone ? [] : { volume, isRenamed, text }
     }
     const text = [

@@ -16,7 +16,7 @@ export function keyOf(stack: string, { services }: ComposeModel, name: string): 
   throw new CliError(`no such service: ${name}${didYouMean(name, services.keys())}`)
 }
 
-/** The services that these need, also through others, and they themselves. */
+/** These services and their transitive dependencies. */
 export function withDependencies({ services }: ComposeModel, keys: readonly string[]): readonly string[] {
   const all = new Set(keys)
   for (const key of all) {
@@ -47,7 +47,7 @@ export function orphans(stack: string, { services }: ComposeModel, current: read
     .sort()
 }
 
-/** As in Compose, they stay, because they may belong to a profile. */
+/** As in Compose, orphans are not removed, because they may belong to a profile. */
 export function orphanWarnings(names: readonly string[]): readonly string[] {
   if (names.length === 0) return []
   return [

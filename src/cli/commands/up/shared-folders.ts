@@ -46,7 +46,7 @@ export async function sharedFolderWarnings(
 function sharingText(stack: string, mounted: MountedPath, volume: VolumeJson): string | undefined {
   const path = realPath(mounted.path)
   const folder = volume.Source ? volume.Source.Path : guessedFolder(mounted, volume)
-  // The source of a copied volume is a name, and no path.
+  // The source of a copied volume is a name, not a path.
   if (folder === undefined || basename(folder) === folder) return undefined
   const theirs = realPath(folder)
   const [inside, around] = [pathBelow(theirs, path), pathBelow(path, theirs)]
@@ -78,7 +78,7 @@ function sharingText(stack: string, mounted: MountedPath, volume: VolumeJson): s
     .join('\n')
 }
 
-/** A folder that did not exist has filled nothing, so only the name of its volume tells of it. */
+/** Guesses the folder from the volume's name. A volume has no recorded source if its folder did not exist. */
 function guessedFolder({ name, path }: MountedPath, { Name, Labels }: VolumeJson): string | undefined {
   const stack = Labels[STACK_LABEL] ?? ''
   if (name.startsWith('~') && Name === scopedName(stack, folderVolume(name))) return path
@@ -104,7 +104,7 @@ function leftBehindText(stack: string, { name, path, volume }: MountedPath, spec
   )
 }
 
-/** The part of a path that this machine lacks stays as it is written. */
+/** Resolves symbolic links in the part of the path that exists on this machine, and keeps the rest as written. */
 function realPath(path: string): string {
   try {
     return realpathSync(path)

@@ -122,7 +122,7 @@ export function copySource(context: Context, { local }: Installation, volume: st
   }
 }
 
-/** The time is by the clock of the original's engine, if it has told one. The id is that of its container. */
+/** The time comes from the original's engine, if that reports one. The id is that of the original's container. */
 export function seenOriginal({ clock }: Context, { name, container }: Original): DataSource['seen'] {
   return {
     Path: name,

@@ -1,11 +1,12 @@
-// Compose sends traffic to an unhealthy container, and a cluster does not. So a health check that has always failed ends a site. Pure.
+// Compose sends traffic to an unhealthy container, and a cluster does not. So a health check that has always failed takes the site down.
+// Pure.
 
 import { printable } from '../../../lib/text/escape-units.ts'
 import type { ComposeModel } from '../../compose/model.ts'
 import { scopedName } from '../../compose/names.ts'
 import type { ComposeContainer } from './installation.ts'
 
-/** A service whose file has another check by now is left out. */
+/** Skips a service whose health check has since been changed in the file. */
 export function unhealthyWarnings(
   stack: string,
   { services }: ComposeModel,

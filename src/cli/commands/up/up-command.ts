@@ -1,4 +1,4 @@
-// Writes the `up` that a message advises, for the project that the user's own flags have chosen.
+// Builds the `up` command that a message suggests, with the user's flags that select the project.
 
 import { shellText } from '../../../lib/text/shell-text.ts'
 import type { Flags } from '../../line/flags.ts'

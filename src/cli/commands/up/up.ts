@@ -173,8 +173,8 @@ function emptiedWarnings({ paths }: PlannedProject, { desired, plan }: Prepared)
 }
 
 /**
- * Only now do the nodes have the images. The deployment has succeeded, so a plan that fails only means that nothing more is known.
- * The release for the images' volumes replaces no task.
+ * Plans again now that the nodes have the images, and stores a release for their `VOLUME`s, which replaces no task. The deployment has
+ * already succeeded, so a failure of this plan is ignored.
  */
 async function followUp(context: Context, planned: PlannedProject, deployed: Prepared): Promise<void> {
   const { flags, isAdmin } = planned

@@ -31,9 +31,9 @@ export type VolumeOrigin = { readonly name: string } & (
   | { readonly kind: 'copy'; readonly original: Original; readonly replaces?: VolumeJson }
   /** The original is on this machine's engine, and the user has not asked for it. */
   | { readonly kind: 'offered'; readonly original: Original }
-  /** Compose has run on its node's volume, while the cluster has a namesake on another node. */
+  /** Compose has used the volume on its node, while the cluster has a volume of the same name on another node. */
   | { readonly kind: 'rivals'; readonly ofCompose: VolumeJson; readonly ofCluster: VolumeJson }
-  /** Compose has run on the original since it was copied, or has removed the container that could tell. */
+  /** Compose has used the original since it was copied, or may have, because its container was removed. */
   | { readonly kind: 'outdated'; readonly original: Original; readonly record: VolumeJson }
 )
 
@@ -73,13 +73,13 @@ function originOf({ volumes, current }: DataChange, installation: Installation, 
   const { name, mount, service, takes } = wanted
   const records = volumes.filter(({ Name }) => Name === name)
   const nodes = installation.volumes.flatMap((one) => (one.name === name && one.node !== '' ? one.node : []))
-  // Compose's container says nothing about a service that has run in the cluster since.
+  // Ignore Compose's container if the service is already deployed in the cluster.
   const original = current.some(({ Name }) => Name === service) ? undefined : originalOf(installation, wanted)
   const [record] = records
   if (record && original) {
     const { Path, SeenAt = '', FolderID: seenId = '' } = record.Source ?? {}
     const { container } = original
-    // Without a container both then and now, nothing can tell.
+    // Whether Compose has run since the copy; undefined if there was no container then and there is none now.
     const hasRun = container ? container.endedMs > parseTime(SeenAt) : seenId !== '' || undefined
     const wasCopied = Path === original.name
     if (takes && (!wasCopied || hasRun !== false)) return { name, kind: 'copy', original, replaces: record }
@@ -105,7 +105,7 @@ function originalOf({ containers, volumes }: Installation, { name, mount, servic
     resolve('/', Destination) === resolve('/', mount.Target ?? '')
   const used = container?.mounts.find(isThere)?.Name
   if (container && container.node !== '' && used === name) return undefined
-  // A named volume that the file no longer has is left behind by Compose too.
+  // Like Compose, do not carry over a named volume that the file no longer mounts.
   const isOwn = used !== undefined && (used === name || (isAnonymousName(used) && mount.Source !== name))
   const { node, name: source } = container && isOwn ? { node: container.node, name: used } : { node: '', name }
   const found = volumes.find((one) => one.name === source && one.node === node && !one.hasOptions)

@@ -195,7 +195,7 @@ function wantedBy(request: RestoreRequest, nowMs: number): Wanted {
 }
 
 /**
- * Its errors are not redacted afterwards: a name that the caller has typed would come back hidden just if another stack has it.
+ * Errors are not redacted afterwards: hiding a name that the caller typed would reveal that another stack uses it.
  * @param context its view is the whole store
  */
 function planRestore(

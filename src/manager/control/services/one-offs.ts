@@ -73,7 +73,7 @@ export function oneOffJson(view: StoreView, id: string): OneOffJson {
   if (hasEnded(task)) return outcomeOf(view, task)
   if (!isLive(task) || isDown(view.get('node', task.nodeId))) return lost(view, task)
   if (oneOff.mayStart) return { State: task.status.state === 'running' ? 'running' : 'created', Reason: '' }
-  // A command on other data than its replica's would succeed without doing its work. A job has no data of its own to miss.
+  // Without its replica's data, the command could succeed without doing its work. Jobs are exempt: they have no data of their own.
   const { volumeNotice = '', standsFor } = task
   if (volumeNotice && !isJob(view.get('service', standsFor?.serviceId ?? '')?.spec ?? {}))
     return failed(`it was not started, because its task ${volumeNotice}`)

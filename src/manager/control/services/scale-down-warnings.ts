@@ -1,4 +1,4 @@
-// A scale down keeps the replicas with the oldest data, even if that data is out of reach and other replicas serve. The user must learn it.
+// Warns when a scale down keeps replicas whose data is unreachable. It keeps those with the oldest data, even if others are serving.
 
 import type { Volume } from '../../../api/objects.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
@@ -15,8 +15,8 @@ import { isLost, mountedNames } from '../../volumes/volume-users.ts'
 const MAX_NAMES = 3
 
 /**
- * A warning for each node that withholds the data of replicas which stay when the stored service gets this spec. The texts name no
- * volume, because a restricted caller may not see it; every caller sees the nodes.
+ * One warning for each node on which the data of a remaining replica is unavailable. The texts name only nodes, because a restricted caller
+ * may not see the volumes.
  */
 export function scaleDownWarnings(visible: StoreView, spec: ServiceSpec): readonly string[] {
   const current = visible.byName('service', spec.Name ?? '')

@@ -30,7 +30,7 @@ export function checkClaims(view: StoreView, stack: string, wanted: Deployed): v
   const services = wantedServices(view, stack, wanted)
   const specs = wanted.Services.map(({ Spec }) => Spec)
   const isAtOnce = handsOver(view, stack, wanted)
-  // Of two services that ask for the same, the later one is refused.
+  // If two services conflict, the later one is refused.
   for (const spec of isAtOnce ? specs.toReversed() : specs) {
     const name = spec.Name ?? ''
     const [others, current] = [services.viewFor(name), view.byName('service', name)]
@@ -69,7 +69,7 @@ function planned(view: StoreView, spec: ServiceSpec): Service {
   return current ? afterWrite(view, current, spec) : newService({ wallMs: 0, rights: ADMIN }, '', spec, '')
 }
 
-/** A service that keeps a port is not the one to refuse if another asks for it. */
+/** The ports that the spec adds. In a conflict, the service that already has the port must not be the one that is refused. */
 function newPorts(spec: ServiceSpec, current: Service | undefined): readonly PortConfig[] {
   const keyOf = (port: PortConfig): string => `${portKeyOf(port)} ${port.PublishMode === 'host'}`
   const held = new Set(current ? ownPorts(current).map(keyOf) : [])

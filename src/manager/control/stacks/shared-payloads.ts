@@ -45,7 +45,7 @@ export function externalVersions(view: StoreView, stack: string, wanted: WantedS
     for (const name of [...names].filter((one) => !declared.has(one))) {
       const all = versionsNamed(wholeView(view), kind, name)
       const current = currentVersion(view, all)
-      // Files that name a version beside the first one want both.
+      // A version that the files also name directly is not a candidate: the stack wants both.
       const versions = all.filter(
         ({ id, spec: { Name = '' } }) => view.get(kind, id) && (Name === name || !names.has(Name)),
       )
@@ -145,7 +145,7 @@ function leftBehind(
     .filter(({ service }) => !written.has(service.spec.Name ?? ''))
   const isVisible = ({ service }: { readonly service: Service }): boolean =>
     view.get('service', service.id) !== undefined
-  // If another stack has the current version, nobody is advised to take the one of this stack.
+  // If another stack has a newer version, do not advise anyone to switch to this stack's.
   const ahead = others.filter(({ isAhead }) => isAhead)
   if (ahead.length > 0)
     return [...new Set(ahead.map((one) => (isVisible(one) ? `the stack ${stackOf(one.service)}` : 'another stack')))]

@@ -64,7 +64,7 @@ function choicesFor(view: StoreView, volume: Volume): readonly [Choice, ...Choic
   const first = choiceOf(view, volume)
   const claimed = [volume, ...first.losers].find(({ slots }) => slots.length > 0)
   const partners = claimed ? groupOf(view, claimed).filter(({ spec }) => spec.Name !== first.name) : []
-  // The slots of a loser come to the chosen node, so they need their other volumes there too.
+  // The slots of a replaced volume move to the chosen node, so they need their other volumes there too.
   const followers = first.losers.flatMap((loser) => groupOf(view, loser))
   const counterparts = partners.flatMap((partner) => {
     const found = counterpartOf(view, partner, volume)
@@ -93,7 +93,7 @@ function counterpartOf(view: StoreView, partner: Volume, chosen: Volume): Volume
     : (present ?? latest)
 }
 
-/** @param followers those of the volume's name lose too, even if their data is unrelated */
+/** @param followers those with the same name as `volume` are replaced too, even if their data is unrelated */
 function choiceOf(view: StoreView, volume: Volume, followers: readonly Volume[] = []): Choice {
   const name = volume.spec.Labels[KEPT_LABEL] ?? volume.spec.Name
   const namesakes = followers.filter((other) => other !== volume && other.spec.Name === name)

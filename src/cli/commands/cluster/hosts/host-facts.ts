@@ -52,7 +52,7 @@ export interface HostFacts {
   /** such as `2377/tcp` */
   readonly usedPorts: readonly string[]
   readonly addresses: readonly HostAddress[]
-  /** The address to which ssh connects, if the host does not have it: that of a NAT. */
+  /** The host's address outside a NAT: the one that ssh connects to, if the host does not have it itself. */
   readonly outerAddress?: string | undefined
   /** The bounds of how far the host's clock is ahead of this machine's. */
   readonly clockAheadMs: { readonly least: number; readonly most: number }

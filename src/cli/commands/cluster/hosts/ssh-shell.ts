@@ -70,7 +70,7 @@ export class SshShell implements HostShell {
   constructor(options: SshOptions) {
     this.login = loginText(options.login)
     this.#options = options
-    // A login that needs an answer must not hide that later ones would fail.
+    // An interactive login is not shared, because that would hide that later non-interactive logins fail.
     this.#shared = options.mayAsk ? undefined : SharedLogin.of(options.login)
   }
 

@@ -83,7 +83,7 @@ async function remove(context: Context, flags: Flags, [text = '']: readonly stri
     await take(step, target)
   }
   context.stdout.write(`Node ${name} is removed.\n`)
-  // `cluster docker-socket` reaches only nodes.
+  // Give the socket back now, because `cluster docker-socket` cannot reach a host that has left the cluster.
   if (shell)
     await setDockerSocket(shell, 'engine').catch((error: unknown) => {
       if (!(error instanceof HostError)) throw error

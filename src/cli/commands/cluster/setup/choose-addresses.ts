@@ -14,7 +14,7 @@ export interface AddressChoice {
 
 /** Devices of container and virtual machine networks, whose addresses no other host reaches. */
 const LOCAL_DEVICE = /^(?:docker|br-[\da-f]{12}$|veth|virbr|lx[cd]br|incusbr|cni|podman|flannel|swc-)/
-/** A host with many addresses has only this many tested. */
+/** The maximum number of addresses to test for each host. */
 const MAX_TESTED = 6
 
 /**
@@ -57,7 +57,7 @@ export function ownAddresses(host: Host): readonly string[] {
   return [...new Set([...candidates(host), ...further].map(({ address }) => address))].slice(0, MAX_TESTED)
 }
 
-/** The addresses at which the test looks for the host. One in --advertise-addr that no host has may be the outer address of any. */
+/** The addresses to test for this host. An --advertise-addr that no host has may be the NAT address of any host. */
 export function candidateAddresses(host: Host, all: readonly Host[], wanted: readonly string[]): readonly string[] {
   if (wanted.length === 0) return [...ownAddresses(host), ...(host.outerAddress ? [host.outerAddress] : [])]
   const named = namedAddress(host, wanted)

@@ -18,7 +18,10 @@ export interface EncryptionFacts {
 export interface EncryptionPlan {
   /** the value that the cluster's setting gets; undefined leaves it as it is */
   readonly setting: 'on' | 'off' | undefined
-  /** `preferred`: if WireGuard does not work, the cluster goes on without it. `ended`: the reverse, for an encrypted cluster. */
+  /**
+   * `preferred`: if WireGuard does not work, the cluster continues without it. `ended`: the user turns encryption off, but it stays on if
+   * unencrypted traffic does not work.
+   */
   readonly need: 'none' | 'ended' | 'preferred' | 'required'
   readonly warnings: readonly string[]
 }

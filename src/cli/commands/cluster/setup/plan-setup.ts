@@ -139,12 +139,12 @@ function addressesOf(
   const encrypts = encrypt ?? (cluster && cluster.encryption === 'on')
   const logins = managers.map(({ login }) => login)
   const tried = triedAddresses(guess, { reach, fresh, members, managers: logins, wanted, dataPort, encrypts })
-  // Nodes that are not listed took no part in the test, so it cannot show that another network would do.
+  // Unlisted nodes were not tested, so the test cannot show that another network would work.
   const isPartial = members.length < (cluster?.nodes.length ?? 0)
   return isPartial ? { addresses: guess.addresses, findings: guess.findings } : tried
 }
 
-/** A node cannot take another address, so a corrected flag would otherwise have no effect. */
+/** Refuses an --advertise-addr that differs from a node's address. That address cannot change, so the flag would have no effect. */
 function checkAddress({ advertise, cluster }: Situation, { host, address }: Placed): readonly string[] {
   const named = namedAddress(host, advertise)
   const fits =

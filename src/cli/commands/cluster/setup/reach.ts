@@ -8,7 +8,7 @@ export const WIREGUARD_PORT = '51833/udp'
 export interface Answer {
   /** the login of the host that has asked */
   readonly from: string
-  /** the address from which it has asked; '' if its route has chosen */
+  /** the source address of the probe; '' if the routing table chose it */
   readonly source: string
   readonly target: string
   /** such as `4789/udp` */
@@ -45,14 +45,14 @@ export function passes(reach: Reach, from: Placed, to: Placed, port: string): bo
   )
 }
 
-/** The ways between two hosts that are closed for the port, such as "from 10.0.0.1 to 10.0.0.2". */
+/** The directions in which the port is blocked between two hosts, such as "from 10.0.0.1 to 10.0.0.2". */
 export function closedWays(reach: Reach, a: Placed, b: Placed, port: string): readonly string[] {
   return [[a, b] as const, [b, a] as const]
     .filter(([from, to]) => !passes(reach, from, to, port))
     .map(([from, to]) => `from ${from.address} to ${to.address}`)
 }
 
-/** The address under which others see a host that reaches them, but that none of them reaches; undefined for all other hosts. */
+/** The router address of a host that can connect to the others but accepts no connection from them; otherwise undefined. */
 export function routerOf(reach: Reach, host: Placed['host']): string | undefined {
   if (!reach.listeners.includes(host.login) || reach.answers.some(({ by }) => by === host.login)) return undefined
   const own = host.addresses.map(({ address }) => address)

@@ -40,7 +40,7 @@ const POLL_MS = 200
 const READY_MS = 120_000
 /** The data plane of a new node needs a moment, so a problem counts only if it stays. */
 const NETWORK_MS = 20_000
-/** A node that has just got WireGuard finds it within 30 s. */
+/** A node detects a newly installed WireGuard within 30 s. */
 const ENCRYPTION_MS = 60_000
 const NOTE_MS = 10_000
 
@@ -207,7 +207,7 @@ export class SetupRun {
     const body = {
       ListenAddr: listenAddress(address),
       AdvertiseAddr: address,
-      // The setting comes first, so that a run that is interrupted leaves no cluster that sends in clear.
+      // Set encryption from the start, so that an interrupted run leaves no unencrypted cluster.
       Spec: { Labels: { [CLUSTER_NAME_LABEL]: name, ...(setting && { [CLUSTER.encryption.label]: setting }) } },
     }
     this.#nodeIds.set(host.login, await client.json<string>('POST', '/swarm/init', { body }))

@@ -108,7 +108,7 @@ export async function tryAddresses({
       ? []
       : [{ login: host.login, answers: answersOf(host.login, questions, output, tokens) }]
   })
-  // The pid may belong to another program by now, but the token does not.
+  // The pid may have been reused, so look for the token in its command line first.
   await inParallel(listeners, ({ host, pid }) =>
     run(host, `! grep -qaF ${shellWord(tokens.get(host.login)!)} /proc/${pid}/cmdline || kill ${pid}`),
   )
