@@ -193,7 +193,7 @@ async function demo(lab: Lab): Promise<void> {
       const before = await images()
       const release = ['stack', 'deploy', '--rollback-on-failure', '-m', 'new look', '-c', STACK_FILE, STACK]
       const env = { ...placement(first), VERSION: 'broken' }
-      const show = (line: string) => /^(Release|Taking|Stack) |: service update/.test(line)
+      const show = (line: string) => /^(Release|Rolling|Stack) |: service update/.test(line)
       const visits = await among(async () => void (await swarmctl(first, release, { env, show, exitCode: 1 })))
       const history = await swarmctl(first, ['stack', 'history', STACK], { show: () => true })
       const [, restored] = /live +take-back to (\d+)/.exec(history) ?? []

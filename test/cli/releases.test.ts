@@ -116,7 +116,7 @@ quickTest('--rollback-on-failure follows the way back, and says that a migration
   )
   t.equal(exitCode, 1)
   t.match(stdout, /Rolling back: release 3 restores release 1\n[\s\S]*shop_web: 2 out of 2 tasks, converged\n/)
-  t.notMatch(stdout.slice(stdout.indexOf('Taking')), /shop_migrate: 0 out of/)
+  t.notMatch(stdout.slice(stdout.indexOf('Rolling')), /shop_migrate: 0 out of/)
   t.match(
     stderr,
     /^shop_web: .*\nRelease 2 of stack shop has failed\nStack shop has returned to release 1\.\nA migration is not undone: .* shop_migrate .*\n$/,
