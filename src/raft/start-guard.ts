@@ -9,7 +9,7 @@ import type { CoreContext } from './context.ts'
 import type { RaftId } from './types.ts'
 
 /** How far a member has got: its term, and the index and term of its last log entry. */
-export interface Standing {
+export interface MemberPosition {
   readonly term: number
   readonly lastIndex: number
   readonly lastTerm: number
@@ -17,8 +17,8 @@ export interface Standing {
 
 export class StartGuard {
   readonly #context: CoreContext
-  /** The first Standing that each member reported. Later ones are ignored: a term that began after this member's start is not forgotten. */
-  readonly #heard = new Map<RaftId, Standing>()
+  /** The first MemberPosition that each member reported. Later ones are ignored: a term that began after this member's start is not forgotten. */
+  readonly #heard = new Map<RaftId, MemberPosition>()
   #elapsed = 0
 
   constructor(context: CoreContext) {
@@ -34,15 +34,15 @@ export class StartGuard {
     this.#elapsed = Infinity
   }
 
-  heard(member: RaftId, standing: Standing): void {
-    if (this.#isActive && !this.#heard.has(member)) this.#heard.set(member, standing)
+  heard(member: RaftId, position: MemberPosition): void {
+    if (this.#isActive && !this.#heard.has(member)) this.#heard.set(member, position)
   }
 
   /**
    * Whether this member may vote for the candidate.
    * @param candidate the candidate's last entry, and the term that it wants to lead
    */
-  allows(candidate: Standing): boolean {
+  allows(candidate: MemberPosition): boolean {
     if (!this.#isActive) return true
     const { id, limits, membership } = this.#context
     const hasHeardAll = membership.voters().every((voter) => voter === id || this.#heard.has(voter))
@@ -59,6 +59,6 @@ export class StartGuard {
   }
 }
 
-function endsBefore(a: Standing, b: Standing): boolean {
+function endsBefore(a: MemberPosition, b: MemberPosition): boolean {
   return a.lastTerm < b.lastTerm || (a.lastTerm === b.lastTerm && a.lastIndex < b.lastIndex)
 }

@@ -1,22 +1,22 @@
 // Which images a backup stores, and whose word it takes for their content.
 
 import t from 'tap'
-import { type Holder, imageChoices } from '../../src/manager/backups/image-choices.ts'
+import { type ImageSource, imageChoices } from '../../src/manager/backups/image-choices.ts'
 import { aNode } from '../support/objects.ts'
 
 const [A, B] = ['a'.repeat(25), 'b'.repeat(25)] as const
 const BUILT = 'swarmctl.invalid/shop/web'
 
 /** The id of a manager begins with `m`. */
-function on(id: string, name: string, fingerprint: string, isPulled = false): Holder {
+function on(id: string, name: string, fingerprint: string, isPulled = false): ImageSource {
   const node = aNode(id, { role: id.startsWith('m') ? 'manager' : 'worker' })
   return { node, image: { name, id: fingerprint, fingerprint, isPulled } }
 }
 
-function chosen(name: string, found: readonly Holder[], isNeverPulled = false): readonly string[] {
+function chosen(name: string, found: readonly ImageSource[], isNeverPulled = false): readonly string[] {
   return imageChoices([{ name, owner: 'shop', isCurrent: true, isNeverPulled }], found).map(
-    ({ name, holders, isUnverified }) =>
-      `${name} from ${holders.map(({ node }) => node.id).join()}${isUnverified ? ', unverified' : ''}`,
+    ({ name, sources, isUnverified }) =>
+      `${name} from ${sources.map(({ node }) => node.id).join()}${isUnverified ? ', unverified' : ''}`,
   )
 }
 

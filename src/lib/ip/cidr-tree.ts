@@ -1,11 +1,11 @@
-// A binary trie of subnets and their holders. Finding an overlap or a free subnet takes one step per bit of the prefix, regardless of the
+// A binary trie of subnets and their owners. Finding an overlap or a free subnet takes one step per bit of the prefix, regardless of the
 // number of subnets.
 
 import { type Cidr, widthOf } from './cidr.ts'
 
-/** A subnet that has a holder, or that contains a subnet with a holder. */
+/** A subnet that has an owner, or that contains a subnet with an owner. */
 interface Branch<T> {
-  readonly holders: readonly T[]
+  readonly owners: readonly T[]
   readonly low: Branch<T> | undefined
   readonly high: Branch<T> | undefined
   /**
@@ -25,24 +25,24 @@ export class CidrTree<T> {
     return tree
   }
 
-  add(cidr: Cidr, holder: T): void {
-    this.#roots[cidr.family] = changed(this.#roots[cidr.family], pathOf(cidr), (holders) => [...holders, holder])
+  add(cidr: Cidr, owner: T): void {
+    this.#roots[cidr.family] = changed(this.#roots[cidr.family], pathOf(cidr), (owners) => [...owners, owner])
   }
 
-  delete(cidr: Cidr, holder: T): void {
-    const without = (holders: readonly T[]): readonly T[] => holders.filter((one) => one !== holder)
+  delete(cidr: Cidr, owner: T): void {
+    const without = (owners: readonly T[]): readonly T[] => owners.filter((one) => one !== owner)
     this.#roots[cidr.family] = changed(this.#roots[cidr.family], pathOf(cidr), without)
   }
 
   /**
-   * The holders of all subnets that overlap with `cidr`: first of those that contain it, widest first, then of those inside it, by address.
+   * The owners of all subnets that overlap with `cidr`: first of those that contain it, widest first, then of those inside it, by address.
    */
   overlapping(cidr: Cidr): readonly T[] {
     const found: T[] = []
     let branch = this.#roots[cidr.family]
     for (const bit of pathOf(cidr)) {
       if (!branch) break
-      found.push(...branch.holders)
+      found.push(...branch.owners)
       branch = bit === '0' ? branch.low : branch.high
     }
     collect(branch, found)
@@ -54,7 +54,7 @@ export class CidrTree<T> {
     if (prefix < pool.prefix) return undefined
     let branches = [this, ...others].flatMap((tree) => (tree as CidrTree<unknown>).#roots[pool.family] ?? [])
     for (const bit of pathOf(pool)) {
-      if (branches.some(({ holders }) => holders.length > 0)) return undefined
+      if (branches.some(({ owners }) => owners.length > 0)) return undefined
       branches = branches.flatMap(({ low, high }) => (bit === '0' ? low : high) ?? [])
     }
     return firstFree(branches, pool, prefix)
@@ -69,19 +69,19 @@ function pathOf({ family, base, prefix }: Cidr): string {
 function changed<T>(
   branch: Branch<T> | undefined,
   path: string,
-  change: (holders: readonly T[]) => readonly T[],
+  change: (owners: readonly T[]) => readonly T[],
 ): Branch<T> | undefined {
-  let { holders = [], low, high }: Partial<Branch<T>> = branch ?? {}
-  if (path === '') holders = change(holders)
+  let { owners = [], low, high }: Partial<Branch<T>> = branch ?? {}
+  if (path === '') owners = change(owners)
   else if (path.startsWith('0')) low = changed(low, path.slice(1), change)
   else high = changed(high, path.slice(1), change)
-  if (holders.length > 0) return { holders, low, high, freeBelow: Number.POSITIVE_INFINITY }
-  return (low ?? high) && { holders, low, high, freeBelow: 1 + Math.min(low?.freeBelow ?? 0, high?.freeBelow ?? 0) }
+  if (owners.length > 0) return { owners, low, high, freeBelow: Number.POSITIVE_INFINITY }
+  return (low ?? high) && { owners, low, high, freeBelow: 1 + Math.min(low?.freeBelow ?? 0, high?.freeBelow ?? 0) }
 }
 
 function collect<T>(branch: Branch<T> | undefined, found: T[]): void {
   if (!branch) return
-  found.push(...branch.holders)
+  found.push(...branch.owners)
   collect(branch.low, found)
   collect(branch.high, found)
 }

@@ -1,4 +1,4 @@
-// The addresses of one network, with their holders. The search for a free address continues after the last allocated one, so that a
+// The addresses of one network, with their owners. The search for a free address continues after the last allocated one, so that a
 // released address is reused as late as possible. The pool only mirrors the store, which has the last word on who holds an address.
 
 import type { AllocatedSubnet, Network } from '../../api/objects.ts'
@@ -68,33 +68,33 @@ class Segment {
     return at >= 0n && at < BigInt(this.#size) ? Number(at) : -1
   }
 
-  take(holder: string): bigint | undefined {
+  take(owner: string): bigint | undefined {
     if (this.#used.size >= this.usable) return undefined
     for (;;) {
       const at = this.#cursor
       this.#cursor = (at + 1) % this.#size
       if (this.#used.has(at) || this.#reserved.has(at)) continue
-      this.#used.set(at, holder)
+      this.#used.set(at, owner)
       return this.#first + BigInt(at)
     }
   }
 
   /**
    * Takes exactly this address, and returns false if it is reserved or in use. Returns true for every address outside the segment, because
-   * the pool does not track those. The store still refuses to give such an address to a second holder.
+   * the pool does not track those. The store still refuses to give such an address to a second owner.
    */
-  takeThis(value: bigint, holder: string): boolean {
+  takeThis(value: bigint, owner: string): boolean {
     const at = this.#at(value)
     if (at >= 0 && (this.#used.has(at) || this.#reserved.has(at))) return false
-    if (at >= 0) this.#used.set(at, holder)
+    if (at >= 0) this.#used.set(at, owner)
     return true
   }
 
-  put(value: bigint, holder: string): void {
+  put(value: bigint, owner: string): void {
     const at = this.#at(value)
     // An address may have been allocated before it was reserved. Reserved addresses are not part of `usable`, so they are not counted as
     // used either.
-    if (at >= 0 && !this.#reserved.has(at)) this.#used.set(at, holder)
+    if (at >= 0 && !this.#reserved.has(at)) this.#used.set(at, owner)
   }
 
   /**
@@ -108,9 +108,9 @@ class Segment {
     this.#cursor = (at + 1) % this.#size
   }
 
-  free(value: bigint, holder: string): boolean {
+  free(value: bigint, owner: string): boolean {
     const at = this.#at(value)
-    return this.#used.get(at) === holder && this.#used.delete(at)
+    return this.#used.get(at) === owner && this.#used.delete(at)
   }
 }
 
@@ -144,10 +144,10 @@ export class AddressPool {
    * Takes one address of each address family of the network and returns them as CIDR texts. If one of them is not available, takes none and
    * returns undefined.
    * @param requested specific addresses to take, at most one per family; for a family without one, any free address is taken
-   * @param kept addresses that the holder already has, as CIDR texts; the holder gets no new address of their families
+   * @param kept addresses that the owner already has, as CIDR texts; the owner gets no new address of their families
    */
   take(
-    holder: string,
+    owner: string,
     region: Region,
     requested: readonly string[] = [],
     kept: readonly string[] = [],
@@ -160,9 +160,9 @@ export class AddressPool {
       const [own] = kept.filter((text) => addressOfCidr(text)?.family === family)
       const wanted = requested.find((text) => parseAddress(text)?.family === family)
       const address =
-        own ?? (wanted === undefined ? this.#takeOne(pools, holder, region) : this.#takeThis(wanted, holder))
+        own ?? (wanted === undefined ? this.#takeOne(pools, owner, region) : this.#takeThis(wanted, owner))
       if (address === undefined) {
-        for (const one of taken) this.free(one, holder)
+        for (const one of taken) this.free(one, owner)
         return undefined
       }
       given.push(address)
@@ -171,26 +171,26 @@ export class AddressPool {
     return given
   }
 
-  put(address: string, holder: string): void {
+  put(address: string, owner: string): void {
     const found = this.#find(address)
-    found?.segment.put(found.address.value, holder)
+    found?.segment.put(found.address.value, owner)
   }
 
   /**
    * Call this for every address in the store when a new leader rebuilds the pool. The search for free addresses then continues after the
    * address of the newest task or service, which is where the previous leader stopped.
-   * @param holder id of the task or service; undefined for an ended task, whose address is free again
+   * @param owner id of the task or service; undefined for an ended task, whose address is free again
    */
-  load(address: string, holder: string | undefined, createdAt: string): void {
+  load(address: string, owner: string | undefined, createdAt: string): void {
     const found = this.#find(address)
-    if (holder !== undefined) found?.segment.put(found.address.value, holder)
+    if (owner !== undefined) found?.segment.put(found.address.value, owner)
     found?.segment.follow(found.address.value, createdAt)
   }
 
-  /** Releases the address. Returns false if `holder` did not have it. */
-  free(address: string, holder: string): boolean {
+  /** Releases the address. Returns false if `owner` did not have it. */
+  free(address: string, owner: string): boolean {
     const found = this.#find(address)
-    return found?.segment.free(found.address.value, holder) ?? false
+    return found?.segment.free(found.address.value, owner) ?? false
   }
 
   /** The use of each subnet as text for users: `10.0.1.0/24 (253 of 253 addresses are in use)`. */
@@ -218,17 +218,17 @@ export class AddressPool {
     }
   }
 
-  #takeOne(pools: readonly SubnetPool[], holder: string, region: Region): string | undefined {
+  #takeOne(pools: readonly SubnetPool[], owner: string, region: Region): string | undefined {
     for (const pool of pools) {
-      const value = this.#segment(pool, region)?.take(holder)
+      const value = this.#segment(pool, region)?.take(owner)
       if (value !== undefined) return `${formatAddress({ family: pool.cidr.family, value })}/${pool.cidr.prefix}`
     }
     return undefined
   }
 
-  #takeThis(wanted: string, holder: string): string | undefined {
+  #takeThis(wanted: string, owner: string): string | undefined {
     const found = this.#find(wanted)
-    return found?.segment.takeThis(found.address.value, holder) ? `${wanted}/${found.cidr.prefix}` : undefined
+    return found?.segment.takeThis(found.address.value, owner) ? `${wanted}/${found.cidr.prefix}` : undefined
   }
 
   #find(text: string): { readonly segment: Segment; readonly address: IpAddress; readonly cidr: Cidr } | undefined {

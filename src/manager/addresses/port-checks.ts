@@ -21,9 +21,9 @@ export function checkPorts(view: StoreView, spec: ServiceSpec, serviceId?: strin
   if (wanted.length === 0) return
   const ingress = new Set(wanted.filter((port) => port.PublishMode !== 'host').map(portKeyOf))
   for (const port of wanted) {
-    const holder = view.servicePublishing(port.Protocol ?? 'tcp', port.PublishedPort ?? 0)
-    if (holder !== undefined && holder.id !== serviceId)
-      throw invalidArgument(portInUseText(port, holder, 'an ingress port'))
+    const owner = view.servicePublishing(port.Protocol ?? 'tcp', port.PublishedPort ?? 0)
+    if (owner !== undefined && owner.id !== serviceId)
+      throw invalidArgument(portInUseText(port, owner, 'an ingress port'))
   }
   const rivals = wanted.flatMap((port) => view.servicesWithPort(port.Protocol ?? 'tcp', port.PublishedPort ?? 0))
   for (const service of new Set(rivals)) {

@@ -35,9 +35,9 @@ export function allocatePorts(view: StoreView, service: Service, taken: Readonly
   const own = new Set<string>()
   const before = [...(service.liveSpecs ?? []), service.endpoint].flatMap((one) => one?.ports ?? []).filter(isIngress)
   const isFree = (port: PortConfig): boolean => {
-    const holder = view.servicePublishing(protocolOf(port), port.PublishedPort ?? 0)
+    const owner = view.servicePublishing(protocolOf(port), port.PublishedPort ?? 0)
     const key = portKeyOf(port)
-    return (!holder || holder.id === service.id) && !taken.has(key) && !own.has(key)
+    return (!owner || owner.id === service.id) && !taken.has(key) && !own.has(key)
   }
   const isUnused = (port: PortConfig): boolean =>
     isFree(port) &&
@@ -82,9 +82,9 @@ function nextFree(port: PortConfig, isFree: (port: PortConfig) => boolean): numb
 }
 
 function conflict(view: StoreView, port: PortConfig): PortAllocation {
-  const holder = view.servicePublishing(protocolOf(port), port.PublishedPort ?? 0)
-  const message = holder
-    ? portInUseText(port, holder, 'an ingress port')
+  const owner = view.servicePublishing(protocolOf(port), port.PublishedPort ?? 0)
+  const message = owner
+    ? portInUseText(port, owner, 'an ingress port')
     : `port '${port.PublishedPort}' is already in use by another service as an ingress port`
   return { kind: 'refused', code: 'PORT_CONFLICT', message }
 }
@@ -94,6 +94,6 @@ function exhausted(protocol: string): PortAllocation {
   return { kind: 'refused', code: 'PORTS_EXHAUSTED', message }
 }
 
-export function portInUseText(port: PortConfig, holder: Service, as: string): string {
-  return `port '${port.PublishedPort}' is already in use by service '${holder.spec.Name ?? ''}'${holder.id && ` (${holder.id})`} as ${as}`
+export function portInUseText(port: PortConfig, owner: Service, as: string): string {
+  return `port '${port.PublishedPort}' is already in use by service '${owner.spec.Name ?? ''}'${owner.id && ` (${owner.id})`} as ${as}`
 }

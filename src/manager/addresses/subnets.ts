@@ -216,9 +216,9 @@ function withVni(
 ): NetworkAllocation {
   const [wanted = ''] = (spec.DriverConfiguration?.Options?.[VXLAN_IDS_OPTION] ?? '').split(',')
   if (wanted !== '') {
-    const holder = view.networkWithVni(Number(wanted))
-    if (!holder) return { kind: 'allocated', allocated: { vni: Number(wanted), subnets } }
-    const message = `requested vxlan id ${wanted} is in use by network ${holder.spec.Name ?? holder.id}`
+    const owner = view.networkWithVni(Number(wanted))
+    if (!owner) return { kind: 'allocated', allocated: { vni: Number(wanted), subnets } }
+    const message = `requested vxlan id ${wanted} is in use by network ${owner.spec.Name ?? owner.id}`
     return { kind: 'refused', code: 'VNI_TAKEN', message }
   }
   const count = LAST_VNI - FIRST_VNI + 1

@@ -15,7 +15,7 @@ interface Holding {
 
 interface Reservation extends Holding {
   readonly kind: 'service' | 'task'
-  readonly holder: string
+  readonly owner: string
 }
 
 const NONE: readonly Holding[] = []
@@ -83,38 +83,38 @@ export class AddressBook {
 
   /**
    * Takes one address of each address family of the network and returns them as CIDR texts; undefined if one is not available. The
-   * addresses stay reserved for `holder` until `settle` is called with `key`.
+   * addresses stay reserved for `owner` until `settle` is called with `key`.
    * @param key the allocator's work item (a service or an attachment) whose proposals will contain the addresses
    * @param requested addresses to take, instead of any free ones
-   * @param kept addresses that the holder already has; the holder gets no new address of their families
+   * @param kept addresses that the owner already has; the owner gets no new address of their families
    */
   take(
     view: StoreView,
     networkId: string,
     region: Region,
     key: string,
-    holder: Pick<StoreObject, 'kind' | 'id'>,
+    owner: Pick<StoreObject, 'kind' | 'id'>,
     requested: readonly string[] = [],
     kept: readonly string[] = [],
   ) {
-    const addresses = this.#pool(view, networkId)?.take(holder.id, region, requested, kept)
-    if (!addresses || (holder.kind !== 'task' && holder.kind !== 'service')) return undefined
+    const addresses = this.#pool(view, networkId)?.take(owner.id, region, requested, kept)
+    if (!addresses || (owner.kind !== 'task' && owner.kind !== 'service')) return undefined
     const list = this.#reserved.get(key) ?? []
     for (const address of addresses) {
-      if (!kept.includes(address)) list.push({ networkId, address, kind: holder.kind, holder: holder.id })
+      if (!kept.includes(address)) list.push({ networkId, address, kind: owner.kind, owner: owner.id })
     }
     this.#reserved.set(key, list)
     return addresses
   }
 
   /**
-   * Releases the addresses that `take` has reserved for this holder, because the allocator will not propose them after
+   * Releases the addresses that `take` has reserved for this owner, because the allocator will not propose them after
    * all.
    */
-  giveBack(key: string, holder: string): void {
+  giveBack(key: string, owner: string): void {
     const list = this.#reserved.get(key) ?? []
-    for (const one of list) if (one.holder === holder) this.#pools.get(one.networkId)?.free(one.address, holder)
-    const rest = list.filter((one) => one.holder !== holder)
+    for (const one of list) if (one.owner === owner) this.#pools.get(one.networkId)?.free(one.address, owner)
+    const rest = list.filter((one) => one.owner !== owner)
     if (rest.length > 0) this.#reserved.set(key, rest)
     else this.#reserved.delete(key)
   }
@@ -125,11 +125,9 @@ export class AddressBook {
    */
   settle(key: string, view: StoreView): readonly string[] {
     const freed: string[] = []
-    for (const { kind, holder, networkId, address } of this.#reserved.get(key) ?? []) {
-      const held = holdings(view.get(kind, holder)).some(
-        (one) => one.networkId === networkId && one.address === address,
-      )
-      if (!held && this.#pools.get(networkId)?.free(address, holder)) freed.push(networkId)
+    for (const { kind, owner, networkId, address } of this.#reserved.get(key) ?? []) {
+      const held = holdings(view.get(kind, owner)).some((one) => one.networkId === networkId && one.address === address)
+      if (!held && this.#pools.get(networkId)?.free(address, owner)) freed.push(networkId)
     }
     this.#reserved.delete(key)
     return freed
@@ -146,9 +144,9 @@ export class AddressBook {
   }
 
   #load(object: StoreObject, onlyNetworkId: string, view: StoreView): void {
-    const holder = object.kind !== 'task' || holdsAddresses(object) ? object.id : undefined
+    const owner = object.kind !== 'task' || holdsAddresses(object) ? object.id : undefined
     for (const { networkId, address } of recordedAddresses(object))
-      if (networkId === onlyNetworkId) this.#pool(view, networkId)?.load(address, holder, object.meta.createdAt)
+      if (networkId === onlyNetworkId) this.#pool(view, networkId)?.load(address, owner, object.meta.createdAt)
   }
 
   #put(object: StoreObject | undefined, view: StoreView): void {

@@ -8,7 +8,7 @@ import { groupBy } from '../../lib/collections/group-by.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import type { ImageUse } from './used-images.ts'
 
-export interface Holder {
+export interface ImageSource {
   readonly node: Node
   readonly image: FoundImage
 }
@@ -20,12 +20,12 @@ export interface ImageChoice {
   readonly isBuilt: boolean
   readonly isUnverified: boolean
   /** The nodes that have the image, all with the same content, the best first. Empty if no node that has answered has it. */
-  readonly holders: readonly Holder[]
+  readonly sources: readonly ImageSource[]
 }
 
 /** Leaves out the images that a registry has. */
-export function imageChoices(uses: readonly ImageUse[], found: readonly Holder[]): readonly ImageChoice[] {
-  const rank = ({ node }: Holder): number => (node.role === 'manager' ? 0 : 1)
+export function imageChoices(uses: readonly ImageUse[], found: readonly ImageSource[]): readonly ImageChoice[] {
+  const rank = ({ node }: ImageSource): number => (node.role === 'manager' ? 0 : 1)
   const sorted = found.toSorted((a, b) => rank(a) - rank(b) || compareText(a.node.id, b.node.id))
   const byName = groupBy(sorted, ({ image }) => nameFor(image))
   const single = uses.flatMap((use) => namesOf(use.name).map((name) => ({ ...use, name })))
@@ -33,12 +33,12 @@ export function imageChoices(uses: readonly ImageUse[], found: readonly Holder[]
     const all = byName.get(name) ?? []
     const isBuilt = parseBuiltImage(name) !== undefined
     const ofManagers = all.filter(({ node }) => node.role === 'manager')
-    const witnesses = isBuilt || ofManagers.length === 0 ? all : ofManagers
-    const isPulled = !isBuilt && witnesses.some(({ image }) => image.isPulled)
+    const trusted = isBuilt || ofManagers.length === 0 ? all : ofManagers
+    const isPulled = !isBuilt && trusted.some(({ image }) => image.isPulled)
     if (isPulled && !ofName.some(({ isNeverPulled }) => isNeverPulled)) return []
-    const holders = witnesses.filter(({ image }) => image.fingerprint === witnesses[0]?.image.fingerprint)
+    const sources = trusted.filter(({ image }) => image.fingerprint === trusted[0]?.image.fingerprint)
     const isCurrent = ofName.some((use) => use.isCurrent)
-    return [{ name, isCurrent, isBuilt, isUnverified: !isBuilt && ofManagers.length === 0, holders }]
+    return [{ name, isCurrent, isBuilt, isUnverified: !isBuilt && ofManagers.length === 0, sources }]
   })
 }
 

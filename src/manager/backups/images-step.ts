@@ -10,7 +10,7 @@ import { countText } from '../../lib/text/count-text.ts'
 import { someOf } from '../../lib/text/some-of.ts'
 import { BackupCommands } from '../links/backup-commands.ts'
 import { nodeName } from '../volumes/volume-texts.ts'
-import { type Holder, type ImageChoice, imageChoices } from './image-choices.ts'
+import { type ImageChoice, type ImageSource, imageChoices } from './image-choices.ts'
 import { listSnapshots } from './list-snapshots.ts'
 import { accessOf, changeRepository, originOf } from './repository.ts'
 import { knows } from './repository-nodes.ts'
@@ -26,7 +26,7 @@ export async function imagesStep(context: StepContext): Promise<string> {
   const { view, repository, signal } = context
   const uses = usedImages(view)
   const names = withVariantNames(uses.map(({ name }) => name))
-  const choices = imageChoices(uses, await holdersOf(context, names)).toSorted(
+  const choices = imageChoices(uses, await sourcesOf(context, names)).toSorted(
     (a, b) => Number(b.isCurrent) - Number(a.isCurrent),
   )
   const listed = repository.images?.length ? await listSnapshots(context, repository) : []
@@ -39,9 +39,9 @@ export async function imagesStep(context: StepContext): Promise<string> {
   for (const choice of choices) {
     const former = earlier.find(({ name }) => name === choice.name)
     try {
-      if (choice.holders.length === 0 && !former && !(choice.isBuilt && choice.isCurrent)) continue
+      if (choice.sources.length === 0 && !former && !(choice.isBuilt && choice.isCurrent)) continue
       if (images.length === MAX_IMAGES) throw new CodedError('RESOURCE_EXHAUSTED', `the limit is ${MAX_IMAGES} images`)
-      const known = choice.holders.length === 0 ? former : reused(choice, [...(mayBeDamaged ? [] : earlier), ...images])
+      const known = choice.sources.length === 0 ? former : reused(choice, [...(mayBeDamaged ? [] : earlier), ...images])
       images.push(known ?? (await store(context, choice)))
       if (!known) added++
     } catch (error) {
@@ -56,7 +56,7 @@ export async function imagesStep(context: StepContext): Promise<string> {
 }
 
 /** A node that does not answer is left out, because another one may have its images. */
-async function holdersOf(context: StepContext, names: readonly string[]): Promise<readonly Holder[]> {
+async function sourcesOf(context: StepContext, names: readonly string[]): Promise<readonly ImageSource[]> {
   const { view, log, signal } = context
   if (names.length === 0) return []
   const nodes = view
@@ -95,31 +95,31 @@ async function imagesOn(
 }
 
 /** The record for an image whose content the repository has already, maybe under another name. */
-function reused({ name, isUnverified, holders }: ImageChoice, stored: readonly StoredImage[]): StoredImage | undefined {
+function reused({ name, isUnverified, sources }: ImageChoice, stored: readonly StoredImage[]): StoredImage | undefined {
   // An unverified image is stored again as soon as a node can verify it.
-  const needsCheck = holders.some(checksImages)
+  const needsCheck = sources.some(checksImages)
   const same = stored.filter(
-    ({ fingerprint, isWhole }) => fingerprint === holders[0]?.image.fingerprint && (isWhole || !needsCheck),
+    ({ fingerprint, isWhole }) => fingerprint === sources[0]?.image.fingerprint && (isWhole || !needsCheck),
   )
   const own = same.find((one) => one.name === name && (isUnverified || !one.isUnverified))
-  const other = same.find((one) => !one.isUnverified && one.id === holders[0]?.image.id)
+  const other = same.find((one) => !one.isUnverified && one.id === sources[0]?.image.id)
   return own ?? (other && { ...other, name, ...(isUnverified && { isUnverified }) })
 }
 
-function checksImages({ node }: Holder): boolean {
+function checksImages({ node }: ImageSource): boolean {
   return node.description.ResticProblem === '' && knows(node, 'checkedBackups')
 }
 
 /** One engine may export the layers that another lacks. */
 async function store(context: StepContext, choice: ImageChoice): Promise<StoredImage> {
-  const { holders } = choice
-  const able = holders.filter(
-    holders.some(checksImages) ? checksImages : ({ node }) => node.description.ResticProblem === '',
+  const { sources } = choice
+  const able = sources.filter(
+    sources.some(checksImages) ? checksImages : ({ node }) => node.description.ResticProblem === '',
   )
   let failure: unknown
-  for (const holder of able.length > 0 ? able : holders.slice(0, 1)) {
+  for (const source of able.length > 0 ? able : sources.slice(0, 1)) {
     try {
-      return await storeFrom(context, choice, holder)
+      return await storeFrom(context, choice, source)
     } catch (error) {
       if (errorCode(error) !== 'IMAGE_MISSING') throw error
       failure ??= error
@@ -131,10 +131,10 @@ async function store(context: StepContext, choice: ImageChoice): Promise<StoredI
 async function storeFrom(
   context: StepContext,
   { name, isUnverified }: ImageChoice,
-  holder: Holder,
+  source: ImageSource,
 ): Promise<StoredImage> {
   const { view, commands, repository, run, clock, signal } = context
-  const { node, image } = holder
+  const { node, image } = source
   const problem = node.description.ResticProblem
   if (problem) throw new CodedError('RESTIC_MISSING', `node ${nodeName(view, node.id)} has it, but ${problem}`)
   const { snapshotId } = await new BackupCommands(commands, node.id, signal).storeImage({
@@ -151,6 +151,6 @@ async function storeFrom(
     fingerprint: image.fingerprint,
     snapshotId,
     ...(isUnverified && { isUnverified }),
-    ...(checksImages(holder) && { isWhole: true }),
+    ...(checksImages(source) && { isWhole: true }),
   }
 }

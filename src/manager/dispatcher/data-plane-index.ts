@@ -208,7 +208,7 @@ export class DataPlaneIndex {
     if (task?.kind !== 'task') return
     if (task.joinedTaskId !== undefined) this.#refreshTask(task.joinedTaskId)
     if (!next) this.#silent.delete(slotKey(task), id)
-    if (standingOf(old) !== standingOf(next)) this.#refreshSilent(slotKey(task))
+    if (siblingState(old) !== siblingState(next)) this.#refreshSilent(slotKey(task))
   }
 
   /** A silent task whose volume has copies gets no connections. */
@@ -338,7 +338,7 @@ function slotKey({ serviceId, slot }: Task): string {
 }
 
 /** What the records of a silent task need to know about another task of its slot, as a text for comparison. */
-function standingOf(task: StoreObject | undefined): string {
+function siblingState(task: StoreObject | undefined): string {
   if (task?.kind !== 'task') return ''
   return `${serves(task)} ${task.status.state === 'complete'} ${task.desiredState === 'remove'} ${task.nodeId}`
 }

@@ -11,7 +11,7 @@ import type { StoreView } from '../store/types.ts'
 import { command, ofNode } from './problem.ts'
 
 /** WireGuard repeats a lost handshake after 5 s. */
-const PATIENCE_MS = 20_000
+const STAGE_TIMEOUT_MS = 20_000
 
 /** No hint is given if the user has explicitly set encryption to `off`. */
 export function encryptionHints(view: StoreView): readonly HintJson[] {
@@ -30,7 +30,7 @@ export function encryptionProblems(view: StoreView, nowMs: number): readonly Pro
   const cluster = view.cluster()
   if (!cluster) return []
   const problem = { Kind: 'node-fault', Command: '', Since: '' } as const
-  const isLate = ageMs(parseTime(cluster.meta.updatedAt), nowMs) >= PATIENCE_MS
+  const isLate = ageMs(parseTime(cluster.meta.updatedAt), nowMs) >= STAGE_TIMEOUT_MS
   const waits = (isLate ? encryptionObstacles(view) : []).map(({ node, text }) =>
     ofNode(node, 'encryption', {
       ...problem,

@@ -18,8 +18,8 @@ export function withoutClaimsOf(view: StoreView, services: readonly Service[]): 
     servicesUsingNetwork: (id) => view.servicesUsingNetwork(id).filter(stays),
     servicesWithPort: (protocol, port) => view.servicesWithPort(protocol, port).filter(stays),
     servicePublishing: (protocol, port) => {
-      const holder = view.servicePublishing(protocol, port)
-      return holder && stays(holder) ? holder : undefined
+      const owner = view.servicePublishing(protocol, port)
+      return owner && stays(owner) ? owner : undefined
     },
   })
 }
@@ -68,8 +68,8 @@ export class AssumedServices {
       servicesWithPort: (protocol, port) =>
         merged(view.servicesWithPort(protocol, port), this.#byPort.get(`${protocol}/${port}`)),
       servicePublishing: (protocol, port) => {
-        const holder = view.servicePublishing(protocol, port)
-        return merged(holder ? [holder] : [], this.#publishers.get(`${protocol}/${port}`))[0]
+        const owner = view.servicePublishing(protocol, port)
+        return merged(owner ? [owner] : [], this.#publishers.get(`${protocol}/${port}`))[0]
       },
     })
   }

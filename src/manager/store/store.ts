@@ -75,7 +75,7 @@ export class Store implements StoreView {
   }
 
   byName<K extends NamedKind>(kind: K, name: string): ObjectsByKind[K] | undefined {
-    return this.#holder(kind, nameKey(kind, name))
+    return this.#owner(kind, nameKey(kind, name))
   }
 
   cluster(): ObjectsByKind['cluster'] | undefined {
@@ -148,11 +148,11 @@ export class Store implements StoreView {
   }
 
   ingressNetwork(): ObjectsByKind['network'] | undefined {
-    return this.#holder('network', INGRESS_NETWORK_KEY)
+    return this.#owner('network', INGRESS_NETWORK_KEY)
   }
 
   networkWithVni(vni: number): ObjectsByKind['network'] | undefined {
-    return this.#holder('network', vniKey(vni))
+    return this.#owner('network', vniKey(vni))
   }
 
   subnets(): ReadonlyCidrTree<string> {
@@ -160,11 +160,11 @@ export class Store implements StoreView {
   }
 
   servicePublishing(protocol: string, publishedPort: number): ObjectsByKind['service'] | undefined {
-    return this.#holder('service', `port/${portKey(protocol, publishedPort)}`)
+    return this.#owner('service', `port/${portKey(protocol, publishedPort)}`)
   }
 
   volumeAt(nodeId: string, name: string): Volume | undefined {
-    return this.#holder('volume', volumeKey(nodeId, name))
+    return this.#owner('volume', volumeKey(nodeId, name))
   }
 
   volumesNamed(name: string): readonly Volume[] {
@@ -258,7 +258,7 @@ export class Store implements StoreView {
     this.#publish(events)
   }
 
-  #holder<K extends ObjectKind>(kind: K, claimKey: string): ObjectsByKind[K] | undefined {
+  #owner<K extends ObjectKind>(kind: K, claimKey: string): ObjectsByKind[K] | undefined {
     const id = this.#state.claims.get(claimKey)
     return id === undefined ? undefined : this.get(kind, id)
   }
@@ -367,11 +367,11 @@ export class Store implements StoreView {
   ): Refusal | undefined {
     const claimed = kindOf(next).claims(next)
     for (const claim of claimed) {
-      const holderId = this.#state.claims.get(claim.key)
-      if (holderId !== undefined && holderId !== next.id && !givesUp(all, holderId, claim.key)) {
-        // A claim's holder normally has the same kind as `next`. The exception is addresses, which both services and tasks claim.
-        const holder = this.get(next.kind, holderId) ?? this.get('service', holderId) ?? this.get('task', holderId)!
-        const message = `${claim.what} is already in use by ${holder.kind} '${nameOf(holder)}' (${holder.id})`
+      const ownerId = this.#state.claims.get(claim.key)
+      if (ownerId !== undefined && ownerId !== next.id && !givesUp(all, ownerId, claim.key)) {
+        // A claim's owner normally has the same kind as `next`. The exception is addresses, which both services and tasks claim.
+        const owner = this.get(next.kind, ownerId) ?? this.get('service', ownerId) ?? this.get('task', ownerId)!
+        const message = `${claim.what} is already in use by ${owner.kind} '${nameOf(owner)}' (${owner.id})`
         return { code: claim.code, message, objectKind: next.kind, id: next.id }
       }
     }

@@ -7,36 +7,36 @@ import type { Flags } from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'
 import { HostError } from './hosts/host-shell.ts'
 import { nodeName, openNodes, sshFlag } from './hosts/node-logins.ts'
-import { awaitMember, setDockerSocket } from './hosts/socket-holder.ts'
+import { awaitMember, setDockerSocket } from './hosts/socket-owner.ts'
 import { findNode } from './remove/plan-removal.ts'
 import { ManagerAccess } from './rolling/manager-access.ts'
 
-const HOLDERS = ['swarmd', 'engine']
+const OWNERS = ['swarmd', 'engine']
 
-async function run(context: Context, flags: Flags, [holder = '', ...names]: readonly string[]): Promise<void> {
-  if (holder !== '' && !HOLDERS.includes(holder))
-    throw new CliError(`invalid argument ${JSON.stringify(holder)}: expected swarmd or engine, and then nodes`)
+async function run(context: Context, flags: Flags, [owner = '', ...names]: readonly string[]): Promise<void> {
+  if (owner !== '' && !OWNERS.includes(owner))
+    throw new CliError(`invalid argument ${JSON.stringify(owner)}: expected swarmd or engine, and then nodes`)
   const client = await context.client()
   const all = await client.json<readonly NodeJson[]>('GET', '/nodes')
   const nodes = names.length > 0 ? names.map((name) => findNode(all, name)) : all
-  const answer = holder === 'swarmd' ? await new ManagerAccess(client, context.clock).unlockKey() : { UnlockKey: '' }
+  const answer = owner === 'swarmd' ? await new ManagerAccess(client, context.clock).unlockKey() : { UnlockKey: '' }
   if (typeof answer === 'string') throw new CliError(answer)
   const shells = await openNodes(context, flags, nodes, undefined, all)
   const failures = [...shells.values()].filter((shell) => shell instanceof HostError)
   const failure = failures.map(({ message }) => message).join('\n')
-  if (failure && holder) throw new CliError(`${failure}\nNothing was changed.`)
+  if (failure && owner) throw new CliError(`${failure}\nNothing was changed.`)
   // One node at a time, so that the managers keep their majority.
   for (const node of nodes) {
     const shell = shells.get(node.ID)!
     if (shell instanceof HostError) continue
-    const present = await setDockerSocket(shell, holder)
-    if (holder === 'swarmd') await awaitMember(shell, answer.UnlockKey, context.clock)
+    const present = await setDockerSocket(shell, owner)
+    if (owner === 'swarmd') await awaitMember(shell, answer.UnlockKey, context.clock)
     context.stdout.write(
       `${nodeName(node)}: /var/run/docker.sock leads to ${present === 'swarmd' ? 'swarmd' : 'the engine'}\n`,
     )
   }
   if (failure) throw new CliError(failure)
-  if (holder) context.stderr.write('A container that has mounted the path keeps its old socket until it restarts.\n')
+  if (owner) context.stderr.write('A container that has mounted the path keeps its old socket until it restarts.\n')
 }
 
 export const clusterDockerSocket: Command = {

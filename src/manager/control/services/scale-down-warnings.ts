@@ -22,13 +22,13 @@ export function scaleDownWarnings(visible: StoreView, spec: ServiceSpec): readon
   const current = visible.byName('service', spec.Name ?? '')
   if (!current || serviceKind(spec) !== 'replicated' || replicas(spec) >= replicas(current.spec)) return []
   const view = wholeView(visible)
-  const standing = new Map(
+  const taskOfSlot = new Map(
     slotsOf(view.tasksOfService(current.id), false).flatMap((slot) =>
       standingTasks(current, slot).map((task) => [slot.slot, task] as const),
     ),
   )
-  if (standing.size <= replicas(spec)) return []
-  const kept = slotsWithData(view, { ...current, spec }).flatMap((slot) => standing.get(slot) ?? [])
+  if (taskOfSlot.size <= replicas(spec)) return []
+  const kept = slotsWithData(view, { ...current, spec }).flatMap((slot) => taskOfSlot.get(slot) ?? [])
   const lost = kept.slice(0, replicas(spec)).flatMap((task) =>
     view
       .volumesOfSlot(task.serviceName, task.slot)

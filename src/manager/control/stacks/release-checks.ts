@@ -94,8 +94,8 @@ export function requireRestorable(view: StoreView, release: Release): void {
     if (loss) throw refusal(`${loss.text}. Deploy its files again`)
     // Only a service outside the stack counts as a port conflict: services of the stack may take over each other's ports.
     for (const { Protocol = 'tcp', PublishedPort = 0 } of spec.EndpointSpec?.Ports ?? []) {
-      const holder = view.servicePublishing(Protocol, PublishedPort)
-      if (holder && holder.spec.Labels?.[STACK_LABEL] !== release.stack)
+      const owner = view.servicePublishing(Protocol, PublishedPort)
+      if (owner && owner.spec.Labels?.[STACK_LABEL] !== release.stack)
         throw refusal(`the port ${PublishedPort}, which a service outside the stack publishes now`)
     }
   }

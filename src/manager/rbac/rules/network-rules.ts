@@ -145,9 +145,9 @@ function numberViolations(port: PortConfig, { view, stack, exceptions }: Scope):
   const [first, last] = PublishedPort ? [PublishedPort, PublishedPort] : [DYNAMIC_FIRST, DYNAMIC_LAST]
   const numbers = `${PublishedPort || `${first}-${last}`}${Protocol === 'tcp' ? '' : `/${Protocol}`}`
   const does = PublishedPort ? `publishes the port ${numbers}` : `publishes its port ${TargetPort} on any free port`
-  const holders = PublishedPort ? view.servicesWithPort(Protocol, PublishedPort) : []
+  const owners = PublishedPort ? view.servicesWithPort(Protocol, PublishedPort) : []
   const wantsIt = (service: Service): boolean => ownPorts(service).some((own) => portKeyOf(own) === portKeyOf(port))
-  if (holders.some((service) => stackIn(service.spec) !== stack && wantsIt(service)))
+  if (owners.some((service) => stackIn(service.spec) !== stack && wantsIt(service)))
     return [{ rule: 'port', does: `${does}, which is in use outside its stack` }]
   if (allowsPorts(exceptions, { protocol: Protocol, first, last })) return []
   return [{ rule: 'port', does, flag: `--port ${numbers}` }]

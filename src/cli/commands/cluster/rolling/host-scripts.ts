@@ -4,7 +4,7 @@
 
 import { TIMES } from '../../../../api/times.ts'
 import { shellWord } from '../hosts/host-shell.ts'
-import { FIND_SOCKET_TOOL } from '../hosts/socket-holder.ts'
+import { FIND_SOCKET_TOOL } from '../hosts/socket-owner.ts'
 import { HOST_SWARMCTL } from '../hosts/ssh-shell.ts'
 import { installScript } from '../package/install-package.ts'
 import { BACKUP_FOLDER } from './first-backup.ts'

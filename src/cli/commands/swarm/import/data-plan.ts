@@ -49,7 +49,7 @@ export interface DataPlan {
 }
 
 /** A service with local data. */
-interface Holder {
+interface ImportedService {
   readonly name: string
   readonly spec: ServiceSpec
   readonly places: SlotPlaces
@@ -60,7 +60,7 @@ interface Holder {
 
 /** One volume of one slot. */
 interface Use {
-  readonly holder: Holder
+  readonly service: ImportedService
   readonly slot: number
   readonly host: string
   readonly mount: DataMount
@@ -75,10 +75,10 @@ export function planData(file: SwarmFile, target: DataTarget): DataPlan {
   const recorded = new Map(
     (target.records ?? []).flatMap(({ Name, Node, Slots }) => Slots.map((slot) => [`${slot} ${Name}`, Node] as const)),
   )
-  const holders = [...file.services]
+  const imported = [...file.services]
     .filter(([name, spec]) => !spec.Mode?.Global && !spec.Mode?.GlobalJob && localData(name, spec, 1).length > 0)
     .map(
-      ([name, spec]): Holder => ({
+      ([name, spec]): ImportedService => ({
         name,
         spec,
         places: placesOf(name, spec, file.places.get(name) ?? new Map(), writers),
@@ -89,24 +89,24 @@ export function planData(file: SwarmFile, target: DataTarget): DataPlan {
           localData(name, spec, 1).some((mount) => stays(mount, spec, labels)),
       }),
     )
-  const placed = holders.filter((holder) => holder.stays && holder.places.size > 0)
-  const uses = placed.flatMap((holder) =>
-    [...holder.places].flatMap(([slot, host]) =>
-      localData(holder.name, holder.spec, slot)
-        .filter((mount) => stays(mount, holder.spec, labels))
-        .filter(({ name }) => writers.get(name)?.has(host) ?? file.places.has(holder.name))
+  const placed = imported.filter((service) => service.stays && service.places.size > 0)
+  const uses = placed.flatMap((service) =>
+    [...service.places].flatMap(([slot, host]) =>
+      localData(service.name, service.spec, slot)
+        .filter((mount) => stays(mount, service.spec, labels))
+        .filter(({ name }) => writers.get(name)?.has(host) ?? file.places.has(service.name))
         .map(
           (mount): Use => ({
-            holder,
+            service,
             slot,
             host,
             mount,
-            recorded: recorded.get(`${holder.name}.${slot} ${mount.name}`),
+            recorded: recorded.get(`${service.name}.${slot} ${mount.name}`),
           }),
         ),
     ),
   )
-  const fresh = uses.filter(({ holder }) => holder.isNew)
+  const fresh = uses.filter(({ service }) => service.isNew)
   if (target.records) {
     refuse(
       differences(fresh),
@@ -129,7 +129,7 @@ export function planData(file: SwarmFile, target: DataTarget): DataPlan {
     ],
     warnings: [
       ...differences(uses).map((text) => `${text}. It stays where it is`),
-      ...unsureData(holders),
+      ...unsureData(imported),
       ...renamedVolumes(file, target),
     ],
     waiting: waitingOf(file, uses, target),
@@ -182,7 +182,7 @@ function slotsOf(spec: ServiceSpec): readonly number[] {
 }
 
 /** The hosts of those slots that will run a task. */
-function firstPlaces({ name, spec, places }: Holder): SlotPlaces {
+function firstPlaces({ name, spec, places }: ImportedService): SlotPlaces {
   if (replicasOf(spec) === 0 && hasVolumePerSlot(name, spec)) return places
   const first = [...places].filter(([slot]) => slot <= (replicasOf(spec) || 1))
   return first.length > 0 ? new Map(first) : places
@@ -199,7 +199,7 @@ function claimsOf(uses: readonly Use[]): readonly VolumeClaim[] {
   return [...groups.values()].map((group) => ({
     Name: group[0]![1].mount.name,
     Node: group[0]![1].host,
-    Slots: group.map(([, { holder, slot }]) => ({ Service: holder.name, Slot: slot })),
+    Slots: group.map(([, { service, slot }]) => ({ Service: service.name, Slot: slot })),
   }))
 }
 
@@ -207,18 +207,22 @@ function differences(uses: readonly Use[]): readonly string[] {
   return uses
     .filter(({ host, recorded = host }) => recorded !== host)
     .map(
-      ({ holder, slot, host, mount, recorded }) =>
-        `${holder.name}.${slot} has the volume ${recorded}/${mount.name} in this cluster, and the file says ${host}`,
+      ({ service, slot, host, mount, recorded }) =>
+        `${service.name}.${slot} has the volume ${recorded}/${mount.name} in this cluster, and the file says ${host}`,
     )
 }
 
-function pinObstacles(placed: readonly Holder[], fresh: readonly Use[], { own }: DataTarget): readonly string[] {
+function pinObstacles(
+  placed: readonly ImportedService[],
+  fresh: readonly Use[],
+  { own }: DataTarget,
+): readonly string[] {
   const absent = fresh
     .filter(({ host, mount }) => host === own.host && mount.storage === 'plain' && !own.volumes.has(mount.name))
-    .map(({ holder, host, mount }) => `${holder.name}: its volume ${mount.name} is not on node ${host}`)
-  const impossible = placed.flatMap((holder) => {
-    const pin = pinOf(holder.name, holder.spec, firstPlaces(holder))
-    return holder.isNew && pin.kind === 'impossible' ? [`${holder.name}: ${pin.why}`] : []
+    .map(({ service, host, mount }) => `${service.name}: its volume ${mount.name} is not on node ${host}`)
+  const impossible = placed.flatMap((service) => {
+    const pin = pinOf(service.name, service.spec, firstPlaces(service))
+    return service.isNew && pin.kind === 'impossible' ? [`${service.name}: ${pin.why}`] : []
   })
   return [...new Set(absent), ...impossible]
 }
@@ -227,13 +231,17 @@ function pinObstacles(placed: readonly Holder[], fresh: readonly Use[], { own }:
  * Adds placement constraints that keep services on the nodes with their data. An existing service gets no new constraint, because its data
  * may have moved; it only keeps one that an earlier import has added.
  */
-function withPins(file: SwarmFile, placed: readonly Holder[], target: DataTarget): Pick<DataPlan, 'file' | 'notes'> {
+function withPins(
+  file: SwarmFile,
+  placed: readonly ImportedService[],
+  target: DataTarget,
+): Pick<DataPlan, 'file' | 'notes'> {
   const services = new Map(file.services)
   const nodes = new Map<string, NodeSpec>(file.nodes)
   const notes: string[] = []
-  for (const holder of placed) {
-    const { name, spec } = holder
-    const places = firstPlaces(holder)
+  for (const service of placed) {
+    const { name, spec } = service
+    const places = firstPlaces(service)
     const pin = pinOf(name, spec, places)
     if (pin.kind !== 'constraint') continue
     const { nodeLabel, maxReplicas, constraint } = pin
@@ -261,9 +269,9 @@ function refuse(obstacles: readonly string[], advice: string): void {
 }
 
 /** Warnings about new services that no claim or constraint keeps on the node with their data. */
-function unsureData(holders: readonly Holder[]): readonly string[] {
-  const loose = holders.filter(({ isNew, spec }) => isNew && namedHost(spec) === undefined)
-  const gaps = holders.flatMap(({ name, spec, places, isNew, stays }) => {
+function unsureData(imported: readonly ImportedService[]): readonly string[] {
+  const loose = imported.filter(({ isNew, spec }) => isNew && namedHost(spec) === undefined)
+  const gaps = imported.flatMap(({ name, spec, places, isNew, stays }) => {
     const empty = slotsOf(spec).filter((slot) => !places.has(slot))
     if (!isNew || !stays || places.size === 0 || empty.length === 0) return []
     const idle = [...places].filter(([slot]) => slot > replicasOf(spec))
@@ -309,11 +317,11 @@ function named(names: readonly string[], text: (names: string) => string): reado
 
 function waitingOf(file: SwarmFile, uses: readonly Use[], target: DataTarget): ReadonlyMap<string, string> {
   const absent = uses.filter(
-    ({ holder, slot, host, recorded = host }) =>
-      recorded === host && !target.hosts.has(host) && slot <= replicasOf(holder.spec),
+    ({ service, slot, host, recorded = host }) =>
+      recorded === host && !target.hosts.has(host) && slot <= replicasOf(service.spec),
   )
   const waiting = new Map(
-    [...groupBy(absent, ({ holder }) => holder.name)].map(([name, group]) => [
+    [...groupBy(absent, ({ service }) => service.name)].map(([name, group]) => [
       name,
       `its data on ${[...new Set(group.map(({ host }) => host))].toSorted().join(', ')}, not in this cluster yet`,
     ]),

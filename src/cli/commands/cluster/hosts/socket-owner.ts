@@ -12,11 +12,11 @@ const START_MS = 120_000
 export const FIND_SOCKET_TOOL = 'tool=$(dirname "$(readlink -f "$(command -v swarmd)")")/docker-socket'
 
 /** Giving the path to swarmd restarts it. @returns who has the path afterwards @throws {HostError} */
-export async function setDockerSocket(shell: HostShell, holder: string): Promise<string> {
+export async function setDockerSocket(shell: HostShell, owner: string): Promise<string> {
   const older =
-    holder === 'swarmd' ? 'echo "its swarmd is too old for this: upgrade it" >&2; exit 1' : 'echo engine; exit'
+    owner === 'swarmd' ? 'echo "its swarmd is too old for this: upgrade it" >&2; exit 1' : 'echo engine; exit'
   return (
-    await shell.run(`${FIND_SOCKET_TOOL}\n[ -x "$tool" ] || { ${older}; }\n"$tool" ${holder}`, { timeoutMs: 300_000 })
+    await shell.run(`${FIND_SOCKET_TOOL}\n[ -x "$tool" ] || { ${older}; }\n"$tool" ${owner}`, { timeoutMs: 300_000 })
   ).trim()
 }
 
