@@ -10,8 +10,16 @@ export function portKey(protocol: string, port: number): string {
   return `${protocol}/${port}`
 }
 
+export function hasJobMode({ Mode }: ServiceSpec): boolean {
+  return Mode?.ReplicatedJob !== undefined || Mode?.GlobalJob !== undefined
+}
+
+export function hasIngressMode(port: PortConfig): boolean {
+  return (port.PublishMode ?? 'ingress') === 'ingress'
+}
+
 function isIngress(port: PortConfig): boolean {
-  return (port.PublishMode ?? 'ingress') === 'ingress' && (port.PublishedPort ?? 0) > 0
+  return hasIngressMode(port) && (port.PublishedPort ?? 0) > 0
 }
 
 /** The published ports of the current spec, in any mode. A port may appear twice. */

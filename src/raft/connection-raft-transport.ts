@@ -6,6 +6,7 @@ import type { Log } from '../lib/log.ts'
 import type { Connection, Dialer } from '../lib/net/connection.ts'
 import type { Random } from '../lib/random.ts'
 import type { Clock } from '../lib/time/clock.ts'
+import { malformed } from './message-codec.ts'
 import { type LinkLimits, PeerLink } from './peer-link.ts'
 import { SnapshotReceiver, sendSnapshotStream, snapshotFailed } from './snapshot-stream.ts'
 import type { RaftTransport, SnapshotMessage, TransportHandlers } from './transport.ts'
@@ -18,7 +19,6 @@ import {
   encodeFrame,
   type Frame,
   type Hello,
-  malformed,
 } from './transport-frames.ts'
 import type { Member, Message, RaftId } from './types.ts'
 

@@ -82,11 +82,11 @@ export function messageBytes(message: Message): number {
 
 /** @throws {CodedError} RAFT_MALFORMED */
 export function decodeMessage(value: unknown, from: RaftId, to: RaftId): Message {
-  if (!Array.isArray(value)) throw malformedMessage('no array')
+  if (!Array.isArray(value)) throw malformed('no array')
   const fields = new Fields(value)
   const kind = KINDS[fields.number()]
   const term = fields.number()
-  if (kind === undefined) throw malformedMessage('unknown kind')
+  if (kind === undefined) throw malformed('unknown kind')
   switch (kind) {
     case 'append': {
       const prevIndex = fields.number()
@@ -133,7 +133,7 @@ export function decodeMessage(value: unknown, from: RaftId, to: RaftId): Message
       const session = fields.number()
       const requestIds = fields.numbers()
       const proposals = fields.list().map((data) => decodeData(data))
-      if (proposals.length !== requestIds.length) throw malformedMessage(kind)
+      if (proposals.length !== requestIds.length) throw malformed(kind)
       return { from, to, term, kind, session, requestIds, proposals }
     }
     case 'propose-reply':
@@ -163,11 +163,11 @@ function decodeEntries(
   let index = prevIndex
   let previousTerm = prevTerm
   return list.map((value) => {
-    if (!Array.isArray(value)) throw malformedMessage('entry')
+    if (!Array.isArray(value)) throw malformed('entry')
     const fields = new Fields(value)
     const term = fields.number()
     const kind = ENTRY_KINDS[fields.number()]
-    if (kind === undefined || term < previousTerm || term > messageTerm) throw malformedMessage('entry')
+    if (kind === undefined || term < previousTerm || term > messageTerm) throw malformed('entry')
     previousTerm = term
     index++
     return { term, index, kind, data: decodeData(fields.next()) }
@@ -175,7 +175,7 @@ function decodeEntries(
 }
 
 function decodeData(value: unknown): Uint8Array {
-  if (!(value instanceof Uint8Array) || value.length > MAX_ENTRY_BYTES) throw malformedMessage('data')
+  if (!(value instanceof Uint8Array) || value.length > MAX_ENTRY_BYTES) throw malformed('data')
   return value
 }
 
@@ -183,7 +183,7 @@ function decodeConf(value: unknown) {
   try {
     return decodeConfState(value, 'install-snapshot')
   } catch (error) {
-    throw malformedMessage('configuration', error)
+    throw malformed('configuration', error)
   }
 }
 
@@ -202,36 +202,36 @@ class Fields {
 
   number(): number {
     const value = this.next()
-    if (!Number.isSafeInteger(value) || (value as number) < 0) throw malformedMessage('number')
+    if (!Number.isSafeInteger(value) || (value as number) < 0) throw malformed('number')
     return value as number
   }
 
   boolean(): boolean {
     const value = this.next()
-    if (typeof value !== 'boolean') throw malformedMessage('boolean')
+    if (typeof value !== 'boolean') throw malformed('boolean')
     return value
   }
 
   text(): string {
     const value = this.next()
-    if (typeof value !== 'string' || value.length > 1_000) throw malformedMessage('text')
+    if (typeof value !== 'string' || value.length > 1_000) throw malformed('text')
     return value
   }
 
   list(): readonly unknown[] {
     const value = this.next()
-    if (!Array.isArray(value) || value.length > MAX_LIST) throw malformedMessage('list')
+    if (!Array.isArray(value) || value.length > MAX_LIST) throw malformed('list')
     return value
   }
 
   numbers(): readonly number[] {
     return this.list().map((value) => {
-      if (!Number.isSafeInteger(value) || (value as number) < 0) throw malformedMessage('number')
+      if (!Number.isSafeInteger(value) || (value as number) < 0) throw malformed('number')
       return value as number
     })
   }
 }
 
-function malformedMessage(what: string, cause?: unknown): CodedError {
+export function malformed(what: string, cause?: unknown): CodedError {
   return new CodedError('RAFT_MALFORMED', `malformed Raft message: ${what}`, cause === undefined ? {} : { cause })
 }

@@ -7,7 +7,7 @@ import type { Log } from '../lib/log.ts'
 import type { CloseInfo, Connection, Dialer } from '../lib/net/connection.ts'
 import type { Random } from '../lib/random.ts'
 import { type Clock, type Timer, untilMultipleMs } from '../lib/time/clock.ts'
-import { messageBytes } from './message-codec.ts'
+import { malformed, messageBytes } from './message-codec.ts'
 import { splitMessage } from './split-message.ts'
 import {
   CLOSE_MALFORMED,
@@ -16,7 +16,6 @@ import {
   encodeFrame,
   encodeMessages,
   type Hello,
-  malformed,
 } from './transport-frames.ts'
 import type { Message, RaftId } from './types.ts'
 

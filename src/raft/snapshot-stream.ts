@@ -4,8 +4,9 @@
 import { CodedError, errorCode, errorMessage } from '../lib/errors.ts'
 import type { Connection } from '../lib/net/connection.ts'
 import { type Clock, sleep } from '../lib/time/clock.ts'
+import { malformed } from './message-codec.ts'
 import type { SnapshotMessage } from './transport.ts'
-import { decodeFrame, encodeFrame, encodeMessages, type Hello, malformed } from './transport-frames.ts'
+import { decodeFrame, encodeFrame, encodeMessages, type Hello } from './transport-frames.ts'
 
 /** maximum number of chunks that were sent but not processed yet */
 const WINDOW_CHUNKS = 4

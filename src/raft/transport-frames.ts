@@ -2,8 +2,7 @@
 // and its kind. The first frame of a connection names the sender and the receiver.
 
 import { decode, encode } from '../lib/encoding/codec.ts'
-import { CodedError } from '../lib/errors.ts'
-import { decodeMessage, encodeMessage } from './message-codec.ts'
+import { decodeMessage, encodeMessage, malformed } from './message-codec.ts'
 import { unknownFormat } from './record-codec.ts'
 import type { Message, RaftId } from './types.ts'
 
@@ -133,8 +132,4 @@ const MAX_TEXT = 1_000
 
 function isText(value: unknown): value is string {
   return typeof value === 'string' && value.length <= MAX_TEXT
-}
-
-export function malformed(what: string, cause?: unknown): CodedError {
-  return new CodedError('RAFT_MALFORMED', `malformed Raft message: ${what}`, cause === undefined ? {} : { cause })
 }

@@ -1,7 +1,7 @@
 // What a node needs to open a restic repository. It travels within each command, and a node keeps none of it.
 
 import { isIP } from 'node:net'
-import { CodedError } from '../../lib/errors.ts'
+import { refusal } from '../validation/refusal.ts'
 
 export interface RepositoryAccess {
   /** in restic's form; it may contain a password, so show only `shownAddress` */
@@ -58,13 +58,13 @@ export function parseAccess(value: unknown): RepositoryAccess {
   const environment = parseEnvironment(given.environment ?? {})
   // Without keys, restic would ask the metadata service of a cloud for them, and wait for it on other machines.
   if (backend === 's3' && !(environment.AWS_ACCESS_KEY_ID && environment.AWS_SECRET_ACCESS_KEY))
-    throw invalid('an S3 repository needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY: put them into the --env-file')
+    throw refusal('an S3 repository needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY: put them into the --env-file')
   const caCertificate = file(given.caCertificate, 'the CA certificate', /-----BEGIN CERTIFICATE-----/)
   const sshKey = file(given.sshKey, 'the private ssh key', /-----BEGIN [A-Z ]*PRIVATE KEY-----/)
   const sshHostKeys = file(given.sshHostKeys, "the list of the ssh server's keys", /\S+ \S+ \S+/)
-  if (sshKey && backend !== 'sftp') throw invalid('only an sftp: repository takes an ssh key')
+  if (sshKey && backend !== 'sftp') throw refusal('only an sftp: repository takes an ssh key')
   if (caCertificate && backend !== 's3' && backend !== 'rest')
-    throw invalid('only an s3: or rest: repository takes a CA certificate')
+    throw refusal('only an s3: or rest: repository takes a CA certificate')
   return {
     ...{ address, password, environment },
     ...(caCertificate && { caCertificate }),
@@ -80,7 +80,7 @@ export function backendOf(address: string): Backend {
   if (/^s3:(https?:\/\/)?[^/@\s]+\/[^/\s]+/.test(address) && !/^s3:https?:\/\/[^/]*\/?$/.test(address)) return 's3'
   if (/^rest:https?:\/\//.test(address) && URL.canParse(address.slice('rest:'.length))) return 'rest'
   if (sftpLogin(address)) return 'sftp'
-  throw invalid(`the repository's address must be ${FORMS}`)
+  throw refusal(`the repository's address must be ${FORMS}`)
 }
 
 export interface SftpLogin {
@@ -107,19 +107,19 @@ export function shownAddress(address: string): string {
 
 function parseEnvironment(value: unknown): Readonly<Record<string, string>> {
   if (typeof value !== 'object' || value === null || Array.isArray(value))
-    throw invalid("the repository's environment must be a map of names and values")
+    throw refusal("the repository's environment must be a map of names and values")
   const entries = Object.entries(value).map(([name, text]): readonly [string, string] => {
     if (ENVIRONMENT_NAMES.includes(name)) return [name, text === '' ? '' : line(text, name)]
     const shown = /^[A-Za-z_]{1,40}$/.test(name) ? name : 'one of these variables'
-    throw invalid(`the repository's environment cannot have ${shown}: it takes only ${ENVIRONMENT_NAMES.join(', ')}`)
+    throw refusal(`the repository's environment cannot have ${shown}: it takes only ${ENVIRONMENT_NAMES.join(', ')}`)
   })
   return Object.fromEntries(entries.filter(([, text]) => text !== ''))
 }
 
 function line(value: unknown, what: string): string {
-  if (typeof value !== 'string' || value === '') throw invalid(`${what} is missing`)
+  if (typeof value !== 'string' || value === '') throw refusal(`${what} is missing`)
   if (value.length > MAX_LINE_LENGTH || /[\0\r\n]/.test(value))
-    throw invalid(`${what} must be one line of at most ${MAX_LINE_LENGTH} characters`)
+    throw refusal(`${what} must be one line of at most ${MAX_LINE_LENGTH} characters`)
   return value
 }
 
@@ -127,12 +127,8 @@ function line(value: unknown, what: string): string {
 function file(value: unknown, what: string, form: RegExp): string | undefined {
   if (value === undefined) return undefined
   if (typeof value !== 'string' || value.length > MAX_FILE_LENGTH || !form.test(value))
-    throw invalid(
+    throw refusal(
       `${what} has the wrong format, or more than ${MAX_FILE_LENGTH / 1024} KiB: check that you named the right file`,
     )
   return `${value.trim().replace(/\r\n/g, '\n')}\n`
-}
-
-function invalid(message: string): CodedError {
-  return new CodedError('INVALID_PARAMETER', message)
 }

@@ -2,6 +2,7 @@
 
 import { parseTime } from '../../lib/time/clock.ts'
 import type { TaskJson } from '../docker-json.ts'
+import { hasJobMode } from '../object-facts.ts'
 import { withCause } from '../observe/task-cause.ts'
 import type { ServiceSpec } from '../spec.ts'
 import { exitMeaning } from './exit-meaning.ts'
@@ -22,8 +23,7 @@ export function isDone(spec: ServiceSpec, { serving, ended }: Slot): boolean {
 }
 
 export function mayExit(spec: ServiceSpec): boolean {
-  const isJob = spec.Mode?.ReplicatedJob !== undefined || spec.Mode?.GlobalJob !== undefined
-  return exitMeaning(spec.TaskTemplate, isJob, monitorNs(spec) / 1e6) !== 'unexpected'
+  return exitMeaning(spec.TaskTemplate, hasJobMode(spec), monitorNs(spec) / 1e6) !== 'unexpected'
 }
 
 export const isServingOrDone = (spec: ServiceSpec, slot: Slot): boolean =>

@@ -1,6 +1,7 @@
 // Allocates published ports in ingress mode: each combination of port number and protocol belongs to one service. These
 // functions only decide; if another service gets a port first, the store refuses the change.
 
+import { hasIngressMode } from '../../api/object-facts.ts'
 import type { Service } from '../../api/objects.ts'
 import type { PortConfig } from '../../api/spec.ts'
 import type { StoreView } from '../store/types.ts'
@@ -12,10 +13,6 @@ export const DYNAMIC_LAST = 32_767
 export type PortAllocation =
   | { readonly kind: 'allocated'; readonly ports: readonly PortConfig[] }
   | { readonly kind: 'refused'; readonly code: 'PORT_CONFLICT' | 'PORTS_EXHAUSTED'; readonly message: string }
-
-function isIngress(port: PortConfig): boolean {
-  return (port.PublishMode ?? 'ingress') === 'ingress'
-}
 
 function protocolOf(port: PortConfig): NonNullable<PortConfig['Protocol']> {
   return port.Protocol ?? 'tcp'
@@ -33,7 +30,9 @@ export function portKeyOf(port: PortConfig): string {
 export function allocatePorts(view: StoreView, service: Service, taken: ReadonlySet<string>): PortAllocation {
   const ports: PortConfig[] = []
   const own = new Set<string>()
-  const before = [...(service.liveSpecs ?? []), service.endpoint].flatMap((one) => one?.ports ?? []).filter(isIngress)
+  const before = [...(service.liveSpecs ?? []), service.endpoint]
+    .flatMap((one) => one?.ports ?? [])
+    .filter(hasIngressMode)
   const isFree = (port: PortConfig): boolean => {
     const owner = view.servicePublishing(protocolOf(port), port.PublishedPort ?? 0)
     const key = portKeyOf(port)
@@ -44,12 +43,12 @@ export function allocatePorts(view: StoreView, service: Service, taken: Readonly
     view.servicesWithPort(protocolOf(port), port.PublishedPort ?? 0).every(({ id }) => id === service.id)
   const wanted = service.spec.EndpointSpec?.Ports ?? []
   // Handle explicitly requested ports first, so that automatic allocation does not take their numbers.
-  for (const port of wanted.filter((one) => isIngress(one) && one.PublishedPort)) {
+  for (const port of wanted.filter((one) => hasIngressMode(one) && one.PublishedPort)) {
     if (!isFree(port)) return conflict(view, port)
     own.add(portKeyOf(port))
   }
   for (const port of wanted) {
-    if (!isIngress(port) || port.PublishedPort) {
+    if (!hasIngressMode(port) || port.PublishedPort) {
       ports.push(port)
       continue
     }

@@ -1,6 +1,7 @@
 // Finds the cluster networks that a service and its tasks use according to their specs.
 
 import { isNodeLocal } from '../../api/node-local-network.ts'
+import { hasIngressMode } from '../../api/object-facts.ts'
 import type { Network, Service, Task } from '../../api/objects.ts'
 import type { EndpointSpec, NetworkAttachmentConfig } from '../../api/spec.ts'
 import type { StoreView } from '../store/types.ts'
@@ -15,7 +16,7 @@ export interface WantedNetwork {
 export const PREDEFINED_NETWORKS = new Set(['host', 'none', 'bridge'])
 
 function publishesIngress(spec: EndpointSpec | undefined): boolean {
-  return (spec?.Ports ?? []).some((port) => (port.PublishMode ?? 'ingress') === 'ingress')
+  return (spec?.Ports ?? []).some(hasIngressMode)
 }
 
 export function wantedNetwork(view: StoreView, networkId: string, aliases: readonly string[]): WantedNetwork {

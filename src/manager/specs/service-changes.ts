@@ -2,6 +2,7 @@
 
 import { storedServiceSpec } from '../../api/defaults.ts'
 import { preStartSteps } from '../../api/hooks/pre-start.ts'
+import { hasJobMode } from '../../api/object-facts.ts'
 import type { Service } from '../../api/objects.ts'
 import type { Rights } from '../../api/rbac/rights.ts'
 import { paddedLogin } from '../../api/registry-login.ts'
@@ -28,10 +29,6 @@ import { withRoutesChecked } from './route-checks.ts'
 import { referenceChecks, withNetworkIds } from './service-checks.ts'
 import { validateServiceRequest, validateServiceSpec } from './service-spec.ts'
 import { checkStart } from './start-checks.ts'
-
-function isJob(mode: ServiceMode | undefined): boolean {
-  return mode?.ReplicatedJob !== undefined || mode?.GlobalJob !== undefined
-}
 
 /** Checks the spec of a new or updated service, and returns it in the form in which it is stored. */
 export function acceptedSpec(view: StoreView, spec: ServiceSpec, name: string, current?: Service): ServiceSpec {
@@ -67,7 +64,7 @@ export function newService({ wallMs, rights }: Writer, id: string, spec: Service
     previousSpecVersion: undefined,
     endpoint: undefined,
     updateStatus: undefined,
-    jobStatus: isJob(spec.Mode) ? { iteration: 0, lastExecution: now } : undefined,
+    jobStatus: hasJobMode(spec) ? { iteration: 0, lastExecution: now } : undefined,
     updateProgress: undefined,
     registryAuth: paddedLogin(registryAuth),
     previousRegistryAuth: '',
@@ -153,7 +150,7 @@ export function modeName(mode: ServiceMode | undefined): string {
 export function nextJob({ wallMs }: Writer, current: Service): Service['jobStatus'] {
   // A service that is no job loses its job status here. It has one only if a rollback has made it idle (`withoutRun` in
   // tasks/migrations.ts).
-  if (current.jobStatus === undefined || !(isJob(current.spec.Mode) || current.schedule)) return undefined
+  if (current.jobStatus === undefined || !(hasJobMode(current.spec) || current.schedule)) return undefined
   return { iteration: current.jobStatus.iteration + 1, lastExecution: formatTime(wallMs) }
 }
 

@@ -2,6 +2,7 @@
 // ports that are in use, and secrets that must exist.
 
 import { serviceLabelProblem, volumeLabelProblem } from '../../api/label-checks.ts'
+import { hasJobMode } from '../../api/object-facts.ts'
 import { socketRoleProblem } from '../../api/socket-checks.ts'
 import type { ContainerSpec, HealthConfig, Resources, ServiceSpec, TaskSpec, UpdateConfig } from '../../api/spec.ts'
 import { parseConstraint } from '../../api/validation/constraint.ts'
@@ -74,8 +75,7 @@ export function validateServiceSpec(spec: ServiceSpec, trial: Trial = {}): void 
     socketRoleProblem(spec, trial.before)
   if (problem !== undefined) throw invalidArgument(problem)
   validateTask(spec, trial)
-  const isJob = spec.Mode?.ReplicatedJob !== undefined || spec.Mode?.GlobalJob !== undefined
-  if (isJob && spec.UpdateConfig !== undefined) throw invalidArgument('Jobs may not have an update config')
+  if (hasJobMode(spec) && spec.UpdateConfig !== undefined) throw invalidArgument('Jobs may not have an update config')
   validateUpdate(spec.UpdateConfig, 'update')
   validateUpdate(spec.RollbackConfig, 'rollback')
   validateEndpoint(spec)

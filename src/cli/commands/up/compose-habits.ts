@@ -5,6 +5,7 @@
 import { dependenciesOf } from '../../../api/depends-on.ts'
 import { releaseSteps } from '../../../api/hooks/pre-start.ts'
 import { imageVolumeMount, isImageVolume, unmountedVolumes, withImageVolumes } from '../../../api/image-volumes.ts'
+import { hasJobMode } from '../../../api/object-facts.ts'
 import { IMAGE_VOLUME_LABEL } from '../../../api/project-files.ts'
 import { SERVICE } from '../../../api/settings/services.ts'
 import { VOLUME } from '../../../api/settings/volumes.ts'
@@ -56,7 +57,9 @@ export function withPlannedHabits(desired: DesiredStack, plan: StackPlan, known:
     return isChanged || isDue ? complete : spec
   })
   if (specsEqual(next.services, desired.services)) return desired
-  return hasChanges(plan) ? next : { ...next, services: next.services.filter(({ Spec }) => !isJob(Spec)), prune: false }
+  return hasChanges(plan)
+    ? next
+    : { ...next, services: next.services.filter(({ Spec }) => !hasJobMode(Spec)), prune: false }
 }
 
 /** A running task's anonymous volume becomes a named one only when the task is replaced on the same node. */
@@ -76,10 +79,6 @@ export function adoptionWarnings(
   })
 }
 
-function isJob({ Mode }: ServiceSpec): boolean {
-  return Mode?.ReplicatedJob !== undefined || Mode?.GlobalJob !== undefined
-}
-
 function pathsIn({ TaskTemplate }: ServiceSpec): readonly string[] {
   return (TaskTemplate?.ContainerSpec?.Mounts ?? []).filter(isImageVolume).map(({ Target = '' }) => Target)
 }
@@ -97,7 +96,7 @@ function guessedPaths(spec: ServiceSpec, { stack, volumes, containers }: Known):
 }
 
 function withHabits(stack: string, desired: DesiredStack, spec: ServiceSpec, declared: readonly string[]): ServiceSpec {
-  if (isJob(spec)) return spec
+  if (hasJobMode(spec)) return spec
   const { Name = '', TaskTemplate: { ContainerSpec: container = {} } = {} } = spec
   const labels = { ...FIRST_START, ...(mayKeepData(desired, spec) && KEEPS), ...spec.Labels }
   const keeps = labels[SERVICE.imageVolumes.label] === 'keep'

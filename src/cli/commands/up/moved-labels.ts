@@ -4,6 +4,7 @@
 import { exposedKeys } from '../../../api/exposed-keys.ts'
 import { LEVELS } from '../../../api/feature-levels.ts'
 import { releaseSteps } from '../../../api/hooks/pre-start.ts'
+import { hasJobMode } from '../../../api/object-facts.ts'
 import { formerNodeName, networkOwnerName } from '../../../api/service-labels.ts'
 import { SERVICE } from '../../../api/settings/services.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
@@ -56,7 +57,7 @@ export function withMovedLabels(desired: DesiredStack, plan: StackPlan, move: Mo
   const next = withSpecs(desired, (spec) => {
     const action = actionOf(plan, spec)?.Action
     // A new spec would run a job or a migration again.
-    if (action === 'none' && (isJob(spec) || releaseSteps(spec.Labels).length > 0)) return spec
+    if (action === 'none' && (hasJobMode(spec) || releaseSteps(spec.Labels).length > 0)) return spec
     const isTied = action === 'create' && hostTies(spec, all).length > 0
     const node = formerNodeName(spec.Labels) ?? (isTied ? composeNode(spec, move) : '')
     const added = Object.entries({ [EXPOSE]: exposeText(spec, move.exposed), [FORMER_NODE]: node }).filter(
@@ -65,7 +66,9 @@ export function withMovedLabels(desired: DesiredStack, plan: StackPlan, move: Mo
     return added.length > 0 ? { ...spec, Labels: { ...spec.Labels, ...Object.fromEntries(added) } } : spec
   })
   if (next.services.every(({ Spec }, at) => Spec === all[at])) return desired
-  return hasChanges(plan) ? next : { ...next, services: next.services.filter(({ Spec }) => !isJob(Spec)), prune: false }
+  return hasChanges(plan)
+    ? next
+    : { ...next, services: next.services.filter(({ Spec }) => !hasJobMode(Spec)), prune: false }
 }
 
 /** @param plan of `desired` */
@@ -116,8 +119,4 @@ function exposeText({ Name = '' }: ServiceSpec, exposed: Exposed): string {
 
 function actionOf({ Actions }: StackPlan, spec: ServiceSpec): StackPlan['Actions'][number] | undefined {
   return Actions.find(({ Kind, Name }) => Kind === 'service' && Name === spec.Name)
-}
-
-function isJob({ Mode }: ServiceSpec): boolean {
-  return Mode?.ReplicatedJob !== undefined || Mode?.GlobalJob !== undefined
 }

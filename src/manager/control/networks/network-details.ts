@@ -1,7 +1,7 @@
 // The details of `network inspect`: the nodes of the network and, with --verbose, its services with their virtual
 // addresses and tasks, for the whole cluster.
 
-import { heldVirtualIps, holdsAddresses, isAttachment } from '../../../api/object-facts.ts'
+import { hasIngressMode, heldVirtualIps, holdsAddresses, isAttachment } from '../../../api/object-facts.ts'
 import { type Network, type Service, type Task, taskName } from '../../../api/objects.ts'
 import { compareTaskStates, type PortConfig } from '../../../api/spec.ts'
 import { groupBy } from '../../../lib/collections/group-by.ts'
@@ -73,7 +73,7 @@ function serviceInfo(
   return {
     // Engines before 29 show `<nil>` if there is no address, but docker 29 cannot parse that.
     VIP: addressOnly(vip?.address),
-    Ports: (service?.endpoint?.ports ?? []).filter(isIngress).map(portText),
+    Ports: (service?.endpoint?.ports ?? []).filter(hasIngressMode).map(portText),
     LocalLBIndex: 0,
     Tasks: tasks
       .toSorted((a, b) => a.slot - b.slot || compareText(a.id, b.id))
@@ -84,10 +84,6 @@ function serviceInfo(
         Info: { 'Host IP': tunnelAddress(view, task.nodeId) },
       })),
   }
-}
-
-function isIngress(port: PortConfig): boolean {
-  return (port.PublishMode ?? 'ingress') === 'ingress'
 }
 
 export function portText({ TargetPort = 0, PublishedPort = 0 }: PortConfig): string {
