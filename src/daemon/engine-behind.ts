@@ -1,4 +1,4 @@
-// On a node whose /var/run/docker.sock leads to swarmd (packaging/docker-socket.sh), the engine has another name.
+// Finds the engine's socket on a node whose /var/run/docker.sock leads to swarmd (packaging/docker-socket.sh).
 
 import { existsSync } from 'node:fs'
 

@@ -240,7 +240,7 @@ async function serve(options: DaemonOptions, log: Log): Promise<void> {
     const signal = await Promise.race([stopped, swarmd.fatal])
     log.info({ signal }, 'stopping')
   } catch (error) {
-    // A Swarm of the engine's own takes the control port if it begins while swarmd is down.
+    // The engine's own Swarm may have taken the control port while swarmd was down.
     const told = refuseEnginesSwarm(new Engine(engineAddress, clock)).catch((cause: unknown) => {
       if (errorCode(cause) === 'ENGINE_IN_SWARM_MODE') process.stderr.write(`swarmd: ${errorMessage(cause)}\n`)
     })

@@ -85,7 +85,7 @@ const DRAIN_POLL_MS = 250
  * shorter. It equals Docker's default stop timeout.
  */
 const UNSERVED_MAX_MS = 10_000
-/** The same while new clients wait for the task's successor. A long poll must leave that one the time to start. */
+/** The same limit while new clients wait for the task's successor. A long poll must leave the successor time to start. */
 const UNSERVED_IN_GAP_MS = HOLD_MAX_MS / 2
 /** Maximum number of container names in a problem's message. */
 const NAMED_MAX = 20
@@ -158,7 +158,7 @@ export class NodeDataPlane {
     this.#spares = new SpareWatch({
       state: () => this.#store.state,
       hasClients: async (taskId) => {
-        // The kernel counts only for end points that it has got.
+        // The kernel counts packets only for end points that have been applied.
         await this.#queue.settled()
         return (await this.#kernel?.clientPackets(taskId)) !== 0
       },

@@ -520,7 +520,7 @@ export class Agent {
     }
   }
 
-  /** The log keeper copies a log only once, so it must not learn of an end that a restart may follow. */
+  /** The log keeper copies a log only once, so hide a container's exit from it while a restart may follow. */
   #forLogs(container: ObservedContainer): ObservedContainer {
     const mayGoOn = container.state === 'exited' && this.#tasks?.mayRestart(container.taskId)
     return mayGoOn ? { ...container, state: 'running' } : container

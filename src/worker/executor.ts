@@ -79,7 +79,7 @@ export type RestartObstacle = 'reboot' | 'shared' | 'stopped' | 'writer'
 export interface RestartFacts {
   /** the volumes that no other container may write to while this one runs */
   readonly soleWriterOf?: readonly string[] | undefined
-  /** true if the worker has stopped the container, perhaps before its own restart */
+  /** true if the worker stopped the container, possibly before the worker itself restarted */
   readonly isOwnStop?: boolean
 }
 
@@ -105,13 +105,6 @@ export interface ContainerWatcher {
   readonly mayRestart?: (taskId: string) => boolean
 }
 
-/**
- * Runs the containers of tasks. All methods throw the same errors: ENGINE_UNAVAILABLE (retryable), STEP_ABORTED (by the signal) and
- * TASK_FAILED. TASK_FAILED means that the same step would fail again; the user sees its message on the task.
- *
- * `prepare`, `start` and the hooks of `pre_start` may also throw PREPARATION_LOST: somebody has removed the container, an image or a
- * network, as `docker system prune` does. The task then has no container, and this call has started nothing that would run again.
- */
 export interface Listeners {
   /** the TCP ports that others can reach, in ascending order */
   readonly ports: readonly number[]
@@ -119,10 +112,17 @@ export interface Listeners {
   readonly isOnLoopback: boolean
 }
 
+/**
+ * Runs the containers of tasks. All methods throw the same errors: ENGINE_UNAVAILABLE (retryable), STEP_ABORTED (by the signal) and
+ * TASK_FAILED. TASK_FAILED means that the same step would fail again; the user sees its message on the task.
+ *
+ * `prepare`, `start` and the hooks of `pre_start` may also throw PREPARATION_LOST: somebody has removed the container, an image or a
+ * network, as `docker system prune` does. The task then has no container, and this call has started nothing that would run again.
+ */
 export interface Executor {
   /** The engine's description of this node. */
   describe(): Promise<NodeDescription>
-  /** An executor beside which Compose cannot run omits this method. */
+  /** Omitted by executors on which Compose cannot run. */
   composeContainers?(): Promise<readonly ComposeContainer[]>
   /** Watches the containers until `signal` aborts, also across restarts of the engine. Calls must not overlap. */
   watch(watcher: ContainerWatcher, signal: AbortSignal): Promise<void>

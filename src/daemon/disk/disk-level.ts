@@ -55,7 +55,7 @@ const RELIEF = 1.5
 /** The free space is reported again only after it has changed by this share. */
 const REPORTED_CHANGE_SHARE = 0.25
 
-/** Free inodes below which a node reports disk pressure. The most is room for a large image. */
+/** Free inodes below which a node reports disk pressure. `atMost` is enough for a large image. */
 const INODE_LIMIT = { share: 0.05, atMost: 50_000 } as const
 
 function isUnderPressure(wasUnder: boolean, space: DiskSpace, limit: PressureLimit | undefined): boolean {

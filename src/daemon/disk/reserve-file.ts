@@ -31,7 +31,7 @@ export class ReserveFile {
   async isMade(): Promise<boolean> {
     try {
       if ((await stat(this.path)).size === this.sizeBytes) {
-        // A reserve of 0.5.0 has no inodes. If there are none to be had, its space is still worth keeping.
+        // A 0.5.0 reserve has no inodes. If none are free, keep the reserved space anyway.
         if (!existsSync(this.#inodes)) await this.#makeInodes().catch(() => {})
         return true
       }

@@ -39,7 +39,7 @@ export function bindHomeFilter(view: StoreView, given: Task): Filter | undefined
   // Some programs write only when they stop, so an empty folder proves nothing while the predecessor runs.
   const mayStillWrite =
     !isDown(home.node) && view.tasksOfSlot(task.serviceId, task.slot).some((one) => one.nodeId && mayRun(one))
-  // What a command or a `pre_start` step writes must be where its replica is.
+  // A one-off command or `pre_start` step must write on its replica's node.
   const mayLeave = !task.standsFor || isDown(home.node)
   const hasSame = (node: Node): boolean =>
     written.every((source) => {
@@ -62,8 +62,8 @@ export function bindHomeFilter(view: StoreView, given: Task): Filter | undefined
 }
 
 /**
- * Tests for the nodes that the task prefers for its data: its own node, because equal contents may be about to change, or else the nodes of
- * a removed service that has written to the same place, and that the task's service has probably replaced.
+ * The nodes that the task prefers for its data, as predicates. Its own node comes first, because equal contents may be about to change.
+ * Otherwise it prefers the nodes where a removed service, probably its predecessor, wrote to the same place.
  */
 export function bindHomePreferences(view: StoreView, given: Task): readonly ((info: NodeInfo) => boolean)[] {
   const home = homeFor(view, given)

@@ -47,8 +47,8 @@ export function awaitsBindReports(view: StoreView, task: Task, nowMs: number): b
 }
 
 /**
- * A test for the nodes whose bind sources are no empty folders, if others have such. An engine leaves an empty folder wherever a container
- * has once asked for the path. Only the first replica cares, so that the others still spread.
+ * Prefers nodes whose bind sources have files over those with empty folders, which an engine creates whenever a container asks for a
+ * missing path. Applies only to the first replica, so that the others still spread.
  */
 export function filledSourcePreference(view: StoreView, task: Task): readonly ((info: NodeInfo) => boolean)[] {
   const paths = task.slot === 1 ? requiredPaths(task).filter((path) => !isSystemPath(path)) : []

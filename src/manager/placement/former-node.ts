@@ -1,4 +1,4 @@
-// Keeps a service that relies on its host near that host, without a constraint: its tasks go elsewhere only if they do not fit there.
+// Prefers the former node of a service that relies on its host. Unlike with a constraint, tasks go elsewhere if they do not fit there.
 
 import type { Task } from '../../api/objects.ts'
 import { formerNodeName } from '../../api/service-labels.ts'

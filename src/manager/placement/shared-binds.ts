@@ -56,7 +56,10 @@ export function sharedBindPreferences(view: StoreView, task: Task): readonly ((i
   ]
 }
 
-/** Keeps a job on the nodes where other services have written to its bind sources; undefined if it may run on none, or for any other task. */
+/**
+ * Keeps a job on the nodes where other services have written to its bind sources. Returns undefined if its constraints exclude all of them,
+ * or if the task is not a job's.
+ */
 export function sharedBindFilter(view: StoreView, task: Task): Filter | undefined {
   const needs = needsOf(view, task).flatMap((need) => {
     const places = need.places.filter(({ node }) => nodeMeetsExpressions(node, task.spec.Placement?.Constraints))

@@ -1,6 +1,6 @@
 // Creates the proxy's service with the first route, keeps it in line with the cluster's settings, and removes it with the last route. Also
 // marks services as back ends if a setting or an upgrade has turned their labels into routes, or if the routes of other services call them.
-// If the update to another image fails, it takes the proxy and the cluster's label back to the image before.
+// If the update to another image fails, it rolls the proxy and the cluster's label back to the previous image.
 
 import { httpSettings } from '../../api/http/proxy-settings.ts'
 import { specsInUse } from '../../api/object-facts.ts'
@@ -78,7 +78,7 @@ function isChangingImage({ httpRole, spec, previousSpec, updateStatus }: Service
   return httpRole === 'proxy' && isUnfinished && previousSpec !== undefined && imageOf(previousSpec) !== imageOf(spec)
 }
 
-/** The label changes in the same transaction, or this controller would start the update again. So the orchestrator cannot do it. */
+/** The orchestrator cannot do this rollback: the label must change in the same transaction, or this controller would update again. */
 function rollBack(cluster: Cluster, proxy: Service): readonly Change[] {
   const image = imageOf(proxy.previousSpec)
   const spec = { ...cluster.spec, Labels: { ...cluster.spec.Labels, [PROXY.image.label]: image } }
@@ -98,7 +98,7 @@ function rollBack(cluster: Cluster, proxy: Service): readonly Change[] {
   ]
 }
 
-/** Starts a rolling update, as `service update` does. An image that not all proxies have run does not become the one to roll back to. */
+/** Starts a rolling update, as `service update` does. An image becomes the rollback target only if all proxies have run it. */
 function update(service: Service, spec: ServiceSpec): Change {
   return updateTo({
     ...service,

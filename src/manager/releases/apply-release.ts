@@ -61,7 +61,7 @@ export function applyRelease(
   const cut = next.steps.map((step) => (isCut(step) ? lateStep(observation, step, late) : step))
   const steps = shortened(cut.map((step) => notingCreation(observation, step)))
   const hasFailed = steps.some(({ state }) => state === 'failed')
-  // The release gives up its rollback for good, because the steps that wait for this one will fail too.
+  // Disable the release's rollback permanently, because the steps that wait for this one will fail too.
   if (release.rollsBackOnFailure && steps.some(({ mayBeMigrating }) => mayBeMigrating))
     return { transactions: [[updateTo({ ...release, steps, rollsBackOnFailure: false })]] }
   if (hasFailed && target && isRunning)

@@ -157,8 +157,8 @@ function refuses({ status: { listeningPorts: ports } }: Task, port: number): boo
 }
 
 /**
- * Whether the task has had enough time to listen. A new one gets as long as from its update. The time counts from the task's last change,
- * which is normally the report of its newest listening port.
+ * Whether the task has had enough time to listen. A new task gets as much time as its update allows. The time counts from the task's last
+ * change, which is normally the report of its newest listening port.
  */
 function hasSettled({ meta, status, specVersion }: Task, service: Service, nowMs: number): boolean {
   const mayStillStart = specVersion === service.specVersion || !status.listeningPorts?.length

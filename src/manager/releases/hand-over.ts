@@ -17,7 +17,7 @@ import type { StoreView } from '../store/types.ts'
 import { revisionsIn } from './history.ts'
 import { type Obstacle, obstaclesOf } from './obstacles.ts'
 
-/** All methods name services. */
+/** All methods identify services by name. */
 export class HandOver {
   readonly #view: StoreView
   readonly #specs: ReadonlyMap<string, ServiceSpec>
@@ -57,8 +57,8 @@ export class HandOver {
   }
 
   /**
-   * The service without the addresses that others take, and without the ports that others of its circle take. The allocator then gives it
-   * what its new spec needs. A taker outside the circle waits until the allocator has released the port.
+   * The service without the addresses that other services take, and without the ports that services in its circle take. The allocator then
+   * assigns what the new spec needs. A service outside the circle waits until the allocator has released the port.
    */
   giving(service: Service): Service {
     const { endpoint, spec } = service

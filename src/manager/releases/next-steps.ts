@@ -68,7 +68,7 @@ export function nextSteps(
       order.viewFor(step),
       circle.flatMap((name) => revisions.get(name)?.spec ?? []),
     )
-    // Old tasks keep their address if this release has yet to replace them. It cannot wait for any others.
+    // Old tasks keep their address until this release has replaced them. Do not wait for tasks that it will not replace.
     const serving = evaluated.filter(
       ({ service, state }) => state !== 'done' && givers.some(({ spec }) => spec.Name === service),
     )

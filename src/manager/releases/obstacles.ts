@@ -56,7 +56,7 @@ export function obstaclesOf(
   })
 }
 
-/** A job has none: it works beside the service whose folder it mounts, and replaces none. */
+/** Empty for a job, which runs alongside the service whose folder it mounts and does not replace it. */
 function placesOf(spec: ServiceSpec): readonly string[] {
   const { Name = '', Labels = {}, TaskTemplate = {} } = spec
   const slot = { spec: TaskTemplate, serviceId: '', serviceName: Name, serviceLabels: Labels, slot: 1 }

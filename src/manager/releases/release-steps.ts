@@ -123,7 +123,7 @@ function isInterrupted(view: StoreView, { spec, jobStatus, schedule, releaseId =
   )
 }
 
-/** Whether a rollback has restored, without running it, a spec that no deployment has seen complete. */
+/** Whether a rollback has restored this job without running it, and no deployment has ever completed that spec. */
 function isRestoredUndone(view: StoreView, stack: string, { spec, jobStatus, schedule }: Service): boolean {
   if (!jobStatus?.isIdle || schedule) return false
   const attempts = view.releasesOf(stack).flatMap((release) => {

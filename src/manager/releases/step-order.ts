@@ -33,7 +33,7 @@ export function holdersIn(
   const heldBy = (step: ReleaseStep, other: ReleaseStep): readonly ReleaseStep[] => {
     // Ignore dependencies within a cycle, which would deadlock.
     if (circles.get(step) === circles.get(other)) return []
-    // A dependency may also wait for a port, route or address of the step's service. But no service goes before its migration.
+    // Ignore a dependency that itself waits for this service's port, route or address, unless it is this service's migration.
     if (withGivers.get(step) === withGivers.get(other) && !awaitsEnd(step, other)) return []
     // An unchanged service blocks no update, unless it is an unfinished migration of an overtaken release.
     if (other.action === 'keep') return isOpenMigration(step, other) ? [other] : holders(other)

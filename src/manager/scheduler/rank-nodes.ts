@@ -7,7 +7,7 @@ import { nodeInfoOf } from '../placement/cluster-map.ts'
 import { rankOf } from '../placement/placement.ts'
 import type { StoreView } from '../store/types.ts'
 
-/** What a node would cost the data. Lower is better. */
+/** The cost of placing the data on a node. Lower is better. */
 type Cost = (nodeId: string) => number
 
 export interface RankRequest {

@@ -181,7 +181,7 @@ class Edits {
     this.#put({ ...volume, slots, usedAt: since, ...(volume.leftBy && { leftBy: without(volume.leftBy, claim) }) })
   }
 
-  /** Keeps a guest that has the folder stored as well, or two such services would replace each other without end. */
+  /** Keeps the current guest if it has the folder backed up; otherwise two such services would replace each other endlessly. */
   visit({ nodeId, serviceName: service, serviceLabels }: Task, path: string): void {
     const volume = this.#atOrNew(nodeId, path)
     if (!isStoredFolder(this.#view, volume))

@@ -38,7 +38,7 @@ export function isRetry({ move, problem }: Volume): boolean {
 
 /**
  * Asks tasks to leave, because they must follow their volume. Empty if all have been asked.
- * @param isUrgent they wait for no turn, because they have the wrong data, or keep a replica that is down from its data
+ * @param isUrgent they do not wait for their turn, because they have the wrong data or block a replica that is down
  */
 export function askToFollow(
   view: StoreView,
@@ -50,7 +50,7 @@ export function askToFollow(
   const { spec, move } = volume
   const detail = `the volume ${spec.Name} ${move?.cause === 'restore' ? 'is restored' : move ? 'moves' : 'is on another node'}`
   const reason = { kind: 'volume', detail, ...(move && { moveId: move.id }), ...(isUrgent && { isUrgent }) } as const
-  // A task with volumes of two moves leaves for the first one.
+  // If two moves affect a task's volumes, the task follows the first.
   const isAsked = ({ leaving }: Task): boolean =>
     leaving?.kind === 'volume' &&
     (leaving.isUrgent === true || !isUrgent) &&
@@ -59,7 +59,7 @@ export function askToFollow(
   return asked.length > 0 ? [unchanged(volume), ...asked.map((task) => askToLeave(task, reason, nowMs))] : []
 }
 
-/** Whether nobody has told the task to stop, or is about to because its service is gone. */
+/** Whether the task should keep running: it has not been told to stop, and its service still exists. */
 export function isWanted(view: StoreView, task: Task): boolean {
   return isLive(task) && view.get('service', task.serviceId) !== undefined
 }
@@ -114,7 +114,7 @@ export function abandonMove(
   const { id: stamp, toNodeId: nodeId, phase } = move
   const at = formatTime(nowMs)
   const message = `the move to node ${nodeName(view, nodeId)} has failed: ${reason}`
-  // The next attempt would avoid a target that is blamed.
+  // Blame the source if it is down; otherwise the next attempt would avoid this target.
   const cause = isDown(view.get('node', group[0].nodeId)) && { isOfSource: true }
   const problem: VolumeProblem | undefined =
     reason === undefined ? undefined : { action: 'move', nodeId, at, message, ...cause }

@@ -377,7 +377,7 @@ function isUnreported(group: VolumeGroup): boolean {
   return group.some(({ presence }) => presence === 'expected')
 }
 
-/** The volume rests until the orchestrator has stopped the tasks. */
+/** The volume waits until the orchestrator has stopped the tasks. */
 function ask(transaction: Transaction): VolumeStep {
   return transaction.length > 0 ? write(transaction) : REST
 }

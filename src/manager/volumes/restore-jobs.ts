@@ -159,7 +159,7 @@ async function check(job: RestoreJob, context: RestoreContext): Promise<void> {
   if (volumes.length > 0) await hold(job.nodeId, volumes, context)
 }
 
-/** Returns the names of the folders that exist, which no inventory tells. */
+/** Returns the names of the folders that exist. A node's inventory does not list folders. */
 async function checkFolders({ nodeId, volumes }: RestoreJob, context: RestoreContext): Promise<readonly string[]> {
   const found: string[] = []
   for (const { id, spec } of volumes.filter((volume) => isFolder(volume.spec.Name))) {

@@ -61,7 +61,7 @@ export function seniorityOfNew(view: StoreView, task: Task, since: string): stri
 
 /**
  * The volume of this name that the slot inherits from a removed service: the first slot gets the data of the most senior slot, and so on.
- * If several removed services claim volumes of this name, one with data that the slot can reach counts, and else the newest claim.
+ * If several removed services claim volumes of this name, it prefers one with reachable data, and then the newest claim.
  */
 export function leftTo(view: StoreView, heir: SlotSpec, { name, isPerSlot }: DataMount): Volume | undefined {
   const { slot, serviceName } = heir
@@ -82,7 +82,7 @@ export function leftTo(view: StoreView, heir: SlotSpec, { name, isPerSlot }: Dat
   return offers.find((volume) => volume && hasContents(volume) && admits(view, heir, volume)) ?? offers[0]
 }
 
-/** The other volumes of this name that may have data, and that removed services have left which never had this one. */
+/** Other volumes of this name that may have data, left by removed services that never used this volume. */
 export function leftByOthers(view: StoreView, { spec, slots }: Volume): readonly Volume[] {
   const isOfOthers = (other: Volume): boolean =>
     other.slots.length > 0 && !other.slots.some(({ service }) => slots.some((claim) => claim.service === service))

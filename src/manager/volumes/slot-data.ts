@@ -100,7 +100,7 @@ function forWriter(view: StoreView, task: Task, mount: DataMount, namesakes: rea
     const rivals = others.filter((volume) => admits(view, task, volume))
     if (rivals.length > 0 && isLeft(view, known) && admits(view, task, known) && awaitsChoice(view, task, mount))
       return { kind: 'ambiguous', volumes: [known, ...rivals] }
-    // Whichever volume the task gets instead of the one that its slot inherits, its notice must name that one.
+    // If the task does not get the volume that its slot inherits, its notice must name the inherited one.
     return { kind: 'found', volumes: [known], passedOver: left === known ? others.find(hasContents) : left }
   }
   // After a restore, the slot's data may have no record of its own. It then appears only as the `replacement` in the record of a missing

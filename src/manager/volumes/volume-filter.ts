@@ -130,7 +130,7 @@ function restoredFolders(view: StoreView, task: Task): readonly Restoring[] {
     .filter(({ spec }) => usesFolder(task, spec.Name))
 }
 
-/** A replica that has shared the folder would otherwise begin another one, and take the place of the restored one. */
+/** A replica that shared the folder waits for its restore. Otherwise it would create a new folder, which would replace the restored one. */
 function awaitedFolder(view: StoreView, task: Task, folders: readonly Restoring[]): Restoring | undefined {
   const isTracked = (name: string): boolean => trackedMounts(view, task).some((mount) => mount.name === name)
   return folders.find(

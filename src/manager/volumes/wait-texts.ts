@@ -153,7 +153,8 @@ export function remediesFor(view: StoreView, volume: Volume, nowMs: number): rea
  */
 function otherData(view: StoreView, volume: Volume): readonly Volume[] {
   const line = lineageOf(volume)?.line
-  // The record of an older swarmd, or from before the first report, has no lineage. What its own node has set aside is then the best guess.
+  // A record from an older swarmd, or from before the first report, has no lineage. The best guess is then the data that its node set
+  // aside.
   const mayBeOwn = ({ nodeId, lineage }: Volume): boolean =>
     !volume.lineage && lineage !== undefined && nodeId === volume.nodeId
   const kept = view

@@ -56,7 +56,7 @@ export class ContainerTransport {
 interface ContainerSocketsOptions {
   readonly open: OpenSockets
   readonly sandbox: string
-  /** The address that stands for all of one IP family. */
+  /** The wildcard address of the IP family. */
   readonly host: '0.0.0.0' | '::'
   readonly port: number
 }

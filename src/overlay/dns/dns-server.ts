@@ -272,7 +272,7 @@ export class DnsServer {
     })
   }
 
-  /** Whose share a query uses. A container has one share, however many addresses it has. */
+  /** The key of the quota that a query counts against. A container has one quota, however many addresses it has. */
   #ownerOf(address: string): string {
     return this.#clients.sandboxOf(address) || address
   }

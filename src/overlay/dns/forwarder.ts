@@ -6,8 +6,8 @@ import { type LookupOptions, lookUp, type NameServer } from './lookup.ts'
 import type { Query, Response } from './message.ts'
 
 /**
- * Limit of forwarded queries that wait for an answer: the shares of five containers. Further queries fail with SERVFAIL. A query that
- * waits to the end takes three of the host's 28,000 ports.
+ * Limit of forwarded queries that wait for an answer: the quotas of five containers. Further queries fail with SERVFAIL. A query that waits
+ * to the end takes three of the host's 28,000 ports.
  */
 const PENDING_MAX = 5 * 1024
 /** For this time after a timeout, a name server is asked only after all others. */

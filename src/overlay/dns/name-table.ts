@@ -310,7 +310,7 @@ function findAmong(
   name: string,
   askerId: string,
 ): Found {
-  // Replicas see each other before they listen, as on Docker, because they may listen only when they have met.
+  // As on Docker, replicas resolve each other before they listen, because some listen only after finding their peers.
   const peers = (nodes: readonly EndpointNode[]): readonly NamedAddress[] =>
     nodes.flatMap(({ record, addresses }) => (record.awaitsPorts && record.serviceId === askerId ? addresses : []))
   const services = [...(servicesOf(name) ?? [])]

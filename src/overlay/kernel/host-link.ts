@@ -43,7 +43,7 @@ export class HostLink {
   /** The IP families that the host forwards only because of the data plane. They get the guard chain (see forward-chain.ts). */
   readonly #guarded = new Set<IpFamily>()
   #firewallProblem = ''
-  /** firewalld's jumps to its zones when it last took the tunnels' rules. They change with the default zone. */
+  /** firewalld's jumps to its zones at the time when the tunnel rules were last added. They change with the default zone. */
   #zoneJumps: string | undefined
   /** Whether the cluster sends all traffic through WireGuard, so that the host's firewall must accept it there. */
   encryptsAll = false
@@ -230,7 +230,7 @@ export class HostLink {
     return done.filter((command) => !command.endsWith(' -j RETURN'))
   }
 
-  /** The owner's rule for the tunnels' port may name a link or addresses, which differ for packets from WireGuard. */
+  /** The administrator's rule for the tunnel port may match a link or addresses, which differ for packets from WireGuard. */
   get #tunnelRules(): readonly (readonly string[])[] {
     const ports = [this.#config.dataPathPort, this.#config.encryptedPort]
     return ports.map((port) => ['INPUT', '-i', 'swc-wg+', '-p', 'udp', '--dport', String(port), '-j', 'ACCEPT'])

@@ -318,7 +318,7 @@ export class KernelDataPlane {
     return this.#rules.traffic(counted)
   }
 
-  /** How many packets of clients the task has had through published ports and routes. The count begins and ends as that of `traffic`. */
+  /** The number of client packets that the task has received through published ports and routes, over the same period as `traffic`. */
   async clientPackets(taskId: string): Promise<number> {
     const { routed } = await this.#mutex.run(() => this.#rules.count(this.#state, taskId))
     return this.#rules.routedPackets(routed)

@@ -167,7 +167,7 @@ export class RuleKeeper {
   async count(state: DesiredState, taskId: string): Promise<CountedTask> {
     if (!this.#counted.has(taskId)) {
       await this.#runOrLoad(this.#rules.drain(state, taskId), state)
-      // A listing that has begun lacks the new counters.
+      // A listing that is already in progress lacks the new counters.
       this.#counting = undefined
     }
     this.#counted.set(taskId, true)

@@ -93,7 +93,7 @@ export function wireguardSettings(config: Pick<DataPlaneConfig, 'instance'>): Se
   return Object.fromEntries(wireguardDevices(config).map((link) => [`net.ipv4.conf.${link}.rp_filter`, '2']))
 }
 
-/** The setting that lets the host forward IPv4 packets from a link. On its other links than ours, it is the administrator's. */
+/** The setting that lets the host forward IPv4 packets from a link. We change it only on our own links. */
 export function forwardingOf(link: string): string {
   return `net.ipv4.conf.${link.replaceAll('.', '/')}.forwarding`
 }

@@ -19,7 +19,7 @@ export interface HostPort {
   readonly isShared?: boolean
 }
 
-/** Stands for the socket of a port that is shared, or that a container still has from the time when it was. */
+/** A placeholder for the socket of a port that is shared, or that was shared and is still used by a container. */
 const NO_SOCKET: ReservedPort = { close: () => {} }
 
 /** Returns text such as `8080/tcp`, which identifies the port in problems and rules. */

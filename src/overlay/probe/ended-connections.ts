@@ -3,7 +3,7 @@
 
 import type { Connection } from '../rules/open-connections.ts'
 
-/** For each node. Further ones are not told. */
+/** The limit for each node. Further connections are not reported. */
 const REMEMBERED_MAX = 2_000
 /** This many fit into one packet. */
 const PER_NOTICE = 20

@@ -29,7 +29,7 @@ export function isAnswering({ recent, isBroken }: PathVerdict): boolean {
   return !isBroken && recent.length < UNSURE_MISSES
 }
 
-/** Whether nothing at all has come back of the recent probes. */
+/** Whether none of the recent probes was answered. */
 export function isSilent({ recent, isBroken }: PathVerdict): boolean {
   return isBroken && recent.every((bytes) => bytes === 0)
 }

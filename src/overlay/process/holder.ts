@@ -34,7 +34,7 @@ export interface Channel {
   onClose(listener: () => void): void
 }
 
-/** Ends a hang. Node.js can take over ten seconds to start on a busy machine, and another try only adds to the load. */
+/** Only guards against a hang. Node.js can take over ten seconds to start on a busy machine, and a retry only adds to the load. */
 const OPEN_TIMEOUT_MS = 30_000
 export const PING_EVERY_MS = 5000
 /**

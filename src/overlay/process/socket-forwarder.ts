@@ -33,7 +33,7 @@ export function socketForwarder(swarmd: string, engine: string): Server {
   })
 }
 
-/** Only a socket that nobody serves is skipped. A busy one would otherwise lose some of its clients to the next. */
+/** Skips a socket only if nothing listens on it. Otherwise a busy server would lose some clients to the next socket. */
 async function firstThatAccepts(
   paths: readonly string[],
 ): Promise<{ readonly path: string; readonly socket: Socket } | undefined> {

@@ -7,14 +7,14 @@ import type { DesiredStore } from './desired-state.ts'
 export interface HoldLimitOptions {
   /** A hold that has ended is removed from the records in this store. */
   readonly store: () => DesiredStore
-  /** Called with the key of a record whose hold the time has ended. */
+  /** Called with the key of a record whose hold has expired. */
   readonly onEnd: (key: DataPlaneKey) => void
   readonly clock: Clock
 }
 
 export class HoldLimit {
   readonly #options: HoldLimitOptions
-  /** The last hold of each service's record. One without a timer has ended, and stays so if its record comes again. */
+  /** The last hold of each service's record. A hold without a timer has expired, and stays expired if its record is sent again. */
   readonly #holds = new Map<string, { readonly id: string; readonly timer?: Timer }>()
 
   constructor(options: HoldLimitOptions) {

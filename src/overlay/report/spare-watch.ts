@@ -15,7 +15,7 @@ export interface SpareWatchOptions {
   readonly log: Log
 }
 
-/** Each look starts two programs. A spare's first client ends the looks for it. */
+/** Each poll starts two programs. Polling for a spare ends with its first client. */
 const POLL_MS = 1_000
 
 export class SpareWatch {
@@ -26,7 +26,7 @@ export class SpareWatch {
   readonly #hasClients = new Map<string, boolean>()
   /** ids of the tasks whose packets have been counted since before they served */
   readonly #counted = new Set<string>()
-  /** ends the pause between two looks; set while they go on */
+  /** aborts the pause between two polls; set while polling */
   #pause: AbortController | undefined
   #isClosed = false
 

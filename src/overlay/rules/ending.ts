@@ -5,8 +5,9 @@
 import { leastSuspected, type OverlayEndpoint } from '../../api/data-plane.ts'
 
 /**
- * Each includes those before it. `balanced`: those through a virtual address, a published port or the proxy, whose clients another task
- * can serve at once. `incoming`: also those to the task's own address. `all`: also the task's own connections to others.
+ * Which connections to end; each level includes the previous ones. `balanced`: those through a virtual address, a published port or the
+ * proxy, whose clients another task can serve at once. `incoming`: also those to the task's own address. `all`: also the task's own
+ * connections to others.
  */
 const ENDINGS = ['none', 'balanced', 'incoming', 'all'] as const
 export type Ending = (typeof ENDINGS)[number]

@@ -6,8 +6,9 @@ import { groupBy } from '../../lib/collections/group-by.ts'
 import { GATEWAY_BRIDGE, GATEWAY_TUNNEL, GATEWAY_TUNNEL_ENCRYPTED } from '../records/data-plane-config.ts'
 
 /**
- * Marks a packet that came with a limit of 1. The kernel would drop it before the forward hook, so it gets its hop back in advance. Other
- * packets cannot, since a limit of 255 has no room. The bit is outside MARK_MASK, and is cleared before the packet leaves.
+ * Marks a packet that came with a limit of 1. The kernel would drop it before the forward hook, so it gets its hop back in advance. That
+ * does not work for all packets, since a limit of 255 would overflow. The bit is outside MARK_MASK, and is cleared before the packet
+ * leaves.
  */
 const LAST_HOP_MARK = 0x100_0000
 const GROUP_SIZE = 16

@@ -8,7 +8,7 @@ import { elementFragment, type Fragment, type SetElement } from './fragment.ts'
 export const HOST_MASQUERADED_COUNTER = 'masqueraded'
 /** Counter for dropped packets to protected ports and networks. */
 export const GUARDED_COUNTER = 'guarded'
-/** A set with one number, which each change of the table replaces. It tells the table from an older copy in a saved ruleset. */
+/** A set with one number, which changes with each change of the table. It distinguishes the table from an older copy in a saved ruleset. */
 export const STAMP_SET = 'stamp'
 
 /**

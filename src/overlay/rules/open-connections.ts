@@ -100,7 +100,7 @@ const TERMS_PER_CALL = 100
 /** A socket that has got its peer's FIN waits for nothing, and may have data that its program has not read yet. */
 const WAITING_STATES = ['established', 'fin-wait-1', 'fin-wait-2'].flatMap((state) => ['state', state])
 
-/** The calls of `ss` that close the matching sockets and list them. There is none without a term, since it would close all sockets. */
+/** The `ss` commands that close and list the matching sockets. Without terms there are none, since an empty filter would close all sockets. */
 export function closingCalls(terms: readonly string[]): readonly (readonly string[])[] {
   return Array.from({ length: Math.ceil(terms.length / TERMS_PER_CALL) }, (_, at) => [
     ...['ss', '--kill', '-H', '-n', '-t', ...WAITING_STATES],

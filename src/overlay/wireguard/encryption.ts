@@ -226,7 +226,7 @@ export class Encryption {
   async #reconcile(): Promise<readonly string[]> {
     if (this.#closed) return []
     if (!this.#driver && this.#needed) {
-      // The owner may have installed WireGuard since the last look.
+      // The administrator may have installed WireGuard since the last check.
       await this.open()
       this.#options.changed()
     }

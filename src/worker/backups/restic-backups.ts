@@ -202,7 +202,7 @@ export class ResticBackups extends ResticRepository implements NodeBackups {
     await (await this.#volumes.localCopies()).trim(keep)
   }
 
-  /** Only a snapshot whose files are too long for the disk is worth a look at its tags, which tell of holes and hard links. */
+  /** Reads the snapshot's tags, which account for holes and hard links, only if its apparent size does not fit on the disk. */
   async #placeOf(
     { repository, snapshotId, sizeBytes }: BackupCommandOf<'download-volume'>,
     room: Room,
@@ -243,7 +243,7 @@ export class ResticBackups extends ResticRepository implements NodeBackups {
         kind === 'copy'
           ? { directory: dirname(directory), names: [VOLUME_FOLDER] }
           : await this.#inPlace(directory, partsCopy),
-      // restic's own choice could be a snapshot that has missed a write through mmap, and has the file's present times all the same.
+      // restic's default parent could be a snapshot that missed an mmap write but has the file's current timestamps.
       parentId: kind === 'unproven' ? parentId : undefined,
       allowsGaps: isMarked,
       timeMs,
@@ -278,7 +278,7 @@ export class ResticBackups extends ResticRepository implements NodeBackups {
     }
   }
 
-  /** restic stores a folder under its own name, so it gets to see the tree under another one. */
+  /** restic stores a folder under its own name, so mount the tree under the name that the snapshot needs. */
   async #inPlace(from: string, copy: PartsCopy | undefined): Promise<NewSnapshot['source']> {
     const directory = await this.#volumes.ownFolder('in-place')
     const at = join(directory, VOLUME_FOLDER)

@@ -28,10 +28,10 @@ const ABSENT = '(does not exist|no such file or directory)'
 const REFUSED = String.raw`(\(40[13]\)|40[13] (Unauthorized|Forbidden)|access ?denied|permission denied|operation not permitted|read-only file system|signature we calculated|access key id|InvalidAccessKeyId|token (has expired|is expired|included in the request))`
 const UNTRUSTED = /x509:|host key verification failed/i
 
-/** Only the content of the repository causes these, whatever else went wrong. */
+/** These errors always mean damaged content in the repository, whatever else went wrong. */
 const WRONG_CONTENT =
   /ciphertext verification failed|Pack ID does not match|unexpected file size|not found in (the )?(repository|index)|^Unknown blob/
-/** A pack that ends too early. A broken connection reads the same once, but its next attempt names the network. */
+/** A truncated pack. A broken connection gives the same message once, but its retry reports a network error. */
 const SHORT_PACK = /^Load\(<data\/[^"]*(EOF|too short|\(416\)|range (is not|cannot be) satisf|InvalidRange)/i
 /** What `restic restore` says about a file that it cannot write in full. */
 export const IGNORED_FILE = /^ignoring error for \/.*: /
@@ -94,7 +94,7 @@ export function resticFailure(end: ResticEnd, access: RepositoryAccess): CodedEr
   const complaints = end.complaints.filter((line) => line.trim() !== '' && !line.startsWith('Load(<lock/'))
   // The name of a file must not pass for a message.
   const messages = complaints.filter((one) => !one.startsWith(UNREADABLE)).map((one) => one.replace(IGNORED_FILE, ': '))
-  // restic would have tried a short pack again, so silence after it is the store's.
+  // restic retries a truncated pack, so silence after that message means that the store does not answer.
   const [said, line] = causeIn(messages.filter((one) => end.stoppedFor !== 'silence' || !SHORT_PACK.test(one))) ?? []
   const byStop = end.stoppedFor && (end.stoppedFor === 'unreadable' ? 'SNAPSHOT_INCOMPLETE' : 'REPOSITORY_UNREACHABLE')
   const code = said ?? byStop ?? BY_EXIT_CODE[end.code ?? -1] ?? 'RESTIC_FAILED'
@@ -132,7 +132,7 @@ export function causeIn(lines: readonly string[]): readonly [RepositoryErrorCode
 
 /**
  * Whether the line announces a retry that is not worth waiting for. restic 0.18 would go on for 15 minutes.
- * @param passesDamage whether restic shall give a damaged file up by itself, and go on with the others
+ * @param passesDamage whether restic should skip a damaged file by itself, and continue with the others
  */
 export function isHopeless(line: string, timeoutMs: number, passesDamage = false): boolean {
   const [, minutes = '0', seconds = '0'] =

@@ -13,7 +13,7 @@ interface ListedKey {
 }
 
 export const NODES_OWNER = { userName: 'swarmd', hostName: 'nodes' } as const
-/** restic tries no more keys for a password. */
+/** restic tries a password on at most this many keys. */
 const MAX_KEYS = 20
 
 /** The id of the key that the session's password opens. */

@@ -55,7 +55,7 @@ export async function brokenSnapshots(session: ResticSession): Promise<readonly 
   return broken
 }
 
-/** `check` names trees, not snapshots. `stats` fails at the first missing data, so halving finds the snapshots. */
+/** `check` names trees, not snapshots. `stats` fails at the first missing data, so bisect to find the broken snapshots. */
 async function brokenAmong(session: ResticSession, ids: readonly string[]): Promise<readonly string[]> {
   if (ids.length === 0) return []
   if (ids.length <= IDS_AT_ONCE) {

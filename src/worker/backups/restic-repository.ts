@@ -176,7 +176,8 @@ export class ResticRepository {
       const known = new Set([snapshotId, ...(await cachedSnapshots(repository, given))])
       const output: string[] = []
       const end = await this.#run(given, { args, onLine: (line) => void output.push(line) }, signal)
-      // restic neither names the new snapshot, nor says by its exit code whether there is one. Its cache saves another start.
+      // restic does not print the new id, and its exit code does not say whether there is one. Reading its cache avoids a second restic
+      // run.
       const [added, other] = (await cachedSnapshots(repository, given)).filter((id) => !known.has(id))
       if (added && !other && output.includes('modified tags on 1 snapshots')) return added
       return this.#changedId(repository, given, { tags, timeMs }, end, signal)

@@ -32,7 +32,7 @@ export async function restoreReadable(
     return session.run({ ...restore, args: [...restore.args, ...excludes], passesDamage: true, onComplaint })
   }
   let end = await attempt([])
-  // restic writes no file at all if the index lacks data of one.
+  // restic restores no files at all if the index lacks data for any of them.
   const lost = lacksBlobs ? await filesWithoutData(session, snapshotId) : []
   if (lost.length > 0) end = await attempt(lost)
   const damage = damageIn(session, end)
@@ -45,7 +45,7 @@ export async function restoreReadable(
   for (const path of [...paths].sort().reverse()) await markDamaged(root, path)
 }
 
-/** A repair advises a partial restore, so this must not advise a plain repair in turn. */
+/** A repair suggests a partial restore, so this error must not suggest a plain repair in return. */
 function unreadable({ finding }: RepositoryDamage): Error {
   return repositoryError(
     'REPOSITORY_DAMAGED',

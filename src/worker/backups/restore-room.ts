@@ -1,5 +1,5 @@
-// Decides whether a disk has room for what restic writes. restic reserves the whole length of a file at once, which is faster than the watch
-// over the disk, so this must be known before a download. Pure.
+// Decides whether a disk has room for what restic writes. restic reserves the whole length of a file at once, before the disk monitor can
+// react, so this must be known before a download. Pure.
 
 import type { VolumeSubject } from '../../api/backups/snapshot-tags.ts'
 import { CodedError } from '../../lib/errors.ts'
@@ -19,7 +19,7 @@ export function placeOf(snapshot: Sizes, room: Room, keepsHoles: boolean): Place
   const needBytes = neededBytes(snapshot, keepsHoles)
   if (needBytes <= besideBytes) return 'beside'
   if (needBytes <= inPlaceBytes) return 'in place'
-  // Nobody knows the holes of such a snapshot, so it may fit.
+  // The size on disk is unknown, so the snapshot may fit if its files are sparse.
   if (keepsHoles && snapshot.diskBytes === undefined) return 'beside'
   throw new CodedError(
     'VOLUME_DISK_FULL',
@@ -27,7 +27,10 @@ export function placeOf(snapshot: Sizes, room: Room, keepsHoles: boolean): Place
   )
 }
 
-/** Data may be deleted for a restore only if its own snapshot could come back to that disk. @throws {CodedError} CONFLICT */
+/**
+ * A restore may delete the current data only if a snapshot of that data would fit on the disk again.
+ * @throws {CodedError} CONFLICT
+ */
 export function requireWayBack(present: Sizes, roomBytes: number, keepsHoles: boolean): void {
   if (neededBytes(present, keepsHoles) <= roomBytes) return
   throw new CodedError(

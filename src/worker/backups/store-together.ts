@@ -1,6 +1,6 @@
-// Stores directory trees as they were at one moment. A quiet tree is read in place, and a look afterwards proves that it has not changed.
-// Of a busy one, the busy parts or all files are copied while its writers are paused. What is not copied must stand still from before that
-// pause until it is read. A tree for which none of this works gets a marked snapshot.
+// Stores directory trees as they were at one moment. A quiet tree is read in place, and a scan afterwards verifies that it has not changed.
+// For a busy tree, the busy parts or all files are copied while its writers are paused. Files that are not copied must stay unchanged from
+// before that pause until they are read. If none of this works, the tree gets a marked snapshot.
 
 import type { FailedVolume, StoredSnapshot, StoredVolumes } from '../../api/backup-commands.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
@@ -17,8 +17,8 @@ export interface Reading {
   /** the monotonic time of the moment */
   readonly stillMs: number
   /**
-   * `copy`: the folder is a local copy. `unproven`: it is the tree itself, and the snapshot is marked until a look has proved it. `busy`: the
-   * tree is being written, and the snapshot stays marked.
+   * `copy`: the folder is a local copy. `unproven`: it is the tree itself, and the snapshot is marked until a scan has verified it. `busy`:
+   * the tree is being written, and the snapshot stays marked.
    */
   readonly kind: 'copy' | 'unproven' | 'busy'
   /** what has to be read in place of the tree's busy parts */
@@ -59,7 +59,7 @@ export interface TogetherOptions<T extends Tree> {
   readonly signal: AbortSignal
 }
 
-/** These failures concern one tree. Any other would hit the next tree too, or the leader repeats the command after it. */
+/** These failures affect only one tree. Any other failure would affect the next tree too, or makes the leader repeat the command. */
 const TREE_FAULTS: ReadonlySet<string> = new Set([
   'HOOK_FAILED',
   'VOLUME_MISSING',
@@ -79,9 +79,9 @@ const COPY_FAULTS: ReadonlySet<string> = new Set([
   'PROGRAM_MISSING',
 ])
 const WRITTEN = 'it was written while it was read'
-/** A copy of a whole tree compares all files during the pause. With more than these, that takes longer than a copy of the busy parts. */
+/** Copying a whole tree compares all files during the pause. Above this many files, copying only the busy parts is faster. */
 const MANY_FILES = 10_000
-/** All files of such a tree count as busy parts, so that no later write can spoil the moment of its companions. */
+/** A tree this small is copied entirely, so that no later write can make it inconsistent with the other trees. */
 const SMALL = { files: 500, diskBytes: 16 * 1024 ** 2 }
 
 export function storeTogether<T extends Tree>(
@@ -98,7 +98,7 @@ interface Seen {
 }
 
 interface Disturbance {
-  /** the marked snapshot of the read that was in vain */
+  /** the marked snapshot of the read during which the tree changed */
   readonly snapshot: StoredSnapshot | undefined
   readonly sinceMs: number
   /** whether only a copy of all files is left to try */
@@ -109,7 +109,7 @@ class Group<T extends Tree> {
   readonly #options: TogetherOptions<T>
   readonly #stored = new Map<T, StoredSnapshot>()
   readonly #failed = new Map<T, FailedVolume>()
-  /** the trees that were read in place in vain */
+  /** the trees that changed while they were read in place */
   readonly #disturbed = new Map<T, Disturbance>()
   /** whether that has happened in the present attempt */
   #isInVain = false
@@ -122,7 +122,7 @@ class Group<T extends Tree> {
 
   async store(trees: readonly T[]): Promise<StoredVolumes> {
     for (const tree of trees) await this.#alone(tree, () => tree.prepare())
-    // This ends, because a tree is disturbed at most twice.
+    // The loop terminates, because a tree is disturbed at most twice.
     do {
       this.#isInVain = false
       await this.#attempt(trees.filter((tree) => !this.#failed.has(tree)))
@@ -215,7 +215,7 @@ class Group<T extends Tree> {
     return obstacles
   }
 
-  /** Has `copy` call `work`. Returns why it could make no copy; undefined if it has. */
+  /** Runs `copy`, which calls `work`. Returns the error if no copy could be made; otherwise undefined. */
   async #copying(
     copy: (work: (moment: Moment) => Promise<void>) => Promise<void>,
     work: (moment: Moment) => Promise<void>,

@@ -22,10 +22,10 @@ interface Entry {
 }
 
 interface Source {
-  /** The names, sizes and times at the last look; undefined before the first one. */
+  /** The names, sizes and times at the last scan; undefined before the first one. */
   outline?: string
   changedMs: number
-  /** undefined until the first look has ended */
+  /** undefined until the first scan has ended */
   digest?: string
   watchers: FSWatcher[]
   look?: Promise<void> | undefined
@@ -112,7 +112,7 @@ function withdraw(source: Source): void {
   for (const watcher of source.watchers.splice(0)) watcher.close()
 }
 
-/** The source itself, and then all that lies in it; empty if that is too much. Links inside of it are not followed. */
+/** The source itself, followed by its contents; empty if they exceed the limits. Links inside it are not followed. */
 async function entriesOf(source: string): Promise<readonly Entry[]> {
   const paths = [await realpath(source)]
   const entries: Entry[] = []

@@ -160,7 +160,7 @@ export class DockerExecutor implements Executor {
   readonly #onPlugins = new Set<string>()
   /** Ids of tasks that are only on overlay networks. Their containers need no `#adaptToOtherNetworks` after their start. */
   readonly #withOneGateway = new Set<string>()
-  /** Ids of tasks whose container has failed with log options that name no driver. Their next one goes without. */
+  /** Ids of tasks whose container failed with log options that name no driver. Their next container omits these options. */
   readonly #withoutLogOptions = new Set<string>()
   /** the engine's settings, read again after each connection to the engine */
   #info: Promise<EngineInfo> | undefined
@@ -389,7 +389,7 @@ export class DockerExecutor implements Executor {
 
   async #triesLogOptions(task: Task, spec: ContainerSpec): Promise<boolean> {
     if (!hasLogOptionsWithoutDriver(task) || this.#withoutLogOptions.has(task.id)) return false
-    // There is no second container for a task whose steps fill an anonymous volume.
+    // If the steps fill an anonymous volume, a retry with a second container would lose that data.
     return replicaSteps(task.serviceLabels).length === 0 || !(await hasAnonymousVolume(this.#engine, spec))
   }
 

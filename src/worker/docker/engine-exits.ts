@@ -79,7 +79,7 @@ export class EngineExits {
     return parseTime(startedAt) > finishedMs && !(await this.#endedTasks()).includes(taskId)
   }
 
-  /** Whether the machine has started since then, or the engine without a container that survived. */
+  /** Whether the machine has rebooted since `time`, or the engine has restarted and no container survived. */
   async hasRestartedSince(time: string): Promise<boolean> {
     const bootMs = this.#clock.wallMs() - uptime() * 1_000
     return bootMs > parseTime(time) || parseTime(await this.#askStart()) > parseTime(time)

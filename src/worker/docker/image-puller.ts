@@ -64,7 +64,7 @@ export class ImagePuller {
     await this.#share(pull, signal)
   }
 
-  /** Call this when the image has been removed, so that no task shares a pull of it that has ended. */
+  /** Call this when the image has been removed, so that no task reuses a finished pull of it. */
   forget(image: string): void {
     for (const [key, { endedMs }] of this.#pulls)
       if (endedMs !== undefined && key.startsWith(`${image}\n`)) this.#pulls.delete(key)

@@ -1,5 +1,5 @@
-// Finds out why the engine has refused to start a container. `docker system prune` takes containers that have not started, and networks on
-// which none runs.
+// Finds out why the engine has refused to start a container. `docker system prune` removes containers that have not started, and networks
+// on which none runs.
 
 import { unlessGone } from './docker-over.ts'
 import type { EngineClient } from './engine-client.ts'

@@ -1,5 +1,5 @@
-// Tells a container that somebody has stopped from one that has crashed or was killed. The engine shows the difference only in an event,
-// and remembers only its last few hundred events.
+// Distinguishes a container that somebody has stopped from one that has crashed or was killed. The engine shows the difference only in an
+// event, and remembers only its last few hundred events.
 
 import { type Clock, parseTime } from '../../lib/time/clock.ts'
 import { type EngineClient, lines } from './engine-client.ts'

@@ -104,7 +104,7 @@ export function isIncomplete({ Config, State, NetworkSettings }: InspectedContai
   return State.Status === 'created' && Object.keys(NetworkSettings.Networks ?? {}).length < wanted
 }
 
-/** A container that is being removed shows only in its start time whether it has run. Its exit code is 0 even if it has not. */
+/** While a container is being removed, only its start time shows whether it has run. Its exit code is 0 even if it has not. */
 export function neverStarted({
   Status,
   StartedAt = '',

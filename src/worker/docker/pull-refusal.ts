@@ -9,8 +9,8 @@ const REGISTRY_ERROR =
 /** The engine has found the image unusable itself, so another node's copy would not help. */
 const UNUSABLE = /no match(?:ing manifest| for platform)|invalid reference/
 /**
- * A body that is no error of a registry. Older engines quote it. Newer ones make an error of the status, with the body as its message:
- * nothing, a page, or the name of the status.
+ * A response body that is not a registry error. Older engines quote it. Newer ones make an error of the status, with the body as its
+ * message: nothing, a page, or the name of the status.
  */
 const OTHER_BODY =
   /error parsing HTTP \d+ response body|<[a-zA-Z!?]|(?:unauthorized|denied): *(?:$|\{|(?:40[13] )?(?:Unauthorized|Forbidden)\s*$|.*\n$)/

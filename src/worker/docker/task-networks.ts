@@ -98,7 +98,7 @@ export interface NetworkNeeds {
   readonly isOnOpenOverlay?: boolean
   /** True for a task's container. It never changes its networks, so the data plane can be told about all of them in advance. */
   readonly isTask?: boolean
-  /** Compose needs the names of a project's networks on the way back, while ours still wait for their removal. */
+  /** If the user returns to Compose, it needs the names of the project's networks while ours are still waiting to be removed. */
   readonly mayBeOfProject?: boolean
   readonly publishesOnHost: boolean
   /** Host-mode ports. The data plane publishes them if the container is on the ingress network; otherwise a bridge of the engine does. */

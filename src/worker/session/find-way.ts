@@ -1,5 +1,5 @@
-// Looks for a way to the leader while a session's heartbeat is overdue. The worker cannot tell which way has broken, and has no time to try
-// one after another. So it dials the leader directly and through every other manager at once.
+// Looks for a path to the leader while a session's heartbeat is overdue. The worker cannot tell which path is broken, and has no time to
+// try them in turn. So it dials the leader directly and through every other manager at once.
 
 import { setMaxListeners } from 'node:events'
 import type { ManagerAddress } from '../../api/manager-address.ts'
@@ -15,13 +15,13 @@ export interface FindWayOptions {
   readonly leader: ManagerAddress
   /** may include the leader */
   readonly managers: readonly ManagerAddress[]
-  /** the least time from one attempt on a way to the next */
+  /** the minimum time between two attempts on one path */
   readonly everyMs: number
   /** Takes over the first connection that opens, and must abort the signal. */
   readonly onFound: (found: ManagerConnection) => void
 }
 
-/** Tries all ways until `signal` aborts. */
+/** Tries all paths until `signal` aborts. */
 export async function findWay(options: FindWayOptions, signal: AbortSignal): Promise<void> {
   const { dialer, clock, leader: manager, managers, everyMs, onFound } = options
   setMaxListeners(0, signal) // each way adds listeners

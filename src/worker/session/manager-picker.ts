@@ -50,7 +50,7 @@ export class ManagerPicker {
   #questions: ManagerAddress[] = []
   /** the manager that has accepted the last connection */
   #reached: ManagerAddress | undefined
-  /** The last attempt has waited this long for a machine that it did not reach. That cost no manager anything, so it counts as a pause. */
+  /** How long the last attempt waited for an unreachable machine. That put no load on a manager, so it counts toward the next pause. */
   #waitedMs = 0
   #attempts = 0
   #rounds = 0

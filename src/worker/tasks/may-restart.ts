@@ -30,7 +30,7 @@ export const HOLDS = {
 
 export type Hold = keyof typeof HOLDS
 
-/** What the task itself shows. The engine and the volumes know more, and are asked just before a restart. */
+/** Why the task must not restart, judged from the task alone. The engine and the volumes are checked just before a restart. */
 export function exclusionOf(task: Task, status: TaskStatus, sources: BindSourceStates = {}): Exclusion | undefined {
   if (task.jobIteration !== undefined || task.oneOff || task.standsFor || mayBeOneShot(task, status)) return 'job'
   if (isFenced(task)) return 'fenced'
@@ -43,7 +43,7 @@ export function exclusionOf(task: Task, status: TaskStatus, sources: BindSourceS
   return bindSources(task).some(({ path, holdsData }) => holdsData && isRemote(path)) ? 'shared' : undefined
 }
 
-/** Many servers have the restart condition `on-failure` too. They show themselves by a port or a health check. */
+/** Many servers have the restart condition `on-failure` too. A port or a health check identifies them. */
 function mayBeOneShot({ spec, endpoint, httpRole }: Task, { listeningPorts = [] }: TaskStatus): boolean {
   const [check = 'NONE'] = spec.ContainerSpec?.Healthcheck?.Test ?? []
   const hasPort = targetPorts(endpoint?.spec).length > 0 || listeningPorts.some((port) => !mayBeRandom(port))
@@ -58,7 +58,7 @@ export function policyAllows(task: Task, { restarts }: TaskStatus, hasFailed: bo
   const { count = 0, times = [] } = restarts ?? {}
   const isRecent = (time: string): boolean => windowMs === 0 || parseTime(time) > wallMs - windowMs
   const earlier = isRecent(task.meta.createdAt) ? (task.failures ?? 0) : 0
-  // Restarts whose times are no longer known count as long as the oldest known one does.
+  // Restarts whose times were dropped count for as long as the oldest recorded restart is within the window.
   const own = times.every(isRecent) ? count : times.filter(isRecent).length
   return earlier + own < maxAttempts
 }

@@ -203,7 +203,7 @@ export function failure(status: TaskStatus, error: string): Step & { kind: 'repo
 function whileReady(view: TaskView): Step {
   const hasTurn = compareTaskStates(view.desired, 'ready') > 0
   if (view.container === 'absent' && view.mayCreate) return hasTurn || !view.isDeferred ? create(view) : REST
-  // The leader takes a task that is starting for one that has a process.
+  // The leader assumes that a `starting` task has a process.
   const isHeldBack = view.mayBeReplaced && typeof view.container === 'object' && view.container.state === 'created'
   return hasTurn && view.container !== 'unknown' && !isHeldBack ? report('starting', 'starting') : REST
 }

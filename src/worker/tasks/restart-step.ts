@@ -39,7 +39,7 @@ export interface RestartView {
 }
 
 const REST: Step = { kind: 'rest' }
-/** No event tells that another container has left the task's volume. */
+/** The poll interval, because no event reports that another container has released the task's volume. */
 const WRITER_POLL_MS = 2_000
 const EXITED = 'the program has exited with 0'
 const OWNER_RESTARTS = 'the task whose network it shares has ended'
@@ -57,12 +57,12 @@ export function restartStep(view: TaskView, own: RestartView): Step | undefined 
   return container.state === 'exited' ? afterExit(view, own, container) : whileUp(view, container)
 }
 
-/** Whether the container's end is reported, but not yet as the task's end. */
+/** Whether the container's exit has been reported, while the task itself has not ended. */
 export function awaitsRestart({ restartPhase }: TaskStatus): boolean {
   return restartPhase === 'failed' || restartPhase === 'complete'
 }
 
-/** The task's restarts with the one that begins now. */
+/** The task's restarts, including the one that begins now. */
 export function withRestart(
   { restarts, error }: TaskStatus,
   { outOfMemory }: ObservedContainer,
@@ -120,7 +120,7 @@ function whileUp(view: TaskView, container: ObservedContainer): Step | undefined
   return { kind: 'report', state: 'running', message: 'started', error: '' }
 }
 
-/** What the engine or the volumes have said against any restart. */
+/** The reason, from the engine or the volumes, why the task must never restart. */
 export function refusalOf({ verdict }: Partial<Outage> = {}): Exclusion | undefined {
   return verdict === 'allowed' || verdict === 'stopped' || verdict === 'writer' ? undefined : verdict
 }

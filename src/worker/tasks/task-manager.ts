@@ -994,7 +994,7 @@ function lastSeen(entry: Entry): ObservedContainer | undefined {
   return entry.container === 'absent' ? undefined : entry.container
 }
 
-/** Without a restart, a container that somebody starts by hand stays ended for its task. */
+/** Unless a restart has begun, the task treats its container as ended even if a user starts it by hand. */
 function hasRestartBegun({ status }: Entry): boolean {
   return status.restarts !== undefined || status.restartPhase !== undefined
 }

@@ -36,7 +36,7 @@ const RECORD_BYTES = 8192
 /** One poll reads at most this many records of the kernel's log, in case the log is flooded. */
 const MAX_READS = 50_000
 const MAX_KILLS = 1_000
-/** A container is reported after its second kill in this time. One kill may just have ended it, which its task tells. */
+/** A container is reported after its second kill within this time. A single kill may have ended it, which its task reports anyway. */
 const REPEATED_KILLS_MS = 3_600_000
 /** The end of the path of a container's own cgroup, with the engine's driver cgroupfs or systemd. */
 const CONTAINER_CGROUP = /([0-9a-f]{64})(?:\.scope)?$/

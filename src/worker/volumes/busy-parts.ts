@@ -1,5 +1,5 @@
-// In a large tree, often only a log or a small database is being written. Only these parts are then copied during a pause, and mounted
-// over the tree for its reader. A look afterwards proves that the rest has not changed.
+// In a large tree, often only a log or a small database is being written. Only these parts are then copied during a pause, and mounted over
+// the tree for its reader. A scan afterwards verifies that the rest has not changed.
 
 import { createHash } from 'node:crypto'
 import { mkdir } from 'node:fs/promises'
@@ -123,9 +123,9 @@ async function changedPaths(directory: string, sinceMs: number, signal: AbortSig
 }
 
 interface Walked extends Pick<BusyParts, 'state' | 'diskBytes'> {
-  /** of all that is not copied */
+  /** the last change among the entries that are not copied */
   readonly lastChangeMs: number
-  /** how many files and folders are copied, and whether such a file has another name, from which the copy would part it */
+  /** the number of copied files and folders, and whether one has a hard link that the copy would break */
   readonly entries: number
   readonly hasLinks: boolean
 }

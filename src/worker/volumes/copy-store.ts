@@ -141,7 +141,7 @@ export class CopyStore {
     await syncDisk(directory)
   }
 
-  /** The copy before the newest one, if it has files and the newest has none. */
+  /** The second newest copy, if it has files and the newest has none. */
   async lastBeforeEmpty(id: string): Promise<{ readonly name: string; readonly files: string } | undefined> {
     const [newest, before] = await this.#generations(id)
     if (newest === undefined || before === undefined || !(await isEmpty(this.filesOf(id, newest)))) return undefined

@@ -71,7 +71,7 @@ export interface TreeSize {
   readonly fullBytes: number
 }
 
-/** @param onEntry gets a text for each file and folder, which any write to it changes, and its ctime */
+/** @param onEntry called for each file and folder with its ctime and a fingerprint that changes with every write */
 export async function measureTree(
   directory: string,
   signal: AbortSignal,

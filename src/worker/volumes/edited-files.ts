@@ -102,7 +102,7 @@ async function entryIn(directory: string, path: string): Promise<Stats | undefin
   return stats && isFileOrLink(stats) ? stats : undefined
 }
 
-/** What lies at each part of the path, as far as folders lead. */
+/** The stats of each component of the path, up to the first that is not a folder. */
 async function statsAlong(directory: string, path: string): Promise<readonly Stats[]> {
   const along: Stats[] = []
   let place = directory

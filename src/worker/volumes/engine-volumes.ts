@@ -270,7 +270,7 @@ export class EngineVolumes implements NodeVolumes {
       const name = `${last.name.slice(0, 220)}${EMPTIED_SUFFIX}`
       return this.#mutex.run('catalog', async () => {
         if (await this.#catalog.hasData(name)) return false
-        // A line of its own: as an ancestor of the volume, it would count as needless once that has files again.
+        // Start a new lineage: as an ancestor of the volume, this data would count as redundant once the volume has files again.
         const lineage = firstLineage(last.name, this.#options.random.id())
         await this.#catalog.install(name, lineage, last.files, { [KEPT_LABEL]: last.name }, name)
         return true

@@ -71,7 +71,8 @@ export class HostFolders {
   }
 
   /**
-   * Returns the folder's path behind symbolic links. Does nothing if the download is complete, and leaves nothing behind if it fails.
+   * Returns the folder's path with symbolic links resolved. Does nothing if the download is complete, and leaves nothing behind if it
+   * fails.
    * @param fill writes VOLUME_FOLDER into an empty directory
    * @throws {CodedError} VOLUME_DISK_FULL, CONFLICT
    */

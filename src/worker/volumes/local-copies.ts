@@ -57,7 +57,7 @@ const LONG_PASS_MS = 5_000
 const MAX_LIVE_PASSES = 3
 /** Local copies go when less of the disk is free than this share, and than these bytes. */
 const SHORT = { share: 0.15, maxBytes: 20 * 1024 ** 3 }
-/** They also go unless the free space is this many times their size, so that they never take what a service is about to need. */
+/** Copies are also deleted unless the free space is this many times their size, so that they leave room for services. */
 const FREE_PER_KEPT = 4
 
 export class LocalCopies {

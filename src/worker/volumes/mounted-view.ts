@@ -4,9 +4,9 @@
 export type Mount = readonly [from: string, at: string]
 
 export interface View {
-  /** These mounts come first. They are read-only, and from Linux 5.10 and util-linux 2.38 on, their links lead nowhere. */
+  /** These mounts come first. They are read-only, and from Linux 5.10 and util-linux 2.38 on, their symbolic links are not followed. */
   readonly sealed: readonly Mount[]
-  /** fails unless the links lead nowhere */
+  /** fails if the system cannot disable symbolic links */
   readonly isStrict: boolean
   /** A mount of something sealed is sealed too. */
   readonly mounts: readonly Mount[]

@@ -27,7 +27,7 @@ export class RemovedVolumes {
     this.#onChange()
   }
 
-  /** Call this when a task begins to write to the name. Without a stamp, its new volume would pass for the removed one. */
+  /** Call this when a task begins to write to a volume of this name. Without a stamp, the new volume would be mistaken for the removed one. */
   reused(name: string): void {
     const rest = this.#all.filter(({ Name, Stamp }) => Name !== name || Stamp !== '')
     if (rest.length === this.#all.length) return

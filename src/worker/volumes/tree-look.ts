@@ -1,4 +1,4 @@
-// Proves that nothing has written to a directory tree between two looks, so that a program can read it in between without a pause.
+// Verifies that nothing wrote to a directory tree between two scans, so that a program can read it in between without a pause.
 
 import { createHash } from 'node:crypto'
 import { realClock } from '../../lib/time/awake-clock.ts'
@@ -7,24 +7,24 @@ import { markTime } from './changed-files.ts'
 import { measureTree, type TreeSize } from './directories.ts'
 
 export interface TreeLook extends TreeSize {
-  /** Identifies the tree's state. undefined if the tree is being written, so that no later look could prove anything. */
+  /** Identifies the tree's state. undefined if the tree is being written, so that a later scan could verify nothing. */
   readonly state: string | undefined
   /** the wall time from which on every write has changed a ctime */
   readonly sinceMs: number
 }
 
-/** A tree counts as quiet this long after its last change. A large one is watched for longer, because more is lost if its read is in vain. */
+/** A tree counts as quiet this long after its last change. A large tree is watched for longer, because a wasted read costs more. */
 const QUIET_MS = { least: 1_000, perGib: 1_000, most: 60_000 }
 /** Some file systems keep times in whole seconds, so a further write may not change them. */
 const COARSE_TICK_MS = 1_000
 const LOOKS_WHILE_WAITING = 8
 
-/** Looks at a tree. If it has just changed, this waits until it has been quiet for a moment, or changes again. */
+/** Scans a tree. If it has just changed, this waits until it has been quiet for a moment, or changes again. */
 export async function lookAtTree(directory: string, clock: Clock, signal: AbortSignal): Promise<TreeLook> {
   let first: string | undefined
   let sinceMs: number | undefined
   for (;;) {
-    // A write through mmap changes a file's ctime only if the page was clean, so the flush comes before each look.
+    // A write through mmap changes a file's ctime only if the page was clean, so the flush comes before each scan.
     const flushedMs = await markTime(directory, clock)
     sinceMs ??= flushedMs
     const { state, lastChangeMs, ...size } = await walk(directory, clock, signal)
@@ -37,7 +37,7 @@ export async function lookAtTree(directory: string, clock: Clock, signal: AbortS
   }
 }
 
-/** Whether no file or folder of the tree has changed since the look. */
+/** Whether the tree is unchanged since the scan `look`. */
 export async function isAsSeen(directory: string, look: TreeLook, clock: Clock, signal: AbortSignal): Promise<boolean> {
   return look.state !== undefined && (await walk(directory, clock, signal)).state === look.state
 }

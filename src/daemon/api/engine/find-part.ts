@@ -12,7 +12,7 @@ export async function findPart(server: Server, term: string): Promise<NetworkPar
   return named ?? server.parts.find(term)
 }
 
-/** Whether the part only waits for its removal. Its name must then look free, or Compose would not create its own network. */
+/** Whether the part is only waiting to be removed. Its name must then appear free, or Compose would not create its own network. */
 export function isLeftover(server: Server, { isNodeLocal, clusterId }: NetworkPart): boolean {
   return !isNodeLocal && server.cluster.records()?.networks.has(clusterId) === false
 }

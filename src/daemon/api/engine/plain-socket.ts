@@ -56,7 +56,7 @@ interface ResumeOptions {
   readonly log: Log
 }
 
-/** After a reboot, the socket is missing until swarmd runs. This makes it, and starts the containers whose restart has failed meanwhile. */
+/** After a reboot, the socket is missing until swarmd runs. This creates it, and starts the containers that failed to restart without it. */
 export async function resumeSocketUsers(
   { engine, source, clock, log }: ResumeOptions,
   signal: AbortSignal,

@@ -160,7 +160,7 @@ async function createCluster(options: RecoverOptions, repository: KnownRepositor
   return failedImages
 }
 
-/** Later states must open with the password that opens the repository now, also if an earlier one has opened this state. */
+/** Later states must open with the repository's current password, even if this state needed an earlier one. */
 async function keysForPassword(
   { server, signal }: RecoverOptions,
   access: KnownRepository,

@@ -58,7 +58,7 @@ interface Identity {
 /** Each attempt may cost a second, and a stolen worker can store any number of snapshots. */
 const MAX_ATTEMPTS = 50
 const MAX_NAMED = 10
-/** how many states are asked for the earlier passwords */
+/** the maximum number of states to search for earlier passwords */
 const MAX_LATER_STATES = 5
 /** A snapshot's time is that of its state, plus the time that its node needed to receive it. */
 const MAX_DELAY_MS = 3_600_000

@@ -1,4 +1,4 @@
-// Tells which nodes have something at an absolute path, and how much. The first `up` of a project asks that, to start it where its data is.
+// Finds which nodes have data at an absolute path, and how much. A project's first `up` uses this to start where its data is.
 
 import { stat } from 'node:fs/promises'
 import { MAX_BIND_SOURCE_LENGTH } from '../../../../api/bind-sources.ts'
