@@ -48,7 +48,7 @@ import { type Change, type StoreEvent, type StoreView, type Transaction, updateT
 import { unchanged } from '../store/unchanged.ts'
 import { writtenPaths } from '../tasks/bind-data.ts'
 import { joinersOf, taskToJoin } from '../tasks/pods.ts'
-import { hasEnded, newest } from '../tasks/slots.ts'
+import { hasEnded, isLive, newest } from '../tasks/slots.ts'
 import { joinersFilter } from './joiner-needs.ts'
 import { readyToPlace } from './returning-nodes.ts'
 import type { NodeTest, VolumePlacement } from './volume-placement.ts'
@@ -272,19 +272,28 @@ class Pass {
   place(group: readonly Task[]): void {
     const first = group[0]!
     const unstored = group.filter(({ id }) => !this.#view.get('task', id))
-    this.#replaced = replacedTasks([...this.#view.tasksOfService(first.serviceId), ...unstored])
+    const tasks = [...this.#view.tasksOfService(first.serviceId), ...unstored]
     const forJoiners = (task: Task): readonly Filter[] => joinersFilter(this.#view, task, this.#volumes)
     const isInPod = networkOwnerName(first.serviceLabels) !== undefined || hasJoiners(this.#view, first)
     const avoidsEmpty = group.some((task) => filledSourcePreference(this.#view, task).length > 0)
     const hasBindData = avoidsEmpty || writtenPaths(first).length > 0 || sharedPaths(this.#view, first).length > 0
     const hasFormerNode = formerNodePreference(first).length > 0
     if (isInPod || hasBindData || hasFormerNode || this.#volumes.trackedMounts(this.#view, first).length > 0) {
-      // If a task is put off, so are the later replicas: they must spread around the first one, which has no choice.
-      for (const task of group)
-        if ((this.againAtMs ?? Infinity) > this.#nowMs + SHARED_NAME_MS)
-          this.#placeWithVolumes(task, [...filtersOfSlot(this.#view, task), ...forJoiners(task)])
+      const replacing = [...groupBy(tasks.filter(isLive), ({ slot }) => slot).values()]
+        .filter(({ length }) => length > 1)
+        .flat()
+      for (const task of group) {
+        // If a task is put off, so are the later replicas: they must spread around the first one, which has no choice.
+        if ((this.againAtMs ?? Infinity) <= this.#nowMs + SHARED_NAME_MS) return
+        // A later replica may have to stay where it is, so it counts there until its successor has a node.
+        this.#replaced = replacedTasks(
+          replacing.filter(({ id, nodeId }) => id === task.id || nodeId || this.proposed.has(id)),
+        )
+        this.#placeWithVolumes(task, [...filtersOfSlot(this.#view, task), ...forJoiners(task)])
+      }
       return
     }
+    this.#replaced = replacedTasks(tasks)
     const shared = filtersFor(first, this.#isEncrypted)
     const needsRoom = shared.some(({ dependsOnTasks }) => dependsOnTasks)
     const isSingle = (task: Task): boolean => nodesToRetry(task).length > 0 || (needsRoom && this.#hasOwnRoom(task))

@@ -211,7 +211,7 @@ function whileDrained(view: StoreView, group: VolumeGroup, context: ReconcileCon
     return showing(group, 'move', message, nowMs) ?? { kind: 'rest', untilMs: nowMs + RETRY_MS }
   }
   const untilMs = retryAtMs(group[0], 'move', RETRY_MS, nowMs)
-  if (untilMs > nowMs) return { kind: 'rest', untilMs }
+  if (untilMs > nowMs && !hasFailedForNode(view, group)) return { kind: 'rest', untilMs }
   const move = { id: random.id(), toNodeId: next.toNodeId, cause: 'drain', phase: 'copying' } as const
   return write([...withMove(next.volumes, move), ...siblingChecks(view, next.volumes)])
 }
@@ -366,6 +366,13 @@ function showing(
   }
   const changes = group.filter(differs).map((volume) => updated(volume, { problem }))
   return changes.length > 0 ? write(changes) : undefined
+}
+
+/** Whether the last move has failed because its target is out, or because a node was silent. The replica may be stopped already. */
+function hasFailedForNode(view: StoreView, group: VolumeGroup): boolean {
+  const { nodeId, at } = group[0].problem!
+  const hasReturned = (id: string): boolean => (view.get('node', id)?.readySince ?? '') > at
+  return [nodeId, group[0].nodeId].some(hasReturned) || targetObstacle(view, group, nodeId) !== ''
 }
 
 /** When `action` may be tried again after a failure. The delay applies to every target, because the source node may have been the cause. */

@@ -168,11 +168,15 @@ export function* targetsOf(
   const copyAge = (id: string): number => -(copies.find(({ nodeId }) => nodeId === id)?.generation ?? -1)
   const hasNamesake = (id: string): number => Number(namesOf(group).some((name) => view.volumeAt(id, name)))
   const load = (id: string): number => view.volumesOfNode(id).length + view.volumesCopiedTo(id).length
+  // A replica that is scaled away or given up has no task, but returns to its volume.
+  const services = group.flatMap(({ slots }) => slots.map(({ service }) => service))
+  const hasSibling = (id: string): number =>
+    Number(view.volumesOfNode(id).some(({ slots }) => slots.some(({ service }) => services.includes(service))))
   const ranked = rankNodes(view, {
     task: futureTasks(view, group)[0],
     coming: arrivingTasks(view, group),
     first: purpose === 'copy' ? [hasFailed, copyAge] : [hasFailed],
-    amongEquals: purpose === 'copy' ? [hasNamesake, load] : [copyAge, hasNamesake],
+    amongEquals: purpose === 'copy' ? [hasNamesake, load] : [copyAge, hasSibling, hasNamesake],
   })
   for (const { id } of ranked) if (!targetObstacle(view, group, id)) yield id
 }
