@@ -17,6 +17,6 @@ export function surplusVolumes(view: StoreView): readonly string[] {
     if (surplus.length === 0) return []
     const references = surplus.slice(0, MAX_NAMED).map((volume) => volumeReference(view, volume))
     const more = surplus.length > MAX_NAMED ? ', and `swarmctl status` names the others' : ''
-    return `No node is left for ${surplus.length} of the ${placed.length + volumes.length} volumes named ${name}. Join more machines; otherwise \`swarmctl volume rm --force ${references.join(' ')}\` ends the wait without that data${more}.`
+    return `No node is left for ${surplus.length} of the ${placed.length + volumes.length} volumes named ${name}. Let more machines join; otherwise \`swarmctl volume rm --force ${references.join(' ')}\` ends the wait without that data${more}.`
   })
 }
