@@ -41,12 +41,16 @@ export type Action =
   | { readonly kind: 'drain' | 'activate' | 'unlabel' | 'label'; readonly node: number }
   | { readonly kind: 'rebalance'; readonly withVolumes: boolean }
   | { readonly kind: 'move'; readonly service: number; readonly replica: number; readonly node: number }
+  /** `replica` counts the running containers node by node, and not by slot. */
   | { readonly kind: 'crash' | 'docker stop'; readonly service: number; readonly replica: number }
   | { readonly kind: 'cut' | 'split' | 'power off' | 'kill swarmd'; readonly node: number; readonly seconds: number }
   | { readonly kind: 'cut leader' | 'reboot leader'; readonly seconds: number }
   | { readonly kind: 'election' }
 
-/** A step waits only for its time, so it may overlap with what earlier steps have begun. */
+/**
+ * A step waits only for its time, so it may overlap with what earlier steps have begun. The API refuses it without a leader, or if the
+ * step before has changed the same object at the same instant, and nobody repeats it.
+ */
 export interface Step {
   readonly afterMs: number
   readonly action: Action
@@ -113,10 +117,11 @@ export function linesOf(given: Case): readonly string[] {
 
 export function textOf(given: Case, action: Action): string {
   const service = 'service' in action ? wrapped(servicesOf(given), action.service).name : ''
+  const isJob = given.services[0]?.program === 'job'
   const node = 'node' in action ? wrapped(nodesOf(given), action.node) : ''
   switch (action.kind) {
     case 'update':
-      return `update ${service} to a new ${action.program} version`
+      return `update ${service} to a new ${isJob ? 'job' : action.program} version`
     case 'rollback':
       return `roll ${service} back`
     case 'scale':

@@ -5,6 +5,7 @@ import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import t from 'tap'
+import { soakTest } from '../../support/soak.ts'
 import { BoundedClock } from './bounded-clock.ts'
 import { type Action, type Case, linesOf, type Shape } from './case.ts'
 import { LIMITS } from './limits.ts'
@@ -27,7 +28,7 @@ t.test('the cases of the fixed seeds pass', async (t) => {
   }
 })
 
-t.test('the cases that have once failed pass', async (t) => {
+soakTest('the cases that have once failed pass', async (t) => {
   for (const line of readFileSync(`${ROOT}test/sim/cases/past-failures.jsonl`, 'utf8').trim().split('\n'))
     t.same(await runCase(JSON.parse(line) as Case), undefined, line)
 })

@@ -10,6 +10,8 @@ import {
   dueReplicas,
   earlier,
   fillsNode,
+  isAlone,
+  isMigrating,
   isUpdating,
   nameOf,
   places,
@@ -33,6 +35,7 @@ export type Check = {
   | { readonly at: 'all times'; readonly breach: (service: Service, scene: Scene) => Breach }
 )
 
+const REPORT_MS = 1_000
 /** A node that has lost its session gets the leader's orders within this time. */
 export const NEWS_MS = 5_000
 /** A node is down after this time, and all others have heard of it. */
@@ -65,12 +68,14 @@ const DATA = {
     },
   },
 
-  /** With stop-first, a container starts only when the one before it has ended, or was cut off without a volume. */
+  /** With stop-first, a container starts only when the one before it has ended, or has no volume and was cut off or scaled away. */
   'one-writer': {
     at: 'start',
     marginMs: 0,
     breach: (one) => {
-      const other = beside(one).find(({ wasCutOff }) => !wasCutOff || has(one.service, 'volume'))
+      const other = beside(one).find(
+        (old) => has(one.service, 'volume') || !(old.wasCutOff || old.askedBy.has('scale')),
+      )
       return one.service.shape.order === 'stop-first' && other && `starts beside ${nameOf(other)}`
     },
   },
@@ -129,7 +134,7 @@ const REPORTS = {
     },
   },
 
-  /** An update pauses or rolls back only if its version has failed. So no migration is cut short. */
+  /** An update pauses or rolls back, and an undisturbed command fails, only if the version has failed. So no migration is cut short. */
   'failure-is-true': {
     at: 'failure',
     marginMs: 0,
@@ -199,6 +204,19 @@ const AVAILABILITY = {
     },
   },
 
+  /** A program gets no traffic before it listens, while another replica has answered all along. */
+  'traffic-waits': {
+    at: 'all times',
+    marginMs: REPORT_MS,
+    breach: (service) => {
+      const models = serving(service).filter(({ wasCutOff }) => !wasCutOff)
+      const isEarly = (one: Container): boolean =>
+        !one.hasAnswered && !one.wasCutOff && models.some(({ startMs }) => startMs + DETECTION_MS < one.startMs)
+      const early = service.clients.flatMap(({ targets }) => targets).find(isEarly)
+      return early && `sends clients to ${nameOf(early)}, which does not listen yet`
+    },
+  },
+
   /** No node sends new connections to a container that gets its stop signal. */
   'traffic-leaves-first': {
     at: 'stop',
@@ -213,10 +231,9 @@ const AVAILABILITY = {
     at: 'start',
     marginMs: 0,
     breach: ({ service, image, program }) => {
-      const hasWorked = (last: Container | undefined): boolean =>
-        last?.hasAnswered === true && !last.hasFailed && !last.answers
+      const hasWorked = (last: Container | undefined): boolean => last?.hasAnswered === true && !last.hasFailed
       const taken = service.containers.filter(
-        (one) => one.image === image && one.askedBy.size === 0 && hasWorked(earlier(one).at(-1)),
+        (one) => one.image === image && !isAsked(one) && hasWorked(earlier(one).at(-1)) && isAlone(one),
       )
       return isBad(program) && placeCount(taken) > service.shape.parallelism && `is one too many of ${list(taken)}`
     },
@@ -346,15 +363,11 @@ const RESTARTS = {
 export const CHECKS = { ...DATA, ...REPORTS, ...AVAILABILITY, ...RESTARTS } as const
 export type CheckName = keyof typeof CHECKS
 
-export function isMigrating(service: Service): boolean {
-  return running(service).some(({ program, answers }) => program === 'migrating' && !answers)
-}
-
 function isInDoubt(service: Service): boolean {
   return isBad(service.program) || isMigrating(service) || service.updateState.endsWith('paused')
 }
 
-/** How many replicas have a node, a version that works, their database, and restart attempts left. */
+/** How many replicas have a node that no successor fills, a version that works, their database, and restart attempts left. */
 function ableReplicas(service: Service, scene: Scene): number {
   if (service.program === 'job' || (has(service, 'database') && serving(scene.services[0]!).length === 0)) return 0
   const isDoubtful = isInDoubt(service)
@@ -366,7 +379,8 @@ function ableReplicas(service: Service, scene: Scene): number {
   const all = places(service)
   const untried = Math.max(0, wantedReplicas(service, scene) - all.length)
   const unable = all.filter((one) => isSpent(one) || (isDoubtful && !works(one))).length + (isDoubtful ? untried : 0)
-  return dueReplicas(service, scene) - unable
+  const heard = fillsNode(service) ? running(service).filter(({ machine }) => machine.isConnected) : []
+  return dueReplicas(service, scene) - unable - (heard.length - placeCount(heard))
 }
 
 function donePlaces({ containers, image }: Service): number {
@@ -375,13 +389,14 @@ function donePlaces({ containers, image }: Service): number {
 
 /** A joiner's turn is that of its pod. */
 function emptiesPlace(one: Container): boolean {
-  return one.hasServed && one.answers && !one.askedBy.has('pod') && !beside(one).some(({ answers }) => answers)
+  return one.hasServed && one.answers && !one.askedBy.has('pod') && isAlone(one)
 }
 
 /** Whether the cluster has stopped the place's last working container, and the successor has neither answered nor failed. */
 function isBeingReplaced(all: readonly Container[]): boolean {
   const last = all.findLast(({ hasAnswered, hasFailed }) => hasAnswered || hasFailed)
-  return last?.endedBy === 'cluster' && last.hasServed && !all.some(({ answers }) => answers)
+  const isOver = all.some(({ answers, service, place }) => answers || service.failedPulls.has(place))
+  return last?.endedBy === 'cluster' && last.hasServed && !isOver
 }
 
 function isAsked({ askedBy }: Container): boolean {

@@ -7,11 +7,11 @@ import { createService } from '../../../src/manager/control/services/services.ts
 import { BoundedClock } from './bounded-clock.ts'
 import { type Action, type Case, isBad, textOf } from './case.ts'
 import { CaseCluster } from './case-cluster.ts'
-import { type CheckName, isMigrating } from './checks.ts'
+import type { CheckName } from './checks.ts'
 import { Judge } from './judge.ts'
 import { perform } from './perform.ts'
 import { Programs } from './programs.ts'
-import type { Service } from './scene.ts'
+import { isMigrating, type Service } from './scene.ts'
 import { NETWORK, serviceSpec } from './service-spec.ts'
 import { TICK_MS, Watch } from './watch.ts'
 

@@ -135,6 +135,11 @@ export function beside(one: Container): readonly Container[] {
   return running(one.service).filter((other) => other !== one && other.place === one.place)
 }
 
+/** Whether no other container answers in its place. */
+export function isAlone(one: Container): boolean {
+  return !beside(one).some(({ answers }) => answers)
+}
+
 /** Whether the user allows the service on the machine. */
 export function allows(machine: Machine, service: Service): boolean {
   return !machine.isDrained && (machine.hasLabel || !has(service, 'constraint'))
@@ -144,8 +149,19 @@ export function isUpdating({ updateState }: Service): boolean {
   return updateState === 'updating' || updateState === 'rollback_started'
 }
 
+export function isMigrating(service: Service): boolean {
+  return running(service).some(({ program, answers }) => program === 'migrating' && !answers)
+}
+
 export function fillsNode(service: Service): boolean {
   return service.replicas === 'global' || has(service, 'host port', 'reservation')
+}
+
+/** Whether a command has nothing to wait for but quick starts: all nodes were always there and have room, and no update was given up. */
+export function isUndisturbed(service: Service, { machines }: Scene): boolean {
+  const hasRoom = !fillsNode(service) && !has(service, 'pod') && machines.every(({ wasAway }) => !wasAway)
+  const isSound = service.containers.every(({ hasFailed, program }) => !hasFailed && program !== 'migrating')
+  return hasRoom && isSound && service.failedPulls.size === 0
 }
 
 /** How many replicas the user has asked for. */

@@ -10,6 +10,8 @@ export const NODE_SIZE = { NanoCPUs: 3e9, MemoryBytes: 3e9 } as const
 /** the overlay over which clients reach a service that has no port in the routing mesh */
 export const NETWORK = 'net'
 
+/** All nodes meet all but the first for good. */
+const CONSTRAINTS = ['node.labels.fit==yes', 'node.role==worker', 'engine.labels.disk!=slow', 'node.ip!=192.0.2.0/24']
 const CHECK = { Healthcheck: { Test: ['CMD', 'check'] } } as const
 
 export function serviceSpec(service: NamedService, number: number): ServiceSpec {
@@ -36,7 +38,7 @@ export function serviceSpec(service: NamedService, number: number): ServiceSpec 
       ...(has(service, 'no port', 'host port') && { Networks: [{ Target: NETWORK }] }),
       ...(has(service, 'reservation') && { Resources: { Reservations } }),
       ...(has(service, 'restart limit') && { RestartPolicy: { MaxAttempts: MAX_ATTEMPTS } }),
-      ...(traits.includes('constraint') && { Placement: { Constraints: ['node.labels.fit==yes'] } }),
+      ...(traits.includes('constraint') && { Placement: { Constraints: CONSTRAINTS } }),
     },
     ...(shape.program !== 'job' && { UpdateConfig: { ...pace, FailureAction: onFailure }, RollbackConfig: pace }),
     ...(publishes && {

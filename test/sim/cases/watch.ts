@@ -13,6 +13,7 @@ import {
   beside,
   type Client,
   type Container,
+  isUndisturbed,
   isUpdating,
   type Machine,
   nameOf,
@@ -113,6 +114,7 @@ export class Watch {
       this.#commands.delete(service)
       this.#trace(`the command for ${service.name} has ${kind}`)
       if (kind === 'converged') this.#onMoment({ at: 'success', service })
+      else if (isUndisturbed(service, this.scene)) this.#onMoment({ at: 'failure', service })
     }
   }
 
