@@ -28,6 +28,11 @@ export function isUnproven({ hasNoModel, status }: Task): boolean {
   return hasNoModel === true && status.listeningPorts?.length === 0
 }
 
+/** Whether the task listens nowhere so far, although its predecessor did. */
+export function isYetToListen({ followsListener, status }: Task): boolean {
+  return followsListener === true && status.listeningPorts?.length === 0
+}
+
 /** Whether the port is in Linux's ephemeral range, so that the program may get a different port at its next start. */
 export function mayBeRandom(port: number): boolean {
   return port >= 32_768 && port <= 60_999

@@ -425,7 +425,7 @@ export interface Task extends Base {
   readonly attachments: readonly Attachment[]
   readonly genericResources: readonly GenericResource[]
   readonly jobIteration: number | undefined
-  /** The restart supervisor does not let the task start before this time (RFC 3339); empty: no delay. */
+  /** The orchestrator does not let the task start before this time (RFC 3339); empty: no delay. */
   readonly startAfter: string
   /**
    * How many previous tasks of the slot failed in a row, each within a minute after its start. The restart delay grows
@@ -467,6 +467,8 @@ export interface Task extends Base {
   readonly createdIndex?: number
   /** The task was created while the old task of its slot still ran, and starts only after that one has ended. */
   readonly followsPredecessor?: true
+  /** The turn that the slot has got for this task. An older leader ignores it, and stores none. */
+  readonly turn?: Turn
   /** When the old task was told to stop for this one (RFC 3339). This task's start-up timeouts count from then. */
   readonly turnAt?: string
   /** Why the task should leave, unless it is only outdated. An older leader ignores this, and replaces the task by its own rules. */
@@ -529,6 +531,9 @@ export interface TaskPlacement {
   readonly there: number
 }
 
+/** A turn lasts while its task starts. With `while-placed`, other slots go on as long as the task finds no node. */
+export type Turn = 'until-up' | 'while-placed'
+
 /** Why a task should leave, apart from an update. `detail` says it in words. */
 export type MoveReason = { readonly detail: string } & (
   | {
@@ -558,8 +563,8 @@ export interface TaskOrigin {
   /** id of the task that this task replaces */
   readonly predecessorId?: string
   /**
-   * id of the update to which this task belongs (`UpdateProgress.id`). During an update, the restart supervisor creates
-   * such tasks too.
+   * id of the update to which this task belongs (`UpdateProgress.id`). During an update, restarts create such
+   * tasks too.
    */
   readonly updateId?: string
   /** id of the rebalancing that created this task; the task replaces one on another node */

@@ -11,7 +11,7 @@ import { compareText } from '../../lib/text/compare-text.ts'
 import { countText } from '../../lib/text/count-text.ts'
 import { storedObject } from '../rbac/scoped-view.ts'
 import type { StoreView } from '../store/types.ts'
-import { hasEnded, isLive, isOlder, isRunning } from '../tasks/slots.ts'
+import { hasEnded, isLive, isRunning, newest } from '../tasks/slots.ts'
 import { nodeName } from '../volumes/volume-texts.ts'
 
 export interface WhyOptions {
@@ -161,8 +161,8 @@ export function placementText(view: StoreView, task: Task): string {
 
 export function successorOf(view: StoreView, task: Task): Task | undefined {
   const slot = task.slot > 0 ? view.tasksOfSlot(task.serviceId, task.slot) : view.tasksOfNode(task.nodeId)
-  const after = slot.filter((one) => one.origin?.predecessorId === task.id)
-  return after.toSorted((a, b) => (isOlder(a, b) ? -1 : 1))[0]
+  // Earlier ones belong to updates that have failed.
+  return newest(slot.filter((one) => one.origin?.predecessorId === task.id))
 }
 
 export function whyStopped(view: StoreView, task: Task): string {

@@ -1,94 +1,120 @@
-// One budget for all voluntary stops of a service: as many slots as its update parallelism may be without their replica at a time.
+// One budget for all voluntary stops of a service: at most as many slots as its update parallelism have a turn at a time.
 
-import { serves } from '../../api/convergence/slot-task.ts'
 import { isClosed, isUnproven, LISTEN_MAX_MS } from '../../api/listening.ts'
-import { isUnknown } from '../../api/object-facts.ts'
 import type { Task, Volume } from '../../api/objects.ts'
 import { TIMES } from '../../api/times.ts'
-import { parseTime } from '../../lib/time/clock.ts'
-import { ageMs, endOfWait } from '../loop/waits.ts'
-import { currentUpdateSettings, isGlobal, isRollingBack } from '../tasks/service-settings.ts'
-import { hasEnded, isLive, isRunning, isStarting, mayRun, type Slot, slotsOf } from '../tasks/slots.ts'
-import { isPaused } from '../tasks/update-run.ts'
-import { hasNoNode, isStoppedForUpdate } from './handover.ts'
-import type { Reason } from './reasons.ts'
+import { isGlobal, isRollingBack } from '../tasks/service-settings.ts'
+import { isInvalidNode, isLive, type Slot, slotsOf } from '../tasks/slots.ts'
+import { isStoppedForUpdate } from './handover.ts'
+import { needsRestart } from './restart.ts'
 import type { ServicePlan } from './service-plan.ts'
-import type { PhasedSlot } from './slot-phase.ts'
+import { isUpdate, recordOf, type SlotRecord } from './slot-record.ts'
+import { stateOf } from './task-state.ts'
 import { isAbandoned, isInDelay, isOfUpdate } from './update-outcome.ts'
 
-/** Whom a slot keeps from a turn. A move waits only until its deadline. An update has none, so only few missing replicas may hold it. */
-const HOLDS = {
-  /** The slot is being replaced. */
-  turn: { update: true, move: true },
+/** `member` stands for an update that would stop a replica which is up, and which may be needed for a quorum. */
+type Asker = 'update' | 'member' | 'move'
+
+/** For whom a slot uses up a turn. A move waits only until its deadline. An update has none, so few missing replicas may hold it. */
+const COSTS = {
+  none: [],
+  turn: ['update', 'member', 'move'],
   /** The update's new task has no node. The next one may find none either. */
-  unplaced: { update: true, move: false },
-  /** The replica is down, and may return by itself. An update replaces it first, or is held by its failures. */
-  down: { update: false, move: true },
-  /** The replica has data of its own on a silent node, or data that may soon be usable. The others may need it for a quorum. */
-  'lost-member': { update: true, move: true },
-  /** It has such data, and waits for something that only the user can change. */
-  'stranded-member': { update: true, move: false },
-} as const
+  unplaced: ['update', 'member'],
+  /** The replica may return by itself. */
+  down: ['move'],
+  /** The replica has data of its own that may soon be usable, or it is outdated and starting, so that its turn costs least. */
+  awaited: ['member', 'move'],
+  /** It has data of its own, and waits for something that only the user can change. */
+  stranded: ['member'],
+} as const satisfies Record<string, readonly Asker[]>
 
-/** After a change in a slot, the scheduler and the volumes' loop need a few passes to find what its task really waits for. */
-const SETTLE_MS = 2_000
-
-type Cost = keyof typeof HOLDS
-type Asker = keyof (typeof HOLDS)[Cost]
+type Cost = keyof typeof COSTS
 
 export class Budget {
-  readonly parallelism: number
-  readonly #costs = new Map<Slot, Cost>()
-  readonly #members = new Set<Slot>()
-  readonly #taken = { update: 0, move: 0 }
-  readonly #waitsForMembers: boolean
+  readonly #plan: ServicePlan
+  readonly #used = { update: new Set<Slot>(), member: new Set<Slot>(), move: new Set<Slot>() }
 
-  constructor(plan: ServicePlan, slots: readonly PhasedSlot[]) {
-    const { parallelism, failureAction } = currentUpdateSettings(plan.service)
-    this.parallelism = parallelism
-    this.#waitsForMembers = !isRollingBack(plan.service) && failureAction !== 'continue'
-    const listens = (task: Task): boolean =>
-      (isLive(task) || isUnknown(task)) && Boolean(task.status.listeningPorts?.length)
-    const isServer = slots.some(({ tasks }) => tasks.some(listens))
-    for (const slot of slots) this.#book(slot, costOf(plan, slot, isServer))
+  constructor(plan: ServicePlan, slots: readonly SlotRecord[]) {
+    this.#plan = plan
+    if (!slots.some(({ reason }) => reason) && !plan.isUpdating) return
+    for (const slot of slots) this.take(slot, costOf(plan, slot))
     for (const slot of interruptedSlots(plan)) this.take(slot)
   }
 
-  /** A slot never waits for itself, and one that serves nobody adds nothing to a quorum. */
-  hasTurn(slot: Slot, { kind }: Reason, reserved = 0): boolean {
-    const asker = kind === 'update' ? 'update' : 'move'
-    const ignored = new Set([slot, ...(slot.live.some(serves) ? [] : this.members)])
-    const freed = [...ignored].reduce((sum, one) => sum + this.#weight(this.#costs.get(one), asker), 0)
-    return this.#taken[asker] - freed + reserved < this.parallelism
+  /** A slot never waits for itself. */
+  hasTurn(slot: SlotRecord, reserved = 0): boolean {
+    const used = this.#used[this.#askerOf(slot)]
+    return used.size - Number(used.has(slot)) + reserved < this.#plan.settings.parallelism
   }
 
-  take(slot: Slot): void {
-    this.#book(slot, 'turn')
+  take(slot: Slot, cost: Cost = 'turn'): void {
+    for (const asker of COSTS[cost]) this.#used[asker].add(slot)
   }
 
-  /** Whether some slot is being replaced, so that the update has no other wait to tell of. */
+  /** Whether some slot is being replaced. */
   get isInUse(): boolean {
-    return [...this.#costs.values()].some((cost) => !isMember(cost) && HOLDS[cost].update)
+    return this.#used.update.size > 0
   }
 
-  /** The missing replicas that hold an update. */
-  get members(): readonly Slot[] {
-    return this.#waitsForMembers ? [...this.#members] : []
+  /** Whether the replica holds the update only because it has data of its own. */
+  isMissingMember(slot: Slot): boolean {
+    return this.#used.member.has(slot) && !this.#used.update.has(slot)
   }
 
-  #book(slot: Slot, cost: Cost | undefined): void {
-    if (!cost) return
-    for (const asker of ['update', 'move'] as const)
-      this.#taken[asker] += this.#weight(cost, asker) - this.#weight(this.#costs.get(slot), asker)
-    this.#costs.set(slot, cost)
-    if (isMember(cost)) this.#members.add(slot)
-    else this.#members.delete(slot)
+  #askerOf(slot: SlotRecord): Asker {
+    const { service, settings } = this.#plan
+    if (!isUpdate(slot)) return 'move'
+    return slot.state === 'up' && !isRollingBack(service) && settings.failureAction !== 'continue' ? 'member' : 'update'
   }
+}
 
-  #weight(cost: Cost | undefined, asker: Asker): number {
-    if (!cost || (asker === 'update' && isMember(cost) && !this.#waitsForMembers)) return 0
-    return Number(HOLDS[cost][asker])
-  }
+/** The tasks of one move of volumes stop together, so the first one waits until the others' services have a turn too. */
+export function havePartnersTurn(plan: ServicePlan, { task }: SlotRecord): boolean {
+  return plan.partnersOf(task).every(([other, partner]) => {
+    const slots = slotsOf(other.storedTasks(), false)
+      .filter(({ live }) => live.length > 0)
+      .map((slot) => recordOf(other, slot))
+    const own = slots.find((slot) => slot.task === partner)
+    return own?.state !== 'up' || new Budget(other, slots).hasTurn(own)
+  })
+}
+
+function costOf(plan: ServicePlan, slot: SlotRecord): Cost {
+  const { task, next, turn } = slot
+  // A restart decides anew whether the slot has a turn, and the next pass sees that.
+  if (needsRestart(plan, next) || isInDelay(plan, slot) || plan.isOutdatedMigration(task)) return 'turn'
+  if (!isLive(next) || isAbandoned(plan, next)) return 'none'
+  const state = stateOf(plan, next)
+  if (state === 'unplaced') return costOfUnplaced(plan, slot)
+  if (turn && (state === 'starting' || mayListenSoon(plan, next))) return 'turn'
+  // The old task serves on, so a successor that keeps failing need not hold the other slots. An outdated one passes its turn on.
+  if (next !== task) return state === 'unready' || plan.changesVersion(next) ? 'turn' : 'none'
+  const isMember = plan.dataOf(task).length > 0
+  if ((isMember && !plan.isHeard(task.nodeId)) || (state === 'starting' && isUpdate(slot))) return 'awaited'
+  if (state === 'up' && !isClosed(task)) return 'none'
+  // The failures of a paused update say nothing about a replica that moves with the old version.
+  return plan.isPaused && !plan.isDirty(task) && task.failures && !isMember ? 'none' : 'down'
+}
+
+function costOfUnplaced(plan: ServicePlan, { task, next, turn }: SlotRecord): Cost {
+  const data = next === task ? plan.dataOf(task) : []
+  const waitsFor = next.status.wait?.For
+  if (!turn && data.length === 0) return 'none'
+  if (waitsFor === 'volume-move') return 'turn'
+  // A drain moves a volume unless its `problem` says that no node can take it, and repeats a move that has failed.
+  const willMove = ({ nodeId, problem }: Volume): boolean =>
+    problem?.action === 'move' ? problem.nodeId !== '' : waitsFor === 'volume' && isInvalidNode(plan.node(nodeId))
+  if (data.some((volume) => !plan.isHeard(volume.nodeId) || willMove(volume))) return 'awaited'
+  if (plan.room.fits(next)) return 'turn'
+  if (data.length > 0 && waitsFor === 'volume') return 'stranded'
+  return turn === 'until-up' && isOfUpdate(plan, next) ? 'unplaced' : 'none'
+}
+
+/** A task counts as running at once if the other replicas were silent at its start. Its turn lasts until it listens all the same. */
+function mayListenSoon(plan: ServicePlan, task: Task): boolean {
+  const { turnAt, followsListener } = task
+  return followsListener === true && isUnproven(task) && plan.isWithin(turnAt ?? task.meta.createdAt, LISTEN_MAX_MS)
 }
 
 /**
@@ -97,94 +123,9 @@ export class Budget {
  */
 function interruptedSlots(plan: ServicePlan): readonly Slot[] {
   if (!isGlobal(plan.service.spec) || plan.startsFirst || !plan.keepsUnknownTasks) return []
-  const keepsTurn = (task: Task): boolean => {
-    if (!isStoppedForUpdate(plan, task)) return false
-    const endMs = endOfWait(parseTime(task.meta.updatedAt), TIMES.oneCutMs, plan.nowMs)
-    if (endMs > plan.nowMs) plan.requeueAt(endMs)
-    return endMs > plan.nowMs
-  }
+  const keepsTurn = (task: Task): boolean =>
+    isStoppedForUpdate(plan, task) && plan.isWithin(task.meta.updatedAt, TIMES.oneCutMs)
   return slotsOf(plan.storedTasks(), true).filter(
-    ({ live, tasks }) => live.every((task) => plan.stops(task) && plan.hasLostNode(task)) && tasks.some(keepsTurn),
+    ({ live, tasks }) => live.every((task) => plan.hasLostNode(task)) && tasks.some(keepsTurn),
   )
-}
-
-function isMember(cost: Cost): boolean {
-  return cost === 'lost-member' || cost === 'stranded-member'
-}
-
-/** @param isServer whether some replica of the service listens on a port */
-function costOf(plan: ServicePlan, slot: PhasedSlot, isServer: boolean): Cost | undefined {
-  const { phase } = slot
-  if (phase.kind === 'busy' || isInDelay(plan, slot)) return 'turn'
-  if (phase.kind === 'overlapping') return costOfOverlap(plan, phase.task, phase.successor)
-  const { task } = phase
-  if (!isLive(task)) return undefined
-  if (isServer && phase.kind === 'steady' && mayListenSoon(plan, task)) return 'turn'
-  if (hasNoNode(task)) return costOfUnplaced(plan, slot, task)
-  if (task.nodeId !== '' && !plan.isHeard(task.nodeId) && plan.dataOf(task).length > 0) return 'lost-member'
-  if (serves(task) && !isClosed(task)) return undefined
-  if (phase.kind === 'missing' && isStarting(task) && hasTakenTurn(plan, task)) return 'turn'
-  // The failures of a paused update say nothing about a replica that moves with the old version. But it may be needed for a quorum.
-  const isBroken = isPaused(plan.service.updateStatus?.State) && !plan.isDirty(task) && Boolean(task.failures)
-  if (isBroken) return plan.dataOf(task).length > 0 ? 'down' : undefined
-  return hasEnded(task) && task.origin?.kind !== 'restart' ? undefined : 'down'
-}
-
-/**
- * A new task normally counts as starting until it listens like the other replicas. If they were silent at its start, it counts as running
- * at once. It gets the same time to listen, so that the next replica does not stop too early.
- */
-function mayListenSoon(plan: ServicePlan, task: Task): boolean {
-  if (!task.turnAt || !isUnproven(task)) return false
-  const endMs = endOfWait(parseTime(task.turnAt), LISTEN_MAX_MS, plan.nowMs)
-  if (endMs > plan.nowMs) plan.requeueAt(endMs)
-  return endMs > plan.nowMs
-}
-
-function hasTakenTurn(plan: ServicePlan, task: Task): boolean {
-  const isPlanned = task.turnAt !== undefined || task.origin?.kind === 'update' || isOfUpdate(plan, task)
-  return isPlanned && !isAbandoned(plan, task)
-}
-
-/** Only the first attempt takes a turn. The old task serves on, so a successor that keeps failing need not hold the other slots. */
-function costOfOverlap(plan: ServicePlan, old: Task, successor: Task): Cost | undefined {
-  if (isRunning(successor)) return serves(successor) ? undefined : 'turn'
-  if (!isStarting(successor) || isAbandoned(plan, successor)) return undefined
-  if (hasNoNode(successor)) return isOfUpdate(plan, successor) ? 'unplaced' : undefined
-  return hasTakenTurn(plan, successor) || successor.origin?.predecessorId === old.id ? 'turn' : undefined
-}
-
-function costOfUnplaced(plan: ServicePlan, { tasks }: Slot, task: Task): Cost | undefined {
-  const awaitsRoom = task.turnAt !== undefined && tasks.some((one) => mayRun(one) && plan.isHeard(one.nodeId))
-  if (awaitsRoom || task.status.wait?.For === 'volume-move') return 'turn'
-  const data = plan.dataOf(task)
-  const isAway = ({ nodeId, problem }: Volume): boolean =>
-    !plan.isHeard(nodeId) || (problem?.action === 'move' && problem.nodeId !== '')
-  if (data.some(isAway)) return 'lost-member'
-  const isNew = ({ meta }: Task): boolean => ageMs(parseTime(meta.updatedAt), plan.nowMs) < SETTLE_MS
-  if (data.length > 0 && tasks.some((one) => isNew(one) || isUnknown(one))) return 'lost-member'
-  if (data.length > 0 && task.status.wait?.For === 'volume') return 'stranded-member'
-  return isOfUpdate(plan, task) && !isAbandoned(plan, task) && hasEmptied(plan, tasks, task) ? 'unplaced' : undefined
-}
-
-/**
- * Whether the update has stopped a replica for this task, or for one whose node went down before it ran. Only such a node may return: one
- * that is drained or has lost a label will not.
- */
-function hasEmptied(plan: ServicePlan, tasks: readonly Task[], { origin, turnAt }: Task): boolean {
-  const before = tasks.find(({ id }) => id === origin?.predecessorId)
-  if (origin?.kind !== 'update')
-    return (
-      before !== undefined &&
-      !before.leaving &&
-      plan.node(before.nodeId)?.spec.Availability === 'active' &&
-      origin?.isAfterLostNode === true &&
-      isOfUpdate(plan, before) &&
-      hasEmptied(plan, tasks, before)
-    )
-  // An older leader does not note whether it has stopped a task for this one.
-  const hasStopped = turnAt !== undefined || !plan.preparesFirst
-  // Nothing is lost if the task before it had to go anyway, or had no node either.
-  const hadToGo = before?.leaving || before?.nodeId === ''
-  return hasStopped && !hadToGo
 }

@@ -6,29 +6,19 @@ import type { Task } from '../../api/objects.ts'
 import { compareTaskStates } from '../../api/spec.ts'
 import { formatTime } from '../../lib/time/clock.ts'
 import { constraintsOf, nodeMeets } from '../tasks/constraint.ts'
-import { standingTasks } from '../tasks/restart-policy.ts'
-import {
-  hasEnded,
-  isInvalidNode,
-  isRunning,
-  mayRun,
-  newest,
-  type Slot,
-  type StandingSlot,
-  slotsOf,
-} from '../tasks/slots.ts'
+import { hasEnded, isInvalidNode, isRunning, newest, type Slot, slotsOf } from '../tasks/slots.ts'
 import { awaitsTurn, dismiss, isStoppedForUpdate } from './handover.ts'
-import { lastHolder } from './kept-version.ts'
-import { startWhenDue, superviseSlot } from './restart-supervisor.ts'
+import { lastTaskOf } from './kept-version.ts'
+import { reconcileSlots } from './reconciler.ts'
 import type { ServicePlan } from './service-plan.ts'
-import { stepSlots } from './update.ts'
+import { firstState, startWhenDue } from './start.ts'
 import { evaluateUpdate } from './update-failures.ts'
 
 export function reconcileGlobal(plan: ServicePlan, tasks: readonly Task[]): void {
   if (evaluateUpdate(plan, tasks) === 'stop') return
   const slots = new Map(slotsOf(tasks, true).map((slot) => [slot.nodeId, slot]))
   const constraints = constraintsOf(plan.service.spec.TaskTemplate?.Placement?.Constraints)
-  const standing: StandingSlot[] = []
+  const occupied: Slot[] = []
   let wanted = 0
   for (const node of plan.nodes()) {
     if (plan.isFull) return
@@ -38,27 +28,22 @@ export function reconcileGlobal(plan: ServicePlan, tasks: readonly Task[]): void
     else if (node.spec.Availability === 'pause') settlePaused(plan, slot)
     else {
       wanted++
-      const occupied = slot && occupiedSlot(plan, slot)
-      if (occupied) standing.push(occupied)
-      else if (!plan.isFull && !slot?.tasks.some(isUnknown)) {
-        const origin = { kind: 'node' } as const
-        // After a short drain, the last task may still be stopping.
-        const desiredState = !plan.startsFirst && slot?.tasks.some(mayRun) ? 'ready' : 'running'
-        const turn = slot?.tasks.some((task) => isStoppedForUpdate(plan, task)) && { turnAt: formatTime(plan.nowMs) }
-        plan.add(plan.create({ slot: 0, nodeId: node.id, desiredState, origin, ...turn }, lastHolder(slot?.tasks)))
-      }
+      if (slot && plan.currentTasks(slot).length > 0) occupied.push(slot)
+      else fill(plan, node.id, slot?.tasks)
     }
   }
   // The slots that are left belong to nodes that no longer exist. All their tasks are removed, even those that have
   // ended.
   for (const slot of slots.values()) stopAll(plan, slot, 'remove')
-  stepSlots(plan, standing, wanted)
+  reconcileSlots(plan, occupied, wanted)
 }
 
-function occupiedSlot(plan: ServicePlan, slot: Slot): StandingSlot | undefined {
-  const busy = superviseSlot(plan, slot)
-  const standing = standingTasks(plan.service, slot)
-  return busy || standing.length > 0 ? { ...slot, standing, busy } : undefined
+function fill(plan: ServicePlan, nodeId: string, history: readonly Task[] = []): void {
+  if (history.some(isUnknown)) return
+  const desiredState = firstState(plan, history)
+  const hadTurn = history.some((task) => isStoppedForUpdate(plan, task))
+  const turn = hadTurn && ({ turn: 'while-placed', turnAt: formatTime(plan.nowMs) } as const)
+  plan.add(plan.create({ slot: 0, nodeId, desiredState, origin: { kind: 'node' }, ...turn }, lastTaskOf(history)))
 }
 
 function stopAll(plan: ServicePlan, slot: Slot | undefined, desiredState: 'shutdown' | 'remove'): void {

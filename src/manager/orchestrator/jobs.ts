@@ -22,11 +22,12 @@ import {
   type Slot,
   slotsOf,
 } from '../tasks/slots.ts'
-import { superviseSlot } from './restart-supervisor.ts'
+import { needsRestart, restart } from './restart.ts'
 import type { ServicePlan } from './service-plan.ts'
+import { startWhenDue } from './start.ts'
 
 /** Returns the tasks of the current iteration, and stops all others except a migration. Tasks of recent runs are kept for their logs. */
-function currentTasks(plan: ServicePlan, tasks: readonly Task[]): readonly Task[] {
+function tasksOfRun(plan: ServicePlan, tasks: readonly Task[]): readonly Task[] {
   const iteration = plan.service.jobStatus?.iteration ?? 0
   const kept = keptIterations(plan.service)
   const current: Task[] = []
@@ -57,7 +58,7 @@ function awaitsEarlierRun(plan: ServicePlan, tasks: readonly Task[]): boolean {
  */
 export function reconcileIdleJob(plan: ServicePlan, tasks: readonly Task[]): void {
   const isOver = currentRun(plan.service)?.outcome !== undefined
-  for (const task of currentTasks(plan, tasks).filter(isLive)) {
+  for (const task of tasksOfRun(plan, tasks).filter(isLive)) {
     const mayFinish =
       !isOver &&
       compareTaskStates(task.status.state, 'starting') >= 0 &&
@@ -67,20 +68,27 @@ export function reconcileIdleJob(plan: ServicePlan, tasks: readonly Task[]): voi
   }
 }
 
+/** A job serves nobody, so its tasks take no turns. */
+function superviseSlot(plan: ServicePlan, slot: Slot): void {
+  const task = slot.live.find(({ status }) => status.state !== 'complete')
+  if (task && needsRestart(plan, task)) restart(plan, slot, task)
+  else if (task?.desiredState === 'ready') startWhenDue(plan, slot, task)
+}
+
 export function reconcileReplicatedJob(plan: ServicePlan, tasks: readonly Task[]): void {
   const { maxConcurrent, totalCompletions } = jobSize(plan.service.spec)
   const used = new Set<number>()
   let completed = 0
   let active = 0
   let starting = 0
-  for (const slot of slotsOf(currentTasks(plan, tasks), false)) {
+  for (const slot of slotsOf(tasksOfRun(plan, tasks), false)) {
     if (plan.isFull) return
     // A slot counts as used even if its task has completed or has failed for good, so that it gets no other task in this iteration.
     used.add(slot.slot)
-    const changed = superviseSlot(plan, slot)
+    superviseSlot(plan, slot)
     if (slot.live.some(isStarting)) starting++
     if (slot.tasks.some((task) => task.status.state === 'complete')) completed++
-    else if (changed || slot.live.length > 0) active++
+    else if (slot.live.length > 0) active++
   }
   if (awaitsEarlierRun(plan, tasks)) return
   const open = totalCompletions - used.size
@@ -94,7 +102,7 @@ export function reconcileReplicatedJob(plan: ServicePlan, tasks: readonly Task[]
 }
 
 export function reconcileGlobalJob(plan: ServicePlan, tasks: readonly Task[]): void {
-  const slots = new Map(slotsOf(currentTasks(plan, tasks), true).map((slot) => [slot.nodeId, slot]))
+  const slots = new Map(slotsOf(tasksOfRun(plan, tasks), true).map((slot) => [slot.nodeId, slot]))
   const constraints = constraintsOf(plan.service.spec.TaskTemplate?.Placement?.Constraints)
   const waits = awaitsEarlierRun(plan, tasks)
   for (const node of plan.nodes()) {

@@ -38,7 +38,7 @@ export function isRepeatable(view: StoreView, service: Service, task: Task): boo
  * The task that a vacant slot had last; undefined if the slot was removed. That is the task that was told to stop last, and not the newest
  * one, which may be a failed attempt of the update.
  */
-export function lastHolder(tasks: readonly Task[] = []): Task | undefined {
+export function lastTaskOf(tasks: readonly Task[] = []): Task | undefined {
   const [last] = tasks.toSorted((a, b) => b.meta.version - a.meta.version || a.specVersion - b.specVersion)
   return last?.desiredState === 'remove' ? undefined : last
 }

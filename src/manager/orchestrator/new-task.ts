@@ -2,7 +2,7 @@
 
 import { hasFeature } from '../../api/feature-levels.ts'
 import { standInOf } from '../../api/hooks/step-job.ts'
-import type { Cluster, Service, Task, TaskOrigin } from '../../api/objects.ts'
+import type { Cluster, Service, Task, TaskOrigin, Turn } from '../../api/objects.ts'
 import { hasSocketRole } from '../../api/socket-checks.ts'
 import type { TaskState } from '../../api/spec.ts'
 import { formatTime } from '../../lib/time/clock.ts'
@@ -26,7 +26,8 @@ export interface NewTask {
   readonly failures?: number
   /** True if the slot's old task keeps running until this one is prepared. */
   readonly followsPredecessor?: boolean
-  readonly turnAt?: string
+  readonly turn?: Turn | undefined
+  readonly turnAt?: string | undefined
 }
 
 export function newTask(service: Service, cluster: Cluster | undefined, request: NewTask, nowMs: number): Task {
@@ -63,6 +64,7 @@ export function newTask(service: Service, cluster: Cluster | undefined, request:
     origin: detail === undefined ? origin : { ...origin, detail },
     ...(failures > 0 ? { failures } : {}),
     ...(request.followsPredecessor && { followsPredecessor: true }),
+    ...(request.turn && { turn: request.turn }),
     ...(request.turnAt && { turnAt: request.turnAt }),
     ...(service.httpRole && { httpRole: service.httpRole }),
     ...(standsFor && { standsFor }),

@@ -3,12 +3,11 @@
 
 import type { Node, Task } from '../../api/objects.ts'
 import { formatTime, parseTime } from '../../lib/time/clock.ts'
-import type { Controller, Decision, ReconcileContext } from '../loop/controller.ts'
-import { NOTHING } from '../loop/controller.ts'
+import { type Controller, type Decision, NOTHING, type ReconcileContext } from '../loop/controller.ts'
 import { packChanges } from '../loop/pack-changes.ts'
 import { endOfWatch } from '../loop/waits.ts'
-import type { Change, StoreEvent, StoreView } from '../store/types.ts'
-import { mayRun } from '../tasks/slots.ts'
+import { type Change, objectsOf, type StoreEvent, type StoreView } from '../store/types.ts'
+import { isDown, mayRun } from '../tasks/slots.ts'
 
 const ORPHANED_AFTER_MS = 24 * 60 * 60_000
 
@@ -24,15 +23,11 @@ export class OrphanController implements Controller {
   }
 
   *affected(event: StoreEvent, view: StoreView): Iterable<string> {
-    const { old, new: next } = event
-    if (event.objectKind === 'node') {
-      const wasDown = old?.kind === 'node' && old.status.state === 'down'
-      if (next?.kind !== 'node' || next.status.state === 'down' || wasDown) yield event.id
-    } else if (next?.kind === 'task' && next.nodeId && mayRun(next)) {
-      // The task's node may be gone if it was removed while the task was being assigned. The same holds for the attachment of a plain
-      // container, which has its node from its creation on.
-      if (!view.get('node', next.nodeId)) yield next.nodeId
-    }
+    if (event.objectKind === 'node' && isDown(objectsOf(event, 'node').next)) yield event.id
+    // The task's node may be gone if it was removed while the task was being assigned. The same holds for the attachment of a plain
+    // container, which has its node from its creation on.
+    const { next: task } = objectsOf(event, 'task')
+    if (task?.nodeId && mayRun(task) && !view.get('node', task.nodeId)) yield task.nodeId
   }
 
   reconcile(view: StoreView, nodeId: string, context: ReconcileContext): Decision {

@@ -7,11 +7,10 @@ import { isUnknown, writesToMount } from '../../api/object-facts.ts'
 import type { Task } from '../../api/objects.ts'
 import { restartSettings } from '../../api/restart-settings.ts'
 import { failuresWith } from '../tasks/restart-backoff.ts'
-import { isOlder, newest, type Slot } from '../tasks/slots.ts'
-import { isPaused } from '../tasks/update-run.ts'
-import { hasNoNode, isDelayed } from './handover.ts'
+import { hasFailed, hasNoNode, isOlder, newest, type Slot } from '../tasks/slots.ts'
+import { isDelayed } from './handover.ts'
 import type { ServicePlan } from './service-plan.ts'
-import { hasFailed } from './update-failures.ts'
+import type { SlotRecord } from './slot-record.ts'
 import { isOfUpdate } from './update-outcome.ts'
 
 /** The search for a node is repeated at this interval, because almost any change in the cluster can free one. */
@@ -30,7 +29,7 @@ export function failsWithOldVersion(plan: ServicePlan, task: Task, restarts: boo
 export function hasNodeOnlyWithNewVersion(plan: ServicePlan, task: Task): boolean {
   if (!hasNoNode(task) || (task.status.wait?.For ?? 'node') !== 'node' || !isUnprovenCopy(plan, task)) return false
   plan.requeueAt(plan.nowMs + ROOM_RETRY_MS)
-  return !isDelayed(plan, task) && !plan.room.fits(task) && plan.room.claim(task) === undefined
+  return !isDelayed(plan, task) && plan.room.fitsOnlyUpdated(task)
 }
 
 /** If the task has tried the new version and failed: the task of the old version, to which the slot returns. */
@@ -43,30 +42,30 @@ export function versionBeforeTry(plan: ServicePlan, slot: Slot, task: Task): Tas
   // Attempts are counted for each version in a short history, so turns would never use them up.
   if (restartSettings(task.spec).maxAttempts > 0) return undefined
   const before = slot.tasks.find(({ id }) => id === origin.predecessorId)
-  return before?.hasKeptVersion && plan.keepsVersion(before) ? before : undefined
+  return before && plan.isKeptCopy(before) ? before : undefined
 }
 
 /**
  * A replica that loses its node during an update may get the new version. If the update pauses while that task still has no node, the slot
- * returns to its old version.
- * @returns whether the plan replaces the task
+ * returns to the version of the task that this function finds.
  */
-export function takeBackSpare(plan: ServicePlan, slot: Slot): boolean {
-  const [spare] = slot.live
-  if (slot.live.length !== 1 || !spare || !hasNoNode(spare) || !isOfUpdate(plan, spare)) return false
-  if (!isPaused(plan.service.updateStatus?.State)) return false
-  const old = newest(slot.tasks.filter((task) => isUnknown(task) && plan.keepsVersion(task)))
+export function versionBeforeSpare(plan: ServicePlan, { task: spare, state, tasks }: SlotRecord): Task | undefined {
+  if (state !== 'unplaced' || !plan.isPaused || !isOfUpdate(plan, spare)) return undefined
+  const old = newest(tasks.filter((task) => isUnknown(task) && plan.keepsVersion(task)))
   // The new version may have converted the data.
-  if (!old || slot.tasks.some((task) => isOlder(old, task) && task.nodeId !== '' && writesToMount(task))) return false
+  return old && !tasks.some((task) => isOlder(old, task) && task.nodeId !== '' && writesToMount(task)) ? old : undefined
+}
+
+export function takeBackSpare(plan: ServicePlan, record: SlotRecord): void {
+  const { slot, nodeId, task: spare } = record
+  const old = versionBeforeSpare(plan, record)!
   const detail = `node ${old.nodeId} is down`
   const origin = { kind: 'restart', predecessorId: old.id, isAfterLostNode: true, detail } as const
-  const request = { slot: slot.slot, nodeId: slot.nodeId, desiredState: spare.desiredState, origin }
-  plan.add(plan.create(request, old), ...plan.stop(spare, 'remove'))
-  return true
+  plan.add(plan.create({ slot, nodeId, desiredState: spare.desiredState, origin }, old), ...plan.stop(spare, 'remove'))
 }
 
 /** Whether the task has kept the old version, and no replica shows that this version still works. */
 function isUnprovenCopy(plan: ServicePlan, task: Task): boolean {
-  if (!task.hasKeptVersion || !plan.keepsVersion(task)) return false
+  if (!plan.isKeptCopy(task)) return false
   return !plan.storedTasks().some((other) => serves(other) && !other.failures && plan.keepsVersion(other))
 }

@@ -7,14 +7,14 @@ import { ingressPorts } from '../../api/object-facts.ts'
 import type { Node, Service } from '../../api/objects.ts'
 import { type Controller, type Decision, NOTHING, type Problem, type ReconcileContext } from '../loop/controller.ts'
 import { serviceProblem } from '../loop/service-problem.ts'
-import type { StoreEvent, StoreView } from '../store/types.ts'
+import { objectsOf, type StoreEvent, type StoreView } from '../store/types.ts'
 
 const IN_USE = 'PORT_IN_USE'
 /** Maximum number of nodes in one message. */
 const MAX_NODES = 5
 
-function unserved(node: Node, ...codes: readonly string[]): readonly DataPlaneProblem[] {
-  return (node.dataPath?.problems ?? []).filter(({ code }) => codes.includes(code))
+function unserved(node: Node | undefined, ...codes: readonly string[]): readonly DataPlaneProblem[] {
+  return (node?.dataPath?.problems ?? []).filter(({ code }) => codes.includes(code))
 }
 
 export class PublishedPortsWatch implements Controller {
@@ -29,18 +29,11 @@ export class PublishedPortsWatch implements Controller {
   }
 
   *affected(event: StoreEvent, view: StoreView): Iterable<string> {
-    const { old, new: next } = event
-    if (event.objectKind === 'node') {
-      const before = old?.kind === 'node' ? old : undefined
-      const after = next?.kind === 'node' ? next : undefined
-      if (before?.status.state === after?.status.state && before?.dataPath === after?.dataPath) return
-      yield* this.#nowhere
-      if (before) yield* servicesOf(view, before)
-      if (after) yield* servicesOf(view, after)
-    } else if (next?.kind === 'service') {
-      const before = old?.kind === 'service' ? old : undefined
-      if (before?.endpoint !== next.endpoint || (before?.problem && !next.problem)) yield event.id
-    }
+    const node = objectsOf(event, 'node')
+    if (node.old?.status.state !== node.next?.status.state || node.old?.dataPath !== node.next?.dataPath)
+      yield* [...this.#nowhere, ...servicesOf(view, node.old), ...servicesOf(view, node.next)]
+    const { old, next } = objectsOf(event, 'service')
+    if (old?.endpoint !== next?.endpoint || old?.problem?.code !== next?.problem?.code) yield event.id
   }
 
   reconcile(view: StoreView, serviceId: string, { nowMs }: ReconcileContext): Decision {
@@ -55,7 +48,7 @@ export class PublishedPortsWatch implements Controller {
   }
 }
 
-function* servicesOf(view: StoreView, node: Node): Iterable<string> {
+function* servicesOf(view: StoreView, node: Node | undefined): Iterable<string> {
   for (const { subject } of unserved(node, IN_USE, ADDRESS_NOT_HERE)) {
     const [port = '', protocol = 'tcp'] = subject.split('/')
     const service = view.servicePublishing(protocol, Number(port))

@@ -1,4 +1,4 @@
-// Why a task should leave. Nothing here stops a task: reconciler.ts chooses the moment.
+// Why a task should leave. Nothing here stops a task: rules.ts chooses the moment.
 
 import { isBeforeTurn } from '../../api/convergence/slot-task.ts'
 import type { MoveReason, Node, Service, Task, Volume } from '../../api/objects.ts'
@@ -14,6 +14,11 @@ import { isOverbooked } from './overbooked.ts'
 import type { VolumeTies } from './service-ties.ts'
 
 export type Reason = MoveReason | { readonly kind: 'update' }
+
+/** Whether the task waits for no turn. */
+export function isUrgent(reason: Reason): boolean {
+  return reason.kind === 'release' || (reason.kind === 'volume' && reason.isUrgent === true)
+}
 
 /** Create one instance per service and pass. */
 export class MoveReasons {

@@ -5,7 +5,7 @@ import { isEndedByNode } from '../../api/convergence/failure-series.ts'
 import { isBeforeTurn, serves } from '../../api/convergence/slot-task.ts'
 import { hasFeature } from '../../api/feature-levels.ts'
 import { type NextImageState, nextImageOn } from '../../api/images/next-image.ts'
-import { isUnproven } from '../../api/listening.ts'
+import { isYetToListen } from '../../api/listening.ts'
 import { isBypassedAsMissing } from '../../api/missing-node.ts'
 import type { Cluster, MoveReason, Node, Service, Task, Volume } from '../../api/objects.ts'
 import { compareTaskStates, type ServiceSpec, type TaskState } from '../../api/spec.ts'
@@ -16,18 +16,21 @@ import { givingWay } from '../addresses/giving-way.ts'
 import type { Decision, ReconcileContext } from '../loop/controller.ts'
 import { packChanges } from '../loop/pack-changes.ts'
 import { statusAfter } from '../loop/task-status.ts'
+import { endOfWait } from '../loop/waits.ts'
 import { withRejections } from '../placement/rejections.ts'
+import { tasksInSlotOf } from '../placement/slot-room.ts'
 import { hasUntriedNode, needsEndOfPredecessor } from '../scheduler/successor-placement.ts'
 import { type Change, MAX_CHANGES_PER_ENTRY, type StoreView, updateTo } from '../store/types.ts'
 import { unchanged } from '../store/unchanged.ts'
 import { withLiveSpecs } from '../tasks/live-specs.ts'
 import { lossOf, objectChecks } from '../tasks/lost-objects.ts'
 import { isMigration, isRunningMigration, isToBeRepeated } from '../tasks/migrations.ts'
-import { shouldRestart } from '../tasks/restart-policy.ts'
+import { hasLostNetwork } from '../tasks/pods.ts'
+import { currentTasks, shouldRestart } from '../tasks/restart-policy.ts'
 import { currentUpdateSettings, isJob, serviceKind, type UpdateSettings } from '../tasks/service-settings.ts'
-import { hasEnded, isDown, isLive, isRunning, keepsUnknownTasks, mayRun, slotKey } from '../tasks/slots.ts'
+import { isDown, isLive, isOlder, isOnTrial, isRunning, keepsUnknownTasks, mayRun, type Slot } from '../tasks/slots.ts'
 import { DirtyTasks } from '../tasks/task-dirty.ts'
-import { isPaused, progressOf, startsFirst, waitsForPort } from '../tasks/update-run.ts'
+import { isPaused, isUnderWay, progressOf, startsFirst, waitsForPort } from '../tasks/update-run.ts'
 import { AwaitedPorts, type ExpectedPorts } from './awaited-ports.ts'
 import { asOfTask, isRepeatable } from './kept-version.ts'
 import { type NewTask, newTask } from './new-task.ts'
@@ -54,6 +57,9 @@ export class ServicePlan {
   readonly settings: UpdateSettings
   /** what the tasks of the current update have in `origin.updateId` */
   readonly updateId: string
+  /** Both also hold for a rollback. */
+  readonly isUpdating: boolean
+  readonly isPaused: boolean
   readonly #reasons: MoveReasons
   readonly #view: StoreView
   readonly #volumes: VolumeTies
@@ -64,14 +70,13 @@ export class ServicePlan {
   /** by spec version */
   readonly #ports = new Map<number, AwaitedPorts>()
   readonly #units: (readonly Change[])[] = []
-  /** the tasks that this pass writes, as they will be */
-  readonly #written = new Map<string, Task>()
+  /** the ids of the objects that this pass writes */
+  readonly #written = new Set<string>()
   #changes = 0
   #requeueAtMs: number | undefined
-  #serviceWritten = false
   #isIrreversible = false
   #startsFirst: boolean | undefined
-  #newTasks: readonly Task[] | undefined
+  #isUntried: boolean | undefined
   #slotsWithData: readonly number[] | undefined
 
   constructor(
@@ -87,6 +92,8 @@ export class ServicePlan {
     this.room = new SuccessorRoom(view, service, ties.volumes)
     this.settings = currentUpdateSettings(service)
     this.updateId = progressOf(service)?.id ?? `v${service.specVersion}`
+    this.isUpdating = isUnderWay(service.updateStatus?.State)
+    this.isPaused = isPaused(service.updateStatus?.State)
     this.#reasons = new MoveReasons(view, service, ties.volumes)
     this.#view = view
     this.#volumes = ties.volumes
@@ -103,6 +110,11 @@ export class ServicePlan {
   /** All tasks of the service, as they were before this pass. */
   storedTasks(): readonly Task[] {
     return this.#view.tasksOfService(this.service.id)
+  }
+
+  /** The slot's live tasks or, if the restart policy has given up, its last one. A vacant slot has none. */
+  currentTasks(slot: Slot): readonly Task[] {
+    return currentTasks(this.service, slot)
   }
 
   /** Whether the node is in touch with the leader and its peers. */
@@ -235,19 +247,31 @@ export class ServicePlan {
   /** Whether the task is outdated, but its successor gets the same version, because the new one is in doubt (kept-version.ts). */
   keepsVersion(task: Task): boolean {
     const { service } = this
-    const isInDoubt = isPaused(service.updateStatus?.State) || waitsForPort(service) || this.#isLostInFirstTurn(task)
+    const isInDoubt = this.isPaused || waitsForPort(service) || (this.isUntried && this.#isLostBeforeTurn(task))
     if (!isInDoubt || !hasFeature(this.#cluster, 'safeUpdates')) return false
     // A copy that differs only in the placement stays a copy, even if it has landed on a node that meets the new constraints.
     const isOld = task.hasKeptVersion ? this.#dirty.has(task, undefined) : this.isDirty(task)
     return isOld && isRepeatable(this.#view, service, task)
   }
 
-  /** Whether the task has just lost its node before its turn, while no task has shown that the new version works. */
-  #isLostInFirstTurn(task: Task): boolean {
-    const isLost = isLive(task) && (this.hasLostNode(task) || isEndedByNode(task))
-    if (this.service.updateStatus?.State !== 'updating' || !isLost) return false
-    this.#newTasks ??= this.storedTasks().filter((one) => isLive(one) && !isBeforeTurn(one) && !this.isDirty(one))
-    return this.#newTasks.every((one) => slotKey(one) !== slotKey(task) && (!serves(one) || isUnproven(one)))
+  /** Whether the task is a copy of an old version, and its slot still keeps that version. */
+  isKeptCopy(task: Task): boolean {
+    return task.hasKeptVersion === true && this.keepsVersion(task)
+  }
+
+  /** Whether an update is under way, and no task has shown yet that its version works. */
+  get isUntried(): boolean {
+    this.#isUntried ??=
+      this.service.updateStatus?.State === 'updating' &&
+      !this.storedTasks().some((task) => serves(task) && !isYetToListen(task) && !this.isDirty(task))
+    return this.#isUntried
+  }
+
+  /** Whether the task has just lost its node or its pod, and no later task has begun in its slot. */
+  #isLostBeforeTurn(task: Task): boolean {
+    const isLost = this.hasLostNode(task) || isEndedByNode(task) || hasLostNetwork(task)
+    const hasBegun = (one: Task): boolean => isOlder(task, one) && !isBeforeTurn(one) && !this.isDirty(one)
+    return isLive(task) && isLost && !isOnTrial(task) && !tasksInSlotOf(this.#view, task).some(hasBegun)
   }
 
   /** Whether the task is outdated, and its successor gets the service's current spec. */
@@ -278,17 +302,16 @@ export class ServicePlan {
     if (changes.length === 0) return
     this.#units.push(changes)
     this.#changes += changes.length
-    for (const change of changes)
-      if (change.kind === 'update' && change.object.kind === 'task') this.#written.set(change.object.id, change.object)
+    for (const change of changes) if (change.kind === 'update') this.#written.add(change.object.id)
   }
 
-  writes({ id }: Task): boolean {
-    return this.#written.has(id)
+  /** Writes the task, unless this pass is full or has written it already. */
+  note(task: Task): void {
+    if (!this.#written.has(task.id) && !this.isFull) this.add(updateTo(task))
   }
 
-  stops({ id }: Task): boolean {
-    const written = this.#written.get(id)
-    return written !== undefined && !isLive(written)
+  get isEmpty(): boolean {
+    return this.#changes === 0
   }
 
   get isFull(): boolean {
@@ -304,8 +327,15 @@ export class ServicePlan {
     return true
   }
 
-  get writesService(): boolean {
-    return this.#serviceWritten
+  /** Whether that time is ahead. If so, another pass follows then. */
+  isBefore(atMs: number): boolean {
+    if (atMs > this.nowMs) this.requeueAt(atMs)
+    return atMs > this.nowMs
+  }
+
+  /** Whether a wait that began at a stored time still lasts. If so, another pass follows at its end. */
+  isWithin(since: string, durationMs: number): boolean {
+    return this.isBefore(endOfWait(parseTime(since), durationMs, this.nowMs))
   }
 
   requeueAt(atMs: number): void {
@@ -313,7 +343,6 @@ export class ServicePlan {
   }
 
   updateService(change: Partial<Service>, ...together: readonly Change[]): void {
-    this.#serviceWritten = true
     const givers = change.spec ? givingWay(this.#view, [change.spec]) : []
     this.add(
       ...givers.map(updateTo),
@@ -342,13 +371,10 @@ export class ServicePlan {
     return task.origin ? expecting(task, this.#portsOf(task).of(task.origin)) : task
   }
 
-  /** Ends or shortens the waits for ports that no serving replica offers any more. Call this last in a pass. */
-  revisePorts(tasks: readonly Task[]): void {
-    for (const task of tasks) {
-      if (!isLive(task) || hasEnded(task) || isBeforeTurn(task) || this.writes(task)) continue
-      const ports = this.#portsOf(task).revised(task)
-      if (ports && !this.isFull) this.add(updateTo(expecting(task, ports)))
-    }
+  /** Ends or shortens the task's wait for ports that no serving replica offers any more. */
+  revisePorts(task: Task): void {
+    const ports = this.#portsOf(task).revised(task)
+    if (ports) this.note(expecting(task, ports))
   }
 
   #portsOf(task: Task): AwaitedPorts {
@@ -360,10 +386,6 @@ export class ServicePlan {
 
   update(task: Task, change: Partial<Task>): Change {
     return updateTo({ ...task, ...change })
-  }
-
-  withoutLeaving({ leaving: _withdrawn, ...task }: Task): Change {
-    return updateTo(task)
   }
 
   /**
@@ -393,7 +415,7 @@ export class ServicePlan {
     if (this.#units.length > 0) this.requeueAt(this.nowMs)
     // Neither a stop nor the start of a migration can be taken back, so the store must refuse them if a user has changed the service since
     // this pass read it. A write of the service has that effect too.
-    const checks = this.#isIrreversible && !this.#serviceWritten ? [unchanged(this.service)] : []
+    const checks = this.#isIrreversible && !this.#written.has(this.service.id) ? [unchanged(this.service)] : []
     const packed = packChanges(this.#units, MAX_CHANGES_PER_ENTRY - checks.length)
     return { transactions: packed.map((changes) => [...checks, ...changes]), requeueAtMs: this.#requeueAtMs }
   }

@@ -10,12 +10,11 @@ import { groupBy } from '../../lib/collections/group-by.ts'
 import { type Controller, type Decision, NOTHING, type Problem, type ReconcileContext } from '../loop/controller.ts'
 import { serviceProblem } from '../loop/service-problem.ts'
 import { hostPortsOf } from '../placement/node-info.ts'
-import type { StoreEvent, StoreView } from '../store/types.ts'
+import { objectsOf, type StoreEvent, type StoreView } from '../store/types.ts'
 import { constraintsOf, nodeMeets } from '../tasks/constraint.ts'
 import { isJob } from '../tasks/service-settings.ts'
-import { isLive, isReadyAndActive, isRunning, isStarting, slotsOf } from '../tasks/slots.ts'
+import { hasNoNode, isLive, isReadyAndActive, isRunning, isStarting, slotsOf } from '../tasks/slots.ts'
 import { startsFirst } from '../tasks/update-run.ts'
-import { hasNoNode } from './handover.ts'
 
 export class StartFirstWatch implements Controller {
   readonly name = 'start-first watch'
@@ -24,32 +23,22 @@ export class StartFirstWatch implements Controller {
 
   *start(view: StoreView): Iterable<string | undefined> {
     this.#blocked.clear()
-    for (const service of view.list('service')) if (service.problem?.source === this.name) this.#blocked.add(service.id)
-    yield* this.#blocked
-    for (const [at, task] of view.list('task').entries()) {
-      if (isRefused(task)) yield task.serviceId
-      else if (at % 100 === 0) yield undefined
-    }
+    for (const { id } of view.list('service')) yield id
   }
 
   *affected(event: StoreEvent): Iterable<string> {
-    const { old, new: next } = event
+    const { old, next: task = old } = objectsOf(event, 'task')
     if (event.objectKind === 'node') yield* this.#blocked
-    else if (next?.kind === 'service') {
-      const gaveWay = old?.kind === 'service' && old.problem !== undefined && next.problem === undefined
-      if (this.#blocked.has(event.id) || gaveWay) yield event.id
-    } else if (event.objectKind === 'service') this.#blocked.delete(event.id)
-    else if (next?.kind === 'task' && isRefused(next)) {
-      if (old?.kind !== 'task' || old.status.error !== next.status.error) yield next.serviceId
-    } else if (old?.kind === 'task' && this.#blocked.has(old.serviceId)) yield old.serviceId
+    if (event.objectKind === 'service') yield event.id
+    if (task && (isRefused(task) || this.#blocked.has(task.serviceId))) yield task.serviceId
   }
 
   reconcile(view: StoreView, serviceId: string, { nowMs }: ReconcileContext): Decision {
     const service = view.get('service', serviceId)
+    this.#blocked.delete(serviceId)
     if (!service) return NOTHING
     const problem = problemOf(view, service)
     if (problem) this.#blocked.add(serviceId)
-    else this.#blocked.delete(serviceId)
     // A service shows only one problem. This problem is more important than problems with published ports, but less
     // important than all others, which prevent tasks from being created or getting addresses.
     const { source = this.name, code = '' } = service.problem ?? {}

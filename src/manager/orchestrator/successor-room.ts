@@ -56,10 +56,15 @@ export class SuccessorRoom {
     return `no suitable node (${text}) for the successor of ${name}, which keeps running${there ? `; on its node ${hostname}: ${there.reason}${detail}` : ''}${this.#moveAdvice(successor)}`
   }
 
-  /** Whether a node would take this waiting task now. The scheduler's "no node" may be older than the return of a node. */
+  /** Whether a node will take this waiting task once the stopped tasks have ended. The scheduler's "no node" may be outdated. */
   fits(task: Task): boolean {
-    const filters = this.#volumes.filtersWithVolumes(this.#view, task)
+    if (task.status.wait?.For === 'services' || this.#service.hold) return false
+    const filters = this.#volumes.filtersWithVolumes(this.#view, { ...task, desiredState: 'ready' })
     return [...this.#candidates(task, this.#view.get('node', task.nodeId))].some((info) => passes(filters, info))
+  }
+
+  fitsOnlyUpdated(task: Task): boolean {
+    return !this.fits(task) && this.claim(task) === undefined
   }
 
   #moveAdvice(successor: Task): string {
@@ -95,7 +100,7 @@ export class SuccessorRoom {
   /** The nodes that the task could get. The old task's node (`home`) comes first, so that most updates need to read no other node. */
   *#candidates(task: Task, home: Node | undefined): Iterable<NodeInfo> {
     if (home) yield this.#infoOf(home)
-    if (task.slot === 0) return
+    if (task.nodeId !== '') return
     for (const node of this.#view.list('node')) if (node.id !== home?.id) yield this.#infoOf(node)
   }
 

@@ -12,7 +12,7 @@ import { keptIterations } from '../tasks/job-runs.ts'
 import { DEFAULT_TASK_HISTORY, isJob, serviceKind } from '../tasks/service-settings.ts'
 import { hasEnded, isLive, isOlder, newest } from '../tasks/slots.ts'
 import { isPaused } from '../tasks/update-run.ts'
-import { lastHolder } from './kept-version.ts'
+import { lastTaskOf } from './kept-version.ts'
 
 /** The most tasks that one pass removes. It is the limit of changes in a transaction. */
 const MAX_REMOVALS_PER_PASS = 200
@@ -108,7 +108,7 @@ function excessOf(tasks: readonly Task[], service: Service | undefined, cluster:
   // During a pause, the task that the slot had last decides the version of the next one, even if failed attempts are newer.
   const needed = [
     newest(tasks),
-    ...(isPaused(service.updateStatus?.State) ? [...tasks.filter(isLive), lastHolder(tasks)] : []),
+    ...(isPaused(service.updateStatus?.State) ? [...tasks.filter(isLive), lastTaskOf(tasks)] : []),
   ]
   const kept = keptIterations(service)
   const dead = tasks.filter(

@@ -55,7 +55,7 @@ function holdSpares(plan: ServicePlan, view: StoreView, { live }: Slot): readonl
   if (startsFirst(view, plan.service)) return []
   return live
     .filter(({ nodeId, desiredState }) => nodeId === '' && desiredState === 'running')
-    .map((spare) => plan.update(spare, { desiredState: 'ready', turnAt: formatTime(plan.nowMs) }))
+    .map((spare) => plan.update(spare, { desiredState: 'ready', turn: 'while-placed', turnAt: formatTime(plan.nowMs) }))
 }
 
 function hasFinished({ unknownSince, desiredState, status }: Task): boolean {
@@ -86,6 +86,9 @@ function verdictOf(plan: ServicePlan, view: StoreView, slot: Slot, task: Task, b
     return owner && isUnknown(owner) ? 'open' : owner && isLive(owner) ? 'stays' : 'stops'
   }
   const rivals = slot.live.filter((one) => !hasEnded(one) && !plan.hasLostNode(one))
+  // The update has stopped the slot's spare meanwhile, and the new task may be migrating data.
+  const hasHadTurn = !plan.startsFirst && rivals.some((one) => one.turn === 'until-up' && isSound(one))
+  if (hasHadTurn && plan.isUpdating && plan.isDirty(back)) return 'stops'
   const hasToLeave = plan.changesVersion(back) || plan.mustMove(back)
   if (!serves(back)) return hasToLeave || rivals.some(isRunning) ? 'stops' : 'stays'
   // The clients of a single replica may have state in the successor by now. Of a job's tasks, the older one is further along.

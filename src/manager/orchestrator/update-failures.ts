@@ -3,28 +3,20 @@
 // new version.
 
 import { endsWithExit, exitMeaning, exitsOnPurpose } from '../../api/convergence/exit-meaning.ts'
-import { isEndedByNode } from '../../api/convergence/failure-series.ts'
-import { slotCondition } from '../../api/convergence/slot-condition.ts'
-import { hasExited, isBeforeTurn, serves } from '../../api/convergence/slot-task.ts'
+import { isBeforeTurn, serves } from '../../api/convergence/slot-task.ts'
 import { closedText, isClosed } from '../../api/listening.ts'
 import type { Service, Task, UpdateProgress } from '../../api/objects.ts'
 import { progressDeadlineMs } from '../../api/service-labels.ts'
-import { compareTaskStates } from '../../api/spec.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import { parseTime } from '../../lib/time/clock.ts'
 import { endOfWatch, isFromTheFuture } from '../loop/waits.ts'
 import { loginAfterRollback } from '../tasks/next-login.ts'
 import { shouldRestart } from '../tasks/restart-policy.ts'
-import { currentUpdateSettings, isRollingBack, type UpdateSettings } from '../tasks/service-settings.ts'
-import { dueMs, isDown, isLive, isRunning, isStarting, newest, type StandingSlot, slotKey } from '../tasks/slots.ts'
-import { isUnderWay, progressOf } from '../tasks/update-run.ts'
-import { hasNoNode, isPrepared } from './handover.ts'
+import { isRollingBack, type UpdateSettings } from '../tasks/service-settings.ts'
+import { dueMs, hasFailed, isStarting, newest, slotKey } from '../tasks/slots.ts'
+import { progressOf, wordsOf } from '../tasks/update-run.ts'
+import { isPrepared } from './handover.ts'
 import type { ServicePlan } from './service-plan.ts'
-
-/** Whether the task has ended without being told to. Exit code 0 is a failure too, because a service's tasks should run until stopped. */
-export function hasFailed(task: Task): boolean {
-  return hasExited(task) && !isEndedByNode(task) && !task.isRetriedElsewhere
-}
 
 /** @returns 'stop' if the update was paused or rolled back; the caller must then make no other changes in this pass */
 export function evaluateUpdate(plan: ServicePlan, tasks: readonly Task[]): 'go' | 'stop' {
@@ -36,8 +28,8 @@ export function evaluateUpdate(plan: ServicePlan, tasks: readonly Task[]): 'go' 
     pause(plan, `rollback paused as its spec needs ${loss}`, before)
     return 'stop'
   }
-  const settings = currentUpdateSettings(service)
-  if (!isUnderWay(service.updateStatus?.State) || !before || settings.failureAction === 'continue') return 'go'
+  const { settings } = plan
+  if (!plan.isUpdating || !before || settings.failureAction === 'continue') return 'go'
   const withinMs = progressDeadlineMs(service.spec.Labels)
   const overdue = tasks.find((task) => isMadeBy(before, task) && isOverdue(plan, task))
   if (overdue && withinMs !== undefined) {
@@ -49,7 +41,10 @@ export function evaluateUpdate(plan: ServicePlan, tasks: readonly Task[]): 'go' 
   let progress = before
   let decisive: Task | undefined
   const failed = tasks.filter(
-    (one) => one.specVersion === service.specVersion && hasFailed(one) && !plan.retriesElsewhere(one),
+    (one) =>
+      (one.specVersion === service.specVersion || isMadeBy(before, one)) &&
+      hasFailed(one) &&
+      !plan.retriesElsewhere(one),
   )
   for (const task of failed.sort(byEnd)) {
     const counted = progress.failedTaskIds.length
@@ -113,24 +108,19 @@ function isOneShot(plan: ServicePlan, task: Task): boolean {
 }
 
 /** Whether exiting with code 0 is normal for the service: its restart policy implies it, or the previous version did the same. */
-function isExitNormal(plan: ServicePlan): boolean {
+export function isExitNormal(plan: ServicePlan): boolean {
   if (exitsOnPurpose(exitMeaning(plan.service.spec.TaskTemplate, false, plan.settings.monitorMs))) return true
   return plan.storedTasks().some((task) => task.status.state === 'complete' && hasFailed(task) && plan.isDirty(task))
 }
 
-/**
- * Whether the task is not running by the progress deadline, and is not just waiting for its turn. If the deadline is still ahead, the plan
- * schedules another pass for that time.
- */
+/** Whether the task is not running by the progress deadline, and is not just waiting for its turn. */
 export function isOverdue(plan: ServicePlan, task: Task): boolean {
   const withinMs = progressDeadlineMs(plan.service.spec.Labels)
-  if (withinMs === undefined || !isLive(task) || compareTaskStates(task.status.state, 'running') >= 0) return false
+  if (withinMs === undefined || !isStarting(task)) return false
   if (isBeforeTurn(task) && isPrepared(plan, task)) return false
   const sinceMs = dueMs(task)
   const deadlineMs = isFromTheFuture(sinceMs, plan.nowMs) ? sinceMs + withinMs : endOfWatch(sinceMs, withinMs, plan)
-  if (deadlineMs <= plan.nowMs) return true
-  plan.requeueAt(deadlineMs)
-  return false
+  return !plan.isBefore(deadlineMs)
 }
 
 function byEnd(a: Task, b: Task): number {
@@ -140,7 +130,7 @@ function byEnd(a: Task, b: Task): number {
 export function actOnFailure(plan: ServicePlan, cause: string, updateProgress: UpdateProgress): void {
   const { service } = plan
   // Never roll back a migration, because that would run the old migration again.
-  const rollsBack = currentUpdateSettings(service).failureAction === 'rollback' && !plan.isMigration
+  const rollsBack = plan.settings.failureAction === 'rollback' && !plan.isMigration
   const target = rollsBack && !isRollingBack(service) ? service.previousSpec : undefined
   const loss = plan.lossOf(target)
   if (target && !loss) {
@@ -165,32 +155,6 @@ export function actOnFailure(plan: ServicePlan, cause: string, updateProgress: U
 
 function pause(plan: ServicePlan, Message: string, updateProgress: UpdateProgress | undefined): void {
   const { service } = plan
-  const State = isRollingBack(service) ? 'rollback_paused' : 'paused'
+  const State = wordsOf(service).paused
   plan.updateService({ updateStatus: { ...service.updateStatus, State, Message }, updateProgress })
-}
-
-/**
- * A new task that is down, and so keeps the update from stopping further tasks that serve; undefined if the update may continue. An update
- * never holds with the failure action `continue`, with unlimited parallelism, or while the share of slots that are down is within the
- * allowed failure ratio.
- */
-export function holdingTask(plan: ServicePlan, slots: readonly StandingSlot[]): Task | undefined {
-  const { failureAction, parallelism, maxFailureRatio } = currentUpdateSettings(plan.service)
-  if (failureAction === 'continue' || !Number.isFinite(parallelism)) return undefined
-  const down = slots.flatMap((slot) => downTask(plan, slot) ?? [])
-  const total = progressOf(plan.service)?.totalSlots ?? slots.length
-  return total > 0 && down.length / total > maxFailureRatio ? down[0] : undefined
-}
-
-/**
- * The slot's new task, if it is down. A task that is starting for the first time does not count, because the updater already counts it
- * against the parallelism.
- */
-function downTask(plan: ServicePlan, { standing, tasks }: StandingSlot): Task | undefined {
-  if (standing.length === 0 || standing.some(serves)) return undefined
-  const { task, ended } = slotCondition(tasks, { nowMs: plan.nowMs, isNodeDown: (id) => isDown(plan.node(id)) })
-  // A task without a node may need resources that the update has yet to free, unless its version has run and failed.
-  if (!isLive(task) || plan.isDirty(task) || (hasNoNode(task) && !task.failures)) return undefined
-  if (isStarting(task) && task.origin?.kind !== 'restart') return undefined
-  return !isRunning(task) && ended?.status.state === 'complete' && isExitNormal(plan) ? undefined : task
 }

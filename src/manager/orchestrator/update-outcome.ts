@@ -1,17 +1,16 @@
 // What an update has achieved in each slot: when its new task settled, and whether the update is done there, waits, or has failed.
 
 import { FAILURES_IN_A_LOOP } from '../../api/convergence/failure-series.ts'
-import { isBeforeTurn } from '../../api/convergence/slot-task.ts'
-import { LISTEN_MAX_MS } from '../../api/listening.ts'
+import { isYetToListen, LISTEN_MAX_MS } from '../../api/listening.ts'
 import type { Task } from '../../api/objects.ts'
 import { compareTaskStates } from '../../api/spec.ts'
-import { formatTime, parseTime } from '../../lib/time/clock.ts'
+import { parseTime } from '../../lib/time/clock.ts'
 import { endOfWait } from '../loop/waits.ts'
 import { isRollingBack } from '../tasks/service-settings.ts'
-import { hasEnded, isLive, isRunning, isStarting, newest, type Slot } from '../tasks/slots.ts'
-import { awaitsTurn, hasNoNode } from './handover.ts'
+import { hasEnded, hasNoNode, isLive, isRunning, isStarting, newest, type Slot } from '../tasks/slots.ts'
 import type { ServicePlan } from './service-plan.ts'
-import type { PhasedSlot } from './slot-phase.ts'
+import type { SlotRecord } from './slot-record.ts'
+import { runs } from './task-state.ts'
 import { isOverdue } from './update-failures.ts'
 
 export type Outcome = 'done' | 'awaited' | 'failing'
@@ -29,68 +28,60 @@ export function isAbandoned(plan: ServicePlan, task: Task): boolean {
   return plan.settings.failureAction === 'continue' && isOfUpdate(plan, task) && isOverdue(plan, task)
 }
 
-/** A task settles when the leader first sees that it has started or ended. */
-export function noteSettled(plan: ServicePlan, slot: Slot): void {
+/** The update's task, if it has run or ended, and the leader has yet to note that. */
+function unsettledTask(plan: ServicePlan, slot: Slot): Task | undefined {
   const made = lastOfUpdate(plan, slot)
-  if (!made || made.settledAt !== undefined || compareTaskStates(made.status.state, 'running') < 0) return
-  if (!awaitedListener(plan, slot)) plan.add(plan.update(made, { settledAt: formatTime(plan.nowMs) }))
+  return made && !made.settledAt && compareTaskStates(made.status.state, 'running') >= 0 ? made : undefined
 }
 
-/**
- * The slot's new task, if it runs but has not finished its start: it listens nowhere, although its predecessor did. The plan then schedules
- * another pass for the end of that wait.
- */
+/** The update's task, if its monitor period and the update delay begin now. */
+export function settlingTask(plan: ServicePlan, slot: Slot): Task | undefined {
+  const made = unsettledTask(plan, slot)
+  return made && awaitedListener(plan, slot) ? undefined : made
+}
+
+/** The update's task, if it runs but has not finished its start: it listens nowhere, although its predecessor did. */
 export function awaitedListener(plan: ServicePlan, slot: Slot): Task | undefined {
-  const made = lastOfUpdate(plan, slot)
-  if (!made?.followsListener || made.settledAt !== undefined || !isRunning(made)) return undefined
-  if (made.status.listeningPorts?.length !== 0 || made.status.missedPorts) return undefined
-  const endMs = Math.min(endOfWait(parseTime(made.meta.updatedAt), LISTEN_MAX_MS, plan.nowMs), plan.releaseHalfTimeMs)
-  if (endMs <= plan.nowMs) return undefined
-  plan.requeueAt(endMs)
-  return made
+  const made = unsettledTask(plan, slot)
+  if (!made || !isRunning(made) || !isYetToListen(made) || made.status.missedPorts) return undefined
+  const endMs = endOfWait(parseTime(made.meta.updatedAt), LISTEN_MAX_MS, plan.nowMs)
+  return plan.isBefore(Math.min(endMs, plan.releaseHalfTimeMs)) ? made : undefined
 }
 
-/** Whether the update delay since the slot's new task settled is not over. If so, the plan schedules another pass for its end. */
 export function isInDelay(plan: ServicePlan, slot: Slot): boolean {
-  const { nowMs, settings } = plan
-  const made = settings.delayMs > 0 ? lastOfUpdate(plan, slot) : undefined
-  if (!made || compareTaskStates(made.status.state, 'running') < 0) return false
-  const endMs = endOfWait(made.settledAt === undefined ? nowMs : parseTime(made.settledAt), settings.delayMs, nowMs)
-  if (endMs > nowMs) plan.requeueAt(endMs)
-  return endMs > nowMs
+  const { delayMs } = plan.settings
+  if (delayMs === 0) return false
+  const settledAt = lastOfUpdate(plan, slot)?.settledAt
+  return settledAt ? plan.isWithin(settledAt, delayMs) : unsettledTask(plan, slot) !== undefined
 }
 
-export function isOutdated(plan: ServicePlan, { standing }: Pick<PhasedSlot, 'standing'>): boolean {
-  return standing.some((task) => plan.isDirty(task) || plan.isOutdatedMigration(task))
+export function isOutdated(plan: ServicePlan, task: Task): boolean {
+  return plan.isDirty(task) || plan.isOutdatedMigration(task)
 }
 
 /**
- * An update is done with a slot as soon as no outdated task runs there: if the new task fails, the restart policy replaces it. A rollback
- * is done only when a task with the restored spec runs, unless the restart policy had stopped the slot before.
+ * An update is done with a slot as soon as its task is up to date and has had its start: if it fails later, the restart policy replaces it.
+ * A rollback is done only when that task runs, unless the restart policy had stopped the slot before.
  */
-export function outcomeOf(plan: ServicePlan, slot: PhasedSlot): Outcome {
-  const { phase, standing } = slot
-  if (phase.kind === 'busy' || (phase.kind === 'due' && plan.isDirty(phase.task))) return 'awaited'
-  const clean = standing.filter((task) => !plan.isDirty(task))
-  if (clean.some((task) => isComing(plan, slot, task)) || awaitedListener(plan, slot)) return 'awaited'
-  const keepsOld = standing.some((task) => isRunning(task) && !clean.includes(task))
-  const runs = clean.some(isRunning)
-  if (!keepsOld && (runs || !isRollingBack(plan.service) || rests(plan, slot))) return 'done'
-  if (runs || slot.surplus.length > 0) return 'awaited'
-  const next = newest(clean.filter(isLive))
-  return !next || (next.failures ?? 0) >= FAILURES_IN_A_LOOP || isOverdue(plan, next) ? 'failing' : 'awaited'
+export function outcomeOf(plan: ServicePlan, slot: SlotRecord): Outcome {
+  const { task, state, successor, attempt } = slot
+  const made = isOutdated(plan, task) ? successor : task
+  if (!made) return attempt ? 'failing' : 'awaited'
+  if (isComing(plan, slot, made) || awaitedListener(plan, slot)) return 'awaited'
+  if (made === task && (runs(state) || !isRollingBack(plan.service) || rests(plan, slot))) return 'done'
+  const isLooping = !isRunning(made) && (made.failures ?? 0) >= FAILURES_IN_A_LOOP
+  return !isLive(made) || isLooping || isOverdue(plan, made) ? 'failing' : 'awaited'
 }
 
-/** Whether the task is starting in place of one that this update, an earlier one or a move has stopped. */
-function isComing(plan: ServicePlan, slot: Slot, task: Task): boolean {
-  if (!isStarting(task)) return false
-  if (isOfUpdate(plan, task)) return !awaitsTurn(slot, task) && !isAbandoned(plan, task)
-  const isPlanned = task.turnAt !== undefined || task.origin?.kind === 'update'
-  return isPlanned && !isBeforeTurn(task) && !hasNoNode(task) && plan.settings.failureAction !== 'continue'
+/** Whether the task is starting for this update, in a turn, or as a new replica. */
+function isComing(plan: ServicePlan, { next, turn }: SlotRecord, task: Task): boolean {
+  if (task !== next || !isStarting(task)) return false
+  if (isOfUpdate(plan, task)) return !isAbandoned(plan, task)
+  if (hasNoNode(task) || plan.settings.failureAction === 'continue') return false
+  return turn !== undefined || (!task.origin?.predecessorId && !isOverdue(plan, task))
 }
 
-/** Whether the slot may stay without a running task: its tasks have completed, or they have ended and this update has created none. */
-function rests(plan: ServicePlan, slot: PhasedSlot): boolean {
-  if (slot.standing.every((task) => task.status.state === 'complete')) return true
-  return slot.standing.every(hasEnded) && !lastOfUpdate(plan, slot)
+/** Whether the slot may stay without a running task: its task has completed, or it has ended and this update has created none. */
+function rests(plan: ServicePlan, slot: SlotRecord): boolean {
+  return slot.task.status.state === 'complete' || (hasEnded(slot.task) && !lastOfUpdate(plan, slot))
 }

@@ -7,7 +7,7 @@ import type { StoreView, Transaction } from '../store/types.ts'
 import { nodeMeetsExpressions } from '../tasks/constraint.ts'
 import { askToLeave } from '../tasks/leaving.ts'
 import { isMigration } from '../tasks/migrations.ts'
-import { looksLikeOneShot, standingTasks } from '../tasks/restart-policy.ts'
+import { currentTasks, looksLikeOneShot } from '../tasks/restart-policy.ts'
 import { isGlobal, replicas } from '../tasks/service-settings.ts'
 import { isLive, isReadyAndActive, slotsOf } from '../tasks/slots.ts'
 import { DirtyTasks } from '../tasks/task-dirty.ts'
@@ -28,7 +28,7 @@ export function endedTasks(view: StoreView, service: Service, spec: ServiceSpec,
     (one) => new DirtyTasks(one),
   )
   const ended = slots
-    .flatMap((slot) => (slot.live.length === 0 ? standingTasks(service, slot) : []))
+    .flatMap((slot) => (slot.live.length === 0 ? currentTasks(service, slot) : []))
     .filter((task) => !hasSucceeded(task) || (which === 'ended' && !looksLikeOneShot(service, task)))
     .filter((task) => !versions.some((dirty) => dirty.has(task, view.get('node', task.nodeId))))
   if (isGlobal(service.spec)) return ended.filter((task) => hasPlace(view, task, spec)).slice(0, MAX_STARTED)

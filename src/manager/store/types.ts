@@ -78,6 +78,14 @@ export interface StoreEvent {
   readonly user?: string
 }
 
+/** The event's object before and after the change; both are undefined if it is of another kind. */
+export function objectsOf<K extends ObjectKind>(
+  event: StoreEvent,
+  kind: K,
+): { readonly old?: ObjectsByKind[K]; readonly next?: ObjectsByKind[K] } {
+  return event.objectKind === kind ? { old: event.old as ObjectsByKind[K], next: event.new as ObjectsByKind[K] } : {}
+}
+
 /**
  * A read-only view of the applied state. Synchronous code sees a single consistent version, and objects never change after they were read.
  * Lists are sorted by id unless noted otherwise, so that decisions are deterministic.

@@ -8,15 +8,21 @@ import { formatTime } from '../../lib/time/clock.ts'
 import { type Change, updateTo } from '../store/types.ts'
 import { currentUpdateSettings, isRollingBack } from './service-settings.ts'
 
-const PATIENCE_MS = 5 * 60_000
+const MOVE_DEADLINE_MS = 5 * 60_000
 
 export function askToLeave(task: Task, reason: MoveReason, nowMs: number): Change {
   return updateTo({ ...task, leaving: { ...reason, since: formatTime(nowMs) } })
 }
 
+export function withoutLeaving({ leaving: _withdrawn, ...task }: Task): Task {
+  return task
+}
+
 /** After this time without progress, a task that must leave its node stops anyway. */
-export function movePatienceMs({ spec: { Labels, TaskTemplate } }: Service): number {
-  return progressDeadlineMs(Labels) ?? PATIENCE_MS + (TaskTemplate?.ContainerSpec?.Healthcheck?.StartPeriod ?? 0) / 1e6
+export function moveDeadlineMs({ spec: { Labels, TaskTemplate } }: Service): number {
+  return (
+    progressDeadlineMs(Labels) ?? MOVE_DEADLINE_MS + (TaskTemplate?.ContainerSpec?.Healthcheck?.StartPeriod ?? 0) / 1e6
+  )
 }
 
 export function goOnCommand({ spec }: Service, parallelism: number): string {
@@ -38,7 +44,7 @@ export function leavingText(service: Service, { leaving }: Task): LeavingText | 
   const state = `runs on until ${UNTIL[waitsFor]}`
   if (kind === 'rebalance')
     return { state, advice: `\`swarmctl service rebalance --stop ${Name}\` leaves it where it is` }
-  const limit = `It stops after ${Math.round(movePatienceMs(service) / 1000)} s without progress`
+  const limit = `It stops after ${Math.round(moveDeadlineMs(service) / 1000)} s without progress`
   if (waitsFor === 'successor' || isRollingBack(service)) {
     const command = `swarmctl service update --label-add ${SERVICE.progressDeadline.label}=1s ${Name}`
     return { state, advice: `${limit}. \`${command}\` stops all waiting replicas now; remove that label afterwards` }

@@ -56,7 +56,7 @@ function endOf({ status, meta }: Task): number {
  * or, if there are none, the last task. Returns no task if the slot is vacant, that is, if the last task is being
  * removed or the restart policy demands a new task.
  */
-export function standingTasks(service: Service, slot: Slot): readonly Task[] {
+export function currentTasks(service: Service, slot: Slot): readonly Task[] {
   if (slot.live.length > 0) return slot.live
   // A spare that is removed because its original has finished leaves the slot as the original did.
   const isNeedless = ({ desiredState, origin }: Task): boolean =>

@@ -1,6 +1,8 @@
 // A slot is the place for one running task. In a replicated service, slots are numbered; in a global service, each node is a slot. When a
 // task ends, the next task takes its slot, and two tasks may overlap for a moment.
 
+import { isEndedByNode } from '../../api/convergence/failure-series.ts'
+import { hasExited } from '../../api/convergence/slot-task.ts'
 import { LEVELS } from '../../api/feature-levels.ts'
 import type { Node, Task } from '../../api/objects.ts'
 import { compareTaskStates, isTerminal } from '../../api/spec.ts'
@@ -19,13 +21,6 @@ export interface Slot {
   readonly live: readonly Task[]
 }
 
-export interface StandingSlot extends Slot {
-  /** the tasks that represent the slot: those that were not told to stop or, if there are none, the last task */
-  readonly standing: readonly Task[]
-  /** True if the orchestrator's current pass has already changed the slot. */
-  readonly busy: boolean
-}
-
 /** Whether nobody has told the task to stop: its desired state is NEW to RUNNING, or COMPLETE. */
 export function isLive(task: Task): boolean {
   return compareTaskStates(task.desiredState, 'complete') <= 0
@@ -33,6 +28,21 @@ export function isLive(task: Task): boolean {
 
 export function hasEnded(task: Task): boolean {
   return isTerminal(task.status.state)
+}
+
+/** Whether the task has ended without being told to. Exit code 0 is a failure too, because a service's tasks should run until stopped. */
+export function hasFailed(task: Task): boolean {
+  return hasExited(task) && !isEndedByNode(task) && !task.isRetriedElsewhere
+}
+
+/** Whether an update has created the task, and has not seen the end of its start yet. */
+export function isOnTrial({ origin, settledAt }: Task): boolean {
+  return origin?.updateId !== undefined && settledAt === undefined
+}
+
+/** Whether the scheduler has tried to place the task and found no node. */
+export function hasNoNode({ status }: Task): boolean {
+  return status.state === 'pending' && status.error !== ''
 }
 
 /** Whether a worker may be running the task: it is assigned and has not ended. */

@@ -7,7 +7,7 @@ import type { UpdateState } from '../../api/spec.ts'
 import type { StoreView } from '../store/types.ts'
 import { mountSettings, slotOf } from './mount-settings.ts'
 import { podOf } from './pods.ts'
-import { currentUpdateSettings, isJob } from './service-settings.ts'
+import { currentUpdateSettings, isRollingBack } from './service-settings.ts'
 import { mayRun } from './slots.ts'
 
 export function isUnderWay(state: UpdateState | undefined): boolean {
@@ -29,19 +29,12 @@ export function progressOf(service: Service): UpdateProgress | undefined {
   return progress?.specVersion === service.specVersion ? progress : undefined
 }
 
-/**
- * Says to which update a task belongs if it is created now to replace an outdated task. `running`: the update with this
- * `id`. `beginning`: an update that only begins in this pass. `none`: no update, because there is none, or it is paused
- * or has ended.
- */
-export function runOf(
-  service: Service,
-): { readonly kind: 'none' | 'beginning' } | { readonly kind: 'running'; readonly id: string | undefined } {
-  const state = service.updateStatus?.State
-  if (isJob(service.spec)) return { kind: 'none' }
-  if (state !== undefined && !isUnderWay(state)) return { kind: 'none' }
-  const progress = progressOf(service)
-  return state === undefined || !progress ? { kind: 'beginning' } : { kind: 'running', id: progress.id }
+const UPDATE = { what: 'update', paused: 'paused', completed: 'completed' } as const
+const ROLLBACK = { what: 'rollback', paused: 'rollback_paused', completed: 'rollback_completed' } as const
+
+/** Docker's words for what is under way, and for the states in which it ends. */
+export function wordsOf(service: Service): typeof UPDATE | typeof ROLLBACK {
+  return isRollingBack(service) ? ROLLBACK : UPDATE
 }
 
 /**

@@ -34,11 +34,13 @@ export const LIMITS: readonly Limit[] = [
   },
   {
     row: 'Without a health check, only a replica that listens',
-    exempts: ['success-is-true', 'clients-are-served', 'stops-take-turns', 'bad-version-takes-few'],
+    exempts: ['success-is-true', 'clients-are-served', 'traffic-waits', 'stops-take-turns', 'bad-version-takes-few'],
     applies: (service, actions) => {
       const programs = programsOf(service, actions)
       const startsLate = programs.some((one) => one === 'slow' || one === 'late' || one === 'migrating')
-      const mayLackModel = programs[0] === 'broken' || programs.length > 2 || hasAny(actions, 'rollback', 'scale')
+      const mayLoseSlots = service.shape.replicas === 'global' && mayLackNode(service, actions, 1)
+      const mayLackModel =
+        mayLoseSlots || programs[0] === 'broken' || programs.length > 2 || hasAny(actions, 'rollback', 'scale')
       return !has(service, 'health check') && (programs.includes('migrating') || (startsLate && mayLackModel))
     },
   },
@@ -54,6 +56,17 @@ export const LIMITS: readonly Limit[] = [
     applies: (service, actions, nodes) =>
       programsOf(service, actions).slice(1).some(isBad) &&
       (service.owner !== undefined || mayLackNode(service, actions, nodes)),
+  },
+  {
+    row: 'The services of a pod take their turns separately',
+    exempts: ['stops-take-turns'],
+    applies: ({ owner }, actions) => owner !== undefined && hasAny(actions, 'update'),
+  },
+  {
+    row: 'A rollback of a scale completes',
+    exempts: ['success-is-true'],
+    applies: (service, actions) =>
+      has(service, 'restart limit') && hasAny(actions, 'scale') && hasAny(actions, 'rollback'),
   },
   {
     row: 'A global job does not run again',
@@ -73,16 +86,6 @@ export const LIMITS: readonly Limit[] = [
     // Without its database, the program is always within seconds of a start.
     applies: (service, actions) =>
       has(service, 'database') && programsOf(service, actions).some((one) => one !== 'good'),
-  },
-  {
-    row: 'An update does not wait for a replica that a scale or a returning node adds',
-    exempts: ['success-is-true'],
-    applies: (service, actions) => {
-      const migrates = programsOf(service, actions).includes('migrating')
-      return service.shape.replicas === 'global'
-        ? migrates
-        : hasAny(actions, 'scale') && (migrates || hasAny(actions, 'rollback'))
-    },
   },
 ]
 

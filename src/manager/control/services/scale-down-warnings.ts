@@ -6,7 +6,7 @@ import { groupBy } from '../../../lib/collections/group-by.ts'
 import { someOf } from '../../../lib/text/some-of.ts'
 import { wholeView } from '../../rbac/scoped-view.ts'
 import type { StoreView } from '../../store/types.ts'
-import { standingTasks } from '../../tasks/restart-policy.ts'
+import { currentTasks } from '../../tasks/restart-policy.ts'
 import { replicas, serviceKind } from '../../tasks/service-settings.ts'
 import { isDown, slotsOf } from '../../tasks/slots.ts'
 import { slotsWithData } from '../../volumes/seniority.ts'
@@ -24,7 +24,7 @@ export function scaleDownWarnings(visible: StoreView, spec: ServiceSpec): readon
   const view = wholeView(visible)
   const taskOfSlot = new Map(
     slotsOf(view.tasksOfService(current.id), false).flatMap((slot) =>
-      standingTasks(current, slot).map((task) => [slot.slot, task] as const),
+      currentTasks(current, slot).map((task) => [slot.slot, task] as const),
     ),
   )
   if (taskOfSlot.size <= replicas(spec)) return []
