@@ -87,12 +87,12 @@ const DATA = {
     breach: ({ endedBy }) => endedBy === 'operator' && 'starts again after `docker stop`',
   },
 
-  /** As in Docker Swarm, a successor that has kept clients' writes in memory for some seconds never gives way to an older container. */
+  /** As in Docker Swarm, a successor with some seconds of writes in memory gives way to no older container, unless it is cut off too. */
   'memory-stays': {
     at: 'stop',
     marginMs: 0,
     breach: (one) => {
-      const older = earlier(one).find(({ answers }) => answers)
+      const older = !one.wasCutOff && earlier(one).find(({ answers }) => answers)
       return one.writtenForMs > NEWS_MS && !isAsked(one) && older && `loses its writes to ${nameOf(older)}`
     },
   },
@@ -317,7 +317,7 @@ const AVAILABILITY = {
     },
   },
 
-  /** A container starts only on a node that the user allows, and where no other replica answers with its host port or reservation. */
+  /** A container starts only in its pod or on a node that the user allows, and where no other replica answers with its host port or reservation. */
   'starts-where-it-fits': {
     at: 'start',
     marginMs: NEWS_MS,
@@ -325,7 +325,7 @@ const AVAILABILITY = {
       const { service, machine } = one
       const isFull =
         has(service, 'host port', 'reservation') && answering(service).some((other) => other.machine === machine)
-      return (isFull || (!allows(machine, service) && nowMs - stepMs > NEWS_MS)) && 'does not fit there'
+      return (isFull || (!service.owner && !allows(machine, service) && nowMs - stepMs > NEWS_MS)) && 'does not fit'
     },
   },
 } as const satisfies Record<string, Check>

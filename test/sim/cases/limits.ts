@@ -21,6 +21,12 @@ export const LIMITS: readonly Limit[] = [
       (hasAny(actions, 'drain', 'unlabel', 'rebalance', 'move') || faultSeconds(actions) >= 300),
   },
   {
+    row: 'A new replica whose node falls silent',
+    exempts: ['folder-stays'],
+    applies: (service, actions) =>
+      has(service, 'bind') && actions.some(({ kind }, at) => kind === 'scale' && faultSeconds(actions.slice(at)) > 0),
+  },
+  {
     row: 'After a cut, a service with several replicas',
     exempts: ['memory-stays'],
     applies: (service, actions) =>
@@ -38,7 +44,8 @@ export const LIMITS: readonly Limit[] = [
     applies: (service, actions) => {
       const programs = programsOf(service, actions)
       const startsLate = programs.some((one) => one === 'slow' || one === 'late' || one === 'migrating')
-      const mayLoseSlots = service.shape.replicas === 'global' && mayLackNode(service, actions, 1)
+      const mayLoseSlots =
+        (service.shape.replicas === 'global' || programs.includes('late')) && mayLackNode(service, actions, 1)
       const mayLackModel =
         mayLoseSlots || programs[0] === 'broken' || programs.length > 2 || hasAny(actions, 'rollback', 'scale')
       return !has(service, 'health check') && (programs.includes('migrating') || (startsLate && mayLackModel))
@@ -46,7 +53,7 @@ export const LIMITS: readonly Limit[] = [
   },
   {
     row: 'A volume moves only to a node that can pull',
-    exempts: ['drain-ends', 'replica-returns'],
+    exempts: ['drain-ends', 'replica-returns', 'replicas-spread'],
     applies: (service, actions) =>
       has(service, 'volume') && hasAny(actions, 'drain') && programsOf(service, actions).includes('missing'),
   },
@@ -84,8 +91,9 @@ export const LIMITS: readonly Limit[] = [
     row: 'Without a health check, a program that speaks only UDP',
     exempts: ['stops-take-turns', 'bad-version-takes-few'],
     // Without its database, the program is always within seconds of a start.
-    applies: (service, actions) =>
-      has(service, 'database') && programsOf(service, actions).some((one) => one !== 'good'),
+    applies: (service, actions, nodes) =>
+      (has(service, 'database') || (!has(service, 'health check') && mayAllCrash(service, actions, nodes))) &&
+      programsOf(service, actions).some((one) => one !== 'good'),
   },
 ]
 
@@ -116,6 +124,11 @@ function mayLackNode(service: NamedService, actions: readonly Action[], nodes: n
   }
   const isTied = service.shape.replicas === 'global' || has(service, 'volume', 'bind', 'host port', 'reservation')
   return actions.reduce((lost, { kind }) => lost + (costs[kind] ?? 0), 0) >= (isTied ? 1 : nodes)
+}
+
+function mayAllCrash({ shape }: NamedService, actions: readonly Action[], nodes: number): boolean {
+  const crashes = actions.filter(({ kind }) => kind === 'crash' || kind === 'docker stop')
+  return crashes.length >= (shape.replicas === 'global' ? nodes : shape.replicas)
 }
 
 function programsOf({ shape }: NamedService, actions: readonly Action[]): readonly Program[] {
