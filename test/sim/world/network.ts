@@ -486,9 +486,10 @@ class End implements Connection {
     })
   }
 
-  /** The other side's process is gone, and its kernel closes the connection. */
+  /** The other side's process is gone, and its kernel closes the connection, behind the data that it has sent. */
   endAfterLatency(): void {
-    this.#clock.setTimer(this.#network.latencyMs(), () => this.finish(BROKEN))
+    const sentMs = this.#pipe.other(this).#lastArrivalMs - this.#clock.nowMs()
+    this.#clock.setTimer(Math.max(sentMs, this.#network.latencyMs()), () => this.finish(BROKEN))
   }
 
   receive(item: Item): void {
