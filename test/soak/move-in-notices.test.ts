@@ -42,6 +42,27 @@ secrets: {key: {file: key}}`
   t.equal(await loaded(), '222')
 })
 
+t.test('restart sends an edit beside an orphan and from a pipe, and restarts beside Compose', OPTIONS, async (t) => {
+  const user = new ComposeInstallation(t, 'untidy', server, manager)
+  const app = `app: {${BOX}, volumes: ['./a.conf:/a:ro']}`
+  user.write({
+    'compose.yaml': `services: {${app}, db: {${BOX}, volumes: [./data:/d]}}`,
+    'a.conf': '1',
+    'data/row': '',
+  })
+  await user.type(UP)
+  for (const line of ['swarmctl compose restart', 'cat compose.yaml | swarmctl compose -p untidy -f - restart app']) {
+    user.write({ 'compose.yaml': `services: {${app}}`, 'a.conf': line })
+    await user.type(line)
+    t.equal(await user.type('swarmctl compose exec -T app cat /a'), line)
+  }
+  const labels = ['project=untidy', 'config-hash=1'].flatMap((label) => ['-l', `com.docker.compose.${label}`])
+  await server.docker(['run', '-d', '--name', 'left', ...labels, 'busybox', 'pause'])
+  user.write({ 'a.conf': '2' })
+  t.match(await user.type('swarmctl compose restart app'), 'restart with the settings and files of their last up')
+  await server.docker(['rm', '-f', 'left'])
+})
+
 t.test("the advice to share another project's folder works", OPTIONS, async (t) => {
   const user = new ComposeInstallation(t, 'loader', server, manager)
   user.write({

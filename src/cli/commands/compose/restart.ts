@@ -2,6 +2,7 @@
 
 import { packedMounts } from '../../../api/project-files.ts'
 import type { Context } from '../../command.ts'
+import { ignoreCliError } from '../../line/cli-error.ts'
 import type { Flags } from '../../line/flags.ts'
 import { planProject } from '../up/plan-project.ts'
 import { deployProject } from '../up/up.ts'
@@ -24,18 +25,20 @@ export async function restart(context: Context, flags: Flags, names: readonly st
     packedMounts(one.service.Spec.TaskTemplate?.ContainerSpec ?? {}).length > 0 &&
     changesOf(one).length > 0 &&
     changesOf(one).every((path) => path.includes('.Secrets'))
-  const sent = services.filter(hasOnlyEdits)
-  const rest = services.filter((one) => !sent.includes(one))
-  if (sent.length > 0) {
-    const choice = { builds: 'kept', services: sent.map(({ key }) => key), extent: 'services' } as const
-    await deployProject(context, (await planProject(context, given, choice))!)
-  }
+  const edited = services.filter(hasOnlyEdits)
+  const choice = { builds: 'kept', services: edited.map(({ key }) => key), extent: 'services' } as const
+  const sending =
+    planned &&
+    edited.length > 0 &&
+    (await planProject(context, given, { ...choice, project: planned.project }).catch(ignoreCliError))
+  if (sending) await deployProject(context, sending)
+  const rest = sending ? services.filter((one) => !edited.includes(one)) : services
   if (planned ? rest.some((one) => changesOf(one).length > 0) : rest.some(hasMounts))
     context.stderr.write(
       `The services restart with the settings and files of their last up. To send changes, run \`${upCommandText(flags, [], [])}\`\n`,
     )
   if (planned) await warnOfEdits(context, planned, rest)
-  await replaceTasks(context, stack, sent.length > 0 ? await reread(context, flags, rest) : rest)
+  await replaceTasks(context, stack, sending ? await reread(context, flags, rest) : rest)
 }
 
 /** A release may have given the services new versions. */

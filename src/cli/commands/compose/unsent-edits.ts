@@ -29,7 +29,7 @@ export async function silentPlan(
   if (services.length === 0) return undefined
   const nowhere = { value: new Writable({ write: (_chunk, _encoding, done) => done() }) }
   const silent = Object.create(context, { stdout: nowhere, stderr: nowhere }) as Context
-  const choice = { builds: 'kept', services: services.map(({ key }) => key), extent: 'services' } as const
+  const choice = { builds: 'kept', services: services.map(({ key }) => key), isForEdits: true } as const
   return await planProject(silent, withFlags(flags, { 'dry-run': true }), choice).catch(ignoreCliError)
 }
 

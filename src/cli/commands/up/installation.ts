@@ -84,15 +84,15 @@ interface ListedVolume {
 const LABEL = 'com.docker.compose'
 const NAMED_NODES = 3
 const DEFAULT_RETRIES = 3
+export const UNREAD_INSTALLATION: Installation = { containers: [], volumes: [], isComplete: false }
 
 /** @param isStarting whether a service is about to be created. Otherwise only running containers on the nodes matter. */
 export async function readInstallation(context: Context, stack: string, isStarting: boolean): Promise<Installation> {
   const client = await context.client()
-  const nothing = { containers: [], volumes: [], isComplete: false }
   // Only an admin may list containers, and a refusal would be audited on every `up`.
-  if (await restrictedRole(client)) return nothing
+  if (await restrictedRole(client)) return UNREAD_INSTALLATION
   const onNodes = await containersOf(client, stack, isStarting, [])
-  if (!isStarting) return { ...nothing, containers: onNodes }
+  if (!isStarting) return { ...UNREAD_INSTALLATION, containers: onNodes }
   const [nodes, answer, local] = await Promise.all([
     client.json<readonly NodeJson[]>('GET', '/nodes'),
     client.answer('GET', '/volumes', { headers: CLUSTER_VIEW }).catch(ignoreDaemonError),

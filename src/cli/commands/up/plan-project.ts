@@ -21,7 +21,13 @@ import { stackServices } from '../stack/stack-objects.ts'
 import { withDeployedHabits } from './compose-habits.ts'
 import { clusterVolumes, deployedProject } from './deployed-project.ts'
 import { type FoundProject, findProject } from './find-project.ts'
-import { type Installation, otherNameWarnings, readInstallation, runningText } from './installation.ts'
+import {
+  type Installation,
+  otherNameWarnings,
+  readInstallation,
+  runningText,
+  UNREAD_INSTALLATION,
+} from './installation.ts'
 import { loadProject } from './load-project.ts'
 import { neighbourWarnings } from './lost-neighbours.ts'
 import type { MountedPath } from './mounted-paths.ts'
@@ -44,6 +50,10 @@ export interface ProjectChoice {
   readonly isOnlyMissing?: boolean
   /** The services are not deployed; a one-off command only uses their specs. */
   readonly isOneOff?: boolean
+  /** The plan only finds edits. So it asks no node, and leaves out the services that the files no longer have. */
+  readonly isForEdits?: boolean
+  /** the project of an earlier plan, because a pipe can be read only once */
+  readonly project?: FoundProject
   readonly scale?: ReadonlyMap<string, number>
 }
 
@@ -72,7 +82,7 @@ export async function planProject(
   choice: ProjectChoice,
 ): Promise<PlannedProject | undefined> {
   const isDryRun = given.on('dry-run')
-  const project = await findProject(context, given, choice.services)
+  const project = choice.project ?? (await findProject(context, given, choice.services))
   const { name: stack, settings } = project
   const client = await context.client()
   const info = await requireManager(client)
@@ -88,7 +98,9 @@ export async function planProject(
   const isDeployed = (key: string): boolean => current.some(({ Name }) => Name === scopedName(stack, key))
   const selected = selectedKeys(stack, loaded.model, choice).filter((key) => !choice.isOnlyMissing || !isDeployed(key))
   if (selected.length === 0) return undefined
-  const installation = await readInstallation(context, stack, !selected.every(isDeployed) || given.on('take-volumes'))
+  const installation = choice.isForEdits
+    ? UNREAD_INSTALLATION
+    : await readInstallation(context, stack, !selected.every(isDeployed) || given.on('take-volumes'))
   const namesakes =
     current.length === 0 && role === undefined ? await otherNameWarnings(context, project, installation) : []
   // These come before the refusals, so that the user reads them while Compose still serves.
@@ -164,9 +176,10 @@ export async function planProject(
 function selectedKeys(
   stack: string,
   model: ComposeModel,
-  { services = [], extent = 'both' }: ProjectChoice,
+  { services = [], extent = 'both', isForEdits }: ProjectChoice,
 ): readonly string[] {
   if (services.length === 0) return [...model.services.keys()]
+  if (isForEdits) return services.filter((key) => model.services.has(key))
   const named = [...new Set(services.map((name) => keyOf(stack, model, name)))]
   if (extent === 'services') return named
   return withDependencies(model, named).filter((key) => extent === 'both' || !named.includes(key))
