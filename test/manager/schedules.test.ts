@@ -214,6 +214,17 @@ t.test('the time limit ends a run that hangs, or that finds no node', async (t) 
   }
 })
 
+t.test('the wait for a lost node does not use up the time limit of a run, even if the node returns', async (t) => {
+  const { history, pass, tasks, cluster } = await start(t, scheduled('exit-250000', '5 0 * * *', { timeout: '5m' }))
+  await pass(5.5)
+  const { nodeId } = tasks()[0]!
+  await cluster.takeDown(nodeId)
+  await pass(3)
+  await cluster.bringBack(nodeId)
+  await pass(5)
+  t.same(history(), ['00:05 succeeded'])
+})
+
 t.test('a clock that is set ahead does not use up the time limit of a run', async (t) => {
   const { history, pass, cluster } = await start(t, scheduled('ok', '5 0 * * *', { timeout: '10m' }))
   await pass(6)

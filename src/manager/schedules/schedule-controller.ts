@@ -167,7 +167,9 @@ function withDeployedRun(view: StoreView, service: Service, nowMs: number): Serv
 /** The wait for a silent node must not use up the time of the second attempt. */
 function timeLimitMs(view: StoreView, service: Service): number | undefined {
   const limitMs = scheduleOf(view, asJob(service).spec)?.timeoutMs
-  const hasWaited = tasksOfIteration(view, service, service.jobStatus?.iteration).some(isUnknown)
+  const hasWaited = tasksOfIteration(view, service, service.jobStatus?.iteration).some(
+    (task) => isUnknown(task) || task.origin?.isAfterLostNode,
+  )
   return limitMs !== undefined && hasWaited ? limitMs + TIMES.silentJobMs : limitMs
 }
 
