@@ -81,6 +81,21 @@ t.test('a failed move stays listed during its retry, until that succeeds', async
   t.equal(unmoved(), 0)
 })
 
+t.test('a drain tries the next node at once if its target is out, but not if the copy has filled it', async (t) => {
+  for (const isFull of [false, true]) {
+    const c = await start(spec([DATA]))
+    await report(c, 'n1', {})
+    await c.setAvailability('n1', 'drain')
+    await keep(c)
+    const { toNodeId } = record(c).move!
+    const DiskPressure = [{ Path: '/', FreeBytes: 1, SizeBytes: 99 }]
+    if (isFull) await c.changeNode(toNodeId, ({ description }) => ({ description: { ...description, DiskPressure } }))
+    else await c.takeDown(toNodeId)
+    await keep(c)
+    t.equal(record(c).move?.toNodeId, isFull ? undefined : 'n3')
+  }
+})
+
 t.test('a drain avoids a node with broken tunnels, and a move to it has a warning', async (t) => {
   const c = await start(spec([DATA]))
   await report(c, 'n1', {})

@@ -371,6 +371,8 @@ function showing(
 /** Whether the last move has failed because its target is out, or because a node was silent. The replica may be stopped already. */
 function hasFailedForNode(view: StoreView, group: VolumeGroup): boolean {
   const { nodeId, at } = group[0].problem!
+  // The copy itself may have filled the disk, and would fill the next one.
+  if (view.get('node', nodeId)?.description.DiskPressure?.length) return false
   const hasReturned = (id: string): boolean => (view.get('node', id)?.readySince ?? '') > at
   return [nodeId, group[0].nodeId].some(hasReturned) || targetObstacle(view, group, nodeId) !== ''
 }
