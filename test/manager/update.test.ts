@@ -718,6 +718,22 @@ t.test('a failing update rolls back in spite of elections, which do not shorten 
 
 const DEADLINE = { 'io.swarmctl.update.progress-deadline': '10s' }
 
+t.test('an early health check does not shorten the time in which a crash rolls the update back', async (t) => {
+  for (const [firstStart, crashMs, outcome] of [
+    ['10m', 15_000, 'rollback_completed'],
+    ['10m', 40_000, 'completed'],
+    ['0s', 15_000, 'completed'],
+  ] as const) {
+    const ContainerSpec = { Image: 'ok:v=1', Healthcheck: { Test: ['CMD', 'true'], Interval: nanos(120_000) } }
+    const over = { Labels: { 'io.swarmctl.first-start': firstStart }, TaskTemplate: { ContainerSpec } }
+    const cluster = await started(1, { FailureAction: 'rollback' }, over)
+    await cluster.setImage('web', `ok:v=2:crash=${crashMs}`)
+    await cluster.clock.advance(60_000)
+    t.equal(cluster.service('web').updateStatus?.State, outcome, `${firstStart}, a crash after ${crashMs} ms`)
+    await cluster.stop()
+  }
+})
+
 t.test('a new task that does not run by the progress deadline fails the update, with its failure action', async (t) => {
   const stuck = 'ok:v=2:start=3600000'
   const pausing = await started(3, { MaxFailureRatio: 1 }, { Labels: DEADLINE })

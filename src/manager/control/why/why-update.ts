@@ -10,6 +10,7 @@ import { errorOf, slotName } from '../../diagnosis/why-history.ts'
 import { storedObject, wholeView } from '../../rbac/scoped-view.ts'
 import { lossAdvice } from '../../specs/way-back.ts'
 import type { StoreView } from '../../store/types.ts'
+import { monitorPeriodMs } from '../../tasks/monitor-period.ts'
 import { currentUpdateSettings } from '../../tasks/service-settings.ts'
 import { dueMs, isLive } from '../../tasks/slots.ts'
 import { DirtyTasks } from '../../tasks/task-dirty.ts'
@@ -98,7 +99,10 @@ function underWay(
     return [{ For, Until: formatTime(untilMs) }]
   })
   const watchMs = settings.delayMs >= settings.monitorMs ? settings.delayMs + 1_000 : settings.monitorMs
-  const endMs = lastSlotDoneAt ? parseTime(lastSlotDoneAt) + watchMs : 0
+  const endsMs = made.flatMap((task) =>
+    task.settledAt ? parseTime(task.settledAt) + monitorPeriodMs(task, settings.monitorMs) : [],
+  )
+  const endMs = lastSlotDoneAt ? Math.max(parseTime(lastSlotDoneAt) + watchMs, ...endsMs) : 0
   const end = endMs > nowMs ? [{ For: 'the end of the update (last monitor period)', Until: formatTime(endMs) }] : []
   return { because, waits: [...deadlines.slice(0, MAX_LINES), ...delays.slice(0, MAX_LINES), ...end] }
 }
