@@ -32,7 +32,7 @@ function startNode() {
   })
   void logs.run(signal)
   logs.set(keptLogSettings(undefined))
-  const tasks = { container: () => undefined, waitForContainer: async () => undefined }
+  const tasks = { container: () => undefined, isUnseen: () => false, waitForContainer: async () => undefined }
   return { ...parts, logs, tasks, search: new LogSearch(clock), dataPlane: undefined, proxies: undefined }
 }
 

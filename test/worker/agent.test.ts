@@ -550,6 +550,20 @@ t.test('logs are streamed with credit', async (t) => {
   await stop()
 })
 
+t.test('the log of a running task is an error while the engine is down, and not empty', async (t) => {
+  const { manager, startAgent, until, engine } = world()
+  const m1 = manager('m1')
+  m1.assigned = [assigned(makeTask({ id: 'a' }))]
+  const { stop } = startAgent([m1])
+  await until(() => m1.state('a') === 'running', 'a running task')
+  engine.goDown({ liveRestore: true })
+  const options = { follow: false, tail: undefined, since: '', until: '', stdout: true, stderr: true }
+  m1.send({ kind: 'open-stream', streamId: 'stream1', request: { kind: 'task-logs', taskId: 'a', options } })
+  await until(() => m1.frames.length === 2, 'the end of the stream')
+  t.match(m1.frames[1], { kind: 'error', code: 'ENGINE_UNAVAILABLE' })
+  await stop()
+})
+
 t.test('a stream opens although the leader or a follower needs five seconds to accept it', async (t) => {
   const { manager, startAgent, until, clock, network } = world()
   const direct = network.dialer('worker1')

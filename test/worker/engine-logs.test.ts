@@ -74,7 +74,7 @@ t.test('an access log whose engine hangs ends with an error', async (t) => {
   const clock = new VirtualClock()
   const node = {
     executor: { logs: async function* () {}, accessLogFolder: never },
-    tasks: { container: () => containerOf('t', 'running'), waitForContainer: never },
+    tasks: { container: () => containerOf('t', 'running'), isUnseen: () => false, waitForContainer: never },
     search: new LogSearch(clock),
     dataPlane: undefined,
     proxies: undefined,

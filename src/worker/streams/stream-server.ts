@@ -93,7 +93,7 @@ async function* exhausted(): AsyncIterable<Uint8Array> {
 export interface StreamSourceOptions extends LogStreamOptions {
   readonly executor: Pick<Executor, 'logs' | 'accessLogFolder'>
   readonly dataPlane: Pick<DataPlane, 'probe'> | undefined
-  readonly tasks: Pick<TaskManager, 'container' | 'waitForContainer'>
+  readonly tasks: Pick<TaskManager, 'container' | 'isUnseen' | 'waitForContainer'>
   readonly proxies: Pick<ProxyKeeper, 'lacksTable'> | undefined
   readonly usage?: Pick<UsageMonitor, 'report'> | undefined
   readonly clock: Clock
@@ -167,5 +167,7 @@ async function containerOf(
   { taskId, options }: { readonly taskId: string; readonly options: Pick<LogOptions, 'follow'> },
   signal: AbortSignal,
 ) {
-  return options.follow ? await tasks.waitForContainer(taskId, signal) : tasks.container(taskId)
+  if (options.follow) return await tasks.waitForContainer(taskId, signal)
+  if (tasks.isUnseen(taskId)) throw new CodedError('ENGINE_UNAVAILABLE', 'the Docker Engine does not answer')
+  return tasks.container(taskId)
 }

@@ -311,6 +311,12 @@ export class TaskManager implements ContainerWatcher {
     return new Set(this.#entries.keys())
   }
 
+  /** Whether the task runs as far as the node knows, but the engine cannot show its container. */
+  isUnseen(taskId: string): boolean {
+    const entry = this.#entries.get(taskId)
+    return entry?.container === 'unknown' && entry.status.state === 'running'
+  }
+
   container(taskId: string): ObservedContainer | undefined {
     const container = this.#entries.get(taskId)?.container
     return typeof container === 'object' ? container : undefined
