@@ -22,7 +22,7 @@ import type { SimulatedEngine } from '../sim/machine/simulated-engine.ts'
 import { SimulatedVolumes } from '../sim/machine/simulated-volumes.ts'
 import { listed } from './support/problem-watch.ts'
 import type { SmallCluster } from './support/small-cluster.ts'
-import { COPIED, DATA, keep, places, random, record, report, spec, start } from './support/volume-cluster.ts'
+import { COPIED, DATA, keep, places, random, record, report, spec, start, step } from './support/volume-cluster.ts'
 
 const HOUR_MS = 3_600_000
 const YEAR_MS = 365 * 24 * HOUR_MS
@@ -94,6 +94,14 @@ t.test('a drain tries the next node at once if its target is out, but not if the
     await keep(c)
     t.equal(record(c).move?.toNodeId, isFull ? undefined : 'n3')
   }
+})
+
+t.test('a drained volume that no node can take looks for room every few seconds', async (t) => {
+  const c = await start(spec([DATA]))
+  await report(c, 'n1', {})
+  for (const id of ['n3', 'n2', 'n1']) await c.setAvailability(id, 'drain')
+  await keep(c)
+  t.same(step(c, record(c)), { kind: 'rest', untilMs: c.clock.wallMs() + 5_000 })
 })
 
 t.test('a drain avoids a node with broken tunnels, and a move to it has a warning', async (t) => {

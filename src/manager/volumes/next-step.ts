@@ -63,6 +63,8 @@ export type VolumeJob = { readonly nodeId: string } & (
 
 const REST: VolumeStep = { kind: 'rest' }
 const RETRY_MS = 30_000
+/** No event tells this controller that another node has room again, and the replica may be down meanwhile. */
+const ROOM_POLL_MS = 5_000
 const OVERRUN_RETRY_MS = { first: 600_000, max: 6 * 3_600_000 }
 const RESTORE_RETRY_MS = { first: 5_000, max: 1_800_000 }
 const MAX_REFUSALS = 3
@@ -192,8 +194,7 @@ function whileLost(view: StoreView, group: VolumeGroup, context: KeeperContext):
   if (group[0].copyRequests.length > 0)
     return write(failedCopy(view, group, group[0].copyRequests[0]!, sourceObstacle(view, group), nowMs))
   const takeover = takeoverOf(view, group, context)
-  // If something prevents a failover, check again later: no event tells this controller that resources on another node have become free.
-  if (takeover.kind === 'never') return takeover.reason ? { kind: 'rest', untilMs: nowMs + RETRY_MS } : REST
+  if (takeover.kind === 'never') return takeover.reason ? { kind: 'rest', untilMs: nowMs + ROOM_POLL_MS } : REST
   const { atMs, copy } = takeover
   if (atMs > nowMs) return { kind: 'rest', untilMs: atMs }
   return write(
@@ -208,7 +209,7 @@ function whileDrained(view: StoreView, group: VolumeGroup, context: ReconcileCon
   const next = obstacle ? undefined : drainMove(view, group)
   if (!next) {
     const message = `it stays on its drained node: ${obstacle || 'no other node can take it with its tasks'}`
-    return showing(group, 'move', message, nowMs) ?? { kind: 'rest', untilMs: nowMs + RETRY_MS }
+    return showing(group, 'move', message, nowMs) ?? { kind: 'rest', untilMs: nowMs + ROOM_POLL_MS }
   }
   const untilMs = retryAtMs(group[0], 'move', RETRY_MS, nowMs)
   if (untilMs > nowMs && !hasFailedForNode(view, group)) return { kind: 'rest', untilMs }
