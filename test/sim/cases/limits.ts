@@ -58,6 +58,16 @@ export const LIMITS: readonly Limit[] = [
       has(service, 'volume') && hasAny(actions, 'drain') && programsOf(service, actions).includes('missing'),
   },
   {
+    row: 'A replica that fits on no other node',
+    exempts: ['stops-take-turns'],
+    // Further replicas of a bad version take the other nodes, and serve nobody.
+    applies: (service, actions) =>
+      has(service, 'host port', 'reservation') &&
+      hasAny(actions, 'drain', 'unlabel') &&
+      hasAny(actions, 'scale') &&
+      programsOf(service, actions).some(isBad),
+  },
+  {
     row: 'Replicas that wait for a node or for their pod',
     exempts: ['bad-version-takes-few'],
     applies: (service, actions, nodes) =>
