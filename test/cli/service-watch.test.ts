@@ -180,6 +180,14 @@ t.test('the wait for a global job does not end while a node is silent for less t
   t.equal(look(161, 'down', 'shutdown'), 'converged')
 })
 
+t.test('the progress shows no error from before the change', async (t) => {
+  const earlier = [failed('old'), task('shutdown', 'shutdown')]
+  const before = [...earlier, task('starting', 'running')]
+  t.same(stageAfter([before], { options: {} }), { kind: 'coming', why: '' })
+  const after = [...earlier, failed('new'), task('starting', 'running')]
+  t.same(stageAfter([before, after], { options: {} }), { kind: 'coming', why: 'new' })
+})
+
 t.test('the wait reports that no node fits, and ends after a while unless there is a deadline', async (t) => {
   const err = 'no suitable node (scheduling constraints not satisfied on 1 node)'
   const pending = [task('pending', 'running', err, { NodeID: '' })]

@@ -1,4 +1,4 @@
-// What `status` and `why` say of containers that do not end, and of those whose processes the kernel keeps killing.
+// What `status` and `why` say of containers that do not end or do not listen, and of those whose processes the kernel keeps killing.
 
 import t, { type Test } from 'tap'
 import { atOnce } from '../../src/lib/async/slices.ts'
@@ -19,6 +19,8 @@ async function started(t: Test): Promise<SmallCluster> {
 
 const why = (c: SmallCluster): string =>
   whyService(c.store, c.service('app'), undefined, { nowMs: c.clock.wallMs(), limit: 10 }).Because.join('\n')
+const statusOf = (c: SmallCluster) =>
+  atOnce(clusterStatus(c.store, { nowMs: c.clock.wallMs(), hasLeader: true, reachability: () => 'reachable' }))
 const NOT_ENDED = /the engine on node n1 has not ended the container of app\.1 .*log driver may be blocked/
 
 t.test('a service whose old container does not end is listed soon after its grace period', async (t) => {
@@ -47,13 +49,31 @@ t.test('repeated kills in a running task are a hint, until that task is replaced
   const c = await started(t)
   const KilledAtLimit = [c.running('app')[0]!.id]
   await c.changeNode('n1', ({ description }) => ({ description: { ...description, KilledAtLimit } }))
-  const status = () =>
-    atOnce(clusterStatus(c.store, { nowMs: c.clock.wallMs(), hasLeader: true, reachability: () => 'reachable' }))
   const KILLS = /the kernel keeps killing processes of app\.1 at its memory limit/
-  t.same(status().Problems, [])
-  t.match(status().Hints, [{ Summary: KILLS }])
+  t.same(statusOf(c).Problems, [])
+  t.match(statusOf(c).Hints, [{ Summary: KILLS }])
   t.match(why(c), KILLS)
   await c.setImage('app', 'ok:v=2')
   await c.untilRunning('app', 1, 'ok:v=2')
-  t.equal(status().Hints, undefined)
+  t.equal(statusOf(c).Hints, undefined)
+})
+
+t.test('a published port that has never been opened is a hint after a minute', async (t) => {
+  const c = await started(t)
+  await c.update('app', () => ({
+    Name: 'app',
+    ...replicatedSpec(1, {
+      image: 'ok:listens=8080',
+      EndpointSpec: { Ports: [{ TargetPort: 80, PublishMode: 'host' }] },
+    }),
+  }))
+  await c.clock.advance(50_000)
+  t.equal(statusOf(c).Hints, undefined)
+  await c.clock.advance(20_000)
+  const Summary = 'app does not listen on port 80, only on port 8080'
+  t.match(statusOf(c), { Problems: { length: 0 }, Hints: [{ Summary }] })
+  t.match(why(c), Summary)
+  await c.setImage('app', 'ok:listens=80')
+  await c.clock.advance(120_000)
+  t.equal(statusOf(c).Hints, undefined)
 })

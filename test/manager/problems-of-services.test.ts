@@ -301,6 +301,20 @@ t.test('a failed release is one problem with its service, and a deployment ends 
   t.equal((await listsDuring(shop.cluster, 30)).at(-1), '')
 })
 
+t.test('an update that has missed its progress deadline is listed with a cause', async (t) => {
+  for (const [FailureAction, Cause] of [
+    ['pause', /did not run within 10s: no suitable node/],
+    ['rollback', /did not start in time/],
+  ] as const) {
+    const Labels = { 'io.swarmctl.update.progress-deadline': '10s' }
+    const c = await started(t, replicatedSpec(1, { Labels, UpdateConfig: { FailureAction, Order: 'start-first' } }))
+    await c.untilRunning('web', 1)
+    await c.update('web', (spec) => ({ ...spec, TaskTemplate: { ...spec.TaskTemplate, ...NOWHERE } }))
+    await c.clock.advance(25_000)
+    t.match(problemsOf(c), [{ Kind: 'update-paused', Cause }])
+  }
+})
+
 t.test('a release that was rolled back is listed for an hour, or until its stack is removed', async (t) => {
   const shop = await ReleasedStack.start(t)
   const { cluster: c } = shop

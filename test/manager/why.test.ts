@@ -136,7 +136,7 @@ t.test('an update shows its changes, what its next step waits for, and why it pa
   const paused = ask(cluster, 'web')
   t.match(paused.Now, /update paused due to failure or early termination of task/)
   t.match(lines(paused), /web\.\d \(task \w+\) failed on node n\d: task: non-zero exit/)
-  t.match(lines(paused), /goes on with the next update or rollback/)
+  t.match(lines(paused), /the next update or rollback of the service ends the pause/)
   t.equal(paused.History.length, 8, 'no more than was asked for')
   await cluster.changeService('web', ({ spec }) => ({
     spec: { ...spec, Labels: { 'io.swarmctl.update.progress-deadline': '1m' } },

@@ -331,7 +331,11 @@ export class ServiceWatch {
           : this.#lack(reading, waits, slots.length, nowMs)
     if (lack === undefined) {
       this.#unplacedSinceMs = undefined
-      return { kind: 'coming', ...waits[0], why: held?.reason ?? waits[0]?.why ?? problemOf(tasks) }
+      // An earlier failure says nothing about this change, unless its slot still fails or waits.
+      const recent = tasks.filter(
+        ({ ID }) => !this.#before.has(ID) || missing.some(({ kind, ended }) => kind !== 'starting' && ended?.id === ID),
+      )
+      return { kind: 'coming', ...waits[0], why: held?.reason ?? waits[0]?.why ?? problemOf(recent) }
     }
     this.#unplacedSinceMs ??= nowMs
     if (this.#options.hasDeadline || nowMs - this.#unplacedSinceMs < PLACEMENT_TIMEOUT_MS + graceMs(service)) {

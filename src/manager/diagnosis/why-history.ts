@@ -84,7 +84,10 @@ function stateText(task: Task): string {
   const { state, message } = task.status
   // The message of a running task ("started") adds nothing to its state.
   const says = compareTaskStates(state, 'running') > 0 || state === 'preparing' ? message : ''
-  const text = [errorOf(task) || says, task.status.cause?.EndedByNode && '(ended by its node)']
+  const text = [
+    errorOf(task) || says,
+    task.status.cause?.EndedByNode && '(caused by its node, such as a reboot or a stopped engine)',
+  ]
     .filter(Boolean)
     .join(' ')
   return text && text !== state ? `${state}: ${text}` : state
@@ -154,9 +157,9 @@ export function placementText(view: StoreView, task: Task): string {
   const { nodes, fit, refused, there } = placement
   const others = nodes - fit
   const considered = `${countText(nodes, 'node')} considered`
-  const left = others === 0 ? 'all would do' : `${others} refused (${refused ?? ''})`
+  const left = others === 0 ? 'none refused' : `${others} refused (${refused ?? ''})`
   const chosen = `it had ${there === 0 ? 'no task' : countText(there, 'task')} of the service`
-  return `placed on ${nodeName(view, task.nodeId)}: ${considered}, ${left}; ${fit > 1 ? chosen : 'no other would do'}`
+  return `placed on ${nodeName(view, task.nodeId)}: ${considered}, ${left}; ${fit > 1 ? chosen : 'it was the only choice'}`
 }
 
 export function successorOf(view: StoreView, task: Task): Task | undefined {

@@ -6,6 +6,7 @@ import { endsWithExit, exitMeaning, exitsOnPurpose } from '../../api/convergence
 import { isBeforeTurn, serves } from '../../api/convergence/slot-task.ts'
 import { closedText, isClosed } from '../../api/listening.ts'
 import type { Service, Task, UpdateProgress } from '../../api/objects.ts'
+import { withCause } from '../../api/observe/task-cause.ts'
 import { progressDeadlineMs } from '../../api/service-labels.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import { parseTime } from '../../lib/time/clock.ts'
@@ -34,8 +35,11 @@ export function evaluateUpdate(plan: ServicePlan, tasks: readonly Task[]): 'go' 
   const withinMs = progressDeadlineMs(service.spec.Labels)
   const overdue = tasks.find((task) => isMadeBy(before, task) && isOverdue(plan, task))
   if (overdue && withinMs !== undefined) {
-    const lack = isClosed(overdue) ? `: it ${closedText(overdue)}` : ''
-    const cause = `as task ${overdue.id} did not run within ${withinMs / 1000}s${lack}`
+    const { status } = overdue
+    const lack = isClosed(overdue)
+      ? `it ${closedText(overdue)}`
+      : withCause(status.error, status.cause, 'without-output')
+    const cause = `as task ${overdue.id} did not run within ${withinMs / 1000}s${lack && `: ${lack}`}`
     actOnFailure(plan, cause, { ...before, failedTaskIds: [...before.failedTaskIds, overdue.id] })
     return 'stop'
   }

@@ -13,7 +13,6 @@ import { channelProblems } from './channels.ts'
 import { composeWriterProblems } from './compose-writers.ts'
 import { encryptionHints, encryptionProblems } from './encryption.ts'
 import { jobProblem } from './jobs.ts'
-import { memoryHints } from './memory-hints.ts'
 import { moveHints } from './move-hints.ts'
 import { clockProblems, memoryProblems, nodeFaults } from './node-faults.ts'
 import { absentNodes, bypassedTasks, clonedNodes, noLeader, silentNodes } from './nodes.ts'
@@ -25,6 +24,7 @@ import { rolloutHints } from './rollout-hints.ts'
 import { routeProblems, serviceProblem } from './services.ts'
 import { spreadHints } from './spread-hints.ts'
 import { storeSizeProblems } from './store-size.ts'
+import { taskHints } from './task-hints.ts'
 import { releaseProblems, updateProblem } from './updates.ts'
 import { emptiedHints, problemsOfVolumes } from './volumes.ts'
 
@@ -56,7 +56,7 @@ export function* clusterStatus(view: StoreView, facts: ProblemFacts, stacks?: re
           ? []
           : [...rolloutHints(view), ...encryptionHints(view), ...emptiedHints(view), ...proxyHints(view)]),
         ...backupHints(view, stacks),
-        ...memoryHints(view, counts),
+        ...taskHints(view, counts, nowMs),
         ...moveHints(view, counts, nowMs),
         ...(yield* spreadHints(view, whole, nowMs)),
       ]

@@ -61,6 +61,7 @@ function crashLoop({ service, loops, steady, desired }: ReplicaCount): Finding |
   const mayBeIntended = loops.every(({ series }) => series.how === 'exit-0' && series.longestLifeMs >= AT_ONCE_MS)
   const advice =
     failureHint(last) ??
+    (last?.status.cause?.OutOfMemory && 'Give the service more memory, or let the program use less.') ??
     (hasOutput ? 'Read what its tasks printed last.' : 'Correct the service, or the node that rejects it.')
   return {
     Kind: 'crash-loop',

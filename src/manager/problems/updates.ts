@@ -109,7 +109,11 @@ function waiting(view: StoreView, service: Service, nowMs: number): Finding | un
 
 function causeOf(view: StoreView, service: Service): string {
   const last = lastFailed(view, service)
-  return last ? failureText(last) : (service.updateStatus?.Message ?? '')
+  if (last) return failureText(last)
+  const { State, Message = '' } = service.updateStatus ?? {}
+  return State === 'rollback_completed'
+    ? 'a new task did not start in time, or its failure has left the task history'
+    : Message
 }
 
 function lastFailed(view: StoreView, { id, updateStatus: { StartedAt = '' } = {} }: Service): Task | undefined {

@@ -9,6 +9,7 @@ import { causeLine } from '../../../api/observe/task-cause.ts'
 import type { WhyJson, WhyWaitJson } from '../../../api/why.ts'
 import { formatTime } from '../../../lib/time/clock.ts'
 import { scheduleProblem, scheduleWarnings } from '../../cron/schedule-checks.ts'
+import { closedPortLines } from '../../diagnosis/closed-ports.ts'
 import { limitKills } from '../../diagnosis/limit-kills.ts'
 import { isStopOverdue, overdueStopText } from '../../diagnosis/overdue-stop.ts'
 import {
@@ -81,6 +82,7 @@ export function whyService(
       (task) => `${slotName(view, task)} was ${restartsText(task.status.restarts)}`,
     ),
     ...few(limitKills(view, tasks), (line) => line),
+    ...closedPortLines(tasks, nowMs),
     ...hints(slots),
     ...unready(view, slots),
     ...draining(view, slots),

@@ -44,7 +44,7 @@ export function updateAccount(view: StoreView, service: Service, tasks: readonly
   if (state === 'updating' || state === 'rollback_started') return underWay(view, service, tasks, nowMs, failures)
   if (state !== 'paused' && state !== 'rollback_paused') return { because: [], waits: [] }
   const loss = lossAdvice(view, service)
-  const rest = `${dirtyText(view, service, tasks)}; it goes on with the next update${loss ? '' : ' or rollback'} of the service`
+  const rest = `${dirtyText(view, service, tasks)}; the next update${loss ? '' : ' or rollback'} of the service ends the pause`
   return { because: [...failures, rest, ...(loss ? [loss] : [])], waits: [] }
 }
 
