@@ -64,7 +64,7 @@ export async function followComposeGuide(t: Test, { server, manager, formCluster
   await user.type(`docker ${PSQL} -c "insert into notes values ('compose')" </dev/null`)
   await formCluster()
 
-  if (IS_SOAK) t.match(await typeAll(commandsAfter('## Read the plan')), [/^\.\/pgdata +data /m])
+  t.match(await typeAll(commandsAfter('## Read the plan')), [/^\.\/pgdata +data /m])
   await typeAll(commandsAfter('## Move in'))
   t.equal(await rows('swarmctl'), 'first compose', 'the rows have moved in')
   t.equal(await site(), 'open')

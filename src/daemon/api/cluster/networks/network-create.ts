@@ -36,8 +36,16 @@ export async function createNetworkRoute(server: ServerContext, call: Call): Pro
   })
 }
 
-/** Checks a network of a release as `createNetworkRoute` checks one that is created directly. Throws a CodedError. */
-export async function checkReleasedNetwork(server: ServerContext, call: Call, body: NetworkCreateBody): Promise<void> {
+/**
+ * Checks a network of a release as `createNetworkRoute` checks one that is created directly. Throws a CodedError.
+ * @param mayComposeRun whether Docker Compose may still have containers on its network of that name
+ */
+export async function checkReleasedNetwork(
+  server: ServerContext,
+  call: Call,
+  body: NetworkCreateBody,
+  mayComposeRun = false,
+): Promise<void> {
   try {
     requireRole(call, body)
     if (!isOfCluster(body))
@@ -46,7 +54,7 @@ export async function checkReleasedNetwork(server: ServerContext, call: Call, bo
         `The network ${body.Name} cannot be used with services. Only networks scoped to the swarm can be used, such as those created with the overlay driver.`,
       )
     await checkDriver(server, call, body.Driver, true)
-    await checkOnEngine(server, call, body)
+    await checkOnEngine(server, call, body, mayComposeRun)
   } catch (error) {
     if (!(error instanceof CodedError)) throw error
     const message = `failed to create network ${body.Name}: ${error.message}`
@@ -93,13 +101,14 @@ async function checkOnEngine(
   server: ServerContext,
   call: Call,
   { Name, ConfigFrom, Labels }: NetworkCreateBody,
+  mayComposeRun = false,
 ): Promise<void> {
   const local = await localNetwork(server, call, Name)
   // The engine may still have its local network for a removed cluster network of this name. Such a leftover does not count as a conflict.
   const isTaken = local?.Name === Name && networkPartOf(local) === undefined
   // A project moved from Compose leaves its old network to Compose's stopped containers, which remain as a fallback.
   const isUnused = Object.keys(asObject(local?.Containers)).length === 0
-  const movesIn = isOfCompose(local) && isUnused && Labels?.[STACK_LABEL] !== undefined
+  const movesIn = isOfCompose(local) && (isUnused || mayComposeRun) && Labels?.[STACK_LABEL] !== undefined
   if (isTaken && !movesIn) throw nameTaken(Name)
   const from = ConfigFrom?.Network ?? ''
   const config = from === '' ? undefined : await localNetwork(server, call, from)

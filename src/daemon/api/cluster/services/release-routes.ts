@@ -152,7 +152,9 @@ async function sendPlan(
   const answer = { ...(stack === ANY_STACK ? plan : withRelease(view, call.rights, wanted, plan)), ...surplus }
   if (isSentAsRelease(view, wanted, plan)) {
     const request = plannedRequest(view, wanted, plan)
-    for (const network of request.Networks ?? []) await checkReleasedNetwork(server, call, network)
+    // Users read the plan of `up` before they stop Compose.
+    const isOfUp = wanted.StartEnded === true
+    for (const network of request.Networks ?? []) await checkReleasedNetwork(server, call, network, isOfUp)
     await tryDeployment(controlOf(server, state, call), call.caller, stack, request)
   }
   const specs = stack === ANY_STACK ? [] : authorizedSpecs(wanted, plan)
