@@ -559,7 +559,7 @@ export class Agent {
     )
   }
 
-  #hello(holdings: Holdings): SessionOptions['hello'] {
+  #hello(holdings: Holdings): ReturnType<SessionOptions['hello']> {
     const { address, dataPathAddress, featureLevel } = this.#options
     const dataPath = this.#reporter.takeForHello()
     return {

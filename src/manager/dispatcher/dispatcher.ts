@@ -399,7 +399,8 @@ export class Dispatcher {
       awaitsWithdrawals: hello.awaitsWithdrawals === true,
       takesRows: hello.takesRows === true,
       resumes: hello.holdings !== undefined,
-      onWithdrawn: (taskIds) => this.#dataPlane.knows(nodeId, taskIds),
+      // A closure would keep `hello` in memory for as long as the session lasts.
+      onWithdrawn: this.#dataPlane.knows.bind(this.#dataPlane, nodeId),
       connection,
       view: this.#view,
       index: this.#dataPlane.index,

@@ -33,7 +33,7 @@ export interface ManagerSession extends ManagerRoute {
 
 export interface SessionListener {
   /** Called when a connection is open. Returns the session's first message. */
-  onConnected(): SessionOptions['hello']
+  onConnected(): ReturnType<SessionOptions['hello']>
   onWelcome(welcome: Welcome, from: ManagerSession): void
   onMessage(message: AgentMessage, from: ManagerSession): void
   /** Called when the worker stops, while the session can still send. */
@@ -155,7 +155,7 @@ export class SessionKeeper {
       connection,
       contact,
       clock,
-      hello: { ...listener.onConnected(), runId: this.#runId },
+      hello: () => ({ ...listener.onConnected(), runId: this.#runId }),
       runsMs: () => realClock(clock).nowMs() - this.#startMs,
       answerMs: () => picker.timeoutMs,
       goodbye,

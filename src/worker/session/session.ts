@@ -41,7 +41,7 @@ export type SessionEnd =
 export interface SessionOptions {
   readonly connection: Connection
   readonly clock: Clock
-  readonly hello: Extract<WorkerMessage, { kind: 'hello' }>
+  readonly hello: () => Extract<WorkerMessage, { kind: 'hello' }>
   readonly contact: Pick<LeaderContact, 'sent'>
   /** How long the leader of a large cluster may take to answer. It extends the waits for `welcome` and for an overdue heartbeat. */
   readonly answerMs: () => number
@@ -121,7 +121,7 @@ export class Session {
     const { connection, hello, answerMs } = this.#options
     const leave = () => this.#leave()
     connection.listen({ onMessage: (bytes) => this.#receive(bytes), onClose: (info) => this.#closed(info) })
-    this.send(hello)
+    this.send(hello())
     this.#expectWithin(Math.max(TIMES.welcomeMs, answerMs()))
     if (signal.aborted) leave()
     else signal.addEventListener('abort', leave, { once: true })
