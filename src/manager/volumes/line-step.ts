@@ -21,7 +21,7 @@ import { lineageOf } from './volume-users.ts'
  */
 export function lineStep(view: StoreView, volume: Volume, context: ReconcileContext): Transaction {
   const valid =
-    relativesOf(view, volume).find(({ other, standing }) => standing === 'replaced' && !other.move)?.other ??
+    relativesOf(view, volume).find(({ other, validity }) => validity === 'replaced' && !other.move)?.other ??
     matchByWriters(view, volume)
   if (valid) return giveWay(view, volume, valid, context)
   const rivals = rivalsOf(view, volume).map((rival) => volumeReference(view, rival))

@@ -11,11 +11,11 @@ import { needsItsSnapshot } from './leftovers.ts'
 import { isKept, isLost, lineageOf, usersOf } from './volume-users.ts'
 
 /** A volume's status relative to another volume. `open` means undecided until a node reports or returns, or until a move ends. */
-export type Standing = 'valid' | 'replaced' | 'diverged' | 'open'
+export type Validity = 'valid' | 'replaced' | 'diverged' | 'open'
 
 export interface Relative {
   readonly other: Volume
-  readonly standing: Standing
+  readonly validity: Validity
 }
 
 export function hasLineages(view: StoreView): boolean {
@@ -23,7 +23,7 @@ export function hasLineages(view: StoreView): boolean {
 }
 
 /**
- * The other volumes that may be the valid version of this volume's data. Each `standing` is the status of this volume relative to the
+ * The other volumes that may be the valid version of this volume's data. Each `validity` is the status of this volume relative to the
  * other.
  */
 export function relativesOf(view: StoreView, volume: Volume): readonly Relative[] {
@@ -32,8 +32,8 @@ export function relativesOf(view: StoreView, volume: Volume): readonly Relative[
   const { Name } = volume.spec
   const relatives = view.volumesNamed(Name).flatMap((other): readonly Relative[] => {
     const theirs = other.id === volume.id ? undefined : lineageOf(other)
-    const standing = theirs && standingOf(view, { volume, lineage: own }, { volume: other, lineage: theirs })
-    return standing ? [{ other, standing }] : []
+    const validity = theirs && validityOf(view, { volume, lineage: own }, { volume: other, lineage: theirs })
+    return validity ? [{ other, validity }] : []
   })
   // Data that a node has set aside may be of a branch that replaces this volume. That proves that the cluster has continued without this
   // volume, even if no record of the later volume exists.
@@ -41,13 +41,13 @@ export function relativesOf(view: StoreView, volume: Volume): readonly Relative[
     const theirs = lineageOf(kept)
     return theirs && !isSpareOf(theirs, own) && replaces(theirs, own)
   })
-  if (relatives.some(({ standing }) => standing === 'replaced')) return relatives
-  return [...relatives, ...later.map((other): Relative => ({ other, standing: 'diverged' }))]
+  if (relatives.some(({ validity }) => validity === 'replaced')) return relatives
+  return [...relatives, ...later.map((other): Relative => ({ other, validity: 'diverged' }))]
 }
 
 /** The volumes that have diverged from this one. Only a user can choose between them. */
 export function rivalsOf(view: StoreView, volume: Volume): readonly Volume[] {
-  return relativesOf(view, volume).flatMap(({ other, standing }) => (standing === 'diverged' ? [other] : []))
+  return relativesOf(view, volume).flatMap(({ other, validity }) => (validity === 'diverged' ? [other] : []))
 }
 
 /**
@@ -55,7 +55,7 @@ export function rivalsOf(view: StoreView, volume: Volume): readonly Volume[] {
  * moved.
  */
 export function isContested(view: StoreView, volume: Volume): boolean {
-  return relativesOf(view, volume).some(({ standing }) => standing !== 'valid')
+  return relativesOf(view, volume).some(({ validity }) => validity !== 'valid')
 }
 
 /**
@@ -78,8 +78,8 @@ interface Side {
   readonly lineage: Lineage
 }
 
-/** The standing of `one` relative to `other`; undefined if they are unrelated. Swapping the arguments swaps `valid` and `replaced`. */
-function standingOf(view: StoreView, one: Side, other: Side): Standing | undefined {
+/** The validity of `one` relative to `other`; undefined if they are unrelated. Swapping the arguments swaps `valid` and `replaced`. */
+function validityOf(view: StoreView, one: Side, other: Side): Validity | undefined {
   const isReplacing = replaces(one.lineage, other.lineage) || replaces(other.lineage, one.lineage)
   if (one.lineage.line !== other.lineage.line && !isReplacing)
     return mayHaveContinuedOn(view, one, other) || mayHaveContinuedOn(view, other, one) ? 'diverged' : undefined

@@ -189,14 +189,14 @@ export function taskLabels(task: Task): Labels {
 }
 
 function labels(task: Task, spec: ContainerSpec, networks: BodyNetworks | undefined): Record<string, string> {
-  const patienceMs = firstStartMs(task.serviceLabels)
+  const graceMs = firstStartMs(task.serviceLabels)
   const isPartial = networks !== undefined && networks.count > Object.keys(networks.endpoints).length
   return {
     ...spec.Labels,
     ...taskLabels(task),
     ...(networks?.ports && networks.ports.length > 0 && { [ENDPOINT_PORTS_KEY]: portsOption(networks.ports) }),
     ...(commandHooks('pre_stop', task.serviceLabels).length > 0 && { [PRE_STOP_MARK]: 'true' }),
-    ...(patienceMs > 0 && { [FIRST_START_MARK]: String(patienceMs) }),
+    ...(graceMs > 0 && { [FIRST_START_MARK]: String(graceMs) }),
     ...(isPartial && { [NETWORK_COUNT_LABEL]: String(networks.count) }),
   }
 }

@@ -646,7 +646,7 @@ export class TaskManager implements ContainerWatcher {
   #decide(entry: Entry): Step {
     if (this.#isHeld || (!entry.task && !this.#confirmed)) return { kind: 'rest' }
     const waits = entry.task !== undefined && entry.status.state === 'preparing'
-    const patienceMs = firstStartLeftMs(entry, this.#options.clock.wallMs())
+    const graceMs = firstStartLeftMs(entry, this.#options.clock.wallMs())
     const view: TaskView = {
       assigned: entry.assigned,
       desired: desiredOf(entry),
@@ -665,7 +665,7 @@ export class TaskManager implements ContainerWatcher {
       hasTriedStart: entry.hasTriedStart,
       awaitsPorts: entry.ports?.isWaiting === true,
       checksReadiness: checksReadiness(entry.task?.serviceLabels),
-      isInFirstStart: patienceMs > 0,
+      isInFirstStart: graceMs > 0,
       owner: this.#ownerState(entry),
     }
     const { task, outage } = entry
@@ -673,7 +673,7 @@ export class TaskManager implements ContainerWatcher {
     const isExcluded = (): boolean => this.#exclusion(entry) !== undefined
     const times = { aloneSinceMs: this.#alone?.sinceMs, nowMs: clock.nowMs(), wallMs: clock.wallMs() }
     const step = (task && restartStep(view, { task, isExcluded, outage, ...times })) ?? nextStep(view)
-    return step.kind === 'rest' && patienceMs > 0 ? { kind: 'rest', forMs: patienceMs } : step
+    return step.kind === 'rest' && graceMs > 0 ? { kind: 'rest', forMs: graceMs } : step
   }
 
   /** The client of a one-off command is attached to the first container, so a second one would run unseen. */
