@@ -52,6 +52,14 @@ export const LIMITS: readonly Limit[] = [
     },
   },
   {
+    row: 'A scale down pauses an update',
+    exempts: ['failure-is-true'],
+    applies: (service, actions) =>
+      !has(service, 'health check', 'no port') &&
+      hasAny(actions, 'scale') &&
+      programsOf(service, actions).includes('late'),
+  },
+  {
     row: 'A volume moves only to a node that can pull',
     exempts: ['drain-ends', 'replica-returns', 'replicas-spread'],
     applies: (service, actions) =>
