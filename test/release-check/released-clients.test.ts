@@ -29,6 +29,7 @@ const FILES = {
     'services: {app: {image: "echo:1", pull_policy: never, volumes: ["rows:/data"]}}\nvolumes: {rows: {}}',
   'src/synced': '',
   text: 'a passphrase',
+  other: 'another passphrase',
 }
 
 /** A released swarmctl that remembers which of its commands have not run yet. */
@@ -255,10 +256,23 @@ async function useProjects(client: Client): Promise<void> {
   await client.runs('backup run', /site_rows: snapshot/)
   await client.runs('backup ls', /site_rows/)
   await client.runs('backup restore site_rows', /is restored/)
+  await client.runs('backup repair', /whole/)
+  await client.runs('backup password --password-file text --new-password-file other')
+  await client.runs('backup password --password-file other --new-password-file text')
   await client.runs('backup off')
   await client.runs(`backup recover ${client.folder}/repository --password-file text`, /swarm|cluster/, { code: 1 })
   await client.runs('down -p site')
   await client.runs('context use default')
+}
+
+async function useCompose(client: Client): Promise<void> {
+  const options = { env: { COMPOSE_PROJECT_NAME: 'daily' } }
+  await client.runs('compose config', /echo:1/, options)
+  await client.runs('compose up -d', /live/, options)
+  await client.runs('compose ps', /app/, options)
+  await client.runs('compose exec -T app echo hello', /hello/, options)
+  await client.runs('compose run -T --entrypoint echo app hello', /hello/, options)
+  for (const command of ['logs', 'pull', 'restart', 'down']) await client.runs(`compose ${command}`, undefined, options)
 }
 
 async function administer(client: Client): Promise<void> {
@@ -310,7 +324,7 @@ async function restoreAndLeave(client: Client, test: Test): Promise<void> {
   await client.runs('swarm leave --force')
 }
 
-for (const commit of ['57b85b2', '0fdf19c', '6ee9a00', '6c5a123']) {
+for (const commit of ['57b85b2', '0fdf19c', '6ee9a00', '6c5a123', 'bf112e0']) {
   t.test(`the swarmctl of ${commit} keeps working`, { timeout: 1_200_000 }, async (t) => {
     const client = new Client(t, await releasedBuild(t, commit), n1)
     await client.readHelp()
@@ -322,6 +336,7 @@ for (const commit of ['57b85b2', '0fdf19c', '6ee9a00', '6c5a123']) {
       useVolumes,
       useStacks,
       useProjects,
+      useCompose,
       administer,
       restoreAndLeave,
     ])

@@ -19,10 +19,11 @@ import { SystemClock } from '../../src/lib/time/clock.ts'
 const LIMIT_MS = 900_000
 /** `headLines` are the first lines of its swarmd, which say how to run it and, since 0.4.0, which version it is. */
 const RELEASES = {
+  bf112e0: { version: '0.5.0~released+bf112e06', headLines: 2 },
   '6c5a123': { version: '0.4.0~released+6c5a1239', headLines: 2 },
   '6ee9a00': { version: '0.2.0~released', headLines: 1 },
 }
-const RELEASE = (process.env.ROLLING_FROM ?? '6c5a123') as keyof typeof RELEASES
+const RELEASE = (process.env.ROLLING_FROM ?? 'bf112e0') as keyof typeof RELEASES
 const { version: OLD, headLines } = RELEASES[RELEASE]
 const NEEDS_NEW_LEVEL = [
   'service',
@@ -30,7 +31,7 @@ const NEEDS_NEW_LEVEL = [
   '-d',
   '--no-resolve-image',
   '--replicas=0',
-  '--label=io.swarmctl.planned-gap=refuse',
+  '--label=io.swarmctl.expose=80',
 ]
 
 t.setTimeout(4 * LIMIT_MS)
@@ -234,7 +235,7 @@ t.test('an upgrade whose client is killed at each step finishes', async (t) => {
 })
 
 // All nodes run this build by now, so one release is enough.
-if (RELEASE === '6c5a123')
+if (RELEASE === 'bf112e0')
   t.test(
     'a reboot of all nodes loses no request, although both replicas are on one, and the client is killed',
     async (t) => {
