@@ -121,7 +121,7 @@ t.test('the access log of a Caddy that cannot write one says why it is missing',
   const ended = proxies.run(stop.signal)
   proxies.accept(message('a.test'))
   await clock.wait(proxies.configured('proxy', stop.signal), 1_000)
-  const tasks = { container: () => ({ state: 'running' }) }
+  const tasks = { isUnseen: () => false, container: () => ({ state: 'running' }) }
   const executor = { accessLogFolder: async () => '/nowhere' }
   const options = { executor, tasks, proxies, clock } as unknown as StreamSourceOptions
   const query = { host: '', service: '', statuses: [], sinceMs: 0, tail: undefined, follow: false }
