@@ -1,4 +1,4 @@
-// The upgrades of rolling.test.ts, for a cluster that skips releases.
+// The upgrades of rolling.test.ts, for a cluster that skips the last release.
 
-process.env.ROLLING_FROM = '6ee9a00'
+process.env.ROLLING_FROM = '6c5a123'
 await import('./rolling.test.ts')
