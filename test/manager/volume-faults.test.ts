@@ -104,6 +104,28 @@ t.test('a drained volume that no node can take looks for room every few seconds'
   t.same(step(c, record(c)), { kind: 'rest', untilMs: c.clock.wallMs() + 5_000 })
 })
 
+t.test('a replica that has stopped for a move keeps its room on the target, until the move fails', async (t) => {
+  const Resources = { Reservations: { MemoryBytes: 2e9 } }
+  const TaskTemplate = { ContainerSpec: { Image: 'ok' }, Resources, Placement: { Constraints: ['node.id==n2'] } }
+  const move = { id: 'm', toNodeId: 'n2', cause: 'user', phase: 'installing' } as const
+  for (const succeeds of [true, false]) {
+    const c = await start({ ...spec([DATA]), TaskTemplate: { ...spec([DATA]).TaskTemplate, Resources } })
+    await c.changeNode('n2', ({ description }) => ({
+      description: { ...description, Resources: { MemoryBytes: 3e9 } },
+    }))
+    await report(c, 'n1', {})
+    await c.write(withMove([record(c)], move))
+    await keep(c)
+    t.equal(await places(c), '')
+    await c.create('rival', { ...spec([]), TaskTemplate })
+    t.equal(await places(c, 'rival'), '')
+    const nowMs = c.clock.wallMs()
+    if (succeeds) await c.write(completeMove(c.store, [record(c)], move, new Map(), { nowMs, random }))
+    else await c.write(abandonMove(c.store, [record(c)], move, 'no space', nowMs))
+    t.same([await places(c), await places(c, 'rival')], succeeds ? ['n2', ''] : ['n1', 'n2'])
+  }
+})
+
 t.test('a drain avoids a node with broken tunnels, and a move to it has a warning', async (t) => {
   const c = await start(spec([DATA]))
   await report(c, 'n1', {})

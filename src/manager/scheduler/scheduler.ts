@@ -37,6 +37,7 @@ import {
   usesWireguard,
 } from '../placement/filters.ts'
 import { formerNodePreference } from '../placement/former-node.ts'
+import { mayKeepRoom } from '../placement/kept-room.ts'
 import type { NodeInfo } from '../placement/node-info.ts'
 import type { Shortlist } from '../placement/node-ranking.ts'
 import { placeTasks, replacedTasks, spreadLabels, spreadOver } from '../placement/placement.ts'
@@ -65,6 +66,8 @@ const WAIT_TEXT_MS = 60_000
 const SHARED_NAME_MS = 20
 /** How often to check whether the wait for reports on bind sources is over. A report itself ends it at once. */
 const REPORT_POLL_MS = 500
+/** No event tells that a moving replica has ceased to need its room. */
+const KEPT_ROOM_POLL_MS = 5_000
 
 export class Scheduler implements Controller {
   readonly name = 'scheduler'
@@ -159,9 +162,7 @@ export class Scheduler implements Controller {
     const pass = new Pass(this.#map, this.#volumes, view, context, (name) =>
       [...this.#proposedNames.values()].some((names) => [...names].some((other) => overlaps(name, other))),
     )
-    for (const task of batch) if (task.nodeId) pass.confirm(task)
-    const free = batch.filter((task) => !task.nodeId)
-    for (const [, group] of groupBy(free, (task) => task.specVersion)) pass.place(group)
+    pass.run(batch)
     if (pass.proposed.size > 0) this.#proposed.set(serviceId, pass.proposed)
     if (pass.names.size > 0) this.#proposedNames.set(serviceId, pass.names)
     if (pass.unplaced !== undefined) this.#unplaced.add(serviceId)
@@ -200,7 +201,7 @@ export class Scheduler implements Controller {
       return transactions
     if (readyToPlace(view, tasks, context).length < tasks.length) return transactions
     const pass = new Pass(this.#map, this.#volumes, view, context, () => false)
-    pass.place(tasks.slice(0, MAX_TASKS_PER_PASS))
+    pass.run(tasks.slice(0, MAX_TASKS_PER_PASS))
     this.#creating.set(service.id, pass.proposed)
     const placed = (change: Change): Change => {
       const object = change.kind === 'create' && pass.proposed.get(change.object.id)
@@ -256,8 +257,26 @@ class Pass {
     this.#isEncrypted = (networkId) => usesWireguard(view, networkId)
   }
 
+  run(tasks: readonly Task[]): void {
+    const kept = tasks.some(mayKeepRoom) ? this.#stoppedForMoves().filter((task) => this.#map.keepFor(task)) : []
+    for (const task of tasks) if (task.nodeId) this.#confirm(task)
+    const free = tasks.filter((task) => !task.nodeId)
+    for (const [, group] of groupBy(free, (task) => task.specVersion)) this.#place(group)
+    for (const { id, nodeId } of kept)
+      if (this.proposed.get(id)?.nodeId !== nodeId) this.#map.confirm(id, nodeId, this.#view)
+    if (kept.length > 0 && this.unplaced) this.#requeueIn(KEPT_ROOM_POLL_MS)
+  }
+
+  /** These tasks can run only where their volumes go, so they come first there. While a replica still runs, its move gives way instead. */
+  #stoppedForMoves(): readonly Task[] {
+    const runs = (task: Task): boolean => isLive(task) && occupiesNode(task)
+    return this.#volumes
+      .arrivingTasks(this.#view, [])
+      .filter((task) => mayKeepRoom(task) && !tasksInSlotOf(this.#view, task).some(runs))
+  }
+
   /** Checks whether a global service's task can run on its node, which the orchestrator has already chosen. */
-  confirm(task: Task): void {
+  #confirm(task: Task): void {
     const info = this.#map.get(task.nodeId)
     if (!info) return
     const filters = this.#volumes.filtersWithVolumes(this.#view, task)
@@ -269,7 +288,7 @@ class Pass {
   }
 
   /** Places tasks that belong to the same service and the same version of its spec. */
-  place(group: readonly Task[]): void {
+  #place(group: readonly Task[]): void {
     const first = group[0]!
     const unstored = group.filter(({ id }) => !this.#view.get('task', id))
     const tasks = [...this.#view.tasksOfService(first.serviceId), ...unstored]

@@ -15,6 +15,8 @@ export interface VolumePlacement {
   readonly filtersWithVolumes: (view: StoreView, task: Task) => readonly Filter[]
   /** Where a task without data should go, so that the services with which it shares volumes can run there too. */
   readonly companionNodes: (view: StoreView, task: Task) => CompanionNodes
+  /** The tasks that moving volumes are about to bring to a node, each with that node. */
+  readonly arrivingTasks: (view: StoreView, except: readonly Volume[]) => readonly Task[]
   /** What has to be stored together with the task's assignment to the node. */
   readonly bindVolumes: (view: StoreView, task: Task, nodeId: string, context: ReconcileContext) => Binding
   /** The changes that give a waiting task's slot a claim on the existing data that it waits for. */

@@ -6,7 +6,7 @@ import { companionNodes } from './companion-nodes.ts'
 import { apartText } from './gathering.ts'
 import { slotsWithData } from './seniority.ts'
 import { isDataTakenOver } from './taken-over.ts'
-import { leavesWithVolumes } from './targets.ts'
+import { arrivingTasks, leavesWithVolumes } from './targets.ts'
 import { filtersWithVolumes, volumeFilter } from './volume-filter.ts'
 import { volumeReference } from './volume-texts.ts'
 import { trackedMounts } from './volume-users.ts'
@@ -17,6 +17,7 @@ export const VOLUME_TIES: VolumeTies = {
   volumeFilter,
   filtersWithVolumes,
   companionNodes,
+  arrivingTasks,
   bindVolumes,
   claimFoundData,
   waitText,
