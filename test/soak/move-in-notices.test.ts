@@ -42,6 +42,15 @@ secrets: {key: {file: key}}`
   t.equal(await loaded(), '222')
 })
 
+t.test('exec does not list a large data folder, but restart does', OPTIONS, async (t) => {
+  const user = new ComposeInstallation(t, 'photos', server, manager)
+  user.write({ 'compose.yaml': `services: {app: {${BOX}, volumes: [./photos:/p]}}`, 'photos/index': '1' })
+  await user.type(`seq -f photos/%g 10000 | xargs touch; ${UP}`)
+  user.write({ 'photos/index': '22' })
+  t.notMatch(await user.type('swarmctl compose exec app true'), 'photos')
+  t.match(await user.type('swarmctl compose restart app'), './photos')
+})
+
 t.test('restart sends an edit beside an orphan and from a pipe, and restarts beside Compose', OPTIONS, async (t) => {
   const user = new ComposeInstallation(t, 'untidy', server, manager)
   const app = `app: {${BOX}, volumes: ['./a.conf:/a:ro']}`

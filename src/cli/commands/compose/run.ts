@@ -21,7 +21,7 @@ import { dataSite, deployProject } from '../up/up.ts'
 import { withFlags } from './flags.ts'
 import { awaitCompletions } from './one-shot.ts'
 import { deployedServices } from './services.ts'
-import { hasMounts, silentPlan, warnOfEdits } from './unsent-edits.ts'
+import { hasMounts, silentPlan, warnOfEdits, withSmallFolders } from './unsent-edits.ts'
 import { buildMode, upFlags } from './up.ts'
 
 /** The settings that make a service get traffic, or run something by itself. */
@@ -44,7 +44,7 @@ export async function exec(context: Context, flags: Flags, [name = '', ...words]
   // A command such as `nginx -s reload` would apply an edit under Compose. Scripts give -T, and may parse both streams.
   const watched = flags.on('no-tty') || flags.on('no-TTY') ? [] : [found].filter(hasMounts)
   const planned = await silentPlan(context, withFlags(flags, { 'resolve-image': 'never' }), watched)
-  if (planned) await warnOfEdits(context, planned, [found])
+  if (planned) await warnOfEdits(context, withSmallFolders(planned), [found])
   const { Name = '', Mode } = found.service.Spec
   const slot = flags.int('index') || ((Mode?.Replicated?.Replicas ?? 0) > 1 ? await lowestSlot(context, Name) : 0)
   const { isInteractive: interactive, isTerminal: tty } = streamsOf(context, flags)

@@ -4,6 +4,7 @@ import { Writable } from 'node:stream'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import type { Context } from '../../command.ts'
+import { scopedName } from '../../compose/names.ts'
 import { ignoreCliError } from '../../line/cli-error.ts'
 import type { Flags } from '../../line/flags.ts'
 import { packedPath } from '../stack/project-files.ts'
@@ -14,6 +15,9 @@ import { upCommandText } from '../up/up-command.ts'
 import { volumeMounts } from '../up/volume-origins.ts'
 import { withFlags } from './flags.ts'
 import type { ProjectService } from './services.ts'
+
+/** Listing this many files takes about a tenth of a second. */
+const QUICK_FILES = 10_000
 
 /** Whether an edit on this machine can concern the service. */
 export function hasMounts({ service: { Spec } }: ProjectService): boolean {
@@ -31,6 +35,16 @@ export async function silentPlan(
   const silent = Object.create(context, { stdout: nowhere, stderr: nowhere }) as Context
   const choice = { builds: 'kept', services: services.map(({ key }) => key), isForEdits: true } as const
   return await planProject(silent, withFlags(flags, { 'dry-run': true }), choice).catch(ignoreCliError)
+}
+
+/** The plan without the data folders that may take long to list. */
+export function withSmallFolders(planned: PlannedProject): PlannedProject {
+  const { project, paths, volumes } = planned
+  const small = volumes.filter(({ Source }) => Source && Source.Files <= QUICK_FILES).map(({ Name }) => Name)
+  return {
+    ...planned,
+    paths: paths.filter(({ volume }) => !volume || small.includes(scopedName(project.name, volume.name))),
+  }
 }
 
 /** Names the edits in files and in data that these planned services lack, each with the command that sends it and restarts them. */
