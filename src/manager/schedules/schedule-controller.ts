@@ -2,9 +2,7 @@
 // time, the history of runs and the job's iteration together. So a new leader neither repeats a run nor loses one. The orchestrator then
 // creates the tasks. The controller's keys are service ids.
 
-import { isUnknown } from '../../api/object-facts.ts'
 import type { Service } from '../../api/objects.ts'
-import { TIMES } from '../../api/times.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { parseTime } from '../../lib/time/clock.ts'
 import { limitText } from '../../lib/time/no-progress.ts'
@@ -20,6 +18,7 @@ import { isFromTheFuture, startOfWatch } from '../loop/waits.ts'
 import { isRehearsal } from '../store/is-rehearsal.ts'
 import { type StoreEvent, type StoreView, type Transaction, updateTo } from '../store/types.ts'
 import { asJob, openRun } from '../tasks/job-runs.ts'
+import { silentJobExtraMs } from '../tasks/silent-job.ts'
 import { hasEnded, isLive } from '../tasks/slots.ts'
 import { deployedRun, hasWorkingTask, runResult, silenceEndMs, tasksOfIteration } from './run-result.ts'
 
@@ -164,13 +163,10 @@ function withDeployedRun(view: StoreView, service: Service, nowMs: number): Serv
   return run.outcome ? { ...withoutTemplate(recorded), jobStatus: { ...service.jobStatus!, isIdle: true } } : recorded
 }
 
-/** The wait for a silent node must not use up the time of the second attempt. */
 function timeLimitMs(view: StoreView, service: Service): number | undefined {
   const limitMs = scheduleOf(view, asJob(service).spec)?.timeoutMs
-  const hasWaited = tasksOfIteration(view, service, service.jobStatus?.iteration).some(
-    (task) => isUnknown(task) || task.origin?.isAfterLostNode,
-  )
-  return limitMs !== undefined && hasWaited ? limitMs + TIMES.silentJobMs : limitMs
+  if (limitMs === undefined) return undefined
+  return limitMs + silentJobExtraMs(tasksOfIteration(view, service, service.jobStatus?.iteration))
 }
 
 function withRunEvaluated(view: StoreView, service: Service, times: Times): Service {

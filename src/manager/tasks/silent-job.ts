@@ -22,3 +22,10 @@ export function awaitsNodeUntilMs(
     .map(({ unknownSince = '' }) => parseTime(unknownSince) + TIMES.silentJobMs)
     .find((endMs) => endMs > nowMs && endMs <= nowMs + TIMES.silentJobMs)
 }
+
+/** What a time limit for these tasks gains, because the wait for a silent node must not use up the time of the second attempt. */
+export function silentJobExtraMs(tasks: readonly Task[]): number {
+  const hasWaited = (task: Task): boolean =>
+    task.jobIteration !== undefined && (isUnknown(task) || task.origin?.isAfterLostNode === true)
+  return tasks.some(hasWaited) ? TIMES.silentJobMs : 0
+}
