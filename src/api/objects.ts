@@ -353,6 +353,8 @@ export interface TaskStatus {
   readonly isMisplaced?: true
   /** The task runs but gets no traffic: its health check fails, and the service uses that check for readiness instead of restarts. */
   readonly isNotReady?: true
+  /** The task has passed its node's early health check, but none of the engine's yet. An older leader drops this field. */
+  readonly isUnconfirmed?: true
   /**
    * The TCP ports on which the program accepts connections from outside its container. They are reported from the state `running` on, or
    * earlier if the task waits only for its ports, and stay in the status when the task ends. undefined for jobs, and from older workers.

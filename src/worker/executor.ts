@@ -23,6 +23,8 @@ export interface ObservedContainer {
   readonly error: string
   /** the result of the container's health check; valid only while the container runs */
   readonly health: 'none' | 'starting' | 'healthy' | 'unhealthy'
+  /** set if it is healthy by an early check alone (docker/early-checks.ts) */
+  readonly isUnconfirmed?: true
   /** the last health check, if it has failed; its output may contain secrets */
   readonly failedCheck?: FailedCheck
   /** set if the kernel's OOM killer has killed one of the container's processes */

@@ -706,6 +706,7 @@ t.test('with a first start, an image’s rare health check passes as soon as the
   }
   const [plain, early] = [await started({}), await started({ 'io.swarmctl.first-start': '10m' })]
   await until(() => seen.get(early.taskId)?.health === 'healthy', 'healthy')
+  t.equal(seen.get(early.taskId)?.isUnconfirmed, true)
   t.match(await inspected(early), {
     Config: { Healthcheck: { Interval: 3600e9 } },
     State: { Health: { FailingStreak: 0 } },

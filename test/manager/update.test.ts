@@ -718,18 +718,29 @@ t.test('a failing update rolls back in spite of elections, which do not shorten 
 
 const DEADLINE = { 'io.swarmctl.update.progress-deadline': '10s' }
 
-t.test('an early health check does not shorten the time in which a crash rolls the update back', async (t) => {
-  for (const [firstStart, crashMs, outcome] of [
-    ['10m', 15_000, 'rollback_completed'],
-    ['10m', 40_000, 'completed'],
-    ['0s', 15_000, 'completed'],
+t.test('a version that crashes after its early health check takes no more than one replica', async (t) => {
+  for (const [Order, spared] of [
+    ['stop-first', 2],
+    ['start-first', 3],
   ] as const) {
-    const ContainerSpec = { Image: 'ok:v=1', Healthcheck: { Test: ['CMD', 'true'], Interval: nanos(120_000) } }
-    const over = { Labels: { 'io.swarmctl.first-start': firstStart }, TaskTemplate: { ContainerSpec } }
-    const cluster = await started(1, { FailureAction: 'rollback' }, over)
-    await cluster.setImage('web', `ok:v=2:crash=${crashMs}`)
+    const cluster = await started(3, { Order, FailureAction: 'rollback' })
+    const before = cluster.running('web').map(({ id }) => id)
+    await cluster.setImage('web', 'ok:v=2:early=30000:crash=15000')
     await cluster.clock.advance(60_000)
-    t.equal(cluster.service('web').updateStatus?.State, outcome, `${firstStart}, a crash after ${crashMs} ms`)
+    t.equal(cluster.service('web').updateStatus?.State, 'rollback_completed', Order)
+    t.equal(cluster.running('web').filter(({ id }) => before.includes(id)).length, spared, Order)
+    await cluster.stop()
+  }
+})
+
+t.test("an update waits for the engine's health check, but at most a minute", async (t) => {
+  for (const intervalMs of [30_000, 3_600_000]) {
+    const cluster = await started(1, { Order: 'start-first' })
+    await cluster.setImage('web', `ok:v=2:early=${intervalMs}`)
+    await cluster.clock.advance(Math.min(intervalMs, 60_000))
+    t.match(cluster.service('web').updateStatus, { State: 'updating', Message: 'second health check' })
+    await cluster.clock.advance(10_000)
+    t.same([cluster.service('web').updateStatus?.State, cluster.running('web').length], ['completed', 1])
     await cluster.stop()
   }
 })

@@ -205,6 +205,20 @@ t.test('how long a task waits for ports that it does not open', (t) => {
   t.end()
 })
 
+t.test('a task runs after an early check, and tells when the engine confirms its health', async (t) => {
+  const { clock, status, stop } = worker(makeTask({ id: 'a' }), {
+    health: [
+      { afterMs: 1_000, verdict: 'healthy', isUnconfirmed: true },
+      { afterMs: 30_000, verdict: 'healthy' },
+    ],
+  })
+  await clock.advance(5_000)
+  t.same([status().state, status().isUnconfirmed], ['running', true])
+  await clock.advance(30_000)
+  t.same([status().state, status().isUnconfirmed], ['running', undefined])
+  await stop()
+})
+
 t.test('with a readiness check, a task leaves traffic and returns in the same container', async (t) => {
   const task = makeTask({ id: 'a', serviceLabels: READINESS })
   const { clock, status, reports, stop, startAgent, m1, engine } = worker(task, {

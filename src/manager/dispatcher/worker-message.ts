@@ -119,6 +119,7 @@ function parseStatus(value: unknown): TaskStatus {
     ...(Array.isArray(status.exposedPorts) && { exposedPorts: status.exposedPorts.filter(isPort).slice(0, MAX_NAMES) }),
     ...(status.cause !== undefined && { cause: parseCause(status.cause) }),
     ...(status.isNotReady === true && { isNotReady: true }),
+    ...(status.isUnconfirmed === true && { isUnconfirmed: true }),
     ...(Array.isArray(status.listeningPorts) && { listeningPorts: parsePorts(status.listeningPorts) }),
     ...(Array.isArray(status.quickPorts) && { quickPorts: parsePorts(status.quickPorts) }),
     ...(Array.isArray(status.missedPorts) && { missedPorts: parsePorts(status.missedPorts) }),

@@ -10,6 +10,7 @@ import { awaitsNode, isUpdate, type SlotRecord } from './slot-record.ts'
 import { createSuccessor, orderOf, takeTurn } from './successor.ts'
 import { stateOf } from './task-state.ts'
 import { type ClosedTask, closedTask, downTask } from './update-hold.ts'
+import { awaitsConfirmation } from './update-outcome.ts'
 import { UpdateSuccessors } from './update-successors.ts'
 
 export class Pass {
@@ -40,7 +41,8 @@ export class Pass {
     const { plan, blocker } = this
     const { task, successor, attempt } = slot
     if (!successor) return attempt?.status.state === 'complete' && plan.isDirty(task) && !plan.isPaused
-    return stateOf(plan, successor) === 'up' && (isUpdate(slot) ? !blocker : blocker !== successor)
+    if (stateOf(plan, successor) !== 'up' || awaitsConfirmation(plan, slot)) return false
+    return isUpdate(slot) ? !blocker : blocker !== successor
   }
 
   /** A fix gets through to all failing replicas at once. The user limits a rebalancing with --at-once. */

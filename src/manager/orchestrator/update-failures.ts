@@ -11,7 +11,6 @@ import { progressDeadlineMs } from '../../api/service-labels.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import { parseTime } from '../../lib/time/clock.ts'
 import { endOfWatch, isFromTheFuture } from '../loop/waits.ts'
-import { monitorPeriodMs } from '../tasks/monitor-period.ts'
 import { loginAfterRollback } from '../tasks/next-login.ts'
 import { shouldRestart } from '../tasks/restart-policy.ts'
 import { isRollingBack, type UpdateSettings } from '../tasks/service-settings.ts'
@@ -73,8 +72,7 @@ function withFailure(
   if (failedTaskIds.includes(task.id) || failedSlots.includes(failure.slot) || lateFailure?.taskId === task.id)
     return progress
   if (task.status.state === 'complete' && (plan.isMigration || isOneShot(plan, task))) return progress
-  if (isMadeBy(progress, task) && endedEarly(task, monitorPeriodMs(task, monitorMs), plan.nowMs))
-    return counting(progress, failure)
+  if (isMadeBy(progress, task) && endedEarly(task, monitorMs, plan.nowMs)) return counting(progress, failure)
   if (task.status.state === 'complete' && isExitNormal(plan)) return progress
   if (lateFailure) return counting(counting(progress, failure), lateFailure)
   // Count the failure at once if the task is not restarted, or the update would wait for this slot forever.

@@ -37,15 +37,24 @@ function unsettledTask(plan: ServicePlan, slot: Slot): Task | undefined {
 /** The update's task, if its monitor period and the update delay begin now. */
 export function settlingTask(plan: ServicePlan, slot: Slot): Task | undefined {
   const made = unsettledTask(plan, slot)
-  return made && awaitedListener(plan, slot) ? undefined : made
+  return made && unfinishedStart(plan, slot) ? undefined : made
 }
 
-/** The update's task, if it runs but has not finished its start: it listens nowhere, although its predecessor did. */
-export function awaitedListener(plan: ServicePlan, slot: Slot): Task | undefined {
+/**
+ * The update's task, if it runs but has not finished its start: it listens nowhere, although its predecessor did, or the engine has yet to
+ * confirm its health.
+ */
+export function unfinishedStart(plan: ServicePlan, slot: Slot): Task | undefined {
   const made = unsettledTask(plan, slot)
-  if (!made || !isRunning(made) || !isYetToListen(made) || made.status.missedPorts) return undefined
+  if (!made || !isRunning(made)) return undefined
+  if (!made.status.isUnconfirmed && (!isYetToListen(made) || made.status.missedPorts)) return undefined
   const endMs = endOfWait(parseTime(made.meta.updatedAt), LISTEN_MAX_MS, plan.nowMs)
   return plan.isBefore(Math.min(endMs, plan.releaseHalfTimeMs)) ? made : undefined
+}
+
+/** An early health check brings traffic sooner. It must not hurry the update, or a version that crashes soon would take all replicas. */
+export function awaitsConfirmation(plan: ServicePlan, slot: SlotRecord): boolean {
+  return slot.next.status.isUnconfirmed === true && unfinishedStart(plan, slot) === slot.next
 }
 
 export function isInDelay(plan: ServicePlan, slot: Slot): boolean {
@@ -67,7 +76,7 @@ export function outcomeOf(plan: ServicePlan, slot: SlotRecord): Outcome {
   const { task, state, successor, attempt } = slot
   const made = isOutdated(plan, task) ? successor : task
   if (!made) return attempt ? 'failing' : 'awaited'
-  if (isComing(plan, slot, made) || awaitedListener(plan, slot)) return 'awaited'
+  if (isComing(plan, slot, made) || unfinishedStart(plan, slot)) return 'awaited'
   if (made === task && (runs(state) || !isRollingBack(plan.service) || rests(plan, slot))) return 'done'
   const isLooping = !isRunning(made) && (made.failures ?? 0) >= FAILURES_IN_A_LOOP
   return !isLive(made) || isLooping || isOverdue(plan, made) ? 'failing' : 'awaited'

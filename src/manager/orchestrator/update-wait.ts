@@ -7,12 +7,12 @@ import { slotKey } from '../tasks/slots.ts'
 import type { Pass } from './pass.ts'
 import { isUpdate } from './slot-record.ts'
 import { isLate, type Obstacle } from './update-hold.ts'
-import { awaitedListener } from './update-outcome.ts'
+import { unfinishedStart } from './update-outcome.ts'
 
 /** Why the update waits; undefined if it does not, or if other slots still make progress. */
 export function obstacleOf(pass: Pass): Obstacle | undefined {
   const { plan, closed, budget } = pass
-  if (!closed?.isLate) return (closed || budget.isInUse ? undefined : standstill(pass)) ?? lateListener(pass)
+  if (!closed?.isLate) return (closed || budget.isInUse ? undefined : standstill(pass)) ?? lateStart(pass)
   const { task } = closed
   const text = `the new task of ${plan.slotName(task)} ${closedText(task)}`
   return {
@@ -35,8 +35,9 @@ function standstill({ plan, slots, budget, blocker, successors }: Pass): Obstacl
   return successors.count > 0 ? undefined : successors.lack
 }
 
-/** Names a new task that has run for a while without listening. Clients give up on an update that shows no change and no reason. */
-function lateListener({ plan, slots }: Pass): Obstacle | undefined {
-  const task = slots.flatMap((slot) => awaitedListener(plan, slot) ?? []).find((one) => isLate(plan, one))
-  return task && { kind: 'listener', text: `the new task of ${plan.slotName(task)} does not listen yet` }
+/** Names a new task that is slow to finish its start. Clients give up on an update that shows no change and no reason. */
+function lateStart({ plan, slots }: Pass): Obstacle | undefined {
+  const task = slots.flatMap((slot) => unfinishedStart(plan, slot) ?? []).find((one) => isLate(plan, one))
+  const lack = task?.status.isUnconfirmed ? 'has yet to pass a second health check' : 'does not listen yet'
+  return task && { kind: 'listener', text: `the new task of ${plan.slotName(task)} ${lack}` }
 }

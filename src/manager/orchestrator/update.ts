@@ -7,7 +7,6 @@ import { progressDeadlineMs } from '../../api/service-labels.ts'
 import { updateWaitText } from '../../api/update-wait.ts'
 import { formatTime, parseTime } from '../../lib/time/clock.ts'
 import { endOfWatch } from '../loop/waits.ts'
-import { monitorPeriodMs } from '../tasks/monitor-period.ts'
 import { isRollingBack } from '../tasks/service-settings.ts'
 import { hasEnded, hasFailed, hasNoNode, isOnTrial, isRunning, newest, type Slot } from '../tasks/slots.ts'
 import { progressOf, wordsOf } from '../tasks/update-run.ts'
@@ -125,14 +124,13 @@ function isMonitoring(plan: ServicePlan, progress: UpdateProgress): boolean {
     plan.updateService({ updateProgress: { ...progress, lastSlotDoneAt: formatTime(plan.nowMs) } })
     return true
   }
-  const watchMs = delayMs >= monitorMs ? delayMs + 1_000 : monitorMs
-  const lasts = (since: string | undefined, forMs: number): boolean =>
-    since !== undefined && plan.isBefore(endOfWatch(parseTime(since), Math.max(watchMs, forMs), plan))
   // A node that has returned since then may have brought another slot.
-  const watched = plan.storedTasks().filter((task) => isOfUpdate(plan, task) && isRunning(task))
-  return (
-    lasts(progress.lastSlotDoneAt, 0) || watched.some((task) => lasts(task.settledAt, monitorPeriodMs(task, monitorMs)))
-  )
+  const doneMs = plan
+    .storedTasks()
+    .filter((task) => isOfUpdate(plan, task) && isRunning(task))
+    .flatMap(({ settledAt }) => settledAt ?? [])
+    .reduce((lastMs, at) => Math.max(lastMs, parseTime(at)), parseTime(progress.lastSlotDoneAt))
+  return plan.isBefore(endOfWatch(doneMs, delayMs >= monitorMs ? delayMs + 1_000 : monitorMs, plan))
 }
 
 function finish(plan: ServicePlan, failing: readonly SlotRecord[], slots: number): void {

@@ -195,7 +195,9 @@ export class ContainerTracker {
       const inspected: InspectedContainer = await this.#engine.docker().getContainer(containerId).inspect()
       const State = this.#withOomEvent.has(containerId) ? { ...inspected.State, OOMKilled: true } : inspected.State
       const shown = observed({ ...inspected, State }, this.#memory)
-      const container = await this.#withCause({ ...shown, health: this.#early.healthOf(inspected, shown) }, inspected)
+      const health = this.#early.healthOf(inspected, shown)
+      const isUnconfirmed = this.#early.overrules(containerId)
+      const container = await this.#withCause({ ...shown, health, ...(isUnconfirmed && { isUnconfirmed }) }, inspected)
       if (isIncomplete(inspected) && !this.#making.has(container.taskId)) {
         await this.#engine.docker().getContainer(containerId).remove({ v: true, force: true })
         this.#known.delete(containerId)

@@ -67,7 +67,10 @@ export interface TaskManagerOptions {
 type Effect = Exclude<Step, { kind: 'rest' | 'report' | 'forget' }>
 
 /** The parts of a status that may change while its state stays. */
-type Facts = Pick<TaskStatus, 'cause' | 'isNotReady' | 'listeningPorts' | 'quickPorts' | 'missedPorts' | 'isOnLoopback'>
+type Facts = Pick<
+  TaskStatus,
+  'cause' | 'isNotReady' | 'isUnconfirmed' | 'listeningPorts' | 'quickPorts' | 'missedPorts' | 'isOnLoopback'
+>
 
 interface Entry {
   readonly taskId: string
@@ -727,13 +730,15 @@ export class TaskManager implements ContainerWatcher {
 
   #facts(entry: Entry, { state, error, restartPhase }: Pick<TaskStatus, 'state' | 'error' | 'restartPhase'>): Facts {
     const isNotReady = state === 'running' && (restartPhase === 'starting' || failsReadiness(entry))
-    const cause = statusCause(state, { ...this.#causeView(entry), isFenced: error === ALONE, isNotReady })
+    const view = this.#causeView(entry)
+    const cause = statusCause(state, { ...view, isFenced: error === ALONE, isNotReady })
     const tellsPorts = state === 'running' || (state === 'starting' && entry.ports?.waitsOnlyForPorts)
     const watch = tellsPorts && this.#leaderKeepsPorts && !restartPhase ? entry.ports : undefined
     const { listeningPorts, quickPorts, missedPorts, isOnLoopback } = watch?.facts ?? entry.status
     return {
       ...(cause && { cause }),
       ...(isNotReady && { isNotReady }),
+      ...(state === 'running' && view.container?.isUnconfirmed && { isUnconfirmed: true }),
       ...(listeningPorts && { listeningPorts }),
       ...(quickPorts && !isTerminal(state) && { quickPorts }),
       ...(missedPorts && !isTerminal(state) && { missedPorts }),
@@ -755,6 +760,7 @@ export class TaskManager implements ContainerWatcher {
     const {
       cause: _cause,
       isNotReady: _ready,
+      isUnconfirmed: _unconfirmed,
       listeningPorts: _ports,
       quickPorts: _quick,
       missedPorts: _missed,

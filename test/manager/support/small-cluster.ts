@@ -25,7 +25,8 @@ import { SmallLeader } from './small-leader.ts'
 /**
  * The behaviour of containers, by image: `ok`, `ok:start=300` (ms until RUNNING), `crash=500` (fails this long after RUNNING), `exit=500`
  * (completes), `broken` (fails before RUNNING), `missing` (rejected), `missing:locked` (the registry refuses the login), `stop=3000` (ms to
- * stop), `oom=500` (as `crash`, for memory), `sick=900` (its check fails, and it is stopped after this time). Where the API checks the name, `-` stands for `=`.
+ * stop), `oom=500` (as `crash`, for memory), `sick=900` (its check fails, and it is stopped after this time),
+ * `early=9000` (the engine confirms its health this long after RUNNING). Where the API checks the name, `-` stands for `=`.
  */
 function behaviourOf(image: string): Readonly<Record<string, number>> {
   const parts = image.split(':').map((part) => part.split(/[=-]/))
@@ -289,8 +290,10 @@ export class SmallCluster extends SmallLeader {
 
   async #report(task: Task, step: Step): Promise<void> {
     const { state, error = '', cause } = step
+    const { isUnconfirmed: _unconfirmed, ...kept } = task.status
     const status: TaskStatus = {
-      ...task.status,
+      ...kept,
+      ...(step.name === 'run' && 'early' in behaviourOf(imageOf(task)) && { isUnconfirmed: true }),
       ...(cause && { cause }),
       ...((state === 'running' || (state === 'starting' && lacksPublicPort(task))) && portsOf(task)),
       state,
@@ -366,6 +369,8 @@ function nextStep(task: Task, fails: boolean, pushed: ReadonlySet<string>): Step
   }
   if (does.late && task.status.state === 'running' && task.status.listeningPorts?.length === 0)
     return { name: 'listen', afterMs: does.late, state: 'running' }
+  if (does.early && task.status.isUnconfirmed && !does.crash)
+    return { name: 'confirm', afterMs: does.early, state: 'running' }
   const steps: Partial<Record<TaskState, Step | undefined>> = {
     assigned: { name: 'prepare', afterMs: 5, state: 'preparing' },
     preparing:

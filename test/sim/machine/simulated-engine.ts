@@ -37,6 +37,8 @@ export interface Behaviour {
         readonly verdict: 'starting' | 'healthy' | 'unhealthy'
         /** set if the check exits with 1 */
         readonly output?: string
+        /** set if the node has run the check, and not the engine */
+        readonly isUnconfirmed?: true
       }[]
     | undefined
   /** how long the container runs on after the stop signal, and its exit code; by default it ends at once with 0 */
@@ -304,11 +306,11 @@ export class SimulatedEngine {
     })
     const time = formatTime(this.#clock.wallMs())
     container.log.push(...(output ?? []).map((line) => ({ line, time })))
-    for (const { afterMs, verdict, output: Output } of health ?? [])
+    for (const { afterMs, verdict, output: Output, isUnconfirmed } of health ?? [])
       this.#later(container, afterMs, () => {
-        const { failedCheck: _earlier, ...view } = container.view
+        const { failedCheck: _earlier, isUnconfirmed: _unconfirmed, ...view } = container.view
         container.view = Output === undefined ? view : { ...view, failedCheck: { ExitCode: 1, Output } }
-        this.#change(container, { health: verdict })
+        this.#change(container, { health: verdict, ...(isUnconfirmed && { isUnconfirmed }) })
       })
     if (exit)
       this.#later(container, exit.afterMs, () => {

@@ -10,7 +10,6 @@ import { errorOf, slotName } from '../../diagnosis/why-history.ts'
 import { storedObject, wholeView } from '../../rbac/scoped-view.ts'
 import { lossAdvice } from '../../specs/way-back.ts'
 import type { StoreView } from '../../store/types.ts'
-import { monitorPeriodMs } from '../../tasks/monitor-period.ts'
 import { currentUpdateSettings } from '../../tasks/service-settings.ts'
 import { dueMs, isLive } from '../../tasks/slots.ts'
 import { DirtyTasks } from '../../tasks/task-dirty.ts'
@@ -99,16 +98,14 @@ function underWay(
     return [{ For, Until: formatTime(untilMs) }]
   })
   const watchMs = settings.delayMs >= settings.monitorMs ? settings.delayMs + 1_000 : settings.monitorMs
-  const endsMs = made.flatMap((task) =>
-    task.settledAt ? parseTime(task.settledAt) + monitorPeriodMs(task, settings.monitorMs) : [],
-  )
-  const endMs = lastSlotDoneAt ? Math.max(parseTime(lastSlotDoneAt) + watchMs, ...endsMs) : 0
+  const endMs = lastSlotDoneAt ? parseTime(lastSlotDoneAt) + watchMs : 0
   const end = endMs > nowMs ? [{ For: 'the end of the update (last monitor period)', Until: formatTime(endMs) }] : []
   return { because, waits: [...deadlines.slice(0, MAX_LINES), ...delays.slice(0, MAX_LINES), ...end] }
 }
 
 function waitText(waitsFor: NonNullable<UpdateProgress['waitsFor']>, since: string): string {
-  if (waitsFor === 'listener') return 'the monitor period of a new task begins when it listens, or has run for a minute'
+  if (waitsFor === 'listener')
+    return 'the monitor period of a new task begins when it listens and the engine finds it healthy, or when it has run for a minute'
   return `since ${since}, the update waits until ${HOLDS[waitsFor]}`
 }
 
