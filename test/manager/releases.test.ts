@@ -192,6 +192,14 @@ quickTest('a release fails at its time limit', async (t) => {
   t.equal((await shop.untilRelease(3)).state, 'live')
 })
 
+quickTest("a job's wait for its silent node does not use up the time limit of its release", async (t) => {
+  const shop = await ReleasedStack.start(t)
+  await shop.submit([shopJob('migrate', 'exit-20000', { TaskTemplate: {} })], { TimeoutMs: 50_000 })
+  await shop.pass(5_000)
+  await shop.cluster.takeDown(shop.cluster.tasks(shop.service('migrate').id)[0]!.nodeId)
+  t.equal((await shop.untilRelease(1)).state, 'live')
+})
+
 quickTest('of two deployments at once, the later one overtakes, joins or waits', async (t) => {
   const shop = await ReleasedStack.start(t)
   await shop.deploy(pair('ok:v1', 'ok:v1'))
