@@ -460,6 +460,8 @@ export interface Task extends Base {
   readonly publicPorts?: PublicPorts
   /** Set if the task's predecessor listened on a TCP port. It then settles only when it listens too, or after LISTEN_MAX_MS. */
   readonly followsListener?: true
+  /** The old version serves while this task starts, so its node runs no early health check: only the engine's gives it the traffic. */
+  readonly skipsEarlyCheck?: true
   /**
    * For tasks of an update: when the leader saw that the task had started or ended (RFC 3339). The update's delay and monitor period
    * begin at this time.

@@ -200,6 +200,28 @@ quickTest("a job's wait for its silent node does not use up the time limit of it
   t.equal((await shop.untilRelease(1)).state, 'live')
 })
 
+quickTest('a release is rolled back if a service crashes after its early health check', async (t) => {
+  for (const name of ['web', 'renamed']) {
+    const shop = await ReleasedStack.start(t)
+    await shop.deploy([shopService('web', 'ok')])
+    const Mode = { Replicated: { Replicas: 1 } }
+    const options = { ...ROLLS_BACK, Prune: true, TimeoutMs: 34_000 }
+    await shop.submit([shopService(name, 'early-30000:crash-28000', { Mode })], options)
+    await shop.pass(120_000)
+    t.same(shop.images, { web: 'ok' }, name)
+  }
+})
+
+quickTest('an early health check does not make its version the target of a rollback', async (t) => {
+  const shop = await ReleasedStack.start(t)
+  await shop.deploy([shopService('web', 'ok', { Mode: { Replicated: { Replicas: 1 } } })])
+  for (const Image of ['v2:early-30000', 'v3:early-30000']) {
+    await shop.update('web', (spec) => ({ ...spec, TaskTemplate: { ContainerSpec: { Image } } }))
+    await shop.pass(8_000)
+  }
+  t.equal(shop.service('web').previousSpec?.TaskTemplate?.ContainerSpec?.Image, 'ok')
+})
+
 quickTest('of two deployments at once, the later one overtakes, joins or waits', async (t) => {
   const shop = await ReleasedStack.start(t)
   await shop.deploy(pair('ok:v1', 'ok:v1'))

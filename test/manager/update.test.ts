@@ -718,12 +718,14 @@ t.test('a failing update rolls back in spite of elections, which do not shorten 
 
 const DEADLINE = { 'io.swarmctl.update.progress-deadline': '10s' }
 
+const EARLY = { Labels: { 'io.swarmctl.first-start': '10m' } }
+
 t.test('a version that crashes after its early health check takes no more than one replica', async (t) => {
   for (const [Order, spared] of [
     ['stop-first', 2],
     ['start-first', 3],
   ] as const) {
-    const cluster = await started(3, { Order, FailureAction: 'rollback' })
+    const cluster = await started(3, { Order, FailureAction: 'rollback' }, EARLY)
     const before = cluster.running('web').map(({ id }) => id)
     await cluster.setImage('web', 'ok:v=2:early=30000:crash=15000')
     await cluster.clock.advance(60_000)
@@ -735,7 +737,7 @@ t.test('a version that crashes after its early health check takes no more than o
 
 t.test("an update waits for the engine's health check, but at most a minute", async (t) => {
   for (const intervalMs of [30_000, 3_600_000]) {
-    const cluster = await started(1, { Order: 'start-first' })
+    const cluster = await started(1, {}, EARLY)
     await cluster.setImage('web', `ok:v=2:early=${intervalMs}`)
     await cluster.clock.advance(Math.min(intervalMs, 60_000))
     t.match(cluster.service('web').updateStatus, { State: 'updating', Message: 'second health check' })

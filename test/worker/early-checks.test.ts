@@ -2,10 +2,11 @@
 
 import t from 'tap'
 import { formatTime } from '../../src/lib/time/clock.ts'
-import { FIRST_START_MARK } from '../../src/worker/docker/container-body.ts'
+import { containerBody, FIRST_START_MARK } from '../../src/worker/docker/container-body.ts'
 import { type CheckResult, EarlyChecks } from '../../src/worker/docker/early-checks.ts'
 import { type InspectedContainer, observed } from '../../src/worker/docker/observed.ts'
 import { VirtualClock } from '../sim/world/virtual-clock.ts'
+import { makeResolvedTask, makeTask } from './task-factory.ts'
 
 function bench({ Interval = 120e9, isMarked = true, command = 'check', ExposedPorts = {} } = {}) {
   const clock = new VirtualClock()
@@ -82,6 +83,14 @@ t.test('a container of `stack deploy`, or with a short interval, gets no further
     t.equal(look('unhealthy', 3), 'unhealthy')
     t.equal(program.checks, 0)
   }
+})
+
+t.test('a task that starts beside its old version is not marked for early checks', async (t) => {
+  const task = makeTask({ id: 'a', serviceLabels: { 'io.swarmctl.first-start': '10m' } })
+  const options = { spec: { Image: 'web' }, files: [], dockerSocket: undefined }
+  const mark = { Labels: { [FIRST_START_MARK]: '600000' } }
+  t.has(containerBody(makeResolvedTask(task), options), mark)
+  t.notHas(containerBody(makeResolvedTask({ ...task, skipsEarlyCheck: true }), options), mark)
 })
 
 t.test('a server is checked early only once it listens, and a check that kills is left to the engine', async (t) => {

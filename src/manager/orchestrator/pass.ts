@@ -10,7 +10,6 @@ import { awaitsNode, isUpdate, type SlotRecord } from './slot-record.ts'
 import { createSuccessor, orderOf, takeTurn } from './successor.ts'
 import { stateOf } from './task-state.ts'
 import { type ClosedTask, closedTask, downTask } from './update-hold.ts'
-import { awaitsConfirmation } from './update-outcome.ts'
 import { UpdateSuccessors } from './update-successors.ts'
 
 export class Pass {
@@ -41,8 +40,7 @@ export class Pass {
     const { plan, blocker } = this
     const { task, successor, attempt } = slot
     if (!successor) return attempt?.status.state === 'complete' && plan.isDirty(task) && !plan.isPaused
-    if (stateOf(plan, successor) !== 'up' || awaitsConfirmation(plan, slot)) return false
-    return isUpdate(slot) ? !blocker : blocker !== successor
+    return stateOf(plan, successor) === 'up' && (isUpdate(slot) ? !blocker : blocker !== successor)
   }
 
   /** A fix gets through to all failing replicas at once. The user limits a rebalancing with --at-once. */

@@ -6,6 +6,7 @@ import type { Task } from '../../api/objects.ts'
 import { compareTaskStates } from '../../api/spec.ts'
 import { parseTime } from '../../lib/time/clock.ts'
 import { endOfWait } from '../loop/waits.ts'
+import { unconfirmedUntilMs } from '../tasks/early-health.ts'
 import { isRollingBack } from '../tasks/service-settings.ts'
 import { hasEnded, hasNoNode, isLive, isRunning, isStarting, newest, type Slot } from '../tasks/slots.ts'
 import type { ServicePlan } from './service-plan.ts'
@@ -47,14 +48,14 @@ export function settlingTask(plan: ServicePlan, slot: Slot): Task | undefined {
 export function unfinishedStart(plan: ServicePlan, slot: Slot): Task | undefined {
   const made = unsettledTask(plan, slot)
   if (!made || !isRunning(made)) return undefined
-  if (!made.status.isUnconfirmed && (!isYetToListen(made) || made.status.missedPorts)) return undefined
+  if (awaitsConfirmation(plan, made)) return made
+  if (!isYetToListen(made) || made.status.missedPorts) return undefined
   const endMs = endOfWait(parseTime(made.meta.updatedAt), LISTEN_MAX_MS, plan.nowMs)
   return plan.isBefore(Math.min(endMs, plan.releaseHalfTimeMs)) ? made : undefined
 }
 
-/** An early health check brings traffic sooner. It must not hurry the update, or a version that crashes soon would take all replicas. */
-export function awaitsConfirmation(plan: ServicePlan, slot: SlotRecord): boolean {
-  return slot.next.status.isUnconfirmed === true && unfinishedStart(plan, slot) === slot.next
+export function awaitsConfirmation(plan: ServicePlan, task: Task): boolean {
+  return plan.isUpdating && plan.isBefore(unconfirmedUntilMs(task, plan.nowMs))
 }
 
 export function isInDelay(plan: ServicePlan, slot: Slot): boolean {

@@ -20,6 +20,7 @@ import { routeTable } from '../http/route-table.ts'
 import { portOfRoute, routeReader } from '../http/service-routes.ts'
 import { ageMs } from '../loop/waits.ts'
 import type { StoreView } from '../store/types.ts'
+import { unconfirmedUntilMs } from '../tasks/early-health.ts'
 import { mayBeMigrating } from '../tasks/may-be-migrating.ts'
 import { isRunning } from '../tasks/slots.ts'
 import { DirtyTasks } from '../tasks/task-dirty.ts'
@@ -62,6 +63,8 @@ export function gatedStep(step: ReleaseStep, observation: GateObservation): Rele
   if (!hasConverged) return undefined
   if (routes.kind === 'waits') return { ...bare, state: 'applied', reason: routes.reason }
   if (tally?.isCurrent === false && !hasFailed) return { ...bare, state: 'applied' }
+  if (!hasFailed && awaitsConfirmation(observation))
+    return { ...bare, state: 'applied', reason: 'a new task has yet to pass a second health check' }
   const silent = view.tasksOfService(service.id).find((task) => isRunning(task) && task.status.missedPorts)
   const warnings = [
     ...(silent ? [listenWarning(silent.status)] : []),
@@ -69,6 +72,14 @@ export function gatedStep(step: ReleaseStep, observation: GateObservation): Rele
     ...(allowed !== undefined && !tally ? ['5xx answers not judged: the release had failed before'] : []),
   ]
   return warnings.length > 0 ? { ...bare, state: 'done', reason: warnings.join('; ') } : undefined
+}
+
+/** A new service has no update that would wait. So a release does, if its success removes a service or rules out a rollback. */
+function awaitsConfirmation({ view, release, service, nowMs }: GateObservation): boolean {
+  if (!release.rollsBackOnFailure && !release.steps.some(({ action }) => action === 'remove')) return false
+  return view
+    .tasksOfService(service.id)
+    .some((task) => task.specVersion > release.baseIndex && nowMs < unconfirmedUntilMs(task, nowMs))
 }
 
 type RouteVerdict =

@@ -293,7 +293,9 @@ export class SmallCluster extends SmallLeader {
     const { isUnconfirmed: _unconfirmed, ...kept } = task.status
     const status: TaskStatus = {
       ...kept,
-      ...(step.name === 'run' && 'early' in behaviourOf(imageOf(task)) && { isUnconfirmed: true }),
+      ...(step.name === 'run' &&
+        behaviourOf(imageOf(task)).early !== undefined &&
+        !task.skipsEarlyCheck && { isUnconfirmed: true }),
       ...(cause && { cause }),
       ...((state === 'running' || (state === 'starting' && lacksPublicPort(task))) && portsOf(task)),
       state,
@@ -369,6 +371,10 @@ function nextStep(task: Task, fails: boolean, pushed: ReadonlySet<string>): Step
   }
   if (does.late && task.status.state === 'running' && task.status.listeningPorts?.length === 0)
     return { name: 'listen', afterMs: does.late, state: 'running' }
+  if (does.early && task.skipsEarlyCheck && task.status.state === 'starting')
+    return does.crash && does.crash < does.early
+      ? { name: 'fail', afterMs: does.crash, state: 'failed', error }
+      : { name: 'run', afterMs: does.early, state: 'running' }
   if (does.early && task.status.isUnconfirmed && !does.crash)
     return { name: 'confirm', afterMs: does.early, state: 'running' }
   const steps: Partial<Record<TaskState, Step | undefined>> = {
