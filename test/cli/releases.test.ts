@@ -531,3 +531,9 @@ soakTest('a rollback to a release that was never live warns', async (t) => {
   await deploy(shop({ web: 'ok:v2', job: 'crash-300' }))
   t.match((await stack('rollback shop 2')).stderr, /^Release 2 was never live/)
 })
+
+quickTest('the progress says why an update waits although all its tasks run', async (t) => {
+  const { deploy } = await serve(t)
+  await deploy(web('ok'))
+  t.match(await deploy(web('early-30000')), { exitCode: 0, stdout: /1 out of 1 tasks, .*second health check/ })
+})

@@ -1,6 +1,7 @@
 // Waits until all services of a deployment have converged and their tasks have stayed up for the monitor period
 // (--update-monitor). The display has one line for each service, and the final error names the services that failed.
 
+import { updateWait } from '../../../api/convergence/older-texts.ts'
 import {
   failedDependency,
   type Look,
@@ -158,10 +159,10 @@ export class ServiceWait {
     if (counts) this.#count = counts.action.trim()
     const { JobStatus: job } = service
     this.#outcome = job?.Scheduled ? 'job scheduled' : job && !job.Idle ? 'job complete' : 'converged'
-    this.line = this.#text(look)
+    this.line = this.#text(look, updateWait(service)?.reason)
   }
 
-  #text({ stage, isRollingBack }: Look): string {
+  #text({ stage, isRollingBack }: Look, hold: string | undefined): string {
     switch (stage.kind) {
       case 'failed':
         return stage.reason
@@ -169,7 +170,7 @@ export class ServiceWait {
         return `${this.#count}${stage.why ? ` - ${stage.why}` : ''}`
       case 'verifying':
         if (stage.leftMs > 0) return `${this.#count}, verifying that tasks are stable`
-        return `${this.#count}, ${isRollingBack ? 'rolling back' : 'updating'}`
+        return `${this.#count}, ${hold ?? (isRollingBack ? 'rolling back' : 'updating')}`
       case 'converged':
         return this.finalLine
     }
