@@ -8,6 +8,7 @@ import { removeService } from '../../src/manager/control/services/services.ts'
 import { deployRelease, removeHistory } from '../../src/manager/control/stacks/store-release.ts'
 import { aConfig, aNetwork, aSecret } from '../support/objects.ts'
 import { quickOrFull, quickTest } from '../support/soak.ts'
+import { listed } from './support/problem-watch.ts'
 import { after, CALLER, ReleasedStack, shopJob, shopService } from './support/released-stack.ts'
 import { imageOf } from './support/small-cluster.ts'
 import { finishStep, stepped } from './support/stepped-stack.ts'
@@ -220,6 +221,17 @@ quickTest('an early health check does not make its version the target of a rollb
     await shop.pass(8_000)
   }
   t.equal(shop.service('web').previousSpec?.TaskTemplate?.ContainerSpec?.Image, 'ok')
+})
+
+quickTest('the rollback of a stack ends the warning about an update that has rolled itself back', async (t) => {
+  const shop = await ReleasedStack.start(t)
+  for (const image of ['ok', 'broken'])
+    await shop.deploy([shopService('web', image, { UpdateConfig: { FailureAction: 'rollback' } })])
+  await shop.pass(30_000)
+  const warnings = () => listed(shop.cluster).filter((line) => line.includes('has failed'))
+  t.equal(warnings().length, 1)
+  await shop.rollBack()
+  t.same(warnings(), [])
 })
 
 quickTest('of two deployments at once, the later one overtakes, joins or waits', async (t) => {

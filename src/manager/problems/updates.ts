@@ -7,6 +7,7 @@ import { LISTEN_MAX_MS } from '../../api/listening.ts'
 import type { Release, Service, Task } from '../../api/objects.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'
 import { PROXY } from '../../api/settings/proxy.ts'
+import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { parseTime } from '../../lib/time/clock.ts'
 import { awaitsNode, roomHolders } from '../diagnosis/why-placement.ts'
 import { ageMs } from '../loop/waits.ts'
@@ -75,6 +76,13 @@ function rolledBack(view: StoreView, service: Service, nowMs: number): Finding |
   const { Name = '' } = service.spec
   const { StartedAt = '', CompletedAt } = service.updateStatus ?? {}
   if (!hasRolledBackItself(service) || (CompletedAt && !isRecent(CompletedAt, nowMs))) return undefined
+  // A release that the user has asked for since then may have found nothing to change in the service.
+  const isAccepted = ({ cause, state, meta, steps }: Release): boolean =>
+    (cause === 'deploy' || cause === 'rollback') &&
+    state === 'live' &&
+    meta.createdAt > StartedAt &&
+    steps.some((step) => step.service === Name)
+  if (view.releasesOf(service.spec.Labels?.[STACK_LABEL] ?? '').some(isAccepted)) return undefined
   const again =
     service.httpRole === 'proxy' ? `set the cluster's label ${PROXY.image.label} again` : 'update the service again'
   return {
