@@ -70,7 +70,7 @@ class Client {
     if (!this.has(line)) return ''
     const result = await this.#run(line, host, input, env)
     const output = result.stdout + result.stderr
-    this.#test.match({ code: result.code, output }, { code, output: prints }, line, { output })
+    this.#test.ok(result.code === code && prints.test(output), line, { code: result.code, output })
     return result.stdout.trim()
   }
 
@@ -207,15 +207,15 @@ async function useRoutes(client: Client): Promise<void> {
 async function useVolumes(client: Client): Promise<void> {
   await client.runs(`service create --name db ${QUICK} --mount src=rows,dst=/data echo:1`)
   await client.runs('exec db.1 touch /data/row')
-  await client.awaits('volume ls', /rows +n\d +in use/)
-  const other = /rows +n1/.test(await client.runs('volume ls')) ? 'n2' : 'n1'
+  await client.awaits('volume ls', /\brows +n\d +in use/)
+  const other = /\brows +n1/.test(await client.runs('volume ls')) ? 'n2' : 'n1'
   await client.runs(`volume copy rows ${other}`)
   await client.runs(`volume move rows ${other}`)
   await client.awaits('exec db.1 ls /data', /row/)
   await client.runs('volume inspect rows', new RegExp(other))
   await client.runs('volume backup -o rows.tar rows')
   await client.runs('service rm db')
-  await client.awaits('volume ls', /rows +n\d +unused/)
+  await client.awaits('volume ls', /\brows +n\d +unused/)
   await client.runs('volume restore -i rows.tar rows', /is restored/)
   await client.runs(`volume use ${/rows\.replaced-\S+/.exec(await client.runs('volume ls'))?.[0]}`)
   await client.runs('volume check')
