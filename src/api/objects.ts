@@ -452,7 +452,7 @@ export interface Task extends Base {
    * leader removes a port when they no longer offer it.
    */
   readonly awaitedPorts?: readonly number[]
-  /** `awaitedPorts` is empty only because the other replicas were silent, so the task may count as running before it listens. */
+  /** `awaitedPorts` is empty only because the other replicas had lost their nodes, so the task may run before it listens. */
   readonly hasNoModel?: true
   /** From `turnAt` on, new connections to these TCP ports wait for this task (dispatcher/planned-gaps.ts). From feature level 13 on. */
   readonly heldPorts?: readonly number[]

@@ -45,6 +45,23 @@ async function update(c: SmallCluster, image: string): Promise<{ readonly stage:
 
 const images = (c: SmallCluster): readonly string[] => c.running('app').map(imageOf)
 
+t.test('after a reboot of all its nodes, an update still waits for each new task to listen', async (t) => {
+  const c = await started(t, { UpdateConfig: { Parallelism: 1 } })
+  await c.scale('app', 3)
+  await c.untilRunning('app', 3)
+  await c.setImage('app', 'ok:v1:listens=80:late=20000')
+  await c.clock.advance(200_000)
+  await c.setImage('app', 'ok:v2:listens=80:late=20000')
+  await c.clock.advance(20)
+  const end = { state: 'failed', cause: { EndedByNode: true } } as const
+  await c.write(
+    c.running('app').map(({ id, status }) => ({ kind: 'task-status', taskId: id, status: { ...status, ...end } })),
+  )
+  await c.clock.advance(15_000)
+  t.equal(images(c).filter((image) => image.includes('v2')).length, 1)
+  await c.untilUpdate('app', 'completed')
+})
+
 t.test('a single replica without a published port that dies late in its start is rolled back', async (t) => {
   const c = await started(t)
   const { stage } = await update(c, 'ok:listens=0:crash=12000')

@@ -3,6 +3,7 @@
 // another replica offers meanwhile, and no guess keeps a service down. Clients wait for the ports that the last start has opened quickly.
 
 import { isDeepStrictEqual } from 'node:util'
+import { isEndedByNode } from '../../api/convergence/failure-series.ts'
 import { hasExited, serves } from '../../api/convergence/slot-task.ts'
 import { hasFeature } from '../../api/feature-levels.ts'
 import { closedPorts, isClosed, isUnproven, mayBeClosed, targetPorts } from '../../api/listening.ts'
@@ -15,7 +16,7 @@ import { ownerOf } from '../tasks/pods.ts'
 import { currentUpdateSettings, isJob } from '../tasks/service-settings.ts'
 import { isDown, isRunning, isStarting, newest } from '../tasks/slots.ts'
 import { DirtyTasks } from '../tasks/task-dirty.ts'
-import { startsFirst } from '../tasks/update-run.ts'
+import { isUnderWay, startsFirst } from '../tasks/update-run.ts'
 import type { ServiceTies } from './service-ties.ts'
 
 export type ExpectedPorts = Pick<Task, 'awaitedPorts' | 'publicPorts' | 'heldPorts' | 'hasNoModel' | 'followsListener'>
@@ -102,12 +103,14 @@ export class AwaitedPorts {
       : { awaitedPorts: awaited, ...(required && { publicPorts: required }), ...this.#silence() }
   }
 
-  /** Marks a task if no replica serves, and the service has tasks on silent nodes, or is about to. */
+  /** Marks a task if no replica serves because of their nodes: these are silent, or have rebooted during an update. */
   #silence(): Pick<Task, 'hasNoModel'> {
     if (this.#survey().hasModels) return {}
-    this.#isSilent ??= this.#view
-      .tasksOfService(this.#service.id)
-      .some((task) => isUnknown(task) || (isRunning(task) && isDown(this.#view.get('node', task.nodeId))))
+    const isLost = (task: Task): boolean =>
+      isUnknown(task) ||
+      (isRunning(task) && isDown(this.#view.get('node', task.nodeId))) ||
+      (isEndedByNode(task) && isUnderWay(this.#service.updateStatus?.State))
+    this.#isSilent ??= this.#view.tasksOfService(this.#service.id).some(isLost)
     return this.#isSilent ? { hasNoModel: true } : {}
   }
 
