@@ -6,7 +6,7 @@ import type { Node } from '../../../api/objects.ts'
 import { addressesOfPort, isLoopback6, portName } from '../../../api/publish-addresses.ts'
 import { CONTAINER_LABEL_PREFIX } from '../../../api/settings/containers.ts'
 import { serviceLabelWarnings } from '../../../api/settings/warnings.ts'
-import type { HealthConfig, ServiceSpec, UpdateConfig } from '../../../api/spec.ts'
+import type { HealthConfig, ServiceSpec } from '../../../api/spec.ts'
 import { STACK_LABEL } from '../../../api/stack-plan.ts'
 import { copySettings, WRITERS_LABEL } from '../../../api/volumes/labels.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
@@ -53,15 +53,10 @@ function lostOptionsWarning(spec: ServiceSpec, before: ServiceSpec | undefined):
 }
 
 function allWarnings(spec: ServiceSpec): readonly string[] {
-  const { TaskTemplate, UpdateConfig, RollbackConfig } = spec
-  const detectionMs = unhealthyAfterMs(TaskTemplate?.ContainerSpec?.Healthcheck)
+  const detectionMs = unhealthyAfterMs(spec.TaskTemplate?.ContainerSpec?.Healthcheck)
   const always = [...loopbackWarnings(spec), ...overlapWarning(spec), ...stepVolumeWarnings(spec)]
   if (detectionMs === undefined) return always
-  return [
-    ...always,
-    ...monitorWarning('update', UpdateConfig, detectionMs),
-    ...monitorWarning('rollback', RollbackConfig, detectionMs),
-  ]
+  return [...always, ...monitorWarning('update', spec, detectionMs), ...monitorWarning('rollback', spec, detectionMs)]
 }
 
 function overlapWarning(spec: ServiceSpec): readonly string[] {
@@ -118,18 +113,16 @@ function unhealthyAfterMs(check: HealthConfig | undefined): number | undefined {
  * Warns if the monitor period ends before the health check can find a task unhealthy. A spec without update settings gets no warning,
  * because Docker's default monitor of 5 s is shorter than nearly every health check.
  */
-function monitorWarning(
-  what: 'update' | 'rollback',
-  config: UpdateConfig | undefined,
-  detectionMs: number,
-): readonly string[] {
+function monitorWarning(what: 'update' | 'rollback', spec: ServiceSpec, detectionMs: number): readonly string[] {
+  const config = what === 'update' ? spec.UpdateConfig : spec.RollbackConfig
   if (!config) return []
   const { monitorMs, failureAction } = updateSettings(config)
   if (failureAction === 'continue' || monitorMs >= detectionMs) return []
+  const setting = spec.Labels?.[STACK_LABEL] ? `deploy.${what}_config.monitor:` : `--${what}-monitor`
   return [
     `the ${what} monitor (${monitorMs / 1e3}s) is shorter than the time that the health check needs to find a task unhealthy ` +
       `(${detectionMs / 1e3}s: start period + interval × retries): one that turns unhealthy after the monitor may come too late ` +
-      `to stop the ${what}; --${what}-monitor ${detectionMs / 1e3}s would see it`,
+      `to stop the ${what}; ${setting} ${detectionMs / 1e3}s would see it`,
   ]
 }
 
