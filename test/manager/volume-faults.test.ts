@@ -8,8 +8,10 @@ import { chosen, firstLineage, granted, type Lineage } from '../../src/api/volum
 import { errorCode } from '../../src/lib/errors.ts'
 import { formatTime } from '../../src/lib/time/clock.ts'
 import { volumeRenderer } from '../../src/manager/control/volumes/volumes.ts'
+import { why } from '../../src/manager/control/why/why.ts'
 import type { Links } from '../../src/manager/links/links.ts'
 import { NodeCommands } from '../../src/manager/links/node-commands.ts'
+import { ClusterMap } from '../../src/manager/placement/cluster-map.ts'
 import { updateTo } from '../../src/manager/store/types.ts'
 import { updated } from '../../src/manager/volumes/binding.ts'
 import { abandonMove, completeMove, withMove } from '../../src/manager/volumes/moves.ts'
@@ -120,6 +122,8 @@ t.test('a replica that has stopped for a move keeps its room on the target, unti
     await c.create('rival', { ...spec([]), TaskTemplate })
     t.equal(await places(c, 'rival'), '')
     const nowMs = c.clock.wallMs()
+    const told = JSON.stringify(why(c.store, c.service('rival'), ClusterMap.of(c.store), { nowMs, limit: 1 }))
+    t.match(told, /no node is suitable.*on node n2, the memory is held by service db/)
     if (succeeds) await c.write(completeMove(c.store, [record(c)], move, new Map(), { nowMs, random }))
     else await c.write(abandonMove(c.store, [record(c)], move, 'no space', nowMs))
     t.same([await places(c), await places(c, 'rival')], succeeds ? ['n2', ''] : ['n1', 'n2'])

@@ -11,13 +11,14 @@ import { countText } from '../../lib/text/count-text.ts'
 import { type ClusterMap, nodeInfoOf } from '../placement/cluster-map.ts'
 import { waitsFor } from '../placement/dependencies.ts'
 import { passes, refusalOf } from '../placement/filters.ts'
-import { keepsRoom, mayKeepRoom } from '../placement/kept-room.ts'
+import { keepsRoom, mayKeepRoom, stoppedForMoves } from '../placement/kept-room.ts'
 import { hostPortsOf, NodeInfo, type Room } from '../placement/node-info.ts'
 import { removedWriterWait } from '../placement/removed-writers.ts'
 import { slotKey, slotRoom, startsAfterOthers } from '../placement/slot-room.ts'
 import { isScoped, storedObject, wholeView } from '../rbac/scoped-view.ts'
 import type { StoreView } from '../store/types.ts'
 import { isLive, newest } from '../tasks/slots.ts'
+import { arrivingTasks } from '../volumes/targets.ts'
 import { filtersWithVolumes } from '../volumes/volume-filter.ts'
 import { nodeName } from '../volumes/volume-texts.ts'
 
@@ -31,7 +32,7 @@ export function awaitsNode(task: Task): boolean {
 /**
  * Explains why the newest waiting task has no node; undefined if no task waits for a node. Tasks of a global service are created for
  * certain nodes, so only those nodes are checked.
- * @param map must be built from the whole store, because tasks that the caller cannot see use resources too
+ * @param map must be built from the whole store, because tasks that the caller cannot see use resources too; it is changed
  */
 export function placementOf(view: StoreView, waiting: readonly Task[], map: ClusterMap): WhyPlacementJson | undefined {
   const task = newest(waiting)
@@ -39,6 +40,7 @@ export function placementOf(view: StoreView, waiting: readonly Task[], map: Clus
   const whole = wholeView(view)
   if (!task || waitsFor(whole, whole.get('service', task.serviceId))) return undefined
   if (removedWriterWait(whole, [storedObject(view, task)])) return undefined
+  for (const other of aheadOf(whole, task)) map.keepFor(other)
   const filters = filtersWithVolumes(whole, storedObject(view, task))
   const nodes = task.nodeId ? waiting.flatMap(({ nodeId }) => map.get(nodeId) ?? []) : [...map.nodes()]
   const counts = new Map<string, number>()
@@ -57,6 +59,11 @@ export function placementOf(view: StoreView, waiting: readonly Task[], map: Clus
       .slice(0, MAX_CANDIDATES)
       .map((one) => withVisibleTasks(view, one)),
   }
+}
+
+/** The other tasks for which the scheduler keeps room while their volumes move. */
+function aheadOf(view: StoreView, task: Task, nodeId?: string): readonly Task[] {
+  return stoppedForMoves(view, arrivingTasks(view, [], nodeId)).filter(({ id }) => id !== task.id)
 }
 
 const name = ({ Hostname, ID }: WhyCandidateJson): string => `${Hostname} ${ID}`
@@ -107,8 +114,11 @@ export function roomHolders(view: StoreView, waiting: Task): readonly string[] {
     .filter(isSuitable)
     .slice(0, MAX_NODES)
     .flatMap((node) => {
-      const room = nodeInfoOf(node, whole).roomFor(task, startsAfterOthers(whole, task))
-      const holding = whole.tasksOfNode(node.id).filter((other) => occupiesNode(other) || keepsRoom(whole, other))
+      const info = nodeInfoOf(node, whole)
+      const moving = aheadOf(whole, task, node.id).flatMap((other) => info.keepFor(other) ?? [])
+      const room = info.roomFor(task, startsAfterOthers(whole, task))
+      const present = whole.tasksOfNode(node.id).filter((other) => occupiesNode(other) || keepsRoom(whole, other))
+      const holding = [...present, ...moving]
       const held = lacksOf(task, room).map((lack) => `${lack.what} held by ${holdersText(view, holding, lack)}`)
       return held.length > 0 ? [`on node ${nodeName(view, node.id)}, ${held.join(', and ')}`] : []
     })

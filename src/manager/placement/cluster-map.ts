@@ -78,18 +78,11 @@ export class ClusterMap {
     this.#changed(task.nodeId)
   }
 
-  /**
-   * Keeps room for a waiting task on the node that it names, as if its predecessor had ended there. `confirm` frees that room.
-   * @returns false if the task is there already, or does not fit
-   */
+  /** As `NodeInfo.keepFor`, on the node that the task names. `confirm` frees that room. */
   keepFor(task: Task): boolean {
-    const info = this.#nodes.get(task.nodeId)
-    if (!info || info.has(task.id)) return false
-    const wanted = task.spec.Resources?.Reservations?.GenericResources ?? []
-    const genericResources = info.freeGenericResources().choose(wanted) ?? []
-    info.keep({ ...task, genericResources, status: { ...task.status, state: 'shutdown' } })
+    const isKept = this.#nodes.get(task.nodeId)?.keepFor(task) !== undefined
     this.#changed(task.nodeId)
-    return info.has(task.id)
+    return isKept
   }
 
   /** Updates the map. Returns true if the event has freed resources that a slot had kept for its next task (kept-room.ts). */

@@ -41,6 +41,15 @@ export function keepsRoom(view: StoreView, task: Task): boolean {
   return successor.status.error === '' || !asksForMore(successor, task)
 }
 
+/**
+ * Of the tasks that follow their volumes to a node, those that come first there, because they can run nowhere else. While a replica still
+ * runs, its move gives way instead.
+ */
+export function stoppedForMoves(view: StoreView, arriving: readonly Task[]): readonly Task[] {
+  const runs = (task: Task): boolean => isLive(task) && occupiesNode(task)
+  return arriving.filter((task) => mayKeepRoom(task) && !tasksInSlotOf(view, task).some(runs))
+}
+
 function asksForMore(successor: Task, task: Task): boolean {
   const [next = {}, last = {}] = [successor.spec.Resources?.Reservations, task.spec.Resources?.Reservations]
   return (

@@ -173,6 +173,18 @@ export class NodeInfo implements Room {
     else this.put(task)
   }
 
+  /**
+   * Keeps room for a waiting task, as if its predecessor had ended here.
+   * @returns that predecessor; undefined if the task is here already, or does not fit
+   */
+  keepFor(task: Task): Task | undefined {
+    if (this.has(task.id)) return undefined
+    const wanted = task.spec.Resources?.Reservations?.GenericResources ?? []
+    const genericResources = this.freeGenericResources().choose(wanted) ?? []
+    this.keep({ ...task, genericResources, status: { ...task.status, state: 'shutdown' } })
+    return this.#tasks.get(task.id)
+  }
+
   remove(taskId: string): boolean {
     const task = this.#tasks.get(taskId)
     if (!task) return false

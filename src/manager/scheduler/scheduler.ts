@@ -37,7 +37,7 @@ import {
   usesWireguard,
 } from '../placement/filters.ts'
 import { formerNodePreference } from '../placement/former-node.ts'
-import { mayKeepRoom } from '../placement/kept-room.ts'
+import { mayKeepRoom, stoppedForMoves } from '../placement/kept-room.ts'
 import type { NodeInfo } from '../placement/node-info.ts'
 import type { Shortlist } from '../placement/node-ranking.ts'
 import { placeTasks, replacedTasks, spreadLabels, spreadOver } from '../placement/placement.ts'
@@ -258,21 +258,14 @@ class Pass {
   }
 
   run(tasks: readonly Task[]): void {
-    const kept = tasks.some(mayKeepRoom) ? this.#stoppedForMoves().filter((task) => this.#map.keepFor(task)) : []
+    const arriving = tasks.some(mayKeepRoom) ? this.#volumes.arrivingTasks(this.#view, []) : []
+    const kept = stoppedForMoves(this.#view, arriving).filter((task) => this.#map.keepFor(task))
     for (const task of tasks) if (task.nodeId) this.#confirm(task)
     const free = tasks.filter((task) => !task.nodeId)
     for (const [, group] of groupBy(free, (task) => task.specVersion)) this.#place(group)
     for (const { id, nodeId } of kept)
       if (this.proposed.get(id)?.nodeId !== nodeId) this.#map.confirm(id, nodeId, this.#view)
     if (kept.length > 0 && this.unplaced) this.#requeueIn(KEPT_ROOM_POLL_MS)
-  }
-
-  /** These tasks can run only where their volumes go, so they come first there. While a replica still runs, its move gives way instead. */
-  #stoppedForMoves(): readonly Task[] {
-    const runs = (task: Task): boolean => isLive(task) && occupiesNode(task)
-    return this.#volumes
-      .arrivingTasks(this.#view, [])
-      .filter((task) => mayKeepRoom(task) && !tasksInSlotOf(this.#view, task).some(runs))
   }
 
   /** Checks whether a global service's task can run on its node, which the orchestrator has already chosen. */
