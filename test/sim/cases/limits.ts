@@ -57,7 +57,7 @@ export const LIMITS: readonly Limit[] = [
     applies: (service, actions) =>
       !has(service, 'health check', 'no port') &&
       hasAny(actions, 'scale') &&
-      programsOf(service, actions).includes('late'),
+      programsOf(service, actions).some((one) => one === 'late' || one === 'migrating'),
   },
   {
     row: 'A volume moves only to a node that can pull',
