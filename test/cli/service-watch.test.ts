@@ -110,6 +110,16 @@ t.test('failures before the wait do not end it, because their cause may be gone'
   t.match(stageAfter([row, [...row, failed(), task('ready', 'ready')]], options), { kind: 'failed' })
 })
 
+t.test('after a failure, a task is not stable because it has waited long for its start', async (t) => {
+  const options = { before: { Name: 'web', Mode: { Replicated: { Replicas: 1 } } } }
+  const [last, next] = [failed(), task('running', 'running')]
+  const UpdatedAt = new Date(Date.parse(next.CreatedAt!) + 90_000).toISOString()
+  const late = [last, { ...next, UpdatedAt, Failures: 1 }]
+  t.match(stageAfter([late], { options }), { kind: 'verifying', leftMs: 1_000 }, 'as long as the last one has lived')
+  t.match(stageAfter([late, late], { options }), { kind: 'converged' })
+  t.match(stageAfter([[last, { ...next, UpdatedAt }]], { options }), { kind: 'converged' }, 'it has recovered')
+})
+
 t.test('exit code 0 is a failure if the service should run all the time', async (t) => {
   const done = () => task('complete', 'shutdown')
   const tasks = [done(), done(), done()]

@@ -119,5 +119,7 @@ function proofTimeMs(series: FailureSeries<SlotTask> | undefined, task: SlotTask
   // The failed tasks were deleted (--task-history-limit), so their lifetimes are unknown.
   if (!series.last) return startMs(task) + RECOVERY_MS
   if (series.timesWithSpec === 0 && series.times < FAILURES_IN_A_LOOP) return 0
-  return startMs(task) + Math.min(2 * series.longestLifeMs, RECOVERY_MS)
+  // The task may have spent its time in a wait for a node or an image. It has run since its last change, or longer.
+  const runsSinceMs = (task.failures && parseTime(task.meta.updatedAt)) || 0
+  return Math.max(startMs(task) + Math.min(2 * series.longestLifeMs, RECOVERY_MS), runsSinceMs + series.longestLifeMs)
 }

@@ -20,7 +20,7 @@ export interface SlotTask
     | 'isRetriedElsewhere'
     | 'createdIndex'
   > {
-  readonly meta: Pick<Task['meta'], 'createdAt' | 'version'>
+  readonly meta: Pick<Task['meta'], 'createdAt' | 'updatedAt' | 'version'>
   readonly status: Pick<TaskStatus, 'state' | 'message' | 'error' | 'cause' | 'wait' | 'isNotReady' | 'isMisplaced'>
 }
 
@@ -38,7 +38,7 @@ export function slotTask(task: TaskJson): SlotTask {
     ...(task.TurnAt && { turnAt: task.TurnAt }),
     ...(task.RetriedElsewhere && { isRetriedElsewhere: true }),
     ...(task.AfterLostNode && { origin: { kind: 'restart', isAfterLostNode: true } }),
-    meta: { createdAt: task.CreatedAt ?? '', version: task.Version?.Index ?? 0 },
+    meta: { createdAt: task.CreatedAt ?? '', updatedAt: task.UpdatedAt ?? '', version: task.Version?.Index ?? 0 },
     status: {
       state: State,
       message: Message,
