@@ -81,6 +81,7 @@ export interface TaskJson extends ObjectJson {
   /** Only swarmd sends this field and those below it. See Task and TaskOrigin in src/api/objects.ts. */
   readonly Failures?: number
   readonly StartAfter?: string
+  readonly PlacedAt?: string
   readonly TurnAt?: string
   readonly AfterLostNode?: true
   readonly RetriedElsewhere?: true

@@ -110,14 +110,15 @@ t.test('failures before the wait do not end it, because their cause may be gone'
   t.match(stageAfter([row, [...row, failed(), task('ready', 'ready')]], options), { kind: 'failed' })
 })
 
-t.test('after a failure, a task is not stable because it has waited long for its start', async (t) => {
+t.test('after a failure, a task is not stable because it has waited long for a node', async (t) => {
   const options = { before: { Name: 'web', Mode: { Replicated: { Replicas: 1 } } } }
   const [last, next] = [failed(), task('running', 'running')]
   const UpdatedAt = new Date(Date.parse(next.CreatedAt!) + 90_000).toISOString()
-  const late = [last, { ...next, UpdatedAt, Failures: 1 }]
-  t.match(stageAfter([late], { options }), { kind: 'verifying', leftMs: 1_000 }, 'as long as the last one has lived')
-  t.match(stageAfter([late, late], { options }), { kind: 'converged' })
-  t.match(stageAfter([[last, { ...next, UpdatedAt }]], { options }), { kind: 'converged' }, 'it has recovered')
+  const changed = { ...next, UpdatedAt, Failures: 1 }
+  const late = [last, { ...changed, PlacedAt: UpdatedAt }]
+  t.match(stageAfter([late], { options }), { kind: 'verifying', leftMs: 2_000 }, 'twice the life of the last one')
+  t.match(stageAfter([late, late, late], { options }), { kind: 'converged' })
+  t.match(stageAfter([[last, changed]], { options }), { kind: 'converged' }, 'a late report restarts no wait')
 })
 
 t.test('exit code 0 is a failure if the service should run all the time', async (t) => {

@@ -5,7 +5,7 @@ import { parseTime } from '../../lib/time/clock.ts'
 import type { TaskWait } from '../observe/task-wait.ts'
 import { FAILURES_IN_A_LOOP, type FailureSeries, failureSeries, RECOVERY_MS, recoveryMs } from './failure-series.ts'
 import { schedulerWait, wasNeverHealthy } from './older-texts.ts'
-import { hasExited, isWanted, oldestFirst, type SlotTask, serves, startMs } from './slot-task.ts'
+import { hasExited, isWanted, oldestFirst, placedStartMs, type SlotTask, serves, startMs } from './slot-task.ts'
 
 export type SlotWait = TaskWait | { readonly For: 'address' | 'restart-delay' | 'readiness' }
 
@@ -117,9 +117,7 @@ function recoveryTimeMs(series: FailureSeries<SlotTask>, task: SlotTask, nowMs: 
 function proofTimeMs(series: FailureSeries<SlotTask> | undefined, task: SlotTask): number {
   if (!series || series.how === 'rejected' || series.longestLifeMs >= RECOVERY_MS) return 0
   // The failed tasks were deleted (--task-history-limit), so their lifetimes are unknown.
-  if (!series.last) return startMs(task) + RECOVERY_MS
+  if (!series.last) return placedStartMs(task) + RECOVERY_MS
   if (series.timesWithSpec === 0 && series.times < FAILURES_IN_A_LOOP) return 0
-  // The task may have spent its time in a wait for a node or an image. It has run since its last change, or longer.
-  const runsSinceMs = (task.failures && parseTime(task.meta.updatedAt)) || 0
-  return Math.max(startMs(task) + Math.min(2 * series.longestLifeMs, RECOVERY_MS), runsSinceMs + series.longestLifeMs)
+  return placedStartMs(task) + Math.min(2 * series.longestLifeMs, RECOVERY_MS)
 }

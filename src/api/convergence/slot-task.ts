@@ -20,7 +20,8 @@ export interface SlotTask
     | 'isRetriedElsewhere'
     | 'createdIndex'
   > {
-  readonly meta: Pick<Task['meta'], 'createdAt' | 'updatedAt' | 'version'>
+  readonly placement?: { readonly at: string }
+  readonly meta: Pick<Task['meta'], 'createdAt' | 'version'>
   readonly status: Pick<TaskStatus, 'state' | 'message' | 'error' | 'cause' | 'wait' | 'isNotReady' | 'isMisplaced'>
 }
 
@@ -36,9 +37,10 @@ export function slotTask(task: TaskJson): SlotTask {
     startAfter: task.StartAfter ?? '',
     failures: task.Failures ?? 0,
     ...(task.TurnAt && { turnAt: task.TurnAt }),
+    ...(task.PlacedAt && { placement: { at: task.PlacedAt } }),
     ...(task.RetriedElsewhere && { isRetriedElsewhere: true }),
     ...(task.AfterLostNode && { origin: { kind: 'restart', isAfterLostNode: true } }),
-    meta: { createdAt: task.CreatedAt ?? '', updatedAt: task.UpdatedAt ?? '', version: task.Version?.Index ?? 0 },
+    meta: { createdAt: task.CreatedAt ?? '', version: task.Version?.Index ?? 0 },
     status: {
       state: State,
       message: Message,
@@ -81,6 +83,11 @@ export function isReady({ status: { state, error, isNotReady } }: SlotTask): boo
 /** When the task was allowed to start, in wall time. Uses only the managers' timestamps, because workers' clocks may be wrong. */
 export function startMs({ startAfter, turnAt, meta }: SlotTask): number {
   return Math.max(parseTime(startAfter || meta.createdAt), turnAt ? parseTime(turnAt) : 0)
+}
+
+/** As `startMs`, but not before the task had a node. */
+export function placedStartMs(task: SlotTask): number {
+  return Math.max(startMs(task), parseTime(task.placement?.at ?? task.meta.createdAt))
 }
 
 export function oldestFirst(a: SlotTask, b: SlotTask): number {

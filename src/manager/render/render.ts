@@ -175,6 +175,7 @@ export function taskJson(stored: Task): TaskJson {
     ...(stored.jobIteration === undefined ? {} : { JobIteration: version(stored.jobIteration) }),
     ...(stored.failures ? { Failures: stored.failures } : {}),
     ...(stored.startAfter === '' ? {} : { StartAfter: stored.startAfter }),
+    ...(stored.failures && stored.placement ? { PlacedAt: stored.placement.at } : {}),
     ...(stored.turnAt && { TurnAt: stored.turnAt }),
     ...(stored.isRetriedElsewhere && { RetriedElsewhere: true as const }),
     ...(stored.origin?.kind === 'restart' && followsLostNode(stored.origin) && { AfterLostNode: true as const }),

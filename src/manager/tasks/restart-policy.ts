@@ -3,7 +3,7 @@
 
 import { endsWithExit } from '../../api/convergence/exit-meaning.ts'
 import { SHORT_LIFE_MS } from '../../api/convergence/failure-series.ts'
-import { hasExited, startMs } from '../../api/convergence/slot-task.ts'
+import { hasExited, placedStartMs } from '../../api/convergence/slot-task.ts'
 import type { Service, Task } from '../../api/objects.ts'
 import { restartSettings } from '../../api/restart-settings.ts'
 import { parseTime } from '../../lib/time/clock.ts'
@@ -70,8 +70,7 @@ export function currentTasks(service: Service, slot: Slot): readonly Task[] {
 
 /** Whether the task, which must have ended, ran for at most SHORT_LIFE_MS. */
 export function isShortLived(task: Task): boolean {
-  const placedMs = parseTime(task.placement?.at ?? task.meta.createdAt)
-  return parseTime(task.status.timestamp) - Math.max(startMs(task), placedMs) <= SHORT_LIFE_MS
+  return parseTime(task.status.timestamp) - placedStartMs(task) <= SHORT_LIFE_MS
 }
 
 /** Whether a task that has exited with 0 has done one-shot work. A server may exit with 0 too, when somebody stops it. */
