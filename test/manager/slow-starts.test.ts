@@ -45,6 +45,12 @@ async function update(c: SmallCluster, image: string): Promise<{ readonly stage:
 
 const images = (c: SmallCluster): readonly string[] => c.running('app').map(imageOf)
 
+async function reboot(c: Pick<SmallCluster, 'store' | 'write'>, serviceId: string): Promise<void> {
+  const end = { state: 'failed', cause: { EndedByNode: true } } as const
+  const tasks = c.store.tasksOfService(serviceId).filter(({ status }) => ['starting', 'running'].includes(status.state))
+  await c.write(tasks.map(({ id, status }) => ({ kind: 'task-status', taskId: id, status: { ...status, ...end } })))
+}
+
 t.test('after a reboot of all its nodes, an update still waits for each new task to listen', async (t) => {
   const c = await started(t, { UpdateConfig: { Parallelism: 1 } })
   await c.scale('app', 3)
@@ -53,10 +59,7 @@ t.test('after a reboot of all its nodes, an update still waits for each new task
   await c.clock.advance(200_000)
   await c.setImage('app', 'ok:v2:listens=80:late=20000')
   await c.clock.advance(20)
-  const end = { state: 'failed', cause: { EndedByNode: true } } as const
-  await c.write(
-    c.running('app').map(({ id, status }) => ({ kind: 'task-status', taskId: id, status: { ...status, ...end } })),
-  )
+  await reboot(c, c.service('app').id)
   await c.clock.advance(15_000)
   t.equal(images(c).filter((image) => image.includes('v2')).length, 1)
   await c.untilUpdate('app', 'completed')
@@ -99,6 +102,17 @@ t.test('the wait for a listener does not make a release miss its time limit', as
   const next = shopService('app', 'ok:listens-0', { ...SINGLE, UpdateConfig: { Monitor: nanos(20_000) } })
   const release = await shop.deploy([next], { TimeoutMs: 30_000 })
   t.equal(release.state, 'live')
+})
+
+t.test('a reboot does not make a release wait for listeners beyond its time limit', async (t) => {
+  const shop = await ReleasedStack.start(t)
+  const three = { Mode: { Replicated: { Replicas: 3 } }, UpdateConfig: { Parallelism: 1 } }
+  await shop.deploy([shopService('app', OLD, three)])
+  await shop.submit([shopService('app', 'listens-0:start-3000', three)], { TimeoutMs: 30_000 })
+  await shop.pass(1_000)
+  await reboot(shop.cluster, shop.service('app').id)
+  await shop.pass(29_000)
+  t.equal(shop.history.at(-1)?.state, 'live')
 })
 
 t.test(

@@ -1,6 +1,6 @@
 // One budget for all voluntary stops of a service: at most as many slots as its update parallelism have a turn at a time.
 
-import { isClosed, isUnproven, LISTEN_MAX_MS } from '../../api/listening.ts'
+import { isClosed, isUnproven } from '../../api/listening.ts'
 import type { Task, Volume } from '../../api/objects.ts'
 import { TIMES } from '../../api/times.ts'
 import { isGlobal, isRollingBack } from '../tasks/service-settings.ts'
@@ -10,7 +10,7 @@ import { needsRestart } from './restart.ts'
 import type { ServicePlan } from './service-plan.ts'
 import { isUpdate, recordOf, type SlotRecord } from './slot-record.ts'
 import { stateOf } from './task-state.ts'
-import { awaitsConfirmation, isAbandoned, isInDelay, isOfUpdate } from './update-outcome.ts'
+import { awaitsConfirmation, awaitsListener, isAbandoned, isInDelay, isOfUpdate } from './update-outcome.ts'
 
 /** `member` stands for an update that would stop a replica which is up, and which may be needed for a quorum. */
 type Asker = 'update' | 'member' | 'move'
@@ -114,7 +114,7 @@ function costOfUnplaced(plan: ServicePlan, { task, next, turn }: SlotRecord): Co
 /** A task counts as running at once if the other replicas were silent at its start. Its turn lasts until it listens all the same. */
 function mayListenSoon(plan: ServicePlan, task: Task): boolean {
   const { turnAt, followsListener } = task
-  return followsListener === true && isUnproven(task) && plan.isWithin(turnAt ?? task.meta.createdAt, LISTEN_MAX_MS)
+  return followsListener === true && isUnproven(task) && awaitsListener(plan, turnAt ?? task.meta.createdAt)
 }
 
 /**

@@ -50,8 +50,12 @@ export function unfinishedStart(plan: ServicePlan, slot: Slot): Task | undefined
   if (!made || !isRunning(made)) return undefined
   if (awaitsConfirmation(plan, made)) return made
   if (!isYetToListen(made) || made.status.missedPorts) return undefined
-  const endMs = endOfWait(parseTime(made.meta.updatedAt), LISTEN_MAX_MS, plan.nowMs)
-  return plan.isBefore(Math.min(endMs, plan.releaseHalfTimeMs)) ? made : undefined
+  return awaitsListener(plan, made.meta.updatedAt) ? made : undefined
+}
+
+/** That a task will listen is only a guess, so the wait for it must not make a release late. */
+export function awaitsListener(plan: ServicePlan, since: string): boolean {
+  return plan.isBefore(Math.min(endOfWait(parseTime(since), LISTEN_MAX_MS, plan.nowMs), plan.releaseHalfTimeMs))
 }
 
 export function awaitsConfirmation(plan: ServicePlan, task: Task): boolean {
