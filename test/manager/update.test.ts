@@ -842,8 +842,8 @@ t.test('a monitor period that ends before a health check can fail causes a warni
   t.same(warned({}, {}), [])
   const spec = { TaskTemplate: { ContainerSpec: { Healthcheck } }, RollbackConfig: {} }
   t.same(serviceWarnings(spec).length, 1)
-  const ofStack = { ...spec, Labels: { 'com.docker.stack.namespace': 'shop' } }
-  t.match(serviceWarnings(ofStack), [/; deploy\.rollback_config\.monitor: 10s would/], 'a stack has no flags')
+  const ofStack = { ...spec, Name: 'shop_web', Labels: { 'com.docker.stack.namespace': 'shop' } }
+  t.match(serviceWarnings(ofStack), [/shop_web, deploy\.rollback_config\.monitor: 10s would/], 'a stack has no flags')
   t.same(serviceWarnings({ ...spec, Labels: { a: 'b' } }, spec), [], 'a change of something else does not repeat it')
   t.end()
 })

@@ -118,7 +118,7 @@ function monitorWarning(what: 'update' | 'rollback', spec: ServiceSpec, detectio
   if (!config) return []
   const { monitorMs, failureAction } = updateSettings(config)
   if (failureAction === 'continue' || monitorMs >= detectionMs) return []
-  const setting = spec.Labels?.[STACK_LABEL] ? `deploy.${what}_config.monitor:` : `--${what}-monitor`
+  const setting = spec.Labels?.[STACK_LABEL] ? `for ${spec.Name}, deploy.${what}_config.monitor:` : `--${what}-monitor`
   return [
     `the ${what} monitor (${monitorMs / 1e3}s) is shorter than the time that the health check needs to find a task unhealthy ` +
       `(${detectionMs / 1e3}s: start period + interval × retries): one that turns unhealthy after the monitor may come too late ` +
