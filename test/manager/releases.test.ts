@@ -213,6 +213,16 @@ quickTest('a release is rolled back if a service crashes after its early health 
   }
 })
 
+quickTest("a release that prunes begins a new service's monitor period after the engine's check", async (t) => {
+  const shop = await ReleasedStack.start(t)
+  await shop.deploy([shopService('web', 'ok')])
+  await shop.submit([shopService('renamed', 'early-30000', { UpdateConfig: { Monitor: 20e9 } })], { Prune: true })
+  await shop.pass(45_000)
+  t.equal(shop.images.web, 'ok')
+  await shop.pass(10_000)
+  t.same(shop.images, { renamed: 'early-30000' })
+})
+
 quickTest('an early health check does not make its version the target of a rollback', async (t) => {
   const shop = await ReleasedStack.start(t)
   await shop.deploy([shopService('web', 'ok', { Mode: { Replicated: { Replicas: 1 } } })])

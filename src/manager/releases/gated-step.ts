@@ -60,11 +60,11 @@ export function gatedStep(step: ReleaseStep, observation: GateObservation): Rele
   const errors = allowed !== undefined && tally ? errorGate(tally, allowed) : undefined
   if (errors?.kind === 'failed') return { ...bare, state: 'failed', reason: errors.reason, hasTooMany5xx: true }
 
+  if (!hasFailed && awaitsConfirmation(observation))
+    return { ...bare, state: 'applied', reason: 'a new task has yet to pass a second health check' }
   if (!hasConverged) return undefined
   if (routes.kind === 'waits') return { ...bare, state: 'applied', reason: routes.reason }
   if (tally?.isCurrent === false && !hasFailed) return { ...bare, state: 'applied' }
-  if (!hasFailed && awaitsConfirmation(observation))
-    return { ...bare, state: 'applied', reason: 'a new task has yet to pass a second health check' }
   const silent = view.tasksOfService(service.id).find((task) => isRunning(task) && task.status.missedPorts)
   const warnings = [
     ...(silent ? [listenWarning(silent.status)] : []),
@@ -75,7 +75,7 @@ export function gatedStep(step: ReleaseStep, observation: GateObservation): Rele
 }
 
 /** A new service has no update that would wait. So a release does, if its success removes a service or rules out a rollback. */
-function awaitsConfirmation({ view, release, service, nowMs }: GateObservation): boolean {
+export function awaitsConfirmation({ view, release, service, nowMs }: Omit<GateObservation, 'hasConverged'>): boolean {
   if (!release.rollsBackOnFailure && !release.steps.some(({ action }) => action === 'remove')) return false
   return view
     .tasksOfService(service.id)

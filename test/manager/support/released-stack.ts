@@ -85,7 +85,6 @@ export class ReleasedStack {
     return clock.wait(send({ view, proposer, clock, random, objectId: random.id() }), 10_000, 'a request')
   }
 
-  /** Only stores the release. */
   /** As `service update` does it. */
   async update(name: string, change: (spec: ServiceSpec) => ServiceSpec): Promise<void> {
     const { id, meta, spec } = this.service(name)
@@ -93,6 +92,7 @@ export class ReleasedStack {
     await this.request((context) => updateService(context, { ...request, rollback: '' }))
   }
 
+  /** Only stores the release. */
   submit(specs: readonly ServiceSpec[], options: Partial<DeployRequest> = {}): Promise<StoredRelease> {
     const Services = specs.map((Spec) => ({ Spec }))
     return this.request((context) => deployRelease(context, CALLER, 'shop', { Services, ...options }))
