@@ -225,6 +225,24 @@ t.test('the terminal loads on demand, takes Escape, follows the window, and can 
   await dialog.getByText('The shell has ended with exit code 3.').waitFor()
 })
 
+t.test('a dialog stays open if it opens in the frame in which the last one has closed', async (t) => {
+  await create('idle', ['--replicas=0'], 'pause')
+  const page = await open(t, 'idle')
+  for (const close of ['requestClose()', "querySelector('.dismiss').click()"]) {
+    await button(page, 'Scale idle').click()
+    await page.getByRole('dialog').waitFor()
+    await page.evaluate(`(async () => {
+      const dialog = document.querySelector('dialog')
+      const closed = new Promise((resolve) => dialog.addEventListener('close', resolve))
+      await dialog.${close}
+      document.activeElement.click()
+      await closed
+    })()`)
+    t.equal(await page.getByRole('dialog').count(), 1, close)
+    await page.keyboard.press('Escape')
+  }
+})
+
 t.test('a dialog shows what a rollback changes, and waits after the changes of others', async (t) => {
   await create('shared', ['--replicas=0'], 'pause')
   await swarmctl('service', 'update', '-d', '--no-resolve-image', '--image=hello:2', 'shared')

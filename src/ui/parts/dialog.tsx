@@ -19,8 +19,12 @@ export function Dialog({ title, isWide, onClose, children }: DialogProps): VNode
     dialog?.showModal()
     return () => dialog?.close()
   }, [])
+  // `close` comes a frame after `cancel`, when the next dialog may be open. A file input inside sends `cancel` too.
+  const dismiss = ({ target }: Event): void => {
+    if (target === element.current) onClose()
+  }
   return (
-    <dialog ref={element} class={isWide ? 'wide' : undefined} aria-labelledby={id} onClose={onClose}>
+    <dialog ref={element} class={isWide ? 'wide' : undefined} aria-labelledby={id} onCancel={dismiss} onClose={dismiss}>
       <h2 id={id}>{title}</h2>
       {children}
       <button type="button" class="plain dismiss" aria-label="Close the dialog" onClick={onClose}>
