@@ -137,14 +137,19 @@ for (const [what, transfer] of Object.entries({ 'a move': move, 'an image': fetc
 }
 
 t.test('a removed node loses its link at once', LONG, async (t) => {
-  await cutInTheMiddle()
+  // A slow link lasts for minutes, whereas the leader closes a cut one within seconds.
+  await shell(n2, 'tc qdisc replace dev eth0 root handle 1: htb')
+  t.teardown(() => shell(n2, 'tc qdisc delete dev eth0 root'))
+  await shell(n2, 'tc class add dev eth0 parent 1: classid 1:1 htb rate 500kbit')
+  await shell(n2, `tc filter add dev eth0 parent 1: u32 match ip dst ${n3.address} flowid 1:1`)
   await n2.docker(['volume', 'create', 'secret'])
   await shell(n2, `head -c ${DATA_BYTES} /dev/urandom >${volumeDirectory(n2, 'secret')}/file`)
   await lab.swarmctl('volume ls')
   await lab.swarmctl('volume copy -d secret n3')
   const sends = async (): Promise<boolean> =>
     (await shell(n2, `ss -Htnp "( sport = :${port} or dport = :${port} )"`)).includes('users:')
-  await lab.volume('secret', ({ Transfer }) => Transfer?.Detour === '')
+  const copied = await lab.volume('secret', ({ Transfer }) => Transfer)
+  t.equal(copied.Transfer?.Detour, '')
   t.ok(await sends())
   await lab.swarmctl('node rm --force n3')
   await cluster.waitFor('n2 has closed the link', async () => !(await sends()), 5_000, n1)
