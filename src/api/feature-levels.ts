@@ -6,7 +6,7 @@ import { FINISH_COMMAND, holdsLevel } from './rollout.ts'
 import type { SwarmSpec } from './spec.ts'
 import { managerRefusal } from './validation/refusal.ts'
 
-/** The level from which each feature exists. Released versions have the levels 4, 5 and 11 to 13, so levels 6 to 10 never occur. */
+/** The level from which each feature exists. Released versions have the levels 4, 5 and 11 to 14, so levels 6 to 10 never occur. */
 export const LEVELS = {
   /** the features that every version has */
   basics: 1,
@@ -119,6 +119,8 @@ export const LEVELS = {
   movedServices: 14,
   /** A new proxy gets Caddy 2.11.3. An older leader would replace that image with its own default. */
   proxyImage: 14,
+  /** A starting task can get traffic. An older leader would take that traffic away again. */
+  earlyTraffic: 15,
 } as const
 export type Feature = keyof typeof LEVELS
 
