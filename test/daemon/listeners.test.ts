@@ -9,7 +9,7 @@ import { join } from 'node:path'
 import { connect as connectTls } from 'node:tls'
 import t from 'tap'
 import type { Identity } from '../../src/api/rbac/caller.ts'
-import { Listeners } from '../../src/daemon/api/http/connections.ts'
+import { type ConnectionGuard, Listeners } from '../../src/daemon/api/http/connections.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import { newWebRoot } from '../../src/manager/http/web-certificates.ts'
 import { TestAuthority } from '../support/credentials.ts'
@@ -58,4 +58,23 @@ t.test('a client is an admin with a name: the machine, the CN of a verified cert
     seen,
     ['local', 'anonymous', name, 'anonymous'].map((each) => ({ kind: 'machine', name: each })),
   )
+})
+
+t.test('a client of TLS 1.2 is served, but cannot renegotiate', async (t) => {
+  const host = '127.0.0.1'
+  const { certPem: cert, keyPem: key } = new TestAuthority().credentials({ role: 'manager' })
+  const listeners = new Listeners((socket) => socket.resume().write('hello'))
+  t.teardown(() => listeners.close())
+  const guard: ConnectionGuard = {
+    credentials: () => ({ cert, key }),
+    admit: async () => ({ kind: 'machine', name: 'client' }),
+  }
+  for (const tls of [{ cert, key }, guard]) {
+    const port = (await listeners.listen({ kind: 'tcp', host, port: 0, tls }))!
+    const client = connectTls({ host, port, maxVersion: 'TLSv1.2', rejectUnauthorized: false })
+    await once(client, 'data')
+    const outcome = await new Promise((resolve) => client.on('error', resolve).renegotiate({}, resolve))
+    t.match(outcome, { code: 'ERR_SSL_NO_RENEGOTIATION' })
+    client.destroy()
+  }
 })

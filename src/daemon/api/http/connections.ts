@@ -1,5 +1,6 @@
 // The API's unix and tcp sockets, and the open connections on them.
 
+import { constants } from 'node:crypto'
 import { once } from 'node:events'
 import { chmod, chown, unlink } from 'node:fs/promises'
 import { connect, createServer, type Server, type Socket } from 'node:net'
@@ -91,7 +92,7 @@ export class Listeners {
         ? createServer(options, accept)
         : 'admit' in tls
           ? guardedServer(options, tls, accept, this.#refused)
-          : createTlsServer({ ...options, ...tls }, accept)
+          : createTlsServer({ ...options, ...withoutRenegotiation(tls) }, accept)
     // Every socket is tracked from the start, because `close` must also end those that are refused or never finish their handshake.
     server.on('connection', (socket: Socket) => {
       this.#sockets.add(socket)
@@ -163,11 +164,16 @@ function guardedServer(
   // This listener must run before the server's own, which starts the TLS handshake.
   server.prependListener('connection', (socket: Socket) => {
     const credentials = guard.credentials()
-    if (credentials && credentials !== current) server.setSecureContext(credentials)
+    if (credentials && credentials !== current) server.setSecureContext(withoutRenegotiation(credentials))
     current = credentials
     if (!credentials) socket.destroy()
   })
   return server
+}
+
+/** A client is identified once, after its handshake. With TLS 1.2, it could show another certificate in a second handshake. */
+function withoutRenegotiation(options: TlsOptions): TlsOptions {
+  return { ...options, secureOptions: (options.secureOptions ?? 0) | constants.SSL_OP_NO_RENEGOTIATION }
 }
 
 export function addressText(address: ListenAddress): string {
