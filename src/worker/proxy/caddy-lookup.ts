@@ -7,7 +7,7 @@
 import type { Site, SiteRoute } from '../../api/http/site.ts'
 import { quoted } from '../../api/routes/go-regex.ts'
 import { routeHandlers } from './caddy-handlers.ts'
-import { answer, type CaddyRoute } from './caddy-routes.ts'
+import { answer, type CaddyRoute, every } from './caddy-routes.ts'
 import { NO_DOT_SEGMENTS } from './caddy-steps.ts'
 import { type Chain, chainOf, VALUES_REGEX, withValues } from './chains.ts'
 import { USUAL_ROUTES } from './common-site.ts'
@@ -34,6 +34,7 @@ const SCRATCH_HEADER = 'Swarmctl-Entry'
 const NAME = '{http.regexp.host.1}'
 const WILDCARD = '+{http.regexp.host.2}'
 const EVERY_HOST = '+'
+const FOUND_FILE = '{http.matchers.file.relative}'
 const READ_ENTRY = { handler: 'invoke', name: 'entry' }
 const DROP_ENTRY = { handler: 'headers', request: { delete: [SCRATCH_HEADER] } }
 const CHAINS_IN_LIST = 4
@@ -60,7 +61,7 @@ export function namedRoutes({ chains }: Lookup): object {
     { search: `/${NAME_MARK}`, replace: '' },
     { search: SLASH_MARK, replace: '/' },
   ]
-  const read = { set: { [SCRATCH_HEADER]: ['{http.matchers.file.relative}'] }, replace: { [SCRATCH_HEADER]: decode } }
+  const read = { set: { [SCRATCH_HEADER]: [FOUND_FILE] }, replace: { [SCRATCH_HEADER]: decode } }
   const linked = LINK_LEVELS.map((levels) => entryIn(`links/${levels}/{http.vars.next}`, levels))
   const general: readonly CaddyRoute[] = [
     { match: [{ not: [{ header_regexp: { [SCRATCH_HEADER]: { name: 'entry', pattern } } }] }], handle: BROKEN },
@@ -126,7 +127,7 @@ export function certificateAutomation({ secret }: Lookup): object {
 export function certificateServer({ secret }: Lookup): object {
   const root = `${TABLE_FOLDER}/certificates`
   const send = [
-    { handler: 'rewrite', uri: '{http.matchers.file.relative}' },
+    { handler: 'rewrite', uri: FOUND_FILE },
     { handler: 'file_server', root },
   ]
   const routes = [
@@ -160,11 +161,14 @@ function readHost(): CaddyRoute {
 
 /**
  * A matcher that finds the table entry in a folder. With `first_exist_fallback`, Caddy accepts the file name that it has listed, even if
- * the worker has replaced the file since.
+ * the worker has replaced the file since. If the folder has no file, Caddy 2.11.8 and later match too, and give the pattern as the name.
  */
 function entryIn(folder: string, levels: number): object {
-  const try_files = [Array(levels).fill('*').join('/')]
-  return { file: { root: `${TABLE_FOLDER}/${folder}`, try_files, try_policy: 'first_exist_fallback' } }
+  const pattern = Array(levels).fill('*').join('/')
+  return every([
+    { file: { root: `${TABLE_FOLDER}/${folder}`, try_files: [pattern], try_policy: 'first_exist_fallback' } },
+    { not: [{ vars: { [FOUND_FILE]: [`/${pattern}`] } }] },
+  ])
 }
 
 /**

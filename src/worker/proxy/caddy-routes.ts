@@ -27,6 +27,14 @@ export function redirect(location: string, permanent: boolean): object {
 }
 
 /**
+ * Combines matchers with AND, and runs them in this order. One Caddy matcher can hold each kind of test only once, and runs its tests in a
+ * random order. So "all match" is written as "none fails".
+ */
+export function every(matchers: readonly object[]): object {
+  return matchers.length === 0 ? {} : { not: matchers.map((one) => ({ not: [one] })) }
+}
+
+/**
  * Runs `handle` if `source` matches `regex`. The placeholder {swarmctl.<name>} then holds `output`, with the regex's groups filled in.
  * @param unless values of that placeholder that count as no match
  */

@@ -6,7 +6,7 @@ import type { Site, SiteRoute } from '../../api/http/site.ts'
 import { quoted } from '../../api/routes/go-regex.ts'
 import { blocksClients, type Condition, isGuard } from '../../api/routes/route.ts'
 import { routeHandlers } from './caddy-handlers.ts'
-import { answer, type CaddyRoute, type Dialect, redirect } from './caddy-routes.ts'
+import { answer, type CaddyRoute, type Dialect, every, redirect } from './caddy-routes.ts'
 
 export interface Rule extends Pick<SiteRoute, 'path' | 'match'> {
   /** If these handlers send no response, the next rule gets the request. */
@@ -75,11 +75,6 @@ export function underConditions(
 
 function allOf(conditions: readonly Condition[], reading: Reading): object {
   return every(conditions.map((one) => matcherOf(one, reading)))
-}
-
-/** Combines matchers with AND. One Caddy matcher can hold each kind of test only once, so "all match" is written as "none fails". */
-function every(matchers: readonly object[]): object {
-  return matchers.length === 0 ? {} : { not: matchers.map((one) => ({ not: [one] })) }
 }
 
 function matcherOf(condition: Condition, reading: Reading): object {
