@@ -101,6 +101,18 @@ t.test('status has a hint while a proxy reports a build with known faults', asyn
   ])
   await report('1.26.9')
   t.same(proxyHints(cluster.store), [])
+
+  const Labels = { 'io.swarmctl.http': 'http://b.test', 'io.swarmctl.http.max-body': '1m' }
+  await cluster.create('upload', replicatedSpec(0, { Labels }))
+  for (const [faulty, fixed] of [
+    ['1.26.10', '1.26.11'],
+    ['1.27.3', '1.27.4'],
+  ] as const) {
+    await report(faulty)
+    t.match(proxyHints(cluster.store), [{ Summary: 'faults in HTTP/1,', Advice: fixed }])
+    await report(fixed)
+    t.same(proxyHints(cluster.store), [])
+  }
 })
 
 t.test('faults follow from the version of Go, or else from the tag', async (t) => {
@@ -115,5 +127,7 @@ t.test('faults follow from the version of Go, or else from the tag', async (t) =
 t.test('the known changes are those after the default, and all of them if the tag names no version', async (t) => {
   t.same(knownChanges(PROXY.image.byDefault), [])
   t.match(knownChanges('caddy:2.11.4').join(), /^[^,]*underscore[^,]*$/)
-  t.equal(knownChanges('caddy:2').length, 2)
+  t.equal(knownChanges('caddy:2.11.7').length, 2)
+  t.match(knownChanges('caddy:2.11.8').at(-1), 'older than 0.7.0')
+  t.equal(knownChanges('caddy:2').length, 3)
 })

@@ -1,5 +1,12 @@
 // What is known about versions of Caddy, and of the Go that builds it. docs/reference/security.md names the advisories.
 
+/** For the faults of a protocol, the first fixed version of each series of Go, the oldest first. */
+export const GO_FIXES = {
+  http1: ['1.26.11', '1.27.4'],
+  http2: ['1.26.9', '1.27.2'],
+  tls: ['1.25.13', '1.26.6'],
+} as const
+
 /** Says what an image may change for applications, compared with the default. If its tag names no full version, anything may apply. */
 export function knownChanges(image: string): readonly string[] {
   const version = caddyVersion(image)
@@ -11,23 +18,29 @@ export function knownChanges(image: string): readonly string[] {
           'Versions after 2.11.4 also drop those with a dot, refuse more than 16 KiB of request headers, and end an upload or download that stalls for a minute.',
         ]
       : []),
+    ...(isAfter('2.11.7')
+      ? ['With Caddy 2.11.8 and later, many routes answer 503 on a node whose swarmd is older than 0.7.0.']
+      : []),
   ]
 }
 
-/** The protocols in which a client without a login can reach a known fault of the proxy. */
-export function faultyProtocols(image: string, goVersion: string | undefined): readonly string[] {
+/**
+ * The protocols in which a client without a login can reach a known fault of the proxy.
+ * @param limitsBodies whether a route has `max-body`, which the fault in HTTP/1 needs
+ */
+export function faultyProtocols(image: string, goVersion: string | undefined, limitsBodies = false): readonly string[] {
   const version = caddyVersion(image)
   // The official images up to 2.11.4 are older than all of Go's fixes below.
   const go = goVersion ?? (version && !isBefore('2.11.4', version) ? '1.26.0' : undefined)
-  const lacks = (...fixes: readonly string[]): boolean => go !== undefined && lacksFix(go, fixes)
+  const lacks = (fixes: readonly string[]): boolean => go !== undefined && lacksFix(go, fixes)
   return [
-    ...(lacks('1.26.9', '1.27.2') ? ['HTTP/2'] : []),
+    ...(limitsBodies && lacks(GO_FIXES.http1) ? ['HTTP/1'] : []),
+    ...(lacks(GO_FIXES.http2) ? ['HTTP/2'] : []),
     ...(version && isBefore(version, '2.11.3') ? ['HTTP/3'] : []),
-    ...(lacks('1.25.13', '1.26.6') ? ['TLS'] : []),
+    ...(lacks(GO_FIXES.tls) ? ['TLS'] : []),
   ]
 }
 
-/** @param fixes the first fixed version of each series of Go, the oldest first */
 function lacksFix(go: string, fixes: readonly string[]): boolean {
   const series = (version: string): string => version.split('.', 2).join('.')
   return isBefore(go, fixes.find((fix) => series(fix) === series(go)) ?? fixes[0]!)
