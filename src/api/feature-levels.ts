@@ -119,7 +119,7 @@ export const LEVELS = {
   movedServices: 14,
   /** A new proxy gets Caddy 2.11.3. An older leader would replace that image with its own default. */
   proxyImage: 14,
-  /** A starting task can get traffic. An older leader would take that traffic away again. */
+  /** A task stays `starting` after its early health check. An older worker reports it as running. */
   earlyTraffic: 15,
 } as const
 export type Feature = keyof typeof LEVELS

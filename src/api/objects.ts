@@ -353,8 +353,10 @@ export interface TaskStatus {
   readonly isMisplaced?: true
   /** The task runs but gets no traffic: its health check fails, and the service uses that check for readiness instead of restarts. */
   readonly isNotReady?: true
-  /** The task has passed its node's early health check, but none of the engine's yet. An older leader drops this field. */
+  /** The starting task has passed its node's early health check, and lacks only the engine's. */
   readonly isUnconfirmed?: true
+  /** Set if the node checks the container early: how long a ready program may wait for the check that counts. An older leader drops it. */
+  readonly checkWaitMs?: number
   /**
    * The TCP ports on which the program accepts connections from outside its container. They are reported from the state `running` on, or
    * earlier if the task waits only for its ports, and stay in the status when the task ends. undefined for jobs, and from older workers.
@@ -460,8 +462,8 @@ export interface Task extends Base {
   readonly publicPorts?: PublicPorts
   /** Set if the task's predecessor listened on a TCP port. It then settles only when it listens too, or after LISTEN_MAX_MS. */
   readonly followsListener?: true
-  /** The old version serves while this task starts, so its node runs no early health check: only the engine's gives it the traffic. */
-  readonly skipsEarlyCheck?: true
+  /** The task has passed its early health check while no other replica served. Read it with `hasEarlyTraffic`. */
+  readonly mayServeEarly?: true
   /**
    * For tasks of an update: when the leader saw that the task had started or ended (RFC 3339). The update's delay and monitor period
    * begin at this time.

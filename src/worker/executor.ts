@@ -23,8 +23,10 @@ export interface ObservedContainer {
   readonly error: string
   /** the result of the container's health check; valid only while the container runs */
   readonly health: 'none' | 'starting' | 'healthy' | 'unhealthy'
-  /** set if it is healthy by an early check alone (docker/early-checks.ts) */
+  /** set if its health is `starting`, but it has passed an early check (docker/early-checks.ts) */
   readonly isUnconfirmed?: true
+  /** see `TaskStatus.checkWaitMs` */
+  readonly checkWaitMs?: number
   /** the last health check, if it has failed; its output may contain secrets */
   readonly failedCheck?: FailedCheck
   /** set if the kernel's OOM killer has killed one of the container's processes */

@@ -698,15 +698,15 @@ t.test('with a first start, an image’s rare health check passes as soon as the
   await until(() => seen.has(base.taskId), 'the list')
   const started = async (serviceLabels: Task['serviceLabels']) => {
     const task = taskOf(
-      shell(STEADY, { Image: 'checked:1' }),
+      shell(`httpd; ${STEADY}`, { Image: 'checked:1' }),
       {},
       { serviceLabels: { ...serviceLabels, 'io.swarmctl.pull-policy': 'never' } },
     )
     return executor.start(await executor.prepare(makeResolvedTask(task), never))
   }
   const [plain, early] = [await started({}), await started({ 'io.swarmctl.first-start': '10m' })]
-  await until(() => seen.get(early.taskId)?.health === 'healthy', 'healthy')
-  t.equal(seen.get(early.taskId)?.isUnconfirmed, true)
+  await until(() => seen.get(early.taskId)?.isUnconfirmed === true, 'the early check')
+  t.has(seen.get(early.taskId), { health: 'starting', checkWaitMs: 60_000 })
   t.match(await inspected(early), {
     Config: { Healthcheck: { Interval: 3600e9 } },
     State: { Health: { FailingStreak: 0 } },

@@ -6,6 +6,8 @@ import type { ServiceSpec } from '../../src/api/spec.ts'
 import { STACK_LABEL } from '../../src/api/stack-plan.ts'
 import { removeService } from '../../src/manager/control/services/services.ts'
 import { deployRelease, removeHistory } from '../../src/manager/control/stacks/store-release.ts'
+import { extraTimeMs } from '../../src/manager/releases/extra-time.ts'
+import { getsTraffic } from '../../src/manager/tasks/serving.ts'
 import { aConfig, aNetwork, aSecret } from '../support/objects.ts'
 import { quickOrFull, quickTest } from '../support/soak.ts'
 import { listed } from './support/problem-watch.ts'
@@ -222,6 +224,43 @@ quickTest("a release that prunes begins a new service's monitor period after the
   await shop.pass(10_000)
   t.same(shop.images, { renamed: 'early-30000' })
 })
+
+quickTest("a release's time limit grows by the wait for the engine's check, once for each turn", async (t) => {
+  const shop = await ReleasedStack.start(t)
+  const both = (image: string) =>
+    ['web', 'api'].map((name) => shopService(name, image, { Mode: { Replicated: { Replicas: 2 } } }))
+  for (const turns of [1, 2]) {
+    await shop.submit(both(`v${turns}:early-30000`), { ...ROLLS_BACK, TimeoutMs: 15_000 })
+    await shop.pass(turns * 30_000)
+    const { store } = shop.cluster
+    t.equal(Math.round(extraTimeMs(store, store.releasesOf('shop').at(-1)!) / 30_000), turns)
+    t.equal((await shop.untilRelease(turns)).state, 'live')
+  }
+})
+
+quickTest(
+  'early traffic stays when another replica comes up, and until a successor that starts first is healthy',
+  async (t) => {
+    const shop = await ReleasedStack.start(t)
+    const web = (image: string, Replicas: number) => [
+      shopService('web', image, { Mode: { Replicated: { Replicas } }, UpdateConfig: { Order: 'start-first' } }),
+    ]
+    const reached = () =>
+      shop.cluster
+        .tasks(shop.service('web').id)
+        .filter(getsTraffic)
+        .map(({ status }) => status.state)
+        .sort()
+    await shop.submit(web('v1:early-30000', 1))
+    await shop.pass(20_000)
+    await shop.submit(web('v1:early-30000', 2))
+    await shop.pass(15_000)
+    t.same(reached(), ['running', 'starting'])
+    await shop.submit(web('v2:early-30000', 2))
+    await shop.pass(5_000)
+    t.same(reached(), ['running', 'starting'])
+  },
+)
 
 quickTest('an early health check does not make its version the target of a rollback', async (t) => {
   const shop = await ReleasedStack.start(t)

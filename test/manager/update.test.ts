@@ -6,8 +6,11 @@ import { isBeforeTurn } from '../../src/api/convergence/slot-task.ts'
 import type { ServiceSpec, UpdateConfig } from '../../src/api/spec.ts'
 import { formatTime } from '../../src/lib/time/clock.ts'
 import { serviceWarnings } from '../../src/manager/control/services/service-warnings.ts'
+import { withoutEarlyRunning } from '../../src/manager/dispatcher/older-early-check.ts'
+import { getsTraffic } from '../../src/manager/tasks/serving.ts'
 import { isLive } from '../../src/manager/tasks/slots.ts'
 import { quickOrFull } from '../support/soak.ts'
+import { makeTask } from '../worker/task-factory.ts'
 import { imageOf, nanos, replicatedSpec, SmallCluster, withImage } from './support/small-cluster.ts'
 
 const MONITOR_MS = 1_000
@@ -735,16 +738,44 @@ t.test('a version that crashes after its early health check takes no more than o
   }
 })
 
-t.test("an update waits for the engine's health check, but at most a minute", async (t) => {
-  for (const intervalMs of [30_000, 3_600_000]) {
-    const cluster = await started(1, {}, EARLY)
-    await cluster.setImage('web', `ok:v=2:early=${intervalMs}`)
-    await cluster.clock.advance(Math.min(intervalMs, 60_000))
-    t.match(cluster.service('web').updateStatus, { State: 'updating', Message: 'second health check' })
-    await cluster.clock.advance(10_000)
-    t.same([cluster.service('web').updateStatus?.State, cluster.running('web').length], ['completed', 1])
+t.test("an update waits for the engine's health check, and its progress deadline grows by that wait", async (t) => {
+  const cluster = await started(1, {}, { Labels: { ...EARLY.Labels, ...DEADLINE } })
+  await cluster.setImage('web', 'ok:v=2:early=30000')
+  await cluster.clock.advance(30_000)
+  t.equal(cluster.service('web').updateStatus?.State, 'updating')
+  await cluster.clock.advance(10_000)
+  t.same([cluster.service('web').updateStatus?.State, cluster.running('web').length], ['completed', 1])
+  await cluster.stop()
+})
+
+t.test('an early health check brings traffic only if no other replica serves', async (t) => {
+  const early = 'ok:v=2:early=30000'
+  for (const [replicas, Order, reached] of [
+    [1, 'stop-first', early],
+    [2, 'stop-first', 'ok:v=1'],
+    [1, 'start-first', 'ok:v=1'],
+  ] as const) {
+    const cluster = await started(replicas, { Order }, EARLY)
+    await cluster.setImage('web', early)
+    await cluster.clock.advance(5_000)
+    t.same(cluster.tasks('web').filter(getsTraffic).map(imageOf), [reached], `${replicas}, ${Order}`)
     await cluster.stop()
   }
+})
+
+t.test('a worker of 0.6.0 proves nothing by its early check, unless the task would wait for long', async (t) => {
+  const stateWith = (Interval: number, error: string, isUnconfirmed: boolean): string => {
+    const task = makeTask({ id: 'a', spec: { ContainerSpec: { Healthcheck: { Interval } } } })
+    const stored = { ...task, status: { ...task.status, state: 'starting', isUnconfirmed: true } } as const
+    return withoutEarlyRunning(stored, {
+      ...task.status,
+      state: 'running',
+      error,
+      ...(isUnconfirmed && { isUnconfirmed }),
+    }).state
+  }
+  t.same([stateWith(0, '', true), stateWith(0, 'unhealthy', false)], ['starting', 'starting'])
+  t.same([stateWith(0, '', false), stateWith(3600e9, '', true)], ['running', 'running'])
 })
 
 t.test('a new task that does not run by the progress deadline fails the update, with its failure action', async (t) => {

@@ -2,15 +2,14 @@
 
 import t from 'tap'
 import { formatTime } from '../../src/lib/time/clock.ts'
-import { containerBody, FIRST_START_MARK } from '../../src/worker/docker/container-body.ts'
+import { FIRST_START_MARK } from '../../src/worker/docker/container-body.ts'
 import { type CheckResult, EarlyChecks } from '../../src/worker/docker/early-checks.ts'
 import { type InspectedContainer, observed } from '../../src/worker/docker/observed.ts'
 import { VirtualClock } from '../sim/world/virtual-clock.ts'
-import { makeResolvedTask, makeTask } from './task-factory.ts'
 
-function bench({ Interval = 120e9, isMarked = true, command = 'check', ExposedPorts = {} } = {}) {
+function bench({ Interval = 120e9, isMarked = true, command = 'check', listens = true } = {}) {
   const clock = new VirtualClock()
-  const program = { result: 'failed' as CheckResult, checks: 0, listens: false, startedAt: formatTime(clock.wallMs()) }
+  const program = { result: 'failed' as CheckResult, checks: 0, listens, startedAt: formatTime(clock.wallMs()) }
   const run = async (): Promise<CheckResult> => {
     program.checks++
     return program.result
@@ -25,23 +24,23 @@ function bench({ Interval = 120e9, isMarked = true, command = 'check', ExposedPo
         Labels: isMarked ? { [FIRST_START_MARK]: '600000' } : {},
         Tty: false,
         Healthcheck: { Test: ['CMD-SHELL', command], Interval },
-        ExposedPorts,
       },
       NetworkSettings: {},
     }
-    return early.healthOf(inspected, observed(inspected))
+    const { health, isUnconfirmed } = early.healthOf(inspected, observed(inspected))
+    return isUnconfirmed ? `early${health === 'starting' ? '' : ` and ${health}`}` : health
   }
   return { clock, program, look }
 }
 
-t.test('a program is healthy within seconds of its readiness, and the checks end then', async (t) => {
-  const { clock, program, look } = bench()
+t.test('a program passes within seconds of its readiness, and the checks end then', async (t) => {
+  const { clock, program, look } = bench({ Interval: 0 })
   look('starting')
   await clock.advance(50_000)
   t.equal(look('starting'), 'starting')
   program.result = 'passed'
   await clock.advance(3_000)
-  t.equal(look('starting'), 'healthy')
+  t.equal(look('starting'), 'early')
   t.equal(clock.nextMs(), undefined)
   program.startedAt = formatTime(clock.wallMs())
   t.equal(look('starting'), 'starting', 'a restart begins anew')
@@ -63,13 +62,14 @@ t.test('only the engine’s failures after the first pass count', async (t) => {
 t.test('a restarted worker checks once before it believes the engine’s early failures', async (t) => {
   const { clock, program, look } = bench()
   program.result = 'passed'
+  await clock.advance(400_000)
   t.equal(look('unhealthy', 3), 'starting')
   await clock.advance(1)
   t.equal(look('unhealthy', 3), 'healthy')
 })
 
 t.test('the checks end with the first start, with the engine’s first pass, and when three hang', async (t) => {
-  const [slow, passed, hanging] = [bench(), bench(), bench()]
+  const [slow, passed, hanging] = [bench(), bench(), bench({ Interval: 0 })]
   hanging.program.result = 'hangs'
   for (const { look } of [slow, passed, hanging]) look('starting')
   passed.look('healthy')
@@ -85,23 +85,30 @@ t.test('a container of `stack deploy`, or with a short interval, gets no further
   }
 })
 
-t.test('a task that starts beside its old version is not marked for early checks', async (t) => {
-  const task = makeTask({ id: 'a', serviceLabels: { 'io.swarmctl.first-start': '10m' } })
-  const options = { spec: { Image: 'web' }, files: [], dockerSocket: undefined }
-  const mark = { Labels: { [FIRST_START_MARK]: '600000' } }
-  t.has(containerBody(makeResolvedTask(task), options), mark)
-  t.notHas(containerBody(makeResolvedTask({ ...task, skipsEarlyCheck: true }), options), mark)
+t.test('after the first minute, a pass stands in for a rare check of the engine, also without a port', async (t) => {
+  const [good, portless, sick, usual] = [bench(), bench({ listens: false }), bench(), bench({ Interval: 60e9 })]
+  const all = [good, portless, sick, usual]
+  const after = async (ms: number): Promise<string[]> => {
+    for (const { clock } of all) await clock.advance(ms)
+    return all.map(({ look }) => look('starting'))
+  }
+  for (const { program } of all) program.result = 'passed'
+  await after(0)
+  t.same(await after(59_000), ['early', 'starting', 'early', 'early'])
+  sick.program.result = 'failed'
+  t.same(await after(4_000), ['healthy', 'healthy', 'early', 'early'])
+  t.same(await after(900_000), ['healthy', 'healthy', 'early', 'early'], 'time alone confirms nothing')
 })
 
 t.test('a server is checked early only once it listens, and a check that kills is left to the engine', async (t) => {
-  const server = bench({ ExposedPorts: { '5432/tcp': {} } })
+  const server = bench({ listens: false })
   server.program.result = 'passed'
   server.look('starting')
   await server.clock.advance(20_000)
   t.equal(server.look('starting'), 'starting')
   server.program.listens = true
   await server.clock.advance(3_000)
-  t.equal(server.look('starting'), 'healthy')
+  t.equal(server.look('starting'), 'early')
 
   const healing = bench({ command: 'wget -q localhost || kill 1' })
   healing.look('starting')

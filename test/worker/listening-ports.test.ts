@@ -5,7 +5,7 @@ import { once } from 'node:events'
 import { open } from 'node:fs/promises'
 import { type AddressInfo, createServer } from 'node:net'
 import t from 'tap'
-import { listeningPorts, socketCount } from '../../src/worker/docker/container-processes.ts'
+import { hasOpenPort, listeningPorts, socketCount } from '../../src/worker/docker/container-processes.ts'
 
 const SERVER = `
   const open = (host) => new Promise((resolve) => {
@@ -47,6 +47,27 @@ t.test('a table is not read while the kernel counts no socket in it', async (t) 
   )
   const counts = [1, 2, 3, 4, 5, 6].map((pid) => socketCount({ pid }, proc))
   t.same(counts, [0, 1, 10, 2, 1, undefined])
+})
+
+t.test('a UDP server has an open port, but a client and the name server have none', async (t) => {
+  const sockets = [
+    '00000000:0035 0:0 07',
+    '00000000:CA6C 0:0 07',
+    '00000000:CA6D 0:0 07',
+    '0B00007F:0035 0:0 07',
+    '0200000A:0035 0:0 01',
+  ]
+  const tasks = sockets.map((socket) => ({
+    cgroup: '',
+    ns: { net: t.fixture('symlink', 'task') },
+    net: { udp: `sl\n0: ${socket} 0 0 0 0 0 1\n`, sockstat: 'TCP: inuse 0\n' },
+  }))
+  const proc = t.testdir({
+    self: { ns: { net: t.fixture('symlink', 'host') } },
+    ...Object.fromEntries(tasks.entries()),
+  })
+  const found = await Promise.all(tasks.map((_, pid) => hasOpenPort({ pid, containerId: '' }, [51_820], proc)))
+  t.same(found, [true, true, false, false, false])
 })
 
 t.test('the name server in every container is not the program', async (t) => {

@@ -205,15 +205,15 @@ t.test('how long a task waits for ports that it does not open', (t) => {
   t.end()
 })
 
-t.test('a task runs after an early check, and tells when the engine confirms its health', async (t) => {
+t.test('a task reports an early check, but runs only when the engine confirms its health', async (t) => {
   const { clock, status, stop } = worker(makeTask({ id: 'a' }), {
     health: [
-      { afterMs: 1_000, verdict: 'healthy', isUnconfirmed: true },
+      { afterMs: 1_000, verdict: 'starting', isUnconfirmed: true },
       { afterMs: 30_000, verdict: 'healthy' },
     ],
   })
   await clock.advance(5_000)
-  t.same([status().state, status().isUnconfirmed], ['running', true])
+  t.same([status().state, status().isUnconfirmed], ['starting', true])
   await clock.advance(30_000)
   t.same([status().state, status().isUnconfirmed], ['running', undefined])
   await stop()

@@ -56,8 +56,6 @@ export interface Reading {
   readonly wallMs?: number
   /** For each service of the same stack, by name: whether the command still waits for that service. */
   readonly isAwaited?: ReadonlyMap<string, boolean>
-  /** A task has passed only its early health check, so the monitor period has not begun. */
-  readonly isUnconfirmed?: boolean
 }
 
 export type Stage =
@@ -183,7 +181,7 @@ export class ServiceWatch {
       }
     }
     const isThere = step.converged && !(isUpdating(service) && service.UpdateWaitsFor === 'port')
-    if (!isThere || reading.isUnconfirmed) this.#convergedAtMs = undefined
+    if (!isThere) this.#convergedAtMs = undefined
     const stage =
       this.#failed(service, step) ??
       (isThere ? this.#there(service, step, nowMs, wallMs) : this.#coming(reading, step, nowMs, wallMs))

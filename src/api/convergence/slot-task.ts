@@ -68,7 +68,7 @@ export function hasExited({ status: { state } }: SlotTask): boolean {
 }
 
 /**
- * Whether the task gets new connections. A running task with an error is unhealthy, and its worker is about to stop it. The caller must
+ * Whether the task is healthy and gets new connections. A running task with an error is about to be stopped as unhealthy. The caller must
  * check that the task's node is not down.
  */
 export function serves(task: SlotTask): boolean {

@@ -111,6 +111,10 @@ export function taskObstacles(view: StoreView, task: Task): readonly string[] {
   const before = compareTaskStates(state, 'running') < 0 && compareTaskStates(state, 'assigned') >= 0
   if (before && task.desiredState === 'ready') return [waitText(view, task)]
   if (state === 'starting' && isClosed(task)) return [`it ${closedText(task)}, so it gets no traffic`]
+  if (state === 'starting' && task.status.isUnconfirmed && !task.status.cause)
+    return [
+      `it has passed an early health check${task.mayServeEarly ? ' and gets traffic' : ''}, but waits for a regular one`,
+    ]
   if (state === 'starting' && (task.status.cause || task.spec.ContainerSpec?.Healthcheck?.Test?.length)) {
     return ['it counts as running when its health check succeeds']
   }

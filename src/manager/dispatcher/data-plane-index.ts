@@ -4,7 +4,6 @@
 // the nodes that it concerns.
 
 import { isDeepStrictEqual } from 'node:util'
-import { serves } from '../../api/convergence/slot-task.ts'
 import type { ConnectionHold, DataPlaneKey } from '../../api/data-plane.ts'
 import { isBypassed } from '../../api/missing-node.ts'
 import { isUnknown } from '../../api/object-facts.ts'
@@ -13,7 +12,7 @@ import { withMember } from '../../api/resumption.ts'
 import { SetMap } from '../../lib/collections/set-map.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
 import { type Concession, concessions } from '../tasks/contests.ts'
-import { hasEndpoints } from '../tasks/serving.ts'
+import { getsTraffic, hasEndpoints } from '../tasks/serving.ts'
 import { isDown } from '../tasks/slots.ts'
 import { isSameEntry, type RecordEntry, recordEntry } from './assignments-frame.ts'
 import { deriveRecord, networksOfService, type RoutePortsOf } from './data-plane-records.ts'
@@ -190,7 +189,7 @@ export class DataPlaneIndex {
     if (before === after) return
     const tasks = this.#view.tasksOfNode(id)
     for (const task of tasks) for (const networkId of attachedTo(task)) this.#refreshEndpoint(task.id, networkId)
-    for (const slot of new Set(tasks.filter(serves).map(slotKey))) this.#refreshSilent(slot)
+    for (const slot of new Set(tasks.filter(getsTraffic).map(slotKey))) this.#refreshSilent(slot)
   }
 
   #peerChanged(id: string): void {
@@ -340,11 +339,11 @@ function slotKey({ serviceId, slot }: Task): string {
 /** What the records of a silent task need to know about another task of its slot, as a text for comparison. */
 function siblingState(task: StoreObject | undefined): string {
   if (task?.kind !== 'task') return ''
-  return `${serves(task)} ${task.status.state === 'complete'} ${task.desiredState === 'remove'} ${task.nodeId}`
+  return `${getsTraffic(task)} ${task.status.state === 'complete'} ${task.desiredState === 'remove'} ${task.nodeId}`
 }
 
 function isServed(object: StoreObject | undefined): boolean {
-  return object?.kind === 'task' && serves(object)
+  return object?.kind === 'task' && getsTraffic(object)
 }
 
 function attachedTo(object: StoreObject): readonly string[] {

@@ -1,6 +1,5 @@
 // Derives the data plane records (peers, networks, end points and services) from stored objects. Pure.
 
-import { serves } from '../../api/convergence/slot-task.ts'
 import type {
   AddressedPort,
   ConnectionHold,
@@ -37,7 +36,7 @@ import type { StoreView } from '../store/types.ts'
 import type { Concession } from '../tasks/contests.ts'
 import { offeredVirtualIps } from '../tasks/live-specs.ts'
 import { lacksJoiner } from '../tasks/pods.ts'
-import { hasEndpoints, isToStop } from '../tasks/serving.ts'
+import { getsTraffic, hasEndpoints, isToStop } from '../tasks/serving.ts'
 import { checkedHosts } from './checked-hosts.ts'
 import { silenceOf } from './silent-task.ts'
 
@@ -57,12 +56,14 @@ export interface RecordFacts {
 
 /** Whether the task is not ready yet. Other tasks must still be able to reach it, because it may need them to become ready. */
 function isStarting(task: Task): boolean {
+  if (getsTraffic(task)) return false
   return (compareTaskStates(task.status.state, 'running') < 0 || task.status.isNotReady === true) && !isToStop(task)
 }
 
-/** A worker reports the ports of a starting task only if nothing else keeps it from running. */
+/** A worker reports the ports of a starting task only if they keep it from running, or after its early health check. */
 function awaitsPorts(task: Task): boolean {
-  return task.status.state === 'starting' && task.status.listeningPorts !== undefined && !isToStop(task)
+  const { state, listeningPorts, isUnconfirmed } = task.status
+  return state === 'starting' && listeningPorts !== undefined && !isUnconfirmed && !isToStop(task)
 }
 
 function checksOwnName(task: Task, node: Node, network: Network): boolean {
@@ -175,13 +176,13 @@ function endpointRecord(
     name: task.spec.NetworkAttachmentSpec?.ContainerID ?? taskName(task),
     hostname: hostnameOf(task, node),
     aliases: isAttachment(task) ? attachment.aliases : [],
-    serving: serves(task) && !lost && !isStoppedAttachment(task),
+    serving: getsTraffic(task) && !lost && !isStoppedAttachment(task),
     ...(isStarting(task) &&
       !lost && { starting: true, ...(checksOwnName(task, node, network) && { checksOwnName: true }) }),
     ...(awaitsPorts(task) && !lost && { awaitsPorts: true }),
     ...(isUnproven(task) && { unproven: true }),
     encrypted: network.spec.Ingress === true && onEncrypted,
-    ...((isBypassed(node) || (serves(task) && (isClosed(task) || lacksJoiner(view, task)))) && { leaving: true }),
+    ...((isBypassed(node) || (getsTraffic(task) && (isClosed(task) || lacksJoiner(view, task)))) && { leaving: true }),
     ...(network.spec.Ingress && targetsOf(task)),
     ...(network.spec.Ingress && task.httpRole && { httpRole: task.httpRole }),
     ...(routePorts && { routePorts }),

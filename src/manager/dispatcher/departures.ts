@@ -1,7 +1,6 @@
 // The leader's side of a planned stop of swarmd. The machine may be about to shut down, so new connections go to tasks on other nodes where
 // possible. While swarmd is stopped, a process on the node (the witness, api/witness.ts) reports whether the containers are still running.
 
-import { serves } from '../../api/convergence/slot-task.ts'
 import { DISPATCHER_PROTOCOL_VERSION, type ManagerMessage, SESSION_CLOSE } from '../../api/dispatcher.ts'
 import { isBypassed } from '../../api/missing-node.ts'
 import type { Node, Task } from '../../api/objects.ts'
@@ -12,6 +11,7 @@ import { encode } from '../../lib/encoding/codec.ts'
 import type { Connection } from '../../lib/net/connection.ts'
 import { type Clock, formatTime, type Timer } from '../../lib/time/clock.ts'
 import type { StoreView } from '../store/types.ts'
+import { getsTraffic } from '../tasks/serving.ts'
 import type { DataPlaneDispatch } from './data-plane-dispatch.ts'
 import type { Liveness } from './liveness.ts'
 import type { Session } from './session.ts'
@@ -152,9 +152,10 @@ export class Departures {
 /** Whether a task on another node can take over this task's new connections. */
 function hasOtherServingTask(view: StoreView, task: Task): boolean {
   const service = view.get('service', task.serviceId)
-  if (!service || hasClientAffinity(service.spec.Labels) || !serves(task) || task.attachments.length === 0) return false
+  if (!service || hasClientAffinity(service.spec.Labels) || !getsTraffic(task) || task.attachments.length === 0)
+    return false
   return view.tasksOfService(service.id).some((other) => {
     const node = view.get('node', other.nodeId)
-    return serves(other) && node?.status.state !== 'down' && !(node && isBypassed(node))
+    return getsTraffic(other) && node?.status.state !== 'down' && !(node && isBypassed(node))
   })
 }

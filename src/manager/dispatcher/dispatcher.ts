@@ -42,6 +42,7 @@ import { Liveness } from './liveness.ts'
 import { NextImageDispatch } from './next-image-dispatch.ts'
 import { NodeWatch } from './node-watch.ts'
 import { type NodeChange, NodeWrites } from './node-writes.ts'
+import { withoutEarlyRunning } from './older-early-check.ts'
 import { SMALL_UP_TO } from './peer-directory.ts'
 import { ReturningWorkers } from './returning-workers.ts'
 import type { SecretDrivers } from './secret-request.ts'
@@ -532,12 +533,14 @@ export class Dispatcher {
    * acknowledgement, the worker repeats the report.
    */
   async #report(session: Session, message: Extract<WorkerMessage, { kind: 'status' }>): Promise<void> {
-    const isOld = (this.#view.get('node', session.nodeId)?.olderLevel ?? OWN_FEATURE_LEVEL) < LEVELS.builtImages
+    const level = this.#view.get('node', session.nodeId)?.olderLevel ?? OWN_FEATURE_LEVEL
     const changes = message.updates.flatMap(({ taskId, status }): readonly Change[] => {
       const task = this.#view.get('task', taskId)
       if (task?.nodeId !== session.nodeId) return []
-      const told = isOld ? explainedForOldWorker(task, status) : status
-      return [{ kind: 'task-status', taskId, status: told }]
+      const told = level < LEVELS.builtImages ? explainedForOldWorker(task, status) : status
+      return [
+        { kind: 'task-status', taskId, status: level < LEVELS.earlyTraffic ? withoutEarlyRunning(task, told) : told },
+      ]
     })
     const parts: Change[][] = []
     for (let at = 0; at < changes.length; at += CHANGES_PER_TRANSACTION) {

@@ -2,7 +2,6 @@
 // successor may still answer in time. All of this follows from the store and the time, so a new leader continues a hold.
 
 import { isDeepStrictEqual } from 'node:util'
-import { serves } from '../../api/convergence/slot-task.ts'
 import { type ConnectionHold, HOLD_MAX_MS } from '../../api/data-plane.ts'
 import type { Task } from '../../api/objects.ts'
 import { holdsInPlannedGap } from '../../api/service-labels.ts'
@@ -10,7 +9,7 @@ import { isTerminal } from '../../api/spec.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import { type Clock, parseTime } from '../../lib/time/clock.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
-import { isToStop } from '../tasks/serving.ts'
+import { getsTraffic, isToStop } from '../tasks/serving.ts'
 import { dueMs, isDown } from '../tasks/slots.ts'
 
 type OnHold = (serviceId: string, hold: ConnectionHold | undefined) => void
@@ -83,7 +82,7 @@ export class PlannedGaps {
     const service = this.#view.get('service', serviceId)
     if (!service || !holdsInPlannedGap(service.spec.Labels)) return undefined
     const tasks = this.#view.tasksOfService(serviceId)
-    const hasOthers = tasks.some((task) => serves(task) && !this.#isAwaited(task) && !this.#hasLostNode(task))
+    const hasOthers = tasks.some((task) => getsTraffic(task) && !this.#isAwaited(task) && !this.#hasLostNode(task))
     return hasOthers ? undefined : holdFor(tasks.filter((task) => this.#isAwaited(task)))
   }
 
@@ -94,7 +93,7 @@ export class PlannedGaps {
     if (!turnAt || !heldPorts?.length || Math.abs(this.#clock.wallMs() - parseTime(turnAt)) >= HOLD_MAX_MS) return false
     if (isToStop(task) || this.#hasLostNode(task)) return false
     if (status.state === 'pending' && status.error !== '') return status.wait?.For === 'volume-move'
-    return status.state === 'running' ? serves(task) : !isTerminal(status.state)
+    return status.state === 'running' ? getsTraffic(task) : !isTerminal(status.state)
   }
 
   #hasLostNode({ nodeId }: Task): boolean {
@@ -104,7 +103,7 @@ export class PlannedGaps {
 
 /** Each port is released separately, so that a port which the new version no longer uses does not delay the others. */
 function holdFor(successors: readonly Task[]): ConnectionHold | undefined {
-  const serving = successors.filter(serves)
+  const serving = successors.filter(getsTraffic)
   // A worker of 0.3.0 reports no ports.
   const isAnswered = (port: number): boolean =>
     serving.some(({ status }) => status.listeningPorts?.includes(port) ?? true)

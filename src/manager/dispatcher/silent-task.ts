@@ -1,12 +1,13 @@
 // What data planes are told about a task that the leader has not heard of since its node fell silent. Pure.
 
-import { isReady, serves } from '../../api/convergence/slot-task.ts'
+import { isReady } from '../../api/convergence/slot-task.ts'
 import type { OverlayEndpoint } from '../../api/data-plane.ts'
+import { hasEarlyTraffic } from '../../api/early-health.ts'
 import { isStoppedAttachment, isUnknown, writesToMount } from '../../api/object-facts.ts'
 import type { Task } from '../../api/objects.ts'
 import type { StoreView } from '../store/types.ts'
 import { isGlobal, isJob, replicas } from '../tasks/service-settings.ts'
-import { isToStop } from '../tasks/serving.ts'
+import { getsTraffic, isToStop } from '../tasks/serving.ts'
 import { isDown, isOlder } from '../tasks/slots.ts'
 
 type SlotView = Pick<StoreView, 'get' | 'tasksOfSlot' | 'volumesOfSlot'>
@@ -20,7 +21,7 @@ export function silenceOf(
   if (!lost && !isUnknown(task)) return {}
   const mayStay = isUnknown(task) || !isToStop(task)
   const ofSlot = task.serviceId === '' ? [] : view.tasksOfSlot(task.serviceId, task.slot)
-  const hasServed = isReady(task) && !isStoppedAttachment(task)
+  const hasServed = (isReady(task) || hasEarlyTraffic(task)) && !isStoppedAttachment(task)
   // A copy may take over while the node is down, and would lack what clients have written meanwhile.
   const mayFailOver = lost && view.volumesOfSlot(task.serviceName, task.slot).some(({ copies }) => copies.length > 0)
   const unknown = mayStay && hasServed && !mayFailOver && !ofSlot.some((one) => takesData(one, task))
@@ -45,5 +46,5 @@ function takesData(one: Task, original: Task): boolean {
 
 function doesWorkOf(view: SlotView, one: Task, original: Task): boolean {
   if (one.status.state === 'complete') return original.jobIteration !== undefined && isOlder(original, one)
-  return serves(one) && !isDown(view.get('node', one.nodeId))
+  return getsTraffic(one) && !isDown(view.get('node', one.nodeId))
 }

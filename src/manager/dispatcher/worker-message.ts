@@ -9,6 +9,7 @@ import {
 import { ENCRYPTION_STAGES, type EncryptionReport } from '../../api/cluster-encryption.ts'
 import { type DataPlaneReport, MAX_REPORTED } from '../../api/data-plane.ts'
 import { DISPATCHER_PROTOCOL_VERSION, type WorkerMessage } from '../../api/dispatcher.ts'
+import { CHECK_WAIT_MAX_MS } from '../../api/early-health.ts'
 import { LIMITS } from '../../api/limits.ts'
 import type { NextImageReport, TaskStatus } from '../../api/objects.ts'
 import { type OwnRestarts, RESTART_PHASES } from '../../api/observe/own-restarts.ts'
@@ -120,6 +121,9 @@ function parseStatus(value: unknown): TaskStatus {
     ...(status.cause !== undefined && { cause: parseCause(status.cause) }),
     ...(status.isNotReady === true && { isNotReady: true }),
     ...(status.isUnconfirmed === true && { isUnconfirmed: true }),
+    ...(status.checkWaitMs !== undefined && {
+      checkWaitMs: within(status.checkWaitMs, 0, CHECK_WAIT_MAX_MS, 'checkWaitMs'),
+    }),
     ...(Array.isArray(status.listeningPorts) && { listeningPorts: parsePorts(status.listeningPorts) }),
     ...(Array.isArray(status.quickPorts) && { quickPorts: parsePorts(status.quickPorts) }),
     ...(Array.isArray(status.missedPorts) && { missedPorts: parsePorts(status.missedPorts) }),

@@ -2,7 +2,6 @@
 // several have it, the proxy follows the spec of the oldest task that serves, so that a failed update never reconfigures the proxy. The
 // data plane redirects the proxy's connections to the port that each other task uses.
 
-import { serves } from '../../api/convergence/slot-task.ts'
 import type { OverlayEndpoint } from '../../api/data-plane.ts'
 import { hasFeature } from '../../api/feature-levels.ts'
 import { targetPorts } from '../../api/listening.ts'
@@ -13,6 +12,7 @@ import type { ServiceSpec } from '../../api/spec.ts'
 import { groupBy } from '../../lib/collections/group-by.ts'
 import type { StoreView } from '../store/types.ts'
 import { liveSpecOf } from '../tasks/live-specs.ts'
+import { getsTraffic } from '../tasks/serving.ts'
 import { isOlder, newest } from '../tasks/slots.ts'
 import { portOfRoute, type RouteReader, routeClaim, routeReader } from './service-routes.ts'
 
@@ -37,7 +37,7 @@ export function liveRoutes(view: StoreView, service: Service, read: RouteReader)
     return read(spec).routes.map((route) => ({ route, ports }))
   }
   const current = routesOf(service.spec)
-  const serving = tasks.filter(serves)
+  const serving = tasks.filter(getsTraffic)
   if (!service.liveSpecs) return current.map((one) => ({ ...one, wanted: one, serves: serving.length > 0 }))
 
   const served = serving.sort((a, b) => (isOlder(a, b) ? -1 : 1)).map((task) => specOf(service, task))
@@ -78,7 +78,7 @@ export function ownRoutePorts(view: StoreView, task: Task): OverlayEndpoint['rou
 }
 
 export function exposedPorts(tasks: readonly Task[]): readonly number[] {
-  const task = newest(tasks.filter(serves)) ?? newest(tasks.filter(({ status }) => status.exposedPorts))
+  const task = newest(tasks.filter(getsTraffic)) ?? newest(tasks.filter(({ status }) => status.exposedPorts))
   return task?.status.exposedPorts ?? []
 }
 

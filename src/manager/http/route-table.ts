@@ -1,7 +1,6 @@
 // Derives the routes of the whole cluster from the store, by host. Routes are not stored: the labels are their only
 // source, so they follow every update and rollback of a service.
 
-import { serves } from '../../api/convergence/slot-task.ts'
 import type { AcmeChoice } from '../../api/http/acme-settings.ts'
 import type { Service } from '../../api/objects.ts'
 import {
@@ -22,6 +21,7 @@ import { guardGaps } from '../../traefik/guard-gaps.ts'
 import { portMistakes } from '../../traefik/label-mistakes.ts'
 import type { StoreView } from '../store/types.ts'
 import { rankOf } from '../tasks/contests.ts'
+import { getsTraffic } from '../tasks/serving.ts'
 import { exposedPorts, type LiveRoute, liveRoutes } from './live-routes.ts'
 import { type GivenCertificate, givenCertificate, resolvedSteps, taskTrust, versionsOf } from './route-objects.ts'
 import { RoutePeers } from './route-peers.ts'
@@ -159,7 +159,7 @@ function withPeers(
     if (!peer) return isAuth ? [UNAVAILABLE] : []
     const service = view.get('service', peer.serviceId ?? '')
     // If the server has no serving task, report that but keep the step: the proxy notices by itself when a task starts serving.
-    if (service && !view.tasksOfService(service.id).some((task) => task.httpRole && serves(task)))
+    if (service && !view.tasksOfService(service.id).some((task) => task.httpRole && getsTraffic(task)))
       report(`no task of ${service.spec.Name} takes requests of the proxy yet: see "swarmctl why ${service.spec.Name}"`)
     return [{ ...step, peer }]
   })

@@ -1,13 +1,13 @@
 // Derives what the proxies need from the route table.
 
 import { createHash } from 'node:crypto'
-import { serves } from '../../api/convergence/slot-task.ts'
 import type { Backend, Site, SiteRoute } from '../../api/http/site.ts'
 import { type Route, routeUrl } from '../../api/routes/route.ts'
 import { PROXY } from '../../api/settings/proxy.ts'
 import { settingValue } from '../../api/settings/setting.ts'
 import type { SwarmSpec } from '../../api/spec.ts'
 import type { StoreView } from '../store/types.ts'
+import { getsTraffic } from '../tasks/serving.ts'
 import { namedDirectory } from './order-plan.ts'
 import type { HostRoutes, RouteEntry } from './route-table.ts'
 import { HOST_PREFIX } from './web-certificates.ts'
@@ -55,7 +55,7 @@ function siteRoute(view: StoreView, entry: RouteEntry, all: readonly RouteEntry[
     backend: backendOf(entry),
   }
   const percent = other?.route.options.weight
-  if (!percent || !view.tasksOfService(other.service.id).some(serves)) return route
+  if (!percent || !view.tasksOfService(other.service.id).some(getsTraffic)) return route
   return { ...route, canary: { percent, backend: backendOf(other) } }
 }
 

@@ -10,7 +10,7 @@ import { needsRestart } from './restart.ts'
 import type { ServicePlan } from './service-plan.ts'
 import { isUpdate, recordOf, type SlotRecord } from './slot-record.ts'
 import { stateOf } from './task-state.ts'
-import { awaitsConfirmation, awaitsListener, isAbandoned, isInDelay, isOfUpdate } from './update-outcome.ts'
+import { awaitsListener, isAbandoned, isInDelay, isOfUpdate } from './update-outcome.ts'
 
 /** `member` stands for an update that would stop a replica which is up, and which may be needed for a quorum. */
 type Asker = 'update' | 'member' | 'move'
@@ -87,7 +87,7 @@ function costOf(plan: ServicePlan, slot: SlotRecord): Cost {
   if (!isLive(next) || isAbandoned(plan, next)) return 'none'
   const state = stateOf(plan, next)
   if (state === 'unplaced') return costOfUnplaced(plan, slot)
-  if (turn && (state === 'starting' || mayListenSoon(plan, next) || awaitsConfirmation(plan, next))) return 'turn'
+  if (turn && (state === 'starting' || mayListenSoon(plan, next))) return 'turn'
   // The old task serves on, so a successor that keeps failing need not hold the other slots. An outdated one passes its turn on.
   if (next !== task) return state === 'unready' || plan.changesVersion(next) ? 'turn' : 'none'
   const isMember = plan.dataOf(task).length > 0

@@ -34,6 +34,7 @@ function* ofTask(event: StoreEvent, view: StoreView): Iterable<string> {
 /** Whether the change is a step of a start that nothing waits for. */
 function startsNormally(view: StoreView, old: Task, next: Task): boolean {
   if (!isStarting(old) || hasEnded(next) || next.leaving) return false
+  if (old.status.isUnconfirmed !== next.status.isUnconfirmed) return false
   if (next.nodeId !== '' && isInvalidNode(view.get('node', next.nodeId))) return false
   const isFirst = !next.origin?.predecessorId && !view.get('service', next.serviceId)?.updateStatus
   return isFirst || (PREPARATION.has(next.status.state) && !hasNoNode(old) && !next.status.listeningPorts)

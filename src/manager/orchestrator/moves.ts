@@ -1,6 +1,7 @@
 // A move is any reason to leave but an update. It waits for its successor and its turn, but a drain must end even if the service starts
 // nowhere else.
 
+import { hasEarlyTraffic } from '../../api/early-health.ts'
 import type { Leaving, Task } from '../../api/objects.ts'
 import { formatTime, parseTime } from '../../lib/time/clock.ts'
 import { endOfWatch } from '../loop/waits.ts'
@@ -37,9 +38,12 @@ export class Moves {
     const plan = this.#plan
     const leaving = leavingOf(plan, slot)
     if (!leaving) return false
-    if (isUrgent(leaving) || !runs(slot.state) || this.#areStranded) return true
+    const hasClients = runs(slot.state) || (slot.works && hasEarlyTraffic(slot.task))
+    if (isUrgent(leaving) || !hasClients || this.#areStranded) return true
     const sinceMs = Math.max(parseTime(leaving.since), this.#progressMs)
-    return leaving.kind !== 'rebalance' && endOfWatch(sinceMs, moveDeadlineMs(plan.service), plan) <= plan.nowMs
+    return (
+      leaving.kind !== 'rebalance' && endOfWatch(sinceMs, moveDeadlineMs(plan.service, slot.task), plan) <= plan.nowMs
+    )
   }
 
   /** If a volume moves, the successor gets its node only after the old task has ended. */

@@ -11,6 +11,7 @@ import { type Change, objectsOf, type StoreEvent, type StoreView, type Transacti
 import { asJob } from '../tasks/job-runs.ts'
 import { isGlobal, isJob, type ServiceKind, serviceKind } from '../tasks/service-settings.ts'
 import { concernedServices } from './concerned-services.ts'
+import { grantEarlyTraffic } from './early-traffic.ts'
 import { reconcileGlobal } from './global.ts'
 import { reconcileGlobalJob, reconcileIdleJob, reconcileReplicatedJob, reconcileStepJob } from './jobs.ts'
 import { reconcileOneOff } from './one-off.ts'
@@ -97,6 +98,7 @@ export class ServiceController implements Controller {
     else if (service.oneOff) reconcileOneOff(plan, service.oneOff, tasks)
     else if (service.jobStatus?.isIdle) reconcileIdleJob(plan, tasks)
     else RECONCILERS[serviceKind(service.spec)](plan, tasks)
+    grantEarlyTraffic(plan, tasks)
     for (const task of tasks) noteTask(plan, task)
     return plan.decision()
   }

@@ -8,7 +8,6 @@ import { type NextImageState, nextImageOn } from '../../api/images/next-image.ts
 import { isYetToListen } from '../../api/listening.ts'
 import { isBypassedAsMissing } from '../../api/missing-node.ts'
 import type { Cluster, MoveReason, Node, Service, Task, Volume } from '../../api/objects.ts'
-import { firstStartMs } from '../../api/service-labels.ts'
 import { compareTaskStates, type ServiceSpec, type TaskState } from '../../api/spec.ts'
 import type { Random } from '../../lib/random.ts'
 import type { Stall } from '../../lib/time/awake-clock.ts'
@@ -364,13 +363,7 @@ export class ServicePlan {
     this.#isIrreversible ||= this.isMigration
     const task = newTask(service, this.#cluster, { id: this.newId(), index: this.#view.index, ...request }, this.nowMs)
     const object: Task = kept ? { ...task, endpoint: kept.endpoint, hasKeptVersion: true } : task
-    return { kind: 'create', object: withRejections(this.#view, this.withPorts(this.#withCheck(object))) }
-  }
-
-  #withCheck(task: Task): Task {
-    if (firstStartMs(task.serviceLabels) === 0 || !this.startsFirst) return task
-    const servesOn = (old: Task): boolean => serves(old) && this.isDirty(old) && !this.hasLostNode(old)
-    return tasksInSlotOf(this.#view, task).some(servesOn) ? { ...task, skipsEarlyCheck: true } : task
+    return { kind: 'create', object: withRejections(this.#view, this.withPorts(object)) }
   }
 
   /** The task with the ports on which it is expected to listen, according to the current state. */

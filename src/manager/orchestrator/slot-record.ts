@@ -1,6 +1,7 @@
 // Reads the record of a slot. It is stored in the slot's live tasks, so one transaction changes both, and older leaders keep it intact.
 
 import { isBeforeTurn } from '../../api/convergence/slot-task.ts'
+import { hasEarlyTraffic } from '../../api/early-health.ts'
 import type { Task, Turn } from '../../api/objects.ts'
 import { isRollingBack } from '../tasks/service-settings.ts'
 import {
@@ -22,7 +23,7 @@ export interface SlotRecord extends Slot {
   /** The replica. Its spec is the slot's version. */
   readonly task: Task
   readonly state: State
-  /** It is up, or only starts again because it has lost its node. A broken version must not take many such replicas. */
+  /** It has clients, or only starts again because it has lost its node. A broken version must not take many such replicas. */
   readonly works: boolean
   /** why `task` should leave */
   readonly reason: Reason | undefined
@@ -55,9 +56,8 @@ export function recordOf(plan: ServicePlan, given: Slot): SlotRecord {
   const reason = isUpdated ? UPDATE : plan.reasonToMove(task)
   const stored = next.turn ?? turnByOlderLeader(next, task)
   const turn = stored && !plan.changesVersion(next) ? stored : undefined
-  const works =
-    state === 'up' ||
-    (isStarting(task) && task.origin?.isAfterLostNode === true && !isOnTrial(task) && !isRollingBack(plan.service))
+  const isNeeded = hasEarlyTraffic(task) || (task.origin?.isAfterLostNode === true && !isOnTrial(task))
+  const works = state === 'up' || (isStarting(task) && isNeeded && !isRollingBack(plan.service))
   return { key, slot, nodeId, tasks, live, task, state, works, reason, successor, next, turn, attempt }
 }
 

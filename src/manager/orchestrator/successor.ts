@@ -2,6 +2,7 @@
 
 import { isBeforeTurn } from '../../api/convergence/slot-task.ts'
 import { HOLD_MAX_MS } from '../../api/data-plane.ts'
+import { hasEarlyTraffic } from '../../api/early-health.ts'
 import type { Leaving, Task, TaskOrigin, Turn } from '../../api/objects.ts'
 import { formatTime } from '../../lib/time/clock.ts'
 import { type Change, updateTo } from '../store/types.ts'
@@ -25,9 +26,9 @@ export function orderOf(plan: ServicePlan, slot: SlotRecord): Order {
   return plan.preparesFirst ? 'prepare-first' : 'stop-first'
 }
 
-function mayOverlap(plan: ServicePlan, { reason, state, works }: SlotRecord): boolean {
+function mayOverlap(plan: ServicePlan, { task, reason, state, works }: SlotRecord): boolean {
   // It serves nobody yet, and may hang with the port or the room that its successor needs.
-  if (state === 'starting' && works) return false
+  if (state === 'starting' && works && !hasEarlyTraffic(task)) return false
   if (reason?.kind === 'rebalance') return moveOrder(plan.service) === 'start-first'
   return reason?.kind !== 'volume' && plan.startsFirst
 }

@@ -2,6 +2,7 @@
 // is told to stop. Neither needs a turn, because the slot keeps a task in both cases.
 
 import { isBeforeTurn, serves } from '../../api/convergence/slot-task.ts'
+import { hasEarlyTraffic } from '../../api/early-health.ts'
 import { isUnknown, writesToMount } from '../../api/object-facts.ts'
 import type { Task } from '../../api/objects.ts'
 import { compareTaskStates } from '../../api/spec.ts'
@@ -90,7 +91,8 @@ function verdictOf(plan: ServicePlan, view: StoreView, slot: Slot, task: Task, b
   const hasHadTurn = !plan.startsFirst && rivals.some((one) => one.turn === 'until-up' && isSound(one))
   if (hasHadTurn && plan.isUpdating && plan.isDirty(back)) return 'stops'
   const hasToLeave = plan.changesVersion(back) || plan.mustMove(back)
-  if (!serves(back)) return hasToLeave || rivals.some(isRunning) ? 'stops' : 'stays'
+  if (!serves(back))
+    return hasToLeave || rivals.some((one) => isRunning(one) || hasEarlyTraffic(one)) ? 'stops' : 'stays'
   // The clients of a single replica may have state in the successor by now. Of a job's tasks, the older one is further along.
   const isSingle = !isJob(plan.service.spec) && !isGlobal(plan.service.spec) && replicas(plan.service.spec) === 1
   const isWell = (one: Task): boolean => isSound(one) && (serves(one) || !one.failures)
@@ -98,6 +100,7 @@ function verdictOf(plan: ServicePlan, view: StoreView, slot: Slot, task: Task, b
     !joiners.every(isSound) &&
     view.tasksOfNode(nodeId).filter((one) => one.joinedTaskId === id && isWell(one)).length >
       joiners.filter(isSound).length
+  if (isSingle && rivals.some((one) => hasEarlyTraffic(one) && !wasCutOff(view, one, task))) return 'stops'
   const hasBetterClaim = (one: Task): boolean =>
     hasToLeave || hasMoreJoiners(one) || isOlder(one, task) || (isSingle && !wasCutOff(view, one, task))
   return rivals.some((one) => servesLike(one, task) && hasBetterClaim(one)) ? 'stops' : 'stays'

@@ -4,6 +4,7 @@
 
 import { endsWithExit, exitMeaning, exitsOnPurpose } from '../../api/convergence/exit-meaning.ts'
 import { isBeforeTurn, serves } from '../../api/convergence/slot-task.ts'
+import { checkWaitMs } from '../../api/early-health.ts'
 import { closedText, isClosed } from '../../api/listening.ts'
 import type { Service, Task, UpdateProgress } from '../../api/objects.ts'
 import { withCause } from '../../api/observe/task-cause.ts'
@@ -119,8 +120,9 @@ export function isExitNormal(plan: ServicePlan): boolean {
 
 /** Whether the task is not running by the progress deadline, and is not just waiting for its turn. */
 export function isOverdue(plan: ServicePlan, task: Task): boolean {
-  const withinMs = progressDeadlineMs(plan.service.spec.Labels)
-  if (withinMs === undefined || !isStarting(task)) return false
+  const limitMs = progressDeadlineMs(plan.service.spec.Labels)
+  if (limitMs === undefined || !isStarting(task)) return false
+  const withinMs = limitMs + checkWaitMs([task])
   if (isBeforeTurn(task) && isPrepared(plan, task)) return false
   const sinceMs = dueMs(task)
   const deadlineMs = isFromTheFuture(sinceMs, plan.nowMs) ? sinceMs + withinMs : endOfWatch(sinceMs, withinMs, plan)

@@ -6,7 +6,6 @@ import type { Task } from '../../api/objects.ts'
 import { compareTaskStates } from '../../api/spec.ts'
 import { parseTime } from '../../lib/time/clock.ts'
 import { endOfWait } from '../loop/waits.ts'
-import { unconfirmedUntilMs } from '../tasks/early-health.ts'
 import { isRollingBack } from '../tasks/service-settings.ts'
 import { hasEnded, hasNoNode, isLive, isRunning, isStarting, newest, type Slot } from '../tasks/slots.ts'
 import type { ServicePlan } from './service-plan.ts'
@@ -41,14 +40,10 @@ export function settlingTask(plan: ServicePlan, slot: Slot): Task | undefined {
   return made && unfinishedStart(plan, slot) ? undefined : made
 }
 
-/**
- * The update's task, if it runs but has not finished its start: it listens nowhere, although its predecessor did, or the engine has yet to
- * confirm its health.
- */
+/** The update's task, if it runs but listens nowhere, although its predecessor did. */
 export function unfinishedStart(plan: ServicePlan, slot: Slot): Task | undefined {
   const made = unsettledTask(plan, slot)
   if (!made || !isRunning(made)) return undefined
-  if (awaitsConfirmation(plan, made)) return made
   if (!isYetToListen(made) || made.status.missedPorts) return undefined
   return awaitsListener(plan, made.meta.updatedAt) ? made : undefined
 }
@@ -56,10 +51,6 @@ export function unfinishedStart(plan: ServicePlan, slot: Slot): Task | undefined
 /** That a task will listen is only a guess, so the wait for it must not make a release late. */
 export function awaitsListener(plan: ServicePlan, since: string): boolean {
   return plan.isBefore(Math.min(endOfWait(parseTime(since), LISTEN_MAX_MS, plan.nowMs), plan.releaseHalfTimeMs))
-}
-
-export function awaitsConfirmation(plan: ServicePlan, task: Task): boolean {
-  return plan.isUpdating && plan.isBefore(unconfirmedUntilMs(task, plan.nowMs))
 }
 
 export function isInDelay(plan: ServicePlan, slot: Slot): boolean {

@@ -38,6 +38,5 @@ function standstill({ plan, slots, budget, blocker, successors }: Pass): Obstacl
 /** Names a new task that is slow to finish its start. Clients give up on an update that shows no change and no reason. */
 function lateStart({ plan, slots }: Pass): Obstacle | undefined {
   const task = slots.flatMap((slot) => unfinishedStart(plan, slot) ?? []).find((one) => isLate(plan, one))
-  const lack = task?.status.isUnconfirmed ? 'has yet to pass a second health check' : 'does not listen yet'
-  return task && { kind: 'listener', text: `the new task of ${plan.slotName(task)} ${lack}` }
+  return task && { kind: 'listener', text: `the new task of ${plan.slotName(task)} does not listen yet` }
 }

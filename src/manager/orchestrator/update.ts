@@ -1,6 +1,7 @@
 // Begins an update, shows what it waits for, and ends it. rules.ts replaces the tasks, and update-failures.ts evaluates them. All
 // state is in the store, so that a new leader continues where the old one stopped.
 
+import { checkWaitMs } from '../../api/early-health.ts'
 import { CLOSED_MAX_MS } from '../../api/listening.ts'
 import type { Task, UpdateProgress } from '../../api/objects.ts'
 import { progressDeadlineMs } from '../../api/service-labels.ts'
@@ -8,7 +9,7 @@ import { updateWaitText } from '../../api/update-wait.ts'
 import { formatTime, parseTime } from '../../lib/time/clock.ts'
 import { endOfWatch } from '../loop/waits.ts'
 import { isRollingBack } from '../tasks/service-settings.ts'
-import { hasEnded, hasFailed, hasNoNode, isOnTrial, isRunning, newest, type Slot } from '../tasks/slots.ts'
+import { hasEnded, hasFailed, hasNoNode, isOnTrial, isRunning, isStarting, newest, type Slot } from '../tasks/slots.ts'
 import { progressOf, wordsOf } from '../tasks/update-run.ts'
 import type { Pass } from './pass.ts'
 import type { ServicePlan } from './service-plan.ts'
@@ -111,9 +112,11 @@ function showWait(plan: ServicePlan, progress: UpdateProgress, obstacle: Obstacl
 }
 
 /** After how long the wait fails the update. The wait for a listener is only a guess, and ends by itself. */
-function limitOf({ service }: ServicePlan, { kind }: Obstacle): number {
+function limitOf(plan: ServicePlan, { kind }: Obstacle): number {
   if (kind === 'listener') return Infinity
-  return progressDeadlineMs(service.spec.Labels) ?? (kind === 'port' ? CLOSED_MAX_MS : Infinity)
+  const deadlineMs = progressDeadlineMs(plan.service.spec.Labels)
+  if (kind === 'port') return deadlineMs ?? CLOSED_MAX_MS
+  return (deadlineMs ?? Infinity) + checkWaitMs(plan.storedTasks().filter(isStarting))
 }
 
 /** Whether the monitor period after the last slot is not over. It begins with the first call, and outlasts the update delay. */

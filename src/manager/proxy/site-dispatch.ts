@@ -1,7 +1,6 @@
 // Sends the sites, with their private keys, to the nodes that run the HTTP proxy and to no others: all sites first, then only changes.
 
 import { isDeepStrictEqual } from 'node:util'
-import { serves } from '../../api/convergence/slot-task.ts'
 import type { OverlayEndpoint } from '../../api/data-plane.ts'
 import { hasFeature, LEVELS } from '../../api/feature-levels.ts'
 import { clusterDirectory } from '../../api/http/acme-settings.ts'
@@ -20,7 +19,7 @@ import { changesRoutes } from '../http/service-routes.ts'
 import { siteOf } from '../http/sites.ts'
 import { ACCOUNT_ID, thumbprintOf } from '../http/web-certificates.ts'
 import type { StoreEvent } from '../store/types.ts'
-import { hasEndpoints } from '../tasks/serving.ts'
+import { getsTraffic, hasEndpoints } from '../tasks/serving.ts'
 
 /** Changes are collected for this long and then sent together, because finding the changed sites means deriving all of them. */
 const GATHER_MS = 20
@@ -135,7 +134,7 @@ export class SiteDispatch implements SiteFeed {
 function changesTasks({ old, new: next }: StoreEvent): boolean {
   const [before, after] = [old, next].map((task) => {
     if (task?.kind !== 'task' || !task.httpRole) return false
-    return task.httpRole === 'proxy' ? hasEndpoints(task) : serves(task)
+    return task.httpRole === 'proxy' ? hasEndpoints(task) : getsTraffic(task)
   })
   return before !== after
 }

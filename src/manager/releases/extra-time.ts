@@ -1,22 +1,40 @@
 // An update waits for a new task to listen (orchestrator/update-outcome.ts), and a job for its silent node. These waits are only guesses,
-// so they do not count against the time limit of a release.
+// so they do not count against the time limit of a release. Nor does a ready task's wait for the engine's health check.
 
-import type { Release } from '../../api/objects.ts'
+import { placedStartMs } from '../../api/convergence/slot-task.ts'
+import { checkWaitMs } from '../../api/early-health.ts'
+import type { Release, Task } from '../../api/objects.ts'
+import { groupBy } from '../../lib/collections/group-by.ts'
 import { parseTime } from '../../lib/time/clock.ts'
 import type { StoreView } from '../store/types.ts'
 import { silentJobExtraMs } from '../tasks/silent-job.ts'
-import { isRunning } from '../tasks/slots.ts'
+import { isRunning, newest, slotKey } from '../tasks/slots.ts'
 
 /** Waits for a listener end at half of the limit. */
-export function extraTimeMs(view: StoreView, { stack, baseIndex, timeoutMs }: Release): number {
+export function extraTimeMs(view: StoreView, { stack, baseIndex, timeoutMs, meta }: Release): number {
   if (timeoutMs === 0) return 0
-  const tasks = view
-    .servicesOfStack(stack)
-    .flatMap(({ id }) => view.tasksOfService(id))
-    .filter((task) => task.specVersion > baseIndex)
+  const all = view.servicesOfStack(stack).flatMap(({ id }) => view.tasksOfService(id))
+  const tasks = all.filter((task) => task.specVersion > baseIndex)
   const untilListeningMs = tasks
     .filter((task) => task.followsListener && isRunning(task))
     .map(({ settledAt, status }) => (settledAt ? Math.max(0, parseTime(settledAt) - parseTime(status.timestamp)) : 0))
     .reduce((sum, one) => sum + one, 0)
-  return Math.min(timeoutMs / 2, untilListeningMs) + silentJobExtraMs(tasks)
+  return (
+    Math.min(timeoutMs / 2, untilListeningMs) + silentJobExtraMs(tasks) + checkWaitsMs(all, parseTime(meta.createdAt))
+  )
+}
+
+/** Waits that overlap count once. So does each slot, or a crash loop would put the limit off for ever. */
+function checkWaitsMs(tasks: readonly Task[], sinceMs: number): number {
+  const waits = tasks.filter(({ status }) => status.checkWaitMs)
+  const lastOfSlots = [...groupBy(waits, (task) => `${task.serviceId}/${slotKey(task)}`).values()].flatMap(
+    (ofSlot) => newest(ofSlot) ?? [],
+  )
+  let [sumMs, countedUntilMs] = [0, sinceMs]
+  for (const task of lastOfSlots.sort((a, b) => placedStartMs(a) - placedStartMs(b))) {
+    const fromMs = Math.max(countedUntilMs, placedStartMs(task))
+    countedUntilMs = Math.max(fromMs, placedStartMs(task) + checkWaitMs([task]))
+    sumMs += countedUntilMs - fromMs
+  }
+  return sumMs
 }

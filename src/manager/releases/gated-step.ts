@@ -20,7 +20,6 @@ import { routeTable } from '../http/route-table.ts'
 import { portOfRoute, routeReader } from '../http/service-routes.ts'
 import { ageMs } from '../loop/waits.ts'
 import type { StoreView } from '../store/types.ts'
-import { unconfirmedUntilMs } from '../tasks/early-health.ts'
 import { mayBeMigrating } from '../tasks/may-be-migrating.ts'
 import { isRunning } from '../tasks/slots.ts'
 import { DirtyTasks } from '../tasks/task-dirty.ts'
@@ -60,8 +59,6 @@ export function gatedStep(step: ReleaseStep, observation: GateObservation): Rele
   const errors = allowed !== undefined && tally ? errorGate(tally, allowed) : undefined
   if (errors?.kind === 'failed') return { ...bare, state: 'failed', reason: errors.reason, hasTooMany5xx: true }
 
-  if (!hasFailed && awaitsConfirmation(observation))
-    return { ...bare, state: 'applied', reason: 'a new task has yet to pass a second health check' }
   if (!hasConverged) return undefined
   if (routes.kind === 'waits') return { ...bare, state: 'applied', reason: routes.reason }
   if (tally?.isCurrent === false && !hasFailed) return { ...bare, state: 'applied' }
@@ -72,14 +69,6 @@ export function gatedStep(step: ReleaseStep, observation: GateObservation): Rele
     ...(allowed !== undefined && !tally ? ['5xx answers not judged: the release had failed before'] : []),
   ]
   return warnings.length > 0 ? { ...bare, state: 'done', reason: warnings.join('; ') } : undefined
-}
-
-/** A new service has no update that would wait. So a release does, if its success removes a service or rules out a rollback. */
-export function awaitsConfirmation({ view, release, service, nowMs }: Omit<GateObservation, 'hasConverged'>): boolean {
-  if (!release.rollsBackOnFailure && !release.steps.some(({ action }) => action === 'remove')) return false
-  return view
-    .tasksOfService(service.id)
-    .some((task) => task.specVersion > release.baseIndex && nowMs < unconfirmedUntilMs(task, nowMs))
 }
 
 type RouteVerdict =

@@ -12,7 +12,6 @@ import type { StoreView } from '../store/types.ts'
 import { isToBeRepeated } from '../tasks/migrations.ts'
 import { isGlobal } from '../tasks/service-settings.ts'
 import { isDown, isLive, mayRun, newest, slotsOf } from '../tasks/slots.ts'
-import { awaitsConfirmation } from './gated-step.ts'
 import { differenceOf, revisionsIn } from './history.ts'
 
 /** Polling interval, because some time limits of a watch expire without an event. */
@@ -72,7 +71,6 @@ export class StepWatches {
       const tasks = step.startsAgain ? withoutEarlierRuns(view, service, all) : all
       watched.outdated ??= tasksOf(view, service, false)
       watched.elapsedMs += Math.min(MAX_GAP_MS, Math.max(0, nowMs - watched.lookedAtMs))
-      const isUnconfirmed = awaitsConfirmation({ view, release, service, nowMs })
       const { stage } = watched.watch.look(
         {
           service: serviceJson(service),
@@ -80,7 +78,6 @@ export class StepWatches {
           outdated: watched.outdated,
           nodes,
           isAwaited,
-          isUnconfirmed,
           wallMs: nowMs,
         },
         watched.elapsedMs,

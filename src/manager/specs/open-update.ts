@@ -10,7 +10,6 @@ import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { parseTime } from '../../lib/time/clock.ts'
 import { isSameVersion } from '../rbac/update-of.ts'
 import type { StoreView } from '../store/types.ts'
-import { unconfirmedUntilMs } from '../tasks/early-health.ts'
 import { replicas } from '../tasks/service-settings.ts'
 import { waitsForPort } from '../tasks/update-run.ts'
 import { isUpToDate } from './up-to-date.ts'
@@ -73,7 +72,6 @@ function hasOldServing(view: StoreView, { id }: Service): boolean {
 
 /** A task in a crash loop serves for moments too. */
 function servesSteadily(task: Task, wallMs: number): boolean {
-  if (wallMs < unconfirmedUntilMs(task, wallMs)) return false
   return serves(task) && (!task.failures || wallMs - parseTime(task.meta.createdAt) >= RECOVERED_AFTER_MS)
 }
 

@@ -1,7 +1,6 @@
 // Decides who answers on a port or under an alias that old tasks of one service still have (live-specs.ts), and that another service wants.
 // The old tasks keep it while they serve and no task of the other service serves with it. Pure.
 
-import { serves } from '../../api/convergence/slot-task.ts'
 import { ownPorts } from '../../api/object-facts.ts'
 import type { Service } from '../../api/objects.ts'
 import type { PortConfig, ServiceSpec } from '../../api/spec.ts'
@@ -9,6 +8,7 @@ import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import type { StoreView } from '../store/types.ts'
 import { liveSpecOf } from './live-specs.ts'
+import { getsTraffic } from './serving.ts'
 
 /** What a service must leave out of its records, or must share with another service's containers in host mode. */
 export type Concession =
@@ -92,7 +92,7 @@ function ranked(view: StoreView, services: readonly Service[], has: (version: Ve
       if (!isWanted && !service.liveSpecs?.some(has)) return []
       const isServed = view
         .tasksOfService(service.id)
-        .some((task) => serves(task) && has(liveSpecOf(service, task) ?? current))
+        .some((task) => getsTraffic(task) && has(liveSpecOf(service, task) ?? current))
       return { service, isWanted, rank: rankOf({ isWanted, serves: isServed }) }
     })
     .sort((a, b) => a.rank - b.rank || compareText(a.service.id, b.service.id))

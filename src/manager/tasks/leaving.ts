@@ -1,6 +1,7 @@
 // Volumes, rebalancings and releases never stop or create a task of a service. They note on it why it should leave, and the orchestrator
 // chooses the moment. The orchestrator notes there what the task still waits for.
 
+import { checkWaitMs } from '../../api/early-health.ts'
 import type { MoveReason, Service, Task } from '../../api/objects.ts'
 import { progressDeadlineMs } from '../../api/service-labels.ts'
 import { SERVICE } from '../../api/settings/services.ts'
@@ -19,10 +20,9 @@ export function withoutLeaving({ leaving: _withdrawn, ...task }: Task): Task {
 }
 
 /** After this time without progress, a task that must leave its node stops anyway. */
-export function moveDeadlineMs({ spec: { Labels, TaskTemplate } }: Service): number {
-  return (
-    progressDeadlineMs(Labels) ?? MOVE_DEADLINE_MS + (TaskTemplate?.ContainerSpec?.Healthcheck?.StartPeriod ?? 0) / 1e6
-  )
+export function moveDeadlineMs({ spec: { Labels, TaskTemplate } }: Service, task: Task): number {
+  const startPeriodMs = (TaskTemplate?.ContainerSpec?.Healthcheck?.StartPeriod ?? 0) / 1e6
+  return (progressDeadlineMs(Labels) ?? MOVE_DEADLINE_MS + startPeriodMs) + checkWaitMs([task])
 }
 
 export function goOnCommand({ spec }: Service, parallelism: number): string {
@@ -37,14 +37,15 @@ export interface LeavingText {
 }
 
 /** What a running task that should leave is waiting for; undefined if it is not waiting. */
-export function leavingText(service: Service, { leaving }: Task): LeavingText | undefined {
+export function leavingText(service: Service, task: Task): LeavingText | undefined {
+  const { leaving } = task
   if (!leaving?.waitsFor) return undefined
   const { Name } = service.spec
   const { kind, waitsFor } = leaving
   const state = `runs on until ${UNTIL[waitsFor]}`
   if (kind === 'rebalance')
     return { state, advice: `\`swarmctl service rebalance --stop ${Name}\` leaves it where it is` }
-  const limit = `It stops after ${Math.round(moveDeadlineMs(service) / 1000)} s without progress`
+  const limit = `It stops after ${Math.round(moveDeadlineMs(service, task) / 1000)} s without progress`
   if (waitsFor === 'successor' || isRollingBack(service)) {
     const command = `swarmctl service update --label-add ${SERVICE.progressDeadline.label}=1s ${Name}`
     return { state, advice: `${limit}. \`${command}\` stops all waiting replicas now; remove that label afterwards` }

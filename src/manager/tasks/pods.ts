@@ -1,13 +1,14 @@
 // A pod is a service, its owner, with the services of its stack that run in the network namespace of its tasks, its joiners. A joiner's task
 // is bound to one task of the owner for life: its worker ends it with that task, and its successor joins the owner's next task.
 
-import { isBeforeTurn, serves } from '../../api/convergence/slot-task.ts'
+import { isBeforeTurn } from '../../api/convergence/slot-task.ts'
 import { isClosed } from '../../api/listening.ts'
 import type { Service, Task } from '../../api/objects.ts'
 import { networkOwnerName } from '../../api/service-labels.ts'
 import type { Labels } from '../../api/spec.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
 import type { StoreView } from '../store/types.ts'
+import { getsTraffic } from './serving.ts'
 import { isLive, newest } from './slots.ts'
 
 /** The service that the labels name as the owner; undefined if they name none, or if their stack has no such service. */
@@ -68,7 +69,9 @@ export function lacksJoiner(view: Pick<StoreView, 'tasksOfNode'>, { id, nodeId, 
     one.status.state !== 'complete'
   return (
     serviceLabels[STACK_LABEL] !== undefined &&
-    view.tasksOfNode(nodeId).some((one) => one.joinedTaskId === id && isDue(one) && (!serves(one) || isClosed(one)))
+    view
+      .tasksOfNode(nodeId)
+      .some((one) => one.joinedTaskId === id && isDue(one) && (!getsTraffic(one) || isClosed(one)))
   )
 }
 

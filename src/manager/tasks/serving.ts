@@ -1,5 +1,7 @@
-// Which tasks other nodes may reach. `serves` in api/convergence/slot-task.ts says which get new connections.
+// Which tasks other nodes may reach. Decisions about a version ask `serves` in api/convergence/slot-task.ts instead.
 
+import { serves } from '../../api/convergence/slot-task.ts'
+import { hasEarlyTraffic } from '../../api/early-health.ts'
 import { isUnknown } from '../../api/object-facts.ts'
 import type { Task } from '../../api/objects.ts'
 import { compareTaskStates, isTerminal, isToRun } from '../../api/spec.ts'
@@ -12,9 +14,15 @@ export function hasEndpoints(task: Task): boolean {
   return task.nodeId !== '' && compareTaskStates(task.status.state, 'assigned') >= 0 && !isTerminal(task.status.state)
 }
 
+/** Whether the task gets new connections. The caller must check that its node is not down. */
+export function getsTraffic(task: Task): boolean {
+  return serves(task) || (hasEarlyTraffic(task) && !isToStop(task))
+}
+
 /** Whether the task still runs but was told to stop. It then gets no new connections. */
 export function isDraining(task: Task): boolean {
-  return task.status.state === 'running' && isToStop(task) && !isUnknown(task)
+  const { state, isUnconfirmed = false } = task.status
+  return (state === 'running' || (state === 'starting' && isUnconfirmed)) && isToStop(task) && !isUnknown(task)
 }
 
 export function isToStop(task: Task): boolean {

@@ -189,7 +189,7 @@ export function taskLabels(task: Task): Labels {
 }
 
 function labels(task: Task, spec: ContainerSpec, networks: BodyNetworks | undefined): Record<string, string> {
-  const graceMs = task.skipsEarlyCheck ? 0 : firstStartMs(task.serviceLabels)
+  const graceMs = firstStartMs(task.serviceLabels)
   const isPartial = networks !== undefined && networks.count > Object.keys(networks.endpoints).length
   return {
     ...spec.Labels,

@@ -3,6 +3,7 @@
 
 import { existsSync, readFileSync } from 'node:fs'
 import { open, readdir, readFile, readlink } from 'node:fs/promises'
+import { mayBeRandom } from '../../api/listening.ts'
 import type { Listeners, ObservedContainer } from '../executor.ts'
 import { lines } from './engine-client.ts'
 
@@ -41,6 +42,7 @@ type Table = (typeof TABLES)[number]
 
 const TABLES = ['tcp', 'tcp6'] as const
 const LISTEN = '0A'
+const UNCONNECTED = '07'
 const PAGE_BYTES = 4096
 /**
  * Matches the loopback addresses in the kernel's socket table: 127.0.0.0/8 (also mapped into IPv6) and ::1. The table shows each group of
@@ -62,13 +64,39 @@ export async function listeningPorts(
     if (!(await readFile(`${proc}/${pid}/cgroup`, 'utf8')).includes(containerId)) return undefined
     const all: Listener[] = []
     for (const table of TABLES) if (socketsIn(proc, pid, table) !== 0) all.push(...(await listeners(proc, pid, table)))
-    const own = all.length > 0 && (await isOnHostNetwork(proc, pid)) ? await descriptorsOf(proc, pid) : undefined
-    const ofProgram = all.filter(({ inode }) => own?.has(`socket:[${inode}]`) ?? true)
+    const ofProgram = await withoutHostSockets(proc, pid, all)
     const ports = ofProgram.flatMap(({ port, isLoopback }) => (isLoopback ? [] : port))
     return { ports: [...new Set(ports)].sort((a, b) => a - b), isOnLoopback: ports.length < ofProgram.length }
   } catch {
     return undefined
   }
+}
+
+/** Whether others can reach a TCP or UDP port of the container; false if that is unknown. */
+export async function hasOpenPort(
+  container: Pick<ObservedContainer, 'pid' | 'containerId'>,
+  exposedUdp: readonly number[],
+  proc = '/proc',
+): Promise<boolean> {
+  const tcp = await listeningPorts(container, proc)
+  if (!tcp || tcp.ports.length > 0) return tcp !== undefined
+  const { pid } = container
+  const tables = await Promise.all(
+    ['udp', 'udp6'].map((table) => readFile(`${proc}/${pid}/net/${table}`, 'utf8').catch(() => '')),
+  )
+  // A client that looks up a name has an unconnected socket too, but on a random port.
+  const bound = tables
+    .flatMap((table) => table.split('\n').map(socketOf))
+    .filter(
+      ({ state, port, isLoopback }) =>
+        state === UNCONNECTED && !isLoopback && (!mayBeRandom(port) || exposedUdp.includes(port)),
+    )
+  return (await withoutHostSockets(proc, pid, bound).catch(() => [])).length > 0
+}
+
+async function withoutHostSockets(proc: string, pid: number, all: readonly Listener[]): Promise<readonly Listener[]> {
+  const own = all.length > 0 && (await isOnHostNetwork(proc, pid)) ? await descriptorsOf(proc, pid) : undefined
+  return all.filter(({ inode }) => own?.has(`socket:[${inode}]`) ?? true)
 }
 
 /** See `Executor.socketCount`. */
@@ -95,15 +123,19 @@ function socketsIn(proc: string, pid: number, table: Table): number {
 async function listeners(proc: string, pid: number, table: Table): Promise<readonly Listener[]> {
   const found: Listener[] = []
   for await (const line of lines(pagesOf(`${proc}/${pid}/net/${table}`))) {
-    const [number, local = '', , state, , , , , , inode = ''] = line.trim().split(/\s+/)
-    if (number === 'sl') continue
+    if (line.trimStart().startsWith('sl')) continue
+    const socket = socketOf(line)
     // The listeners come first, and a busy server has thousands of connections after them.
-    if (state !== LISTEN) break
-    const [address = '', port = ''] = local.split(':')
-    if (address !== NAME_SERVER)
-      found.push({ port: Number.parseInt(port, 16), inode, isLoopback: LOOPBACK.test(address) })
+    if (socket.state !== LISTEN) break
+    if (socket.address !== NAME_SERVER) found.push(socket)
   }
   return found
+}
+
+function socketOf(line: string): Listener & { readonly address: string; readonly state: string } {
+  const [, local = '', , state = '', , , , , , inode = ''] = line.trim().split(/\s+/)
+  const [address = '', port = ''] = local.split(':')
+  return { address, state, port: Number.parseInt(port, 16), inode, isLoopback: LOOPBACK.test(address) }
 }
 
 /**

@@ -8,7 +8,7 @@ import { type Clock, sleep, type Timer } from '../../lib/time/clock.ts'
 import type { ContainerWatcher, ObservedContainer } from '../executor.ts'
 import type { MemoryWatch } from '../usage/memory-watch.ts'
 import { NODE_ID_LABEL, TASK_ID_LABEL } from './container-body.ts'
-import { listeningPorts } from './container-processes.ts'
+import { hasOpenPort } from './container-processes.ts'
 import { isEngineError } from './docker-over.ts'
 import { checkRunner, EarlyChecks } from './early-checks.ts'
 import { type EngineClient, lines } from './engine-client.ts'
@@ -93,7 +93,7 @@ export class ContainerTracker {
     this.#clock = options.clock
     this.#early = new EarlyChecks({
       run: checkRunner(options.engine, options.clock),
-      listens: async (container) => (await listeningPorts(container, options.proc))?.ports.length !== 0,
+      listens: (container, exposedUdp) => hasOpenPort(container, exposedUdp, options.proc),
       onChange: (containerId) => this.#tell?.(containerId),
       clock: options.clock,
     })
@@ -195,9 +195,7 @@ export class ContainerTracker {
       const inspected: InspectedContainer = await this.#engine.docker().getContainer(containerId).inspect()
       const State = this.#withOomEvent.has(containerId) ? { ...inspected.State, OOMKilled: true } : inspected.State
       const shown = observed({ ...inspected, State }, this.#memory)
-      const health = this.#early.healthOf(inspected, shown)
-      const isUnconfirmed = this.#early.overrules(containerId)
-      const container = await this.#withCause({ ...shown, health, ...(isUnconfirmed && { isUnconfirmed }) }, inspected)
+      const container = await this.#withCause({ ...shown, ...this.#early.healthOf(inspected, shown) }, inspected)
       if (isIncomplete(inspected) && !this.#making.has(container.taskId)) {
         await this.#engine.docker().getContainer(containerId).remove({ v: true, force: true })
         this.#known.delete(containerId)

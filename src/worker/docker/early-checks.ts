@@ -1,7 +1,9 @@
 // Runs the health check of a starting container every few seconds, until it first passes. The engine waits a whole interval before its
 // first check, and only engines from 25 on have a start interval. The engine does not learn of these checks, so their failures never count.
+// A pass makes the container healthy only after the first minute, and only if the engine's interval is longer than that.
 
 import type { Readable } from 'node:stream'
+import { CHECK_WAIT_MAX_MS, checkIntervalMs } from '../../api/early-health.ts'
 import { backoffMs } from '../../lib/async/backoff.ts'
 import { type Clock, parseTime, sleep } from '../../lib/time/clock.ts'
 import type { ObservedContainer } from '../executor.ts'
@@ -9,21 +11,24 @@ import { FIRST_START_MARK } from './container-body.ts'
 import type { EngineClient } from './engine-client.ts'
 import { DEFAULT_HEALTH_RETRIES, type InspectedContainer } from './observed.ts'
 
-type Health = ObservedContainer['health']
+type Health = Pick<ObservedContainer, 'health' | 'isUnconfirmed' | 'checkWaitMs'>
 
 export interface Check {
   readonly command: readonly string[]
   readonly timeoutMs: number
-  /** A server may pass its check before it listens, as PostgreSQL does while it fills a new database. */
-  readonly awaitsListener: boolean
+  readonly intervalMs: number
+  readonly exposedUdp: readonly number[]
 }
 
 export type CheckResult = 'passed' | 'failed' | 'hangs'
 
 export interface EarlyChecksOptions {
   readonly run: (containerId: string, check: Check, signal: AbortSignal) => Promise<CheckResult>
-  /** Whether the container listens on a TCP port that others can reach; true if that is unknown. */
-  readonly listens: (container: Pick<ObservedContainer, 'pid' | 'containerId'>) => Promise<boolean>
+  /** Whether the container has opened a TCP or UDP port that others can reach. */
+  readonly listens: (
+    container: Pick<ObservedContainer, 'pid' | 'containerId'>,
+    exposedUdp: readonly number[],
+  ) => Promise<boolean>
   /** Called when `healthOf` may have another answer. */
   readonly onChange: (containerId: string) => void
   readonly clock: Clock
@@ -33,18 +38,17 @@ export interface EarlyChecksOptions {
 interface Run {
   readonly startedAt: string
   readonly over: AbortController
-  /** `left`: only the engine's result counts from now on */
-  state: 'untried' | 'failing' | 'passed' | 'left'
+  /** `confirmed`: a pass stands in for the engine's. `left`: only the engine's result counts from now on */
+  state: 'untried' | 'failing' | 'passed' | 'confirmed' | 'left'
   /** the engine's failed checks before the pass; undefined until the next inspection */
-  earlyFailures?: number
+  earlyFailures?: number | undefined
 }
 
 const PAUSE_MS = { first: 1_000, max: 3_000 }
 const EXIT_POLL_MS = { first: 50, max: 500 }
 /** With an interval up to this one, the engine's own checks come soon enough. */
 const SHORT_INTERVAL_MS = 5_000
-/** the engine's interval and timeout */
-const DEFAULT_MS = 30_000
+const DEFAULT_TIMEOUT_MS = 30_000
 /** The engine's API cannot end a command, so each check that hangs leaves a process in the container. */
 const MOST_HANGING = 3
 
@@ -60,24 +64,27 @@ export class EarlyChecks {
   healthOf(inspected: InspectedContainer, { containerId, state, startedAt = '', health }: ObservedContainer): Health {
     if (state !== 'running' || this.#runs.get(containerId)?.startedAt !== startedAt) this.forget(containerId)
     const check = state === 'running' ? earlyCheckOf(inspected) : undefined
-    if (!check) return health
+    if (!check) return { health }
     const run = this.#runs.get(containerId) ?? this.#begin(inspected, check, health)
     const failures = inspected.State.Health?.FailingStreak ?? 0
-    if (run.state === 'passed') run.earlyFailures ??= failures
+    if (this.overrules(containerId)) run.earlyFailures ??= failures
     const counted = failures - (run.earlyFailures ?? failures)
     const retries = inspected.Config.Healthcheck?.Retries || DEFAULT_HEALTH_RETRIES
     if (health === 'healthy' || counted < 0 || counted >= retries) {
       run.state = 'left'
       run.over.abort()
     }
+    const checkWaitMs = Math.min(Math.ceil(check.intervalMs), CHECK_WAIT_MAX_MS)
+    if (run.state === 'passed') return { health: 'starting', isUnconfirmed: true, checkWaitMs }
+    if (run.state === 'confirmed') return { health: 'healthy', checkWaitMs }
     // After a restart of swarmd, the engine's `unhealthy` may be older than a pass that the former process has seen.
-    if (run.state === 'untried') return 'starting'
-    return run.state === 'passed' ? 'healthy' : health
+    return { health: run.state === 'untried' ? 'starting' : health, checkWaitMs }
   }
 
   /** Whether the container must be polled: an engine that counts it as unhealthy already sends no event when more checks fail. */
   overrules(containerId: string): boolean {
-    return this.#runs.get(containerId)?.state === 'passed'
+    const state = this.#runs.get(containerId)?.state
+    return state === 'passed' || state === 'confirmed'
   }
 
   forget(containerId: string): void {
@@ -89,7 +96,7 @@ export class EarlyChecks {
     for (const containerId of this.#runs.keys()) this.forget(containerId)
   }
 
-  #begin({ Id, State, Config }: InspectedContainer, check: Check, health: Health): Run {
+  #begin({ Id, State, Config }: InspectedContainer, check: Check, health: Health['health']): Run {
     const { StartedAt: startedAt = '' } = State
     const untilMs = parseTime(startedAt) + Number(Config.Labels?.[FIRST_START_MARK])
     const run: Run = { startedAt, over: new AbortController(), state: health === 'healthy' ? 'left' : 'untried' }
@@ -108,36 +115,48 @@ export class EarlyChecks {
     const { containerId } = container
     const { clock, listens, onChange } = this.#options
     const { signal } = run.over
+    const standsIn = check.intervalMs > CHECK_WAIT_MAX_MS
+    const ageMs = Math.max(0, clock.wallMs() - parseTime(run.startedAt))
+    const standsInAtMs = clock.nowMs() + CHECK_WAIT_MAX_MS - ageMs
     for (let tries = 0, hanging = 0; !signal.aborted; tries++) {
-      const isDue = !check.awaitsListener || (await listens(container))
+      const counts = standsIn && clock.nowMs() >= standsInAtMs
+      // Before a port is open, a check may pass too soon, as PostgreSQL's does while it fills a new database, or end the container.
+      const isDue = counts || (await listens(container, check.exposedUdp))
       // The engine refuses if the command is missing, or while the container is paused.
       const result = isDue
         ? await this.#options.run(containerId, check, signal).catch((): CheckResult => 'failed')
         : 'failed'
       if (signal.aborted) return
-      run.state = result === 'passed' ? 'passed' : 'failing'
-      if (result === 'passed' || tries === 0) onChange(containerId)
+      if (result === 'passed' || tries === 0) {
+        run.state = result !== 'passed' ? 'failing' : counts ? 'confirmed' : 'passed'
+        run.earlyFailures = undefined
+        onChange(containerId)
+      }
       if (result === 'hangs') hanging++
-      if (result === 'passed' || hanging >= MOST_HANGING || !(clock.wallMs() < untilMs)) return
-      await sleep(clock, backoffMs(PAUSE_MS, tries), signal)
+      const isOver = result === 'passed' || hanging >= MOST_HANGING || !(clock.wallMs() < untilMs)
+      if (isOver && (counts || !standsIn)) return
+      await sleep(clock, isOver ? Math.max(1, standsInAtMs - clock.nowMs()) : backoffMs(PAUSE_MS, tries), signal)
     }
   }
 }
 
 /** The engine has merged the image's check into the container's. */
 function earlyCheckOf({ Config }: InspectedContainer): Check | undefined {
-  const { Test, Interval = 0, Timeout = 0 } = Config.Healthcheck ?? {}
+  const { Test, Timeout = 0 } = Config.Healthcheck ?? {}
   const [kind, ...words] = Test ?? []
   if (!Config.Labels?.[FIRST_START_MARK] || (kind !== 'CMD' && kind !== 'CMD-SHELL')) return undefined
-  if ((Interval / 1e6 || DEFAULT_MS) <= SHORT_INTERVAL_MS) return undefined
+  const intervalMs = checkIntervalMs(Config.Healthcheck)
+  if (intervalMs <= SHORT_INTERVAL_MS) return undefined
   // A check such as `wget … || kill 1` ends its container, and relies on the interval to leave it the time to start.
   if (words.some((word) => /\b(p?kill|killall)\b/.test(word))) return undefined
-  const awaitsListener = Object.keys(Config.ExposedPorts ?? {}).some((key) => key.endsWith('/tcp'))
   const shell = Config.Shell?.length ? Config.Shell : ['/bin/sh', '-c']
   return {
     command: kind === 'CMD' ? words : [...shell, ...words],
-    timeoutMs: Timeout / 1e6 || DEFAULT_MS,
-    awaitsListener,
+    timeoutMs: Timeout / 1e6 || DEFAULT_TIMEOUT_MS,
+    intervalMs,
+    exposedUdp: Object.keys(Config.ExposedPorts ?? {}).flatMap((key) =>
+      key.endsWith('/udp') ? Number.parseInt(key, 10) : [],
+    ),
   }
 }
 

@@ -8,6 +8,7 @@ import { exitText } from '../../api/observe/task-cause.ts'
 import { compareTaskStates, isTerminal, type TaskState } from '../../api/spec.ts'
 import type { ObservedContainer } from '../executor.ts'
 import type { Contact } from '../session/leader-contact.ts'
+import { passesCheck } from './listen-wait.ts'
 import type { OwnerState } from './owner-state.ts'
 
 export interface TaskView {
@@ -43,6 +44,8 @@ export interface TaskView {
   readonly checksReadiness?: boolean
   /** true while a container that has never been healthy may still fail its health check */
   readonly isInFirstStart?: boolean
+  /** true if clients reach the task although it is still starting */
+  readonly hasEarlyTraffic?: boolean
   /** the state of the task whose network namespace this task has joined; undefined if it has its own */
   readonly owner?: OwnerState | undefined
 }
@@ -59,6 +62,7 @@ export type Step =
       readonly message: string
       readonly error: string
       readonly restartPhase?: RestartPhase
+      readonly isUnconfirmed?: true
     }
   | { readonly kind: 'prepare' }
   | { readonly kind: 'start'; readonly container: ObservedContainer }
@@ -152,6 +156,7 @@ function containerStep(view: TaskView): Step {
     if (view.hasTriedStart && container !== 'absent' && container.state === 'created')
       return { kind: 'remove', container }
     if (!running) return report('shutdown', 'shutdown')
+    if (view.drain === 'due' && view.hasEarlyTraffic) return { kind: 'drain' }
     if (view.drain === 'none' || status.state !== 'running' || failsLiveness(view, container)) return stop(container)
     return status.message === DRAINING ? { kind: 'drain' } : report('running', DRAINING)
   }
@@ -227,7 +232,7 @@ function whileStarting(view: TaskView): Step {
     case 'running':
       if (isUnhealthy(view, container)) return { kind: 'stop', container, why: 'unhealthy' }
       if (isDue(view, 'post_start')) return { kind: 'hooks', container, phase: 'post_start' }
-      return view.awaitsPorts || !['none', 'healthy'].includes(container.health) ? REST : report('running', 'started')
+      return view.awaitsPorts ? REST : healthStep(view.status, container)
     case 'exited': {
       const error = exitError(container, view.unhealthy)
       if (error !== '') return failure(view.status, error)
@@ -237,6 +242,15 @@ function whileStarting(view: TaskView): Step {
         : report('running', 'started')
     }
   }
+}
+
+/** All decisions of the managers wait for `running`, so an early check alone never leads there. */
+function healthStep(status: TaskStatus, container: ObservedContainer): Step {
+  if (passesCheck(container)) return report('running', 'started')
+  const { isUnconfirmed } = container
+  // A restarted worker has not repeated the early check yet, so only the engine's verdict ends the traffic.
+  if (status.isUnconfirmed ? container.health !== 'unhealthy' : !isUnconfirmed) return REST
+  return { kind: 'report', state: 'starting', message: 'starting', error: '', ...(isUnconfirmed && { isUnconfirmed }) }
 }
 
 function whileRunning(view: TaskView): Step {

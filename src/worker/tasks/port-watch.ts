@@ -94,7 +94,7 @@ export class PortWatch {
     }
   }
 
-  /** Call this when the task becomes `running`. Polls quickly again, since the last poll may be old after a long start. */
+  /** Call this when the task can get traffic. Polls quickly again, since the last poll may be old after a long start. */
   hurry(): void {
     this.#sinceMs = this.#options.clock.nowMs()
     this.#isInTime = this.#quickForMs > 0

@@ -69,7 +69,7 @@ type Effect = Exclude<Step, { kind: 'rest' | 'report' | 'forget' }>
 /** The parts of a status that may change while its state stays. */
 type Facts = Pick<
   TaskStatus,
-  'cause' | 'isNotReady' | 'isUnconfirmed' | 'listeningPorts' | 'quickPorts' | 'missedPorts' | 'isOnLoopback'
+  'cause' | 'isNotReady' | 'checkWaitMs' | 'listeningPorts' | 'quickPorts' | 'missedPorts' | 'isOnLoopback'
 >
 
 interface Entry {
@@ -669,6 +669,7 @@ export class TaskManager implements ContainerWatcher {
       awaitsPorts: entry.ports?.isWaiting === true,
       checksReadiness: checksReadiness(entry.task?.serviceLabels),
       isInFirstStart: graceMs > 0,
+      hasEarlyTraffic: entry.task?.mayServeEarly === true && entry.status.isUnconfirmed === true,
       owner: this.#ownerState(entry),
     }
     const { task, outage } = entry
@@ -695,7 +696,7 @@ export class TaskManager implements ContainerWatcher {
     const known = typeof container === 'object' ? container : undefined
     const isSame = step.state === entry.status.state
     const earliestMs = isSame ? parseTime(entry.status.timestamp) + 1 : 0
-    if (step.state === 'running' && !isSame) entry.ports?.hurry()
+    if ((step.state === 'running' && !isSame) || step.isUnconfirmed) entry.ports?.hurry()
     if (step.restartPhase) this.#beginPhase(entry, task, step)
     entry.status = {
       state: step.state,
@@ -713,6 +714,7 @@ export class TaskManager implements ContainerWatcher {
       ...(task.httpRole === 'backend' && known?.exposedPorts && { exposedPorts: known.exposedPorts }),
       ...(entry.status.restarts && { restarts: entry.status.restarts }),
       ...(step.restartPhase && { restartPhase: step.restartPhase }),
+      ...(step.isUnconfirmed && { isUnconfirmed: true }),
       ...this.#facts(entry, step),
     }
     if (step.error !== '' && !step.restartPhase) this.#log.info({ taskId: task.id, error: step.error }, 'task failed')
@@ -728,17 +730,19 @@ export class TaskManager implements ContainerWatcher {
     }
   }
 
-  #facts(entry: Entry, { state, error, restartPhase }: Pick<TaskStatus, 'state' | 'error' | 'restartPhase'>): Facts {
+  #facts(entry: Entry, status: Pick<TaskStatus, 'state' | 'error' | 'restartPhase' | 'isUnconfirmed'>): Facts {
+    const { state, error, restartPhase, isUnconfirmed } = status
     const isNotReady = state === 'running' && (restartPhase === 'starting' || failsReadiness(entry))
     const view = this.#causeView(entry)
     const cause = statusCause(state, { ...view, isFenced: error === ALONE, isNotReady })
-    const tellsPorts = state === 'running' || (state === 'starting' && entry.ports?.waitsOnlyForPorts)
+    const tellsPorts = state === 'running' || isUnconfirmed || (state === 'starting' && entry.ports?.waitsOnlyForPorts)
     const watch = tellsPorts && this.#leaderKeepsPorts && !restartPhase ? entry.ports : undefined
     const { listeningPorts, quickPorts, missedPorts, isOnLoopback } = watch?.facts ?? entry.status
+    const checkWaitMs = view.container?.checkWaitMs ?? entry.status.checkWaitMs
     return {
       ...(cause && { cause }),
       ...(isNotReady && { isNotReady }),
-      ...(state === 'running' && view.container?.isUnconfirmed && { isUnconfirmed: true }),
+      ...(checkWaitMs && { checkWaitMs }),
       ...(listeningPorts && { listeningPorts }),
       ...(quickPorts && !isTerminal(state) && { quickPorts }),
       ...(missedPorts && !isTerminal(state) && { missedPorts }),
@@ -752,6 +756,7 @@ export class TaskManager implements ContainerWatcher {
     if (!task || !entry.assigned || this.#isHeld || typeof container !== 'object') return
     if (
       status.state !== 'running' &&
+      !container.checkWaitMs &&
       !container.failedCheck &&
       !container.outOfMemory &&
       !entry.ports?.waitsOnlyForPorts
@@ -760,7 +765,6 @@ export class TaskManager implements ContainerWatcher {
     const {
       cause: _cause,
       isNotReady: _ready,
-      isUnconfirmed: _unconfirmed,
       listeningPorts: _ports,
       quickPorts: _quick,
       missedPorts: _missed,

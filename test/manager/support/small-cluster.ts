@@ -26,7 +26,7 @@ import { SmallLeader } from './small-leader.ts'
  * The behaviour of containers, by image: `ok`, `ok:start=300` (ms until RUNNING), `crash=500` (fails this long after RUNNING), `exit=500`
  * (completes), `broken` (fails before RUNNING), `missing` (rejected), `missing:locked` (the registry refuses the login), `stop=3000` (ms to
  * stop), `oom=500` (as `crash`, for memory), `sick=900` (its check fails, and it is stopped after this time),
- * `early=9000` (the engine confirms its health this long after RUNNING). Where the API checks the name, `-` stands for `=`.
+ * `early=9000` (its node's check passes at once, and the engine's this much later). Where the API checks the name, `-` stands for `=`.
  */
 function behaviourOf(image: string): Readonly<Record<string, number>> {
   const parts = image.split(':').map((part) => part.split(/[=-]/))
@@ -293,9 +293,7 @@ export class SmallCluster extends SmallLeader {
     const { isUnconfirmed: _unconfirmed, ...kept } = task.status
     const status: TaskStatus = {
       ...kept,
-      ...(step.name === 'run' &&
-        behaviourOf(imageOf(task)).early !== undefined &&
-        !task.skipsEarlyCheck && { isUnconfirmed: true }),
+      ...(step.name === 'pass' && { isUnconfirmed: true, checkWaitMs: behaviourOf(imageOf(task)).early ?? 0 }),
       ...(cause && { cause }),
       ...((state === 'running' || (state === 'starting' && lacksPublicPort(task))) && portsOf(task)),
       state,
@@ -371,12 +369,11 @@ function nextStep(task: Task, fails: boolean, pushed: ReadonlySet<string>): Step
   }
   if (does.late && task.status.state === 'running' && task.status.listeningPorts?.length === 0)
     return { name: 'listen', afterMs: does.late, state: 'running' }
-  if (does.early && task.skipsEarlyCheck && task.status.state === 'starting')
+  if (does.early && task.status.isUnconfirmed)
     return does.crash && does.crash < does.early
       ? { name: 'fail', afterMs: does.crash, state: 'failed', error }
       : { name: 'run', afterMs: does.early, state: 'running' }
-  if (does.early && task.status.isUnconfirmed && !does.crash)
-    return { name: 'confirm', afterMs: does.early, state: 'running' }
+  if (does.early && task.status.state === 'starting') return { name: 'pass', afterMs: 200, state: 'starting' }
   const steps: Partial<Record<TaskState, Step | undefined>> = {
     assigned: { name: 'prepare', afterMs: 5, state: 'preparing' },
     preparing:

@@ -67,6 +67,8 @@ const program = weighted(
   [6, 'late'],
   [3, 'missing'],
   [1, 'migrating'],
+  [3, 'warming'],
+  [2, 'unhealthy'],
 )
 const ACTIONS: readonly (readonly [weight: number, fc.Arbitrary<Action>])[] = [
   [8, fc.record({ kind: oneOf('update'), service, program })],

@@ -1,7 +1,17 @@
 // A small case: some nodes, one or two services, and the steps that happen to them. It is plain JSON, so that a command can repeat it.
 
 /** programs.ts says what each does. */
-export type Program = 'good' | 'slow' | 'peers' | 'migrating' | 'broken' | 'late' | 'missing' | 'job'
+export type Program =
+  | 'good'
+  | 'slow'
+  | 'peers'
+  | 'migrating'
+  | 'broken'
+  | 'late'
+  | 'missing'
+  | 'job'
+  | 'warming'
+  | 'unhealthy'
 
 export type Trait =
   /** Each replica has its own. */
@@ -91,7 +101,12 @@ export function has({ shape }: NamedService, ...anyOf: readonly Trait[]): boolea
 
 /** Whether the program never gets to answer a client. */
 export function isBad(program: Program): boolean {
-  return program === 'broken' || program === 'late' || program === 'missing'
+  return program === 'broken' || program === 'late' || program === 'missing' || program === 'unhealthy'
+}
+
+/** Whether the program runs as after `up`, with Docker's default interval and retries, so that its node checks it long before the engine. */
+export function isCheckedEarly(program: Program): boolean {
+  return program === 'warming' || program === 'unhealthy'
 }
 
 export function nodesOf({ nodes }: Case): readonly string[] {

@@ -5,6 +5,7 @@ import { has, isBad, MAX_ATTEMPTS } from './case.ts'
 import {
   allows,
   answering,
+  awaitsCheck,
   beside,
   type Container,
   dueReplicas,
@@ -152,7 +153,8 @@ const REPORTS = {
       const failures = service.containers.filter(
         (one) => one.image === service.image && one.hasFailed && one.startMs > stepMs,
       )
-      const mayWait = isMigrating(service) || (service.namesWait && failures.length <= MAX_ATTEMPTS)
+      const hasReason = service.namesWait || service.containers.some(awaitsCheck)
+      const mayWait = isMigrating(service) || (hasReason && failures.length <= MAX_ATTEMPTS)
       return isUpdating(service) && !mayWait && `is still updating, with ${list(serving(service))}`
     },
   },
@@ -165,7 +167,10 @@ const AVAILABILITY = {
     marginMs: RECOVERY_MS,
     breach: (service, scene) => {
       const due = ableReplicas(service, scene)
-      return serving(service).length < due && `could have ${due} replicas, but has ${list(serving(service))}`
+      return (
+        serving(service).length + service.containers.filter(awaitsCheck).length < due &&
+        `could have ${due} replicas, but has ${list(serving(service))}`
+      )
     },
   },
 
@@ -196,7 +201,7 @@ const AVAILABILITY = {
     breach: (service) => {
       const refused = service.clients.find(
         ({ machine, targets }) =>
-          machine.isConnected && (targets.length === 0 || targets.some(({ answers }) => !answers)),
+          machine.isConnected && (targets.length === 0 || targets.some((one) => !one.answers && !awaitsCheck(one))),
       )
       return (
         serving(service).length > 0 && refused && `sends clients at ${refused.machine.name} to ${list(refused.targets)}`
@@ -211,9 +216,24 @@ const AVAILABILITY = {
     breach: (service) => {
       const models = serving(service).filter(({ wasCutOff }) => !wasCutOff)
       const isEarly = (one: Container): boolean =>
-        !one.hasAnswered && !one.wasCutOff && models.some(({ startMs }) => startMs + DETECTION_MS < one.startMs)
+        !one.hasAnswered &&
+        !one.wasCutOff &&
+        models.some(({ startMs, answersSinceMs = 0 }) =>
+          awaitsCheck(one) ? answersSinceMs + REPORT_MS < one.startMs : startMs + DETECTION_MS < one.startMs,
+        )
       const early = service.clients.flatMap(({ targets }) => targets).find(isEarly)
       return early && `sends clients to ${nameOf(early)}, which does not listen yet`
+    },
+  },
+
+  /** Clients that would reach no replica do not wait for the engine's health check. */
+  'early-check-brings-traffic': {
+    at: 'all times',
+    marginMs: DETECTION_MS,
+    breach: ({ containers, clients }) => {
+      const passed = containers.find((one) => awaitsCheck(one) && !one.wasCutOff)
+      const isRefused = clients.some(({ machine, targets }) => machine.isConnected && targets.length === 0)
+      return passed && isRefused && `sends no clients to ${nameOf(passed)}`
     },
   },
 
@@ -291,7 +311,8 @@ const AVAILABILITY = {
         scene.machines.every(({ isConnected }) => isConnected) &&
         dueReplicas(service, scene) >= (service.owner ? 1 : service.homes.size)
       const hasRoom = service.shape.order === 'stop-first' || !fillsNode(service)
-      const works = !isInDoubt(service) && ableReplicas(service, scene) === dueReplicas(service, scene)
+      const works =
+        !isInDoubt(service) && !all.some(awaitsCheck) && ableReplicas(service, scene) === dueReplicas(service, scene)
       return !isDone && works && hasNodes && hasRoom && `stands still with ${list(all)}`
     },
   },

@@ -7,6 +7,7 @@ import type { CaseCluster } from './case-cluster.ts'
 import { answering, type Container, dueReplicas, running, type Scene } from './scene.ts'
 import { programOf } from './service-spec.ts'
 
+const EARLY_PASS = { afterMs: 1_000, verdict: 'starting', isUnconfirmed: true } as const
 const SCRIPTS: Readonly<Record<Program, Behaviour>> = {
   good: {},
   slow: { pullMs: 1_500, listensAfterMs: 4_000, stop: { afterMs: 3_000, code: 0 } },
@@ -17,6 +18,10 @@ const SCRIPTS: Readonly<Record<Program, Behaviour>> = {
   broken: { ports: [], exit: { afterMs: 700, code: 1 } },
   /** It dies in its start, but after the monitor period. */
   late: { ports: [], exit: { afterMs: 12_000, code: 1 } },
+  /** Its check passes long before it serves, as RabbitMQ's `ping` does. */
+  warming: { health: [EARLY_PASS, { afterMs: 30_000, verdict: 'healthy' }] },
+  /** It passes its first check, and then answers with errors, but never exits. */
+  unhealthy: { health: [EARLY_PASS, { afterMs: 90_000, verdict: 'unhealthy' }] },
   missing: { imageMissing: true },
   /** Its side effect, such as a mail, comes with its end. */
   job: { ports: [], exit: { afterMs: 12_000, code: 0 }, stop: { afterMs: 0, code: 143 } },

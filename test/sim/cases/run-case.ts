@@ -11,7 +11,7 @@ import type { CheckName } from './checks.ts'
 import { Judge } from './judge.ts'
 import { perform } from './perform.ts'
 import { Programs } from './programs.ts'
-import { isMigrating, type Service } from './scene.ts'
+import { awaitsCheck, isMigrating, type Service } from './scene.ts'
 import { NETWORK, serviceSpec } from './service-spec.ts'
 import { TICK_MS, Watch } from './watch.ts'
 
@@ -109,7 +109,7 @@ class Run {
     let busyMs = clock.nowMs()
     while (!this.#failure && clock.nowMs() - busyMs < QUIET_MS) {
       await clock.advance(TICK_MS)
-      if (this.#open > 0 || !this.#judge.isSatisfied || this.#watch.scene.services.some(isMigrating))
+      if (this.#open > 0 || !this.#judge.isSatisfied || this.#watch.scene.services.some(isStartingSlowly))
         busyMs = clock.nowMs()
     }
   }
@@ -175,6 +175,14 @@ class Run {
   #seconds(): string {
     return (this.#cluster.clock.nowMs() / 1000).toFixed(3)
   }
+}
+
+function isStartingSlowly(service: Service): boolean {
+  const { containers, image } = service
+  return (
+    isMigrating(service) ||
+    (containers.some(awaitsCheck) && !containers.some((one) => one.image === image && one.hasFailed))
+  )
 }
 
 /** Whether only a new version can make the service whole. */

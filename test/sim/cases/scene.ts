@@ -1,6 +1,6 @@
 // All that the checks may know: what the user has asked for, what commands have said, and what programs and clients have seen.
 
-import { type Action, has, type NamedService, type Program } from './case.ts'
+import { type Action, has, isCheckedEarly, type NamedService, type Program } from './case.ts'
 
 export interface Scene {
   nowMs: number
@@ -71,6 +71,7 @@ export interface Container {
   startMs: number
   /** Its program would answer a connection. */
   answers: boolean
+  answersSinceMs?: number
   hasAnswered: boolean
   /** for how long it has acknowledged writes that it keeps in memory */
   writtenForMs: number
@@ -151,6 +152,11 @@ export function isUpdating({ updateState }: Service): boolean {
 
 export function isMigrating(service: Service): boolean {
   return running(service).some(({ program, answers }) => program === 'migrating' && !answers)
+}
+
+/** Whether the engine has yet to say anything about a container that its node checks early. */
+export function awaitsCheck({ program, answers, endedBy }: Container): boolean {
+  return isCheckedEarly(program) && !answers && !endedBy
 }
 
 export function fillsNode(service: Service): boolean {

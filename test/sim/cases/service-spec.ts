@@ -1,7 +1,7 @@
 // What a user writes to get the service of a case.
 
 import type { MountSpec, ServiceSpec } from '../../../src/api/spec.ts'
-import { has, MAX_ATTEMPTS, type NamedService, type Program } from './case.ts'
+import { has, isCheckedEarly, MAX_ATTEMPTS, type NamedService, type Program } from './case.ts'
 
 /** Every node has them at first, and a service with a constraint needs them. */
 export const LABELS = { fit: 'yes' } as const
@@ -61,7 +61,7 @@ export function withProgram(
   version: number,
 ): ServiceSpec {
   const { Healthcheck: _, ...container } = spec.TaskTemplate?.ContainerSpec ?? {}
-  const isChecked = program === 'peers' || shape.traits.includes('health check')
+  const isChecked = program === 'peers' || isCheckedEarly(program) || shape.traits.includes('health check')
   const ContainerSpec = { ...container, Image: `${program}:v${version}`, ...(isChecked && CHECK) }
   return { ...spec, TaskTemplate: { ...spec.TaskTemplate, ContainerSpec } }
 }

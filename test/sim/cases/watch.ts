@@ -3,7 +3,7 @@
 import type { Service as StoredService, Task } from '../../../src/api/objects.ts'
 import type { ProgramEvent } from '../machine/simulated-engine.ts'
 import { namesWait, WaitingCommand } from '../users/waiting-command.ts'
-import { type Case, has, isBad, servicesOf } from './case.ts'
+import { type Case, has, isBad, isCheckedEarly, servicesOf } from './case.ts'
 import type { CaseCluster } from './case-cluster.ts'
 import { type CaseNode, LEADER } from './case-node.ts'
 import { NEWS_MS } from './checks.ts'
@@ -209,8 +209,9 @@ export class Watch {
     else if (kind === 'signal' || kind === 'kill') {
       this.#onMoment({ at: 'stop', one })
       Object.assign(one, { endedBy: 'cluster', answers: false })
-    } else if (kind === (one.program === 'peers' ? 'healthy' : 'listen'))
-      Object.assign(one, { answers: true, hasAnswered: true })
+    } else if (kind === 'unhealthy') Object.assign(one, { endedBy: 'crash', hasFailed: true })
+    else if (kind === (one.program === 'peers' || isCheckedEarly(one.program) ? 'healthy' : 'listen'))
+      Object.assign(one, { answers: true, hasAnswered: true, answersSinceMs: this.scene.nowMs })
   }
 
   #end(one: Container, cause: Container['endedBy']): void {

@@ -1,6 +1,5 @@
 // Describes routes and their certificates for `swarmctl route`, `swarmctl why` and the metrics.
 
-import { serves } from '../../../api/convergence/slot-task.ts'
 import { hasFeature } from '../../../api/feature-levels.ts'
 import { olderOutcome } from '../../../api/http/older-site.ts'
 import { httpSettings } from '../../../api/http/proxy-settings.ts'
@@ -19,6 +18,7 @@ import { shortUrl } from '../../http/sites.ts'
 import { isScoped, redactedAnswer, storedObject, wholeView } from '../../rbac/scoped-view.ts'
 import { redactedAcmeText } from '../../rbac/shown-texts.ts'
 import type { StoreView } from '../../store/types.ts'
+import { getsTraffic } from '../../tasks/serving.ts'
 
 const MAX_LINES = 8
 
@@ -65,7 +65,7 @@ function allRoutes(view: StoreView, nowMs: number, verbosity: Verbosity): readon
         ServiceID: service.id,
         Port: port,
         Options: routeFeatures(route),
-        Tasks: view.tasksOfService(service.id).filter((task) => task.httpRole && serves(task)).length,
+        Tasks: view.tasksOfService(service.id).filter((task) => task.httpRole && getsTraffic(task)).length,
         ...(secure && { Certificate: secure.json }),
         ...(errors && { Errors: errors.json }),
         Problems: [

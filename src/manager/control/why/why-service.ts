@@ -2,6 +2,7 @@
 // events.
 
 import { failureHint, taskWait } from '../../../api/convergence/slot-condition.ts'
+import { hasEarlyTraffic } from '../../../api/early-health.ts'
 import { closedText, isClosed, listenWarning, portsText } from '../../../api/listening.ts'
 import type { Service, Task } from '../../../api/objects.ts'
 import { restartsText } from '../../../api/observe/own-restarts.ts'
@@ -225,9 +226,13 @@ function trafficText(task: Task): string {
   if (isNotReady && !status.restartPhase)
     return `not ready, and gets no traffic: ${causeLine(cause, 'with-output') || 'its health check fails'}`
   const traffic =
-    state === 'starting' ? 'no traffic' : isClosed(task) ? 'traffic only if no other task serves' : 'traffic'
+    state === 'starting' && !hasEarlyTraffic(task)
+      ? 'no traffic'
+      : isClosed(task)
+        ? 'traffic only if no other task serves'
+        : 'traffic'
   if (warning !== '') return `${state}, and gets ${traffic}: ${warning}`
-  if (state === 'starting' && !cause && awaitedPorts.length > 0)
+  if (state === 'starting' && !cause && !status.isUnconfirmed && awaitedPorts.length > 0)
     return `starting, and gets traffic when it is healthy or, without a health check, listens on ${portsText(awaitedPorts)}`
   return ''
 }

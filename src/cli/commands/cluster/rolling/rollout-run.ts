@@ -13,7 +13,7 @@ import { type Clock, formatTime, sleep } from '../../../../lib/time/clock.ts'
 import { limitText } from '../../../../lib/time/no-progress.ts'
 import { CliError } from '../../../line/cli-error.ts'
 import { nodeName } from '../hosts/node-logins.ts'
-import { type ClusterState, nodeOf, servicesOnlyOn } from './cluster-state.ts'
+import { type ClusterState, longestCheckWaitMs, nodeOf, servicesOnlyOn } from './cluster-state.ts'
 import { toleratedOf } from './flaws.ts'
 import { type Attempts, type HostState, nextNodeId, nextStep, type Reach, type Step } from './next-step.ts'
 
@@ -88,6 +88,7 @@ export class RolloutRun {
   /** The reasons for which the present step has waited. Only one that is not among them counts as progress. */
   readonly #reasons = new Set<string>()
   #progressMs: number
+  #checkWaitMs = 0
   #wellSinceMs: number | undefined
   #isEnding = false
 
@@ -107,6 +108,7 @@ export class RolloutRun {
     const cluster = await managers.read()
     if (typeof cluster !== 'string') {
       for (const node of cluster.nodes) this.#names.set(node.ID, nodeName(node))
+      this.#checkWaitMs = longestCheckWaitMs(cluster)
       const stored = rolloutOf(cluster.swarm.Spec)
       if (stored?.runId === runId) this.#adopt(stored)
       else if (this.#isEnding) return true
@@ -242,7 +244,7 @@ export class RolloutRun {
       this.#say(nodeId, `waiting: ${reason}`)
     }
     const limitMs = timeoutMs ?? (kind === 'reboot' && on === 'node' ? REBOOT_MS : WAIT_MS)
-    if (clock.nowMs() - this.#progressMs < limitMs) return sleep(clock, POLL_MS)
+    if (clock.nowMs() - this.#progressMs < limitMs + this.#checkWaitMs) return sleep(clock, POLL_MS)
     const why = `nothing has changed for ${limitText(limitMs)}:\n${reasons.map((reason) => `  ${reason}`).join('\n')}`
     if (on === 'node' && nodeId !== undefined && hosts.undo)
       throw await this.#giveUp(nodeId, `${why}\n${await hosts.undo(nodeId)}`)
