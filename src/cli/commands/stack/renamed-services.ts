@@ -2,14 +2,13 @@
 
 import { commonBindSources } from '../../../api/bind-sources.ts'
 import { writtenVolumes } from '../../../api/data-mounts.ts'
+import { databaseServer } from '../../../api/database-server.ts'
 import { isStandInName } from '../../../api/hooks/step-job.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
-import { specsEqual } from '../../../api/spec-equality.ts'
 import { repositoryOfImage } from '../../../api/validation/image-reference.ts'
 import { PROGRAM } from '../../line/program.ts'
 
-/** Where the usual images keep the files of a database that no two servers may share. */
-const DATABASE_FOLDER = /^\/(?:(?:var\/lib|bitnami)\/(?:postgresql|mysql|mariadb|mongodb)|data\/db)(?:\/|$)/
+const BASE_IMAGES = ['postgres', 'mysql', 'mongo']
 
 export interface SecondWriter {
   readonly text: string
@@ -36,7 +35,7 @@ export function secondWriters(
       if (shared === undefined) return []
       return {
         text: `${old.Name} is no longer in the file but stays, so it shares the ${shared} with ${next.Name}. Two writers damage most databases. Keep the old name, or remove that service first, which keeps its data: ${PROGRAM} service rm ${old.Name}`,
-        isDatabase: databasesOf(old).some((one) => databasesOf(next).some((other) => specsEqual(one, other))),
+        isDatabase: isSameDatabase(old, next),
       }
     }),
   )
@@ -47,16 +46,12 @@ function writtenData(spec: ServiceSpec): readonly string[] {
   return [...writtenVolumes(spec).map((name) => `volume ${name}`), ...folders]
 }
 
-/** The command counts too, because a backup program may have the server's image and folder. */
-function databasesOf({ TaskTemplate }: ServiceSpec): readonly object[] {
-  const { Image = '', Command, Args, Mounts = [] } = TaskTemplate?.ContainerSpec ?? {}
-  return Mounts.filter(({ Source, Target = '', ReadOnly }) => Source && !ReadOnly && DATABASE_FOLDER.test(Target)).map(
-    ({ Source, VolumeOptions }) => ({
-      Source,
-      Subpath: VolumeOptions?.Subpath,
-      Image: repositoryOfImage(Image),
-      Command,
-      Args,
-    }),
-  )
+/** An unknown image that both services have may be built from a database's, so it is judged as one of those. */
+function isSameDatabase(...specs: readonly [ServiceSpec, ServiceSpec]): boolean {
+  const containers = specs.map(({ TaskTemplate }) => TaskTemplate?.ContainerSpec ?? {})
+  const hasOneImage = new Set(containers.map(({ Image = '' }) => repositoryOfImage(Image))).size === 1
+  return [{}, ...(hasOneImage ? BASE_IMAGES.map((Image) => ({ Image })) : [])].some((guess) => {
+    const [old, next] = containers.map((container) => databaseServer({ ...container, ...guess }))
+    return old && next && old.mount.Source === next.mount.Source && old.path === next.path
+  })
 }

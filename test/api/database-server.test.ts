@@ -1,0 +1,72 @@
+// Which containers are database servers, and where their data is.
+
+import t from 'tap'
+import { databaseServer } from '../../src/api/database-server.ts'
+import type { ContainerSpec, MountSpec } from '../../src/api/spec.ts'
+
+const PG = '/var/lib/postgresql/data'
+const at = (Target: string, more: MountSpec = {}): MountSpec => ({ Type: 'volume', Source: 'data', Target, ...more })
+const sh = (script: string): ContainerSpec => ({ Args: ['sh', '-ec', script] })
+
+function dataOf(container: ContainerSpec): string | undefined {
+  const server = databaseServer({ Image: 'postgres:17', Mounts: [at(PG)], ...container })
+  return server && `${server.mount.Source}:${server.path}`
+}
+
+t.test('the command, or the default of a known image, makes a server', async (t) => {
+  const servers: readonly ContainerSpec[] = [
+    {},
+    { Image: 'mirror.test:5000/library/postgres:17@sha256:0a' },
+    { Image: 'pgvector/pgvector:pg17', Args: ['-c', 'fsync=on'] },
+    { Image: 'own', Args: ['postgres'] },
+    { Image: 'own', Command: ['docker-entrypoint.sh'], Args: ['postgres'] },
+    { Image: 'own', Command: ['docker-entrypoint.sh'], Args: ['-c', 'fsync=on'], Env: ['PG_MAJOR=17'] },
+    { Command: ['tini', '--', 'gosu', 'postgres', '/usr/lib/postgresql/17/bin/postgres'] },
+    { Command: ['bash', '/entrypoint.sh', 'postgres', '-c', 'fsync=on'] },
+    { Command: ['su', 'postgres', '-c', 'postgres'] },
+    sh("postgres --version # it's 17\nchown postgres /key && exec docker-entrypoint.sh \\\n postgres"),
+    { Image: 'mariadb', Mounts: [at('/var/lib/mysql/')] },
+    { Image: 'own', Args: ['mysqld'], Mounts: [at('/var/lib/mysql')] },
+    { Image: 'mongo:8', Args: ['--replSet', 'rs'], Mounts: [at('/data/db')] },
+  ]
+  for (const one of servers) t.equal(dataOf(one), 'data:', JSON.stringify(one))
+})
+
+t.test("other programs are no servers, even with a server's image and folder", async (t) => {
+  const others: readonly ContainerSpec[] = [
+    { Image: 'prodrigestivill/postgres-backup-local' },
+    { Image: 'own', Args: ['--daily'], Env: [`PGDATA=${PG}`] },
+    { Args: ['sleep', 'infinity'] },
+    { Args: ['pg_dump', '-U', 'postgres', 'postgres'] },
+    { Args: ['postgres', '--version'] },
+    { Args: ['--help'] },
+    { Command: ['/backup.sh'], Args: ['postgres'] },
+    { Command: ['/backup-entrypoint.sh'] },
+    { Command: ['/entrypoint.sh', '--user', 'postgres'] },
+    { Command: ['gosu', 'postgres', 'psql'] },
+    { Command: ['su', 'postgres'] },
+    { Command: ['su', 'postgres', '-c', 'pg_dumpall'] },
+    sh('echo "waiting; postgres is down"; pg_dump \\\n postgres # ; postgres'),
+    sh('cat >/databases <<EOF\npostgres\nEOF\nbackup'),
+    sh('export PGDATA=/tmp/trial; postgres'),
+    sh(`postgres -D ${PG}/$HOSTNAME`),
+  ]
+  for (const one of others) t.equal(dataOf(one), undefined, JSON.stringify(one))
+})
+
+t.test('the directory follows from the mount, its subpath, PGDATA and the options', async (t) => {
+  const cases: readonly (readonly [ContainerSpec, string | undefined])[] = [
+    [{ Mounts: [at(PG, { Type: 'bind', Source: '/srv/pg' })] }, '/srv/pg:'],
+    [{ Env: [`PGDATA=${PG}/b/`], Mounts: [at(PG, { VolumeOptions: { Subpath: 'a' } })] }, 'data:a/b'],
+    [{ Mounts: [at('/var/lib/postgresql', { Source: 'home' }), at(PG)] }, 'data:'],
+    [{ Env: ['PGDATA=/v/a'], Args: ['-D', '/v/b'], Mounts: [at('/v')] }, 'data:b'],
+    [{ Env: ['PGDATA=/v/a'], ...sh('postgres -D "$PGDATA"'), Mounts: [at('/v')] }, 'data:a'],
+    [{ Image: 'mysql', Args: ['--datadir=/v/a'], Mounts: [at('/v')] }, 'data:a'],
+    [{ Image: 'bitnami/postgresql', Mounts: [at('/bitnami/postgresql')] }, 'data:data'],
+    [{ Env: ['PGDATA=/elsewhere'] }, undefined],
+    [{ Mounts: [at('/var/run/postgresql')] }, undefined],
+    [{ Mounts: [at(PG, { ReadOnly: true })] }, undefined],
+    [{ Mounts: [at('/var/lib'), { Type: 'tmpfs', Target: PG }] }, undefined],
+  ]
+  for (const [one, data] of cases) t.equal(dataOf(one), data, JSON.stringify(one))
+})
