@@ -216,8 +216,8 @@ export interface ProxyAccess {
   load(config: string, signal: AbortSignal): Promise<void>
   /** The `@id` of the configuration that Caddy has. */
   loadedId(signal: AbortSignal): Promise<string>
-  /** The status of the answer to a request for the trial route (proxy/probe.ts). */
-  probe(signal: AbortSignal): Promise<number>
+  /** The status of the answer to a trial request (proxy/probe.ts). */
+  probe(request: { readonly host: string; readonly path: string }, signal: AbortSignal): Promise<number>
   /** The version of Go that Caddy was built with; empty if Caddy does not tell. */
   goVersion(signal: AbortSignal): Promise<string>
 }

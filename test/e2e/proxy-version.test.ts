@@ -6,6 +6,7 @@ import t from 'tap'
 import { findServer } from '../../lab/image-sources.ts'
 import { TABLE_FOLDER } from '../../src/worker/proxy/caddy-lookup.ts'
 import { labelSites } from '../support/label-sites.ts'
+import { withLiteralFallback } from '../support/literal-fallback.ts'
 import { enterOwnNetwork } from '../support/own-network.ts'
 import { ask, isOldCaddy, realProxy } from '../support/real-proxy.ts'
 import { soakTest, variants } from '../support/soak.ts'
@@ -73,7 +74,22 @@ t.test('scripts can read the sticky cookie, and the cookies of a task keep their
   t.same(await cookies('https://b.test'), ['; Path=/; Secure; SameSite=None', own])
 })
 
-soakTest('a proxy that accepts its routes but does not find them fails its start', current, async (t) => {
-  const edit = (config: string) => config.replaceAll(TABLE_FOLDER, '/nowhere')
-  await t.rejects(realProxy(t, caddy, { edit }), { code: 'TASK_FAILED', message: /does not serve them.*status 404/ })
+t.test('all routes answer if the file matcher matches without a file, as since Caddy 2.11.8', current, async (t) => {
+  const { tasks, serve } = await realProxy(t, caddy, { edit: withLiteralFallback })
+  await tasks.start('web', (_request, response) => response.end())
+  const long = `long.test/${'x'.repeat(150)}`
+  await serve({ web: { [HTTP]: `plain.test,*.wild.test,${long}` } })
+  for (const target of ['plain.test', 'a.wild.test', long]) t.has(await ask(`https://${target}`), { status: 200 })
+  t.has(await ask('http://unknown.test'), { status: 404 })
 })
+
+for (const [lookup, message] of [
+  [TABLE_FOLDER, /does not serve them.*a plain host got status 404/],
+  ['+{http.regexp.host.2}', /a wildcard host got status 404/],
+  ['{http.request.host.labels.0}', /capitals and a final dot got status 404/],
+  ['links/2', /a route with a path got status 503/],
+] as const)
+  soakTest(`a proxy that accepts its routes but finds none with ${lookup} fails its start`, current, async (t) => {
+    const edit = (config: string) => config.replaceAll(lookup, 'nowhere')
+    await t.rejects(realProxy(t, caddy, { edit }), { code: 'TASK_FAILED', message })
+  })

@@ -101,7 +101,7 @@ export async function realProxy(
       access: () => ({
         folder: new TableFolder(files, TASK, clock),
         loadedId: (signal) => loadedId(files, TASK, signal),
-        probe: (signal) => probe(files, TASK, signal),
+        probe: (request, signal) => probe(files, TASK, request, signal),
         goVersion: (signal) => goVersion(files, TASK, signal),
         load: async (config, signal) => {
           await loadConfig(files, TASK, edit(config), signal)

@@ -10,9 +10,10 @@ import { parseLogLine } from '../../src/worker/proxy/caddy-access-log.ts'
 import { caddyConfig } from '../../src/worker/proxy/caddy-config.ts'
 import { shareLimit } from '../../src/worker/proxy/caddy-handlers.ts'
 import { aboveRegex } from '../../src/worker/proxy/caddy-steps.ts'
-import { PROBE_STATUS } from '../../src/worker/proxy/probe.ts'
+import { type Probe, probesFor, withProbeSites } from '../../src/worker/proxy/probe.ts'
 import { ProxyKeeper } from '../../src/worker/proxy/proxy-keeper.ts'
 import { underConditions } from '../../src/worker/proxy/site-rules.ts'
+import { LINK_LEVELS, tableFiles } from '../../src/worker/proxy/table-files.ts'
 import { type StreamSourceOptions, streamSource } from '../../src/worker/streams/stream-server.ts'
 import { VirtualClock } from '../sim/world/virtual-clock.ts'
 
@@ -26,7 +27,7 @@ const message = (host: string, over: Partial<SitesMessage> = {}): SitesMessage =
   thumbprint: '',
   ...over,
 })
-const SERVING = { loadedId: async () => '', probe: async () => PROBE_STATUS, goVersion: async () => '' }
+const SERVING = { loadedId: async () => '', probe: async ({ status }: Probe) => status, goVersion: async () => '' }
 const upTo = (count: number): readonly number[] => [...Array(count).keys()]
 
 t.test('Caddy contacts no ACME or OCSP server, and stores no keys', async (t) => {
@@ -107,6 +108,31 @@ t.test('a proxy gets only whole sets, is ready only with one, and a refusal is r
   t.equal(keeper.report?.Problem, 'could not load the routes: unknown module')
   stop.abort()
   await ended
+})
+
+t.test('a proxy fails its start if any one trial request gets a wrong answer', async (t) => {
+  for (const broken of probesFor([])) {
+    const clock = new VirtualClock()
+    const folder = { secret: undefined, note: undefined, write: async () => {} }
+    const probe = async (asked: Probe) => (asked === broken ? 503 : asked.status)
+    const access = () => ({ ...SERVING, folder, load: async () => {}, probe })
+    const keeper = new ProxyKeeper({ running: () => ['proxy'], access, onReport: () => {}, clock, log: silentLog })
+    const stop = new AbortController()
+    const ended = keeper.run(stop.signal)
+    keeper.accept(message('a.test'))
+    const failure = { code: 'TASK_FAILED', message: new RegExp(`${broken.subject} got status 503`) }
+    await t.rejects(clock.wait(keeper.configured('proxy', stop.signal), 10_000), failure)
+    stop.abort()
+    await ended
+  }
+})
+
+t.test("the trial routes have entries of each size, and no user's route answers a trial request", async (t) => {
+  const own = withProbeSites([])
+  const files = own.flatMap((one) => [...tableFiles(one, 'current').files.keys()])
+  for (const levels of LINK_LEVELS) t.ok(files.some((file) => file.startsWith(`links/${levels}/`)))
+  t.same(withProbeSites([site('*.probe.swarmctl.invalid'), site('none.probe.swarmctl.invalid')]), own)
+  t.notOk(probesFor([site('')]).some(({ status }) => status === 404))
 })
 
 t.test('the access log of a Caddy that cannot write one says why it is missing', async (t) => {

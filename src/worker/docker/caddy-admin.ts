@@ -10,7 +10,7 @@ import { CodedError } from '../../lib/errors.ts'
 import { responseTo } from '../../lib/net/http-exchange.ts'
 import { LOG_FOLDER } from '../proxy/caddy-access-log.ts'
 import { ADMIN_SOCKET, START_CONFIG } from '../proxy/caddy-config.ts'
-import { PROBE_HOST, PROBE_SOCKET } from '../proxy/probe.ts'
+import { PROBE_SOCKET, type Probe } from '../proxy/probe.ts'
 import type { FileMount } from './container-body.ts'
 import type { EngineSecurity } from './describe-engine.ts'
 import type { TaskFiles } from './task-files.ts'
@@ -71,10 +71,15 @@ export async function goVersion(files: TaskFiles, taskId: string, signal: AbortS
   return /^go_info\{version="go(\d{1,3}(?:\.\d{1,3}){1,2})/m.exec(metrics)?.[1] ?? ''
 }
 
-/** The status of the answer to a request for the trial route. */
-export async function probe(files: TaskFiles, taskId: string, signal: AbortSignal): Promise<number> {
+/** The status of the answer to a trial request. */
+export async function probe(
+  files: TaskFiles,
+  taskId: string,
+  { host, path }: Pick<Probe, 'host' | 'path'>,
+  signal: AbortSignal,
+): Promise<number> {
   const socket = join(proxyFolderOf(files, taskId), PROBE_SOCKET)
-  return (await exchange(socket, PROBE_HOST, { method: 'GET', path: '/' }, signal)).status
+  return (await exchange(socket, host, { method: 'GET', path }, signal)).status
 }
 
 interface Question {

@@ -704,7 +704,7 @@ export class DockerExecutor implements Executor {
     return {
       folder: new TableFolder(this.#files, taskId, this.#options.clock),
       load: (config, signal) => this.#reloadProxy(taskId, config, signal),
-      probe: (signal) => probe(this.#files, taskId, signal),
+      probe: (request, signal) => probe(this.#files, taskId, request, signal),
       goVersion: (signal) => goVersion(this.#files, taskId, signal),
       loadedId: async (signal) => {
         // Opened here because each swarmd process calls `loadedId` first, even if the proxy is already running.

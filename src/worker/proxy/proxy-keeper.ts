@@ -10,7 +10,7 @@ import { errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import { type Clock, sleep } from '../../lib/time/clock.ts'
 import { type ProxyAccess, stepAborted, taskFailed } from '../executor.ts'
-import { PROBE_STATUS } from './probe.ts'
+import { probesFor } from './probe.ts'
 import { type Frame, ProxyLoader } from './proxy-loader.ts'
 
 export interface ProxyKeeperOptions {
@@ -125,15 +125,13 @@ export class ProxyKeeper {
   async #probe(taskId: string, { access }: ProxyState, signal: AbortSignal): Promise<void> {
     if (!access) return
     const { clock, running } = this.#options
-    let outcome = ''
+    let failure: string | undefined
     const isOver = await poll(clock, { ...PROBING, signal }, async () => {
-      const status = await access.probe(signal).catch(errorMessage)
-      outcome = typeof status === 'number' ? `status ${status}` : status
-      return status === PROBE_STATUS || !running().includes(taskId)
+      failure = await failedProbe(access, this.#whole, signal)
+      return failure === undefined || !running().includes(taskId)
     })
     if (signal.aborted) throw stepAborted()
-    if (!isOver)
-      throw taskFailed(`the proxy has accepted the routes, but does not serve them: a trial request got ${outcome}`)
+    if (!isOver) throw taskFailed(`the proxy has accepted the routes, but does not serve them: ${failure}`)
   }
 
   async #configure(taskId: string, signal: AbortSignal): Promise<void> {
@@ -180,4 +178,18 @@ export class ProxyKeeper {
     this.#report = report
     this.#options.onReport()
   }
+}
+
+/** Describes the first trial request that gets a wrong answer; undefined if there is none. */
+async function failedProbe(
+  access: ProxyAccess,
+  sites: readonly Site[],
+  signal: AbortSignal,
+): Promise<string | undefined> {
+  for (const probe of probesFor(sites)) {
+    const answer = await access.probe(probe, signal).catch(errorMessage)
+    if (answer !== probe.status)
+      return `a trial request for ${probe.subject} got ${typeof answer === 'number' ? `status ${answer}` : answer}`
+  }
+  return undefined
 }

@@ -9,7 +9,7 @@ import { caddyConfig } from './caddy-config.ts'
 import type { Dialect } from './caddy-routes.ts'
 import { type Chain, hashOf } from './chains.ts'
 import { COMMON_SITE } from './common-site.ts'
-import { PROBE_HOST, PROBE_SITE } from './probe.ts'
+import { withProbeSites } from './probe.ts'
 import { otherNames, type TableFiles, tableFiles } from './table-files.ts'
 
 /** The parts of a proxy's configuration that belong to no site: the thumbprint of the ACME account's key, and the proxy's settings. */
@@ -64,12 +64,7 @@ export class ProxyLoader {
   /** Makes the proxy serve these sites. If Caddy refuses the configuration, nothing changes. Calls must not overlap. */
   async apply(sites: readonly Site[], frame: Frame, signal: AbortSignal): Promise<void> {
     this.#loaded ??= await this.#recall(signal)
-    await this.#applyAs(
-      this.#loaded.form,
-      [...sites.filter(({ host }) => host !== PROBE_HOST), PROBE_SITE],
-      frame,
-      signal,
-    )
+    await this.#applyAs(this.#loaded.form, withProbeSites(sites), frame, signal)
   }
 
   async #applyAs(form: Form, sites: readonly Site[], frame: Frame, signal: AbortSignal): Promise<void> {

@@ -39,7 +39,8 @@ export const LINK_LEVELS: readonly number[] = [1, 2, 8]
 
 type Entry = Readonly<Partial<Record<(typeof ENTRY_FIELDS)[number] | 'values', string>>>
 
-const NAME_LENGTH = 254
+/** How much of an entry one file or folder name holds. */
+export const NAME_LENGTH = 254
 /**
  * A list of more rules than this is split by an extra entry that only tests a path prefix. From this length on, the extra entry saves more
  * lookups than it costs.
