@@ -119,6 +119,7 @@ const OPEN: Readonly<Record<string, Open>> = {
     namesStack: true,
   },
   'DELETE /networks/{id}': { to: DEPLOYERS, id: 'STACK_spare' },
+  'DELETE /swarmd/network-leftovers': { to: DEPLOYERS, query: '?ids=idshopnetwork,idblognetwork' },
   'GET /volumes': { to: EVERYBODY, lists: 'STACK_data' },
   'GET /volumes/{id}': { to: EVERYBODY, id: 'STACK_data' },
   'GET /swarmd/volumes': { to: EVERYBODY, query: '?refresh=1', lists: 'idSTACKvolume' },

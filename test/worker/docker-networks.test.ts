@@ -463,15 +463,34 @@ t.test('a network without IPv4 is created if the engine supports it, and refused
   t.same([...old.networks.keys()], ['both'])
 })
 
-t.test("only a task that may be of a project leaves the name of a stack's network to Compose", async (t) => {
-  const ofStack = network('front', [['10.0.1.0/24', '10.0.1.1']], { Labels: { 'com.docker.stack.namespace': 'shop' } })
-  const { task, ...rest } = resolvedOf(['front', 'inner'])
-  const networks = new Map([...NETWORKS, ['front', ofStack]])
-  const left = (facts: Partial<typeof task>) =>
-    containerNetworks({ ...rest, networks, task: { ...task, ...facts } }, FACTS)?.networks.flatMap(
-      ({ id, leavesName }) => (leavesName ? id : []),
-    )
-  t.strictSame(left({}), [])
-  t.strictSame(left({ serviceLabels: { 'io.swarmctl.first-start': '10m' } }), ['front'])
-  t.strictSame(left({ jobIteration: 0 }), [], 'the job of an ordinary stack')
+/** The networks of a task that `up` has deployed. `app-db.ID` would sort before `app.ID`. */
+function ofProject() {
+  const Labels = { 'com.docker.stack.namespace': 'shop' }
+  const networks = new Map([
+    ['front', network('front', [['10.0.1.0/24', '10.0.1.1']], { Name: 'app', Labels })],
+    ['inner', network('inner', [['10.0.3.0/24', '10.0.3.1']], { Name: 'app-db', Labels })],
+  ])
+  const { task, ...rest } = resolvedOf(['inner', 'front'])
+  const serviceLabels = { 'io.swarmctl.first-start': '10m' }
+  return containerNetworks({ ...rest, networks, task: { ...task, serviceLabels } }, FACTS)!
+}
+
+t.test("a project's networks have their own names, and the first gives the host name its address", async (t) => {
+  const { parts } = await networksOn(t, '1.44')
+  const { networks, addresses } = ofProject()
+  t.strictSame([...(await parts.hold('task', networks)).values()], ['app-db', 'app', 'swarmctl_egress'])
+  t.equal(addresses[0], '10.0.1.9')
+})
+
+t.test('a network that is named NAME.ID serves new tasks too, and gets its name after the last', async (t) => {
+  const { networks, parts, sweepLater } = await networksOn(t, '1.44')
+  const nameFor = async (task: string) => (await parts.hold(task, ofProject().networks)).get('app')
+  networks.set('app', { Name: 'app', Driver: 'bridge', IPAM: {}, Labels: {} })
+  t.equal(await nameFor('first'), 'app.front')
+  networks.delete('app')
+  parts.forget()
+  t.equal(await nameFor('second'), 'app.front')
+  for (const task of ['first', 'second']) parts.release(task)
+  await sweepLater()
+  t.equal(await nameFor('third'), 'app')
 })

@@ -5,6 +5,7 @@ import { repositoryRoutes } from './cluster/backups/repository-routes.ts'
 import { volumeRestoreRoutes } from './cluster/backups/restore-routes.ts'
 import { builtImageRoutes } from './cluster/images/built-image-routes.ts'
 import { imagePushRoutes } from './cluster/images/image-push.ts'
+import { leftoverRoutes } from './cluster/networks/leftover-routes.ts'
 import { networkCheckRoutes } from './cluster/networks/network-check-routes.ts'
 import { networkRoutes } from './cluster/networks/network-routes.ts'
 import { auditRoutes } from './cluster/rbac/audit-routes.ts'
@@ -51,6 +52,7 @@ export function apiRoutes(
     ...secretRoutes(server),
     ...configRoutes(server),
     ...networkRoutes(server),
+    ...leftoverRoutes(server),
     ...networkCheckRoutes(server),
     ...imagePushRoutes(server),
     ...builtImageRoutes(server),

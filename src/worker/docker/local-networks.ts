@@ -240,7 +240,7 @@ export class LocalNetworks {
     // The name may still be taken by the engine network of a removed cluster network, if a task still used it or this node was down. Remove
     // that old network, unless containers on it are still stopping; the new network then gets another name.
     if (holder) await this.#removeUnused(holder.Id)
-    if (!network.leavesName && (await this.#create(network, name))) return name
+    if (await this.#create(network, name)) return name
     const beside = fallbackPartName(name, id)
     if (await this.#create(network, beside)) return beside
     throw taskFailed(`network with name ${beside} already exists`)

@@ -1,5 +1,5 @@
 // Names of the engine networks that belong to cluster networks. The engine network has the cluster network's name, unless another network
-// of the engine has that name, or Docker Compose may want it.
+// of the engine had that name first. 0.6.0 gave the fallback name to all networks of projects, and an engine cannot rename a network.
 
 /** The name for the engine network if the cluster network's own name is not free on this engine. */
 export function fallbackPartName(name: string, networkId: string): string {

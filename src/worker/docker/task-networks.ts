@@ -2,9 +2,7 @@
 // container's hosts file.
 
 import type { Attachment, Network, Task } from '../../api/objects.ts'
-import { SERVICE } from '../../api/settings/services.ts'
 import type { PortConfig } from '../../api/spec.ts'
-import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { blockBits } from '../../lib/ip/address-block.ts'
 import { type Cidr, formatAddress, formatCidr, parseAddress, parseCidr, widthOf } from '../../lib/ip/cidr.ts'
@@ -29,7 +27,6 @@ import {
 } from '../../overlay/records/driver-options.ts'
 import { type ResolvedTask, taskFailed } from '../executor.ts'
 import { type NodeLocalSettings, nodeLocalPart } from './node-local-part.ts'
-import { fallbackPartName } from './part-names.ts'
 
 /** The wanted state of an engine network. */
 export interface LocalNetwork {
@@ -42,8 +39,6 @@ export interface LocalNetwork {
   readonly options: Readonly<Record<string, string>>
   /** the settings of a node-local network, which replace `driver` and `options` */
   readonly nodeLocal?: NodeLocalSettings
-  /** Whether the engine network is named `NAME.ID` even if `name` is free. */
-  readonly leavesName?: boolean
 }
 
 /** The engine's EndpointSettings for one network. */
@@ -98,8 +93,6 @@ export interface NetworkNeeds {
   readonly isOnOpenOverlay?: boolean
   /** True for a task's container. It never changes its networks, so the data plane can be told about all of them in advance. */
   readonly isTask?: boolean
-  /** If the user returns to Compose, it needs the names of the project's networks while ours are still waiting to be removed. */
-  readonly mayBeOfProject?: boolean
   readonly publishesOnHost: boolean
   /** Host-mode ports. The data plane publishes them if the container is on the ingress network; otherwise a bridge of the engine does. */
   readonly ports?: readonly HostModePort[]
@@ -126,7 +119,6 @@ export function containerNetworks(
       networks,
       others: predefinedNetworks(resolved),
       isTask: true,
-      mayBeOfProject: mayBeOfProject(task),
       publishesOnHost: hostPorts(task).length > 0,
       ports,
       nameServers: task.spec.ContainerSpec?.DNSConfig?.Nameservers ?? [],
@@ -136,11 +128,6 @@ export function containerNetworks(
     },
     facts,
   )
-}
-
-/** `up` gives this label to all services except jobs, which look like those of any stack. */
-function mayBeOfProject(task: Task): boolean {
-  return (task.standsFor ?? task).serviceLabels?.[SERVICE.firstStart.label] !== undefined
 }
 
 /** Drops the driver options that swarmd uses itself, such as those that publish ports, so that a spec cannot set them. */
@@ -193,9 +180,7 @@ function overlaysFor(needs: NetworkNeeds, nodeLocal: readonly string[], facts: D
         retryable: true,
       })
     }
-    const place = placeOf(network, attachment, facts)
-    const leavesName = needs.mayBeOfProject && network.spec.Labels?.[STACK_LABEL] !== undefined
-    return leavesName ? { ...place, local: { ...place.local, leavesName } } : place
+    return placeOf(network, attachment, facts)
   })
   const onIngress = places.some(({ network }) => network.spec.Ingress)
   const isInternal = !needs.isOnOpenOverlay && places.every(({ network }) => network.spec.Internal)
@@ -208,7 +193,7 @@ function overlaysFor(needs: NetworkNeeds, nodeLocal: readonly string[], facts: D
   const hasOwnLink = overlays.length > 0 || nodeLocal.length > 0
   // Older engines number the container's interfaces by network name. Sort the addresses by network name too, so that the host name resolves
   // to `eth0`'s address.
-  const shown = hasOwnLink ? overlays.toSorted((a, b) => compareText(wantedName(a.local), wantedName(b.local))) : places
+  const shown = hasOwnLink ? overlays.toSorted((a, b) => compareText(a.local.name, b.local.name)) : places
   const isBesideOthers = needs.isTask && (hasOther || nodeLocal.length > 0)
   const common = {
     ...(needs.nameServers.length > 0 && { [ENDPOINT_DNS_KEY]: upstreamsOption(needs.nameServers) }),
@@ -236,10 +221,6 @@ function overlaysFor(needs: NetworkNeeds, nodeLocal: readonly string[], facts: D
     ...(shown.length === 0 && nodeLocal.length > 0 && { lateNetworks: nodeLocal.toSorted(compareText) }),
     ports,
   }
-}
-
-function wantedName({ id, name, leavesName }: LocalNetwork): string {
-  return leavesName ? fallbackPartName(name, id) : name
 }
 
 /**

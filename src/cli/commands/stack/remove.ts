@@ -7,7 +7,7 @@ import { compareText } from '../../../lib/text/compare-text.ts'
 import { sleep } from '../../../lib/time/clock.ts'
 import type { Context } from '../../command.ts'
 import { type ApiClient, DaemonError, restrictedRole } from '../../docker/client.ts'
-import { CliError } from '../../line/cli-error.ts'
+import { CliError, ignoreCliError } from '../../line/cli-error.ts'
 import type { Flags } from '../../line/flags.ts'
 import { ProgressDisplay } from '../../output/progress-display.ts'
 import { waitForStop } from '../wait-for-stop.ts'
@@ -73,7 +73,19 @@ async function removeStack(context: Context, client: ApiClient, stack: string, w
   const display = new ProgressDisplay(context.stdout)
   const end = await waitForStop(context, { of: 'stack', services, filters: plannedFilters(stack) }, display)
   if (end.kind === 'stuck') context.stderr.write(`${end.message}\n`)
-  return (await removeNetworks(context, client, held, true)).length === 0 && isComplete && end.kind !== 'stuck'
+  const left = await removeNetworks(context, client, held, true)
+  if (end.kind !== 'interrupted') await freeNames(client, networks)
+  return left.length === 0 && isComplete && end.kind !== 'stuck'
+}
+
+/**
+ * Has the nodes free the names of the removed networks, so that Docker Compose can start next. A failure, as with an older manager, is
+ * ignored: the nodes then free the names a little later.
+ */
+async function freeNames(client: ApiClient, networks: readonly Removal[]): Promise<void> {
+  if (networks.length === 0) return
+  const query = { ids: networks.map(({ id }) => id).join(',') }
+  await client.text('DELETE', '/swarmd/network-leftovers', { query }).catch(ignoreCliError)
 }
 
 /**

@@ -48,17 +48,22 @@ export class ClusterEngines {
   }
 
   /**
-   * Sends a GET request to all these nodes.
+   * Sends a request without a body to all these nodes.
    * @param path includes the API version; a node that lacks this version is asked in its newest version
    */
-  async ask(nodes: readonly Node[], path: string, withinMs = ANSWER_MS): Promise<readonly NodeAnswer[]> {
+  async ask(
+    nodes: readonly Node[],
+    path: string,
+    withinMs = ANSWER_MS,
+    method: 'GET' | 'DELETE' = 'GET',
+  ): Promise<readonly NodeAnswer[]> {
     return await Promise.all(
       nodes.map(async (node) => {
         const engine = this.of(node)
         const over = new AbortController()
         try {
           const late = sleep(this.#clock, withinMs, over.signal).then(() => ({ status: 0, body: '' }))
-          const asked = engine.versionedUrl(path).then((url) => engine.get(url, 'GET', over.signal))
+          const asked = engine.versionedUrl(path).then((url) => engine.get(url, method, over.signal))
           const { status, body } = await Promise.race([asked, late])
           return { node, engine, status, body }
         } catch {

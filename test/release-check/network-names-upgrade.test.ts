@@ -1,0 +1,53 @@
+// 0.6.0 has named a project's networks `NAME.ID` on the engine. Its tasks run on, and the names return with `down` and `up`.
+
+import { join } from 'node:path'
+import t from 'tap'
+import { type LabHost, swarmctlLauncher } from '../../lab/lab-host.ts'
+import { readState } from '../../lab/state.ts'
+import { Cluster } from '../e2e/support/cluster.ts'
+import { ComposeInstallation } from '../e2e/support/compose-installation.ts'
+import { ASK_WEB, NAMES, twoNetworks, UP } from '../e2e/support/two-networks.ts'
+import { ownLab } from '../soak/own-lab.ts'
+import { releasedBuild } from '../support/released-build.ts'
+
+const lab = await ownLab(t, { workers: 2 })
+const [n1, n2] = lab.hosts as [LabHost, LabHost]
+const current = readState(lab.dir)?.hosts[0]?.swarmd ?? {}
+const released = await releasedBuild(t, 'f0481de')
+for (const host of lab.hosts) await host.restartSwarmd({ ...current, program: join(released, 'swarmd.mjs') })
+const cluster = await Cluster.form(lab)
+const user = new ComposeInstallation(t, 'shop', n2, n1)
+
+const CONTAINERS = "docker inspect -f '{{.Id}} {{.State.StartedAt}}' $(docker ps -q) | sort"
+
+t.test('tasks run on in the networks of 0.6.0, and new ones join them', { timeout: 900_000 }, async (t) => {
+  user.write(twoNetworks('n2'))
+  // On a busy machine, a restart of swarmd can take so long that its node counts as down.
+  await user.type(`swarmctl swarm update --dispatcher-heartbeat 2m; ${UP}`)
+  t.match(await user.attempt('swarmctl down'), { code: 0, stderr: /^$/ }, '`down` works with an old manager')
+  await cluster.waitFor('the sweep', async () => (await user.type(NAMES)) === '', 300_000)
+  user.program = join(released, 'swarmctl.mjs')
+  await user.type(UP)
+  const [names, containers] = [await user.type(NAMES), await user.type(CONTAINERS)]
+  t.match(names, /^shop_app-db\.\w+ shop_app\.\w+$/)
+
+  user.program = swarmctlLauncher
+  for (const host of [n1, n2]) await host.restartSwarmd(current)
+  await cluster.waitFor(
+    'the session of n2',
+    async () => (await user.attempt('swarmctl exec shop_web true')).code === 0,
+    180_000,
+  )
+  t.match(await user.type(UP), /is unchanged/)
+  t.equal(await user.type(CONTAINERS), containers, 'no container has restarted')
+
+  await user.type('swarmctl service update -q --force shop_web')
+  t.equal(await user.type(NAMES), names)
+  t.equal(await user.type(ASK_WEB), 'ok', 'an old task reaches the new one at the address of its host name')
+  t.comment(await user.type("swarmctl exec shop_web -- sh -c 'hostname -i; ip -o -4 address'"))
+
+  t.comment(await user.type('time swarmctl down'))
+  t.equal(await user.type(NAMES), '', '`down` works beside an old worker')
+  await user.type(UP)
+  t.equal(await user.type(NAMES), 'shop_app shop_app-db')
+})
