@@ -19,7 +19,7 @@ function reordered(spec: ServiceSpec): ServiceSpec {
   ) as ServiceSpec
 }
 
-for (const commit of ['6ee9a00', '6c5a123'])
+for (const commit of ['6ee9a00', '6c5a123', 'f0481de'])
   t.test(`the upgrade from ${commit} replaces no task`, async (t) => {
     const sealed = readFileSync(join(process.cwd(), `test/manager/stored/${commit}.backup`))
     const backup = await readBackup(await openAgeFile(sealed, 'kept'))
@@ -41,7 +41,9 @@ for (const commit of ['6ee9a00', '6c5a123'])
     await clock.advance(30_000)
     t.same(running(), before)
 
-    for (const { id } of services) await cluster.update(id, reordered)
+    // Any update resumes a paused one.
+    for (const { id, updateStatus } of services)
+      if (updateStatus?.State !== 'paused') await cluster.update(id, reordered)
     await clock.advance(30_000)
     t.same(running(), before, 'nor does the first update that changes nothing')
   })

@@ -33,6 +33,7 @@ const CASES = [
   // A single manager leads with the old state before it is told to force a new cluster.
   { commit: '6ee9a00', version: '0.3.0', managers: 1 },
   { commit: 'bf112e0', version: '0.5.0', managers: 3 },
+  { commit: 'f0481de', version: '0.6.0', managers: 3 },
 ]
 
 for (const { commit, version, managers } of CASES) {

@@ -15,24 +15,18 @@ import { must } from '../../lab/run.ts'
 import type { VolumeJson } from '../../src/api/volumes/json.ts'
 import { poll } from '../../src/lib/async/poll.ts'
 import { SystemClock } from '../../src/lib/time/clock.ts'
+import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
 
 const LIMIT_MS = 900_000
 /** `headLines` are the first lines of its swarmd, which say how to run it and, since 0.4.0, which version it is. */
 const RELEASES = {
+  f0481de: { version: '0.6.0~released+f0481de2', headLines: 2 },
   bf112e0: { version: '0.5.0~released+bf112e06', headLines: 2 },
   '6c5a123': { version: '0.4.0~released+6c5a1239', headLines: 2 },
   '6ee9a00': { version: '0.2.0~released', headLines: 1 },
 }
-const RELEASE = (process.env.ROLLING_FROM ?? 'bf112e0') as keyof typeof RELEASES
+const RELEASE = (process.env.ROLLING_FROM ?? 'f0481de') as keyof typeof RELEASES
 const { version: OLD, headLines } = RELEASES[RELEASE]
-const NEEDS_NEW_LEVEL = [
-  'service',
-  'create',
-  '-d',
-  '--no-resolve-image',
-  '--replicas=0',
-  '--label=io.swarmctl.expose=80',
-]
 
 t.setTimeout(4 * LIMIT_MS)
 const folder = mkdtempSync(join(tmpdir(), 'rolling-'))
@@ -56,6 +50,13 @@ const containers = (): Promise<string[]> =>
 const bootIds = (): Promise<string[]> => onAll('cat /proc/sys/kernel/random/boot_id')
 const eventually = (look: () => Promise<boolean>): Promise<unknown> =>
   poll(new SystemClock(), { everyMs: 500, withinMs: LIMIT_MS }, look)
+
+/** The cluster's feature level, as a backup tells it. */
+async function featureLevel(): Promise<number> {
+  const script = `cd "$(mktemp -d)"; echo level >key
+    swarmctl swarm backup --passphrase-file key -o state; swarmctl swarm backup inspect --passphrase-file key state`
+  return Number(/feature level (\d+)/.exec(await sh(n1, script))?.[1])
+}
 
 const install =
   'cat >/tmp/old.deb; apt-get install -qq /tmp/old.deb; rm /tmp/old.deb; echo "# mine" >>/etc/default/swarmd'
@@ -200,7 +201,7 @@ t.test('an upgrade unlocks the managers, and holds the feature level', async (t)
   t.match(await cluster(t, ['upgrade']), { code: 0, output: /Upgraded 3 nodes/ })
   const own = (await must(lab.clientArgv(['swarmctl', '--version']))).trim().split(' ').at(-1)
   t.same(await versions(), [own, own, own])
-  t.match((await lab.client(line([...NEEDS_NEW_LEVEL, 'hello:1']))).stderr, /cluster upgrade --finish/)
+  t.ok((await featureLevel()) < OWN_FEATURE_LEVEL)
   t.match(await ctl('status'), /cluster upgrade --finish/)
   await isUndisturbed(t)
 })
@@ -230,12 +231,12 @@ t.test('an upgrade whose client is killed at each step finishes', async (t) => {
   t.match(await cluster(t, ['upgrade', '--package', released]), { code: 1, output: /is newer than/ })
   t.same(await onAll('ls /var/cache/swarmctl'), Array(3).fill(`install.log\n${basename(built)}`), 'one package stays')
   t.equal((await cluster(t, ['upgrade', '--finish'])).code, 0)
-  t.ok(await eventually(async () => (await lab.client(line([...NEEDS_NEW_LEVEL, 'hello:1']))).code === 0))
+  t.ok(await eventually(async () => (await featureLevel()) === OWN_FEATURE_LEVEL))
   await isUndisturbed(t)
 })
 
 // All nodes run this build by now, so one release is enough.
-if (RELEASE === 'bf112e0')
+if (RELEASE === 'f0481de')
   t.test(
     'a reboot of all nodes loses no request, although both replicas are on one, and the client is killed',
     async (t) => {

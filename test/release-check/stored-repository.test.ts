@@ -9,7 +9,8 @@ import { volumeDirectory } from '../e2e/support/volume-lab.ts'
 import { waitFor } from '../e2e/support/wait-for.ts'
 
 const LONG = { timeout: 1_200_000 }
-const STORED = join(process.env.STORED ?? join(projectRoot, '../shared/stored'), '6c5a123-repository.tgz')
+const stored = (commit: string): string =>
+  join(process.env.STORED ?? join(projectRoot, '../shared/stored'), `${commit}-repository.tgz`)
 
 const name = 'e2eoldrepo'
 const dir = defaultLabDir(name)
@@ -42,10 +43,10 @@ const resticChanges = (repository: string, from: string, to: string) =>
 
 t.test(
   'the repository of 0.4.0 recovers, also after `restic key passwd`',
-  { ...LONG, skip: !existsSync(STORED) },
+  { ...LONG, skip: !existsSync(stored('6c5a123')) },
   async (t) => {
     const repository = join(folder, 'repo')
-    await must(['tar', '-xzf', STORED, '-C', folder])
+    await must(['tar', '-xzf', stored('6c5a123'), '-C', folder])
     t.match(await recover(repository, `--password-file ${key('kept')}`), { code: 0, stdout: 'Loaded the image' })
     await holds('shop_dir-data', 'kept.txt', 'the kept data')
     await resticChanges(repository, 'kept', 'new')
@@ -53,3 +54,10 @@ t.test(
     t.match(await recover(repository, `--password-file ${key('new')} --old-password-file ${key('kept')}`), { code: 0 })
   },
 )
+
+t.test('the repository of 0.6.0 recovers', { ...LONG, skip: !existsSync(stored('f0481de')) }, async (t) => {
+  const media = mkdtempSync(join(folder, 'media-'))
+  await must(['tar', '-xzf', stored('f0481de'), '-C', media])
+  t.match(await recover(join(media, 'repo'), `--password-file ${key('kept')}`), { code: 0 })
+  await holds('data', 'rows', 'second')
+})
