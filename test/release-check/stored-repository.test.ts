@@ -56,6 +56,8 @@ t.test(
 )
 
 t.test('the repository of 0.6.0 recovers', { ...LONG, skip: !existsSync(stored('f0481de')) }, async (t) => {
+  // The recovery writes a bind mount below /media, which the host would share with this machine.
+  await must(n1.execArgv(['mount', '-t', 'tmpfs', 'tmpfs', '/media']))
   const media = mkdtempSync(join(folder, 'media-'))
   await must(['tar', '-xzf', stored('f0481de'), '-C', media])
   t.match(await recover(join(media, 'repo'), `--password-file ${key('kept')}`), { code: 0 })
