@@ -346,6 +346,11 @@ export interface NodeDescription {
    * large, unreadable or has just changed. Hidden from clients, because a short secret can be guessed from its digest.
    */
   readonly BindContents?: Readonly<Record<string, string>>
+  /**
+   * The inode number and creation time of each written folder that is too large for a digest. They are equal on nodes that share the
+   * folder, and differ for a copy. undefined from older workers.
+   */
+  readonly LargeFolders?: Readonly<Record<string, string>>
   readonly RemovedVolumes?: readonly RemovedVolume[]
   /** undefined if there are none */
   readonly ComposeWriters?: readonly ComposeWriter[]

@@ -74,6 +74,8 @@ export interface AgentOptions {
   readonly backups?: NodeBackups
   /** tells what this node has at the paths that services bind; undefined if the node cannot tell */
   readonly lookAtSources?: (paths: readonly string[]) => Promise<BindSourceStates>
+  /** returns the node's `LargeFolders`, as `digestSources` has last found them */
+  readonly largeFolders?: () => Readonly<Record<string, string>>
   /** returns the node's `BindContents`; undefined if the node cannot tell */
   readonly digestSources?: (
     read: readonly string[],
@@ -599,8 +601,8 @@ export class Agent {
     this.#statuses.sessionBegan((message) => session.send(message))
   }
 
-  async #describeSources(): Promise<Pick<NodeDescription, 'BindSources' | 'BindContents'>> {
-    const { lookAtSources, digestSources } = this.#options
+  async #describeSources(): Promise<Pick<NodeDescription, 'BindSources' | 'BindContents' | 'LargeFolders'>> {
+    const { lookAtSources, digestSources, largeFolders } = this.#options
     if (!lookAtSources) return {}
     const BindSources = await lookAtSources(this.#bindSources())
     const local = Object.keys(BindSources).filter((path) => BindSources[path] === 'local')
@@ -608,7 +610,8 @@ export class Agent {
       local.filter((path) => this.#comparedSources.includes(path)),
       local.filter((path) => !this.#comparedSources.includes(path) && !isSystemPath(path)),
     )
-    return { BindSources, ...(BindContents && Object.keys(BindContents).length > 0 && { BindContents }) }
+    if (!BindContents || Object.keys(BindContents).length === 0) return { BindSources }
+    return { BindSources, BindContents, ...(largeFolders && { LargeFolders: largeFolders() }) }
   }
 
   /** The paths of this node's tasks count too, because the leader's list has no path that comes from a template. */

@@ -36,6 +36,20 @@ t.test('equal contents have one digest, and large ones have none', async (t) => 
   t.same([await of('empty'), await of('large'), await of('many'), await of('gone')], [EMPTY_FOLDER, '', '', ''])
 })
 
+t.test('a large folder has an identity, which its copy does not have', async (t) => {
+  const rows = 'x'.repeat(MAX_COMPARED_BYTES + 1)
+  const dir = t.testdir({ data: { rows }, copy: { rows }, small: { 'lost+found': {} }, unread: { a: '' } })
+  symlinkSync(join(dir, 'data'), join(dir, 'shared'))
+  const paths = ['data', 'shared', 'copy', 'small', 'data/rows'].map((name) => join(dir, name))
+  const contents = new BindContents(new VirtualClock(), () => {})
+  t.teardown(() => contents.digestsOf([]))
+  await contents.digestsOf(paths, [join(dir, 'unread')])
+  t.same(Object.keys(contents.largeFolders()), paths.slice(0, 3))
+  const [data, shared, copy] = Object.values(contents.largeFolders())
+  t.equal(shared, data)
+  t.not(copy, data)
+})
+
 t.test('a write withdraws the digest at once, until the source is quiet again', async (t) => {
   const dir = t.testdir({ file: 'a', empty: {}, deep: { sub: { rows: 'a' } } })
   for (const [source, written] of [

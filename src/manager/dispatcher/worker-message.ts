@@ -60,7 +60,9 @@ function description(value: unknown): Fields {
   ]
   return ['Hostname', 'SwarmdVersion', 'ApiAddress', 'EngineSwarm', 'Firewall', ...problems].reduce(
     withText,
-    withRemovedVolumes(withBindContents(withBindSources(withTroubles(fields(value, 'description'))))),
+    withRemovedVolumes(
+      ['BindContents', 'LargeFolders'].reduce(withDigests, withBindSources(withTroubles(fields(value, 'description')))),
+    ),
   )
 }
 
@@ -73,12 +75,12 @@ function withBindSources(description: Fields): Fields {
   return { ...description, BindSources: Object.fromEntries(known.slice(0, MAX_BIND_SOURCES)) }
 }
 
-function withBindContents(description: Fields): Fields {
-  if (description.BindContents === undefined) return description
-  const digests = Object.entries(fields(description.BindContents, 'BindContents')).filter(
+function withDigests(description: Fields, name: string): Fields {
+  if (description[name] === undefined) return description
+  const digests = Object.entries(fields(description[name], name)).filter(
     ([path, digest]) => path.length <= MAX_BIND_SOURCE_LENGTH && typeof digest === 'string' && digest.length <= 64,
   )
-  return { ...description, BindContents: Object.fromEntries(digests.slice(0, MAX_COMPARED_SOURCES)) }
+  return { ...description, [name]: Object.fromEntries(digests.slice(0, MAX_COMPARED_SOURCES)) }
 }
 
 function withRemovedVolumes(description: Fields): Fields {

@@ -118,6 +118,7 @@ function node(stored: Node): Node {
     ClearKeys: _places,
     BindSources: _paths,
     BindContents: _digests,
+    LargeFolders: _folders,
     RemovedVolumes: _names,
     ComposeWriters: _writers,
     Proxy: _everyonesRoutes,

@@ -3,7 +3,7 @@
 
 import { createHash } from 'node:crypto'
 import { type BigIntStats, constants, type FSWatcher, watch } from 'node:fs'
-import { lstat, open, opendir, readlink, realpath } from 'node:fs/promises'
+import { lstat, open, opendir, readlink, realpath, stat } from 'node:fs/promises'
 import { join, relative } from 'node:path'
 import { EMPTY_FOLDER } from '../../api/bind-sources.ts'
 import { Mutex } from '../../lib/async/mutex.ts'
@@ -27,6 +27,8 @@ interface Source {
   changedMs: number
   /** undefined until the first scan has ended */
   digest?: string
+  /** set while the source is a folder that is too large for a digest */
+  identity?: string | undefined
   watchers: FSWatcher[]
   look?: Promise<void> | undefined
 }
@@ -68,6 +70,13 @@ export class BindContents {
     )
   }
 
+  /** The value of `NodeDescription.LargeFolders`, as `digestsOf` has last found it. */
+  largeFolders(): Readonly<Record<string, string>> {
+    return Object.fromEntries(
+      [...this.#sources].flatMap(([path, { identity }]) => (identity ? [[path, identity]] : [])),
+    )
+  }
+
   #begin(path: string, list: typeof entriesOf): Promise<void> {
     const source: Source = this.#sources.get(path) ?? { changedMs: -Infinity, watchers: [] }
     this.#sources.set(path, source)
@@ -82,6 +91,7 @@ export class BindContents {
 
   async #look(path: string, source: Source, list: typeof entriesOf): Promise<void> {
     const entries = await list(path)
+    source.identity = list === entriesOf && entries.length === 0 ? await identityOf(path) : undefined
     const outline = outlineOf(entries)
     if (source.outline !== undefined && source.outline !== outline) this.#changed(source)
     source.outline = outline
@@ -135,6 +145,11 @@ async function emptyFolderOf(source: string): Promise<readonly Entry[]> {
   if (!stats.isDirectory()) return []
   for await (const _entry of await opendir(path)) return []
   return [{ path, stats }]
+}
+
+async function identityOf(source: string): Promise<string | undefined> {
+  const stats = await stat(source, { bigint: true })
+  return stats.isDirectory() ? `${stats.ino}-${stats.birthtimeNs}` : undefined
 }
 
 function outlineOf(entries: readonly Entry[]): string {
