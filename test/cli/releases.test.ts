@@ -534,6 +534,9 @@ soakTest('a rollback to a release that was never live warns', async (t) => {
 
 quickTest('the progress says why an update waits although all its tasks run', async (t) => {
   const { deploy } = await serve(t)
-  await deploy(web('ok'))
-  t.match(await deploy(web('early-30000')), { exitCode: 0, stdout: /1 out of 1 tasks, .*second health check/ })
+  await deploy(web('listens-80'))
+  t.match(await deploy(web('listens-80:late-30000')), {
+    exitCode: 0,
+    stdout: /1 out of 1 tasks, .*does not listen yet/,
+  })
 })

@@ -27,8 +27,8 @@ t.test('Traefik with the Docker provider answers the first request after up', OP
   const user = new ComposeInstallation(t, 'front', host, host)
   user.write({
     'compose.yaml': `services:
-  traefik: {${BOX}, ports: ['8080:80'], volumes: ['${traefik}:/traefik:ro', '/var/run/docker.sock:/var/run/docker.sock'],
-    command: /traefik --providers.docker.exposedbydefault=false --global.checknewversion=false}
+  traefik: {image: 'hello:1', pull_policy: never, ports: ['8080:80'], volumes: ['${traefik}:/traefik:ro', '/var/run/docker.sock:/var/run/docker.sock'],
+    entrypoint: /traefik --providers.docker.exposedbydefault=false --global.checknewversion=false}
   web: {${BOX}, healthcheck: {${CHECK}}, command: [sh, -c, '${SERVE}; exec pause'], labels: [traefik.enable=true,
     'traefik.http.routers.web.rule=PathPrefix("/")', traefik.http.services.web.loadbalancer.server.port=80]}`,
   })

@@ -68,7 +68,7 @@ const NAMED: Readonly<Record<string, readonly [nodes: number, Partial<Shape>, ..
   'a long migration': [1, { replicas: 1, onFailure: 'rollback' }, { ...UPDATE, program: 'migrating' }],
   'a late crash of a single replica': [1, { replicas: 1, traits: ['no port'] }, { ...UPDATE, program: 'late' }],
   'a version that turns unhealthy': [1, { traits: [] }, { ...UPDATE, program: 'unhealthy' }],
-  'a check that passes too soon': [1, { replicas: 1 }, { ...UPDATE, program: 'warming' }, UPDATE],
+  'a check that passes too soon': [1, { replicas: 1 }, { ...UPDATE, program: 'warming' }],
   'a short cut of a job': [2, { program: 'job', parallelism: 2, traits: [] }, cut(8)],
   'an update during a cut': [2, { replicas: 'global' }, cut(40), UPDATE],
 }
