@@ -10,6 +10,7 @@ import { settingValue } from '../../api/settings/setting.ts'
 import type { ContainerSpec, MountSpec } from '../../api/spec.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { isAnonymousName, slotVolumeName } from '../../api/volumes/project-names.ts'
+import { declaredVolumes } from './declared-volumes.ts'
 import { unlessGone } from './docker-over.ts'
 import type { EngineClient } from './engine-client.ts'
 
@@ -24,12 +25,8 @@ export async function withKeptVolumes(engine: EngineClient, task: Task, spec: Co
   if (standsFor || slot === 0 || choice === 'drop' || !serviceName.startsWith(`${stack}_`))
     return withImageVolumes(spec, [])
   const docker = engine.docker()
-  const image = await docker
-    .getImage(spec.Image ?? '')
-    .inspect()
-    .catch(unlessGone)
   const mounts: MountSpec[] = []
-  for (const path of unmountedVolumes(spec, serviceLabels, Object.keys(image?.Config?.Volumes ?? {}))) {
+  for (const path of unmountedVolumes(spec, serviceLabels, await declaredVolumes(docker, spec.Image ?? ''))) {
     const wanted = imageVolumeMount(stack, serviceName, path)
     const mount = { ...wanted, Source: slotVolumeName(wanted.Source ?? '', slot) }
     const found = await docker.getVolume(encodeURIComponent(mount.Source)).inspect().catch(unlessGone)

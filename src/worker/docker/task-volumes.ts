@@ -4,6 +4,7 @@ import { posix } from 'node:path'
 import { mayBeShared } from '../../api/data-mounts.ts'
 import type { ContainerSpec } from '../../api/spec.ts'
 import { usesVolumePlugin } from './container-body.ts'
+import { declaredVolumes } from './declared-volumes.ts'
 import { isEngineError } from './docker-over.ts'
 import type { EngineClient } from './engine-client.ts'
 import type { InspectedContainer } from './observed.ts'
@@ -66,6 +67,5 @@ export async function hasAnonymousVolume(
 ): Promise<boolean> {
   if (Mounts.some(({ Type, Source }) => Type === 'volume' && !Source)) return true
   const targets = new Set(Mounts.map(({ Target = '' }) => posix.resolve('/', Target)))
-  const { Config } = await engine.docker().getImage(Image).inspect()
-  return Object.keys(Config?.Volumes ?? {}).some((path) => !targets.has(posix.resolve('/', path)))
+  return (await declaredVolumes(engine.docker(), Image)).some((path) => !targets.has(posix.resolve('/', path)))
 }

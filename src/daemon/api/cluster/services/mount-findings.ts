@@ -1,12 +1,15 @@
 // Asks nodes about the bind sources, volumes and images of a stack that is not deployed yet, for the warnings of its plan.
 
 import { MAX_BIND_SOURCE_LENGTH } from '../../../../api/bind-sources.ts'
+import type { Node } from '../../../../api/objects.ts'
 import type { BindSourceStates, Driver, Labels } from '../../../../api/spec.ts'
 import { refusal } from '../../../../api/validation/refusal.ts'
 import { tryJson } from '../../../../lib/encoding/try-json.ts'
 import type { NodeFindings, NodeQuestions } from '../../../../manager/control/stacks/mount-warnings.ts'
 import { BindProbe } from '../../../../worker/docker/bind-probe.ts'
-import { asList, asObject, asText } from '../../../engine/engine-json.ts'
+import { TASK_ID_LABEL } from '../../../../worker/docker/container-body.ts'
+import { hidesConfig } from '../../../../worker/docker/declared-volumes.ts'
+import { asList, asObject, asText, type JsonObject } from '../../../engine/engine-json.ts'
 import { sendJson } from '../../http/call.ts'
 import { nodeRoute, type Route } from '../../http/router.ts'
 import type { ServerContext } from '../../server-context.ts'
@@ -49,9 +52,8 @@ export async function askNodes(
         return answer?.status === 200 ? tryJson(answer.body) : {}
       }
       const volumesOf = async (image: string): Promise<readonly (readonly [string, readonly string[]])[]> => {
-        const [answer] = await engines.ask([node], `/images/${encodeURIComponent(image)}/json`, IMAGE_WITHIN_MS)
-        if (answer?.status !== 200) return []
-        return [[image, Object.keys(asObject(asObject(asObject(tryJson(answer.body)).Config).Volumes))]]
+        const config = await imageConfig(engines, node, image)
+        return config ? [[image, Object.keys(asObject(config.Volumes))]] : []
       }
       const [sources, listed, declared] = await Promise.all([
         get(
@@ -77,4 +79,19 @@ export async function askNodes(
       ]
     })
   return new Map(await Promise.all(asked))
+}
+
+/** If the engine hides the image's configuration, the container of a task shows it. undefined if the node cannot tell. */
+async function imageConfig(engines: ClusterEngines, node: Node, name: string): Promise<JsonObject | undefined> {
+  const get = async (path: string): Promise<unknown> => {
+    const [answer] = await engines.ask([node], path, IMAGE_WITHIN_MS)
+    return answer?.status === 200 ? tryJson(answer.body) : undefined
+  }
+  const configOf = (found: unknown): JsonObject | undefined => (found ? asObject(asObject(found).Config) : undefined)
+  const image = await get(`/images/${encodeURIComponent(name)}/json`)
+  if (!hidesConfig(asObject(image))) return configOf(image)
+  const filters = encodeURIComponent(JSON.stringify({ label: [TASK_ID_LABEL] }))
+  const containers = asList(await get(`/containers/json?all=1&filters=${filters}`)).map(asObject)
+  const container = containers.find(({ ImageID }) => ImageID === asObject(image).Id)
+  return container && configOf(await get(`/containers/${encodeURIComponent(asText(container.Id))}/json`))
 }
