@@ -145,6 +145,36 @@ t.test('without room for both, the data goes only after the repository has it, a
   t.equal(r.marks('n1', 'shop_data'), 'a@n1 b@n1 late@n1')
 })
 
+for (const rights of [undefined, ANN])
+  t.test(
+    `after ${rights ? 'a deployer' : 'an admin'} stops a restore in place, all advice begins with the newest data`,
+    async (t) => {
+      const { r, c } = await start(t)
+      r.large.add('shop_data')
+      r.before = (_, command) => {
+        if (command.kind !== 'download-volume' || !command.deletes) return
+        r.disk('n1').volumes.delete('shop_data')
+        throw new CodedError('CONFLICT', 'the store is away')
+      }
+      await r.begin({ Name: 'shop' })
+      await c.until(() => data(r).problem !== undefined, 'the failure')
+      const Snapshot = data(r).restore!.replacedId!.slice(0, 8)
+      const advice = new RegExp(`^[^\`]*\`swarmctl backup restore n1/shop_data --at ${Snapshot}\``)
+      // Unlike real workers, these would start a task without its volume before the next survey.
+      await c.setAvailability('n1', 'pause')
+      t.match(await r.request((context) => stopRestore(context, { Name: 'shop' }), rights), { Notes: [advice] })
+      r.before = () => undefined
+      r.elect()
+      await r.settle()
+      t.match(waitText(c, 'shop_db'), advice)
+      await c.setAvailability('n1', 'active')
+      t.match(await r.begin({ Name: 'shop', DryRun: true }), { Notes: [advice] })
+      t.same((await r.restore({ Name: 'n1/shop_data', Snapshot }, rights)).Notes, [])
+      t.same([await places(c, 'shop_db'), r.marks('n1', 'shop_data')], ['n1', 'a@n1 b@n1 late@n1'])
+      t.equal(data(r).stoppedRestore, undefined)
+    },
+  )
+
 t.test('a time never selects a later snapshot, and bad requests change nothing', async (t) => {
   const { r, c, first, second } = await start(t)
   const chosen = async (more: object) =>

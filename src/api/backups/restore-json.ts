@@ -48,4 +48,6 @@ export interface RestoredVolumeJson {
 /** The answer of `POST /swarmd/backups/restores/stop`, whose body has `Name` and `IsStack`. */
 export interface RestoreStopJson {
   readonly Stopped: readonly string[]
+  /** how to get back the data that the restore has deleted */
+  readonly Notes?: readonly string[]
 }

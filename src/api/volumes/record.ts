@@ -62,6 +62,8 @@ export interface VolumeRecord {
   readonly recovery?: VolumeRecovery | undefined
   readonly restore?: VolumeRestore | undefined
   readonly restored?: VolumeRestored | undefined
+  /** Set if a restore in place was stopped when it may have deleted the data: the snapshot of that data, and the time of the stop. */
+  readonly stoppedRestore?: { readonly replacedId: string; readonly at: string } | undefined
   readonly problem?: VolumeProblem | undefined
   readonly backup?: VolumeBackup | undefined
   readonly source?: VolumeSource | undefined

@@ -14,9 +14,15 @@ import { forbidden, scopeOf } from './rules/violation.ts'
 export function changesOnlyRestore(next: Volume, stored: Volume | undefined): boolean {
   if (!stored) return next.restore !== undefined && next.presence === 'missing' && next.storage === 'plain'
   if (Boolean(next.restore) === Boolean(stored.restore)) return false
-  // Stopping a restore also ends its move.
-  const rest = ({ restore: _restore, problem: _problem, move, leftBehind, ...fields }: Volume): unknown =>
-    stored.restore ? fields : { ...fields, move, leftBehind }
+  // Stopping a restore also ends its move, and records where the replaced data is.
+  const rest = ({
+    restore: _restore,
+    problem: _problem,
+    move,
+    leftBehind,
+    stoppedRestore,
+    ...fields
+  }: Volume): unknown => (stored.restore ? fields : { ...fields, move, leftBehind, stoppedRestore })
   return isDeepStrictEqual(rest(next), rest(stored))
 }
 

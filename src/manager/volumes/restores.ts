@@ -68,7 +68,15 @@ export function cancelRestore(volume: Restoring, problem: VolumeProblem | undefi
     move && isInstalling(volume) && move.toNodeId !== nodeId
       ? [{ nodeId: move.toNodeId, stamp: move.id, keepAs: keptName(spec.Name, 'unused', formatTime(nowMs)) }]
       : []
-  return updated(volume, { restore: undefined, move: undefined, problem, leftBehind: [...leftBehind, ...left] })
+  const { replacedId } = volume.restore
+  const stopped = replacedId && isInstalling(volume) && { stoppedRestore: { replacedId, at: formatTime(nowMs) } }
+  return updated(volume, {
+    restore: undefined,
+    move: undefined,
+    problem,
+    leftBehind: [...leftBehind, ...left],
+    ...stopped,
+  })
 }
 
 /**
@@ -134,6 +142,7 @@ export function completeRestore(
     problem: undefined,
     recovery: undefined,
     restore: undefined,
+    stoppedRestore: undefined,
     restored: {
       id,
       snapshotId,

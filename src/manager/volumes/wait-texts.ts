@@ -12,6 +12,7 @@ import { newestUsableCopy, takeoverOf } from './recovery.ts'
 import { isUnplaced, placeRestore } from './restore-places.ts'
 import { restoreText } from './restore-step.ts'
 import { isRestoring, type Restoring } from './restores.ts'
+import { stoppedRestoreAdvice } from './stopped-restore.ts'
 import { moveObstacle, targetObstacle } from './targets.ts'
 import {
   ago,
@@ -126,12 +127,14 @@ export function remediesFor(view: StoreView, volume: Volume, nowMs: number): rea
   if (stored)
     others.push(`\`swarmctl backup restore ${reference}\` starts from the backup of ${ago(stored.takenAt, nowMs)}`)
   const giveUp = `\`swarmctl volume rm --force ${reference}\` starts without ${volume.isReplaced ? 'the missing' : 'the'} data${unheardNodes(view).length > 0 ? ' once every node has reported or was removed' : ''}`
-  const keep =
-    volume.presence === 'missing' && node
-      ? `${RESTORE_ADVICE}${copy ? ' that is newer than the copy' : ''}`
-      : `${node ? 'start that node' : 'let its machine join again'} to keep all data`
+  const [saved] = stoppedRestoreAdvice(view, volume)
+  const isDeleted = volume.presence === 'missing' && node !== undefined
+  if (saved && !isDeleted) others.unshift(saved)
+  const keep = isDeleted
+    ? (saved ?? `${RESTORE_ADVICE}${copy ? ' that is newer than the copy' : ''}`)
+    : `${node ? 'start that node' : 'let its machine join again'} to keep all data`
   // If the node has other data under the volume's name, suggest that data first: it may be intact, and restoring a backup would replace it.
-  if (!copy) return volume.isReplaced ? [...others, keep, giveUp] : [keep, ...others, giveUp]
+  if (!copy) return volume.isReplaced && !saved ? [...others, keep, giveUp] : [keep, ...others, giveUp]
   const obstacle = targetObstacle(view, group, copy.nodeId, true)
   const isAlone = group.length < groupOf(view, volume).length
   const takeover = node && node.status.state !== 'down' ? undefined : takeoverOf(view, groupOf(view, volume), { nowMs })

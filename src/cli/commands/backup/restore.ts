@@ -112,12 +112,13 @@ function keptText({ Node, Name, Restored }: VolumeJson): string {
 async function stop(context: Context, flags: Flags, body: RestoreRequest): Promise<void> {
   const other = ['at', 'to', 'cluster', 'only', 'force', 'dry-run'].find((name) => flags.changed(name))
   if (other) throw new CliError(`--stop takes only the name of a volume or stack, and no --${other}`)
-  const { Stopped } = await askBackups<RestoreStopJson>(context, 'POST', 'restores/stop', { body })
+  const { Stopped, Notes = [] } = await askBackups<RestoreStopJson>(context, 'POST', 'restores/stop', { body })
   context.stdout.write(
     Stopped.length > 0
       ? `Stopped the restore of ${Stopped.join(', ')}.\n`
       : `No restore of ${body.Name} is under way.\n`,
   )
+  for (const note of Notes) context.stderr.write(`${note}\n`)
 }
 
 /** Returns the restored volumes; none if the user has interrupted the wait. */

@@ -37,6 +37,7 @@ import { newVolume, updated } from '../../volumes/binding.ts'
 import { isContested } from '../../volumes/lines.ts'
 import { downloadObstacle } from '../../volumes/restore-places.ts'
 import { cancelRestore, isInstalling, isRestoring, restoredWith } from '../../volumes/restores.ts'
+import { newestReplacedId, stoppedRestoreAdvice } from '../../volumes/stopped-restore.ts'
 import { nodeName, volumeReference } from '../../volumes/volume-texts.ts'
 import { isLost } from '../../volumes/volume-users.ts'
 import type { ControlContext } from '../context.ts'
@@ -136,7 +137,7 @@ export async function stopRestore(
   { Name = '', IsStack }: Pick<RestoreRequest, 'Name' | 'IsStack'>,
 ): Promise<RestoreStopJson> {
   const whole = wholeView(context.view)
-  let Stopped: readonly string[] = []
+  let stopped: readonly Volume[] = []
   await proposeCurrent(context, (view) => {
     const named = view
       .list('volume')
@@ -158,14 +159,22 @@ export async function stopRestore(
     ])
     if ([...volumes].some(({ id }) => !view.get('volume', id)))
       throw sharedRefusal(`the restore of ${Name} includes`, 'stop it')
-    Stopped = [...new Set([...volumes].map(({ spec }) => spec.Name))].sort()
+    stopped = [...volumes]
     if (volumes.size > MAX_VOLUMES)
       throw refusal(`${Name} has more than ${MAX_VOLUMES} volumes that are being restored: name each volume`)
     return volumes.size > 0
       ? [...volumes].map((one) => cancelRestore(one, undefined, context.clock.wallMs()))
       : undefined
   })
-  return { Stopped }
+  const Stopped = [...new Set(stopped.map(({ spec }) => spec.Name))].sort()
+  const Notes = stopped
+    .filter((volume) => isInstalling(volume) || isLost(whole, volume))
+    .flatMap((volume) =>
+      stoppedRestoreAdvice(whole, whole.get('volume', volume.id) ?? volume).map(
+        (advice) => `If ${volume.spec.Name} is missing now, ${advice}.`,
+      ),
+    )
+  return { Stopped, ...(Notes.length > 0 && { Notes }) }
 }
 
 function wantedBy(request: RestoreRequest, nowMs: number): Wanted {
@@ -213,7 +222,10 @@ function planRestore(
       'CONFLICT',
       'the snapshots to restore have changed since you confirmed them: repeat the command',
     )
-  const notes = [...choice.notes, ...(To ? [] : new Set(choice.matches.flatMap((match) => migrationNote(view, match))))]
+  const ofTargets = To
+    ? []
+    : choice.matches.flatMap((match) => [newerDataNote(view, match), migrationNote(view, match)].flat())
+  const notes = [...choice.notes, ...new Set(ofTargets)]
   if (choice.matches.length > MAX_VOLUMES)
     throw refusal(
       `${wanted.name} has ${choice.matches.length} volumes, and a restore takes ${MAX_VOLUMES}: name each volume`,
@@ -373,4 +385,9 @@ function allowedLabels(labels: Labels, { role }: Rights): Labels {
   const isAllowed = ([name, value]: readonly [string, string]): boolean =>
     name !== KEPT_LABEL && (role === 'admin' || settingViolations('volume', { [name]: value }).length === 0)
   return Object.fromEntries(Object.entries(labels).filter(isAllowed))
+}
+
+function newerDataNote(view: StoreView, { volume, snapshot }: Match): readonly string[] {
+  if (!volume || !isLost(view, volume) || newestReplacedId(volume) === snapshot.id) return []
+  return stoppedRestoreAdvice(view, volume).map((advice) => `WARNING: this snapshot has older data. ${advice}.`)
 }
