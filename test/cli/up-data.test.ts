@@ -11,6 +11,7 @@ import { project } from './up-project.ts'
 const service = (name: string, ...mounts: readonly string[]): string =>
   `  ${name}: {image: db, volumes: ${JSON.stringify(mounts)}}\n`
 const db = (...mounts: readonly string[]): string => `services:\n${service('db', ...mounts)}volumes: {named: {}}\n`
+const FILE = ['--resolve-image', 'never', '-c', 'compose.yaml', 'myshop']
 const FILLED = { 'io.swarmctl.filled-from': './pg' }
 
 /** A project that is deployed from `compose`. `used` records that the service db has used a volume on the node n1. */
@@ -27,6 +28,10 @@ async function deployed(test: Pick<typeof t, 'teardown' | 'equal'>, compose: str
     upWith: (text: string, ...flags: readonly string[]) => {
       made.write({ 'compose.yaml': text })
       return made.up(...flags)
+    },
+    deploy: (text: string, ...flags: readonly string[]) => {
+      made.write({ 'compose.yaml': text })
+      return made.run('stack', 'deploy', '-d', ...FILE, ...flags)
     },
     used: (name: string, usedAt = '2026-01-01T10:00:00Z', Labels: Labels = FILLED) => {
       const slots = [{ service: 'myshop_db', serviceId: '', slot: 1, since: usedAt }]
@@ -79,6 +84,68 @@ for (const [before, after, left] of [
     t.match(await up(), { exitCode: 0, stdout: /is unchanged/ })
   })
 }
+
+for (const [before, after, left] of [
+  ['./pg:/d', './pg:/d', 'myshop_dir-pg'],
+  ['/d', '/d', 'myshop_anon-db.d.1'],
+  ['named:/d', '/srv/pg:/d', 'myshop_named'],
+] as const) {
+  t.test(`stack deploy puts ${after} in place of ${left} only if the user leaves the data`, async (t) => {
+    const { deploy, run, spec } = await deployed(t, db(before))
+    const old = spec('myshop_db')
+    const stderr = new RegExp(`swarmctl up -p myshop\\n.*--leave-volume ${left}\\n`)
+    t.match(await deploy(db(after), '--leave-volume', 'another'), { exitCode: 1, stderr })
+    t.match(await run('stack', 'plan', '-o', 'plan.json', ...FILE), { exitCode: 2, stderr })
+    t.match(await run('stack', 'deploy', '-d', '--plan', 'plan.json'), { exitCode: 1, stderr }, 'as the page deploys')
+    t.same(spec('myshop_db'), old)
+    t.match(await deploy(db(after), '--leave-volume', left), { exitCode: 0 })
+    t.match(await deploy(db(after)), { exitCode: 0 })
+  })
+}
+
+t.test('stack deploy also refuses for a renamed service, and after down', async (t) => {
+  const { deploy, run, used } = await deployed(t, db('./pg:/d', '/a'))
+  used('dir-pg')
+  used('anon-db.a.1', undefined, {})
+  const refusal = { exitCode: 1, stderr: '--leave-volume myshop_dir-pg' }
+  t.match(await deploy(`services:\n${service('renamed', './pg:/d')}`, '--prune'), refusal)
+  await run('down')
+  t.match(await deploy(db('./pg:/d')), refusal)
+  t.match(await deploy(db('named:/d')), refusal)
+  t.match(await deploy(db('/a')), { exitCode: 1, stderr: '--leave-volume myshop_anon-db.a.1' })
+  t.match(await deploy(`services:\n${service('db', 'dir-pg:/d')}volumes: {dir-pg: {}}`), { exitCode: 0 })
+})
+
+t.test('stack deploy may drop a mount of up, and change its own mounts', async (t) => {
+  const { deploy } = await deployed(t, db('./pg:/old', 'named:/d'))
+  t.match(await deploy(db('named:/d')), { exitCode: 0 })
+  t.match(await deploy(`services:\n${service('db', 'file-store:/d')}volumes: {file-store: {}}`), { exitCode: 0 })
+  t.match(await deploy(db('/srv/pg:/d')), { exitCode: 0 })
+})
+
+t.test('stack deploy keeps the volume that up has given a VOLUME of the image', async (t) => {
+  const { deploy, used, up, container } = await deployed(t, db())
+  used('anon-db.d.1', undefined, { 'io.swarmctl.image-volume': '/d' })
+  await up()
+  t.match(await deploy(db('named:/n')), { exitCode: 0 })
+  t.same(
+    container('myshop_db').Mounts?.map(({ Target }) => Target),
+    ['/n', '/d'],
+  )
+  t.match(await deploy(db('named:/d')), { exitCode: 1, stderr: '--leave-volume myshop_anon-db.d.1' })
+})
+
+t.test('an update as Docker sends it gets a warning, and a rollback none', async (t) => {
+  const { run, source } = await deployed(t, db('./pg:/d'))
+  t.match(await run('service', 'update', '-d', '--mount-add', 'type=bind,src=/srv/pg,dst=/d', 'myshop_db'), {
+    exitCode: 0,
+    stderr: /volume myshop_dir-pg, but now gets the path .*`swarmctl service rollback myshop_db`/,
+  })
+  for (const wanted of ['myshop_dir-pg', '/srv/pg']) {
+    t.notMatch((await run('service', 'rollback', '-d', 'myshop_db')).stderr, 'now gets')
+    t.equal(source(), wanted)
+  }
+})
 
 t.test('a renamed folder keeps its volume, and is not read', async (t) => {
   const { upWith, write, used, source } = await deployed(t, db('./pgdata:/d'))

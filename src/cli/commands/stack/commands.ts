@@ -7,6 +7,7 @@ import {
   filterFlag,
   formatFlag,
   inspectFormatFlag,
+  listType,
   quietFlag,
   switchType,
   textType,
@@ -27,6 +28,12 @@ const keepScaleFlag: Flag = {
   name: 'keep-scale',
   type: switchType,
   help: 'Keep the number of replicas of services for which the files state none',
+}
+
+export const leaveVolumeFlag: Flag = {
+  name: 'leave-volume',
+  type: listType,
+  help: 'Let a service go on without the data of this volume, which is kept',
 }
 
 const pruneFlag: Flag = {
@@ -146,6 +153,7 @@ export const stackCommands: readonly Command[] = [
       ...composeFlags,
       detachFlag,
       keepScaleFlag,
+      leaveVolumeFlag,
       messageFlag,
       {
         name: 'plan',

@@ -2,6 +2,7 @@
 // leader applies. Where the daemon has no releases, swarmctl sends Docker's requests one by one.
 
 import type { InfoJson, NetworkJson } from '../../../api/docker-json.ts'
+import { withImageVolumesOf } from '../../../api/left-project-volumes.ts'
 import { NODE_LOCAL_DRIVERS } from '../../../api/node-local-network.ts'
 import { CHANGES_EXIT_CODE, type StackPlan } from '../../../api/stack-plan.ts'
 import { quote } from '../../../lib/go-text/fmt.ts'
@@ -25,8 +26,10 @@ import {
   pinImages,
   skippedJobWarnings,
   wantedStack,
+  withSpecs,
 } from './desired-stack.ts'
 import { refuseLostAccess, withoutHostAccess } from './host-access.ts'
+import { leftVolumeTexts } from './left-volumes.ts'
 import { makePlan } from './make-plan.ts'
 import { networkAdvice } from './network-advice.ts'
 import { readPlan, requireUnchanged, withContents, writePlan } from './plan-file.ts'
@@ -68,6 +71,8 @@ export async function deployStack(context: Context, flags: Flags, operands: read
     file === undefined
       ? await prepare(context, client, flags, operands)
       : await asPlanned(context, client, flags, operands, file)
+  const left = await leftVolumeTexts(client, prepared, flags.list('leave-volume'))
+  if (left.length > 0) throw new CliError(`${left.join('\n\n')}\n\nNothing was changed.`)
   await deployPrepared(context, flags, prepared, asked)
 }
 
@@ -104,6 +109,7 @@ export async function showPlan(context: Context, flags: Flags, operands: readonl
   const prepared = await prepare(context, client, flags, operands)
   const { desired, plan } = prepared
   await reviewPlan(context, prepared)
+  for (const text of await leftVolumeTexts(client, prepared, [])) context.stderr.write(`${text}\n`)
   const out = flags.maybe('out')
   if (out !== undefined) await writePlan(out, { desired, plan })
   if (!flags.on('quiet')) {
@@ -179,7 +185,10 @@ export async function prepareStack(
     context.stderr.write(`${text}\n`)
   }
   const built = await buildImages(context, client, flags, { stack, files }, services)
-  const withBuilds = { ...wanted, services: built.services }
+  const withBuilds = withSpecs({ ...wanted, services: built.services }, (spec) => {
+    const before = currentSpecs.find(({ Name }) => Name === spec.Name)
+    return source.isProject ? spec : withImageVolumesOf(before, spec)
+  })
   const { desired, warnings } = await pinImages(context, client, withBuilds, current, choice)
   return { stack, desired, plan: await makePlan(client, stack, wantedStack(desired)), warnings, sendImages: built.send }
 }

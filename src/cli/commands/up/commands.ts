@@ -3,7 +3,7 @@
 import { compareText } from '../../../lib/text/compare-text.ts'
 import type { Command } from '../../command.ts'
 import { type Flag, Flags, listType, quietFlag, switchType, textType } from '../../line/flags.ts'
-import { registryAuthFlag, resolveImageFlag } from '../stack/commands.ts'
+import { leaveVolumeFlag, registryAuthFlag, resolveImageFlag } from '../stack/commands.ts'
 import { detachFlag, timeoutFlag } from '../stack/release/release-flags.ts'
 import { removeStacks } from '../stack/remove.ts'
 import { projectName } from './find-project.ts'
@@ -17,7 +17,7 @@ export const projectFlags: readonly Flag[] = [
 
 /** The flags that say which data a project runs on, and where. */
 export const dataFlags: readonly Flag[] = [
-  { name: 'leave-volume', type: listType, help: 'Let a service go on without the data of this volume, which is kept' },
+  leaveVolumeFlag,
   { name: 'node', type: textType, help: 'Keep all services on this node from now on ("" ends that)', complete: 'node' },
   {
     name: 'send',

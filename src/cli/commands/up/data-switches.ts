@@ -2,14 +2,20 @@
 // rename. Here it lies in a volume that is named after the path, and the folder is out of date. Pure.
 
 import { join, resolve } from 'node:path/posix'
-import { packedMounts } from '../../../api/project-files.ts'
-import type { MountSpec, ServiceSpec } from '../../../api/spec.ts'
+import type { ServiceSpec } from '../../../api/spec.ts'
+import {
+  type Place,
+  placesOf,
+  type Switch,
+  switchesAfterDown,
+  switchesOf,
+  switchSentence,
+} from '../../../api/volumes/data-places.ts'
 import type { VolumeJson } from '../../../api/volumes/json.ts'
-import { fileVolume, firstVolumeName, folderVolume, isVolumeInside } from '../../../api/volumes/project-names.ts'
+import { fileVolume, folderVolume, isVolumeInside } from '../../../api/volumes/project-names.ts'
 import { pathBelow } from '../../../lib/files/local-path.ts'
 import { quote } from '../../../lib/go-text/fmt.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
-import { parseTime } from '../../../lib/time/clock.ts'
 import { scopedName } from '../../compose/names.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { PROGRAM } from '../../line/program.ts'
@@ -24,21 +30,9 @@ export interface DataChange {
   readonly volumes: readonly VolumeJson[]
 }
 
-/** What a service has at one place. */
-interface Place {
-  readonly target: string
-  readonly kind: 'volume' | 'node' | 'other'
-  /** the volume of the first replica, or the path on the node */
-  readonly source: string
-  readonly isWritten: boolean
-  readonly isWhole: boolean
+interface ProjectPlace extends Place {
   readonly path?: MountedPath | undefined
 }
-
-/** The volumes of one task are last seen in use at about the same time. */
-const SAME_TIME_MS = 60_000
-/** Nobody misses these when a volume takes their place. Managers' `isSystemPath` asks another thing: whether a path ties a task to its node. */
-const PATH_WITHOUT_DATA = /^\/(?:var\/run|run|dev|proc|sys|etc|tmp$)(?:\/|$)|\.sock$/
 
 /**
  * @param given the volumes that the user has agreed to leave
@@ -54,7 +48,7 @@ export function refuseDataSwitch(change: DataChange, given: readonly string[]): 
   const faults = wanted.flatMap((spec) => {
     const places = wantedPlaces(change, spec)
     const before = current.find(({ Name }) => Name === spec.Name)
-    const switches = before ? switchesOf(before, places) : switchesAfterDown(change, spec.Name ?? '', places)
+    const switches = before ? switchesOf(before, places) : switchesAfterDown(change.volumes, spec.Name ?? '', places)
     return switches
       .filter(([old]) => !mayLeave.has(old.source))
       .map(([old, next]) => switchText(stack, spec.Name ?? '', old, next))
@@ -63,21 +57,9 @@ export function refuseDataSwitch(change: DataChange, given: readonly string[]): 
   if (faults.length > 0) throw new CliError(`${faults.join('\n\n')}\n\nNothing was changed.`)
 }
 
-function placesOf({ TaskTemplate }: ServiceSpec): readonly Place[] {
-  return (TaskTemplate?.ContainerSpec?.Mounts ?? []).map(
-    ({ Type = 'volume', Source = '', Target = '', ReadOnly, VolumeOptions }: MountSpec): Place => ({
-      target: resolve('/', Target),
-      kind: Type === 'bind' ? 'node' : Type === 'volume' && Source !== '' ? 'volume' : 'other',
-      source: firstVolumeName(Source),
-      isWritten: !ReadOnly,
-      isWhole: !VolumeOptions?.Subpath,
-    }),
-  )
-}
-
 /** With the files that travel, which are no mounts of the spec. */
-function wantedPlaces({ stack, paths }: DataChange, spec: ServiceSpec): readonly Place[] {
-  const places = new Map(placesOf(spec).map((place) => [place.target, place]))
+function wantedPlaces({ stack, paths }: DataChange, spec: ServiceSpec): readonly ProjectPlace[] {
+  const places = new Map<string, ProjectPlace>(placesOf(spec).map((place) => [place.target, place]))
   for (const path of paths) {
     for (const { mount } of path.uses.filter(({ service }) => scopedName(stack, service) === spec.Name)) {
       const target = resolve('/', mount.target ?? '')
@@ -88,58 +70,16 @@ function wantedPlaces({ stack, paths }: DataChange, spec: ServiceSpec): readonly
   return [...places.values()]
 }
 
-type Switch = readonly [old: Pick<Place, 'kind' | 'source' | 'isWhole'>, next: Place]
-
-function switchesOf(spec: ServiceSpec, places: readonly Place[]): readonly Switch[] {
-  const before = placesOf(spec)
-  const packed = packedMounts(spec.TaskTemplate?.ContainerSpec ?? {}).map(({ path }) => resolve('/', path))
-  const isIn = (list: readonly Place[], { source }: Place): boolean => list.some((one) => one.source === source)
-  const isNewTarget = ({ target }: Place): boolean => ![...packed, ...before.map((one) => one.target)].includes(target)
-  const added = places.find((place) => holdsData(place) && isNewTarget(place) && !isIn(before, place))
-  return before.flatMap((old): readonly Switch[] => {
-    // The target may have changed together with the source.
-    const next = places.find(({ target }) => target === old.target) ?? (isIn(places, old) ? undefined : added)
-    if (!next || next.source === old.source) return []
-    if (old.kind === 'volume') return [[old, next]]
-    // mounted-paths.ts has judged a path of the nodes that becomes a path of the project.
-    return holdsData(old) && next.kind === 'volume' && !next.path && next.target === old.target ? [[old, next]] : []
-  })
-}
-
-/** Without the service, its targets are unknown. But its slots still claim its volumes, and these know when they were last used. */
-function switchesAfterDown({ volumes }: DataChange, service: string, places: readonly Place[]): readonly Switch[] {
-  const claimed = volumes.filter(({ Slots, UsedAt }) => UsedAt !== '' && Slots.includes(`${service}.1`))
-  const usedMs = (name: string): number =>
-    Math.max(...claimed.filter(({ Name }) => Name === name).map(({ UsedAt }) => parseTime(UsedAt)))
-  const names = [...new Set(claimed.map(({ Name }) => Name))]
-  const lastMs = Math.max(...names.map(usedMs))
-  return names.flatMap((name): readonly Switch[] => {
-    if (usedMs(name) < lastMs - SAME_TIME_MS || places.some(({ source }) => source === name)) return []
-    const next = places.find((place) => holdsData(place) && usedMs(place.source) < usedMs(name))
-    const kind = name.startsWith('/') ? 'node' : 'volume'
-    if (!next || (kind === 'node' && (next.kind === 'node' || next.path?.isChosen))) return []
-    return [[{ kind, source: name, isWhole: true }, next]]
-  })
-}
-
-function holdsData({ kind, source, isWritten }: Place): boolean {
-  return kind === 'volume' || (kind === 'node' && isWritten && !PATH_WITHOUT_DATA.test(source))
-}
-
-function switchText(stack: string, service: string, old: Switch[0], next: Place): string {
-  const shown = ({ kind, source }: Switch[0]): string =>
-    kind === 'volume' ? `the volume ${source}` : `the path ${printable(source)} of its node`
-  const from = next.path && next.kind !== 'node' ? printable(next.path.name) : ''
-  const other = next.kind === 'other' ? from || 'an empty folder' : `${shown(next)}${from && ` (${from})`}`
+function switchText(stack: string, service: string, old: Switch[0], next: ProjectPlace): string {
   return [
-    `service ${service} has its data in ${shown(old)}, but would now get ${other} at ${printable(next.target)}.`,
+    switchSentence(service, [old, next], 'would now get'),
     'If you did not mean that, check the folder that you are in, its .env, and the mount.',
     ...(old.kind === 'volume' && old.isWhole ? keepingLines(stack, old.source, next) : []),
     leavingLine(old.source),
   ].join('\n')
 }
 
-function keepingLines(stack: string, volume: string, { path, kind }: Place): readonly string[] {
+function keepingLines(stack: string, volume: string, { path, kind }: ProjectPlace): readonly string[] {
   if (!path)
     return kind === 'volume' ? [`To keep the data, mount a volume that is declared with "name: ${volume}".`] : []
   const prefix = scopedName(stack, '')

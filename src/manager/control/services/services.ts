@@ -39,6 +39,7 @@ import { loginAfterRollback } from '../../tasks/next-login.ts'
 import { isDown } from '../../tasks/slots.ts'
 import { type ControlContext, proposeRemoval } from '../context.ts'
 import { beginsWithOne, equalsOne, type Filters, hasLabels } from '../filters.ts'
+import { leftVolumeWarnings } from './left-volume-warnings.ts'
 import { randomName } from './random-name.ts'
 import { scaleDownWarnings } from './scale-down-warnings.ts'
 import { engineWarnings, serviceWarnings } from './service-warnings.ts'
@@ -111,7 +112,7 @@ export async function updateService(context: ControlContext, request: ServiceUpd
       ...oldValuesOf(view, next.spec),
       ...loginWarnings(rights, request.registryAuth, current, next),
       ...lastOldTasksWarning(wholeView(view), current, next),
-      ...(rollback ? [] : skippedStepsWarning(spec, current)),
+      ...(rollback ? [] : [...skippedStepsWarning(spec, current), ...leftVolumeWarnings(view, spec, current.spec)]),
     ]
     return [...givingWay(wholeView(view), [next.spec]).map(updateTo), ...transaction]
   })

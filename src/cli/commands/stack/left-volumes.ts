@@ -1,0 +1,35 @@
+// Says which volumes of `up` a `stack deploy` would replace with other data.
+
+import { leftByCreation, leftByUpdate } from '../../../api/left-project-volumes.ts'
+import type { StackPlan } from '../../../api/stack-plan.ts'
+import { placesOf, switchSentence } from '../../../api/volumes/data-places.ts'
+import type { VolumeJson } from '../../../api/volumes/json.ts'
+import { type ApiClient, orUndefined } from '../../docker/client.ts'
+import { PROGRAM } from '../../line/program.ts'
+import type { DesiredStack } from './desired-stack.ts'
+import { stackServices } from './stack-objects.ts'
+
+/** One text for each such volume. @param mayLeave the volumes that the user has agreed to leave */
+export async function leftVolumeTexts(
+  client: ApiClient,
+  { desired, plan }: { readonly desired: DesiredStack; readonly plan: StackPlan },
+  mayLeave: readonly string[],
+): Promise<readonly string[]> {
+  const wanted = desired.services.map(({ Spec }) => Spec).filter((spec) => placesOf(spec).length > 0)
+  // A Docker Engine has no store version, and `up` does not deploy to it.
+  if (wanted.length === 0 || plan.StoreVersion === undefined) return []
+  const current = (await stackServices(client, plan.Stack)).map(({ Spec }) => Spec)
+  const volumes = (await orUndefined(client.json<readonly VolumeJson[]>('GET', '/swarmd/volumes'))) ?? []
+  return wanted.flatMap((spec) => {
+    const before = current.find(({ Name }) => Name === spec.Name)
+    return (before ? leftByUpdate(before, spec, volumes) : leftByCreation(spec, current, volumes))
+      .filter(([old]) => !mayLeave.includes(old.source))
+      .map(([old, next]) =>
+        [
+          switchSentence(spec.Name ?? '', [old, next], 'would now get'),
+          `That volume is from \`${PROGRAM} up\`. To keep the data, run in the project's folder: ${PROGRAM} up -p ${plan.Stack}`,
+          `To continue without that data (it is not deleted), run \`${PROGRAM} stack deploy\` once with --leave-volume ${old.source}`,
+        ].join('\n'),
+      )
+  })
+}
