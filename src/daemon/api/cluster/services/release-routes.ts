@@ -7,6 +7,7 @@ import { LIMITS } from '../../../../api/limits.ts'
 import { holderOf } from '../../../../api/rbac/caller.ts'
 import type { ReleaseAnswer, ReleaseOptions } from '../../../../api/releases/json.ts'
 import { deployDecoder, rollbackDecoder } from '../../../../api/releases/release-decoder.ts'
+import type { ServiceSpec } from '../../../../api/spec.ts'
 import { wantedStackDecoder } from '../../../../api/stack-decoder.ts'
 import { ANY_STACK } from '../../../../api/stack-plan.ts'
 import { refusal } from '../../../../api/validation/refusal.ts'
@@ -40,7 +41,7 @@ import { ClusterEngines } from '../../view/cluster-engines.ts'
 import { requireBuiltImages } from '../images/lost-images.ts'
 import { checkReleasedNetwork } from '../networks/network-create.ts'
 import { askNodes, bindSourceRoute } from './mount-findings.ts'
-import { specForVersion } from './spec-versions.ts'
+import { droppedKeyWarnings, specForVersion } from './spec-versions.ts'
 
 const RELEASES = '/swarmd/stacks/{id}/releases'
 
@@ -60,7 +61,7 @@ export function releaseRoutes(server: ServerContext<StreamAccess>): readonly Rou
     ),
     leaderRoute('POST', RELEASES, { action: 'deploy', object: 'stack' }, async (call, state) => {
       const request = decodeJson(call, deployDecoder)
-      const Services = request.Services.map((one) => ({ ...one, Spec: specForVersion(one.Spec, call.version) }))
+      const Services = forVersion(request.Services, call)
       const context = repeatable(controlOf(server, state, call), call, request)
       for (const network of request.Networks ?? []) await checkReleasedNetwork(server, call, network)
       answer(call, state, await deployWithObjects(context, call.caller, call.id, { ...request, Services }))
@@ -136,6 +137,11 @@ export function stackRoutes(server: ServerContext<StreamAccess>): readonly Route
   ]
 }
 
+/** A plan must see the same specs as the release that follows it. */
+function forVersion<T extends { readonly Spec: ServiceSpec }>(services: readonly T[], call: Call): readonly T[] {
+  return services.map((one) => ({ ...one, Spec: specForVersion(one.Spec, call.version) }))
+}
+
 async function sendPlan(
   server: ServerContext<StreamAccess>,
   engines: ClusterEngines,
@@ -144,7 +150,8 @@ async function sendPlan(
   stack: string,
 ): Promise<void> {
   const { view } = state
-  const wanted = decodeJson(call, wantedStackDecoder)
+  const given = decodeJson(call, wantedStackDecoder)
+  const wanted = { ...given, Services: forVersion(given.Services, call) }
   const plan = planStackDeployment(view, stack, wanted)
   if (call.rights.role !== 'admin') authorizePlan(view, call, wanted, plan.Actions)
   const surplus = stack !== ANY_STACK &&
@@ -159,7 +166,8 @@ async function sendPlan(
   }
   const specs = stack === ANY_STACK ? [] : authorizedSpecs(wanted, plan)
   const findings = await askNodes(engines, nodeQuestions(view, specs, call.rights.role === 'admin'))
-  const Warnings = [...(answer.Warnings ?? []), ...mountWarnings(view, specs, findings)]
+  const dropped = given.Services.flatMap(({ Spec }) => droppedKeyWarnings(Spec, call.version))
+  const Warnings = [...(answer.Warnings ?? []), ...dropped, ...mountWarnings(view, specs, findings)]
   const images = hasFeature(view.cluster(), 'projectHabits') && { ImageVolumes: imageVolumesOf(specs, findings) }
   const FeatureLevel = view.cluster()?.featureLevel
   sendJson(call, 200, { ...answer, ...images, FeatureLevel, ...(Warnings.length > 0 && { Warnings }) })

@@ -64,3 +64,20 @@ export function specForVersion(spec: ServiceSpec, minor: number): ServiceSpec {
     ...(minor < 41 && placed.Mode !== undefined ? { Mode: without(placed.Mode, 'ReplicatedJob', 'GlobalJob') } : {}),
   }
 }
+
+/** The keys of a Compose file that need a newer API than 1.41, with the first engine that has it. */
+const NEWER_KEYS: readonly (readonly [key: string, engine: number, read: (spec: ContainerSpec) => unknown])[] = [
+  ['start_interval', 25, ({ Healthcheck }) => Healthcheck?.StartInterval],
+  ['security_opt', 25, ({ Privileges }) => Privileges?.Seccomp ?? Privileges?.AppArmor ?? Privileges?.NoNewPrivileges],
+  ['oom_score_adj', 27, ({ OomScoreAdj }) => OomScoreAdj],
+]
+
+/** Names the keys that a deployment with this API version leaves out. */
+export function droppedKeyWarnings({ Name, TaskTemplate }: ServiceSpec, minor: number): readonly string[] {
+  const given = TaskTemplate?.ContainerSpec ?? {}
+  const kept = container(given, minor)
+  return NEWER_KEYS.filter(([, , read]) => read(given) && !read(kept)).map(
+    ([key, engine]) =>
+      `service ${Name}: ignoring ${key}, which needs Docker Engine ${engine} on the manager (the API version in use is 1.${minor})`,
+  )
+}
