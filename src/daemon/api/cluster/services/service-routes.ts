@@ -42,9 +42,11 @@ import {
 import { leaderRoute, managerRoute, type Route } from '../../http/router.ts'
 import type { ManagerState } from '../../node-state.ts'
 import { controlOf, type ServerContext } from '../../server-context.ts'
+import { ClusterEngines, readyNodes } from '../../view/cluster-engines.ts'
 import { deleteLogsRoute } from '../logs/delete-logs-route.ts'
 import { serviceSource, taskSource } from '../logs/log-source.ts'
 import { streamLogs } from '../logs/logs-route.ts'
+import { mixedImageWarnings } from './mixed-images.ts'
 import { specForVersion } from './spec-versions.ts'
 
 type Server = ServerContext<StateAccess & StreamAccess>
@@ -100,6 +102,7 @@ async function explainNetwork(server: Server, call: Call, error: unknown): Promi
 }
 
 export function serviceRoutes(server: Server): readonly Route[] {
+  const engines = new ClusterEngines(server.cluster, server.clock)
   return [
     managerRoute('GET', '/services', { action: 'read', object: 'service' }, (call, state) => list(server, call, state)),
     leaderRoute('POST', '/services/create', { action: 'deploy', object: 'service' }, async (call, state) => {
@@ -118,6 +121,7 @@ export function serviceRoutes(server: Server): readonly Route[] {
     }),
     leaderRoute('POST', '/services/{id}/update', { action: 'operate', object: 'service' }, async (call, state) => {
       const { spec, warning } = postedSpec(call, state)
+      const before = findOptional(state.view, 'service', call.id)?.spec
       const warnings = await updateService(controlOf(server, state, call), {
         service: call.id,
         version: versionParameter(call, 'service'),
@@ -126,7 +130,10 @@ export function serviceRoutes(server: Server): readonly Route[] {
         registryAuthFrom: parameter(call, 'registryAuthFrom'),
         rollback: parameter(call, 'rollback'),
       }).catch((error: unknown) => explainNetwork(server, call, error))
-      const all = [...warnings, ...(warning ? [warning] : []), ...waitWarnings(call, state, call.id)]
+      const isForced = (spec.TaskTemplate?.ForceUpdate ?? 0) > (before?.TaskTemplate?.ForceUpdate ?? 0)
+      const nodes = isForced && call.rights.role === 'admin' ? readyNodes(state.view) : []
+      const mixed = await mixedImageWarnings(spec, nodes, (...question) => engines.ask(...question))
+      const all = [...warnings, ...mixed, ...(warning ? [warning] : []), ...waitWarnings(call, state, call.id)]
       sendJson(call, 200, { Warnings: all.length > 0 ? all : null })
     }),
     leaderRoute('DELETE', '/services/{id}', { action: 'deploy', object: 'service' }, async (call, state) => {
