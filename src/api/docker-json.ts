@@ -74,6 +74,8 @@ export interface TaskJson extends ObjectJson {
     readonly Restarts?: number
     /** a warning that the task runs, but may not be serving its clients */
     readonly Warning?: string
+    /** where a running task with a route or a closed published port listens so far; `Ports` are those that others can reach */
+    readonly Listening?: { readonly Ports: readonly number[]; readonly OnLoopback?: true }
     readonly ContainerStatus?: { readonly ContainerID?: string; readonly ExitCode?: number }
     readonly PortStatus?: { readonly Ports?: readonly PortConfig[] | null }
   }

@@ -2,6 +2,7 @@
 
 import t from 'tap'
 import { aNode } from '../support/objects.ts'
+import { swarmctl } from './compose-run.ts'
 import { project } from './up-project.ts'
 
 const FILE = `services:
@@ -19,6 +20,33 @@ t.test('up takes short names and their dependencies, and down removes one servic
   t.strictSame(names(), ['myshop_db', 'myshop_web', 'other_db', 'other_web'])
   t.match(await run('compose', 'down', 'web'), { exitCode: 0 })
   t.strictSame(names(), ['myshop_db', 'other_db', 'other_web'])
+})
+
+t.test('the plain up takes service names, and the flags of a pipeline', async (t) => {
+  const { up, run, write, names, store } = await project(t, { 'compose.yaml': FILE })
+  t.match(await up('--build', '--no-build'), { exitCode: 1, stderr: 'incompatible' })
+  t.match(await up('--prune', 'web', 'proxy'), { exitCode: 1, stderr: '--prune cannot be combined' })
+  await up('--build', 'web')
+  t.strictSame(names(), ['myshop_db', 'myshop_web'])
+  t.match((await run('why', 'web.2')).stderr, /Did you mean this\?\n\tmyshop_web\.2/)
+  write({ 'compose.yaml': FILE.replace(/ +web:.*\n/, '') })
+  await up('--prune', '--rollback-on-failure', '-m', 'no web')
+  const release = store.releasesOf('myshop').at(-1)
+  t.has(release, { message: 'no web', rollsBackOnFailure: true })
+  t.equal(release?.steps.find(({ action }) => action === 'remove')?.service, 'myshop_web')
+})
+
+t.test('a key that the API version lacks gets a warning, and is no change in the next plan', async (t) => {
+  const { socket } = await project(t, {
+    'compose.yaml': 'services: {a: {image: a, healthcheck: {test: a, start_period: 9s, start_interval: 1s}}}',
+  })
+  const stack = (...words: readonly string[]) =>
+    swarmctl(['stack', ...words, '--resolve-image', 'never', '-c', 'compose.yaml', 's'], {
+      DOCKER_HOST: `unix://${socket}`,
+      DOCKER_API_VERSION: '1.41',
+    })
+  t.match(await stack('deploy', '-d'), { exitCode: 0, stderr: 'ignoring start_interval' })
+  t.has(await stack('plan'), { exitCode: 0 })
 })
 
 t.test('a word or a flag without meaning here names what to do instead, and changes nothing', async (t) => {

@@ -2,11 +2,13 @@
 // and the history.
 
 import type { ServiceJson } from '../../api/docker-json.ts'
+import { STACK_LABEL } from '../../api/stack-plan.ts'
 import type { WhyEventJson, WhyJson, WhyPlacementJson } from '../../api/why.ts'
 import { humanDuration } from '../../lib/go-text/units.ts'
 import { suggestionList, suggestions } from '../../lib/text/suggest.ts'
 import { parseTime } from '../../lib/time/clock.ts'
 import type { Command, Context } from '../command.ts'
+import { scopedName } from '../compose/names.ts'
 import { type ApiClient, DaemonError } from '../docker/client.ts'
 import { nodeNames, reference } from '../docker/names.ts'
 import { CliError } from '../line/cli-error.ts'
@@ -43,7 +45,11 @@ async function withSuggestion(client: ApiClient, name: string, error: DaemonErro
   try {
     const services = await client.json<ServiceJson[]>('GET', '/services')
     const known = [...services.map(({ Spec }) => Spec.Name ?? ''), ...(await nodeNames(client))]
-    const near = suggestions(name, known)
+    const [, short = name, slot = ''] = /^(.+)(\.\d+)$/.exec(name) ?? []
+    const inStacks = services.flatMap(({ Spec: { Name, Labels } }) =>
+      Name === scopedName(Labels?.[STACK_LABEL] ?? '', short) ? Name + slot : [],
+    )
+    const near = inStacks.length > 0 ? inStacks.sort() : suggestions(name, known)
     if (near.length === 0) return error
     return new CliError(error.message + suggestionList(near))
   } catch (failure) {

@@ -11,7 +11,7 @@ import {
 import { pressureText } from '../../api/disk-pressure.ts'
 import type { ServiceJson, TaskJson } from '../../api/docker-json.ts'
 import { LEVELS } from '../../api/feature-levels.ts'
-import { listenWarning } from '../../api/listening.ts'
+import { listenWarning, targetPorts } from '../../api/listening.ts'
 import { isNodeLocal } from '../../api/node-local-network.ts'
 import { heldVirtualIps } from '../../api/object-facts.ts'
 import type { Cluster, Config, Endpoint, Meta, Network, Node, Secret, Service, Task } from '../../api/objects.ts'
@@ -141,6 +141,13 @@ function withError(task: Task): { readonly Err?: string } {
   return error === '' ? {} : { Err: error }
 }
 
+function listeningOf({ status, endpoint, httpRole }: Task): Pick<TaskJson['Status'], 'Listening'> {
+  const { state, listeningPorts: Ports, isOnLoopback } = status
+  if (state !== 'running' || !Ports) return {}
+  const mayLackPort = httpRole === 'backend' || targetPorts(endpoint?.spec).some((port) => !Ports.includes(port))
+  return mayLackPort ? { Listening: { Ports, ...(isOnLoopback && { OnLoopback: true }) } } : {}
+}
+
 /** A task in Docker's format, without its `NetworksAttachments`. */
 export function taskJson(stored: Task): TaskJson {
   const { status } = stored
@@ -161,6 +168,7 @@ export function taskJson(stored: Task): TaskJson {
       ...(status.state === 'running' && status.isNotReady && { NotReady: true as const }),
       ...(status.restarts && { Restarts: status.restarts.count }),
       ...(status.missedPorts && { Warning: listenWarning(status) }),
+      ...listeningOf(stored),
       ...(status.container && {
         ContainerStatus: {
           ContainerID: status.container.ContainerID ?? '',

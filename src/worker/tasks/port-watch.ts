@@ -3,7 +3,7 @@
 
 import { HOLD_MAX_MS } from '../../api/data-plane.ts'
 import { LIMITS } from '../../api/limits.ts'
-import { CLOSED_NOTICE_MS, closedPorts, LISTEN_MAX_MS, mayBeRandom, targetPorts } from '../../api/listening.ts'
+import { closedPorts, LISTEN_MAX_MS, mayBeRandom, targetPorts } from '../../api/listening.ts'
 import type { Task, TaskStatus } from '../../api/objects.ts'
 import type { Clock, Timer } from '../../lib/time/clock.ts'
 import type { Executor, Listeners, ObservedContainer } from '../executor.ts'
@@ -33,6 +33,8 @@ const PACE = {
 const SETUP_MS = 60_000
 /** A program that listens within this time causes no report before the one that it runs. */
 const QUICK_START_MS = 300
+/** Shorter than the default monitor period, so that `up` can name a listener on loopback. */
+const LOOPBACK_NOTICE_MS = 3_000
 const NOWHERE: Listeners = { ports: [], isOnLoopback: false }
 
 export class PortWatch {
@@ -188,7 +190,7 @@ export class PortWatch {
     const ports = listeners?.ports.slice(0, LIMITS.listeningPorts)
     if (ports && isNews(ports, this.#ports, lacked)) this.#ports = ports
     // An earlier report would cost an entry in the Raft log for each program that opens its loopback port first.
-    if (listeners && ageMs >= CLOSED_NOTICE_MS)
+    if (listeners && ageMs >= LOOPBACK_NOTICE_MS)
       this.#isOnLoopback = listeners.isOnLoopback && (this.#isPublic || lacked.length > 0)
     if (this.#isInTime) this.#noteQuick()
     if (this.isWaiting) {

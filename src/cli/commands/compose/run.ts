@@ -17,12 +17,13 @@ import { runOneOff } from '../run.ts'
 import { withSpecs } from '../stack/desired-stack.ts'
 import { planFolderEdits } from '../up/data-plan.ts'
 import { planProject } from '../up/plan-project.ts'
+import { buildMode } from '../up/project-builds.ts'
 import { dataSite, deployProject } from '../up/up.ts'
 import { withFlags } from './flags.ts'
 import { awaitCompletions } from './one-shot.ts'
 import { deployedServices } from './services.ts'
 import { hasMounts, silentPlan, warnOfEdits, withSmallFolders } from './unsent-edits.ts'
-import { buildMode, upFlags } from './up.ts'
+import { upFlags } from './up.ts'
 
 /** The settings that make a service get traffic, or run something by itself. */
 const ACTIVE = /^(http|publish|network\.|schedule|pre-start|depends-on)/

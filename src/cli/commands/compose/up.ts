@@ -11,7 +11,8 @@ import { PROGRAM } from '../../line/program.ts'
 import { removeEach, stackServices } from '../stack/stack-objects.ts'
 import { waitForServices } from '../stack/wait.ts'
 import { findProject } from '../up/find-project.ts'
-import { type ProjectChoice, planProject } from '../up/plan-project.ts'
+import { planProject } from '../up/plan-project.ts'
+import { buildMode } from '../up/project-builds.ts'
 import { orphans } from '../up/selection.ts'
 import { upPlanned } from '../up/up.ts'
 import { withFlags } from './flags.ts'
@@ -28,7 +29,6 @@ export function upFlags(flags: Flags): Flags {
   const pull = flags.maybe('pull') ?? 'policy'
   if (!['always', 'missing', 'never', 'policy'].includes(pull))
     throw new CliError(`invalid --pull option ${quote(pull)}`)
-  if (flags.on('build') && flags.on('no-build')) throw new CliError('--build and --no-build are incompatible')
   return withFlags(flags, {
     'resolve-image': RESOLVING[pull],
     'with-registry-auth': true,
@@ -36,10 +36,6 @@ export function upFlags(flags: Flags): Flags {
     timeout: `${flags.int('wait-timeout') ?? 0}s`,
     quiet: flags.text('progress') === 'quiet' || flags.on('quiet'),
   })
-}
-
-export function buildMode(flags: Flags): ProjectChoice['builds'] {
-  return flags.on('build') ? 'asked' : flags.on('no-build') ? 'kept' : 'missing'
 }
 
 export function noteTimeout({ stderr }: Context, flags: Flags): void {
@@ -52,10 +48,11 @@ export async function up(context: Context, flags: Flags, services: readonly stri
   if (flags.on('force-recreate') && flags.on('no-recreate'))
     throw new CliError('--force-recreate and --no-recreate are incompatible')
   const given = upFlags(flags)
+  const builds = buildMode(flags)
   const scale = scaleOf(flags)
   if (!flags.on('dry-run')) await removeOrphans(context, flags)
   const planned = await planProject(context, given, {
-    builds: buildMode(flags),
+    builds,
     services,
     extent: flags.on('no-deps') ? 'services' : 'both',
     isOnlyMissing: flags.on('no-recreate'),

@@ -36,7 +36,13 @@ export const leaveVolumeFlag: Flag = {
   help: 'Let a service go on without the data of this volume, which is kept',
 }
 
-const pruneFlag: Flag = {
+export const rollbackFlag: Flag = {
+  name: 'rollback-on-failure',
+  type: switchType,
+  help: 'Return all services to the last good release if one fails, or at the timeout',
+}
+
+export const pruneFlag: Flag = {
   name: 'prune',
   type: switchType,
   help: 'Prune services, secrets, configs and networks that are no longer referenced',
@@ -163,11 +169,7 @@ export const stackCommands: readonly Command[] = [
       pruneFlag,
       quietFlag('Suppress progress output'),
       resolveImageFlag,
-      {
-        name: 'rollback-on-failure',
-        type: switchType,
-        help: 'Return all services to the last good release if one fails, or at the timeout',
-      },
+      rollbackFlag,
       strictFlag,
       timeoutFlag,
       registryAuthFlag,

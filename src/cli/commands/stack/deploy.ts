@@ -40,6 +40,8 @@ import { secondWriters } from './renamed-services.ts'
 import { checkStackName, stackServices } from './stack-objects.ts'
 import { waitForServices } from './wait.ts'
 
+export const PRUNE_WITH_NAMES = '--prune cannot be combined with names of services'
+
 export interface Prepared {
   readonly stack: string
   readonly desired: DesiredStack
@@ -156,7 +158,7 @@ export async function prepareStack(
   const model = await modelToDeploy(flags, stack, files)
   checkImages(model)
   const choice = imageChoice(flags)
-  if (only.length > 0 && flags.on('prune')) throw new CliError('--prune cannot be combined with names of services')
+  if (only.length > 0 && flags.on('prune')) throw new CliError(PRUNE_WITH_NAMES)
   const keepsScale = switchOr(flags, 'keep-scale', releaseSetting(model, 'keep_scale'))
   const hasDependencies = only.some((name) => model.services.get(name)?.depends_on?.size)
   const existing = new Set(

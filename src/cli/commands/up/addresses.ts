@@ -5,18 +5,16 @@ import type { RouteJson } from '../../../api/http/route-json.ts'
 import { addressesOfOpenPort } from '../../../api/publish-addresses.ts'
 import type { PortConfig } from '../../../api/spec.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
-import { type ApiClient, orUndefined } from '../../docker/client.ts'
+import type { ApiClient } from '../../docker/client.ts'
 
 /** Rows of a service's name, an address, and where that address is open. */
 export async function addressRows(
   client: ApiClient,
   services: readonly ServiceJson[],
   nodes: readonly NodeJson[],
+  routes: readonly RouteJson[],
+  info: InfoJson,
 ): Promise<readonly (readonly string[])[]> {
-  const [info, routes = []] = await Promise.all([
-    client.json<InfoJson>('GET', '/info'),
-    orUndefined(client.json<RouteJson[]>('GET', '/swarmd/routes')),
-  ])
   const rows: (readonly string[])[] = []
   for (const service of services.toSorted((a, b) => compareText(a.Spec.Name ?? '', b.Spec.Name ?? ''))) {
     const { ID, Spec, Endpoint } = service

@@ -3,8 +3,8 @@
 import { compareText } from '../../../lib/text/compare-text.ts'
 import type { Command } from '../../command.ts'
 import { type Flag, Flags, listType, quietFlag, switchType, textType } from '../../line/flags.ts'
-import { leaveVolumeFlag, registryAuthFlag, resolveImageFlag } from '../stack/commands.ts'
-import { detachFlag, timeoutFlag } from '../stack/release/release-flags.ts'
+import { leaveVolumeFlag, pruneFlag, registryAuthFlag, resolveImageFlag, rollbackFlag } from '../stack/commands.ts'
+import { detachFlag, messageFlag, timeoutFlag } from '../stack/release/release-flags.ts'
 import { removeStacks } from '../stack/remove.ts'
 import { projectName } from './find-project.ts'
 import { up } from './up.ts'
@@ -34,10 +34,11 @@ export const dataFlags: readonly Flag[] = [
 
 export const upCommand: Command = {
   name: 'up',
-  usage: '[OPTIONS]',
+  usage: '[OPTIONS] [SERVICE...]',
   summary: 'Run a Compose project on the cluster',
   examples: `  swarmctl up --dry-run    # what each mount counts as, and what would change
   swarmctl up
+  swarmctl up --build web    # one service and its dependencies
   swarmctl up --send ./config    # after an edit in a folder that counts as data
   swarmctl up -f compose.yaml -f production.yaml -p shop --profile mail`,
   flags: [
@@ -50,9 +51,13 @@ export const upCommand: Command = {
     quietFlag('Suppress progress output'),
     { ...resolveImageFlag, shownDefault: '"changed"' },
     timeoutFlag,
+    { name: 'build', type: switchType, help: 'Build the images, as is the default' },
+    messageFlag,
+    pruneFlag,
+    rollbackFlag,
     registryAuthFlag,
   ].sort((a, b) => compareText(a.name, b.name)),
-  operands: { min: 0, max: 0 },
+  operands: { min: 0, max: Infinity },
   run: up,
 }
 

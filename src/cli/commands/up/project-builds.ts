@@ -7,6 +7,7 @@ import { printable } from '../../../lib/text/escape-units.ts'
 import type { ComposeModel, ServiceModel } from '../../compose/model.ts'
 import { scopedName } from '../../compose/names.ts'
 import { CliError } from '../../line/cli-error.ts'
+import type { Flags } from '../../line/flags.ts'
 import { type DesiredStack, withSpecs } from '../stack/desired-stack.ts'
 import { withUsedObjects } from './project-defaults.ts'
 import type { Pulled } from './pulled-images.ts'
@@ -42,6 +43,15 @@ export interface ProjectBuilds {
 
 /** The plan's placeholder for an image that has never been built. */
 const NO_FINGERPRINT = '0'.repeat(25)
+
+/** @param modes without a flag, and with --no-build; by default those of Compose */
+export function buildMode(
+  flags: Flags,
+  modes: Record<'unasked' | 'refused', BuildMode> = { unasked: 'missing', refused: 'kept' },
+): BuildMode {
+  if (flags.on('build') && flags.on('no-build')) throw new CliError('--build and --no-build are incompatible')
+  return flags.on('build') ? 'asked' : flags.on('no-build') ? modes.refused : modes.unasked
+}
 
 /** @throws {CliError} if a service needs a build, and must not get one */
 export async function planBuilds(model: ComposeModel, choice: BuildChoice): Promise<ProjectBuilds> {

@@ -2,15 +2,16 @@
 
 import { Writable } from 'node:stream'
 import type { ServiceJson, TaskJson } from '../../../api/docker-json.ts'
+import type { RouteJson } from '../../../api/http/route-json.ts'
 import { PROJECT_PATH_LABEL } from '../../../api/project-files.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import type { Context } from '../../command.ts'
-import type { ApiClient } from '../../docker/client.ts'
-import { ignoreCliError } from '../../line/cli-error.ts'
+import { type ApiClient, orUndefined } from '../../docker/client.ts'
+import { CliError, ignoreCliError } from '../../line/cli-error.ts'
 import type { Flags } from '../../line/flags.ts'
 import { alignColumns, LISTING } from '../../output/table.ts'
-import { deployPrepared, type Prepared, replanned, reviewPlan } from '../stack/deploy.ts'
+import { deployPrepared, PRUNE_WITH_NAMES, type Prepared, replanned, reviewPlan } from '../stack/deploy.ts'
 import { type DesiredStack, withImage, withSpecs } from '../stack/desired-stack.ts'
 import { planText } from '../stack/plan-text.ts'
 import { releaseFlags } from '../stack/release/release-flags.ts'
@@ -19,6 +20,7 @@ import { addressRows } from './addresses.ts'
 import { adoptionWarnings, type Known, withPlannedHabits } from './compose-habits.ts'
 import { type DataPlan, type DataSite, planData } from './data-plan.ts'
 import { refuseDataSwitch } from './data-switches.ts'
+import { deadAddressWarnings } from './dead-addresses.ts'
 import { clusterVolumes } from './deployed-project.ts'
 import { endedWarnings } from './ended-services.ts'
 import { keepStopped, retirementText } from './installation.ts'
@@ -28,12 +30,15 @@ import { movedWarnings, withMovedLabels } from './moved-labels.ts'
 import { hostnames, socketWarnings } from './one-node.ts'
 import { type PlannedProject, planProject } from './plan-project.ts'
 import { portWarnings } from './port-warnings.ts'
+import { buildMode } from './project-builds.ts'
 import { sharedFolderWarnings } from './shared-folders.ts'
 import { requireSubpathEngines } from './subpath-engines.ts'
 
-export async function up(context: Context, given: Flags): Promise<void> {
+export async function up(context: Context, given: Flags, services: readonly string[]): Promise<void> {
   releaseFlags(given)
-  const planned = await planProject(context, given, { builds: given.on('no-build') ? 'never' : 'always' })
+  if (services.length > 0 && given.on('prune')) throw new CliError(PRUNE_WITH_NAMES)
+  const builds = buildMode(given, { unasked: 'always', refused: 'never' })
+  const planned = await planProject(context, given, { builds, services })
   if (planned) await upPlanned(context, planned)
 }
 
@@ -58,9 +63,11 @@ export async function upPlanned(
   const client = await context.client()
   const services = await stackServices(client, stack)
   const tasks = await client.json<readonly TaskJson[]>('GET', '/tasks', { filters: plannedFilters(stack) })
-  for (const text of [...portWarnings(services, nodes), ...endedWarnings(services, tasks, again)])
+  const routes = (await orUndefined(client.json<readonly RouteJson[]>('GET', '/swarmd/routes'))) ?? []
+  const dead = planned.flags.on('detach') ? [] : services.flatMap((one) => deadAddressWarnings(one, tasks, routes))
+  for (const text of [...portWarnings(services, nodes), ...dead, ...endedWarnings(services, tasks, again)])
     context.stderr.write(`${text}\n`)
-  const lines = (await addressRows(client, services, nodes)).map((row) => row.join('\t'))
+  const lines = (await addressRows(client, services, nodes, routes, planned.info)).map((row) => row.join('\t'))
   if (lines.length > 0) context.stdout.write(`\n${alignColumns(lines.join('\n'), LISTING).replace(/ +$/gm, '')}\n`)
   return true
 }
