@@ -36,6 +36,16 @@ const EPHEMERAL_NAME = /\{\{.*(\.Node\b|\.Task\.(ID|Name)\b)/
 /** Docker's rule for names of volumes. */
 const VOLUME_NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.-]{1,254}$/
 
+/** Whether a name has a template that gives each task its own. */
+export function isPerTask(name: string): boolean {
+  return name.includes('{{') && /\.Task\.(ID|Name)\b/.test(name)
+}
+
+export function mountAt({ ContainerSpec }: TaskSpec, target: string): MountSpec | undefined {
+  const plain = (path: string): string => path.split('/').filter(Boolean).join('/')
+  return ContainerSpec?.Mounts?.find(({ Target = '' }) => plain(Target) === plain(target))
+}
+
 export function isVolumeName(name: string): boolean {
   return VOLUME_NAME.test(name)
 }

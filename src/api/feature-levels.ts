@@ -121,6 +121,8 @@ export const LEVELS = {
   proxyImage: 14,
   /** A task stays `starting` after its early health check. An older worker reports it as running. */
   earlyTraffic: 15,
+  /** An older leader would forget that a task is a database server, and start its successor first. */
+  soleServers: 15,
 } as const
 export type Feature = keyof typeof LEVELS
 

@@ -96,6 +96,8 @@ export interface PlannedAction {
   readonly Changes: readonly FieldChange[]
   /** for services: how many running tasks are replaced or stopped */
   readonly Tasks?: number
+  /** for services: set if the service asks for `start-first`, but is a database server */
+  readonly StopsFirst?: true
   /**
    * For services: `job` if the release runs the job again; `start` if it starts ended tasks again; `retry` if it retries the failed update
    * of an unchanged service.

@@ -2,7 +2,8 @@
 // being removed.
 
 import { bindSources } from './bind-sources.ts'
-import { isInMemory, type SlotSpec, storageOf } from './data-mounts.ts'
+import { dataMounts, isInMemory, type SlotSpec, storageOf } from './data-mounts.ts'
+import type { MountSpec } from './spec.ts'
 
 /** The paths of writable bind mounts, and the names of writable volumes on a network file system. Compare them with `overlaps`. */
 export function writtenPlaces(slot: SlotSpec): readonly string[] {
@@ -11,4 +12,13 @@ export function writtenPlaces(slot: SlotSpec): readonly string[] {
     return Source && !ReadOnly && storageOf(driver) === 'shared' && !isInMemory(driver) ? Source : []
   })
   return [...bindSources(slot).flatMap(({ path, holdsData }) => (holdsData ? path : [])), ...onNetwork]
+}
+
+/** These places and the slot's writable local volumes, each with its mount. */
+export function writtenData(slot: SlotSpec): readonly { readonly mount: MountSpec; readonly place: string }[] {
+  return (slot.spec.ContainerSpec?.Mounts ?? []).flatMap((mount) => {
+    const alone = { ...slot, spec: { ContainerSpec: { Mounts: [mount] } } }
+    const volumes = dataMounts(alone).flatMap(({ name, writes, isBind }) => (writes && !isBind ? name : []))
+    return [...volumes, ...writtenPlaces(alone)].map((place) => ({ mount, place }))
+  })
 }

@@ -7,7 +7,7 @@ import type { NextImage } from '../api/images/next-image.ts'
 import type { LogOptions } from '../api/logs/log-options.ts'
 import type { Config, Network, Secret, Task } from '../api/objects.ts'
 import type { FailedCheck, TaskCause } from '../api/observe/task-cause.ts'
-import type { NodeDescription, Platform, PortConfig } from '../api/spec.ts'
+import type { Labels, NodeDescription, Platform, PortConfig } from '../api/spec.ts'
 import { CodedError } from '../lib/errors.ts'
 
 /** A task's container as the engine shows it. Its state goes back only with a restart, which changes `startedAt`. */
@@ -48,6 +48,32 @@ export interface ComposeContainer {
   readonly service: string
   /** the names of its writable volumes, and the paths of its writable bind mounts */
   readonly written: readonly string[]
+}
+
+/** Where a database server has its data. */
+export interface DataDirectory {
+  /** the same for all containers that have this directory, however they mount it */
+  readonly path: string
+  /** the mount's volume or folder, and its place in the container */
+  readonly source: string
+  readonly target: string
+  readonly volumeLabels: Labels
+}
+
+export interface ServerContainer {
+  readonly containerId: string
+  readonly name: string
+  readonly taskId: string | undefined
+}
+
+/** The database servers of an engine (api/database-server.ts). */
+export interface Databases {
+  /** undefined if the container is no server, or is gone */
+  directoryOf(containerId: string): Promise<DataDirectory | undefined>
+  /** The running servers, whoever has started them; or the exited ones of this node's tasks. */
+  serversOn(directory: DataDirectory, state: 'running' | 'exited'): Promise<readonly ServerContainer[]>
+  /** Makes the engine refuse to start an exited container. Does nothing if it runs. */
+  disable(containerId: string): Promise<void>
 }
 
 /** A task with all objects that its container needs. */
@@ -124,6 +150,7 @@ export interface Listeners {
  * network, as `docker system prune` does. The task then has no container, and this call has started nothing that would run again.
  */
 export interface Executor {
+  readonly databases: Databases
   /** The engine's description of this node. */
   describe(): Promise<NodeDescription>
   /** Omitted by executors on which Compose cannot run. */
@@ -173,6 +200,8 @@ export interface Executor {
    * container.
    */
   stop(container: ObservedContainer, signal: AbortSignal): Promise<ObservedContainer | undefined>
+  /** As `stop`, but sends SIGKILL at once. */
+  kill(container: ObservedContainer, signal: AbortSignal): Promise<ObservedContainer | undefined>
   /**
    * Removes the container, even if it is running, with its anonymous volumes and its files. Also succeeds if there is no such container.
    */

@@ -5,7 +5,6 @@ import { dataMounts } from '../../src/api/data-mounts.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
 import { firstLineage, granted } from '../../src/api/volumes/lineage.ts'
 import { formatTime } from '../../src/lib/time/clock.ts'
-import { serviceWarnings } from '../../src/manager/control/services/service-warnings.ts'
 import { claimVolume } from '../../src/manager/control/volumes/volume-claims.ts'
 import { mayRun } from '../../src/manager/tasks/slots.ts'
 import { removed, updated } from '../../src/manager/volumes/binding.ts'
@@ -237,7 +236,7 @@ t.test('an imported slot waits for a node that has not joined, and for its volum
   )
 })
 
-t.test('start-first overlaps with a warning, and not at all on a volume for one writer', async (t) => {
+t.test('start-first overlaps, but not on a volume for one writer', async (t) => {
   const mostWriters = async (given: ServiceSpec): Promise<number> => {
     const c = await start(given)
     let most = 0
@@ -252,8 +251,6 @@ t.test('start-first overlaps with a warning, and not at all on a volume for one 
     (mount): ServiceSpec => ({ ...spec([mount]), UpdateConfig: { Order: 'start-first' } }),
   )
   t.same([await mostWriters(any!), await mostWriters(one!)], [2, 1])
-  t.match(serviceWarnings(any!), [/write to the volume data at the same time/])
-  t.same(serviceWarnings(one!), [])
   t.equal(await places(await start(spec([labelled({ writers: '1' })], 4))), 'n1 n2 n3', 'no two replicas share it')
 })
 
@@ -473,12 +470,6 @@ t.test('data that a move has left behind is not renamed while a task writes to i
   await remove(c, 'all')
   await c.clock.advance(1_000)
   t.match(step(c), { kind: 'rename', nodeId: 'n3' })
-})
-
-t.test('a scale up from one replica warns that replicas may share the volume', async (t) => {
-  t.match(serviceWarnings(spec([DATA], 2), spec([DATA])), [/replicas of .* write to one volume data/])
-  t.same(serviceWarnings(spec([DATA], 3), spec([DATA], 2)), [])
-  t.same(serviceWarnings(spec([labelled({ writers: '1' })], 2), spec([DATA])), [])
 })
 
 t.test('the volumes of a removed service move together', async (t) => {

@@ -57,6 +57,10 @@ const OF_SERVICES: Cases = {
   'a task goes only to the node with its bind source': { name: 'bind source on one node' },
   'a writer stays with its bind mount, or says that it has left': { name: 'data in a bind mount' },
   'a bind mount with the same contents everywhere ties nothing': { name: 'same contents in a bind mount' },
+  'a database has one server through an update, docker start and a rescue': {
+    name: 'second database server',
+    order: 'start-first',
+  },
   'a slot keeps its reserved room through a restart': { name: 'crash beside a waiting neighbour' },
   'start-first keeps the spread': { name: 'updates in two zones', order: 'start-first' },
   'tasks without a node leave the addresses to others': { name: 'small network' },

@@ -135,6 +135,13 @@ export async function executorConformance(t: Test, bench: Workbench): Promise<vo
     await bench.wait(executor.remove(running, never), 'removing what is gone')
   })
 
+  await t.test('a kill leaves a program no time to shut down, and may be repeated', async (t) => {
+    const running = await started('steady')
+    for (const what of ['the kill', 'the second kill'])
+      t.match(await bench.wait(executor.kill(running, never), what), { state: 'exited', exitCode: 137 })
+    await bench.wait(executor.remove(running, never), 'remove')
+  })
+
   await t.test('an ended container starts again as another run', async (t) => {
     const first = await started('steady')
     const ended = (await bench.wait(executor.stop(first, never), 'stop'))!

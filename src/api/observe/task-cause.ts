@@ -15,6 +15,15 @@ export interface TaskCause {
   readonly HealthCheck?: FailedCheck
   /** set if the node ended the task, for example by a reboot or an engine restart; this does not count as a service failure */
   readonly EndedByNode?: true
+  readonly OtherServer?: OtherServer
+}
+
+/** A container that runs a database server on the directory of a task which is one too. */
+export interface OtherServer {
+  /** the container's name */
+  readonly Container: string
+  /** set if the task waits for that container's end; otherwise both run */
+  readonly IsAwaited?: true
 }
 
 export interface FailedCheck {
@@ -37,8 +46,8 @@ const COLOUR = /\x1b\[[\d;]*m/g
 
 /** The cause in one line that is safe for terminals, such as "out of memory (limit 64MiB)"; empty if there is none. */
 export function causeLine(cause: TaskCause | undefined, quoting: Quoting): string {
-  const { OutOfMemory: memory, HealthCheck: check } = cause ?? {}
-  const parts = [memory && memoryText(memory), check && checkText(check, quoting)]
+  const { OutOfMemory: memory, HealthCheck: check, OtherServer: other } = cause ?? {}
+  const parts = [memory && memoryText(memory), check && checkText(check, quoting), other && otherServerText(other)]
   return parts.filter((part) => part !== undefined).join('; ')
 }
 
@@ -69,6 +78,10 @@ export function withoutOutput(cause: TaskCause): TaskCause {
 /** A program's output with colour codes removed and other control characters escaped. */
 export function plainOutput(output: string): string {
   return printable(output.replace(COLOUR, ''))
+}
+
+function otherServerText({ Container, IsAwaited }: OtherServer): string {
+  return `${IsAwaited ? 'waits for' : 'runs beside'} container ${printable(Container)}, a database server on the same data`
 }
 
 function memoryText({ LimitBytes, BelowLimit }: NonNullable<TaskCause['OutOfMemory']>): string {

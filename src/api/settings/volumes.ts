@@ -58,9 +58,10 @@ export const VOLUME = {
   }),
   writers: row({
     label: 'io.swarmctl.writers',
-    help: '1: two tasks never write to the volume at once; any: they may, without a warning',
+    scopes: ['service', 'volume'],
+    help: '1: two tasks never write to the volume at once; any: they may, without a warning, even database servers',
     format: oneOf('1', 'any'),
-    unset: 'they may, with a warning',
+    unset: 'one database server; other programs may, with a warning',
     level: LEVELS.lineages,
     role: 'deployer',
   }),

@@ -2,7 +2,7 @@
 
 import { settingValue } from '../settings/setting.ts'
 import { VOLUME } from '../settings/volumes.ts'
-import type { Labels } from '../spec.ts'
+import type { Labels, MountSpec } from '../spec.ts'
 
 export const VOLUMES_LABEL = VOLUME.volumes.label
 export const BINDS_LABEL = VOLUME.binds.label
@@ -58,4 +58,15 @@ export function labelledToStay(
   if (service[label] === undefined && copySettings(mount).copies > 0) return true
   const chosen = service[label] ?? cluster[label]
   return chosen === undefined ? undefined : chosen === 'stay'
+}
+
+/** Whether the user allows any number of writers. A bind mount has no labels, so only its service can say so. */
+export function allowsAnyWriters(
+  service: Labels | undefined,
+  mount: MountSpec | undefined,
+  volume: Labels = {},
+): boolean {
+  const own = mount?.VolumeOptions?.Labels ?? {}
+  // An engine never changes a volume's labels, so those of the mount replace them.
+  return settingValue(VOLUME.writers, { ...service, ...(Object.keys(own).length > 0 ? own : volume) }) === 'any'
 }

@@ -5,6 +5,7 @@ import { closedText, isClosed } from '../../api/listening.ts'
 import { isUnknown } from '../../api/object-facts.ts'
 import type { Service, Task } from '../../api/objects.ts'
 import { restartsText } from '../../api/observe/own-restarts.ts'
+import { causeLine } from '../../api/observe/task-cause.ts'
 import { restartSettings } from '../../api/restart-settings.ts'
 import { compareTaskStates } from '../../api/spec.ts'
 import type { WhyJson, WhyWaitJson } from '../../api/why.ts'
@@ -110,6 +111,7 @@ export function taskObstacles(view: StoreView, task: Task): readonly string[] {
     return [`node ${nodeName(view, task.nodeId)} is drained; the task runs on until its data or its pod moves`]
   const before = compareTaskStates(state, 'running') < 0 && compareTaskStates(state, 'assigned') >= 0
   if (before && task.desiredState === 'ready') return [waitText(view, task)]
+  if (task.status.cause?.OtherServer?.IsAwaited) return [`it ${causeLine(task.status.cause, 'without-output')}`]
   if (state === 'starting' && isClosed(task)) return [`it ${closedText(task)}, so it gets no traffic`]
   if (state === 'starting' && task.status.isUnconfirmed && !task.status.cause)
     return [

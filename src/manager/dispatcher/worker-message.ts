@@ -130,6 +130,7 @@ function parseStatus(value: unknown): TaskStatus {
     ...(Array.isArray(status.quickPorts) && { quickPorts: parsePorts(status.quickPorts) }),
     ...(Array.isArray(status.missedPorts) && { missedPorts: parsePorts(status.missedPorts) }),
     ...(status.isOnLoopback === true && { isOnLoopback: true }),
+    ...(status.databaseTarget !== undefined && { databaseTarget: text(status.databaseTarget, 'databaseTarget') }),
     ...(status.seenAfter !== undefined && { seenAfter: text(status.seenAfter, 'seenAfter') }),
     ...(status.restarts !== undefined && { restarts: parseRestarts(status.restarts) }),
     ...(restartPhase && { restartPhase }),
@@ -151,12 +152,18 @@ function parsePorts(values: readonly unknown[]): readonly number[] {
 }
 
 function parseCause(value: unknown): TaskCause {
-  const { OutOfMemory: memory, HealthCheck: check, EndedByNode } = fields(value, 'cause')
+  const { OutOfMemory: memory, HealthCheck: check, EndedByNode, OtherServer: other } = fields(value, 'cause')
   return {
     ...(memory !== undefined && { OutOfMemory: parseKill(memory) }),
     ...(check !== undefined && { HealthCheck: parseCheck(check) }),
     ...(EndedByNode === true && { EndedByNode }),
+    ...(other !== undefined && { OtherServer: parseOtherServer(other) }),
   }
+}
+
+function parseOtherServer(value: unknown): NonNullable<TaskCause['OtherServer']> {
+  const { Container, IsAwaited } = fields(value, 'cause')
+  return { Container: text(Container, 'container'), ...(IsAwaited === true && { IsAwaited }) }
 }
 
 function parseKill(value: unknown): NonNullable<TaskCause['OutOfMemory']> {

@@ -67,9 +67,8 @@ export class UpdateSuccessors {
   }
 
   #hasRoom(slot: SlotRecord): boolean {
-    const { settings, room } = this.#plan
-    const text =
-      (settings.order === 'stop-first' || slot.state === 'starting') && mayRunOn(slot) && room.claim(slot.task)
+    const { startsFirst, room } = this.#plan
+    const text = (!startsFirst || slot.state === 'starting') && mayRunOn(slot) && room.claim(slot.task)
     if (text) this.#lacks.set(slot, { kind: 'node', text })
     return !text
   }

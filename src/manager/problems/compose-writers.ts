@@ -5,7 +5,7 @@ import { shellText } from '../../lib/text/shell-text.ts'
 import { wholeView } from '../rbac/scoped-view.ts'
 import type { StoreView } from '../store/types.ts'
 import { isDown } from '../tasks/slots.ts'
-import { command, ofService } from './problem.ts'
+import { command, ofService, serviceKey } from './problem.ts'
 
 /** One problem for each service and node. */
 export function composeWriterProblems(view: StoreView): readonly ProblemJson[] {
@@ -27,7 +27,12 @@ export function composeWriterProblems(view: StoreView): readonly ProblemJson[] {
           Command: shellText(['docker', 'kill', ...containers]),
           Since: '',
         })
-        return { ...problem, Key: `${problem.Key}/compose/${id}` }
+        return { ...problem, Key: secondWriterKey(Service, id) }
       }),
     )
+}
+
+/** A database server of Compose is found in two ways, but is one problem. */
+export function secondWriterKey(service: string, nodeId: string): string {
+  return `${serviceKey(service)}/compose/${nodeId}`
 }

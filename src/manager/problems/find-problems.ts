@@ -16,6 +16,7 @@ import { jobProblem } from './jobs.ts'
 import { moveHints } from './move-hints.ts'
 import { clockProblems, memoryProblems, nodeFaults } from './node-faults.ts'
 import { absentNodes, bypassedTasks, clonedNodes, noLeader, silentNodes } from './nodes.ts'
+import { otherServerProblems } from './other-servers.ts'
 import { pathProblems } from './paths.ts'
 import { oneLine, type ProblemFacts } from './problem.ts'
 import { proxyHints } from './proxy-hints.ts'
@@ -78,11 +79,12 @@ interface Evaluated {
   readonly ofReplicas: ProblemJson[]
   readonly ofJobs: ProblemJson[]
   readonly ofUpdates: ProblemJson[]
+  readonly ofServers: ProblemJson[]
 }
 
 function* evaluate(view: StoreView, services: readonly Service[], facts: ProblemFacts): Steps<Evaluated> {
   const { nowMs, hasLeader } = facts
-  const evaluated: Evaluated = { counts: [], ofReplicas: [], ofJobs: [], ofUpdates: [] }
+  const evaluated: Evaluated = { counts: [], ofReplicas: [], ofJobs: [], ofUpdates: [], ofServers: [] }
   const note = (list: ProblemJson[], find: () => ProblemJson | undefined): void => {
     const problem = hasLeader && find()
     if (problem) list.push(problem)
@@ -90,6 +92,7 @@ function* evaluate(view: StoreView, services: readonly Service[], facts: Problem
   for (const { id } of services) {
     yield
     const service = view.get('service', id)
+    if (service && hasLeader) evaluated.ofServers.push(...otherServerProblems(view, service))
     if (service && runsAsJob(service)) note(evaluated.ofJobs, () => jobProblem(view, service, nowMs))
     else if (service) {
       const count = replicaCount(view, service, nowMs)
@@ -122,7 +125,7 @@ function listed(
 function problemsOf(
   view: StoreView,
   facts: ProblemFacts,
-  { ofReplicas, ofJobs, ofUpdates }: Evaluated,
+  { ofReplicas, ofJobs, ofUpdates, ofServers }: Evaluated,
 ): readonly ProblemJson[] {
   const { nowMs } = facts
   return [
@@ -143,6 +146,7 @@ function problemsOf(
     ...problemsOfVolumes(view, nowMs),
     ...backupProblems(view, nowMs),
     ...bindDataProblems(view),
+    ...ofServers,
     ...composeWriterProblems(view),
     ...webCertificateProblems(view, nowMs),
     ...channelProblems(view),

@@ -268,12 +268,14 @@ function withoutOthers(view: StoreView, rights: Rights, object: StoreObject): St
       ...(Message && { updateStatus: { ...updateStatus, Message } }),
     }
   }
-  if (object.kind === 'task' && (object.status.error || object.volumeNotice || object.status.restarts)) {
+  const other = object.kind === 'task' ? object.status.cause?.OtherServer : undefined
+  if (object.kind === 'task' && (object.status.error || object.volumeNotice || object.status.restarts || other)) {
     const { status, volumeNotice } = object
+    const cause = other && { ...status.cause, OtherServer: { ...other, Container: shown(other.Container) } }
     const restarts = status.restarts && { ...status.restarts, reason: shown(status.restarts.reason) }
     return {
       ...object,
-      status: { ...status, error: shown(status.error), ...(restarts && { restarts }) },
+      status: { ...status, error: shown(status.error), ...(restarts && { restarts }), ...(cause && { cause }) },
       ...(volumeNotice && { volumeNotice: shown(volumeNotice) }),
     }
   }

@@ -9,6 +9,7 @@ import { checksReadiness, networkOwnerName } from '../../api/service-labels.ts'
 import { hasSocketRole } from '../../api/socket-checks.ts'
 import type { TaskSpec } from '../../api/spec.ts'
 import { specsEqual } from '../../api/spec-equality.ts'
+import { WRITERS_LABEL } from '../../api/volumes/labels.ts'
 import { nodeMeetsExpressions } from './constraint.ts'
 
 /**
@@ -38,6 +39,7 @@ export class DirtyTasks {
   has(task: Task, node: Node | undefined): boolean {
     if (mayHaveAdminSocket(this.#service, task)) return true
     if (this.#service.specVersion === task.specVersion) return false
+    if (waitsByOldLabel(this.#service, task)) return true
     let difference = this.#differences.get(task.specVersion)
     if (difference === undefined) {
       difference = differenceOf(this.#service, task)
@@ -53,6 +55,11 @@ export class DirtyTasks {
 function mayHaveAdminSocket({ spec }: Service, { hasRoleSocket, status }: Task): boolean {
   // A completed task is exempt: it has no socket, and must not run again.
   return !hasRoleSocket && status.state !== 'complete' && hasSocketRole(spec.Labels)
+}
+
+/** A node reads the label from the task, so only a new task can stop waiting for another database server. */
+function waitsByOldLabel({ spec }: Service, { status, serviceLabels }: Task): boolean {
+  return status.cause?.OtherServer?.IsAwaited === true && spec.Labels?.[WRITERS_LABEL] !== serviceLabels[WRITERS_LABEL]
 }
 
 function hasNewCredentials({ registryAuth, previousRegistryAuth, previousSpec }: Service): boolean {

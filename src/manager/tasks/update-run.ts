@@ -9,6 +9,7 @@ import { mountSettings, slotOf } from './mount-settings.ts'
 import { podOf } from './pods.ts'
 import { currentUpdateSettings, isRollingBack } from './service-settings.ts'
 import { mayRun } from './slots.ts'
+import { isSoleServer } from './sole-server.ts'
 
 export function isUnderWay(state: UpdateState | undefined): boolean {
   return state === 'updating' || state === 'rollback_started'
@@ -38,11 +39,12 @@ export function wordsOf(service: Service): typeof UPDATE | typeof ROLLBACK {
 }
 
 /**
- * Whether a new task starts before the old one stops. A volume that allows only one writer overrules the service's order `start-first`. So
+ * Whether a new task starts before the old one stops. A database server or a volume with one writer overrules the order `start-first`. So
  * does a pod: two tasks of a joiner would need the same ports, and a new task of the owner would lack its joiners.
  */
 export function startsFirst(view: StoreView, service: Service): boolean {
   if (currentUpdateSettings(service).order !== 'start-first' || podOf(view, service).length > 1) return false
+  if (isSoleServer(view, service.spec)) return false
   const written = dataMounts(slotOf(service, 1)).filter(({ writes }) => writes)
   if (written.length === 0) return true
   const hasOneWriter = written.some((mount) =>

@@ -67,6 +67,7 @@ import { ContainerTracker } from './container-tracker.ts'
 import { type EngineInfo, type EnginePlugin, engineSecurity, nodeDescription } from './describe-engine.ts'
 import { isEngineError, unlessGone } from './docker-over.ts'
 import { EngineClient, type EventFilters, lines } from './engine-client.ts'
+import { EngineDatabases } from './engine-databases.ts'
 import { EngineExits } from './engine-exits.ts'
 import { apiRank, CREATE_MOUNTPOINT_API, checkFeatures } from './engine-features.ts'
 import { expandContainerSpec } from './expand-spec.ts'
@@ -142,6 +143,7 @@ const NETWORK_SWEEP_MS = 5_000
 const DEPARTURES_RETRY_MS = 1_000
 
 export class DockerExecutor implements Executor {
+  readonly databases: EngineDatabases
   readonly #options: DockerExecutorOptions
   readonly #engine: EngineClient
   readonly #processes: ContainerProcesses
@@ -175,6 +177,7 @@ export class DockerExecutor implements Executor {
     this.#processes = new ContainerProcesses(options.engineProc)
     this.#options = options
     this.#engine = new EngineClient(options.engine)
+    this.databases = new EngineDatabases(this.#engine, options)
     const puller = new ImagePuller({ engine: this.#engine, clock: options.clock })
     this.#images = new ImageFetcher(puller, options.log, options.isRecoveredImage)
     this.#files = new TaskFiles(options.execRoot)
@@ -590,11 +593,24 @@ export class DockerExecutor implements Executor {
       if (step.taskId === taskId) await removeStep(this.#engine, step.containerId)
   }
 
-  async stop({ containerId }: ObservedContainer, signal: AbortSignal): Promise<ObservedContainer | undefined> {
+  stop({ containerId }: ObservedContainer, signal: AbortSignal): Promise<ObservedContainer | undefined> {
+    // The request names no grace period, because that was set when the container was created.
+    return this.#end(containerId, () => this.#engine.docker(signal).getContainer(containerId).stop())
+  }
+
+  kill({ containerId }: ObservedContainer, signal: AbortSignal): Promise<ObservedContainer | undefined> {
+    return this.#end(containerId, async () => {
+      const container = this.#engine.docker(signal).getContainer(containerId)
+      await container.kill().catch((error: unknown) => {
+        if (!isEngineError(error, 409)) throw error // 409: it has ended meanwhile
+      })
+    })
+  }
+
+  async #end(containerId: string, request: () => Promise<unknown>): Promise<ObservedContainer | undefined> {
     const stopped = this.#tracker.stopping(containerId)
     try {
-      // The request names no grace period, because that was set when the container was created.
-      await this.#engine.docker(signal).getContainer(containerId).stop().catch(unlessGone)
+      await request().catch(unlessGone)
       return await this.#tracker.inspect(containerId)
     } finally {
       stopped()

@@ -23,6 +23,7 @@ export interface CauseView {
   readonly isFenced?: boolean
   /** true if the task runs, but is out of load balancing because its health check fails */
   readonly isNotReady?: boolean
+  readonly otherServer?: TaskCause['OtherServer']
   /** returns the values of the task's secrets, for masking; undefined while one of them is unknown */
   readonly secrets: () => readonly string[] | undefined
 }
@@ -34,11 +35,13 @@ export function statusCause(state: TaskState, view: CauseView): TaskCause | unde
   const HealthCheck = checkOf(state, view)
   const isByEngine = state === 'failed' && view.container?.isEndedByNode && !view.unhealthy
   const EndedByNode = view.status.cause?.EndedByNode ?? (view.isFenced || isByEngine)
-  if (!OutOfMemory && !HealthCheck && !EndedByNode) return undefined
+  const OtherServer = isTerminal(state) ? undefined : view.otherServer
+  if (!OutOfMemory && !HealthCheck && !EndedByNode && !OtherServer) return undefined
   return {
     ...(OutOfMemory && { OutOfMemory }),
     ...(HealthCheck && { HealthCheck }),
     ...(EndedByNode && { EndedByNode }),
+    ...(OtherServer && { OtherServer }),
   }
 }
 

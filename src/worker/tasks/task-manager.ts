@@ -28,7 +28,8 @@ import {
 } from '../executor.ts'
 import type { Contact, LeaderContact } from '../session/leader-contact.ts'
 import type { Welcome } from '../session/session.ts'
-import { hasConflictingWriter, type RunningTask } from '../volumes/conflicting-writer.ts'
+import { hasConflictingWriter, type RunningTask, takesOver } from '../volumes/conflicting-writer.ts'
+import { KeyedMutex } from '../volumes/keyed-mutex.ts'
 import { type NodeVolumes, volumeGone } from '../volumes/node-volumes.ts'
 import { type Exclusion, exclusionOf, failuresWith, policyAllows } from './may-restart.ts'
 import { ALONE, failure, nextStep, type Step, type TaskView, UNHEALTHY } from './next-step.ts'
@@ -36,6 +37,7 @@ import { nodeTaskJson } from './node-status.ts'
 import { type OwnerState, ownerState } from './owner-state.ts'
 import { PortWatch } from './port-watch.ts'
 import { awaitsRestart, enter, type Outage, refusalOf, restartStep, withRestart } from './restart-step.ts'
+import { isSecondServer, mayKeepData, ServerWatch } from './server-watch.ts'
 import { type CauseView, secretsOf, statusCause, unhealthyCause } from './status-cause.ts'
 import { type LastKnown, mayComplete } from './without-engine.ts'
 
@@ -69,7 +71,14 @@ type Effect = Exclude<Step, { kind: 'rest' | 'report' | 'forget' }>
 /** The parts of a status that may change while its state stays. */
 type Facts = Pick<
   TaskStatus,
-  'cause' | 'isNotReady' | 'checkWaitMs' | 'listeningPorts' | 'quickPorts' | 'missedPorts' | 'isOnLoopback'
+  | 'cause'
+  | 'databaseTarget'
+  | 'isNotReady'
+  | 'checkWaitMs'
+  | 'listeningPorts'
+  | 'quickPorts'
+  | 'missedPorts'
+  | 'isOnLoopback'
 >
 
 interface Entry {
@@ -107,6 +116,8 @@ interface Entry {
   watch: Timer | undefined
   /** watches the ports on which the container listens; set while the container runs and may get traffic */
   ports: PortWatch | undefined
+  /** looks for other database servers on the task's data; set while the task has a container and may have data */
+  server: ServerWatch | undefined
   outage: Outage | undefined
   /** timer for the end of a restart's delay */
   delay: Timer | undefined
@@ -143,6 +154,9 @@ export class TaskManager implements ContainerWatcher {
   readonly #heldBack = new Set<Entry>()
   /** tasks that run in the network namespace of another task, and so depend on its changes */
   readonly #joiners = new Set<Entry>()
+  /** The containers that somebody has started again after their end. Their tasks ignore that until a successor needs the data. */
+  readonly #startedAgain = new Map<Entry, ObservedContainer>()
+  readonly #serverStarts = new KeyedMutex()
   /** Whether the containers' states are known: true from the engine's list of containers until the engine stops answering. */
   #listed = false
   #confirmed = false
@@ -153,6 +167,8 @@ export class TaskManager implements ContainerWatcher {
    * leader would ask for them again.
    */
   #leaderKeepsPorts = false
+  /** the same for `databaseTarget` */
+  #leaderKeepsServers = false
   /** since when the worker has no session; undefined while it has one */
   #alone: { readonly sinceMs: number; readonly since: string } | undefined
 
@@ -174,6 +190,7 @@ export class TaskManager implements ContainerWatcher {
       entry.watch?.cancel()
       entry.delay?.cancel()
       entry.ports?.close()
+      entry.server?.close()
       entry.performing?.abort.abort()
     }
     await this.#scope.close()
@@ -214,6 +231,7 @@ export class TaskManager implements ContainerWatcher {
   sessionBegan({ tellsWithdrawals, featureLevel = LEVELS.basics }: Welcome): void {
     this.#alone = undefined
     this.#leaderKeepsPorts = featureLevel >= LEVELS.listeningPorts
+    this.#leaderKeepsServers = featureLevel >= LEVELS.soleServers
     this.#withdrawalMaxMs = tellsWithdrawals ? WITHDRAWAL_MAX_MS : OLDER_WITHDRAWAL_MAX_MS
     for (const { taskId, performing } of this.#sorted()) if (performing?.kind === 'drain') this.#wake(taskId)
   }
@@ -427,6 +445,7 @@ export class TaskManager implements ContainerWatcher {
       retry: undefined,
       watch: undefined,
       ports: undefined,
+      server: undefined,
       outage: undefined,
       delay: undefined,
     }
@@ -446,7 +465,11 @@ export class TaskManager implements ContainerWatcher {
       before.containerId === container.containerId &&
       RANK[container.state] < RANK[before.state] &&
       !(container.state === 'running' && container.startedAt !== before.startedAt && hasRestartBegun(entry))
-    if (!older) entry.container = container
+    if (!older) {
+      entry.container = container
+      this.#startedAgain.delete(entry)
+    } else if (container.state === 'running' && container.startedAt !== before.startedAt)
+      this.#startedAgain.set(entry, container)
     if (container.state !== 'created') {
       entry.hasTriedStart = true
       entry.resolved = undefined
@@ -489,6 +512,7 @@ export class TaskManager implements ContainerWatcher {
 
   #poke(entry: Entry): void {
     this.#step(entry)
+    if (this.#startedAgain.has(entry) && this.#hasRunningSuccessor(entry)) this.#giveWay((ended) => ended === entry)
     this.#reportSeen(entry)
     for (const other of [...this.#heldBack]) this.#step(other)
     for (const other of [...this.#joiners]) this.#step(other)
@@ -502,12 +526,13 @@ export class TaskManager implements ContainerWatcher {
     this.#abortNeedlessHooks(entry)
     while (!entry.performing && !entry.retry && !this.#scope.signal.aborted) {
       this.#watchPorts(entry)
+      this.#watchServer(entry)
       const step = this.#decide(entry)
       const beginsWriting =
         step.kind === 'start' ||
         step.kind === 'restart' ||
         (step.kind === 'hooks' && step.phase === 'pre_start' && !entry.hasStep)
-      if (beginsWriting && entry.task && hasConflictingWriter(entry.task, () => this.#runningTasks())) {
+      if (beginsWriting && this.#awaitsWriter(entry)) {
         this.#heldBack.add(entry)
         return
       }
@@ -527,6 +552,7 @@ export class TaskManager implements ContainerWatcher {
         case 'forget':
           this.#entries.delete(entry.taskId)
           this.#joiners.delete(entry)
+          this.#startedAgain.delete(entry)
           this.#options.onEnded?.()
           this.#wake(entry.taskId)
           this.#wake(ANY)
@@ -544,6 +570,63 @@ export class TaskManager implements ContainerWatcher {
           return
       }
     }
+  }
+
+  #awaitsWriter({ task, server }: Entry): boolean {
+    if (!task) return false
+    this.#giveWay((ended) => ended.task !== undefined && takesOver(task, ended.task))
+    return server?.other !== undefined || hasConflictingWriter(task, () => this.#runningTasks())
+  }
+
+  /** Lets ended tasks see that their container runs again, so that they end it. */
+  #giveWay(isInTheWay: (ended: Entry) => boolean): void {
+    for (const [ended, container] of this.#startedAgain) {
+      if (typeof ended.container !== 'object' || !isTerminal(ended.status.state) || !isInTheWay(ended)) continue
+      this.#log.warn(
+        { taskId: ended.taskId },
+        'ending the container of an ended task, because its successor needs the data',
+      )
+      this.#startedAgain.delete(ended)
+      ended.container = container
+      this.#step(ended)
+    }
+  }
+
+  #hasRunningSuccessor({ task: ended }: Entry): boolean {
+    return [...this.#entries.values()].some(({ taskId, task, status, performing }) => {
+      const runs = this.container(taskId)?.state === 'running' || performing?.kind === 'start'
+      return runs && !isTerminal(status.state) && task && ended && takesOver(task, ended)
+    })
+  }
+
+  /** A program that shuts down cleanly writes its own state over that of the one which has taken its data. */
+  async #mustKill(entry: Entry, container: ObservedContainer): Promise<boolean> {
+    return this.#hasRunningSuccessor(entry) || isSecondServer(this.#options.executor.databases, container, entry.task)
+  }
+
+  #watchServer(entry: Entry): void {
+    const { task, status, container } = entry
+    if (container === 'unknown') return
+    if (!task || !mayKeepData(task) || container === 'absent' || isTerminal(status.state)) {
+      entry.server?.close()
+      entry.server = undefined
+      return
+    }
+    entry.server ??= new ServerWatch({
+      ...this.#options,
+      task,
+      container,
+      reported: status.cause?.OtherServer,
+      databases: this.#options.executor.databases,
+      starts: this.#serverStarts,
+      mayRestart: (taskId) => this.mayRestart(taskId),
+      onLook: (others) => {
+        this.#giveWay((ended) => others.some(({ taskId }) => taskId === ended.taskId))
+        this.#reportNews(entry)
+        this.#poke(entry)
+      },
+    })
+    entry.server.follow(container)
   }
 
   /**
@@ -721,8 +804,9 @@ export class TaskManager implements ContainerWatcher {
     this.#options.onStatus(task, entry.status, entry.unhealthy)
   }
 
-  #causeView({ task, status, container, unhealthy }: Entry): CauseView {
+  #causeView({ task, status, container, unhealthy, server }: Entry): CauseView {
     return {
+      otherServer: server?.other,
       status,
       unhealthy,
       container: typeof container === 'object' ? container : undefined,
@@ -739,8 +823,10 @@ export class TaskManager implements ContainerWatcher {
     const watch = tellsPorts && this.#leaderKeepsPorts && !restartPhase ? entry.ports : undefined
     const { listeningPorts, quickPorts, missedPorts, isOnLoopback } = watch?.facts ?? entry.status
     const checkWaitMs = view.container?.checkWaitMs ?? entry.status.checkWaitMs
+    const databaseTarget = (this.#leaderKeepsServers && entry.server?.target) || entry.status.databaseTarget
     return {
       ...(cause && { cause }),
+      ...(databaseTarget && { databaseTarget }),
       ...(isNotReady && { isNotReady }),
       ...(checkWaitMs && { checkWaitMs }),
       ...(listeningPorts && { listeningPorts }),
@@ -757,6 +843,7 @@ export class TaskManager implements ContainerWatcher {
     if (
       status.state !== 'running' &&
       !container.checkWaitMs &&
+      !entry.server?.target &&
       !container.failedCheck &&
       !container.outOfMemory &&
       !entry.ports?.waitsOnlyForPorts
@@ -817,6 +904,7 @@ export class TaskManager implements ContainerWatcher {
         entry.failuresInRow = 0
       } catch (error) {
         if (errorCode(error) === 'PREPARATION_LOST') this.#lost(entry, hasTriedStart, error)
+        else if (errorCode(error) === 'OTHER_SERVER' && step.kind === 'start') entry.hasTriedStart = hasTriedStart
         else this.#failed(entry, step, error)
       } finally {
         entry.performing = undefined
@@ -850,8 +938,11 @@ export class TaskManager implements ContainerWatcher {
         return 'unchanged'
       case 'start':
       case 'restart': {
-        if (entry.task && step.kind === 'start') await volumes?.beginWriting(entry.task)
-        const started = await executor[step.kind](step.container, signal)
+        const start = async (): Promise<ObservedContainer> => {
+          if (entry.task && step.kind === 'start') await volumes?.beginWriting(entry.task)
+          return executor[step.kind](step.container, signal)
+        }
+        const started = await (entry.server?.startAlone(start) ?? start())
         if (entry.task?.httpRole !== 'proxy') return started
         this.#observe(started)
         await this.#options.proxyReady?.(entry.taskId, signal)
@@ -871,8 +962,11 @@ export class TaskManager implements ContainerWatcher {
         await this.#drain(entry, signal)
         entry.drained = true
         return 'unchanged'
-      case 'stop':
-        return (await executor.stop(step.container, signal)) ?? 'absent'
+      case 'stop': {
+        const hasEnded = !entry.task || isTerminal(entry.status.state)
+        const end = hasEnded && (await this.#mustKill(entry, step.container)) ? 'kill' : 'stop'
+        return (await executor[end](step.container, signal)) ?? 'absent'
+      }
       case 'remove':
         await executor.remove(step.container, signal)
         return 'absent'
@@ -887,8 +981,9 @@ export class TaskManager implements ContainerWatcher {
     const obstacle = (await volumes?.hasCopies(task))
       ? 'copies'
       : await executor.restartObstacle(container, { soleWriterOf: task.soleWriterOf, isOwnStop })
+    const verdict = obstacle ?? ((await entry.server?.findsOther()) ? 'writer' : 'allowed')
     const checkedMs = clock.nowMs()
-    entry.outage = { sinceMs: checkedMs, failures: 0, ...entry.outage, verdict: obstacle ?? 'allowed', checkedMs }
+    entry.outage = { sinceMs: checkedMs, failures: 0, ...entry.outage, verdict, checkedMs }
     if (obstacle !== 'stopped') return
     // The status is stored, so the next worker knows of the stop even if the engine has forgotten it.
     entry.status = later({ ...entry.status, isStoppedByHand: true })

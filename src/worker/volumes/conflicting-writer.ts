@@ -4,7 +4,8 @@
 import { overlaps } from '../../api/bind-sources.ts'
 import { dataMounts } from '../../api/data-mounts.ts'
 import type { Task } from '../../api/objects.ts'
-import { writtenPlaces } from '../../api/written-places.ts'
+import { allowsAnyWriters } from '../../api/volumes/labels.ts'
+import { writtenData, writtenPlaces } from '../../api/written-places.ts'
 
 export interface RunningTask {
   /** the assigned task; undefined for a container whose assignment this node has lost, so that its mounts are unknown */
@@ -43,4 +44,14 @@ export function hasConflictingWriter(task: Task, others: () => readonly RunningT
 function mayReplace(task: Task, other: Task, isAssigned: boolean): boolean {
   if (other.serviceId === task.serviceId) return other.slot === task.slot
   return (other.desiredState === 'remove' || !isAssigned) && task.origin?.kind !== 'restart'
+}
+
+/** Whether `next` has the place of the ended task and writes to its data, so that the ended task's container must not run again. */
+export function takesOver(next: Task, ended: Task): boolean {
+  if (next.serviceName !== ended.serviceName || next.slot !== ended.slot) return false
+  const before = writtenData(ended)
+  return writtenData(next).some(
+    ({ mount, place }) =>
+      !allowsAnyWriters(next.serviceLabels, mount) && before.some((one) => overlaps(one.place, place)),
+  )
 }

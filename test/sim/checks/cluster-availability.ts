@@ -14,6 +14,7 @@ import { failsEarly, isSound, versionOf } from '../cluster/cluster-programs.ts'
 import type { SimulatedCluster } from '../cluster/simulated-cluster.ts'
 import { ClusterViolation } from '../world/cluster-violation.ts'
 import { type Client, NEWS_MS, placeOf } from './cluster-client.ts'
+import { dataOf } from './cluster-databases.ts'
 
 /** What a command may do to the replicas of a service. */
 interface Allowance {
@@ -213,7 +214,12 @@ function allowanceFor(task: Task, service: Service, view: StoreView): Allowance 
   const { order, parallelism, failureAction, maxFailureRatio } = currentUpdateSettings(service)
   if (failureAction === 'continue') return undefined
   const tolerated = Math.floor(maxFailureRatio * new Set(tasks.map(placeOf)).size)
-  return { command: 'update', order, atOnce: parallelism, tolerated }
+  return {
+    command: 'update',
+    order: dataOf(task.spec.ContainerSpec) ? 'stop-first' : order,
+    atOnce: parallelism,
+    tolerated,
+  }
 }
 
 /** How many replicas a rebalancing may remove at a time, even if it was stopped in the middle. */
@@ -230,7 +236,7 @@ function lossOf(current: Service, next: ServiceSpec): number {
   const tolerated = Math.floor(update.maxFailureRatio * replicas)
   const bad = !isSound(next.TaskTemplate)
   const lost = (settings: { readonly order: string; readonly parallelism: number }) =>
-    settings.order === 'start-first' ? 0 : settings.parallelism
+    settings.order === 'start-first' && !dataOf(next.TaskTemplate?.ContainerSpec) ? 0 : settings.parallelism
   if (!bad) return lost(update)
   // If an update was in progress already, a rollback returns to a spec that does not run everywhere yet.
   const under = current.updateStatus?.State === 'updating' && update.failureAction === 'rollback'

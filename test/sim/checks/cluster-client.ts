@@ -11,6 +11,7 @@ import { neededBy, versionOf } from '../cluster/cluster-programs.ts'
 import type { SimulatedCluster } from '../cluster/simulated-cluster.ts'
 import type { ProgramEvent } from '../machine/simulated-engine.ts'
 import { ClusterViolation } from '../world/cluster-violation.ts'
+import { checkOneServer } from './cluster-databases.ts'
 
 /** The life of one container. Times are those of the simulation, not of its machine. */
 export interface Run {
@@ -61,7 +62,11 @@ export class Client {
     this.isCalm = isCalm
     cluster.observers.add((event, view) => this.#observe(event, view))
     for (const machine of cluster.machines)
-      machine.engine.onProgram = (task, event) => cluster.guard(() => this.#follow(machine, task, event))
+      machine.engine.onProgram = (task, event) =>
+        cluster.guard(() => {
+          if (event.kind === 'start') checkOneServer(machine.engine, task)
+          this.#follow(machine, task, event)
+        })
   }
 
   /** The containers that run now, on all machines. */

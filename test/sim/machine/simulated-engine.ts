@@ -3,7 +3,7 @@
 
 import { commandHooks, type HookPhase } from '../../../src/api/hooks/task-hooks.ts'
 import type { Task } from '../../../src/api/objects.ts'
-import type { NodeDescription, PortConfig } from '../../../src/api/spec.ts'
+import type { ContainerSpec, NodeDescription, PortConfig } from '../../../src/api/spec.ts'
 import { CodedError } from '../../../src/lib/errors.ts'
 import { type Clock, formatTime, type Timer } from '../../../src/lib/time/clock.ts'
 import { ENDED_BY_ENGINE } from '../../../src/worker/docker/engine-exits.ts'
@@ -50,7 +50,7 @@ export interface Behaviour {
   readonly isOnLoopback?: boolean
 }
 
-/** What happens to a program, whether or not the engine is up to tell of it. `kill`: its container is removed while it runs. */
+/** What happens to a program, whether or not the engine is up to tell of it. `kill`: its container is killed or removed while it runs. */
 export type ProgramEvent =
   | { readonly kind: 'start'; readonly hasHealthCheck: boolean }
   | { readonly kind: 'listen' | 'healthy' | 'unhealthy' | 'signal' | 'kill' }
@@ -79,6 +79,10 @@ const EPHEMERAL_PORT = 32_768
 export class SimulatedEngine {
   /** the volumes that plain containers have writable */
   readonly writtenByHand = new Set<string>()
+  /** the plain containers that run, by name */
+  readonly runByHand = new Map<string, ContainerSpec>()
+  /** ids of the exited containers that it refuses to start */
+  readonly disabled = new Set<string>()
   readonly #clock: Clock
   readonly #behaviour: (task: Task) => Behaviour
   readonly description: NodeDescription
@@ -183,6 +187,19 @@ export class SimulatedEngine {
     this.#end(container, exitCode)
   }
 
+  kill(taskId: string): ObservedContainer | undefined {
+    const container = this.#ofTask(taskId)
+    if (container?.view.state === 'running') {
+      this.onProgram(container.task, { kind: 'kill' })
+      this.#end(container, 137)
+    }
+    return container?.view
+  }
+
+  taskAt(containerId: string): Task | undefined {
+    return this.#containers.get(containerId)?.task
+  }
+
   /** As `docker stop` does it. */
   stopByHand(taskId: string): void {
     const container = this.#ofTask(taskId)
@@ -278,7 +295,7 @@ export class SimulatedEngine {
   /** Starts an ended container, whose script then begins again. */
   restart(containerId: string): ObservedContainer | undefined {
     const container = this.#containers.get(containerId)
-    if (container?.view.state !== 'exited') return container?.view
+    if (container?.view.state !== 'exited' || this.disabled.has(containerId)) return container?.view
     const { outOfMemory: _memory, failedCheck: _check, isEndedByNode: _ended, ...view } = container.view
     container.view = { ...view, state: 'created', exitCode: 0, error: '', ports: container.ports }
     container.wasStopped = false
@@ -425,10 +442,7 @@ export class SimulatedEngine {
   }
 
   #remove(container: SimulatedContainer): void {
-    if (container.view.state === 'running') {
-      this.onProgram(container.task, { kind: 'kill' })
-      this.#end(container, 137)
-    }
+    this.kill(container.task.id)
     this.#containers.delete(container.view.containerId)
     this.#emit((watcher) => watcher.onGone(container.view))
   }

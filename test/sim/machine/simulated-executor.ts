@@ -9,6 +9,7 @@ import type { Clock } from '../../../src/lib/time/clock.ts'
 import { usesVolumePlugin } from '../../../src/worker/docker/container-body.ts'
 import {
   type ContainerWatcher,
+  type Databases,
   type Executor,
   type Listeners,
   type MissingImage,
@@ -21,12 +22,14 @@ import {
   taskFailed,
 } from '../../../src/worker/executor.ts'
 import { aTask } from '../../support/objects.ts'
+import { simulatedDatabases } from './simulated-databases.ts'
 import { type Behaviour, engineDown, type SimulatedEngine } from './simulated-engine.ts'
 
 const DEFAULT_MS = { pull: 20, create: 15, start: 60 }
 const RECONNECT_MS = 100
 
 export class SimulatedExecutor implements Executor {
+  readonly databases: Databases
   readonly #engine: SimulatedEngine
   readonly #clock: Clock
   /** ids of tasks that have files on the machine */
@@ -40,6 +43,7 @@ export class SimulatedExecutor implements Executor {
   constructor(options: { readonly engine: SimulatedEngine; readonly clock: Clock }) {
     this.#engine = options.engine
     this.#clock = options.clock
+    this.databases = simulatedDatabases(options.engine)
   }
 
   /** Ids of the tasks whose files still exist. */
@@ -177,6 +181,12 @@ export class SimulatedExecutor implements Executor {
     const stopped = await Promise.race([this.#engine.stop(container.containerId), left])
     this.#check()
     return stopped
+  }
+
+  async kill({ taskId }: ObservedContainer): Promise<ObservedContainer | undefined> {
+    await this.#engine.thawed()
+    this.#check()
+    return this.#engine.kill(taskId)
   }
 
   async remove(container: ObservedContainer): Promise<void> {

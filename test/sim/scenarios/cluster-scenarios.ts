@@ -9,6 +9,7 @@ import { LISTENING_SCENARIOS } from './scenario-listening.ts'
 import { MACHINE_SCENARIOS } from './scenario-machines.ts'
 import { POD_SCENARIOS } from './scenario-pods.ts'
 import { RELEASE_SCENARIOS } from './scenario-releases.ts'
+import { SERVER_SCENARIOS } from './scenario-servers.ts'
 import { SERVICE_SCENARIOS } from './scenario-services.ts'
 import { Stage, type StageOptions } from './scenario-stage.ts'
 
@@ -19,6 +20,7 @@ const WITHOUT_RELEASES = {
   ...POD_SCENARIOS,
   ...BIND_SCENARIOS,
   ...LISTENING_SCENARIOS,
+  ...SERVER_SCENARIOS,
 }
 const SCENARIOS = { ...WITHOUT_RELEASES, ...RELEASE_SCENARIOS }
 

@@ -65,12 +65,18 @@ export function changeLines(changes: readonly FieldChange[]): readonly string[] 
 }
 
 function remarks(action: ShownAction): string {
-  const { WaitsFor, PreStart, Goes } = action
+  const { WaitsFor, PreStart, Goes, StopsFirst } = action
   const goes =
     Goes === 'last'
       ? 'is removed last, when all other services have converged'
       : Goes && `is removed before ${Goes.Before}, which needs its ${Goes.Frees}`
-  return [remark(action), WaitsFor && `waits for ${WaitsFor.join(', ')}`, PreStart && 'runs pre_start first', goes]
+  return [
+    remark(action),
+    StopsFirst && 'stop-first, because it is a database server',
+    WaitsFor && `waits for ${WaitsFor.join(', ')}`,
+    PreStart && 'runs pre_start first',
+    goes,
+  ]
     .filter(Boolean)
     .join('; ')
 }

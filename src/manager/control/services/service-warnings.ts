@@ -1,20 +1,18 @@
 // Warnings about valid service specs that may not do what the user expects.
 
 import { powerfulLabel } from '../../../api/container-labels.ts'
-import { type DataMount, writtenMounts } from '../../../api/data-mounts.ts'
 import type { Node } from '../../../api/objects.ts'
 import { addressesOfPort, isLoopback6, portName } from '../../../api/publish-addresses.ts'
 import { CONTAINER_LABEL_PREFIX } from '../../../api/settings/containers.ts'
 import { serviceLabelWarnings } from '../../../api/settings/warnings.ts'
 import type { HealthConfig, ServiceSpec } from '../../../api/spec.ts'
 import { STACK_LABEL } from '../../../api/stack-plan.ts'
-import { copySettings, WRITERS_LABEL } from '../../../api/volumes/labels.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
 import { someOf } from '../../../lib/text/some-of.ts'
 import { stepVolumeWarnings } from '../../specs/pre-start-warnings.ts'
 import type { StoreView } from '../../store/types.ts'
 import { nodeMeetsExpressions } from '../../tasks/constraint.ts'
-import { replicas, updateSettings } from '../../tasks/service-settings.ts'
+import { updateSettings } from '../../tasks/service-settings.ts'
 
 /** Docker's interval between health checks if neither the spec nor the image sets one. */
 const DEFAULT_INTERVAL_NS = 30e9
@@ -27,7 +25,6 @@ export function serviceWarnings(spec: ServiceSpec, before?: ServiceSpec): readon
     ...serviceLabelWarnings(spec, before),
     ...allWarnings(spec).filter((warning) => !said.has(warning)),
     ...lostOptionsWarning(spec, before),
-    ...sharingWarning(spec, before),
   ]
 }
 
@@ -54,41 +51,9 @@ function lostOptionsWarning(spec: ServiceSpec, before: ServiceSpec | undefined):
 
 function allWarnings(spec: ServiceSpec): readonly string[] {
   const detectionMs = unhealthyAfterMs(spec.TaskTemplate?.ContainerSpec?.Healthcheck)
-  const always = [...loopbackWarnings(spec), ...overlapWarning(spec), ...stepVolumeWarnings(spec)]
+  const always = [...loopbackWarnings(spec), ...stepVolumeWarnings(spec)]
   if (detectionMs === undefined) return always
   return [...always, ...monitorWarning('update', spec, detectionMs), ...monitorWarning('rollback', spec, detectionMs)]
-}
-
-function overlapWarning(spec: ServiceSpec): readonly string[] {
-  if (spec.UpdateConfig?.Order !== 'start-first' && spec.RollbackConfig?.Order !== 'start-first') return []
-  return unguardedVolumes(spec)
-    .slice(0, 1)
-    .map(
-      ({ source }) =>
-        `with start-first, the old and the new task of ${spec.Name} write to the volume ${source} at the same time, which damages most databases. The volume's label ${WRITERS_LABEL}=1 stops the old task first; ${WRITERS_LABEL}=any ends this warning`,
-    )
-}
-
-/**
- * Warns that replicas on one node would write to the same volume. The warning is given only when a service is scaled up from one replica,
- * because such a service is likely to be a database.
- */
-function sharingWarning(spec: ServiceSpec, before: ServiceSpec | undefined): readonly string[] {
-  if (before?.Mode?.Replicated?.Replicas !== 1 || replicas(spec) < 2) return []
-  return unguardedVolumes(spec)
-    .filter(({ isPerSlot }) => !isPerSlot)
-    .slice(0, 1)
-    .map(
-      ({ source }) =>
-        `replicas of ${spec.Name} that meet on a node write to one volume ${source}, also while the node of one is away, which damages most databases. The volume's label ${WRITERS_LABEL}=1 keeps them apart; ${WRITERS_LABEL}=any ends this warning`,
-    )
-}
-
-/** The volumes that the service writes to and that have no label for the allowed number of writers. */
-function unguardedVolumes(spec: ServiceSpec): readonly DataMount[] {
-  const written = writtenMounts(spec)
-  if (written.some(({ labels }) => copySettings(labels).hasOneWriter)) return []
-  return written.filter(({ labels }) => labels[WRITERS_LABEL] === undefined)
 }
 
 function loopbackWarnings({ Labels, EndpointSpec }: ServiceSpec): readonly string[] {

@@ -43,6 +43,7 @@ import { leftVolumeWarnings } from './left-volume-warnings.ts'
 import { randomName } from './random-name.ts'
 import { scaleDownWarnings } from './scale-down-warnings.ts'
 import { engineWarnings, serviceWarnings } from './service-warnings.ts'
+import { writerWarnings } from './writer-warnings.ts'
 
 /**
  * @param registryAuth the X-Registry-Auth header, or ''
@@ -125,6 +126,7 @@ export function specWarnings(view: StoreView, spec: ServiceSpec, before?: Servic
   return [
     ...new Set([
       ...serviceWarnings(spec, before),
+      ...writerWarnings(view, spec, before),
       ...scheduleWarnings(view, spec, before),
       ...engineWarnings(view, spec),
       ...scaleDownWarnings(view, spec),

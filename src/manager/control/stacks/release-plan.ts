@@ -21,9 +21,9 @@ import { surplusReleases } from '../../releases/trim-history.ts'
 import { objectsOf, specsOfReleases } from '../../specs/release-needs.ts'
 import type { StoreView } from '../../store/types.ts'
 import { isJob } from '../../tasks/service-settings.ts'
+import { tasksReplaced } from '../services/tasks-replaced.ts'
 import { isRelease } from './claim-checks.ts'
 import { deployOutcome } from './deploy-outcome.ts'
-import { tasksReplaced } from './stack-plan.ts'
 
 /**
  * Adds to the plan what the release will do: which services wait for others, run again, or run `pre_start` steps.

@@ -4,7 +4,7 @@ import { createHash } from 'node:crypto'
 import { sameContainerOptions } from '../../../api/container-labels.ts'
 import { standInOf } from '../../../api/hooks/step-job.ts'
 import { serviceLabelProblem, volumeLabelProblem } from '../../../api/label-checks.ts'
-import type { Config, Network, Secret, Service, Task } from '../../../api/objects.ts'
+import type { Config, Network, Secret, Service } from '../../../api/objects.ts'
 import { labelWarnings, serviceLabelWarnings } from '../../../api/settings/warnings.ts'
 import { socketRoleProblem } from '../../../api/socket-checks.ts'
 import type { Annotations, ServiceSpec } from '../../../api/spec.ts'
@@ -26,15 +26,14 @@ import {
   planStack,
 } from '../../../planner/plan-stack.ts'
 import { routedObjects } from '../../http/route-objects.ts'
-import { routeReader } from '../../http/service-routes.ts'
 import { shownActions } from '../../rbac/authorize-plan.ts'
 import { checkInWhole, readingView, wholeView } from '../../rbac/scoped-view.ts'
 import { containerOptionsProblem } from '../../specs/container-options.ts'
 import { baseName } from '../../specs/payload-versions.ts'
 import { requireServiceLabelLevels } from '../../specs/required-level.ts'
-import { findOptional } from '../../store/lookup.ts'
 import type { StoreView } from '../../store/types.ts'
-import { DirtyTasks } from '../../tasks/task-dirty.ts'
+import { isSoleServer } from '../../tasks/sole-server.ts'
+import { tasksReplaced } from '../services/tasks-replaced.ts'
 import { checkClaims } from './claim-checks.ts'
 import { externalVersions, isOnlyForOthers, oldValueWarnings } from './shared-payloads.ts'
 import { checkStackSize, checkSteps } from './stack-checks.ts'
@@ -106,7 +105,7 @@ export function planStackDeployment(view: StoreView, stack: string, wanted: Want
     ...plan,
     Actions: shownActions(
       view,
-      plan.Actions.map((action) => withJoinedTasks(view, action, replaced)),
+      plan.Actions.map((action) => withOrder(view, withJoinedTasks(view, action, replaced), wanted)),
     ),
     StoreVersion: view.index,
     ...(Warnings.length > 0 && { Warnings }),
@@ -234,21 +233,11 @@ function withJoinedTasks(view: StoreView, action: PlannedAction, replaced: Reado
   }
 }
 
-/** The running tasks that get a successor if the service gets this spec. Those that a smaller scale removes get none. */
-export function tasksReplaced(view: StoreView, service: Service, spec: ServiceSpec): readonly Task[] {
-  const Networks = spec.TaskTemplate?.Networks?.map((each) => ({
-    ...each,
-    Target: findOptional(view, 'network', each.Target ?? '')?.id ?? each.Target ?? '',
-  }))
-  const TaskTemplate = { ...spec.TaskTemplate, ...(Networks ? { Networks } : {}) }
-  const role = routeReader(view)(spec).routes.length > 0 && { httpRole: 'backend' as const }
-  const dirty = new DirtyTasks({
-    ...service,
-    ...role,
-    spec: { ...spec, TaskTemplate },
-    specVersion: service.specVersion + 1,
-  })
-  return running(view, service.id)
-    .filter((task) => dirty.has(task, view.get('node', task.nodeId ?? '')))
-    .slice(0, spec.Mode?.Replicated?.Replicas)
+/** Notes that a database does not get the order `start-first`. */
+function withOrder(view: StoreView, action: PlannedAction, { Services }: WantedStack): PlannedAction {
+  const spec =
+    action.Kind === 'service' && action.Tasks ? Services.find(({ Spec }) => Spec.Name === action.Name)?.Spec : undefined
+  return spec?.UpdateConfig?.Order === 'start-first' && isSoleServer(view, spec)
+    ? { ...action, StopsFirst: true }
+    : action
 }

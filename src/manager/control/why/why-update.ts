@@ -13,6 +13,7 @@ import type { StoreView } from '../../store/types.ts'
 import { currentUpdateSettings } from '../../tasks/service-settings.ts'
 import { dueMs, isLive } from '../../tasks/slots.ts'
 import { DirtyTasks } from '../../tasks/task-dirty.ts'
+import { startsFirst } from '../../tasks/update-run.ts'
 import { nodeName } from '../../volumes/volume-texts.ts'
 
 const MAX_LINES = 4
@@ -70,7 +71,7 @@ function underWay(
   const starting = made.filter((task) => compareTaskStates(task.status.state, 'running') < 0 && !isPrepared(task))
   const allowed = Math.floor(settings.maxFailureRatio * totalSlots)
   const because = [
-    `${dirtyText(view, service, tasks)}; ${settings.order}, ${Number.isFinite(settings.parallelism) ? `${settings.parallelism} at a time` : 'all at once'}`,
+    `${dirtyText(view, service, tasks)}; ${startsFirst(view, service) ? 'start-first' : 'stop-first'}, ${Number.isFinite(settings.parallelism) ? `${settings.parallelism} at a time` : 'all at once'}`,
     ...(waitsSince ? [waitText(waitsFor, waitsSince)] : []),
     ...starting.slice(0, MAX_LINES).map((task) => {
       const { state, timestamp } = task.status

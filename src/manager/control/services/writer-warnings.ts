@@ -1,0 +1,66 @@
+// Warns when a change of a service puts two of its tasks on one mount.
+
+import { isPerTask, writtenMounts } from '../../../api/data-mounts.ts'
+import type { MountSpec, ServiceSpec } from '../../../api/spec.ts'
+import { copySettings, WRITERS_LABEL } from '../../../api/volumes/labels.ts'
+import { writtenData } from '../../../api/written-places.ts'
+import type { StoreView } from '../../store/types.ts'
+import { replicas } from '../../tasks/service-settings.ts'
+import { isSoleServer, mayShare } from '../../tasks/sole-server.ts'
+import { startsFirst } from '../../tasks/update-run.ts'
+import { tasksReplaced } from './tasks-replaced.ts'
+
+/** Compose files often bind such files without `ro`, though no program writes to them. */
+const CONFIGURATION_FILE = /^\/.*\.(conf|cnf|cfg|ini|toml|ya?ml|env|pem|crt|key|sh|sock)$/
+
+export function writerWarnings(view: StoreView, spec: ServiceSpec, before: ServiceSpec | undefined): readonly string[] {
+  const overlap = overlapWarning(view, spec)
+  const isDue = overlap && (!before || overlap !== overlapWarning(view, before) || overlapsNow(view, spec))
+  return [...(isDue ? [overlap] : []), ...sharingWarning(view, spec, before)]
+}
+
+/** Whether the spec replaces tasks, and either starts the new ones first, or would if it were no database. */
+function overlapsNow(view: StoreView, spec: ServiceSpec): boolean {
+  const service = view.byName('service', spec.Name ?? '')
+  if (!service || spec.UpdateConfig?.Order !== 'start-first' || tasksReplaced(view, service, spec).length === 0)
+    return false
+  return isSoleServer(view, spec) || startsFirst(view, { ...service, spec, updateStatus: undefined })
+}
+
+function overlapWarning(view: StoreView, spec: ServiceSpec): string | undefined {
+  if (spec.UpdateConfig?.Order !== 'start-first' && spec.RollbackConfig?.Order !== 'start-first') return undefined
+  const mounts = unguardedMounts(view, spec)
+  const mount = mounts.find(({ Type }) => Type !== 'bind') ?? mounts[0]
+  if (!mount) return undefined
+  if (isSoleServer(view, spec))
+    return `${spec.Name} is a database server, so it is updated stop-first: with start-first, two servers would run on its data`
+  const [kind, holder] = mount.Type === 'bind' ? ['folder', 'service'] : ['volume', 'volume']
+  return `with start-first, the old and the new task of ${spec.Name} write to the ${kind} ${mount.Source} at the same time, which damages most databases. The ${holder}'s label ${WRITERS_LABEL}=1 stops the old task first; ${WRITERS_LABEL}=any ends this warning`
+}
+
+/**
+ * Warns that replicas on one node would write to the same volume. The warning is given only when a service is scaled up from one replica,
+ * because such a service is likely to be a database.
+ */
+function sharingWarning(view: StoreView, spec: ServiceSpec, before: ServiceSpec | undefined): readonly string[] {
+  if (before?.Mode?.Replicated?.Replicas !== 1 || replicas(spec) < 2) return []
+  const unguarded = unguardedMounts(view, spec).map(({ Source }) => Source)
+  const shared = writtenMounts(spec).find(({ source, isPerSlot }) => !isPerSlot && unguarded.includes(source))
+  if (!shared) return []
+  return [
+    isSoleServer(view, spec)
+      ? `replicas of ${spec.Name} that meet on a node have one volume ${shared.source}, and only one database server runs on a directory. {{.Task.Slot}} in the volume's name gives each replica its own`
+      : `replicas of ${spec.Name} that meet on a node write to one volume ${shared.source}, also while the node of one is away, which damages most databases. The volume's label ${WRITERS_LABEL}=1 keeps them apart; ${WRITERS_LABEL}=any ends this warning`,
+  ]
+}
+
+/** The mounts that the service writes to and that have no label for the allowed number of writers. */
+function unguardedMounts(view: StoreView, spec: ServiceSpec): readonly MountSpec[] {
+  const { Name = '', Labels = {}, TaskTemplate = {} } = spec
+  const slot = { spec: TaskTemplate, serviceId: '', serviceName: Name, serviceLabels: Labels, slot: 1 }
+  const written = writtenData(slot).map(({ mount }) => mount)
+  if (written.some(({ VolumeOptions }) => copySettings({ ...Labels, ...VolumeOptions?.Labels }).hasOneWriter)) return []
+  return written
+    .filter(({ Source = '' }) => !CONFIGURATION_FILE.test(Source) && !isPerTask(Source))
+    .filter((mount) => !mayShare(view, spec, mount))
+}

@@ -1,0 +1,76 @@
+// Tasks of a database that wait for another server on their data, or run beside one.
+
+import { mountAt } from '../../api/data-mounts.ts'
+import { type Service, type Task, taskName } from '../../api/objects.ts'
+import type { ProblemJson } from '../../api/observe/problems.ts'
+import type { OtherServer } from '../../api/observe/task-cause.ts'
+import { shellText } from '../../lib/text/shell-text.ts'
+import { redactedAnswer, wholeView } from '../rbac/scoped-view.ts'
+import type { StoreView } from '../store/types.ts'
+import { hasEnded, isDown, isLive, isRunning } from '../tasks/slots.ts'
+import { mayShare } from '../tasks/sole-server.ts'
+import { secondWriterKey } from './compose-writers.ts'
+import { command, ofService } from './problem.ts'
+
+export function otherServerProblems(view: StoreView, service: Service): readonly ProblemJson[] {
+  return view.tasksOfService(service.id).flatMap((task) => {
+    const other = task.status.cause?.OtherServer
+    return (other && isLive(task) && !hasEnded(task) && problemOf(view, service, task, other)) || []
+  })
+}
+
+function problemOf(
+  view: StoreView,
+  service: Service,
+  task: Task,
+  { Container, IsAwaited }: OtherServer,
+): ProblemJson | undefined {
+  const whole = wholeView(view)
+  const node = whole.get('node', task.nodeId)
+  const mount = mountAt(task.spec, task.status.databaseTarget ?? '')
+  if (isDown(node) || (!IsAwaited && mount && mayShare(whole, service.spec, mount))) return undefined
+  const { Name = '' } = service.spec
+  const host = node?.description.Hostname || task.nodeId
+  const owner = whole.tasksOfNode(task.nodeId).find((one) => taskName(one) === Container)
+  // The node ends such a task by itself.
+  if (IsAwaited && owner && !isLive(owner)) return undefined
+  const serves = view.tasksOfService(service.id).some(isRunning)
+  const problem = ofService(view, service, {
+    Kind: 'volume',
+    Severity: IsAwaited && serves ? 'warning' : 'critical',
+    Summary: IsAwaited
+      ? `${Name} waits for another database server on its data`
+      : `A container runs ${Name} a second time on its data`,
+    Cause: `${Container} on node ${host} runs a database server on ${mount?.Source ?? 'the same directory'}`,
+    ...redactedAnswer(view, IsAwaited ? endOfWait(task, owner, Container, host) : endOfOverlap(Name, Container, host)),
+    Since: '',
+  })
+  return { ...problem, Key: secondWriterKey(Name, task.nodeId) }
+}
+
+type Remedy = Pick<ProblemJson, 'Advice' | 'Command'>
+
+/** @param owner the task of the other container; stopping that container would only bring a successor */
+function endOfWait(task: Task, owner: Task | undefined, container: string, host: string): Remedy {
+  if (!owner)
+    return {
+      Advice: `Run this on ${host} when that container has done its work. The task then starts by itself.`,
+      Command: shellText(['docker', 'stop', container]),
+    }
+  return owner.serviceId === task.serviceId
+    ? {
+        Advice: "Give each replica its own data, with {{.Task.Slot}} in the mount's source, or run only one.",
+        Command: command('service', 'scale', `${owner.serviceName}=1`),
+      }
+    : {
+        Advice: 'Give each service its own data, or stop one of them.',
+        Command: command('service', 'scale', `${owner.serviceName}=0`),
+      }
+}
+
+function endOfOverlap(service: string, container: string, host: string): Remedy {
+  return {
+    Advice: `Run this on ${host}; in a clean stop, one database could overwrite the files of the other. Then run \`${command('service', 'update', '--force', service)}\`, check the data, and disable what has started that container.`,
+    Command: shellText(['docker', 'kill', container]),
+  }
+}

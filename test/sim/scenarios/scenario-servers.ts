@@ -1,0 +1,39 @@
+// A scenario in which everyday commands would give a database a second server.
+
+import type { ContainerSpec } from '../../../src/api/spec.ts'
+import { atOnce } from '../../../src/lib/async/slices.ts'
+import { findProblems } from '../../../src/manager/problems/find-problems.ts'
+import { type Stage, TIMEOUT_MS } from './scenario-stage.ts'
+
+const ONE = 'one database server at a time'
+const SERVER: ContainerSpec = {
+  Args: ['postgres'],
+  Mounts: [{ Type: 'bind', Source: '/srv/db', Target: '/var/lib/postgresql/data' }],
+}
+
+export const SERVER_SCENARIOS = {
+  async 'second database server'(stage: Stage): Promise<void> {
+    if (stage.hasNodeWithout('soleServers')) return
+    const advises = (command: string) => (): boolean => {
+      const facts = { nowMs: stage.cluster.clock.wallMs(), hasLeader: true, reachability: () => 'reachable' as const }
+      return atOnce(findProblems(stage.view, facts)).some(
+        ({ Command, Severity }) => Command === command && Severity === 'critical',
+      )
+    }
+    await stage.establish(stage.spec('db', 'good', 1, { ContainerSpec: SERVER }))
+    const { machine, task } = stage.client.answering('db')[0]!
+    const { engine } = machine
+    const { containerId } = engine.containers().find(({ taskId }) => taskId === task.id)!
+    await stage.force('db')
+    await stage.succeeds('db')
+    await stage.withFault(machine, 'gets servers by hand', async () => {
+      engine.restart(containerId)
+      engine.runByHand.set('rescue', SERVER)
+      await stage.expect(ONE, 'the second server is listed', 30_000, advises('docker kill rescue'))
+      await stage.crash('db')
+      await stage.expect(ONE, 'the wait is listed', 60_000, advises('docker stop rescue'))
+      engine.runByHand.delete('rescue')
+      await stage.expect(ONE, 'db answers again', TIMEOUT_MS, () => stage.isWhole('db'))
+    })
+  },
+}
