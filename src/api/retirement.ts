@@ -18,6 +18,8 @@ export interface HoldJson {
   /** when the last attempt to end the hold has failed (RFC 3339) */
   readonly FailedAt?: string
   readonly Transfer?: TransferJson
+  /** set for the folder of a database server, which a drain stops */
+  readonly IsDatabase?: boolean
 }
 
 /** The answer of `/swarmd/nodes/{id}/drain`. The drain is complete when there are no holds. */

@@ -47,6 +47,8 @@ export interface VolumeRecord {
   readonly guest?: Pick<VolumeSlot, 'service' | 'stack'> | undefined
   /** Only for the source of a bind mount: the slots that have written there and had to leave. `since` is when they left. */
   readonly leftBy?: readonly VolumeSlot[] | undefined
+  /** Only for the source of a bind mount: set once a database server has had its data there. */
+  readonly hasDatabase?: boolean | undefined
   /** when a task last used the volume (RFC 3339); empty if no task is known to have used it */
   readonly usedAt: string
   /** the volume's size; -1 if unknown */

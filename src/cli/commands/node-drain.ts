@@ -13,6 +13,16 @@ import { transferText } from './volume/transfers.ts'
 
 const POLL_MS = 200
 
+/** Names the databases that a drain stops, for a command that does not wait for it. */
+export async function warnAboutDatabases(context: Context, nodeId: string, name: string): Promise<void> {
+  const client = await context.client()
+  // The drain has begun, so the command succeeds even if the daemon lacks this route.
+  const drain = await client.json<DrainJson>('GET', `/swarmd/nodes/${nodeId}/drain`).catch(() => undefined)
+  const folders = drain?.Obstacles?.filter(({ IsDatabase }) => IsDatabase) ?? []
+  if (folders.length > 0)
+    context.stderr.write(`WARNING: a database is down while node ${name} is drained:\n${holdsText(folders)}\n`)
+}
+
 /**
  * @param name the node's name or id as the user has typed it, for messages
  * @throws {CliError} with the cause if the drain cannot end

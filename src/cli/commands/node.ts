@@ -145,10 +145,10 @@ async function update(context: Context, flags: Flags, [ref = '']: readonly strin
   }
   await updateNodes(context, [ref], change, () => ref)
   await warnAboutLabels(context, 'node', flags.list('label-add'))
-  if (drainedId && flags.changed('detach') && !flags.on('detach')) {
-    const { followDrain } = await import('./node-drain.ts')
-    await followDrain(context, drainedId, ref)
-  }
+  if (!drainedId) return
+  const { followDrain, warnAboutDatabases } = await import('./node-drain.ts')
+  if (flags.changed('detach') && !flags.on('detach')) await followDrain(context, drainedId, ref)
+  else await warnAboutDatabases(context, drainedId, ref)
 }
 
 /** Applies the flags to a node's spec. @throws {CliError} if --label-rm names a missing label */

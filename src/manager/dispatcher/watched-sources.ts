@@ -2,8 +2,11 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import { type BindSource, commonBindSources, MAX_BIND_SOURCES, MAX_COMPARED_SOURCES } from '../../api/bind-sources.ts'
-import type { StoreObject } from '../../api/objects.ts'
+import { databaseSource } from '../../api/database-source.ts'
+import type { Service, StoreObject } from '../../api/objects.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
+import { slotOf } from '../tasks/mount-settings.ts'
+import { replicas } from '../tasks/service-settings.ts'
 
 export interface SourceLists {
   readonly bindSources: readonly string[]
@@ -44,5 +47,13 @@ export class WatchedSources {
 /** The previous spec counts too, because its tasks may still be restarted, and a rollback needs it. */
 function sourcesOf(object: StoreObject | undefined): readonly BindSource[] {
   if (object?.kind !== 'service') return []
-  return [object.spec, object.previousSpec ?? {}, object.schedule?.runTemplate?.spec ?? {}].flatMap(commonBindSources)
+  const specs = [object.spec, object.previousSpec ?? {}, object.schedule?.runTemplate?.spec ?? {}]
+  return [...specs.flatMap(commonBindSources), ...databaseTemplates(object)]
+}
+
+/** A database server moves only to a node that has reported its folder, so nodes also watch those whose path is a template. */
+function databaseTemplates(service: Service): readonly BindSource[] {
+  if (!databaseSource(slotOf(service, 1))?.isTemplate) return []
+  const length = Math.min(replicas(service.spec), MAX_COMPARED_SOURCES)
+  return Array.from({ length }, (_, at) => databaseSource(slotOf(service, at + 1)) ?? []).flat()
 }

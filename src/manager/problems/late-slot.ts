@@ -12,6 +12,8 @@ import { awaitsNode, roomHolders } from '../diagnosis/why-placement.ts'
 import { noRestartText, taskObstacles } from '../diagnosis/why-task.ts'
 import { isFromTheFuture } from '../loop/waits.ts'
 import type { StoreView } from '../store/types.ts'
+import { nodeMeetsExpressions } from '../tasks/constraint.ts'
+import { databaseFolder, mayStartOn } from '../tasks/database-folder.ts'
 import { shouldRestart } from '../tasks/restart-policy.ts'
 import { stopGraceMs } from '../tasks/service-settings.ts'
 import { hasEnded, isLive, mayRun } from '../tasks/slots.ts'
@@ -47,13 +49,23 @@ export function lateSlot(
   const since = isUnready
     ? task.meta.updatedAt
     : (before?.status.state === 'complete' && task.startAfter) || (first.turnAt ?? first.meta.createdAt)
-  if (isStillListed || hadGivenUp(service, slot, predecessorOf(view, first))) return { since, cause }
+  if (isStillListed || isStrandedDatabase(view, task) || hadGivenUp(service, slot, predecessorOf(view, first)))
+    return { since, cause }
   // Count from the task's placement, because a task that has waited long for its node or its volume still needs time to start.
   const placedAt = task.failures ? since : ((first.placement ?? task.placement)?.at ?? since)
   const isMisdated = isFromTheFuture(parseTime(first.meta.createdAt), nowMs)
   const waitedMs = isMisdated ? Infinity : nowMs - Math.max(parseTime(since), parseTime(placedAt))
   if (waitedMs < STALLED_TIMEOUT_MS || waitedMs < timeoutMs(view, service, task, nowMs)) return undefined
   return { since, cause }
+}
+
+/** No timeout helps a database server whose data is on a node that it may not use. A node that is only down may be rebooting. */
+function isStrandedDatabase(view: StoreView, task: Task): boolean {
+  const folder = task.nodeId === '' && task.status.wait?.For === 'node' && databaseFolder(view, task)
+  if (!folder || view.list('node').some((node) => node.id !== folder.home?.id && mayStartOn(view, folder, node)))
+    return false
+  const { home } = folder
+  return !home || home.spec.Availability === 'drain' || !nodeMeetsExpressions(home, task.spec.Placement?.Constraints)
 }
 
 /** A successor that has got as far as its own start no longer waits for the old task. */

@@ -7,6 +7,7 @@ import { hasFeature } from '../../api/feature-levels.ts'
 import type { Node, Service, Task, Volume } from '../../api/objects.ts'
 import type { Labels } from '../../api/spec.ts'
 import { labelledToStay } from '../../api/volumes/labels.ts'
+import type { VolumeSlot } from '../../api/volumes/record.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import type { StoreView } from '../store/types.ts'
 import { serviceKind } from './service-settings.ts'
@@ -50,12 +51,14 @@ export function claimedDirectories(view: StoreView, task: SlotSpec): readonly Vo
     .sort((a, b) => compareText(since(b), since(a)))
 }
 
-/** The records of the directories that the slot had to leave and that the task writes to. */
+/** The records of the directories that the slot had to leave and that the task writes to, the last one first. */
 export function leftDirectories(view: StoreView, task: SlotSpec): readonly Volume[] {
-  const isLeft = ({ leftBy, spec }: Volume): boolean =>
-    leftBy?.some(({ service, slot }) => service === task.serviceName && slot === task.slot) === true &&
-    writesTo(task, spec.Name)
-  return view.list('volume').filter(isLeft)
+  const claimIn = ({ leftBy }: Volume): VolumeSlot | undefined =>
+    leftBy?.find(({ service, slot }) => service === task.serviceName && slot === task.slot)
+  return view
+    .list('volume')
+    .filter((volume) => claimIn(volume) && writesTo(task, volume.spec.Name))
+    .sort((a, b) => compareText(claimIn(b)?.since ?? '', claimIn(a)?.since ?? ''))
 }
 
 /**

@@ -4,6 +4,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { bindSources } from '../../api/bind-sources.ts'
 import { dataMounts } from '../../api/data-mounts.ts'
+import { databaseSource } from '../../api/database-source.ts'
 import { standInOf } from '../../api/hooks/step-job.ts'
 import type { Node, Service, Task, Volume } from '../../api/objects.ts'
 import { BACKUPS } from '../../api/settings/backups.ts'
@@ -26,6 +27,7 @@ import {
   writtenPaths,
 } from '../tasks/bind-data.ts'
 import { nodeMeetsExpressions } from '../tasks/constraint.ts'
+import { mayHaveDatabase, serversNeeding } from '../tasks/database-folder.ts'
 import { isGlobal } from '../tasks/service-settings.ts'
 import { isDown, isRunning } from '../tasks/slots.ts'
 import { isForeignFolder, isStoredFolder, storedFolders } from '../tasks/stored-folders.ts'
@@ -74,7 +76,7 @@ export class BindKeeper implements Controller {
       const dueMs = node && isDown(node) ? endOfWait(parseTime(node.downSince), BIND_WAIT_MS, context.nowMs) : Infinity
       for (const claim of volume.slots.filter((one) => one.service === name)) {
         if (state === 'network' || state === 'special') edits.forget(volume, claim)
-        else if (isTied(view, volume, claim)) continue
+        else if (isTied(view, volume, claim) || isAwaited(view, volume, claim)) continue
         else if (dueMs <= context.nowMs) edits.leave(volume, claim)
         else if (dueMs < requeueAtMs) requeueAtMs = dueMs
       }
@@ -108,6 +110,13 @@ function follow(view: StoreView, edits: Edits, task: Task): void {
       edits.leave(volume, slot, contentsFound(view, volume, task))
   const stored = storedFolders(view.get('service', task.serviceId), task.slot)
   for (const path of localPaths(view, task)) if (!stored.includes(path)) edits.claim(task, path)
+  const [node, source] = [view.get('node', task.nodeId), databaseSource(task)]
+  if (node && source && mayHaveDatabase(node, source.path)) edits.noteDatabase(node.id, source.path)
+}
+
+/** A database server waits for its folder, however long the node is down. */
+function isAwaited(view: StoreView, volume: Volume, claim: Slot): boolean {
+  return serversNeeding(view, volume).some(({ slot }) => isSame({ service: slot.serviceName, slot: slot.slot }, claim))
 }
 
 /** A replica never leaves a folder that is backed up. It waits for it as for a volume. */
@@ -153,7 +162,7 @@ function hasMounts({ spec }: Service): boolean {
 }
 
 function factsOf({ downSince, status, description }: Node): unknown {
-  return [downSince, status.state, description.BindSources]
+  return [downSince, status.state, description.BindSources, description.LargeFolders]
 }
 
 /** Collects the changes of one pass, because a transaction may write each record only once. */
@@ -195,6 +204,11 @@ class Edits {
     const since = formatTime(this.#context.nowMs)
     const leftBy = [...without(volume.leftBy ?? [], slot), { ...claim, since, ...(contents && { contents }) }]
     this.#put({ ...volume, slots: without(volume.slots, slot), leftBy })
+  }
+
+  noteDatabase(nodeId: string, path: string): void {
+    const volume = this.#at(nodeId, path)
+    if (volume && !volume.hasDatabase) this.#put({ ...volume, hasDatabase: true })
   }
 
   forget({ nodeId, spec }: Volume, slot: Slot): void {

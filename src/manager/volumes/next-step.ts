@@ -8,6 +8,7 @@ import { formatTime, parseTime } from '../../lib/time/clock.ts'
 import type { ReconcileContext } from '../loop/controller.ts'
 import { endOfWait } from '../loop/waits.ts'
 import type { StoreView, Transaction } from '../store/types.ts'
+import { serversNeeding } from '../tasks/database-folder.ts'
 import { isRunningMigration } from '../tasks/migrations.ts'
 import { isOfGlobalService } from '../tasks/service-settings.ts'
 import { isDown, isLive, isRunning } from '../tasks/slots.ts'
@@ -319,7 +320,7 @@ function withoutRemovedNodes(view: StoreView, volume: Volume, { random }: Reconc
       !isStoredFolder(view, volume))
   const isClaimed =
     usersOf(view, volume).length > 0 || isImported(volume) || isRestoring(volume) || awaitsService(view, volume)
-  if (hasNoData && copies.length + leftBehind.length === 0 && !isClaimed)
+  if (hasNoData && copies.length + leftBehind.length === 0 && !isClaimed && serversNeeding(view, volume).length === 0)
     return [removed(volume), ...uncovered(view, volume, random)]
   const isSame = copies.length === volume.copies.length && leftBehind.length === volume.leftBehind.length
   return isSame ? [] : [updated(volume, { copies, leftBehind })]
@@ -329,8 +330,8 @@ function withoutRemovedNodes(view: StoreView, volume: Volume, { random }: Reconc
  * Whether the volume has data that only removed services claim. Its record then stays even if its node was removed, because such a service
  * may be deployed again, and only its labels at that time say whether it needs the data.
  */
-function awaitsService(view: StoreView, { slots, presence, storage, spec }: Volume): boolean {
-  const hasData = presence === 'present' && storage !== 'shared' && !spec.Name.startsWith('/')
+function awaitsService(view: StoreView, { slots, presence, storage, spec, hasDatabase = false }: Volume): boolean {
+  const hasData = spec.Name.startsWith('/') ? hasDatabase : presence === 'present' && storage !== 'shared'
   return hasData && slots.length > 0 && !slots.some(({ service }) => view.byName('service', service))
 }
 

@@ -5,7 +5,8 @@ import type { HoldJson } from '../../api/retirement.ts'
 import type { VolumeCopy, VolumeMove } from '../../api/volumes/record.ts'
 import { parseTime } from '../../lib/time/clock.ts'
 import type { StoreView } from '../store/types.ts'
-import { isDown } from '../tasks/slots.ts'
+import { type DatabaseFolder, databaseAdvice, serversNeeding } from '../tasks/database-folder.ts'
+import { isDown, isRunning } from '../tasks/slots.ts'
 import { divergenceText } from './choice-texts.ts'
 import { isUnheard, nodesInDoubt } from './history.ts'
 import { rivalsOf } from './lines.ts'
@@ -57,7 +58,7 @@ function holdsOf(view: StoreView, node: Node, nowMs: number): readonly HoldJson[
     const finding =
       asRestorer(view, group, node) ??
       (volume.nodeId === nodeId
-        ? asHolder(view, group, node, nowMs)
+        ? (asHolder(view, group, node, nowMs) ?? asDatabaseHolder(view, volume, node))
         : (asTarget(view, group, node) ?? asCopyHolder(view, group, node, nowMs) ?? asFormerHolder(view, group, node)))
     if (finding) holds.push({ ID: group[0].id, Subject: subjectOf(group), ...finding })
   }
@@ -113,6 +114,26 @@ function asHolder(view: StoreView, group: VolumeGroup, node: Node, nowMs: number
   if (obstacle) return stuck(view, group, obstacle)
   const drain = `swarmctl node update --availability drain --detach=false ${nodeReference(view, node.id)}`
   return { Passes: false, State: 'its node is not drained', Loss, Advice: [`\`${drain}\` moves the node's volumes`] }
+}
+
+function asDatabaseHolder(view: StoreView, volume: Volume, node: Node): Finding | undefined {
+  // The claim follows a server to its copy only when the update has ended.
+  const hasMoved = ({ slot: { serviceId, slot } }: DatabaseFolder): boolean =>
+    view.tasksOfSlot(serviceId, slot).some((task) => isRunning(task) && task.nodeId !== node.id)
+  const folder = serversNeeding(view, volume).find((one) => !hasMoved(one))
+  if (!folder) return undefined
+  const { serviceName } = folder.slot
+  const activate = `\`swarmctl node update --availability active ${nodeReference(view, node.id)}\` lets ${serviceName} run on its data`
+  // `drainObstacles` passes a node that is not drained yet.
+  const isDrained = view.get('node', node.id)?.spec.Availability === 'drain'
+  const back = isDown(node) ? [`Start node ${nodeName(view, node.id)} to keep all data`] : isDrained ? [activate] : []
+  return {
+    Passes: false,
+    IsDatabase: true,
+    State: `it cannot move, and the database ${serviceName} does not start without it`,
+    Loss: `${serviceName} would lose all of this data`,
+    Advice: [...back, ...databaseAdvice(folder)],
+  }
 }
 
 function whileDrained(view: StoreView, group: VolumeGroup, node: Node, obstacle: string): Finding {

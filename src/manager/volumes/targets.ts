@@ -11,6 +11,7 @@ import { filtersFor, refusalOf, usesWireguard, withHome } from '../placement/fil
 import { asAssigned, rankNodes } from '../scheduler/rank-nodes.ts'
 import type { StoreView, Transaction } from '../store/types.ts'
 import { unchanged } from '../store/unchanged.ts'
+import { databaseFolder, mayStartOn } from '../tasks/database-folder.ts'
 import { isOfGlobalService } from '../tasks/service-settings.ts'
 import { isDown, isLive, newest } from '../tasks/slots.ts'
 import { withFolders } from '../tasks/stored-folders.ts'
@@ -178,11 +179,20 @@ export function* targetsOf(
     first: purpose === 'copy' ? [hasFailed, copyAge] : [hasFailed],
     amongEquals: purpose === 'copy' ? [hasNamesake, load] : [copyAge, hasSibling, hasNamesake],
   })
-  for (const { id } of ranked) if (!targetObstacle(view, group, id)) yield id
+  for (const node of ranked)
+    if (!targetObstacle(view, group, node.id) && (purpose === 'copy' || serversFollow(view, group, node))) yield node.id
 }
 
 export function hasTarget(view: StoreView, group: VolumeGroup): boolean {
-  return view.list('node').some(({ id }) => !targetObstacle(view, group, id))
+  return view.list('node').some((node) => !targetObstacle(view, group, node.id) && serversFollow(view, group, node))
+}
+
+/** A database server could run on no node if its volumes moved away from the folder with its data. */
+function serversFollow(view: StoreView, group: VolumeGroup, node: Node): boolean {
+  return futureTasks(view, group).every((task) => {
+    const folder = databaseFolder(view, task)
+    return !folder || mayStartOn(view, folder, node)
+  })
 }
 
 /** The tasks that other volumes are about to bring to a node, each with that node. */

@@ -2,6 +2,7 @@
 // labels nor services without a task here, so this is only a fallback for when no manager can be asked. Pure.
 
 import { dataMounts } from '../../api/data-mounts.ts'
+import { databaseServer } from '../../api/database-server.ts'
 import type { Task } from '../../api/objects.ts'
 import type { FoundVolume } from '../../api/volumes/commands.ts'
 import { labelledToStay } from '../../api/volumes/labels.ts'
@@ -34,8 +35,9 @@ export function ownData(
   const found = new Map<string, OwnData>()
   for (const task of lastOfSlot.values()) {
     const { serviceName, serviceLabels } = task
-    for (const { name, writes, isBind, labels } of dataMounts(task)) {
-      const stays = labelledToStay(isBind, labels, serviceLabels) ?? !isBind
+    const database = databaseServer(task.spec.ContainerSpec)?.mount.Source
+    for (const { name, source, writes, isBind, labels } of dataMounts(task)) {
+      const stays = labelledToStay(isBind, labels, serviceLabels) ?? (!isBind || source === database)
       if (writes && stays && isHere(name)) found.set(name, { name, serviceName })
     }
   }

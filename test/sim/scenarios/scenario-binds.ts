@@ -5,10 +5,13 @@ import type { MountSpec, ServiceSpec } from '../../../src/api/spec.ts'
 import { atOnce } from '../../../src/lib/async/slices.ts'
 import { findProblems } from '../../../src/manager/problems/find-problems.ts'
 import { isReadyAndActive } from '../../../src/manager/tasks/slots.ts'
+import { volumeHolds } from '../../../src/manager/volumes/retirement.ts'
 import { COMMON_PATH, PICKY_HOST, PICKY_PATH } from '../cluster/cluster-programs.ts'
+import { ClusterViolation } from '../world/cluster-violation.ts'
 import { type Stage, TIMEOUT_MS } from './scenario-stage.ts'
 
 const PLACED = 'placement'
+const ON_ITS_DATA = 'a database runs only on its data'
 
 export const BIND_SCENARIOS = {
   async 'bind source on one node'(stage: Stage): Promise<void> {
@@ -27,6 +30,37 @@ export const BIND_SCENARIOS = {
     await stage.crash('web')
     const hasMoved = (): boolean => stage.client.answering('web').some((one) => one.machine !== machine)
     await stage.expect(PLACED, 'web answers on another node', 60_000, hasMoved)
+  },
+
+  async 'database in a bind mount'(stage: Stage): Promise<void> {
+    if (hasOldNode(stage)) return
+    const { cluster, client } = stage
+    const Mounts: readonly MountSpec[] = [{ Type: 'bind', Source: '/srv/pg', Target: '/var/lib/postgresql/data' }]
+    // Only a worker can be cut off for minutes without an election.
+    const hasWorker = stage.view.list('node').some((node) => node.role === 'worker' && isReadyAndActive(node))
+    const Placement = { Constraints: hasWorker ? ['node.role==worker'] : [] }
+    await stage.establish(stage.spec('pg', 'good', 1, { ContainerSpec: { Args: ['postgres'], Mounts }, Placement }))
+    const { machine, task } = client.answering('pg')[0]!
+    const setAvailability = (Availability: 'drain' | 'active'): Promise<void> =>
+      stage.changeNodes([stage.view.get('node', task.nodeId)!], { Availability })
+    const waitsFor = async (seconds: number): Promise<void> => {
+      for (let second = 0; second < seconds; second++) {
+        await cluster.advance(1_000)
+        const stray = client.answering('pg').find((one) => one.machine !== machine)
+        if (stray) throw new ClusterViolation(ON_ITS_DATA, `pg answers on ${stray.machine.host}`)
+      }
+      const isHeld = (): boolean =>
+        volumeHolds(stage.view, task.nodeId, cluster.clock.wallMs()).some(({ IsDatabase }) => IsDatabase)
+      await stage.expect(ON_ITS_DATA, 'the folder keeps its node from leaving', 0, isHeld)
+    }
+    const isHome = (): boolean => client.answering('pg')[0]?.machine === machine
+    await setAvailability('drain')
+    await waitsFor(40)
+    await setAvailability('active')
+    await stage.expect(ON_ITS_DATA, 'pg returns after the drain', TIMEOUT_MS, isHome)
+    if (!hasWorker) return
+    await stage.cutOff(machine, () => waitsFor(360))
+    await stage.expect(ON_ITS_DATA, 'pg returns after the silence', TIMEOUT_MS, isHome)
   },
 
   /** Neighbours make the writer's node the scheduler's last choice. */

@@ -15,6 +15,7 @@ export type ClusterProperty =
   | 'a failure has its cause'
   | 'a cause reveals no secret'
   | 'placement'
+  | 'a database runs only on its data'
   | 'one database server at a time'
   | 'depends_on'
   | 'a joiner runs only in the network of its owner'

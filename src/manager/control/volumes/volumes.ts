@@ -12,6 +12,7 @@ import { redactedText, storedObject, wholeView } from '../../rbac/scoped-view.ts
 import { find, findOptional } from '../../store/lookup.ts'
 import { proposeCurrent } from '../../store/propose-current.ts'
 import type { StoreView } from '../../store/types.ts'
+import { serversNeeding } from '../../tasks/database-folder.ts'
 import { leavingText } from '../../tasks/leaving.ts'
 import { isDown, isRunning, isStarting, mayRun } from '../../tasks/slots.ts'
 import { updated } from '../../volumes/binding.ts'
@@ -306,6 +307,6 @@ export function stateOf(view: StoreView, volume: Volume, isMounted: boolean): Vo
   if (isDown(view.get('node', volume.nodeId))) return 'unreachable'
   if (isMounted) return 'in use'
   if (volume.rivals) return 'diverged'
-  if (usersOf(view, volume).length > 0) return 'idle'
+  if (usersOf(view, volume).length > 0 || serversNeeding(view, volume).length > 0) return 'idle'
   return isKept(volume) ? 'kept' : 'unused'
 }

@@ -1,0 +1,138 @@
+// Where a database server has its data, if that is a folder of a node, and where else it may start. Other programs leave such a folder when
+// they must (bind-data.ts). A server waits instead, because it would create a new database on an empty folder and take writes.
+
+import { EMPTY_FOLDER, overlaps } from '../../api/bind-sources.ts'
+import type { SlotSpec } from '../../api/data-mounts.ts'
+import { databaseServer } from '../../api/database-server.ts'
+import { databaseSource } from '../../api/database-source.ts'
+import { standInOf } from '../../api/hooks/step-job.ts'
+import type { Node, Service, Volume } from '../../api/objects.ts'
+import type { ServiceSpec } from '../../api/spec.ts'
+import { STACK_LABEL } from '../../api/stack-plan.ts'
+import { repositoryOfImage } from '../../api/validation/image-reference.ts'
+import { BINDS_LABEL } from '../../api/volumes/labels.ts'
+import type { VolumeSlot } from '../../api/volumes/record.ts'
+import { compareText } from '../../lib/text/compare-text.ts'
+import { shellText } from '../../lib/text/shell-text.ts'
+import type { StoreView } from '../store/types.ts'
+import { claimedDirectories, commonContents, followsBindData, leftDirectories } from './bind-data.ts'
+import { nodeMeetsExpressions } from './constraint.ts'
+import { slotOf } from './mount-settings.ts'
+import { isGlobal, isJob, replicas } from './service-settings.ts'
+import { isDown } from './slots.ts'
+import { storedFolders } from './stored-folders.ts'
+
+export interface DatabaseFolder {
+  readonly slot: SlotSpec
+  /** the source of the server's bind mount */
+  readonly path: string
+  readonly record: Volume
+  /** undefined if the node was removed */
+  readonly home: Node | undefined
+}
+
+/** undefined if the slot is no database server, has no data in a folder yet, or need not wait for it. */
+export function databaseFolder(view: StoreView, slot: SlotSpec): DatabaseFolder | undefined {
+  const path = databaseSource(slot)?.path
+  const service = view.get('service', slot.serviceId)
+  if (path === undefined || slot.standsFor || !followsBindData(view, service)) return undefined
+  const record = recordOf(view, slot, path)
+  // A folder that is backed up has the rules of a volume.
+  if (!record || storedFolders(service, slot.slot).includes(record.spec.Name)) return undefined
+  const home = view.get('node', record.nodeId)
+  // A folder that has had a database and is empty now may lack only its disk.
+  const isUnused = home?.description.BindContents?.[path] === EMPTY_FOLDER && !record.hasDatabase
+  return isUnused || isClusterMember(view, service) ? undefined : { slot, path, record, home }
+}
+
+/** The servers that have their data in this folder, and find it on no other node. */
+export function serversNeeding(view: StoreView, record: Volume): readonly DatabaseFolder[] {
+  if (!record.spec.Name.startsWith('/')) return []
+  return [...record.slots, ...(record.leftBy ?? [])].flatMap((claim) => {
+    const service = view.byName('service', claim.service)
+    const folder = service && databaseFolder(view, slotOf(service, claim.slot))
+    if (folder?.record.id !== record.id) return []
+    return view.list('node').some((node) => node.id !== record.nodeId && sharesFolder(folder, node)) ? [] : folder
+  })
+}
+
+/**
+ * Another database at the same path may be outdated, or half copied. So the server takes it only if the operator has ruled out the node
+ * with its own data.
+ */
+export function mayStartOn(view: StoreView, folder: DatabaseFolder, node: Node): boolean {
+  const { slot, path, home } = folder
+  if (node.id === home?.id || sharesFolder(folder, node)) return true
+  if (!mayHaveDatabase(node, path)) return false
+  if (home) return !nodeMeetsExpressions(home, slot.spec.Placement?.Constraints)
+  return !leftDirectories(view, slot).some(({ nodeId }) => nodeId === node.id)
+}
+
+/** Even a new database is too large for a digest. An older worker does not tell a large folder from one that has just changed. */
+export function mayHaveDatabase({ description: { LargeFolders, BindContents } }: Node, path: string): boolean {
+  return LargeFolders ? path in LargeFolders : BindContents?.[path] === ''
+}
+
+/** The ways to go on without the folder's node, each as a sentence without its full stop. */
+export function databaseAdvice({ slot: { serviceName }, path, record, home }: DatabaseFolder): readonly string[] {
+  const giveUp = isDown(home)
+    ? ['volume', 'rm', '--force', `${record.nodeId}/${record.spec.Name}`]
+    : ['service', 'update', '--label-add', `${BINDS_LABEL}=anywhere`, serviceName]
+  return [
+    `To move ${serviceName}, scale it to 0, copy ${path} to another node, constrain it to that node and scale it up`,
+    `\`${shellText(['swarmctl', ...giveUp])}\` starts it without this data`,
+  ]
+}
+
+/** A renamed service finds its data under the claim of its former name. */
+function recordOf(view: StoreView, slot: SlotSpec, path: string): Volume | undefined {
+  const isAtPath = ({ spec }: Volume): boolean => overlaps(spec.Name, path)
+  const own = claimedDirectories(view, slot).find(isAtPath) ?? leftDirectories(view, slot).find(isAtPath)
+  if (own) return own
+  const isOfRemoved = (claim: VolumeSlot): boolean => claim.slot === slot.slot && !view.byName('service', claim.service)
+  const isAdmitted = ({ nodeId }: Volume): boolean => {
+    const node = view.get('node', nodeId)
+    return node !== undefined && nodeMeetsExpressions(node, slot.spec.Placement?.Constraints)
+  }
+  const former = view
+    .volumesNamed(path)
+    .filter(({ hasDatabase, slots }) => hasDatabase && slots.length > 0 && slots.every(isOfRemoved))
+    .sort((a, b) => compareText(b.usedAt, a.usedAt))
+  return former.find(isAdmitted) ?? former[0]
+}
+
+/** A network file system counts, because the node with the data may serve it. */
+function sharesFolder({ home, path, record }: DatabaseFolder, node: Node): boolean {
+  const { BindSources, LargeFolders } = node.description
+  if (BindSources?.[path] === 'network') return true
+  if (LargeFolders?.[path]) return LargeFolders[path] === home?.description.LargeFolders?.[path]
+  return !record.hasDatabase && Boolean(home && commonContents(home, node, { path, isCreated: false }))
+}
+
+/** Whether another server of the same image repository, stack and network could refill an empty folder. Replicas count too. */
+function isClusterMember(view: StoreView, { id, spec }: Service): boolean {
+  const stack = spec.Labels?.[STACK_LABEL]
+  const networks = networksOf(spec)
+  if (networks.length > 0 && replicas(spec) > 1) return true
+  const isPeer = (other: Service): boolean =>
+    other.id !== id &&
+    other.spec.Labels?.[STACK_LABEL] === stack &&
+    keepsRunning(other) &&
+    repositoryOf(other.spec) === repositoryOf(spec) &&
+    networksOf(other.spec).some((network) => networks.includes(network)) &&
+    databaseServer(other.spec.TaskTemplate?.ContainerSpec) !== undefined
+  return Boolean(stack) && view.list('service').some(isPeer)
+}
+
+function keepsRunning(service: Service): boolean {
+  const { spec, schedule } = service
+  return !isJob(spec) && !schedule && !standInOf(service) && (isGlobal(spec) || replicas(spec) > 0)
+}
+
+function networksOf({ TaskTemplate }: ServiceSpec): readonly string[] {
+  return TaskTemplate?.Networks?.flatMap(({ Target }) => Target ?? []) ?? []
+}
+
+function repositoryOf({ TaskTemplate }: ServiceSpec): string {
+  return repositoryOfImage(TaskTemplate?.ContainerSpec?.Image ?? '')
+}

@@ -1,0 +1,212 @@
+// A database server waits for the folder with its data, and who notices nothing of that rule.
+
+import t from 'tap'
+import { atOnce } from '../../src/lib/async/slices.ts'
+import { removeNode } from '../../src/manager/control/cluster/nodes.ts'
+import { removeService } from '../../src/manager/control/services/services.ts'
+import { stateOf } from '../../src/manager/control/volumes/volumes.ts'
+import { WatchedSources } from '../../src/manager/dispatcher/watched-sources.ts'
+import { findProblems } from '../../src/manager/problems/find-problems.ts'
+import { updated } from '../../src/manager/volumes/binding.ts'
+import { ownData } from '../../src/worker/tasks/own-data.ts'
+import {
+  constrain,
+  controlOf,
+  type DatabaseOptions,
+  database,
+  FOLDER,
+  finds,
+  holds,
+  startDatabase,
+} from './support/database-cluster.ts'
+import { DATA, keep, places, record, report, waitText } from './support/volume-cluster.ts'
+
+t.test('other programs, replicas of a cluster and `binds=anywhere` leave a drained node', async (t) => {
+  const cases: Readonly<Record<string, DatabaseOptions>> = {
+    'a sidecar with the image of the server': { container: { Command: ['sh', '-c', 'pg_dump shop'] } },
+    'an application': { container: { Image: 'shop' } },
+    'a server that binds only its dumps': { container: { Mounts: [{ ...FOLDER, Target: '/dumps' }] } },
+    'the label': { labels: { 'io.swarmctl.binds': 'anywhere' } },
+    replicas: { replicas: 2 },
+    'replicas without a stack': { replicas: 2, stack: '' },
+  }
+  for (const [name, options] of Object.entries(cases)) {
+    const c = await startDatabase(database(options))
+    await c.setAvailability('n1', 'drain')
+    t.same([holds(c), await places(c)], ['', options.replicas ? 'n3 n2' : 'n2'], name)
+  }
+})
+
+t.test('a member of a database cluster starts on an empty folder, which the others refill', async (t) => {
+  const c = await startDatabase()
+  await c.create(
+    'standby',
+    database({ container: { Image: 'postgres:16', Mounts: [{ ...FOLDER, Source: '/srv/b' }] } }),
+  )
+  await places(c)
+  await c.setAvailability('n1', 'drain')
+  t.same([holds(c), await places(c)], ['', 'n3'])
+})
+
+t.test('a server follows its constraint to a copy of its folder', async (t) => {
+  const c = await startDatabase()
+  await finds(c, 'n3', 'copy')
+  await constrain(c, 'node.id==n3')
+  t.same([await places(c), holds(c)], ['n3', ''])
+})
+
+t.test('a server on shared storage leaves a drained node, and later a dead one', async (t) => {
+  for (const found of ['network', 'original'] as const) {
+    const c = await startDatabase(database(), found)
+    await c.setAvailability('n1', 'drain')
+    t.same([holds(c), await places(c)], ['', 'n2'], found)
+    await c.setAvailability('n1', 'active')
+    await c.takeDown('n2')
+    await c.clock.advance(300_000)
+    t.same([await places(c), holds(c, 'n2')], ['n1', ''], found)
+  }
+})
+
+t.test('a server that has written nothing moves', async (t) => {
+  const c = await startDatabase(database(), 'empty', 'empty')
+  await constrain(c, 'node.id==n3')
+  t.equal(await places(c), 'n3')
+})
+
+t.test('a server waits for its drained node, whatever the others have in that folder', async (t) => {
+  for (const found of ['empty', 'missing', 'lost+found', 'just changed', 'copy'] as const) {
+    const c = await startDatabase(database(), found)
+    await c.setAvailability('n1', 'drain')
+    t.equal(await places(c), '', found)
+    t.match(waitText(c), /it is in \/srv\/pg on node n1, which is drained: make that node active.*binds=anywhere/)
+    t.match(holds(c), /directory \/srv\/pg: .*db would lose all of this data\n.*--availability active n1/)
+    t.equal(stateOf(c.store, record(c, 'n1', '/srv/pg'), false), 'idle')
+    await c.setAvailability('n1', 'active')
+    t.equal(await places(c), 'n1')
+  }
+})
+
+t.test('`status` names the folder as soon as the drain has stopped the server', async (t) => {
+  const c = await startDatabase()
+  await c.setAvailability('n1', 'drain')
+  await c.until(() => c.running('db').length === 0, 'the server stops')
+  const facts = { nowMs: c.clock.wallMs(), hasLeader: true, reachability: () => 'reachable' as const }
+  t.match(atOnce(findProblems(c.store, facts)), [
+    { Severity: 'critical', Cause: '/srv/pg on node n1, which is drained' },
+  ])
+})
+
+t.test('the label `anywhere` ends the wait', async (t) => {
+  const c = await startDatabase()
+  await c.setAvailability('n1', 'drain')
+  t.equal(await places(c), '')
+  await c.update('db', () => database({ labels: { 'io.swarmctl.binds': 'anywhere' } }))
+  t.same([await places(c), holds(c)], ['n2', ''])
+})
+
+t.test('a server runs on while its constraint leads to a folder without a database', async (t) => {
+  for (const found of ['empty', 'lost+found', 'just changed'] as const) {
+    const c = await startDatabase(database(), found)
+    await constrain(c, 'node.id==n3')
+    t.equal(await places(c), 'n1', found)
+    t.match(waitText(c), 'on node n1, which the constraints exclude')
+  }
+})
+
+t.test('a server keeps its claim on a dead node, and does not return to the folder that it has left', async (t) => {
+  const c = await startDatabase()
+  await finds(c, 'n3', 'copy')
+  await constrain(c, 'node.id==n3')
+  await places(c)
+  await constrain(c)
+  await c.takeDown('n3')
+  await c.clock.advance(3_600_000)
+  t.same([await places(c), record(c, 'n3', '/srv/pg').slots.length], ['', 1])
+  await c.clock.wait(removeNode(controlOf(c), 'n3', true), 10_000, 'a request')
+  await keep(c)
+  t.equal(await places(c), '')
+})
+
+t.test('after `node rm --force`, a server waits until a node has its data', async (t) => {
+  const c = await startDatabase()
+  await c.takeDown('n1')
+  await t.rejects(c.clock.wait(removeNode(controlOf(c), 'n1', false), 10_000, 'a request'), /directory \/srv\/pg/)
+  await c.clock.wait(removeNode(controlOf(c), 'n1', true), 10_000, 'a request')
+  await keep(c)
+  t.equal(await places(c), '')
+  t.match(waitText(c), /a node that was removed.*`swarmctl volume rm --force n1\/\/srv\/pg`/)
+  await finds(c, 'n3', 'copy')
+  t.equal(await places(c), 'n3')
+  await keep(c)
+  t.notOk(record(c, 'n1', '/srv/pg'))
+})
+
+t.test('a server that is deployed again or renamed waits, also if its node was removed meanwhile', async (t) => {
+  for (const name of ['db', 'renamed']) {
+    const c = await startDatabase()
+    await places(c)
+    await c.clock.wait(removeService(controlOf(c), 'db'), 10_000, 'a request')
+    await places(c)
+    await c.clock.wait(removeNode(controlOf(c), 'n1', true), 10_000, 'a request')
+    await keep(c)
+    await c.create(name, database())
+    await keep(c)
+    t.equal(await places(c, name), '', name)
+  }
+})
+
+t.test('a server waits for a node whose disk is not mounted', async (t) => {
+  const c = await startDatabase()
+  await c.setAvailability('n1', 'drain')
+  await places(c)
+  await finds(c, 'n1', 'empty')
+  t.equal(await places(c), '')
+})
+
+t.test('only a running server of the same repository, stack and network makes a cluster', async (t) => {
+  const Mounts = [{ ...FOLDER, Source: '/srv/b' }]
+  const cases: Readonly<Record<string, DatabaseOptions>> = {
+    stack: { stack: 'blog' },
+    network: { network: 'front' },
+    stopped: { replicas: 0 },
+    repository: { container: { Mounts, Image: 'postgis/postgis' } },
+    sidecar: { container: { Mounts, Command: ['pg_dump'] } },
+  }
+  for (const [name, options] of Object.entries(cases)) {
+    const c = await startDatabase()
+    await c.create('other', database({ container: { Mounts }, ...options }))
+    await c.setAvailability('n1', 'drain')
+    t.equal(await places(c), '', name)
+  }
+})
+
+t.test('a drain leaves the volumes of a server beside its folder', async (t) => {
+  const c = await startDatabase(database({ container: { Mounts: [FOLDER, DATA] } }))
+  await report(c, 'n1', {})
+  await c.setAvailability('n1', 'drain')
+  await keep(c)
+  t.equal(record(c).move, undefined)
+})
+
+t.test('the records and reports of 0.6.0 protect a server, and it does not restart', async (t) => {
+  const c = await startDatabase()
+  const before = c.running('db')
+  await c.stop()
+  for (const id of ['n1', 'n2', 'n3'])
+    await c.changeNode(id, ({ description: { LargeFolders: _new, ...description } }) => ({ description }))
+  await c.write([updated(record(c, 'n1', '/srv/pg'), { hasDatabase: undefined })])
+  t.match(holds(c), '/srv/pg')
+  c.elect()
+  await places(c)
+  t.same(c.running('db'), before)
+  await c.setAvailability('n1', 'drain')
+  t.equal(await places(c), '')
+})
+
+t.test('nodes watch a folder whose path is a template, and a worker knows it without a manager', async (t) => {
+  const c = await startDatabase(database({ container: { Mounts: [{ ...FOLDER, Source: '/srv/pg{{.Task.Slot}}' }] } }))
+  const watched = new WatchedSources(c.store)
+  watched.lead()
+  t.same(watched.lists.comparedSources, ['/srv/pg1'])
+  t.same(ownData(c.tasks('db'), []), [{ name: '/srv/pg1', serviceName: 'db' }])
+})
