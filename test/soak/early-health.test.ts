@@ -21,7 +21,7 @@ const CHECK = 'test: wget -qO- 127.0.0.1'
 const SERVE = 'echo ok >/tmp/index.html; httpd -h /tmp'
 const UP = 'swarmctl up -q --resolve-image never'
 const curl = (port: number): string => `curl -s --noproxy '*' -m 20 http://${host.address}:${port}/`
-t.jobs = 3
+t.jobs = 4
 
 t.test('Traefik with the Docker provider answers the first request after up', OPTIONS, async (t) => {
   const user = new ComposeInstallation(t, 'front', host, host)
@@ -69,4 +69,10 @@ t.test('a version that passes only its first check takes one replica, and no cli
   user.write(version('test: rm /tmp/index.html'))
   t.has(await user.attempt(`${UP} --timeout 60s`), { code: 1 })
   t.equal(await user.type(`for i in 1 2 3 4; do ${curl(8082)}; done`), 'ok\nok\nok\nok')
+})
+
+t.test('a rare check that fails is named after the first minute', OPTIONS, async (t) => {
+  const user = new ComposeInstallation(t, 'typo', host, host)
+  user.write({ 'compose.yaml': `services: {web: {${BOX}, healthcheck: {test: curlx, interval: 1h}}}` })
+  t.match(await user.attempt(`${UP} --timeout 60s`), { code: 1, stderr: 'curlx: not found' })
 })

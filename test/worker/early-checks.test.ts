@@ -7,9 +7,11 @@ import { type CheckResult, EarlyChecks } from '../../src/worker/docker/early-che
 import { type InspectedContainer, observed } from '../../src/worker/docker/observed.ts'
 import { VirtualClock } from '../sim/world/virtual-clock.ts'
 
+const FAILED = { ExitCode: 1, Output: 'refused' }
+
 function bench({ Interval = 120e9, isMarked = true, command = 'check', listens = true } = {}) {
   const clock = new VirtualClock()
-  const program = { result: 'failed' as CheckResult, checks: 0, listens, startedAt: formatTime(clock.wallMs()) }
+  const program = { result: FAILED as CheckResult, checks: 0, listens, startedAt: formatTime(clock.wallMs()) }
   const run = async (): Promise<CheckResult> => {
     program.checks++
     return program.result
@@ -70,7 +72,7 @@ t.test('a restarted worker checks once before it believes the engine’s early f
 
 t.test('the checks end with the first start, with the engine’s first pass, and when three hang', async (t) => {
   const [slow, passed, hanging] = [bench(), bench(), bench({ Interval: 0 })]
-  hanging.program.result = 'hangs'
+  hanging.program.result = { ...FAILED, TimeoutMs: 30_000 }
   for (const { look } of [slow, passed, hanging]) look('starting')
   passed.look('healthy')
   for (const { clock } of [slow, passed, hanging]) await clock.advance(610_000)
@@ -95,7 +97,7 @@ t.test('after the first minute, a pass stands in for a rare check of the engine,
   for (const { program } of all) program.result = 'passed'
   await after(0)
   t.same(await after(59_000), ['early', 'starting', 'early', 'early'])
-  sick.program.result = 'failed'
+  sick.program.result = FAILED
   t.same(await after(4_000), ['healthy', 'healthy', 'early', 'early'])
   t.same(await after(900_000), ['healthy', 'healthy', 'early', 'early'], 'time alone confirms nothing')
 })

@@ -43,7 +43,7 @@ async function requestAddress(engine: EngineState, request: Answer): Promise<Ans
   if (isEgress(request)) return answer(await allocateEgress(engine, subnet), subnet)
   throw new CodedError(
     'NO_ADDRESS',
-    "the cluster allocates this network's addresses: create the container through swarmd's API, not the engine's",
+    "the cluster allocates this network's addresses: create the container through swarmd's API, not the engine's. If the cluster runs this Compose project, use `swarmctl compose` instead",
   )
 }
 

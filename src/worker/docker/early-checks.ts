@@ -4,14 +4,17 @@
 
 import type { Readable } from 'node:stream'
 import { CHECK_WAIT_MAX_MS, checkIntervalMs } from '../../api/early-health.ts'
+import { framesOf } from '../../api/logs/log-frames.ts'
+import type { FailedCheck } from '../../api/observe/task-cause.ts'
 import { backoffMs } from '../../lib/async/backoff.ts'
+import { errorMessage } from '../../lib/errors.ts'
 import { type Clock, parseTime, sleep } from '../../lib/time/clock.ts'
 import type { ObservedContainer } from '../executor.ts'
 import { FIRST_START_MARK } from './container-body.ts'
 import type { EngineClient } from './engine-client.ts'
 import { DEFAULT_HEALTH_RETRIES, type InspectedContainer } from './observed.ts'
 
-type Health = Pick<ObservedContainer, 'health' | 'isUnconfirmed' | 'checkWaitMs'>
+type Health = Pick<ObservedContainer, 'health' | 'isUnconfirmed' | 'checkWaitMs' | 'failedCheck'>
 
 export interface Check {
   readonly command: readonly string[]
@@ -20,7 +23,7 @@ export interface Check {
   readonly exposedUdp: readonly number[]
 }
 
-export type CheckResult = 'passed' | 'failed' | 'hangs'
+export type CheckResult = 'passed' | FailedCheck
 
 export interface EarlyChecksOptions {
   readonly run: (containerId: string, check: Check, signal: AbortSignal) => Promise<CheckResult>
@@ -42,6 +45,8 @@ interface Run {
   state: 'untried' | 'failing' | 'passed' | 'confirmed' | 'left'
   /** the engine's failed checks before the pass; undefined until the next inspection */
   earlyFailures?: number | undefined
+  /** the first failed check that stood in for the engine's, which may have nothing to say for an hour */
+  failure?: FailedCheck
 }
 
 const PAUSE_MS = { first: 1_000, max: 3_000 }
@@ -51,6 +56,7 @@ const SHORT_INTERVAL_MS = 5_000
 const DEFAULT_TIMEOUT_MS = 30_000
 /** The engine's API cannot end a command, so each check that hangs leaves a process in the container. */
 const MOST_HANGING = 3
+const OUTPUT_MAX_BYTES = 4096
 
 export class EarlyChecks {
   readonly #options: EarlyChecksOptions
@@ -75,10 +81,11 @@ export class EarlyChecks {
       run.over.abort()
     }
     const checkWaitMs = Math.min(Math.ceil(check.intervalMs), CHECK_WAIT_MAX_MS)
-    if (run.state === 'passed') return { health: 'starting', isUnconfirmed: true, checkWaitMs }
+    const failure = run.state !== 'left' && failures === 0 && run.failure && { failedCheck: run.failure }
+    if (run.state === 'passed') return { health: 'starting', isUnconfirmed: true, checkWaitMs, ...failure }
     if (run.state === 'confirmed') return { health: 'healthy', checkWaitMs }
     // After a restart of swarmd, the engine's `unhealthy` may be older than a pass that the former process has seen.
-    return { health: run.state === 'untried' ? 'starting' : health, checkWaitMs }
+    return { health: run.state === 'untried' ? 'starting' : health, checkWaitMs, ...failure }
   }
 
   /** Whether the container must be polled: an engine that counts it as unhealthy already sends no event when more checks fail. */
@@ -124,15 +131,18 @@ export class EarlyChecks {
       const isDue = counts || (await listens(container, check.exposedUdp))
       // The engine refuses if the command is missing, or while the container is paused.
       const result = isDue
-        ? await this.#options.run(containerId, check, signal).catch((): CheckResult => 'failed')
-        : 'failed'
+        ? await this.#options
+            .run(containerId, check, signal)
+            .catch((error: unknown): CheckResult => ({ ExitCode: -1, Output: errorMessage(error) }))
+        : undefined
       if (signal.aborted) return
       if (result === 'passed' || tries === 0) {
         run.state = result !== 'passed' ? 'failing' : counts ? 'confirmed' : 'passed'
         run.earlyFailures = undefined
         onChange(containerId)
       }
-      if (result === 'hangs') hanging++
+      if (typeof result === 'object' && counts) run.failure ??= result
+      if (typeof result === 'object' && result.TimeoutMs) hanging++
       const isOver = result === 'passed' || hanging >= MOST_HANGING || !(clock.wallMs() < untilMs)
       if (isOver && (counts || !standsIn)) return
       await sleep(clock, isOver ? Math.max(1, standsInAtMs - clock.nowMs()) : backoffMs(PAUSE_MS, tries), signal)
@@ -166,15 +176,33 @@ export function checkRunner(engine: EngineClient, clock: Clock): EarlyChecksOpti
     const exec = await engine
       .docker(signal)
       .getContainer(containerId)
-      .exec({ Cmd: [...command] })
-    const answer: Readable = await exec.start({ Detach: true })
-    answer.on('error', () => {}).resume() // the answer is empty, and the exit code is read below
+      .exec({ Cmd: [...command], AttachStdout: true, AttachStderr: true })
+    const answer: Readable = await exec.start({})
+    const output = outputOf(answer)
     const endMs = clock.nowMs() + timeoutMs
-    for (let looks = 0; clock.nowMs() < endMs && !signal.aborted; looks++) {
-      await sleep(clock, Math.min(backoffMs(EXIT_POLL_MS, looks), endMs - clock.nowMs()), signal)
-      const { Running, ExitCode } = await exec.inspect()
-      if (!Running && ExitCode !== null) return ExitCode === 0 ? 'passed' : 'failed'
+    const timer = clock.setTimer(timeoutMs, () => answer.destroy())
+    try {
+      for (let looks = 0; clock.nowMs() < endMs && !signal.aborted; looks++) {
+        await sleep(clock, Math.min(backoffMs(EXIT_POLL_MS, looks), endMs - clock.nowMs()), signal)
+        const { Running, ExitCode } = await exec.inspect()
+        if (!Running && ExitCode !== null) return ExitCode === 0 ? 'passed' : { ExitCode, Output: await output }
+      }
+      return { ExitCode: -1, Output: '', TimeoutMs: Math.ceil(timeoutMs) }
+    } finally {
+      timer.cancel()
+      answer.destroy()
     }
-    return 'hangs'
   }
+}
+
+/** The beginning of a command's output, cut as the engine cuts that of its own checks. Never rejects. */
+async function outputOf(answer: Readable): Promise<string> {
+  let kept = Buffer.alloc(0)
+  try {
+    for await (const frames of framesOf(answer))
+      if (kept.length <= OUTPUT_MAX_BYTES) kept = Buffer.concat([kept, ...frames.map(({ payload }) => payload)])
+  } catch {
+    // The exit code decides, also if the output has broken off.
+  }
+  return `${kept.toString('utf8', 0, OUTPUT_MAX_BYTES)}${kept.length > OUTPUT_MAX_BYTES ? '...' : ''}`
 }

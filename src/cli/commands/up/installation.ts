@@ -4,6 +4,7 @@ import { validKey } from '../../../api/compose-key.ts'
 import type { NodeJson } from '../../../api/docker-json.ts'
 import type { Labels } from '../../../api/spec.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
+import { shellText } from '../../../lib/text/shell-text.ts'
 import { someOf } from '../../../lib/text/some-of.ts'
 import { parseTime } from '../../../lib/time/clock.ts'
 import type { Context } from '../../command.ts'
@@ -200,6 +201,20 @@ export function runningText(stack: string, containers: readonly ComposeContainer
   return `Docker Compose still runs the project ${stack} on ${someOf(places, NAMED_NODES)}, so its data may still change. First run \`docker compose stop\` there`
 }
 
+/** Says what to do if Compose runs deployed services a second time; undefined if it does not. */
+export function secondRunText(
+  containers: readonly ComposeContainer[],
+  deployed: readonly string[],
+): string | undefined {
+  const twins = containers.filter(
+    ({ isRunning, service, mounts }) => isRunning && mounts.length > 0 && deployed.includes(service),
+  )
+  if (twins.length === 0) return undefined
+  const places = [...new Set(twins.map(placeText))].sort()
+  const kill = printable(shellText(['docker', 'kill', ...twins.map(({ name }) => name)]))
+  return `Docker Compose still runs services of this project on ${someOf(places, NAMED_NODES)}, beside the cluster. In a clean stop, one database could overwrite the files of the other. So first run \`${kill}\` there, and then stop the rest of Compose`
+}
+
 /** Advice on retiring Compose. Its containers are the fallback, so the user removes them last. */
 export function retirementText(stack: string, { containers }: Installation): string {
   const places = [...new Set(containers.map(placeText))].sort()
@@ -207,7 +222,7 @@ export function retirementText(stack: string, { containers }: Installation): str
   return [
     `Compose's containers stay on ${someOf(places, NAMED_NODES)} as a fallback, and must not run at the same time as the cluster's tasks.`,
     `When you move the project, disable the systemd units and cron jobs that start them: systemctl disable UNIT (without --now, because stopping a unit may remove them)`,
-    `When you no longer need the fallback, run there: docker compose -p ${stack} rm (never \`down -v\`, which deletes data)`,
+    `When you no longer need the fallback, run there: docker compose -p ${stack} down (never with -v, which deletes data)`,
     '\n',
   ].join('\n')
 }

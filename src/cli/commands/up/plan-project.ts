@@ -26,6 +26,7 @@ import {
   otherNameWarnings,
   readInstallation,
   runningText,
+  secondRunText,
   UNREAD_INSTALLATION,
 } from './installation.ts'
 import { loadProject } from './load-project.ts'
@@ -111,10 +112,12 @@ export async function planProject(
     ...(await neighbourWarnings(client, installation.local, { stack, model: loaded.model }, moving)),
   ])
     context.stderr.write(`${text}\n`)
-  const clash = runningText(
-    stack,
-    installation.containers.filter(({ node }) => node !== ''),
-  )
+  const onNodes = installation.containers.filter(({ node }) => node !== '')
+  const clash =
+    secondRunText(
+      onNodes,
+      current.map(({ Name = '' }) => Name),
+    ) ?? runningText(stack, onNodes)
   if (clash && !isDryRun) throw new CliError(`${clash}. Nothing was changed.`)
   if (clash) context.stderr.write(`${clash}\n`)
   const node = projectNode(given.maybe('node'), current, nodes)

@@ -232,7 +232,9 @@ function trafficText(task: Task): string {
         ? 'traffic only if no other task serves'
         : 'traffic'
   if (warning !== '') return `${state}, and gets ${traffic}: ${warning}`
-  if (state === 'starting' && !cause && !status.isUnconfirmed && awaitedPorts.length > 0)
+  if (state === 'starting' && !cause && status.isUnconfirmed)
+    return `starting, and gets ${traffic}: it has passed an early health check, but waits for a regular one`
+  if (state === 'starting' && !cause && awaitedPorts.length > 0)
     return `starting, and gets traffic when it is healthy or, without a health check, listens on ${portsText(awaitedPorts)}`
   return ''
 }
