@@ -1,6 +1,6 @@
 // A real PostgreSQL without a label of ours has one server at a time, and other programs that mount its folder notice nothing.
 
-import { mkdirSync, symlinkSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { Lab } from '../../lab/lab.ts'
@@ -19,6 +19,8 @@ const dir = defaultLabDir(name)
 t.setTimeout(1_200_000)
 t.teardown(() => Lab.down({ name, dir }))
 const lab = await Lab.up({ name, dir, managers: 1, workers: 1, log: (line) => t.comment(line) })
+const folders = mkdtempSync(join(dir, 'folders-'))
+t.teardown(() => rmSync(folders, { recursive: true, force: true }))
 await lab.loadImages('compose')
 const cluster = await Cluster.form(lab)
 const [n1, n2] = [lab.host('n1'), lab.host('n2')]
@@ -67,8 +69,8 @@ async function overlapped(old: string, next: string): Promise<boolean> {
 }
 
 function folder(base: string): string {
-  mkdirSync(join(dir, base))
-  return join(dir, base)
+  mkdirSync(join(folders, base))
+  return join(folders, base)
 }
 
 t.afterEach(() => cluster.reset('db'))
@@ -123,6 +125,8 @@ t.test('docker restart keeps every row, and a replaced server does not start aga
   await sql(first, 'create table rows as select 1')
   await cluster.docker(n2, 'restart', first)
   await until('a task runs', async () => (await swarmctl('service', 'ls')).includes('1/1'))
+  // The task may survive a quick restart, or be about to end. After an update, it is certain which container serves.
+  await update('db')
   const old = await server('db')
   await sql(old, 'insert into rows values (2)')
   await engine('stop', old)
@@ -144,9 +148,9 @@ t.test('the ended container of another program is killed if it starts beside its
 })
 
 t.test('a returning leader waits for a rescue container, and a server that joins is critical', async (t) => {
-  const link = join(dir, 'link')
+  const link = join(folders, 'link')
   symlinkSync(folder('rescued'), link)
-  await create('db', join(dir, 'rescued'), IMAGE)
+  await create('db', join(folders, 'rescued'), IMAGE)
   const old = await server('db')
   await n1.killSwarmd()
   await engine('stop', old)
