@@ -46,6 +46,8 @@ export interface ReleaseStep {
   readonly hasTooMany5xx?: true
   /** The step failed only because a task does not listen yet. That task may be migrating data, so the release does not roll back. */
   readonly mayBeMigrating?: true
+  /** When the step was opened again, because its service had crashed while the others converged (RFC 3339). */
+  readonly recheckedAt?: string
   /** for users: what the step waits for, why it has failed, or a warning once it is done */
   readonly reason?: string
   /** The step has failed after it had created its service. If the service is missing, somebody has removed it. */

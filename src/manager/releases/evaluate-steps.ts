@@ -4,16 +4,18 @@ import { failedDependency, type Stage } from '../../api/convergence/service-watc
 import type { Release, Service, Task } from '../../api/objects.ts'
 import { withCause } from '../../api/observe/task-cause.ts'
 import type { ReleaseStep } from '../../api/releases/records.ts'
+import { formatTime, parseTime } from '../../lib/time/clock.ts'
 import type { StoreView } from '../store/types.ts'
-import { hasEnded, newest } from '../tasks/slots.ts'
+import { hasEnded, isRunning, newest } from '../tasks/slots.ts'
 import { isPaused } from '../tasks/update-run.ts'
 import { gatedStep } from './gated-step.ts'
 import { handOverIn } from './hand-over.ts'
 import { changeSince, differenceOf, hasRolledBackItself, revisionsIn } from './history.ts'
 import { hasCompletedLate } from './pre-start.ts'
+import { RECHECK_TEXT, recheck } from './recheck.ts'
 import { migrationStage } from './running-migration.ts'
 import { holdersIn } from './step-order.ts'
-import type { StepWatches } from './step-watches.ts'
+import { POLL_MS, type StepWatches } from './step-watches.ts'
 import { isRestoring } from './step-writes.ts'
 
 export interface Observation {
@@ -64,6 +66,13 @@ export function evaluateSteps(observation: Observation, watches: StepWatches, no
     if (step.action === 'remove') return service ? step : inState(step, 'done')
     if (!service || !isApplied(release, step, service))
       return hasCompletedLate(view, step) ? inState(step, 'waiting') : step
+    if (step.recheckedAt) {
+      const next = recheckedStep(observation, step, service, nowMs)
+      // A task can outlast its trial without an event.
+      if (next.state === 'applied' || view.tasksOfService(service.id).some(isRunning))
+        nextLookMs = Math.min(nextLookMs, nowMs + POLL_MS)
+      return next
+    }
     const { stage: seen, nextLookMs: atMs } = look(step, service)
     const stage = migrationStage(view, release, step, service, seen, nowMs)
     const hasConverged = stage.kind === 'converged'
@@ -89,7 +98,38 @@ export function evaluateSteps(observation: Observation, watches: StepWatches, no
     const cause = isPaused(service.updateStatus?.State) ? error.replaceAll('\n', ' ') : ''
     return { ...inState(step, 'failed', cause ? `${reason} - ${cause}` : reason), taskId: task.id }
   })
-  return { steps, nextLookMs }
+  // Removals come last, and must wait for the second look too.
+  if (!release.asker || steps.some(({ action, state }) => action !== 'remove' && state !== 'done'))
+    return { steps, nextLookMs }
+  const rechecked = steps.map((step, at): ReleaseStep => {
+    const service = services.get(step.service)
+    const isChanged = step.action === 'create' || step.action === 'update'
+    const wasDone = release.steps[at]?.state === 'done'
+    return service && isChanged && wasDone ? recheckedStep(observation, step, service, nowMs) : step
+  })
+  return { steps: rechecked, nextLookMs }
+}
+
+/** The step after another look at its service, which had converged. */
+function recheckedStep(
+  { view, release }: Observation,
+  step: ReleaseStep,
+  service: Service,
+  nowMs: number,
+): ReleaseStep {
+  const { recheckedAt = formatTime(nowMs) } = step
+  const stage = recheck(view, service, parseTime(recheckedAt), nowMs)
+  if (stage.kind === 'converged') {
+    if (step.state === 'done') return step
+    // The step has passed its gates before, and only needs their warnings again.
+    const done = inState(step, 'done')
+    const gated = gatedStep(done, { view, release, service, hasConverged: true, nowMs })
+    return gated?.state === 'done' ? gated : done
+  }
+  if (step.state === 'failed') return step
+  if (stage.kind !== 'failed') return { ...inState(step, 'applied', RECHECK_TEXT), recheckedAt }
+  const task = newest(view.tasksOfService(service.id).filter(hasEnded))
+  return { ...inState(step, 'failed', stage.reason), recheckedAt, ...(task && { taskId: task.id }) }
 }
 
 /** Marks a step as failed by the time limit. It names a task whose health check still fails, so that swarmctl can show its output. */

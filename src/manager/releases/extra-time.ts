@@ -1,6 +1,8 @@
 // An update waits for a new task to listen (orchestrator/update-outcome.ts), and a job for its silent node. These waits are only guesses,
-// so they do not count against the time limit of a release. Nor does a ready task's wait for the engine's health check.
+// so they do not count against the time limit of a release. Nor does a ready task's wait for the engine's health check, or the
+// trial of a service that has crashed meanwhile (recheck.ts).
 
+import { RECOVERY_MS } from '../../api/convergence/failure-series.ts'
 import { placedStartMs } from '../../api/convergence/slot-task.ts'
 import { checkWaitMs } from '../../api/early-health.ts'
 import type { Release, Task } from '../../api/objects.ts'
@@ -11,7 +13,7 @@ import { silentJobExtraMs } from '../tasks/silent-job.ts'
 import { isRunning, newest, slotKey } from '../tasks/slots.ts'
 
 /** Waits for a listener end at half of the limit. */
-export function extraTimeMs(view: StoreView, { stack, baseIndex, timeoutMs, meta }: Release): number {
+export function extraTimeMs(view: StoreView, { stack, baseIndex, timeoutMs, meta, steps }: Release): number {
   if (timeoutMs === 0) return 0
   const all = view.servicesOfStack(stack).flatMap(({ id }) => view.tasksOfService(id))
   const tasks = all.filter((task) => task.specVersion > baseIndex)
@@ -19,8 +21,12 @@ export function extraTimeMs(view: StoreView, { stack, baseIndex, timeoutMs, meta
     .filter((task) => task.followsListener && isRunning(task))
     .map(({ settledAt, status }) => (settledAt ? Math.max(0, parseTime(settledAt) - parseTime(status.timestamp)) : 0))
     .reduce((sum, one) => sum + one, 0)
+  const recheckMs = steps.some(({ recheckedAt }) => recheckedAt) ? RECOVERY_MS : 0
   return (
-    Math.min(timeoutMs / 2, untilListeningMs) + silentJobExtraMs(tasks) + checkWaitsMs(all, parseTime(meta.createdAt))
+    recheckMs +
+    Math.min(timeoutMs / 2, untilListeningMs) +
+    silentJobExtraMs(tasks) +
+    checkWaitsMs(all, parseTime(meta.createdAt))
   )
 }
 

@@ -15,7 +15,7 @@ import { isDown, isLive, mayRun, newest, slotsOf } from '../tasks/slots.ts'
 import { differenceOf, revisionsIn } from './history.ts'
 
 /** Polling interval, because some time limits of a watch expire without an event. */
-const POLL_MS = 1_000
+export const POLL_MS = 1_000
 /** A longer gap between two evaluations means a stall of the leader or a clock jump, and counts only as this much time. */
 const MAX_GAP_MS = 5_000
 /** An evaluation reads all tasks of the service, so the pause between two evaluations grows with their number. */
@@ -153,7 +153,7 @@ function withoutEarlierRuns(view: StoreView, service: Service, tasks: readonly T
  * Removes the output of a health check from the task's status. That output must not get into a release's `reason` texts, which appear in
  * events and which users with the role viewer can read.
  */
-function unquoted(task: Task): Task {
+export function unquoted(task: Task): Task {
   const { status } = task
   return status.cause ? { ...task, status: { ...status, cause: withoutOutput(status.cause) } } : task
 }

@@ -22,6 +22,12 @@ export const RELEASE_SCENARIOS = {
     await expectLive(stage)
   },
 
+  async 'crashes during a migration'(stage: Stage): Promise<void> {
+    await stage.ask(stage.pipelines.deployment([...migrated(stage, 'lengthy'), member(stage, 'side', 'dying')], {}))
+    const hasFailed = (): boolean => stage.view.releasesOf(STACK).at(-1)?.state === 'failed'
+    await stage.expect('a live release is what was asked for', 'the release fails', TIMEOUT_MS, hasFailed)
+  },
+
   async 'drain during a migration'(stage: Stage): Promise<void> {
     const { task } = await beginMigration(stage)
     await stage.changeNodes([stage.view.get('node', task.nodeId)!], { Availability: 'drain' })
