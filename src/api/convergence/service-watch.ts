@@ -14,6 +14,7 @@ import { drainTimeMs } from '../service-labels.ts'
 import type { ServiceSpec } from '../spec.ts'
 import { TIMES } from '../times.ts'
 import { FAILURES_IN_A_LOOP } from './failure-series.ts'
+import { keepsChange } from './keeps-change.ts'
 import { updateWait } from './older-texts.ts'
 import { type ProgressLine, type ProgressTracker, progressTracker, type Step } from './progress.ts'
 import { failureHint, type SlotWait, taskWait } from './slot-condition.ts'
@@ -81,6 +82,8 @@ export interface WatchOptions {
    * monitor period (--update-monitor).
    */
   readonly before?: ServiceSpec | undefined
+  /** The spec that the command's update has replaced. If it is given, the wait fails when a later update undoes the command's change. */
+  readonly replaced?: ServiceSpec | undefined
   /** The user asked for a rollback, so a completed rollback is a success. */
   readonly rollbackWanted?: boolean
   /** The caller has its own timeout, so this class does not limit the wait. */
@@ -102,6 +105,8 @@ interface Lack {
 export class ServiceWatch {
   readonly #options: WatchOptions
   #tracker: ProgressTracker | undefined
+  /** The service in the first reading, which has the command's spec in its stored form. */
+  #own: ServiceJson | undefined
   #spec: ServiceSpec | undefined
   #before: ReadonlySet<string> = new Set()
   /** Ids of the tasks in the first reading that had the current spec. */
@@ -153,6 +158,14 @@ export class ServiceWatch {
         this.#trouble || this.#problem || `\`swarmctl service ps ${service.Spec.Name ?? service.ID}\` shows why`
       return end(`service update rolled back: ${why}`)
     }
+    if (this.#isOvertaken(service)) {
+      const next = `\`swarmctl service ps ${service.Spec.Name ?? service.ID}\` shows what runs now`
+      return {
+        lines: [],
+        stage: { kind: 'failed', reason: 'service update was overtaken by a later update', next },
+        isRollingBack,
+      }
+    }
     this.#tracker ??= progressTracker(service)
     if (!this.#tracker) return end('unrecognized service mode')
     const activeNodes = new Set(reading.nodes.filter(({ Status }) => Status?.State !== 'down').map(({ ID }) => ID))
@@ -186,6 +199,16 @@ export class ServiceWatch {
       this.#failed(service, step) ??
       (isThere ? this.#there(service, step, nowMs, wallMs) : this.#coming(reading, step, nowMs, wallMs))
     return { lines: step.lines, stage: this.#stalled(reading, stage, nowMs) ?? stage, isRollingBack }
+  }
+
+  #isOvertaken(service: ServiceJson): boolean {
+    this.#own ??= service
+    const { replaced, rollbackWanted } = this.#options
+    // A rollback of this update ends the wait with its own reason.
+    if (!replaced || (service.UpdateStatus?.State === 'rollback_started' && !rollbackWanted)) return false
+    const { Spec, PreviousSpec = replaced } = this.#own
+    // A command that repeats a failed update asks for that update's change.
+    return !keepsChange(isDeepStrictEqual(replaced, Spec) ? PreviousSpec : replaced, Spec, service.Spec)
   }
 
   #awaitedNodes(nodes: readonly NodeJson[], nowMs: number): ReadonlySet<string> {

@@ -14,7 +14,8 @@ export class WaitingCommand {
   /** The command has made `service` of `before`. */
   constructor(service: Service, before: Service | undefined) {
     const rollbackWanted = service.updateStatus?.State === 'rollback_started'
-    this.#watch = new ServiceWatch({ isNew: !before, before: before && serviceJson(before).Spec, rollbackWanted })
+    const spec = before && serviceJson(before).Spec
+    this.#watch = new ServiceWatch({ isNew: !before, before: spec, replaced: spec, rollbackWanted })
   }
 
   look(view: StoreView, service: Service, nowMs: number): Stage {

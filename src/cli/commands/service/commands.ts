@@ -112,7 +112,8 @@ async function update(context: Context, flags: Flags, operands: readonly string[
   })
   if (warning) printWarnings(context, [warning])
   context.stdout.write(`${ref}\n`)
-  if (!flags.on('detach')) await waitForService(context, ref, { quiet: flags.on('quiet'), rollbackWanted: rollback })
+  if (!flags.on('detach'))
+    await waitForService(context, ref, { quiet: flags.on('quiet'), rollbackWanted: rollback, replaced: service.Spec })
 }
 
 async function rollback(context: Context, flags: Flags, operands: readonly string[]): Promise<void> {
@@ -121,7 +122,8 @@ async function rollback(context: Context, flags: Flags, operands: readonly strin
   const service = await client.json<ServiceJson>('GET', servicePath(ref))
   await postUpdate(context, client, service, service.Spec, { rollback: true })
   context.stdout.write(`${ref}\n`)
-  if (!flags.on('detach')) await waitForService(context, ref, { quiet: flags.on('quiet'), rollbackWanted: true })
+  if (!flags.on('detach'))
+    await waitForService(context, ref, { quiet: flags.on('quiet'), rollbackWanted: true, replaced: service.Spec })
 }
 
 async function scale(context: Context, flags: Flags, operands: readonly string[]): Promise<void> {
