@@ -203,6 +203,8 @@ export interface Service extends Base {
   readonly specVersion: number
   readonly previousSpec: ServiceSpec | undefined
   readonly previousSpecVersion: number | undefined
+  /** The `previousSpecVersion` that a scale has kept, because the update from it had not succeeded. It counts only while the two are equal. */
+  readonly keptSpecVersion?: number | undefined
   /** undefined before the allocator has processed the service */
   readonly endpoint: Endpoint | undefined
   /** oldest first; undefined if no outdated task has a name, port or route of its own */

@@ -44,15 +44,43 @@ export function lastOldTasksWarning(view: StoreView, current: Service, { spec }:
 export function keepingWayBack(view: StoreView, current: Service, next: Service, wallMs: number): Service {
   const { previousSpec, previousSpecVersion, previousRegistryAuth } = current
   if (!previousSpec || !next.previousSpec || !hasFeature(view.cluster(), 'safeUpdates')) return next
-  if (!isUnproven(view, current, next, wallMs)) return next
+  const hasFailed = hasFailedEverywhere(view, current, wallMs) && !changesOnlySettings(current, next)
+  if (!hasFailed && !isUnproven(view, current, wallMs)) return next
   // A rollback must not undo the scale.
   const { Mode = {} } = next.spec
   const kept = isScale(current, next) ? { ...previousSpec, Mode } : previousSpec
-  return { ...next, previousSpec: kept, previousSpecVersion, previousRegistryAuth }
+  const note = hasSameTemplate(current, next) && { keptSpecVersion: previousSpecVersion }
+  return { ...next, previousSpec: kept, previousSpecVersion, previousRegistryAuth, ...note }
 }
 
-/** Whether the current spec is a worse target for a rollback than the previous one. */
-function isUnproven(view: StoreView, current: Service, next: Service, wallMs: number): boolean {
+/** Whether a scale has cleared the status of an update that had not succeeded. */
+function hasKeptWayBack({ updateStatus, keptSpecVersion, previousSpecVersion }: Service): boolean {
+  return !updateStatus?.State && keptSpecVersion !== undefined && keptSpecVersion === previousSpecVersion
+}
+
+/** Whether the last update has not succeeded, and no task shows that its version works after all. */
+function hasFailedEverywhere(view: StoreView, service: Service, wallMs: number): boolean {
+  if (service.jobStatus) return false
+  const state = service.updateStatus?.State
+  const working = view
+    .tasksOfService(service.id)
+    .filter((task) => servesSteadily(task, wallMs) && isUpToDate(view, task))
+  if (state === 'updating' || state === 'paused') return working.length === 0
+  // The first task after a scale has no failures yet.
+  return hasKeptWayBack(service) && working.every(({ meta }) => wallMs - parseTime(meta.createdAt) < RECOVERED_AFTER_MS)
+}
+
+/** Whether the change is neither a new task template nor a scale, as with a label. A rollback then undoes that change. */
+function changesOnlySettings(current: Service, next: Service): boolean {
+  return hasSameTemplate(current, next) && !specsEqual({ ...current.spec, Mode: {} }, { ...next.spec, Mode: {} })
+}
+
+function hasSameTemplate(current: Service, next: Service): boolean {
+  return specsEqual(current.spec.TaskTemplate, next.spec.TaskTemplate)
+}
+
+/** Whether the last update has not succeeded, and tasks of an older version still serve. */
+function isUnproven(view: StoreView, current: Service, wallMs: number): boolean {
   if (current.jobStatus) return false
   const state = current.updateStatus?.State
   // The updater may not have begun yet.
@@ -61,9 +89,7 @@ function isUnproven(view: StoreView, current: Service, next: Service, wallMs: nu
   if (state !== 'updating' && state !== 'paused') return false
   const steady = view.tasksOfService(current.id).filter((task) => servesSteadily(task, wallMs))
   if (steady.length > 0) return steady.some((task) => !isUpToDate(view, task))
-  // If no old task is left, only another task template starts an update, and clients would wait for one as long as the templates of the
-  // spec and the previous spec differ.
-  return hasOldServing(view, current) || !specsEqual(current.spec.TaskTemplate, next.spec.TaskTemplate)
+  return hasOldServing(view, current)
 }
 
 function hasOldServing(view: StoreView, { id }: Service): boolean {

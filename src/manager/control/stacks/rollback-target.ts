@@ -52,9 +52,27 @@ function defaultTarget(view: StoreView, history: readonly Release[]): Release | 
   const newest = history.at(-1)
   // Skip releases that differ only in scale, or repeated rollbacks would undo and redo the scaling forever.
   if (newest && undoesOnlyScale(view, history, newest)) return earlierVersion(view, history, newest)
-  const good = history.filter(({ state }) => state === 'live')
+  const good = history.filter((one) => one.state === 'live' && !stopsFailedVersion(view, history, one))
   // If the newest release is not live, the target is the last live one, even if the services have already returned to it.
   return newest?.state === 'live' ? good.findLast((one) => one !== newest && !isInPlace(view, one)) : good.at(-1)
+}
+
+/** Whether the release is live only because a service whose version had never converged was scaled to 0. */
+function stopsFailedVersion(view: StoreView, history: readonly Release[], release: Release): boolean {
+  const stopped = [...revisionsIn(view, release)].filter(([, { spec }]) => spec.Mode?.Replicated?.Replicas === 0)
+  // A later deployment that leaves the service stopped is a good state of the others.
+  return (
+    !release.asker &&
+    stopped.some(([name, { spec }]) => {
+      const attempts = history.filter((one) => {
+        const tried = one.number < release.number ? revisionsIn(view, one).get(name)?.spec : undefined
+        return tried?.Mode?.Replicated?.Replicas && isSameVersion(tried, spec)
+      })
+      const hasConverged = ({ state, steps }: Release): boolean =>
+        state === 'live' || steps.some((step) => step.service === name && step.state === 'done')
+      return attempts.length > 0 && !attempts.some(hasConverged)
+    })
+  )
 }
 
 function hasSameVersions(view: StoreView, a: Release, b: Release): boolean {
