@@ -39,6 +39,8 @@ export const LIMITS = {
   composeWriters: 100,
   /** the containers that a node reports for repeated kills at their memory limit */
   killedAtLimit: 100,
+  /** the paused containers that a node reports */
+  leftPaused: 100,
   /** Images that one node prefetches for updates at a time. Further images follow as updates end. */
   nextImages: 100,
   /** Objects of each kind in one stack: services, networks, secrets and configs. */

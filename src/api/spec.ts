@@ -331,6 +331,8 @@ export interface NodeDescription {
   readonly MemoryShortage?: MemoryShortage
   /** ids of the containers in which the kernel keeps killing processes at their own memory limit; undefined if there are none */
   readonly KilledAtLimit?: readonly string[]
+  /** ids of the tasks' containers that have been paused for a while; undefined if there are none */
+  readonly LeftPaused?: readonly string[]
   /** the routes whose requests keep failing at this node's HTTP proxy; undefined if there are none */
   readonly FailingRoutes?: readonly FailingRoute[]
   /** the state of the node's HTTP proxy; undefined if the node runs none */

@@ -86,7 +86,7 @@ for (const [Condition, seconds, Mode, problem, Ports = []] of [
     'on-failure',
     15,
     { Replicated: { Replicas: 1 } },
-    'warning replicas-missing: web runs 0 of 1 replica',
+    'critical replicas-missing: web runs 0 of 1 replica',
     [{ TargetPort: 80, PublishedPort: 8080, PublishMode: 'host' }],
   ],
   ['on-failure', 700, { Global: {} }, 'critical replicas-missing: web runs 0 of 3 replicas'],

@@ -82,6 +82,7 @@ const OF_MACHINES: Cases = {
 
 const OF_STACKS: Cases = {
   'an automatic rollback lets a job finish': { name: 'automatic rollback during a migration', order: 'start-first' },
+  'a release is not live while a service keeps crashing': { name: 'crashes during a migration' },
   'a drain lets a job finish': { name: 'drain during a migration' },
   'a drain lets a one-shot service finish': { name: 'drain during a migration', migration: 'one-shot' },
   'a job on a lost node gets no second task': { name: 'lost node during a migration', order: 'start-first' },
@@ -108,6 +109,7 @@ const OF_THE_SOAK: Cases = {
     failureAction: 'rollback',
   },
   'clients wait for the only replica’s health check': { name: 'planned gaps', hasHealthCheck: true },
+  'an outage is critical after a minute, and scales keep the way back': { name: 'scales in an outage' },
   'a program may need five minutes to listen': { name: 'start of five minutes' },
   'the tasks of the only manager lose their traffic with its engine': { name: 'stopped engine', victim: 'leader' },
   'the clone of a manager stays out of the consensus': { name: 'clone', victim: 'follower' },

@@ -50,6 +50,22 @@ t.test('a deployment, an update, a drain and a restart of swarmd are no problems
   t.match(await swarmctl('status'), /^No problems\. Nodes ready: 3\/3, services whole: 1\/1, tasks running: 4\/4/)
 })
 
+t.test('a service whose successor hangs is critical, and a paused container is a hint', LONG, async (t) => {
+  const onN1 = '--constraint node.hostname==n1'
+  await create(`--name frozen ${onN1}`, 'sleep 9999')
+  const id = (await cluster.docker(n1, 'ps', '-q', '--filter', 'name=frozen')).trim()
+  await cluster.docker(n1, 'pause', id)
+  await create(`--name hung ${onN1} --health-cmd true --health-interval 1s --health-retries 999`, 'sleep 9999')
+  await swarmctl('service update -d --health-cmd false hung')
+  t.match(await listed(/^hung runs 0 of 1/), { Severity: 'critical' })
+  await swarmctl('service rm hung')
+  const isHinted = async (): Promise<boolean> => (await swarmctl('status')).includes(`docker unpause ${id}`)
+  await waitFor('the hint appears', isHinted, WAIT_MS)
+  await cluster.docker(n1, 'unpause', id)
+  await waitFor('the hint ends', async () => !(await isHinted()), WAIT_MS)
+  await swarmctl('service rm frozen')
+})
+
 t.test('failing services and jobs are listed with their causes, and their commands help', LONG, async (t) => {
   await create('-d --name crash --restart-delay 1s', 'echo last words; exit 3')
   await create(

@@ -3,7 +3,7 @@
 import { parseTime } from '../../lib/time/clock.ts'
 import { specsEqual } from '../spec-equality.ts'
 import { exitMeaning, exitsOnPurpose } from './exit-meaning.ts'
-import { followsLostNode, isMisplaced } from './older-texts.ts'
+import { followsLostNode, isMisplaced, wasNeverHealthy } from './older-texts.ts'
 import { hasExited, type SlotTask, startMs } from './slot-task.ts'
 
 export interface FailureSeries<T extends SlotTask> {
@@ -25,6 +25,8 @@ export const FAILURES_IN_A_LOOP = 3
 export const SHORT_LIFE_MS = 10 * 60_000
 /** After a series of quick failures, a slot counts as recovered once its task has run for this long. */
 export const RECOVERY_MS = 60_000
+/** A task that ends sooner has failed at its start. This is the default monitor period. */
+const STARTED_MS = 5_000
 
 /**
  * Returns the slot's current series of consecutive failures; undefined if the slot has not failed since its last good task.
@@ -104,11 +106,9 @@ function extended<T extends SlotTask>(
 ): FailureSeries<T> {
   const { state } = task.status
   const how = state === 'rejected' ? 'rejected' : state === 'complete' ? 'exit-0' : 'error'
-  const isRemedy = series?.last !== undefined && (series.how === 'rejected' || !specsEqual(series.last.spec, task.spec))
-  const hasLasted = lifeMs > (isRemedy ? Math.max(RECOVERY_MS, 2 * series.longestLifeMs) : SHORT_LIFE_MS)
   // A long-lived task normally starts a new series. But if its failure count was never reset, it spent that time starting up, and the old
   // series continues.
-  const before = hasLasted && !task.failures ? undefined : series
+  const before = series && hasOutlived(series, task, lifeMs) && !task.failures ? undefined : series
   const hasSameSpec = before && (!before.last || specsEqual(before.last.spec, task.spec))
   return {
     times: (before?.times ?? 0) + 1,
@@ -118,6 +118,22 @@ function extended<T extends SlotTask>(
     longestLifeMs: Math.max(before?.longestLifeMs ?? 0, lifeMs > SHORT_LIFE_MS ? 0 : lifeMs),
     how: !before?.last || before.how === how ? how : 'error',
   }
+}
+
+/** Whether `task`, which has failed, had run for long enough to show that the cause of the series was gone. */
+function hasOutlived(
+  { last, how, times, longestLifeMs }: FailureSeries<SlotTask>,
+  task: SlotTask,
+  lifeMs: number,
+): boolean {
+  const isRemedy = last !== undefined && (how === 'rejected' || !specsEqual(last.spec, task.spec))
+  const wasLoop = times >= FAILURES_IN_A_LOOP
+  if (!isRemedy && lifeMs > SHORT_LIFE_MS) return true
+  if (!isRemedy && !wasLoop) return false
+  // A changed spec has ended the crash loop at once. Only the same failure shows that it has not helped.
+  const hasRun = task.status.state !== 'rejected' && !wasNeverHealthy(task.status)
+  const isOtherEnd = isRemedy && wasLoop && hasRun && task.status.error !== last.status.error
+  return lifeMs > Math.max(isOtherEnd ? STARTED_MS : RECOVERY_MS, 2 * longestLifeMs)
 }
 
 /** Whether `task`, which has ended without a failure, ends the series: it has completed, or it has served for long enough. */

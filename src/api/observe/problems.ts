@@ -1,5 +1,7 @@
 // The answer of `GET /swarmd/status`: what is wrong now. `swarmctl status`, the web UI, notifications and metrics all show this one list.
 
+import { someOf } from '../../lib/text/some-of.ts'
+
 export type ProblemKind =
   | 'no-leader'
   | 'manager-unreachable'
@@ -66,7 +68,16 @@ export interface StatusJson {
   readonly Problems: readonly ProblemJson[]
   /** absent if there is none */
   readonly Hints?: readonly HintJson[]
+  /** the names of the services that want replicas and have none serving, but are not listed for that yet; absent if there is none */
+  readonly Down?: readonly string[]
   readonly Nodes: { readonly Ready: number; readonly Total: number }
   readonly Services: { readonly Whole: number; readonly Total: number }
   readonly Tasks: { readonly Running: number; readonly Desired: number }
+}
+
+const MAX_NAMED = 3
+
+/** The sentence for `StatusJson.Down`. */
+export function downText(names: readonly string[]): string {
+  return `${someOf(names, MAX_NAMED)} ${names.length === 1 ? 'is' : 'are'} down.`
 }

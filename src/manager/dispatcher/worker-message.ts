@@ -187,6 +187,9 @@ function withTroubles(description: Fields): Fields {
     ...description,
     ...(routes !== undefined && { FailingRoutes: list(routes, 'routes', LIMITS.failingRoutes, route) }),
     ...(writers !== undefined && { ComposeWriters: list(writers, 'writers', LIMITS.composeWriters, writer) }),
+    ...(description.LeftPaused !== undefined && {
+      LeftPaused: list(description.LeftPaused, 'containers', LIMITS.leftPaused, (id) => text(id, 'container')),
+    }),
     ...(killed !== undefined && {
       KilledAtLimit: list(killed, 'containers', LIMITS.killedAtLimit, (id) => text(id, 'container')),
     }),

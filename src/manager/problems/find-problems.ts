@@ -17,6 +17,7 @@ import { moveHints } from './move-hints.ts'
 import { clockProblems, memoryProblems, nodeFaults } from './node-faults.ts'
 import { absentNodes, bypassedTasks, clonedNodes, noLeader, silentNodes } from './nodes.ts'
 import { otherServerProblems } from './other-servers.ts'
+import { isServiceDown } from './outage.ts'
 import { pathProblems } from './paths.ts'
 import { oneLine, type ProblemFacts } from './problem.ts'
 import { proxyHints } from './proxy-hints.ts'
@@ -46,7 +47,7 @@ export function* clusterStatus(view: StoreView, facts: ProblemFacts, stacks?: re
   const { nowMs } = facts
   const services = stacks ? stacks.flatMap((stack) => view.servicesOfStack(stack)) : view.list('service')
   const evaluated = yield* evaluate(view, services, facts)
-  const { counts } = evaluated
+  const { counts, down } = evaluated
   const nodes = view.list('node')
   const inDoubt = new Set(nodes.flatMap((node) => bypassedTasks(view, node)).map(({ serviceId }) => serviceId))
   const whole = counts.filter((count) => isWhole(count) && !inDoubt.has(count.service.id))
@@ -65,6 +66,7 @@ export function* clusterStatus(view: StoreView, facts: ProblemFacts, stacks?: re
   return {
     Problems: problems,
     ...(hints.length > 0 && { Hints: hints }),
+    ...(down.length > 0 && { Down: down.toSorted(compareText) }),
     Nodes: { Ready: nodes.filter(({ status }) => status.state === 'ready').length, Total: nodes.length },
     Services: { Whole: whole.length, Total: counts.length },
     Tasks: {
@@ -76,6 +78,8 @@ export function* clusterStatus(view: StoreView, facts: ProblemFacts, stacks?: re
 
 interface Evaluated {
   readonly counts: ReplicaCount[]
+  /** the names of the services that are down, but have no problem for that yet */
+  readonly down: string[]
   readonly ofReplicas: ProblemJson[]
   readonly ofJobs: ProblemJson[]
   readonly ofUpdates: ProblemJson[]
@@ -84,7 +88,7 @@ interface Evaluated {
 
 function* evaluate(view: StoreView, services: readonly Service[], facts: ProblemFacts): Steps<Evaluated> {
   const { nowMs, hasLeader } = facts
-  const evaluated: Evaluated = { counts: [], ofReplicas: [], ofJobs: [], ofUpdates: [], ofServers: [] }
+  const evaluated: Evaluated = { counts: [], down: [], ofReplicas: [], ofJobs: [], ofUpdates: [], ofServers: [] }
   const note = (list: ProblemJson[], find: () => ProblemJson | undefined): void => {
     const problem = hasLeader && find()
     if (problem) list.push(problem)
@@ -97,7 +101,9 @@ function* evaluate(view: StoreView, services: readonly Service[], facts: Problem
     else if (service) {
       const count = replicaCount(view, service, nowMs)
       evaluated.counts.push(count)
-      note(evaluated.ofReplicas, () => serviceProblem(view, count, facts))
+      const problem = hasLeader && serviceProblem(view, count, facts)
+      if (problem) evaluated.ofReplicas.push(problem)
+      else if (hasLeader && isServiceDown(view, count)) evaluated.down.push(service.spec.Name ?? '')
       note(evaluated.ofUpdates, () => updateProblem(view, service, nowMs))
     }
   }

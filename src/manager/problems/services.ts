@@ -17,6 +17,7 @@ import { isShortLived } from '../tasks/restart-policy.ts'
 import { isPaused } from '../tasks/update-run.ts'
 import { type LateSlot, lateSlot, STALLED_TIMEOUT_MS, STARTING_TIMEOUT_MS } from './late-slot.ts'
 import { migrationAdvice } from './migration-advice.ts'
+import { longOutageSince } from './outage.ts'
 import { command, type Finding, ofService, oldest, type ProblemFacts } from './problem.ts'
 import type { ReplicaCount } from './replica-count.ts'
 import { type CrashLoop, type EvaluatedSlot, loopText } from './slot-conditions.ts'
@@ -32,7 +33,14 @@ export function serviceProblem(
   { nowMs, onsets }: ProblemFacts,
 ): ProblemJson | undefined {
   const { service, lacking, loops } = count
-  const outage = crashLoop(count) ?? missingReplicas(view, count, nowMs, onsets?.outage(service.id, nowMs))
+  const downSince = longOutageSince(view, count, nowMs)
+  // In a long outage, every slot is late, and the finding only has to explain it.
+  const late = downSince ? new Set(lacking.map(placeOf)) : onsets?.outage(service.id, nowMs)
+  const found = crashLoop(count) ?? missingReplicas(view, count, nowMs, late)
+  const outage: Finding | undefined =
+    found && downSince
+      ? { ...found, Severity: 'critical', Since: found.Since < downSince ? found.Since : downSince }
+      : found
   onsets?.noteOutage(service.id, outage ? [...lacking, ...loops].map(placeOf) : [], nowMs)
   const findings = [outage, stuck(service, nowMs)].flatMap((one) => (one ? withPausedAdvice(view, service, one) : []))
   const all = [...findings, notListening(view, count)]
@@ -82,7 +90,7 @@ function placeOf({ task }: EvaluatedSlot): string {
   return String(task.slot || task.nodeId)
 }
 
-/** @param listed the slots that were down or kept failing when the problem list last included this service */
+/** @param listed the slots that need no timeout, such as those that were down when the problem list last included this service */
 function missingReplicas(
   view: StoreView,
   count: ReplicaCount,

@@ -1,15 +1,20 @@
-// Reports services whose processes the kernel keeps killing, or whose published ports lead nowhere. These are only hints, because the
-// tasks still run and may serve.
+// Reports services whose processes the kernel keeps killing, whose published ports lead nowhere, that crash now and then, or that are
+// paused. These are only hints, because the tasks still run and may serve.
 
+import type { Task } from '../../api/objects.ts'
 import type { HintJson } from '../../api/observe/problems.ts'
+import { shellText } from '../../lib/text/shell-text.ts'
 import { closedPortLines } from '../diagnosis/closed-ports.ts'
 import { limitKills } from '../diagnosis/limit-kills.ts'
+import { rareCrashes } from '../diagnosis/rare-crashes.ts'
+import { slotName } from '../diagnosis/why-history.ts'
 import type { StoreView } from '../store/types.ts'
+import { isLive } from '../tasks/slots.ts'
 import { command } from './problem.ts'
 import type { ReplicaCount } from './replica-count.ts'
 
 export function taskHints(view: StoreView, counts: readonly ReplicaCount[], nowMs: number): readonly HintJson[] {
-  return counts.flatMap(({ service }) => {
+  return counts.flatMap(({ service, loops }) => {
     const tasks = view.tasksOfService(service.id)
     const hint = ([Summary]: readonly string[], Advice: string): readonly HintJson[] =>
       Summary ? [{ Summary, Advice, Command: command('why', '--type', 'service', service.spec.Name ?? '') }] : []
@@ -22,6 +27,19 @@ export function taskHints(view: StoreView, counts: readonly ReplicaCount[], nowM
         closedPortLines(tasks, nowMs),
         'Correct the target of the published port, or the address on which the program listens.',
       ),
+      ...hint(loops.length > 0 ? [] : rareCrashes(view, tasks, nowMs), 'Read why its tasks have failed.'),
+      ...tasks.filter(isLive).flatMap((task) => pausedHint(view, task) ?? []),
     ]
   })
+}
+
+function pausedHint(view: StoreView, task: Task): HintJson | undefined {
+  const { LeftPaused, Hostname = task.nodeId } = view.get('node', task.nodeId)?.description ?? {}
+  const id = task.status.container?.ContainerID ?? ''
+  if (!LeftPaused?.includes(id)) return undefined
+  return {
+    Summary: `the container of ${slotName(view, task)} is paused, and answers nobody`,
+    Advice: `Unless a copy or backup of its data is under way, run this on node ${Hostname}.`,
+    Command: shellText(['docker', 'unpause', id.slice(0, 12)]),
+  }
 }

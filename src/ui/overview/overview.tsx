@@ -1,7 +1,7 @@
 // The first view: what is wrong, then where everything runs.
 
 import type { VNode } from 'preact'
-import type { HintJson, StatusJson } from '../../api/observe/problems.ts'
+import { downText, type HintJson, type StatusJson } from '../../api/observe/problems.ts'
 import { countText } from '../../lib/text/count-text.ts'
 import { DeployButton } from '../actions/action-button.tsx'
 import { useCluster } from '../client/use-cluster.ts'
@@ -26,16 +26,24 @@ export function Overview(): VNode {
         {count !== undefined && countText(count, 'problem')}
       </p>
       <WhenLoaded loaded={status}>
-        {({ Problems, Services }) =>
+        {({ Problems, Down, Services }) =>
           Problems.length > 0 ? (
             <Card title="Problems">
               <ProblemList problems={Problems} />
             </Card>
           ) : (
-            count === 0 && <NoProblem changing={Services.Total - Services.Whole} />
+            count === 0 && !Down && <NoProblem changing={Services.Total - Services.Whole} />
           )
         }
       </WhenLoaded>
+      {count !== undefined && status.value?.Down && (
+        <p class="notice busy">
+          <Icon name="busy" />
+          <span>
+            <strong>{downText(status.value.Down)}</strong> This becomes a problem unless a replica serves soon.
+          </span>
+        </p>
+      )}
       {status.value?.Hints?.map((hint) => (
         <Hint key={hint.Summary} {...hint} />
       ))}
@@ -75,7 +83,7 @@ function Hint({ Summary, Advice, Command }: HintJson): VNode {
 function totalsOf({ Nodes, Services, Tasks }: StatusJson): readonly string[] {
   return [
     `${Nodes.Ready} of ${countText(Nodes.Total, 'node')} ready`,
-    `${Services.Whole} of ${countText(Services.Total, 'service')} whole`,
+    `${Services.Whole} of ${countText(Services.Total, 'service')} with all replicas`,
     `${Tasks.Running} of ${countText(Tasks.Desired, 'task')} running`,
   ]
 }

@@ -12,6 +12,7 @@ export interface EngineInfo extends SecurityInfo {
   readonly NCPU: number
   readonly MemTotal: number
   readonly ServerVersion: string
+  readonly ContainersPaused?: number
   readonly LoggingDriver?: string
   readonly LiveRestoreEnabled?: boolean
   readonly Swarm?: { readonly LocalNodeState?: string }

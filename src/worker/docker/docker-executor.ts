@@ -82,6 +82,7 @@ import { LocalNetworks } from './local-networks.ts'
 import { engineLogOptions, type LogDriverOptions } from './log-rotation.ts'
 import { HostGateway, NetworkFiles } from './network-files.ts'
 import { type InspectedContainer, isIncomplete } from './observed.ts'
+import { PausedContainers } from './paused-containers.ts'
 import { missingImageText } from './pull-refusal.ts'
 import { requirePlainVolumes } from './require-plain-volumes.ts'
 import type { RoleSockets } from './role-sockets.ts'
@@ -168,6 +169,7 @@ export class DockerExecutor implements Executor {
   #info: Promise<EngineInfo> | undefined
   #logOptions: Promise<LogDriverOptions> | undefined
   readonly #exits: EngineExits
+  readonly #paused: PausedContainers
   readonly #tracker: ContainerTracker
   readonly #networks: LocalNetworks
   #sweepTimer: Timer | undefined
@@ -187,6 +189,7 @@ export class DockerExecutor implements Executor {
     this.#limiter = new Limiter(options.concurrency ?? CONCURRENCY)
     this.#pluginLimiter = new Limiter(options.concurrency ?? CONCURRENCY)
     this.#exits = new EngineExits(options.engine, options.clock, options.endedTasks ?? (async () => []))
+    this.#paused = new PausedContainers(this.#engine, options.clock)
     this.#tracker = new ContainerTracker({
       engine: this.#engine,
       exits: this.#exits,
@@ -203,7 +206,7 @@ export class DockerExecutor implements Executor {
     const info: Promise<EngineInfo> = this.#engine.docker().info()
     const [told, more] = await Promise.all([info, this.#options.plugins?.()])
     this.#options.onInfo?.(told)
-    return nodeDescription(told, more)
+    return { ...nodeDescription(told, more), ...(await this.#paused.describe(told)) }
   }
 
   composeContainers(): Promise<readonly ComposeContainer[]> {

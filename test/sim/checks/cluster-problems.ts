@@ -38,6 +38,7 @@ export class ProblemWatch {
     const listed = new Map(problems.map(({ Key, Kind }) => [Key, Kind]))
     checkMemory(leader.store, listed, wallMs)
     checkTexts(leader.store, problems)
+    checkDownServices(leader.store, listed, wallMs)
     for (const service of leader.store.list('service')) {
       const { id, spec } = service
       const replicas = spec.Mode?.Replicated?.Replicas
@@ -55,6 +56,23 @@ export class ProblemWatch {
       this.#looping.delete(id)
     }
   }
+}
+
+/** A server of which no task runs or has passed a check is a problem, or the summary names it. */
+function checkDownServices(store: StoreView, listed: ReadonlyMap<string, string>, nowMs: number): void {
+  const isExcuse = ({ status }: Task): boolean =>
+    ['running', 'complete'].includes(status.state) || status.isUnconfirmed === true
+  const names = store
+    .list('service')
+    .filter(
+      ({ id, spec, jobStatus }) =>
+        !jobStatus && spec.Mode?.Replicated?.Replicas && !store.tasksOfService(id).some(isExcuse),
+    )
+    .flatMap(({ spec: { Name = '' } }) => (listed.has(`service/${Name}`) ? [] : Name))
+  if (names.length === 0) return
+  const { Down = [] } = atOnce(clusterStatus(store, { nowMs, hasLeader: true, reachability: () => 'reachable' }))
+  const unnamed = names.find((name) => !Down.includes(name))
+  if (unnamed) throw new ClusterViolation('missing replicas are listed', `${unnamed} is down, and not named`)
 }
 
 /** Programs that are killed for memory exit with a code of their own, and without a limit it is their node that has none left. */

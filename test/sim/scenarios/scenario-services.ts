@@ -10,6 +10,7 @@ import { findProblems } from '../../../src/manager/problems/find-problems.ts'
 import { PICKY_HOST } from '../cluster/cluster-programs.ts'
 import { registryChange } from '../users/cluster-disruptions.ts'
 import { rebalancing } from '../users/cluster-operator.ts'
+import { WaitingCommand } from '../users/waiting-command.ts'
 import { ClusterViolation } from '../world/cluster-violation.ts'
 import { SECOND_NS, type Stage, TIMEOUT_MS } from './scenario-stage.ts'
 
@@ -30,6 +31,35 @@ export const SERVICE_SCENARIOS = {
     await stage.updateTo('web', 'dying')
     await stage.exit('web')
     await stage.cluster.advance(15_000)
+  },
+
+  /** The only replica gets a version that needs minutes to become healthy. */
+  async 'scales in an outage'(stage: Stage): Promise<void> {
+    const Healthcheck = { Test: ['CMD', 'true'], Interval: SECOND_NS, Retries: 999 }
+    const spec = stage.spec('web', 'good', 1, { ContainerSpec: { Healthcheck } })
+    await stage.establish({ ...spec, UpdateConfig: { Order: 'stop-first' } })
+    if (stage.hasNodeWithout('safeUpdates')) return
+    const { clock } = stage.cluster
+    const before = stage.service('web')
+    await stage.updateTo('web', 'tardy')
+    const command = new WaitingCommand(stage.service('web'), before)
+    const hasFailed = (): boolean => command.look(stage.view, stage.service('web'), clock.nowMs()).kind === 'failed'
+    await stage.expect('missing replicas are listed', 'web is critical', 75_000, () => {
+      const problems = atOnce(
+        findProblems(stage.view, { nowMs: clock.wallMs(), hasLeader: true, reachability: () => 'reachable' }),
+      )
+      return problems.some(({ Key, Severity }) => Key === 'service/web' && Severity === 'critical')
+    })
+    await stage.expect('exit code 0 is true', 'the command still waits', 0, () => !hasFailed())
+    await stage.updateTo('web', 'tardy')
+    await stage.expect('exit code 0 is true', 'the overtaken command fails', 0, hasFailed)
+    for (const replicas of [0, 1]) {
+      await stage.cluster.advance(3_000)
+      await stage.scale('web', replicas)
+    }
+    await stage.update('web', {}, 'previous')
+    await stage.succeeds('web')
+    await stage.expect('exit code 0 is true', 'web answers', 0, () => stage.client.answering('web').length === 1)
   },
 
   async 'missing image'(stage: Stage): Promise<void> {

@@ -1,7 +1,7 @@
 // `swarmctl status` shows what is wrong now and what to do about it. It exits with 1 if anything is wrong.
 
 import type { NodeStatusJson } from '../../../api/observe/own-restarts.ts'
-import type { HintJson, ProblemJson, StatusJson } from '../../../api/observe/problems.ts'
+import { downText, type HintJson, type ProblemJson, type StatusJson } from '../../../api/observe/problems.ts'
 import { groupBy } from '../../../lib/collections/group-by.ts'
 import { humanDuration } from '../../../lib/go-text/units.ts'
 import { countText } from '../../../lib/text/count-text.ts'
@@ -19,7 +19,7 @@ import { nodeText } from './node-text.ts'
 async function run(context: Context, flags: Flags, stacks: readonly string[]): Promise<void> {
   const isText = flags.text('format') === '' && !flags.on('quiet')
   const status = await readStatus(context, stacks, isText)
-  context.stdout.write(output(status, flags, context.clock.wallMs()))
+  context.stdout.write(output(status, flags, context.clock.wallMs(), context.stdout.isTTY === true))
   const own = isText && status.Problems.some(({ Kind }) => Kind === 'no-leader') ? await ownText(context) : ''
   if (own !== '') context.stdout.write(`\n${own}`)
   if (status.Problems.length > 0) throw new CliError('')
@@ -32,10 +32,10 @@ async function ownText(context: Context): Promise<string> {
   return own ? nodeText(own, context.clock.wallMs()) : ''
 }
 
-function output(status: StatusJson, flags: Flags, nowMs: number): string {
+function output(status: StatusJson, flags: Flags, nowMs: number, isTerminal: boolean): string {
   if (flags.text('format') !== '') return formatAnswer('swarmctl.status', status, flags.text('format'))
   if (flags.on('quiet')) return status.Problems.map(({ Key }) => `${Key}\n`).join('')
-  return statusText(status, nowMs, flags.on('all') ? 'all' : 'folded')
+  return statusText(status, nowMs, flags.on('all') ? 'all' : 'folded', isTerminal)
 }
 
 /** After this time, swarmctl prints a note that the daemon does not answer. A working manager answers sooner, even without a leader. */
@@ -90,7 +90,7 @@ const NAMES_IN_A_FOLD = 3
 const INDENT = ' '.repeat(10)
 
 /** Formats the status as text: the totals, then each problem with its cause and its remedy. A long list is shortened to fit one screen. */
-function statusText(status: StatusJson, nowMs: number, extent: 'all' | 'folded'): string {
+function statusText(status: StatusJson, nowMs: number, extent: 'all' | 'folded', isTerminal: boolean): string {
   const { Problems, Hints = [] } = status
   const groups = [...groupBy(Problems, ({ Severity, Kind }) => `${Severity} ${Kind}`).values()]
   const shown = new Set(extent === 'all' ? Problems : firstOfEach(groups))
@@ -98,7 +98,7 @@ function statusText(status: StatusJson, nowMs: number, extent: 'all' | 'folded')
   const paragraphs = [
     ...Problems.filter((problem) => shown.has(problem)).map((problem) => inFull(problem, nowMs)),
     ...(folds.length > 0 ? [[...folds, `${INDENT}"${PROGRAM} status --all" shows them all.`]] : []),
-    [verdict(status)],
+    [verdict(status, isTerminal)],
     ...Hints.map((hint) => inFull({ ...hint, Severity: 'hint', Cause: '', Since: '' }, nowMs)),
   ]
   return `${paragraphs.map((lines) => lines.map(printable).join('\n')).join('\n\n')}\n`
@@ -131,11 +131,14 @@ function label(severity: string): string {
   return severity.toUpperCase().padEnd(INDENT.length)
 }
 
-function verdict({ Problems, Nodes, Services, Tasks }: StatusJson): string {
+function verdict({ Problems, Down, Nodes, Services, Tasks }: StatusJson, isTerminal: boolean): string {
   const count = Problems.length > 0 ? countText(Problems.length, 'problem') : 'No problems'
   if (Problems.some(({ Kind }) => Kind === 'no-leader'))
     return `${count}. The rest of the status is unknown until there is a leader.`
-  return `${count}. Nodes ready: ${Nodes.Ready}/${Nodes.Total}, services whole: ${Services.Whole}/${Services.Total}, tasks running: ${Tasks.Running}/${Tasks.Desired}.`
+  const opening = Down ? `${Problems.length > 0 ? `${count}. ` : ''}${downText(Down)}` : `${count}.`
+  // Scripts may match the words of earlier versions.
+  const complete = isTerminal ? 'services with all replicas' : 'services whole'
+  return `${opening} Nodes ready: ${Nodes.Ready}/${Nodes.Total}, ${complete}: ${Services.Whole}/${Services.Total}, tasks running: ${Tasks.Running}/${Tasks.Desired}.`
 }
 
 export const statusCommand: Command = {

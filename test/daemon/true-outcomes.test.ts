@@ -1,0 +1,104 @@
+// What a deployment, an update, a rollback and the status report is what has happened to the service.
+
+import t, { type Test } from 'tap'
+import type { ServiceSpec } from '../../src/api/spec.ts'
+import type { Ran } from '../cli/compose-run.ts'
+import { ReleasedStack, shopService } from '../manager/support/released-stack.ts'
+import { type RunOptions, ServedCluster } from '../support/served-cluster.ts'
+
+const ONE: ServiceSpec = { Mode: { Replicated: { Replicas: 1 } } }
+const SLOW_DATABASE = shopService('db', 'ok:start-65000', ONE)
+const UPDATE = 'service update --no-resolve-image'
+
+async function withWeb(
+  t: Test,
+): Promise<{ served: ServedCluster; run: (line: string, options?: RunOptions) => Promise<Ran> }> {
+  const served = await ServedCluster.start(t)
+  const run = (line: string, options?: RunOptions): Promise<Ran> => served.swarmctl(line.split(' '), options)
+  await run('service create -d --no-resolve-image --name web ok:1')
+  await served.pass(10_000)
+  return { served, run }
+}
+
+t.test('a release fails if a service keeps crashing after it has converged', async (t) => {
+  const stack = await ReleasedStack.start(t)
+  const { release } = await stack.submit([shopService('api', 'ok:crash-10000', ONE), SLOW_DATABASE])
+  await stack.pass(75_000)
+  stack.cluster.elect()
+  const { state, steps } = await stack.endOf(release)
+  t.equal(state, 'failed')
+  t.match(
+    steps.find(({ service }) => service === 'api'),
+    { reason: /times in a row: .*exit \(1\)/, taskId: String },
+  )
+  await stack.pass(200_000)
+  t.same(stack.summary, ['1 deploy failed'])
+})
+
+t.test('a service that only lacked its database succeeds after its trial, which extends the timeout', async (t) => {
+  const stack = await ReleasedStack.start(t)
+  const { cluster } = stack
+  const { release } = await stack.submit([shopService('api', 'ok:1', ONE), SLOW_DATABASE], { TimeoutMs: 80_000 })
+  for (let times = 0; times < 4; times++) {
+    await stack.pass(16_000)
+    await cluster.kill(cluster.running(stack.service('api').id)[0]!)
+  }
+  await stack.pass(28_000)
+  t.same(stack.summary, ['1 deploy running'])
+  t.equal((await stack.endOf(release)).state, 'live')
+})
+
+t.test('an update fails if a later one undoes its change, and only then', async (t) => {
+  const cases = [
+    [`${UPDATE} -d --image ok:3 web`, 1],
+    [`${UPDATE} -d --env-add V=3 web`, 1],
+    [`${UPDATE} -d --env-add OTHER=1 --force --label-add a=b --replicas 2 web`, 0],
+  ] as const
+  for (const [later, exitCode] of cases) {
+    const { run } = await withWeb(t)
+    let sent: Promise<Ran> | undefined
+    const meanwhile = (): Promise<Ran> => (sent ??= run(later))
+    const ran = await run(`${UPDATE} --image ok:start-3000 --env-add V=2 web`, { meanwhile })
+    t.match(await sent, { exitCode: 0 })
+    t.match(ran, { exitCode, stderr: exitCode ? /overtaken by a later update/ : /^$/ }, later)
+  }
+})
+
+t.test('after a failed update of one replica, scales keep the way back', async (t) => {
+  for (const [scales, Replicas] of [
+    [[0, 1], 1],
+    [[0], 1],
+    [[2, 0, 3, 3], 3],
+  ] as const) {
+    const { served, run } = await withWeb(t)
+    t.match(await run(`${UPDATE} --image broken:2 web`), { exitCode: 1 })
+    for (const count of scales) {
+      await run(`service scale -d web=${count}`)
+      await served.pass(3_000)
+    }
+    t.match(await run('service rollback web'), { exitCode: 0 })
+    t.match(served.cluster.store.byName('service', 'web')?.spec, {
+      Mode: { Replicated: { Replicas } },
+      TaskTemplate: { ContainerSpec: { Image: 'ok:1' } },
+    })
+  }
+})
+
+t.test('a stack does not roll back to 0 replicas of its failed version', async (t) => {
+  const stack = await ReleasedStack.start(t)
+  await stack.deploy([shopService('web', 'ok:1', ONE)])
+  await stack.deploy([shopService('web', 'broken:2', ONE)])
+  for (const Replicas of [0, 1]) {
+    await stack.update('web', (spec) => ({ ...spec, Mode: { Replicated: { Replicas } } }))
+    await stack.pass(60_000)
+  }
+  t.match(await stack.rollBack(), { state: 'live', restores: 1 })
+})
+
+t.test('the summary names a service that is down, with exit code 0', async (t) => {
+  const { served, run } = await withWeb(t)
+  await served.cluster.kill(served.cluster.store.list('task')[0]!)
+  await served.pass(1_000)
+  t.match(await run('status'), { exitCode: 0, stdout: /^web is down\. Nodes ready: 1\/1, services whole: 0\/1/ })
+  t.match((await run('status', { isTTY: true })).stdout, 'services with all replicas: 0/1')
+})
