@@ -763,6 +763,24 @@ t.test('an early health check brings traffic only if no other replica serves', a
   }
 })
 
+t.test('a drain takes replicas with early traffic one at a time', async (t) => {
+  const cluster = await started(2, { Parallelism: 2 }, EARLY)
+  await cluster.setImage('web', 'ok:v=2:early=30000')
+  await cluster.clock.advance(3_000)
+  await cluster.update('web', (spec) => ({ ...spec, UpdateConfig: { ...spec.UpdateConfig, Parallelism: 1 } }))
+  const reached = cluster
+    .tasks('web')
+    .filter(getsTraffic)
+    .map(({ nodeId }) => nodeId)
+  for (const id of reached) await cluster.setAvailability(id, 'drain')
+  const left = () => cluster.tasks('web').filter((task) => getsTraffic(task) && reached.includes(task.nodeId)).length
+  await cluster.clock.advance(40_000)
+  t.equal(left(), 1)
+  await cluster.clock.advance(30_000)
+  t.equal(left(), 0)
+  await cluster.stop()
+})
+
 t.test('a worker of 0.6.0 proves nothing by its early check, unless the task would wait for long', async (t) => {
   const stateWith = (Interval: number, error: string, isUnconfirmed: boolean): string => {
     const task = makeTask({ id: 'a', spec: { ContainerSpec: { Healthcheck: { Interval } } } })

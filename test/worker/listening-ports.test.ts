@@ -66,8 +66,14 @@ t.test('a UDP server has an open port, but a client and the name server have non
     self: { ns: { net: t.fixture('symlink', 'host') } },
     ...Object.fromEntries(tasks.entries()),
   })
-  const found = await Promise.all(tasks.map((_, pid) => hasOpenPort({ pid, containerId: '' }, [51_820], proc)))
+  const found = await Promise.all(
+    tasks.map((_, pid) => hasOpenPort({ pid, containerId: '' }, { exposedUdp: [51_820], isJoiner: false }, proc)),
+  )
   t.same(found, [true, true, false, false, false])
+  t.notOk(
+    await hasOpenPort({ pid: 0, containerId: '' }, { exposedUdp: [], isJoiner: true }, proc),
+    'the port of its pod',
+  )
 })
 
 t.test('the name server in every container is not the program', async (t) => {

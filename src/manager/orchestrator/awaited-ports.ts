@@ -4,7 +4,7 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import { isEndedByNode } from '../../api/convergence/failure-series.ts'
-import { hasExited, serves } from '../../api/convergence/slot-task.ts'
+import { hasExited } from '../../api/convergence/slot-task.ts'
 import { hasFeature } from '../../api/feature-levels.ts'
 import { closedPorts, isClosed, isUnproven, mayBeClosed, targetPorts } from '../../api/listening.ts'
 import { isUnknown } from '../../api/object-facts.ts'
@@ -14,6 +14,7 @@ import { specsEqual } from '../../api/spec-equality.ts'
 import type { StoreView } from '../store/types.ts'
 import { ownerOf } from '../tasks/pods.ts'
 import { currentUpdateSettings, isJob } from '../tasks/service-settings.ts'
+import { getsTraffic } from '../tasks/serving.ts'
 import { isDown, isRunning, isStarting, newest } from '../tasks/slots.ts'
 import { DirtyTasks } from '../tasks/task-dirty.ts'
 import { isUnderWay, startsFirst } from '../tasks/update-run.ts'
@@ -153,7 +154,7 @@ export class AwaitedPorts {
   #isModel(task: Task): boolean {
     const { listeningPorts, missedPorts } = task.status
     const isLate = isClosed(task) || (missedPorts !== undefined && listeningPorts?.length === 0)
-    return serves(task) && !isLate && !isDown(this.#view.get('node', task.nodeId))
+    return getsTraffic(task) && !isLate && !isDown(this.#view.get('node', task.nodeId))
   }
 
   /** A task keeps the labels that it was created with, so its route may be in those or in the present ones. */

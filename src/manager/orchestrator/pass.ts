@@ -1,6 +1,7 @@
 // What the rules ask about a slot whose answer depends on the other slots, and on the turns that this pass has granted so far.
 
 import type { Task } from '../../api/objects.ts'
+import { getsTraffic } from '../tasks/serving.ts'
 import { hasFailed } from '../tasks/slots.ts'
 import { Budget, havePartnersTurn } from './budget.ts'
 import { isDelayed } from './handover.ts'
@@ -47,8 +48,8 @@ export class Pass {
   costsNothing(slot: SlotRecord): boolean {
     const { task, state, reason } = slot
     if (!reason) return false
-    if (!isUpdate(slot))
-      return state !== 'up' || (reason.kind === 'rebalance' && orderOf(this.plan, slot) === 'start-first')
+    const isMissed = slot.works && getsTraffic(task)
+    if (!isUpdate(slot)) return !isMissed || (reason.kind === 'rebalance' && orderOf(this.plan, slot) === 'start-first')
     if (slot.works || state === 'unplaced') return false
     const isFailing = Boolean(task.failures) || (hasFailed(task) && task.status.state !== 'complete')
     return isFailing || (task.desiredState === 'ready' && !isDelayed(this.plan, task))

@@ -9,6 +9,7 @@ import { constraintsOf, nodeMeetsExpressions, unmetConstraint } from '../tasks/c
 import { isRunningMigration } from '../tasks/migrations.ts'
 import { joinersOf } from '../tasks/pods.ts'
 import { serviceKind } from '../tasks/service-settings.ts'
+import { hasClients } from '../tasks/serving.ts'
 import { hasEnded, isLive, isRunning, mayRun } from '../tasks/slots.ts'
 import { isOverbooked } from './overbooked.ts'
 import type { VolumeTies } from './service-ties.ts'
@@ -81,10 +82,10 @@ export class MoveReasons {
   /** A task runs on while its volumes or those of its joiners are copied, and a joiner until the task that it has joined leaves. */
   #outlastsDrain(task: Task): boolean {
     if (task.joinedTaskId !== undefined) return !isBeforeTurn(task)
-    if (task.status.state !== 'running') return false
+    if (task.status.state !== 'running' && !hasClients(task)) return false
     const joined = this.#joinerServices()
       .flatMap(({ id }) => this.#view.tasksOfService(id))
-      .filter((one) => one.joinedTaskId === task.id && isRunning(one))
+      .filter((one) => one.joinedTaskId === task.id && hasClients(one))
     return [task, ...joined].some((one) => this.#volumes.leavesWithVolumes(this.#view, one))
   }
 

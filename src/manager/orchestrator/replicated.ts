@@ -5,6 +5,7 @@
 import { isUnknown, writesToMount } from '../../api/object-facts.ts'
 import type { Task } from '../../api/objects.ts'
 import { replicas } from '../tasks/service-settings.ts'
+import { hasClients } from '../tasks/serving.ts'
 import { hasEnded, isRunning, isStarting, type Slot, slotsOf } from '../tasks/slots.ts'
 import { lastTaskOf } from './kept-version.ts'
 import { reconcileSlots } from './reconciler.ts'
@@ -37,7 +38,7 @@ function choose(
   // node have the highest rank.
   const onNode = new Map<string, number>()
   const ranked = running.map((slot) => {
-    const nodeId = (slot.live.find(isRunning) ?? plan.currentTasks(slot)[0])?.nodeId
+    const nodeId = (slot.live.find(hasClients) ?? plan.currentTasks(slot)[0])?.nodeId
     if (!nodeId) return { slot, rank: Number.POSITIVE_INFINITY }
     const rank = (onNode.get(nodeId) ?? 0) + 1
     onNode.set(nodeId, rank)
@@ -53,7 +54,8 @@ function choose(
 }
 
 function runningFirst(a: Slot, b: Slot): number {
-  return Number(b.live.some(isRunning)) - Number(a.live.some(isRunning))
+  const worthOf = ({ live }: Slot): number => Number(live.some(isRunning)) + Number(live.some(hasClients))
+  return worthOf(b) - worthOf(a)
 }
 
 function removeSlots(plan: ServicePlan, surplus: readonly Slot[]): void {

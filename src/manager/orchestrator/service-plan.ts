@@ -28,6 +28,7 @@ import { isMigration, isRunningMigration, isToBeRepeated } from '../tasks/migrat
 import { hasLostNetwork } from '../tasks/pods.ts'
 import { currentTasks, shouldRestart } from '../tasks/restart-policy.ts'
 import { currentUpdateSettings, isJob, serviceKind, type UpdateSettings } from '../tasks/service-settings.ts'
+import { hasClients } from '../tasks/serving.ts'
 import { isDown, isLive, isOlder, isOnTrial, isRunning, keepsUnknownTasks, mayRun, type Slot } from '../tasks/slots.ts'
 import { DirtyTasks } from '../tasks/task-dirty.ts'
 import { isPaused, isUnderWay, progressOf, startsFirst, waitsForPort } from '../tasks/update-run.ts'
@@ -395,7 +396,7 @@ export class ServicePlan {
   stop(task: Task, desiredState: 'shutdown' | 'remove', change: Partial<Task> = {}): readonly Change[] {
     if (compareTaskStates(task.desiredState, desiredState) >= 0) return []
     if (desiredState === 'shutdown' && this.isRunningMigration(task)) return []
-    if (isRunning(task)) this.#isIrreversible = true
+    if (hasClients(task)) this.#isIrreversible = true
     const unknown = desiredState === 'shutdown' && this.#mayReturn(task) && { unknownSince: formatTime(this.nowMs) }
     const update = this.update(task, { ...change, ...unknown, desiredState })
     if (desiredState === 'remove' || compareTaskStates(task.status.state, 'assigned') >= 0) return [update]

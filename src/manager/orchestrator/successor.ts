@@ -2,12 +2,12 @@
 
 import { isBeforeTurn } from '../../api/convergence/slot-task.ts'
 import { HOLD_MAX_MS } from '../../api/data-plane.ts'
-import { hasEarlyTraffic } from '../../api/early-health.ts'
 import type { Leaving, Task, TaskOrigin, Turn } from '../../api/objects.ts'
 import { formatTime } from '../../lib/time/clock.ts'
 import { type Change, updateTo } from '../store/types.ts'
 import { withoutLeaving } from '../tasks/leaving.ts'
-import { isDown, isRunning, isStarting, mayRun } from '../tasks/slots.ts'
+import { hasClients } from '../tasks/serving.ts'
+import { isDown, isStarting, mayRun } from '../tasks/slots.ts'
 import { dismiss, handOver } from './handover.ts'
 import { leavingOf } from './moves.ts'
 import type { NewTask } from './new-task.ts'
@@ -28,7 +28,7 @@ export function orderOf(plan: ServicePlan, slot: SlotRecord): Order {
 
 function mayOverlap(plan: ServicePlan, { task, reason, state, works }: SlotRecord): boolean {
   // It serves nobody yet, and may hang with the port or the room that its successor needs.
-  if (state === 'starting' && works && !hasEarlyTraffic(task)) return false
+  if (state === 'starting' && works && !hasClients(task)) return false
   if (reason?.kind === 'rebalance') return moveOrder(plan.service) === 'start-first'
   return reason?.kind !== 'volume' && plan.startsFirst
 }
@@ -91,7 +91,7 @@ function stopOf(plan: ServicePlan, task: Task, leaving: Leaving | undefined): re
   if (leaving?.kind === 'release') return [updateTo(withoutLeaving(task))]
   if (leaving?.kind !== 'volume') return dismiss(plan, leaving ? { ...task, leaving } : task)
   // The other tasks of the same volumes must follow at once.
-  const old: Task = isRunning(task) ? { ...task, leaving: { ...leaving, isUrgent: true } } : task
+  const old: Task = hasClients(task) ? { ...task, leaving: { ...leaving, isUrgent: true } } : task
   return [...plan.moveChecks(leaving.moveId), ...dismiss(plan, old)]
 }
 
@@ -102,7 +102,7 @@ function turnOf(slot: SlotRecord): Turn {
 
 /** Since when clients wait for the slot. They go on waiting if a successor is replaced before it runs. */
 function gapSince(plan: ServicePlan, old: Task): string | undefined {
-  if (isRunning(old)) return formatTime(plan.nowMs)
+  if (hasClients(old)) return formatTime(plan.nowMs)
   return isStarting(old) && old.turnAt && plan.isWithin(old.turnAt, HOLD_MAX_MS) ? old.turnAt : undefined
 }
 

@@ -5,6 +5,7 @@ import type { Task } from '../../api/objects.ts'
 import { RECOVERED_AFTER_MS } from '../../api/restart-settings.ts'
 import { formatTime } from '../../lib/time/clock.ts'
 import { withoutLeaving } from '../tasks/leaving.ts'
+import { hasClients } from '../tasks/serving.ts'
 import { hasEnded, isLive, isRunning } from '../tasks/slots.ts'
 import { leavingOf } from './moves.ts'
 import type { Pass } from './pass.ts'
@@ -26,7 +27,7 @@ export function noteSlot(pass: Pass, slot: SlotRecord): void {
     const waitsFor = pass.isReady(slot) ? 'turn' : moves.lacksNode(slot) ? 'node' : 'successor'
     if (noted?.kind !== leaving.kind || noted.waitsFor !== waitsFor)
       plan.note({ ...task, leaving: { ...leaving, waitsFor } })
-  } else if (noted && isRunning(task)) plan.note(withoutLeaving(task))
+  } else if (noted && hasClients(task)) plan.note(withoutLeaving(task))
 }
 
 /** Forgets the failures before a task that has run for a while, and the ports that no replica offers any more. */

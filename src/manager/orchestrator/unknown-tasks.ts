@@ -12,7 +12,8 @@ import { unchanged } from '../store/unchanged.ts'
 import { currentRun } from '../tasks/job-runs.ts'
 import { shouldRestart } from '../tasks/restart-policy.ts'
 import { isGlobal, isJob, isOfGlobalService, replicas } from '../tasks/service-settings.ts'
-import { hasEnded, isDown, isLive, isOlder, isRunning, keepsUnknownTasks, type Slot, slotsOf } from '../tasks/slots.ts'
+import { hasClients } from '../tasks/serving.ts'
+import { hasEnded, isDown, isLive, isOlder, keepsUnknownTasks, type Slot, slotsOf } from '../tasks/slots.ts'
 import { startsFirst } from '../tasks/update-run.ts'
 import type { ServicePlan } from './service-plan.ts'
 import { wasCutOff } from './was-cut-off.ts'
@@ -91,8 +92,7 @@ function verdictOf(plan: ServicePlan, view: StoreView, slot: Slot, task: Task, b
   const hasHadTurn = !plan.startsFirst && rivals.some((one) => one.turn === 'until-up' && isSound(one))
   if (hasHadTurn && plan.isUpdating && plan.isDirty(back)) return 'stops'
   const hasToLeave = plan.changesVersion(back) || plan.mustMove(back)
-  if (!serves(back))
-    return hasToLeave || rivals.some((one) => isRunning(one) || hasEarlyTraffic(one)) ? 'stops' : 'stays'
+  if (!serves(back)) return hasToLeave || rivals.some(hasClients) ? 'stops' : 'stays'
   // The clients of a single replica may have state in the successor by now. Of a job's tasks, the older one is further along.
   const isSingle = !isJob(plan.service.spec) && !isGlobal(plan.service.spec) && replicas(plan.service.spec) === 1
   const isWell = (one: Task): boolean => isSound(one) && (serves(one) || !one.failures)

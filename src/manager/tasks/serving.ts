@@ -5,6 +5,7 @@ import { hasEarlyTraffic } from '../../api/early-health.ts'
 import { isUnknown } from '../../api/object-facts.ts'
 import type { Task } from '../../api/objects.ts'
 import { compareTaskStates, isTerminal, isToRun } from '../../api/spec.ts'
+import { isRunning } from './slots.ts'
 
 /**
  * Whether other nodes may have connections to the task: from its assignment to a node until the worker reports that the
@@ -17,6 +18,11 @@ export function hasEndpoints(task: Task): boolean {
 /** Whether the task gets new connections. The caller must check that its node is not down. */
 export function getsTraffic(task: Task): boolean {
   return serves(task) || (hasEarlyTraffic(task) && !isToStop(task))
+}
+
+/** Whether clients would miss the task. Ask this about a task that may have to go, and `isRunning` about one that must prove itself. */
+export function hasClients(task: Task): boolean {
+  return isRunning(task) || getsTraffic(task)
 }
 
 /** Whether the task still runs but was told to stop. It then gets no new connections. */

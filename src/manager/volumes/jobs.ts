@@ -14,7 +14,7 @@ import { proposeCurrent } from '../store/propose-current.ts'
 import type { Transaction } from '../store/types.ts'
 import { unchanged } from '../store/unchanged.ts'
 import { isOfGlobalService } from '../tasks/service-settings.ts'
-import { isRunning } from '../tasks/slots.ts'
+import { hasClients } from '../tasks/serving.ts'
 import { updated } from './binding.ts'
 import { historyOf } from './history.ts'
 import { rivalsOf } from './lines.ts'
@@ -115,7 +115,7 @@ async function advanceMove(
 async function fetchImages(toNodeId: string, { group, view, commands, signal }: JobContext): Promise<void> {
   if ((view.get('node', toNodeId)?.olderLevel ?? LEVELS.safeUpdates) < LEVELS.safeUpdates) return
   const following = tasksMounting(view, group[0].nodeId, namesOf(group)).filter(
-    (task) => isRunning(task) && !isOfGlobalService(view, task),
+    (task) => hasClients(task) && !isOfGlobalService(view, task),
   )
   for (const task of new Map(following.map((one) => [one.serviceId, one])).values()) {
     const service = view.get('service', task.serviceId)

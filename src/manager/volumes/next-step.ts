@@ -11,7 +11,8 @@ import type { StoreView, Transaction } from '../store/types.ts'
 import { serversNeeding } from '../tasks/database-folder.ts'
 import { isRunningMigration } from '../tasks/migrations.ts'
 import { isOfGlobalService } from '../tasks/service-settings.ts'
-import { isDown, isLive, isRunning } from '../tasks/slots.ts'
+import { hasClients } from '../tasks/serving.ts'
+import { isDown, isLive } from '../tasks/slots.ts'
 import { isStoredFolder } from '../tasks/stored-folders.ts'
 import { removed, updated } from './binding.ts'
 import { uncovered } from './found-data.ts'
@@ -187,7 +188,7 @@ function reasonToAbandon(view: StoreView, group: VolumeGroup, move: VolumeMove):
 }
 
 function isWaitingToLeave(task: Task): boolean {
-  return isRunning(task) && task.leaving?.waitsFor === 'turn'
+  return hasClients(task) && task.leaving?.waitsFor === 'turn'
 }
 
 function whileLost(view: StoreView, group: VolumeGroup, context: KeeperContext): VolumeStep {

@@ -32,6 +32,12 @@ export class ContainerProcesses {
   }
 }
 
+export interface PortHints {
+  readonly exposedUdp: readonly number[]
+  /** The container runs in another one's network, whose ports are not its own. */
+  readonly isJoiner: boolean
+}
+
 interface Listener {
   readonly port: number
   readonly inode: string
@@ -59,12 +65,13 @@ const MAX_DESCRIPTORS = 256
 export async function listeningPorts(
   { pid, containerId }: Pick<ObservedContainer, 'pid' | 'containerId'>,
   proc = '/proc',
+  isJoiner = false,
 ): Promise<Listeners | undefined> {
   try {
     if (!(await readFile(`${proc}/${pid}/cgroup`, 'utf8')).includes(containerId)) return undefined
     const all: Listener[] = []
     for (const table of TABLES) if (socketsIn(proc, pid, table) !== 0) all.push(...(await listeners(proc, pid, table)))
-    const ofProgram = await withoutHostSockets(proc, pid, all)
+    const ofProgram = await ownSockets(proc, pid, all, isJoiner)
     const ports = ofProgram.flatMap(({ port, isLoopback }) => (isLoopback ? [] : port))
     return { ports: [...new Set(ports)].sort((a, b) => a - b), isOnLoopback: ports.length < ofProgram.length }
   } catch {
@@ -75,10 +82,10 @@ export async function listeningPorts(
 /** Whether others can reach a TCP or UDP port of the container; false if that is unknown. */
 export async function hasOpenPort(
   container: Pick<ObservedContainer, 'pid' | 'containerId'>,
-  exposedUdp: readonly number[],
+  { exposedUdp, isJoiner }: PortHints,
   proc = '/proc',
 ): Promise<boolean> {
-  const tcp = await listeningPorts(container, proc)
+  const tcp = await listeningPorts(container, proc, isJoiner)
   if (!tcp || tcp.ports.length > 0) return tcp !== undefined
   const { pid } = container
   const tables = await Promise.all(
@@ -91,11 +98,17 @@ export async function hasOpenPort(
       ({ state, port, isLoopback }) =>
         state === UNCONNECTED && !isLoopback && (!mayBeRandom(port) || exposedUdp.includes(port)),
     )
-  return (await withoutHostSockets(proc, pid, bound).catch(() => [])).length > 0
+  return (await ownSockets(proc, pid, bound, isJoiner).catch(() => [])).length > 0
 }
 
-async function withoutHostSockets(proc: string, pid: number, all: readonly Listener[]): Promise<readonly Listener[]> {
-  const own = all.length > 0 && (await isOnHostNetwork(proc, pid)) ? await descriptorsOf(proc, pid) : undefined
+async function ownSockets(
+  proc: string,
+  pid: number,
+  all: readonly Listener[],
+  isJoiner: boolean,
+): Promise<readonly Listener[]> {
+  const own =
+    all.length > 0 && (isJoiner || (await isOnHostNetwork(proc, pid))) ? await descriptorsOf(proc, pid) : undefined
   return all.filter(({ inode }) => own?.has(`socket:[${inode}]`) ?? true)
 }
 

@@ -93,7 +93,7 @@ export class ContainerTracker {
     this.#clock = options.clock
     this.#early = new EarlyChecks({
       run: checkRunner(options.engine, options.clock),
-      listens: (container, exposedUdp) => hasOpenPort(container, exposedUdp, options.proc),
+      listens: (container, hints) => hasOpenPort(container, hints, options.proc),
       onChange: (containerId) => this.#tell?.(containerId),
       clock: options.clock,
     })

@@ -11,16 +11,16 @@ import { errorMessage } from '../../lib/errors.ts'
 import { type Clock, parseTime, sleep } from '../../lib/time/clock.ts'
 import type { ObservedContainer } from '../executor.ts'
 import { FIRST_START_MARK } from './container-body.ts'
+import type { PortHints } from './container-processes.ts'
 import type { EngineClient } from './engine-client.ts'
 import { DEFAULT_HEALTH_RETRIES, type InspectedContainer } from './observed.ts'
 
 type Health = Pick<ObservedContainer, 'health' | 'isUnconfirmed' | 'checkWaitMs' | 'failedCheck'>
 
-export interface Check {
+export interface Check extends PortHints {
   readonly command: readonly string[]
   readonly timeoutMs: number
   readonly intervalMs: number
-  readonly exposedUdp: readonly number[]
 }
 
 export type CheckResult = 'passed' | FailedCheck
@@ -28,10 +28,7 @@ export type CheckResult = 'passed' | FailedCheck
 export interface EarlyChecksOptions {
   readonly run: (containerId: string, check: Check, signal: AbortSignal) => Promise<CheckResult>
   /** Whether the container has opened a TCP or UDP port that others can reach. */
-  readonly listens: (
-    container: Pick<ObservedContainer, 'pid' | 'containerId'>,
-    exposedUdp: readonly number[],
-  ) => Promise<boolean>
+  readonly listens: (container: Pick<ObservedContainer, 'pid' | 'containerId'>, hints: PortHints) => Promise<boolean>
   /** Called when `healthOf` may have another answer. */
   readonly onChange: (containerId: string) => void
   readonly clock: Clock
@@ -128,7 +125,7 @@ export class EarlyChecks {
     for (let tries = 0, hanging = 0; !signal.aborted; tries++) {
       const counts = standsIn && clock.nowMs() >= standsInAtMs
       // Before a port is open, a check may pass too soon, as PostgreSQL's does while it fills a new database, or end the container.
-      const isDue = counts || (await listens(container, check.exposedUdp))
+      const isDue = counts || (await listens(container, check))
       // The engine refuses if the command is missing, or while the container is paused.
       const result = isDue
         ? await this.#options
@@ -151,7 +148,7 @@ export class EarlyChecks {
 }
 
 /** The engine has merged the image's check into the container's. */
-function earlyCheckOf({ Config }: InspectedContainer): Check | undefined {
+function earlyCheckOf({ Config, HostConfig }: InspectedContainer): Check | undefined {
   const { Test, Timeout = 0 } = Config.Healthcheck ?? {}
   const [kind, ...words] = Test ?? []
   if (!Config.Labels?.[FIRST_START_MARK] || (kind !== 'CMD' && kind !== 'CMD-SHELL')) return undefined
@@ -164,6 +161,7 @@ function earlyCheckOf({ Config }: InspectedContainer): Check | undefined {
     command: kind === 'CMD' ? words : [...shell, ...words],
     timeoutMs: Timeout / 1e6 || DEFAULT_TIMEOUT_MS,
     intervalMs,
+    isJoiner: HostConfig?.NetworkMode?.startsWith('container:') === true,
     exposedUdp: Object.keys(Config.ExposedPorts ?? {}).flatMap((key) =>
       key.endsWith('/udp') ? Number.parseInt(key, 10) : [],
     ),

@@ -48,7 +48,7 @@ export interface InspectedContainer {
     readonly Shell?: readonly string[] | null
     readonly ExposedPorts?: object | null
   }
-  readonly HostConfig?: { readonly Memory?: number | undefined }
+  readonly HostConfig?: { readonly NetworkMode?: string | undefined; readonly Memory?: number | undefined }
   readonly Mounts?:
     | readonly {
         readonly Source: string
