@@ -138,7 +138,10 @@ export class EarlyChecks {
         run.earlyFailures = undefined
         onChange(containerId)
       }
-      if (typeof result === 'object' && counts) run.failure ??= result
+      if (typeof result === 'object' && counts && !run.failure) {
+        run.failure = result
+        onChange(containerId)
+      }
       if (typeof result === 'object' && result.TimeoutMs) hanging++
       const isOver = result === 'passed' || hanging >= MOST_HANGING || !(clock.wallMs() < untilMs)
       if (isOver && (counts || !standsIn)) return
@@ -175,7 +178,7 @@ export function checkRunner(engine: EngineClient, clock: Clock): EarlyChecksOpti
       .docker(signal)
       .getContainer(containerId)
       .exec({ Cmd: [...command], AttachStdout: true, AttachStderr: true })
-    const answer: Readable = await exec.start({})
+    const answer: Readable = await exec.start({ Detach: false })
     const output = outputOf(answer)
     const endMs = clock.nowMs() + timeoutMs
     const timer = clock.setTimer(timeoutMs, () => answer.destroy())
