@@ -76,6 +76,11 @@ export interface TaskJson extends ObjectJson {
     readonly Warning?: string
     /** where a running task with a route or a closed published port listens so far; `Ports` are those that others can reach */
     readonly Listening?: { readonly Ports: readonly number[]; readonly OnLoopback?: true }
+    /** the published or routed ports that the task must open before it gets traffic; `Listening` is then set too */
+    readonly ClosedPorts?: readonly number[]
+    /** The task has passed its node's early check, and waits for the engine's. With `EarlyTraffic`, clients reach it meanwhile. */
+    readonly AwaitsCheck?: true
+    readonly EarlyTraffic?: true
     readonly ContainerStatus?: { readonly ContainerID?: string; readonly ExitCode?: number }
     readonly PortStatus?: { readonly Ports?: readonly PortConfig[] | null }
   }

@@ -4,6 +4,7 @@ import { compareText } from '../lib/text/compare-text.ts'
 import type { Command } from './command.ts'
 import { type Flag, globalFlags } from './line/flags.ts'
 import { PROGRAM } from './line/program.ts'
+import { wrapWords } from './output/wrap.ts'
 import { type GroupEntry, groups, TOPICS, topCommands } from './registry.ts'
 
 const WIDTH = 79
@@ -96,15 +97,6 @@ function flagUsages(flags: readonly Flag[]): string {
 
 function wrap(text: string, indent: number): string {
   const width = Math.max(24, WIDTH - indent)
-  const lines = text.split('\n').flatMap((paragraph) => {
-    const out: string[] = []
-    // several blanks in a row are layout, so they must stay
-    for (const word of paragraph.split(/(?<=\S)(?= )/)) {
-      const last = out.at(-1)
-      if (last !== undefined && last.length + word.length <= width) out[out.length - 1] = last + word
-      else out.push(out.length === 0 ? word : word.trimStart())
-    }
-    return out
-  })
+  const lines = text.split('\n').flatMap((paragraph) => wrapWords(paragraph, width))
   return lines.join(`\n${' '.repeat(indent)}`)
 }

@@ -98,13 +98,16 @@ quickTest('a failed migration holds its dependents back, and its last lines are 
   )
   t.equal(
     stderr.slice(stderr.indexOf('  | step 10')),
-    '  | step 10\n  | no column\\u001b]0;title\\u0007\nHeld back, and unchanged: shop_web, shop_worker\nRelease 2 of stack shop has failed\n',
+    '  | step 10\n  | no column\\u001b]0;title\\u0007\nHeld back, and unchanged: shop_web, shop_worker\nTo return to release 1: swarmctl stack rollback shop\nRelease 2 of stack shop has failed\n',
   )
   t.equal(imageOf('web'), 'ok:v1')
   served.access.logs = () => {
     throw new CodedError('FORBIDDEN', 'no logs for you')
   }
-  t.match((await failing()).stderr, /^shop_migrate: .*\nHeld back.*\nRelease 3 of stack shop has failed\n$/)
+  t.match(
+    (await failing()).stderr,
+    /^shop_migrate: .*\nHeld back.*\nTo return .*\nRelease 3 of stack shop has failed\n$/,
+  )
 })
 
 quickTest('--rollback-on-failure follows the way back, and says that a migration stays', async (t) => {
@@ -170,7 +173,7 @@ quickTest('at the timeout a release goes on, or is rolled back', async (t) => {
   t.equal(imageOf('web'), 'ok:v1')
   t.match(await deploy(web('ok:start-5000'), '--timeout=2s'), {
     exitCode: 1,
-    stderr: `${late}Release 4 of stack shop is not live yet\n`,
+    stderr: `${late}shop_web is down. To return to release 3: swarmctl stack rollback shop\nRelease 4 of stack shop is not live yet\n`,
   })
   await served.pass(10_000)
   t.equal((await stack('inspect --format {{.State}} shop')).stdout, 'live\n')

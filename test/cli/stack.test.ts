@@ -234,7 +234,7 @@ t.test('a plan shows the steps of a deployment and changes nothing', async (t) =
   t.equal(fresh.exitCode, 2)
   t.match(
     fresh.stdout,
-    /^Stack st, planned against state \d+ of the cluster\n\n\+ network st_default\n\+ service st_old\n\+ service st_web\n\n3 to create, /,
+    /^Stack st, compared with the cluster\n\n\+ network st_default\n\+ service st_old\n\+ service st_web\n\n3 to create, /,
   )
   t.same(served.cluster.store.list('service'), [])
   await served.deploy(first)
@@ -414,7 +414,10 @@ t.test('a service that does not converge in time gives an error with the reason'
     addTask(served, service, 'rejected', { status: statusOf('rejected', { error: 'No such image: nginx:1' }) }),
   )
   t.equal(ran.exitCode, 1)
-  t.match(ran.stderr, /^not converged after 300ms:\n {2}st_web: 0 out of 1 tasks - No such image: nginx:1\n$/m)
+  t.match(
+    ran.stderr,
+    /^not converged after 300ms:\n {2}st_web: 0 out of 1 tasks - No such image: nginx:1\nst_web is down\. .*\n$/m,
+  )
 })
 
 t.test('a paused update, a rollback and a removal end the wait with exit code 1', async (t) => {
@@ -433,7 +436,7 @@ t.test('a paused update, a rollback and a removal end the wait with exit code 1'
     const served = await serve(t)
     const ran = await deployAndWait(served, [], (service) => setUpdateStatus(served, service, status))
     t.equal(ran.exitCode, 1)
-    t.equal(ran.stderr.split('\n').at(-2), `st_web: ${message}`)
+    t.equal(ran.stderr.split('\n').at(-3), `st_web: ${message}`)
   }
   const served = await serve(t)
   const gone = await deployAndWait(served, [], ({ id, meta }) => {

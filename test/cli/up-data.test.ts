@@ -195,6 +195,18 @@ t.test('a folder around data with its own volume is refused, unless that data is
   t.match(await upWith(`services:\n${service('all', '.:/b:ro')}`), { exitCode: 1, stderr: /^\. would lack the data/m })
 })
 
+t.test('the table of mounts is shown when it is new or has changed, and in a dry run', async (t) => {
+  const { up, upWith, write } = await deployed(t, db())
+  const table = 'COUNTS AS'
+  write({ 'a.conf': 'a' })
+  const mounts = ['./pg:/d', '/srv:/srv', './absent:/e:ro']
+  t.match((await upWith(db(...mounts))).stdout, table)
+  t.match((await upWith(db(...mounts, './a.conf:/a.conf:ro'))).stdout, table)
+  write({ 'a.conf': 'edited' })
+  t.notMatch((await up()).stdout, table)
+  t.match((await up('--dry-run')).stdout, table)
+})
+
 t.test('the plan names empty volumes, and warns of data that never reached its volume', async (t) => {
   const { first, up, used, write } = await deployed(t, db('./pg:/d', './full:/f', 'named:/n', '/a'))
   t.match(first.stdout, /volume myshop_dir-pg is new, and starts empty\n/)

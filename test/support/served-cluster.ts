@@ -94,7 +94,8 @@ export class ServedCluster {
     const environment = { HOME: this.folder, DOCKER_HOST: `unix://${this.socket}`, ...options.environment }
     const stdin = Object.assign(Readable.from([Buffer.from(options.stdin ?? '')]), { isTTY: options.isTyped ?? false })
     const stdout = Object.assign(output('stdout'), { isTTY: options.isTTY ?? false })
-    const exitCode = await run(words, environment, { stdin, stdout, stderr: output('stderr'), clock })
+    const stderr = Object.assign(output('stderr'), { isTTY: stdout.isTTY })
+    const exitCode = await run(words, environment, { stdin, stdout, stderr, clock })
     await virtual.settle()
     return { exitCode, ...texts }
   }

@@ -34,6 +34,8 @@ const MAX_ERROR_BYTES = 75
 export interface ProgressLine {
   readonly id: string
   readonly action: string
+  /** If `action` is a task's error, which may be cut: that task's state. */
+  readonly taskState?: string
   readonly current?: number
   readonly total?: number
   /** The unit of `current` and `total`; undefined: bytes. */
@@ -87,6 +89,10 @@ function overall(done: number, total: number, rollback: boolean): ProgressLine {
   return { id: 'overall progress', action: rollback ? `rolling back update: ${counts}` : counts }
 }
 
+function errorLine(id: string, { Status }: TaskJson, error: string): ProgressLine {
+  return { id, action: shortError(error), taskState: Status.State }
+}
+
 function shortError(line: string): string {
   return Buffer.byteLength(line) > MAX_ERROR_BYTES
     ? `${Buffer.from(line)
@@ -101,7 +107,7 @@ function shortError(line: string): string {
  */
 function taskLine(id: string, task: TaskJson): ProgressLine | undefined {
   const error = errorOf(task)
-  if (error) return { id, action: shortError(error) }
+  if (error) return errorLine(id, task, error)
   if (task.Status.State === 'complete') return { id, action: 'complete' }
   if (ended(task.DesiredState) || ended(task.Status.State)) return undefined
   return stateLine(id, task, RUNNING)
@@ -234,7 +240,7 @@ const ofIteration = (tasks: readonly TaskJson[], iteration: number) =>
 
 function jobLine(id: string, task: TaskJson): ProgressLine {
   const error = errorOf(task)
-  return error ? { id, action: shortError(error) } : stateLine(id, task, COMPLETE)
+  return error ? errorLine(id, task, error) : stateLine(id, task, COMPLETE)
 }
 
 function jobProgress(done: number, total: number): ProgressLine {

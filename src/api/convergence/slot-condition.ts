@@ -2,6 +2,7 @@
 // UI all use this diagnosis. A slot is the place of one replica; in a global service, each node is a slot.
 
 import { parseTime } from '../../lib/time/clock.ts'
+import { lacksCommand } from '../observe/task-cause.ts'
 import type { TaskWait } from '../observe/task-wait.ts'
 import { FAILURES_IN_A_LOOP, type FailureSeries, failureSeries, RECOVERY_MS, recoveryMs } from './failure-series.ts'
 import { schedulerWait, wasNeverHealthy } from './older-texts.ts'
@@ -49,6 +50,7 @@ export interface SlotObservation<T extends SlotTask> {
 }
 
 const MISDATED_MS = 600_000
+const MISSING_COMMAND_HINT = 'Its health check calls a program that the image lacks: install it, or change the check.'
 const START_PERIOD_HINT =
   'Its health check ran out of retries before it passed once. If the program only starts slowly, raise start_period (--health-start-period).'
 
@@ -100,6 +102,7 @@ export function taskWait(task: SlotTask, nowMs: number): SlotWait | undefined {
 
 /** Advice in whole sentences that follows from how the task has failed; undefined if there is none. */
 export function failureHint(ended: SlotTask | undefined): string | undefined {
+  if (lacksCommand(ended?.status.cause?.HealthCheck)) return MISSING_COMMAND_HINT
   return ended && wasNeverHealthy(ended.status) ? START_PERIOD_HINT : undefined
 }
 

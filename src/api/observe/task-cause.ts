@@ -35,11 +35,16 @@ export interface FailedCheck {
   readonly TimeoutMs?: number
   /** set if the task is stopped as unhealthy before any check has passed */
   readonly NeverPassed?: true
+  /** set in place of a withheld output which shows that the image lacks the check's program */
+  readonly LacksCommand?: true
 }
 
 /** Whether a line may quote what the container has printed. Only callers with the right `logs` may read that. */
 export type Quoting = 'with-output' | 'without-output'
 
+const SHELL_NOT_FOUND = 127
+/** The words of shells and of runc. The exit code alone does not tell, because most checks end with `|| exit 1`. */
+const NOT_FOUND = /sh: .*: (?:command )?not found$|executable file not found|exec: ".*no such file or directory/m
 const KILLED = '137'
 // biome-ignore lint/suspicious/noControlCharactersInRegex: the escape begins a colour
 const COLOUR = /\x1b\[[\d;]*m/g
@@ -72,7 +77,17 @@ export function isKilledByNode(cause: TaskCause | undefined): boolean {
 }
 
 export function withoutOutput(cause: TaskCause): TaskCause {
-  return cause.HealthCheck ? { ...cause, HealthCheck: { ...cause.HealthCheck, Output: '' } } : cause
+  const check = cause.HealthCheck
+  return check
+    ? { ...cause, HealthCheck: { ...check, Output: '', ...(lacksCommand(check) && { LacksCommand: true }) } }
+    : cause
+}
+
+/** Whether the health check can never pass, because the image lacks its program. */
+export function lacksCommand(check: FailedCheck | undefined): boolean {
+  return (
+    check !== undefined && (check.LacksCommand ?? (check.ExitCode === SHELL_NOT_FOUND || NOT_FOUND.test(check.Output)))
+  )
 }
 
 /** A program's output with colour codes removed and other control characters escaped. */

@@ -16,7 +16,7 @@ import { displayImage } from '../docker/reference.ts'
 import type { Flags } from '../line/flags.ts'
 import { printListing, row } from '../output/listing.ts'
 import { capitalize, ellipsis } from '../output/table.ts'
-import { type FailedTask, lastFailed, lastLines } from './last-lines.ts'
+import { type FailedTask, lastFailed, lastLines } from './failure/last-lines.ts'
 
 const MAX_ERROR_WIDTH = 30
 /** Wide enough for "out of memory (limit 512MiB); task: non-zero exit (137)". */

@@ -16,7 +16,7 @@ import { type Flags, formatFlag, textType, uintType } from '../line/flags.ts'
 import { PROGRAM } from '../line/program.ts'
 import { formatAnswer } from '../output/inspect.ts'
 import { alignColumns } from '../output/table.ts'
-import { lastLines } from './last-lines.ts'
+import { lastLines } from './failure/last-lines.ts'
 
 const COLUMNS = { minWidth: 0, padding: 2 }
 

@@ -5,6 +5,7 @@
 import type { ProgressLine } from '../../api/convergence/progress.ts'
 import { bytesSize } from '../../lib/go-text/units.ts'
 import { displayWidth, ellipsis } from './table.ts'
+import { rowsOf } from './wrap.ts'
 
 export interface ProgressOutput {
   write(text: string): unknown
@@ -22,6 +23,9 @@ export class ProgressDisplay {
   readonly #rows = new Map<string, number>()
   readonly #last = new Map<string, string>()
   #lines = 0
+  #footer: readonly string[] = []
+  /** The rows of the tallest footer so far, by which the screen may have scrolled. */
+  #footerRows = 0
   #columns: number
 
   constructor(out: ProgressOutput) {
@@ -29,7 +33,8 @@ export class ProgressDisplay {
     this.#columns = columnsOf(out)
   }
 
-  update(line: ProgressLine): void {
+  /** @param brief what a terminal shows in place of the line's action, because a block below gives the cause in full */
+  update(line: ProgressLine, brief = line.action): void {
     if (!this.#out.isTTY) {
       // a pipe gets no progress bars and no repeated lines
       const isBar = ((line.current ?? 0) > 0 || (line.total ?? 0) > 0) && !line.summary
@@ -42,21 +47,35 @@ export class ProgressDisplay {
     const columns = columnsOf(this.#out)
     if (columns < this.#columns) this.#beginBelow()
     this.#columns = columns
-    const text = fitting(line.id, `${line.action} ${this.#bar(line)}`, columns)
+    const text = fitting(line.id, `${brief} ${this.#bar(line)}`, columns)
     let row = this.#rows.get(line.id)
     if (row !== undefined && this.#last.get(line.id) === text) return
     this.#last.set(line.id, text)
-    if (row === undefined || this.#lines - row >= (this.#out.rows || Number.POSITIVE_INFINITY)) {
+    const footer = this.#footer
+    this.footer([])
+    if (row === undefined || this.#lines + this.#footerRows - row >= (this.#out.rows || Number.POSITIVE_INFINITY)) {
       row = this.#lines++
       this.#rows.set(line.id, row)
       this.#out.write('\n')
     }
     const up = this.#lines - row
     this.#out.write(`\x1b[${up}A\x1b[2K\r${text}\r\x1b[${up}B`)
+    this.footer(footer)
+  }
+
+  /** Shows text below all lines of a terminal, in place of the former text. What would scroll off the screen is left out. */
+  footer(lines: readonly string[]): void {
+    const columns = columnsOf(this.#out)
+    if (this.#footer.length > 0) this.#out.write(`\x1b[${rowsOf(this.#footer, columns)}A\r\x1b[J`)
+    const room = (this.#out.rows || Number.POSITIVE_INFINITY) - 2
+    this.#footer = lines.filter((_, at) => rowsOf(lines.slice(at), columns) <= room)
+    this.#footerRows = Math.max(this.#footerRows, rowsOf(this.#footer, columns))
+    if (this.#footer.length > 0) this.#out.write(`${this.#footer.join('\n')}\n`)
   }
 
   /** Prints a message below all lines. Later updates start below it. */
   message(text: string): void {
+    this.footer([])
     this.#beginBelow()
     this.#out.write(`${text}\n`)
   }
@@ -87,4 +106,4 @@ function fitting(id: string, what: string, columns: number): string {
 }
 
 /** The terminal's width. Some terminals report 0, and get the default. */
-const columnsOf = ({ columns }: ProgressOutput): number => columns || DEFAULT_COLUMNS
+export const columnsOf = ({ columns }: ProgressOutput): number => columns || DEFAULT_COLUMNS

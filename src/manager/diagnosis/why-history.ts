@@ -2,6 +2,7 @@
 // scheduler could choose from, how the task ended, and which task replaced it.
 
 import { isMisplaced } from '../../api/convergence/older-texts.ts'
+import { isSuperseded } from '../../api/convergence/superseded.ts'
 import type { Service, Task } from '../../api/objects.ts'
 import { withCause } from '../../api/observe/task-cause.ts'
 import { compareTaskStates } from '../../api/spec.ts'
@@ -214,5 +215,5 @@ export function lastFailure(tasks: readonly Task[], nameOf: (task: Task) => stri
   const [last] = tasks
     .filter(({ status }) => status.container && (status.state === 'failed' || status.cause))
     .sort((a, b) => compareText(b.status.timestamp, a.status.timestamp))
-  return last ? { FailedTask: { ID: last.id, Name: nameOf(last) } } : {}
+  return last && !isSuperseded(last, tasks) ? { FailedTask: { ID: last.id, Name: nameOf(last) } } : {}
 }

@@ -10,8 +10,9 @@ import {
 } from '../../api/defaults.ts'
 import { pressureText } from '../../api/disk-pressure.ts'
 import type { ServiceJson, TaskJson } from '../../api/docker-json.ts'
+import { hasEarlyTraffic } from '../../api/early-health.ts'
 import { LEVELS } from '../../api/feature-levels.ts'
-import { listenWarning, targetPorts } from '../../api/listening.ts'
+import { closedPorts, listenWarning, targetPorts } from '../../api/listening.ts'
 import { isNodeLocal } from '../../api/node-local-network.ts'
 import { heldVirtualIps } from '../../api/object-facts.ts'
 import type { Cluster, Config, Endpoint, Meta, Network, Node, Secret, Service, Task } from '../../api/objects.ts'
@@ -141,11 +142,19 @@ function withError(task: Task): { readonly Err?: string } {
   return error === '' ? {} : { Err: error }
 }
 
-function listeningOf({ status, endpoint, httpRole }: Task): Pick<TaskJson['Status'], 'Listening'> {
+function listeningOf({
+  status,
+  endpoint,
+  httpRole,
+  publicPorts,
+}: Task): Pick<TaskJson['Status'], 'Listening' | 'ClosedPorts'> {
   const { state, listeningPorts: Ports, isOnLoopback } = status
-  if (state !== 'running' || !Ports) return {}
+  if (!Ports || (state !== 'running' && state !== 'starting')) return {}
+  const Listening = { Ports, ...(isOnLoopback && { OnLoopback: true as const }) }
+  const ClosedPorts = closedPorts(publicPorts, status)
+  if (ClosedPorts.length > 0) return { Listening, ClosedPorts }
   const mayLackPort = httpRole === 'backend' || targetPorts(endpoint?.spec).some((port) => !Ports.includes(port))
-  return mayLackPort ? { Listening: { Ports, ...(isOnLoopback && { OnLoopback: true }) } } : {}
+  return mayLackPort && state === 'running' ? { Listening } : {}
 }
 
 /** A task in Docker's format, without its `NetworksAttachments`. */
@@ -169,6 +178,8 @@ export function taskJson(stored: Task): TaskJson {
       ...(status.restarts && { Restarts: status.restarts.count }),
       ...(status.missedPorts && { Warning: listenWarning(status) }),
       ...listeningOf(stored),
+      ...(status.state === 'starting' && status.isUnconfirmed && { AwaitsCheck: true as const }),
+      ...(hasEarlyTraffic(stored) && { EarlyTraffic: true as const }),
       ...(status.container && {
         ContainerStatus: {
           ContainerID: status.container.ContainerID ?? '',

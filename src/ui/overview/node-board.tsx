@@ -120,6 +120,7 @@ function NodeFacts({ node, usage }: { readonly node: OverviewNode; readonly usag
         <dt>Memory</dt>
         <dd>{used ? <Meter used={used.MemoryBytes} limit={node.MemoryBytes} text={bytesText} /> : '–'}</dd>
       </dl>
+      <p class="muted">The bars count only tasks.</p>
     </>
   )
 }

@@ -12,7 +12,8 @@ import { CliError } from '../../line/cli-error.ts'
 import { INTERRUPTED_EXIT_CODE } from '../../line/interruption.ts'
 import { PROGRAM } from '../../line/program.ts'
 import { ProgressDisplay } from '../../output/progress-display.ts'
-import { explainedFailure } from '../last-lines.ts'
+import { FailureReport } from '../failure/failure-report.ts'
+import { checkWaitText, WaitNotice } from '../failure/wait-notice.ts'
 import { waitForStop } from '../wait-for-stop.ts'
 
 const POLL_MS = 200
@@ -40,7 +41,8 @@ export async function waitForService(context: Context, serviceId: string, option
   const interrupted = context.interrupted()
   const reader = new RetryingReader(context.clock)
   const watch = new ServiceWatch(options)
-  let sinceIndex: number | undefined
+  const report = new FailureReport(context)
+  const notice = new WaitNotice(context, report, display)
   let outdated: readonly TaskJson[] | undefined
   let shownRollback = ''
   let isVerifying = false
@@ -58,17 +60,22 @@ export async function waitForService(context: Context, serviceId: string, option
     if (reading) {
       const { service } = reading
       awaitsStop = isScaledToZero(service)
-      sinceIndex ??= service.Version?.Index ?? 0
       const { lines, stage, isRollingBack } = watch.look(reading, reader.nowMs())
       const message = service.UpdateStatus?.Message ?? ''
       if (isRollingBack && message !== '' && message !== shownRollback) {
         display?.update({ id: 'rollback', action: withoutSubject(message) })
         shownRollback = message
       }
-      for (const line of lines) display?.update(line)
+      if (stage.kind === 'coming' || stage.kind === 'verifying') await notice.look([service], reading.nodes)
+      for (const line of lines)
+        display?.update(
+          line,
+          stage.kind === 'failed' || notice.explains(service.Spec.Name) ? line.taskState : undefined,
+        )
+      if (stage.kind === 'failed' || stage.kind === 'converged') display?.footer([])
       if (stage.kind === 'failed') {
         const said = [stage.reason, ...(stage.next ? [`${stage.next}.`] : [])]
-        throw await explainedFailure(context, said, [{ id: service.ID, name: service.Spec.Name ?? '', sinceIndex }])
+        throw await report.error(said, [{ name: service.Spec.Name ?? service.ID, reason: said.join('. ') }])
       }
       if (stage.kind === 'converged') {
         if (awaitsStop && !(await waitUntilStopped(context, service, display))) break
@@ -87,9 +94,12 @@ export async function waitForService(context: Context, serviceId: string, option
         if (isVerifying && service.UpdateWaitsFor !== 'port')
           display?.update({ id: 'verify', action: 'Detected task failure' })
         const isSaid = lines.some(({ action }) => action.startsWith(stage.why.slice(0, REPEATED_LENGTH)))
-        if (!isSaid && stage.wait?.For === 'node') display?.update({ id: 'placement', action: stage.why })
+        const brief = notice.explains(service.Spec.Name) ? 'see below' : undefined
+        if (!isSaid && stage.wait?.For === 'node') display?.update({ id: 'placement', action: stage.why }, brief)
         else if (!isSaid && (service.UpdateWaitsFor || stage.wait?.For === 'readiness'))
-          display?.update({ id: 'waiting', action: stage.why })
+          display?.update({ id: 'waiting', action: stage.why }, brief)
+        const check = checkWaitText(reading.tasks)
+        if (check) display?.update({ id: 'verify', action: `A new task ${check}` })
       }
       isVerifying = stage.kind === 'verifying'
     }

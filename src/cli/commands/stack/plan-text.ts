@@ -43,7 +43,7 @@ export function planText(plan: ShownPlan, subject: string = `Stack ${plan.Stack}
       (step) => `    > pre_start: ${step === '' ? 'the command of the image' : value(step)}`,
     ),
   ])
-  const head = `${subject}${plan.StoreVersion === undefined ? '' : `, planned against state ${plan.StoreVersion} of the cluster`}`
+  const head = `${subject}${plan.StoreVersion === undefined ? '' : ', compared with the cluster'}`
   const note = runningNote(plan)
   if (lines.length > 0) return `${head}\n\n${lines.join('\n')}\n\n${summary(Actions)}\n${note}`
   return `${head}: ${hasChanges(plan) ? 'no object changes, but the deployment makes a new release' : 'nothing to do'}.\n${note}`

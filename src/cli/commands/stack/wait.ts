@@ -20,7 +20,8 @@ import type { ApiClient } from '../../docker/client.ts'
 import { RetryingReader } from '../../docker/retrying-reader.ts'
 import { PROGRAM } from '../../line/program.ts'
 import { ProgressDisplay } from '../../output/progress-display.ts'
-import { explainedFailure } from '../last-lines.ts'
+import { type FailedService, FailureReport } from '../failure/failure-report.ts'
+import { checkWaitText, WaitNotice } from '../failure/wait-notice.ts'
 import { plannedFilters } from './stack-objects.ts'
 
 export const POLL_MS = 200
@@ -42,13 +43,16 @@ export async function waitForServices(
   stack: string,
   deployed: readonly Deployed[],
   { quiet, timeoutMs }: WaitOptions,
+  report = new FailureReport(context),
 ): Promise<void> {
   const display = quiet ? undefined : new ProgressDisplay(context.stdout)
   const client = await context.client()
   const interrupted = context.interrupted()
   const startMs = context.clock.nowMs()
   const reader = new RetryingReader(context.clock)
+  const notice = new WaitNotice(context, report, display)
   const waits = deployed.map((service) => new ServiceWait(service, timeoutMs > 0))
+  const unconverged = (): readonly ServiceWait[] => waits.filter(({ stage }) => stage.kind !== 'converged')
   const hasEnded = await poll(context.clock, { everyMs: POLL_MS, signal: interrupted }, async () => {
     const reading = await reader.read(() => readStack(client, stack))
     if (reading) {
@@ -57,21 +61,34 @@ export async function waitForServices(
       const isAwaited = new Map(waits.map(({ name, isOpen }) => [name, isOpen]))
       for (const wait of waits.filter(({ isOpen }) => isOpen)) {
         wait.read(services.get(wait.id), { tasks: tasks.get(wait.id) ?? [], nodes, isAwaited, wallMs }, reader.nowMs())
-        display?.update({ id: wait.name, action: wait.line })
+        display?.update(
+          { id: wait.name, action: wait.line },
+          wait.stage.kind === 'failed' ? 'failed' : wait.isOpen && notice.explains(wait.name) ? wait.count : undefined,
+        )
       }
       giveUpDependents(waits)
+      await notice.look(
+        unconverged().flatMap(({ id }) => services.get(id) ?? []),
+        nodes,
+      )
     }
-    const open = waits.filter(({ isOpen }) => isOpen)
-    if (open.length === 0) return true
-    if (timeoutMs > 0 && context.clock.nowMs() - startMs >= timeoutMs) {
-      const unconverged = waits.filter(({ stage }) => stage.kind !== 'converged')
-      throw await explainedFailure(context, [...failures(waits), ...lateLines(timeoutMs, open)], unconverged)
-    }
-    return false
+    return !waits.some(({ isOpen }) => isOpen) || (timeoutMs > 0 && context.clock.nowMs() - startMs >= timeoutMs)
   })
+  display?.footer([])
   if (!hasEnded) return display?.message(backgroundText(stack))
-  const failed = waits.filter(({ stage }) => stage.kind === 'failed')
-  if (failed.length > 0) throw await explainedFailure(context, failures(failed), failed)
+  if (unconverged().length === 0) return
+  const open = waits.filter(({ isOpen }) => isOpen)
+  const said = waits
+    .filter(({ stage }) => stage.kind === 'failed')
+    .map(failureOf)
+    .map(({ name, reason }) => `${name}: ${reason}`)
+  const failed = unconverged().map(failureOf)
+  if (open.length === 0) throw await report.error(said, failed)
+  throw await report.error([...said, ...lateLines(timeoutMs, open)], failed, [timeoutText(timeoutMs)])
+}
+
+export function timeoutText(timeoutMs: number): string {
+  return `The timeout of ${formatDuration(timeoutMs * 1e6)} is over.`
 }
 
 /** Names the services that have not converged within the timeout. */
@@ -91,10 +108,12 @@ export function backgroundText(stack: string): string {
   return `Operation continuing in background.\nUse \`${PROGRAM} ${look}\` to check progress.`
 }
 
-const failures = (waits: readonly ServiceWait[]) =>
-  waits.flatMap(({ name, stage }) =>
-    stage.kind === 'failed' ? [`${name}: ${[stage.reason, ...(stage.next ? [stage.next] : [])].join('. ')}`] : [],
-  )
+function failureOf({ name, stage, line }: ServiceWait): FailedService {
+  return {
+    name,
+    reason: stage.kind === 'failed' ? [stage.reason, ...(stage.next ? [stage.next] : [])].join('. ') : line,
+  }
+}
 
 /** Ends the wait for services that depend on a failed service (depends_on), because they will not start. */
 function giveUpDependents(waits: readonly ServiceWait[]): void {
@@ -124,8 +143,6 @@ export class ServiceWait {
   #outcome = 'converged'
   stage: Stage = { kind: 'coming', why: '' }
   line = 'waiting'
-  /** the service's version when it was first read; 0 until then */
-  sinceIndex = 0
 
   constructor({ id, name, before }: Deployed, hasDeadline: boolean) {
     this.id = id
@@ -135,6 +152,11 @@ export class ServiceWait {
 
   get isOpen(): boolean {
     return this.stage.kind === 'coming' || this.stage.kind === 'verifying'
+  }
+
+  /** "1 out of 2 tasks" */
+  get count(): string {
+    return this.#count
   }
 
   /** The line for a service that is known to have converged. */
@@ -152,22 +174,21 @@ export class ServiceWait {
       this.line = 'service was removed'
       return
     }
-    this.sinceIndex ||= service.Version?.Index ?? 0
     const look = this.#watch.look({ service, ...rest }, nowMs)
     this.stage = look.stage
     const counts = look.lines.filter(({ id }) => id === 'overall progress' || id === 'job progress').at(-1)
     if (counts) this.#count = counts.action.trim()
     const { JobStatus: job } = service
     this.#outcome = job?.Scheduled ? 'job scheduled' : job && !job.Idle ? 'job complete' : 'converged'
-    this.line = this.#text(look, updateWait(service)?.reason)
+    this.line = this.#text(look, updateWait(service)?.reason, checkWaitText(rest.tasks))
   }
 
-  #text({ stage, isRollingBack }: Look, hold: string | undefined): string {
+  #text({ stage, isRollingBack }: Look, hold: string | undefined, check: string): string {
     switch (stage.kind) {
       case 'failed':
         return stage.reason
       case 'coming':
-        return `${this.#count}${stage.why ? ` - ${stage.why}` : ''}`
+        return `${this.#count}${stage.why && ` - ${stage.why}`}${check && ` - a new task ${check}`}`
       case 'verifying':
         if (stage.leftMs > 0) return `${this.#count}, verifying that tasks are stable`
         return `${this.#count}, ${hold ?? (isRollingBack ? 'rolling back' : 'updating')}`

@@ -24,7 +24,7 @@ import { changeText, type FilledFolder, folderChange } from './folder-changes.ts
 import { type FolderState, readFolder, seenFolder } from './folder-state.ts'
 import { type Installation, runningText } from './installation.ts'
 import { hasContents, type MountedPath } from './mounted-paths.ts'
-import { frozenText, mountsText } from './mounts-text.ts'
+import { frozenText, hasNewMounts, mountsText } from './mounts-text.ts'
 import { earlierFills } from './renamed-project.ts'
 import { sendEdits } from './send-edits.ts'
 import * as takeOver from './take-over.ts'
@@ -88,9 +88,10 @@ export async function planData(site: DataSite): Promise<DataPlan> {
       ({ Path, SizeBytes }) =>
         SizeBytes !== 0 && commonBindSources(spec).some((one) => one.holdsData && one.path === Path),
     )
+  const showsMounts = flags.on('dry-run') || fills.length > 0 || hasNewMounts(change)
   return {
     text:
-      mountsText(change.stack, paths, { fills, states: draft.states, volumes, contents }) +
+      (showsMounts ? mountsText(change.stack, paths, { fills, states: draft.states, volumes, contents }) : '') +
       frozenText(change) +
       takeOver.originsText(origins, sizeOf),
     warnings: [...draft.warnings, ...takeOver.originWarnings(origins, sizeOf, site.nodeCount)],

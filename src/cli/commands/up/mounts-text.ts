@@ -1,5 +1,7 @@
 // Shows what each mounted path of a project counts as, why, and where its data is.
 
+import { resolve } from 'node:path/posix'
+import { packedMounts } from '../../../api/project-files.ts'
 import type { PathContentsJson, VolumeJson } from '../../../api/volumes/json.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import { someOf } from '../../../lib/text/some-of.ts'
@@ -30,6 +32,22 @@ export function mountsText(stack: string, paths: readonly MountedPath[], data: M
   return `${alignColumns(lines.join('\n'), LISTING)}\nTo change one, set x-swarmctl.mounts.PATH to files, data or node in the Compose file.\n\n`
 }
 
+/** Whether a service gets a path that it does not mount in this way yet. */
+export function hasNewMounts({ stack, paths, wanted, current }: DataChange): boolean {
+  const isNew = ({ kind }: MountedPath, { service, mount }: PathUse): boolean => {
+    const [next, now = {}] = [wanted, current].map(
+      (specs) => specs.find(({ Name }) => Name === scopedName(stack, service))?.TaskTemplate?.ContainerSpec,
+    )
+    if (!next) return false
+    const isTarget = (path = ''): boolean => resolve('/', path) === resolve('/', mount.target ?? '')
+    const pack = kind === 'files' && packedMounts(now).find(({ path }) => isTarget(path))
+    if (pack) return pack.isReadOnly !== Boolean(mount.read_only)
+    const [to, from] = [next, now].map(({ Mounts }) => Mounts?.find(({ Target }) => isTarget(Target)))
+    return !from || from.Source !== to?.Source || from.VolumeOptions?.Subpath !== to?.VolumeOptions?.Subpath
+  }
+  return paths.some((path) => path.uses.some((use) => isNew(path, use)))
+}
+
 /** Warns that these folders get no more writes, because users may back them up. Printed only once, when their volumes are new. */
 export function frozenText({ stack, paths, wanted }: DataChange): string {
   const writes = ({ service, mount }: PathUse): boolean =>
@@ -48,7 +66,7 @@ function effect(stack: string, path: MountedPath, { fills, states, volumes, cont
   if (!volume) {
     if (found === 'nothing') return 'an empty folder'
     const isWritable = uses.some(({ mount }) => !mount.read_only)
-    return `travels with the release${isWritable ? '; what a task writes ends with it' : ''}`
+    return `copied to each task${isWritable ? '; changes there are lost with the task' : ''}`
   }
   const name = scopedName(stack, volume.name)
   const startsEmpty = volume.isNew && !hasContents(path)

@@ -11,9 +11,11 @@ import type { Context } from '../../../command.ts'
 import { CliError } from '../../../line/cli-error.ts'
 import { INTERRUPTED_EXIT_CODE } from '../../../line/interruption.ts'
 import { PROGRAM } from '../../../line/program.ts'
-import { lastLines } from '../../last-lines.ts'
+import { columnsOf } from '../../../output/progress-display.ts'
+import { blockLines } from '../../failure/failure-block.ts'
+import { type FailedService, FailureReport, isOnTerminal } from '../../failure/failure-report.ts'
 import { plannedFilters, stackServices } from '../stack-objects.ts'
-import { backgroundText, lateLines, waitForServices } from '../wait.ts'
+import { backgroundText, lateLines, timeoutText, waitForServices } from '../wait.ts'
 import type { ReleaseFlags } from './release-flags.ts'
 import type { ReleaseWatch, Watched } from './release-watch.ts'
 import { isLate, isLive, type StackReleases, titleOf } from './stack-releases.ts'
@@ -62,10 +64,32 @@ async function awaitStored(context: Context, stored: ReleaseJson, options: Await
     failUnlessInteractive(context, `${titleOf(release)} is not live yet`)
     return false
   }
-  const failure = await failureText(context, watched, options.timeoutMs)
-  if (release.TakenBackBy === undefined) throw new CliError(failure)
-  context.stderr.write(`${shortMessage(failure)}\n`)
-  throw new CliError(await followAutomaticRollback(context, release.TakenBackBy, options))
+  const explain = isOnTerminal(context) ? closingBlock : pipedLines
+  throw new CliError(await explain(context, failureOf(watched, options.timeoutMs), options))
+}
+
+async function closingBlock(context: Context, failure: ReleaseFailure, options: Awaiting): Promise<string> {
+  const { services, timeout, held, verdict, takenBackBy } = failure
+  const report = new FailureReport(context, options.releases)
+  const findings = await report.findings(services)
+  const notes = [[...timeout, `${verdict}.`, ...held].join(' ')]
+  if (takenBackBy === undefined) return await report.block(findings, notes, services)
+  const footer = ['', ...blockLines({ findings, notes: [], states: [], next: undefined }, columnsOf(context.stdout))]
+  const back = await followAutomaticRollback(context, takenBackBy, options, footer)
+  const further = back.failure?.services ?? []
+  const all = [...services.filter(({ name }) => !further.some((one) => one.name === name)), ...further]
+  return await report.block([...findings, ...(await report.findings(further))], [...notes, ...back.lines], all)
+}
+
+async function pipedLines(context: Context, failure: ReleaseFailure, options: Awaiting): Promise<string> {
+  const { services, reasons, held, verdict, takenBackBy } = failure
+  const report = new FailureReport(context, options.releases)
+  const lines = [...reasons, ...(await report.lastLines(services, reasons)), ...held]
+  // The verdict stays the last line, where scripts look for it.
+  if (takenBackBy === undefined) return [...lines, ...(await report.outcome(services)), verdict].join('\n')
+  context.stderr.write(`${shortMessage([...lines, verdict].join('\n'))}\n`)
+  const back = await followAutomaticRollback(context, takenBackBy, options, [])
+  return [...(back.failure ? [await pipedLines(context, back.failure, options)] : []), ...back.lines].join('\n')
 }
 
 /** Waits for the services even if the deployment changes nothing, because they may have failed since their release. */
@@ -73,7 +97,7 @@ async function awaitUnchanged(
   context: Context,
   release: ReleaseJson,
   isAwaited: (service: string) => boolean,
-  choice: ReleaseFlags,
+  choice: Awaiting,
 ): Promise<boolean> {
   if (choice.detach) return true
   const services = await stackServices(await context.client(), release.Stack)
@@ -81,7 +105,7 @@ async function awaitUnchanged(
     .map(({ ID, Spec }) => ({ id: ID, name: Spec.Name ?? '', before: Spec }))
     .filter(({ name }) => isAwaited(name))
     .sort((a, b) => compareText(a.name, b.name))
-  await waitForServices(context, release.Stack, deployed, choice)
+  await waitForServices(context, release.Stack, deployed, choice, new FailureReport(context, choice.releases))
   if (!context.interrupted().aborted) return true
   failUnlessInteractive(context, `The services of stack ${release.Stack} have not converged yet`)
   return false
@@ -95,24 +119,31 @@ function failUnlessInteractive(context: Context, message: string): void {
   if (!context.stdout.isTTY || context.environment.CI) throw new CliError(message, INTERRUPTED_EXIT_CODE)
 }
 
-async function followAutomaticRollback(context: Context, number: number, options: Awaiting): Promise<string> {
+async function followAutomaticRollback(
+  context: Context,
+  number: number,
+  options: Awaiting,
+  footer: readonly string[],
+): Promise<{ readonly lines: readonly string[]; readonly failure?: ReleaseFailure }> {
   const { releases, watch, detach } = options
   const stored = await watch.find(number)
-  if (!stored) return `Release ${number}, which rolls it back, no longer exists.`
+  if (!stored) return { lines: [`Release ${number}, which rolls it back, no longer exists.`] }
   const target = `release ${stored.Restores ?? 0}`
   context.stdout.write(`Rolling back: release ${number} restores ${target}\n`)
   const note = await migrationNote(releases, stored)
-  const watched = detach ? { release: stored, open: [] } : await watch.follow(stored)
+  const watched = detach ? { release: stored, open: [] } : await watch.follow(stored, footer)
   const { release } = watched
   if (isLive(release))
-    return [
-      `Stack ${release.Stack} has returned to ${target}${release.Message && `, and ${printable(release.Message)}`}.`,
-      ...note,
-      ...(await runningJobs(context, release)),
-    ].join('\n')
-  if (release.State === 'running') return [`The rollback to ${target} continues in the background.`, ...note].join('\n')
+    return {
+      lines: [
+        `Stack ${release.Stack} has returned to ${target}${release.Message && `, and ${printable(release.Message)}`}.`,
+        ...note,
+        ...(await runningJobs(context, release)),
+      ],
+    }
+  if (release.State === 'running') return { lines: [`The rollback to ${target} continues in the background.`, ...note] }
   const end = `The rollback to ${target} has ${release.State === 'failed' ? 'failed too' : 'not ended'}: \`${PROGRAM} stack ps ${release.Stack}\` shows what runs.`
-  return [await failureText(context, watched, 0), end, ...note].join('\n')
+  return { lines: [end, ...note], failure: failureOf(watched, 0) }
 }
 
 /** Describes the stack's jobs that are still running, because an automatic rollback lets a migration finish. */
@@ -134,7 +165,18 @@ async function runningJobs(context: Context, { Stack }: ReleaseJson): Promise<re
   }
 }
 
-async function failureText(context: Context, { release, open }: Watched, timeoutMs: number): Promise<string> {
+interface ReleaseFailure {
+  readonly services: readonly FailedService[]
+  /** the lines about them for a pipe */
+  readonly reasons: readonly string[]
+  /** These two have one line or none. */
+  readonly timeout: readonly string[]
+  readonly held: readonly string[]
+  readonly verdict: string
+  readonly takenBackBy: number | undefined
+}
+
+function failureOf({ release, open }: Watched, timeoutMs: number): ReleaseFailure {
   const { State, Steps } = release
   const reason = release.Reason ? `: ${printable(release.Reason)}` : ''
   const failed = Steps.filter((step) => step.State === 'failed')
@@ -148,13 +190,19 @@ async function failureText(context: Context, { release, open }: Watched, timeout
       .map(({ Service, Reason = 'failed' }) => `${Service}: ${printable(Reason)}`),
     ...(hasTimedOut ? lateLines(timeoutMs, open) : []),
   ]
-  const tasks = failed.flatMap(({ Service: name, TaskID: id }) => (id ? [{ id, name }] : []))
-  return [
-    ...reasons,
-    ...(await lastLines(context, tasks, reasons.join('\n'))),
-    ...(held.length > 0 && State === 'failed' ? [`Held back, and unchanged: ${held.join(', ')}`] : []),
-    `${titleOf(release)} ${end}${reason}`,
-  ].join('\n')
+  const services = Steps.flatMap((step): readonly FailedService[] => {
+    const { Service: name, Reason = 'failed', TaskID: taskId } = step
+    const late = hasTimedOut ? open.find((one) => one.name === name) : undefined
+    return late || failed.includes(step) ? [{ name, reason: late?.line ?? Reason, taskId }] : []
+  })
+  return {
+    services,
+    reasons,
+    timeout: hasTimedOut ? [timeoutText(timeoutMs)] : [],
+    held: held.length > 0 && State === 'failed' ? [`Held back, and unchanged: ${held.join(', ')}`] : [],
+    verdict: `${titleOf(release)} ${end}${reason}`,
+    takenBackBy: release.TakenBackBy,
+  }
 }
 
 const NOTE = 'A migration is not undone'

@@ -13,6 +13,8 @@ import { RetryingReader } from '../../../docker/retrying-reader.ts'
 import { CliError } from '../../../line/cli-error.ts'
 import { PROGRAM } from '../../../line/program.ts'
 import { ProgressDisplay } from '../../../output/progress-display.ts'
+import { FailureReport } from '../../failure/failure-report.ts'
+import { WaitNotice } from '../../failure/wait-notice.ts'
 import { POLL_MS, readStack, ServiceWait, type StackReading, type WaitOptions } from '../wait.ts'
 import { isLate, RELEASE_TIMEOUT_MS, type StackReleases, titleOf } from './stack-releases.ts'
 
@@ -94,11 +96,24 @@ export class ReleaseWatch {
     }
   }
 
-  /** Shows the progress until the release ends. */
-  async follow(first: ReleaseJson): Promise<Watched> {
-    const { clock, stdout } = this.#context
+  /**
+   * Shows the progress until the release ends.
+   * @param footer what a terminal shows below the progress of an automatic rollback
+   */
+  async follow(first: ReleaseJson, footer: readonly string[] = []): Promise<Watched> {
+    const display = this.#options.quiet ? undefined : new ProgressDisplay(this.#context.stdout)
+    display?.footer(footer)
+    try {
+      return await this.#follow(first, display)
+    } finally {
+      display?.footer([])
+    }
+  }
+
+  async #follow(first: ReleaseJson, display: ProgressDisplay | undefined): Promise<Watched> {
+    const { clock } = this.#context
     const client = await this.#context.client()
-    const display = this.#options.quiet ? undefined : new ProgressDisplay(stdout)
+    const notice = new WaitNotice(this.#context, new FailureReport(this.#context, this.#releases), display)
     const progress = new ReleaseProgress()
     const interrupted = this.#context.interrupted()
     // If the leader rolls the release back at the timeout, the command waits past the timeout, because the user wants to know the result.
@@ -109,7 +124,13 @@ export class ReleaseWatch {
       const reading = await this.#read(release, () => readStack(client, first.Stack))
       if (reading) progress.read(release, reading, this.#reader.nowMs())
       const { lines } = progress
-      for (const { name, line } of lines) display?.update({ id: name, action: line })
+      if (reading && release.State === 'running' && release.Cause !== 'take-back')
+        await notice.look(unconverged(release, reading), reading.nodes)
+      for (const { name, line, isOpen, hasFailed } of lines)
+        display?.update(
+          { id: name, action: line },
+          hasFailed ? 'failed' : isOpen && notice.explains(name) ? progress.countOf(name) : undefined,
+        )
       const watched = { release, open: lines.filter(({ isOpen }) => isOpen) }
       if (release.State !== 'running' || clock.nowMs() >= endMs + (release.ExtraTimeMs ?? 0)) return watched
       await sleep(clock, POLL_MS, interrupted)
@@ -153,12 +174,20 @@ export class ReleaseWatch {
   }
 }
 
+function unconverged({ Steps }: ReleaseJson, { services }: StackReading): readonly ServiceJson[] {
+  const names = new Set(
+    Steps.filter(({ State }) => State === 'applied' || State === 'failed').map(({ Service }) => Service),
+  )
+  return [...services.values()].filter(({ Spec }) => names.has(Spec.Name ?? ''))
+}
+
 class GoneError extends CliError {}
 
 export interface StepLine {
   readonly name: string
   readonly line: string
   readonly isOpen: boolean
+  readonly hasFailed: boolean
 }
 
 /** One line for each service of a release. The leader evaluates the services; swarmctl only adds the numbers of their tasks. */
@@ -169,6 +198,10 @@ class ReleaseProgress {
   /** Sorted by the services' names. */
   get lines(): readonly StepLine[] {
     return [...this.#lines.values()].sort((a, b) => compareText(a.name, b.name))
+  }
+
+  countOf(name: string): string | undefined {
+    return this.#waits.get(name)?.count
   }
 
   /**
@@ -187,7 +220,7 @@ class ReleaseProgress {
       const isSettled = !isOpen && this.#lines.get(name)?.isOpen === false
       if (step.Action === 'remove' || isSettled || (isOpen && isReplaced)) continue
       const line = this.#line(step, services.get(name), reading, nowMs)
-      if (line !== undefined) this.#lines.set(name, { name, line, isOpen })
+      if (line !== undefined) this.#lines.set(name, { name, line, isOpen, hasFailed: step.State === 'failed' })
     }
   }
 

@@ -1,24 +1,29 @@
 // Gets the cause of a task's failure and the last lines of its log, for `why`, `ps` and the commands that wait.
 
-import type { TaskJson } from '../../api/docker-json.ts'
-import { causeLine, plainOutput } from '../../api/observe/task-cause.ts'
-import { maskedSecretIds } from '../../api/project-files.ts'
-import type { WhoamiJson } from '../../api/rbac/user-json.ts'
-import { errorCode } from '../../lib/errors.ts'
-import { compareText } from '../../lib/text/compare-text.ts'
-import type { Context } from '../command.ts'
-import { type ApiClient, DaemonError } from '../docker/client.ts'
-import { CliError } from '../line/cli-error.ts'
-import { PROGRAM } from '../line/program.ts'
-import { frames } from '../output/frames.ts'
+import { slotTask } from '../../../api/convergence/slot-task.ts'
+import { isSuperseded } from '../../../api/convergence/superseded.ts'
+import type { TaskJson } from '../../../api/docker-json.ts'
+import { causeLine, plainOutput } from '../../../api/observe/task-cause.ts'
+import { maskedSecretIds } from '../../../api/project-files.ts'
+import type { WhoamiJson } from '../../../api/rbac/user-json.ts'
+import { errorCode } from '../../../lib/errors.ts'
+import { compareText } from '../../../lib/text/compare-text.ts'
+import type { Context } from '../../command.ts'
+import { type ApiClient, DaemonError } from '../../docker/client.ts'
+import { CliError } from '../../line/cli-error.ts'
+import { PROGRAM } from '../../line/program.ts'
+import { frames } from '../../output/frames.ts'
+import { logExcerpt } from './log-excerpt.ts'
 
 const LINES = 10
+/** The error may stand above a stack trace of this length. */
+const READ_LINES = 1_000
 const LINE_CHARACTERS = 500
 const MOST_BYTES = 1024 * 1024
 /** Time limit for reading a log, because the task's node itself may have failed. */
 const TIMEOUT_MS = 5_000
 /** The most failed tasks that one report shows. A few are enough, because many services often fail for the same cause. */
-const MOST_TASKS = 3
+export const MOST_TASKS = 3
 
 export interface FailedTask {
   readonly id: string
@@ -36,24 +41,33 @@ export async function lastLines(context: Context, tasks: readonly FailedTask[], 
   return reports.flat()
 }
 
+/** The end of a task's log, safe to print on a terminal; empty if the user may not read it. */
+export async function taskLog(context: Context, id: string): Promise<readonly string[]> {
+  const { log, isWithheld } = await read(context, id)
+  return isWithheld ? [`(The log ${withheldText(id)})`] : linesOf(log)
+}
+
+function withheldText(id: string): string {
+  return `may show its secrets: ${PROGRAM} service logs --tail ${LINES} ${id}`
+}
+
 /** The task that failed last, or whose health check keeps failing. Tasks without a container are skipped: they have no log. */
 export function lastFailed(tasks: readonly TaskJson[]): TaskJson | undefined {
-  return tasks
+  const last = tasks
     .filter(({ Status }) => Status.ContainerStatus?.ContainerID && (Status.State === 'failed' || Status.Cause))
     .sort((a, b) => compareText(b.Status.Timestamp ?? '', a.Status.Timestamp ?? ''))[0]
+  return last && !isSuperseded(slotTask(last), tasks.map(slotTask)) ? last : undefined
 }
 
 async function report(context: Context, { id, name }: FailedTask, said: string): Promise<readonly string[]> {
   const { task, log, isWithheld } = await read(context, id)
   const cause = causeLine(task?.Status.Cause, 'with-output')
   const subject = `the ${task?.Status.State === 'starting' ? 'starting' : 'failed'} task of ${name} (${id.slice(0, 12)})`
-  const lines = log === '' ? [] : log.split(/\r?\n/).slice(-LINES)
+  const lines = logExcerpt(linesOf(log), ({ length }) => length <= LINES)
   return [
     ...(said.includes(cause) ? [] : [`Cause of ${subject}: ${cause}`]),
-    ...(lines.length === 0 ? [] : [`Last lines of ${subject}:`, ...lines.map((line) => `  | ${shown(line)}`)]),
-    ...(isWithheld
-      ? [`The log of ${subject} may show its secrets: ${PROGRAM} service logs --tail ${LINES} ${id}`]
-      : []),
+    ...(lines.length === 0 ? [] : [`Last lines of ${subject}:`, ...lines.map((line) => `  | ${line}`)]),
+    ...(isWithheld ? [`The log of ${subject} ${withheldText(id)}`] : []),
   ]
 }
 
@@ -80,14 +94,14 @@ async function read(context: Context, id: string): Promise<Found> {
     // Log lines end up in CI logs, so secrets in them must be masked. Users with a role below deployer may not ask for masking, because it
     // would reveal which words are secrets. These users therefore get no lines from a task that has secrets.
     if (!masked && maskedSecretIds(task.Spec?.ContainerSpec).length > 0) return { task, log: '', isWithheld: true }
-    const query = { stdout: '1', stderr: '1', tail: String(LINES), masked }
+    const query = { stdout: '1', stderr: '1', tail: String(READ_LINES), masked }
     const body = await client.stream('GET', `${path}/logs`, { query, signal })
     let bytes = 0
     for await (const part of task.Spec?.ContainerSpec?.TTY ? body : frames(body)) {
       const chunk = Buffer.isBuffer(part) ? part : (part as { readonly line: Buffer }).line
       chunks.push(chunk)
       bytes += chunk.length
-      if (bytes > MOST_BYTES) break
+      while (bytes > MOST_BYTES && chunks.length > 1) bytes -= chunks.shift()!.length
     }
   } catch (error) {
     if (!(error instanceof CliError) && errorCode(error) === undefined && !signal.aborted) throw error
@@ -107,45 +121,13 @@ async function ownActions(client: ApiClient, signal: AbortSignal): Promise<Whoam
   }
 }
 
+function linesOf(log: string): readonly string[] {
+  return log === '' ? [] : log.split(/\r?\n/).slice(-READ_LINES).map(shown)
+}
+
 function shown(line: string): string {
   const plain = plainOutput(line.slice(0, 2 * LINE_CHARACTERS).replaceAll('\t', '  '))
   return plain.length > LINE_CHARACTERS || line.length > 2 * LINE_CHARACTERS
     ? `${plain.slice(0, LINE_CHARACTERS)}…`
     : plain
-}
-
-export interface AwaitedService {
-  readonly id: string
-  readonly name: string
-  /** the service's version when the wait began */
-  readonly sinceIndex: number
-}
-
-/** Builds the error for a command whose wait for services has failed. It includes the causes and last log lines of failed tasks. */
-export async function explainedFailure(
-  context: Context,
-  reasons: readonly string[],
-  services: readonly AwaitedService[],
-): Promise<CliError> {
-  const said = reasons.join('\n')
-  const tasks = await Promise.all(services.slice(0, MOST_TASKS).map((service) => failedTaskOf(context, service)))
-  return new CliError([said, ...(await lastLines(context, tasks.flat(), said))].join('\n'))
-}
-
-/**
- * Finds the service's last failed task. Any failure during the wait counts, because after a rollback the spec that failed is no longer the
- * current one. Earlier failures count only if the task has the current spec.
- */
-async function failedTaskOf(context: Context, { id, name, sinceIndex }: AwaitedService): Promise<FailedTask[]> {
-  const client = await context.client()
-  const list = (more = {}) =>
-    client.json<TaskJson[]>('GET', '/tasks', { filters: { service: { [id]: true }, ...more } })
-  try {
-    const during = (await list()).filter(({ Version }) => (Version?.Index ?? 0) > sinceIndex)
-    const last = lastFailed(during) ?? lastFailed(await list({ '_up-to-date': { true: true } }))
-    return last ? [{ id: last.ID, name }] : []
-  } catch (error) {
-    if (error instanceof CliError) return []
-    throw error
-  }
 }

@@ -1,0 +1,103 @@
+// Tells a user what is wrong while the command goes on waiting. On a terminal, the block stands below the progress and vanishes with its
+// cause. A pipe cannot take a line back, so it learns only of an outage that lasts, and once for each cause.
+
+import { isLive } from '../../../api/convergence/slot-state.ts'
+import type { NodeJson, ServiceJson, TaskJson } from '../../../api/docker-json.ts'
+import { lacksCommand } from '../../../api/observe/task-cause.ts'
+import type { Context } from '../../command.ts'
+import { columnsOf, type ProgressDisplay } from '../../output/progress-display.ts'
+import { blockLines, causeText, type Finding, outcomeLines } from './failure-block.ts'
+import { type FailureReport, isOnTerminal } from './failure-report.ts'
+import { MOST_TASKS, taskLog } from './last-lines.ts'
+import { hasLog, type ServiceState } from './service-state.ts'
+
+const LOOK_MS = 1_000
+/** An update in the order stop-first is down for a moment, and the services of a new stack may crash until their database is up. */
+const USUAL_OUTAGE_MS = { update: 10_000, firstStart: 30_000 }
+const STILL_WAITING = 'Still waiting. Ctrl-C ends only the wait.'
+
+export class WaitNotice {
+  readonly #context: Context
+  readonly #report: FailureReport
+  /** undefined for a pipe, and with --quiet */
+  readonly #screen: ProgressDisplay | undefined
+  #lookedAtMs: number
+  /** by service id */
+  #downSinceMs: ReadonlyMap<string, number> = new Map()
+  readonly #printed = new Set<string>()
+  #shown = ''
+  #explained: readonly ServiceState[] = []
+
+  constructor(context: Context, report: FailureReport, display: ProgressDisplay | undefined) {
+    this.#context = context
+    this.#report = report
+    this.#screen = isOnTerminal(context) ? display : undefined
+    this.#lookedAtMs = context.clock.nowMs()
+  }
+
+  /** Whether the screen shows the service's cause, so that its progress need not. */
+  explains(name: string | undefined): boolean {
+    return this.#explained.some(({ service }) => service.Spec.Name === name)
+  }
+
+  /** @param services those that have not converged */
+  async look(services: readonly ServiceJson[], nodes: readonly NodeJson[]): Promise<void> {
+    const nowMs = this.#context.clock.nowMs()
+    if (nowMs - this.#lookedAtMs < LOOK_MS) return
+    this.#lookedAtMs = nowMs
+    const states = await this.#report.states(services, nodes)
+    const down = states.filter(({ availability: { kind } }) => kind === 'down' || kind === 'restarting')
+    this.#downSinceMs = new Map(down.map(({ service: { ID } }) => [ID, this.#downSinceMs.get(ID) ?? nowMs]))
+    const lasting = down.filter((state) => isUnusual(state, nowMs - this.#downSinceMs.get(state.service.ID)!))
+    if (!this.#screen) return await this.#print(lasting)
+    await this.#show([...new Set([...lasting, ...states.filter(({ troubled }) => troubled)])].slice(0, MOST_TASKS))
+  }
+
+  async #print(states: readonly ServiceState[]): Promise<void> {
+    for (const state of states) {
+      const key = `${state.service.ID} ${state.troubled !== undefined}`
+      if (this.#printed.has(key) || state.availability.kind !== 'down') continue
+      this.#printed.add(key)
+      const outcome = outcomeLines([state], await this.#report.nextStep([state]))
+      this.#context.stderr.write(`${[`Still waiting: ${causeOf(state)}`, ...outcome].join('\n')}\n`)
+    }
+  }
+
+  async #show(states: readonly ServiceState[]): Promise<void> {
+    const shown = JSON.stringify(states.map((state) => [state.troubled?.ID, causeOf(state), state.availability]))
+    if (shown === this.#shown) return
+    this.#shown = shown
+    this.#explained = states.filter(({ troubled }) => troubled)
+    if (states.length === 0) return this.#screen?.footer([])
+    const findings = await Promise.all(states.map((state) => this.#finding(state)))
+    const block = { findings, notes: [STILL_WAITING], states, next: await this.#report.nextStep(states) }
+    this.#screen?.footer(['', ...blockLines(block, columnsOf(this.#context.stdout))])
+  }
+
+  async #finding(state: ServiceState): Promise<Finding> {
+    const { troubled } = state
+    return { cause: causeOf(state), log: troubled && hasLog(troubled) ? await taskLog(this.#context, troubled.ID) : [] }
+  }
+}
+
+/** What the progress says about tasks that have passed only their node's early check; '' if there are none. */
+export function checkWaitText(tasks: readonly TaskJson[]): string {
+  const waiting = tasks.filter((task) => isLive(task) && task.Status.AwaitsCheck)
+  if (waiting.length === 0) return ''
+  return `${waiting.some(({ Status }) => Status.EarlyTraffic) ? 'gets traffic, and ' : ''}waits for the engine's health check`
+}
+
+function isUnusual({ service, troubled }: ServiceState, downMs: number): boolean {
+  if (lacksCommand(troubled?.Status.Cause?.HealthCheck)) return true
+  const isUpdate = (service.UpdateStatus?.State ?? 'completed') !== 'completed'
+  return isUpdate ? downMs >= USUAL_OUTAGE_MS.update : troubled !== undefined && downMs >= USUAL_OUTAGE_MS.firstStart
+}
+
+function causeOf({ service: { Spec }, tasks, troubled }: ServiceState): string {
+  const [kind = 'NONE'] = Spec.TaskTemplate?.ContainerSpec?.Healthcheck?.Test ?? []
+  const isChecked = kind !== 'NONE' && tasks[0]?.Status.State === 'starting'
+  return (
+    (troubled && causeText(Spec.Name ?? '', troubled)) ??
+    `${Spec.Name} ${isChecked ? 'has not passed its health check yet' : 'has no running task yet'}.`
+  )
+}
