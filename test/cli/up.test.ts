@@ -167,7 +167,7 @@ t.test('a path changes its kind only if the user says so', async (t) => {
   write({ 'compose.yaml': mounting('./data/inner:/inner', './conf:/conf:ro') })
   t.match(mounts().table, /inner in volume myshop_dir-data\n/)
   write({ 'compose.yaml': mounting('./conf:/conf') })
-  t.match(await up(), { exitCode: 1, stderr: /is files that travel.*would now be data.*"\.\/conf": files/s })
+  t.match(await up(), { exitCode: 1, stderr: /is files that each task gets.*would now be data.*"\.\/conf": files/s })
   rmSync(join(root, 'conf'), { recursive: true })
   write({ 'compose.yaml': mounting('./conf:/conf:ro') })
   t.match(await up(), { exitCode: 1, stderr: /\.\/conf does not exist/ })

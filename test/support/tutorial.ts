@@ -15,7 +15,6 @@ const VARYING: readonly (readonly [RegExp, string])[] = [
   [/\b(?:[a-z0-9]{25}|^[a-z0-9]{12})\b/gm, 'ID'],
   [/\d{4}-\d\d-\d\d(?: \d\d:\d\d:\d\dZ)?/g, 'TIME'],
   [/\b(?:Leader|Reachable) +\d\S+ +\d\S+/g, 'MANAGER AND VERSIONS'],
-  [/\bstate \d+/g, 'state N'],
   [/[ \t]+/g, ' '],
   [/ $/gm, ''],
 ]

@@ -204,7 +204,7 @@ function checkSource(
 }
 
 const KIND_TEXTS: Readonly<Record<MountKind, string>> = {
-  files: 'files that travel with the release',
+  files: 'files that each task gets a copy of',
   data: 'data in a volume',
   node: 'a path of the nodes',
 }
