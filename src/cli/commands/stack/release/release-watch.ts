@@ -242,6 +242,6 @@ class ReleaseProgress {
     wait.read(service, { tasks: tasks.get(service.ID) ?? [], nodes }, nowMs)
     if (State === 'done') return wait.finalLine
     if (State === 'failed') return wait.stage.kind === 'failed' && reason?.startsWith(wait.line) ? wait.line : reason
-    return wait.isOpen ? wait.line : this.#lines.get(name)?.line
+    return wait.isOpen ? wait.line : (reason ?? this.#lines.get(name)?.line)
   }
 }
