@@ -37,6 +37,7 @@ const DEFAULTS: Omit<Scenario, 'name'> = {
 type Cases = Readonly<Record<string, Partial<Scenario>>>
 
 const OF_SERVICES: Cases = {
+  'a database waits for its folder through a drain and a long silence': { name: 'database in a bind mount' },
   'no further task stops while a new one is down': { name: 'late crash', failureAction: 'rollback' },
   'nor with start-first': { name: 'late crash', order: 'start-first' },
   'a mistyped tag stops no task': { name: 'missing image', replicas: 1 },

@@ -48,7 +48,7 @@ export function applyRelease(
 
   const evaluated = evaluateSteps(observation, watches, nowMs)
   const next = nextSteps(observation, evaluated.steps, context)
-  const limitMs = release.timeoutMs + extraTimeMs(view, { ...release, steps: next.steps })
+  const limitMs = release.timeoutMs && release.timeoutMs + extraTimeMs(view, { ...release, steps: next.steps })
   const deadlineMs = limitMs > 0 ? endOfWatch(parseTime(release.meta.createdAt), limitMs, context) : Infinity
   const isOpen = ({ service, state }: ReleaseStep): boolean =>
     state === 'applied' || (state === 'waiting' && !next.held.has(service))

@@ -14,7 +14,6 @@ import { isRunning, newest, slotKey } from '../tasks/slots.ts'
 
 /** Waits for a listener end at half of the limit. */
 export function extraTimeMs(view: StoreView, { stack, baseIndex, timeoutMs, meta, steps }: Release): number {
-  if (timeoutMs === 0) return 0
   const all = view.servicesOfStack(stack).flatMap(({ id }) => view.tasksOfService(id))
   const tasks = all.filter((task) => task.specVersion > baseIndex)
   const untilListeningMs = tasks

@@ -44,7 +44,8 @@ export function releaseJson(view: StoreView, stack: string, input: string, withS
 function outline(view: StoreView, release: Release, next: Release | undefined): ReleaseJson {
   const { id, stack, number, cause, restores, user, message, meta, endedAt, state, reason } = release
   const isRolledBack = next?.cause === 'take-back' && next.number === number + 1
-  const ExtraTimeMs = extraTimeMs(wholeView(view), release)
+  // Also without a time limit, because a command that joins the release may have one of its own.
+  const ExtraTimeMs = state === 'running' ? extraTimeMs(wholeView(view), release) : 0
   return {
     ID: id,
     Stack: stack,
