@@ -36,9 +36,9 @@ t.test('a setting is refused until every manager knows it', async (t) => {
     'service create -d --no-resolve-image --name b --mount src=v,dst=/v,volume-label=io.swarmctl.copies=1 busybox',
   ]
   for (const line of lines) t.match(await run(line), needs(5), line)
-  t.has(await run('swarm update --label-add io.swarmctl.clean-up=1.5h --label-add site=a'), ACCEPTED)
+  t.has(await run('swarm update --label-add io.swarmctl.clean-up=1.5h --label-add site=a'), { exitCode: 0 })
   setLevel(5)
-  for (const line of lines) t.has(await run(line), ACCEPTED, line)
+  for (const line of lines) t.has(await run(line), line.includes('clean-up') ? { exitCode: 0 } : ACCEPTED, line)
   setLevel(4)
   for (const line of [
     'swarm join-token --rotate worker',
@@ -91,4 +91,12 @@ t.test('a forced cluster checks the given labels together with the stored ones',
   t.equal(cluster.inits.length, 1, 'refused before the manager stops')
   await run('swarm init --force-new-cluster --backup-every 1h')
   t.same(cluster.inits[1]?.given.Labels, { 'io.swarmctl.backup.every': '1h' })
+})
+
+t.test('the command that turns the clean-up on says that it deletes stopped containers', async (t) => {
+  const { run } = await start(t, {})
+  const set = (label: string) => run(`swarm update --label-add ${label}`)
+  for (const label of ['io.swarmctl.clean-up=1h', 'io.swarmctl.clean-up.on-pressure=true'])
+    t.match(await set(label), { stderr: /deletes stopped containers/ }, label)
+  for (const label of ['site=a', 'io.swarmctl.clean-up=off']) t.has(await set(label), ACCEPTED, label)
 })

@@ -1,8 +1,10 @@
 // The commands of `swarmctl swarm`.
 
+import { cleanUpOf } from '../../../api/cluster-settings.ts'
 import type { InfoJson, NodeJson, SwarmJson } from '../../../api/docker-json.ts'
 import { CLUSTER } from '../../../api/settings/cluster.ts'
 import { PROXY } from '../../../api/settings/proxy.ts'
+import type { SwarmSpec } from '../../../api/spec.ts'
 import type { Command, Context } from '../../command.ts'
 import type { ApiClient } from '../../docker/client.ts'
 import { CliError } from '../../line/cli-error.ts'
@@ -110,6 +112,7 @@ async function init(context: Context, flags: Flags): Promise<void> {
     throw error
   })
   await warnAboutLabels(context, 'cluster', flags.list('label-add'))
+  warnOfCleanUp(context, {}, body.Spec)
   context.stdout.write(`Swarm initialized: current node (${nodeId}) is now a manager.\n\n`)
   if (body.ForceNewCluster) {
     context.stderr.write(`${OLD_MANAGERS}\n\n`)
@@ -254,6 +257,15 @@ async function joinToken(context: Context, flags: Flags, operands: readonly stri
   await printJoinCommands(context, client, info.Swarm?.NodeID ?? '', [role])
 }
 
+/** Users turn the clean-up on for old images, and do not expect it to take their containers. */
+function warnOfCleanUp(context: Context, before: SwarmSpec, after: SwarmSpec): void {
+  const [old, next] = [cleanUpOf(before), cleanUpOf(after)]
+  if ((next.afterMs !== undefined && next.afterMs !== old.afterMs) || (next.onPressure && !old.onPressure))
+    context.stderr.write(
+      'Warning: besides unused images, the clean-up deletes stopped containers of "docker run" and Compose on every node, with the files in them. Their volumes stay.\n',
+    )
+}
+
 async function update(context: Context, flags: Flags): Promise<void> {
   const client = await context.client()
   const { before, after } = await updateSwarm(client, (swarm) =>
@@ -261,6 +273,7 @@ async function update(context: Context, flags: Flags): Promise<void> {
   )
   context.stdout.write('Swarm updated.\n')
   await warnAboutLabels(context, 'cluster', flags.list('label-add'))
+  warnOfCleanUp(context, before, after)
   if (after.EncryptionConfig?.AutoLockManagers && !before.EncryptionConfig?.AutoLockManagers) {
     await printUnlockKey(context, client)
   }
