@@ -81,6 +81,8 @@ t.test('each obstacle is a finding, and all come at once', async (t) => {
     [{ glibc: '' }, /no glibc/],
     [{ glibc: '2.9' }, /has glibc 2.9/],
     [{ hasSystemd: false }, /systemd/],
+    [{ userNamespace: 'refused' }, /user namespace.* refuses the rules/],
+    [{ userNamespace: 'untried' }, /user namespace.* install nftables/],
     [{ packager: 'rpm' }, /no Docker Engine/],
     [{ packager: 'rpm', engine: { version: '28.1', isInSwarm: false }, missingPrograms: ['nft'] }, /lacks nft/],
     [{ engine: { version: '19.03', isInSwarm: false } }, /upgrade it to 20.10/],

@@ -1,6 +1,7 @@
 // Runs `ip`, `bridge`, `nft` and `sysctl` in the host's network namespace or in the data plane's, without blocking the event loop.
 
 import { spawn } from 'node:child_process'
+import { USER_NAMESPACE_REFUSAL, USER_NAMESPACE_TRIAL } from '../../api/user-namespace.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Clock } from '../../lib/time/clock.ts'
 import { type CommandResult, Launcher } from './launcher.ts'
@@ -23,6 +24,7 @@ export class Commands {
   readonly #launchers: Readonly<Record<keyof Namespaces, Launcher>> | undefined
   readonly #prompt: NftPrompt | undefined
   #dialect: Promise<NftDialect> | undefined
+  #namespaceTrial: Promise<CommandResult> | undefined
 
   /** @param clock if given, shells and an `nft` process are kept running to make commands faster; the caller must then call `close` */
   constructor(namespaces: Namespaces, clock?: Clock) {
@@ -44,13 +46,23 @@ export class Commands {
   async script(text: string): Promise<CommandResult> {
     const dialect = await this.#nft()
     const entered = dialect.swapsNumbers ? undefined : await this.#prompt?.run(text)
-    return entered ?? this.dataPlane(dialect.argv[0] ?? '', dialect.argv.slice(1), inDialect(dialect, text))
+    return this.#explained(
+      entered ?? (await this.dataPlane(dialect.argv[0] ?? '', dialect.argv.slice(1), inDialect(dialect, text))),
+    )
   }
 
   /** Runs an `nft` script in the host's namespace. */
   async hostScript(text: string): Promise<CommandResult> {
     const dialect = await this.#nft()
-    return this.host(dialect.argv[0] ?? '', dialect.argv.slice(1), inDialect(dialect, text))
+    return this.#explained(await this.host(dialect.argv[0] ?? '', dialect.argv.slice(1), inDialect(dialect, text)))
+  }
+
+  /** If a user namespace is why a script has failed, says so: nft only repeats "Operation not permitted". */
+  async #explained(result: CommandResult): Promise<CommandResult> {
+    if (result.status === 0) return result
+    this.#namespaceTrial ??= onHost(this)(['sh'], `${USER_NAMESPACE_TRIAL}\n`)
+    const isRefused = (await this.#namespaceTrial).stdout.trim() === 'refused'
+    return isRefused ? { ...result, stderr: `this node ${USER_NAMESPACE_REFUSAL}` } : result
   }
 
   #nft(): Promise<NftDialect> {

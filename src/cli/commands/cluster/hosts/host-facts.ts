@@ -1,6 +1,7 @@
 // Reads what the checks must know about a host. It changes nothing there.
 
 import type { InfoJson } from '../../../../api/docker-json.ts'
+import { USER_NAMESPACE_TRIAL } from '../../../../api/user-namespace.ts'
 import { tryJson } from '../../../../lib/encoding/try-json.ts'
 import type { Clock } from '../../../../lib/time/clock.ts'
 import type { HostShell } from './host-shell.ts'
@@ -35,6 +36,8 @@ export interface HostFacts {
   /** such as `2.36`; '' with another C library */
   readonly glibc: string
   readonly hasSystemd: boolean
+  /** the result of USER_NAMESPACE_TRIAL; undefined if it has found no obstacle */
+  readonly userNamespace?: 'refused' | 'untried' | undefined
   /** the user of the login, if that is neither root nor in the group `docker`; otherwise '' */
   readonly userWithoutAccess: string
   readonly packager: 'apt' | 'rpm' | 'none'
@@ -75,6 +78,7 @@ getconf GNU_LIBC_VERSION
 [ ! -d /run/systemd/system ] || echo systemd yes
 if has apt-get && has dpkg-deb; then echo packager apt; elif has rpm; then echo packager rpm; fi
 for program in ip nft conntrack; do has $program || echo missing $program; done
+${USER_NAMESPACE_TRIAL} | each user-namespace
 df -Pk /usr /var | awk 'NR > 1 { print "free", $4 }'
 if has dockerd || [ -S /var/run/docker.sock ]; then
   echo engine yes
@@ -127,6 +131,7 @@ export function parseFacts(login: string, output: string, askedMs: number, answe
     architecture: ARCHITECTURES[one('machine')] ?? one('machine'),
     glibc: one('glibc'),
     userWithoutAccess: one('user'),
+    userNamespace: (['refused', 'untried'] as const).find((result) => result === one('user-namespace')),
     hasSystemd: one('systemd') !== '',
     packager: packager === 'apt' || packager === 'rpm' ? packager : 'none',
     missingPrograms: all('missing'),

@@ -1,5 +1,6 @@
 // Finds what would keep hosts from becoming nodes. Each finding says what to do. Pure.
 
+import { IN_USER_NAMESPACE, USER_NAMESPACE_REFUSAL } from '../../../../api/user-namespace.ts'
 import { groupBy } from '../../../../lib/collections/group-by.ts'
 import { compareVersions } from '../../../docker/client.ts'
 import type { HostFacts } from '../hosts/host-facts.ts'
@@ -27,6 +28,9 @@ export function checkNewHost(host: HostFacts, files: readonly PackageFile[], dat
     !isKnown && `its architecture is ${architecture}, and nodes need amd64 or arm64`,
     compareVersions(glibc || '0', OLDEST_GLIBC) < 0 &&
       `it has ${glibc ? `glibc ${glibc}` : 'no glibc'}: use a system with glibc ${OLDEST_GLIBC} or later, such as Debian 12`,
+    host.userNamespace === 'refused' && `it ${USER_NAMESPACE_REFUSAL}`,
+    host.userNamespace === 'untried' &&
+      `it ${IN_USER_NAMESPACE}, where overlay networks may not work: use a virtual machine, or install nftables there so that this command can try it`,
     !host.hasSystemd && 'it does not run systemd: start swarmd there by hand, and use "swarmctl swarm join"',
     !engine && installer !== 'apt' && 'it has no Docker Engine: install one, because swarmctl does that only with apt',
     engine?.version &&
