@@ -90,7 +90,7 @@ export type AttachmentAnswer =
 /** A worker's request to get a task's image from another node. Only a manager with LEVELS.safeUpdates knows the optional fields. */
 export interface ImageRequest {
   readonly taskId: string
-  /** The registry seems to be down: the pull has failed or stalled, but the registry has not refused it. */
+  /** The pull has failed or stalled without a refusal, or the registry has refused the stored login for a digest. */
   readonly isRegistryDown?: boolean
   /** true: the request is for the image that the service is being updated to, not for the task's current image. */
   readonly isNext?: boolean

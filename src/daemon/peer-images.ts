@@ -12,6 +12,7 @@ import type { ImageCopier } from '../manager/dispatcher/image-supply.ts'
 import { type ImageRoute, passImage } from '../manager/links/pass-image.ts'
 import type { Manager } from '../manager/manager.ts'
 import { unlessRefused } from '../worker/docker/docker-over.ts'
+import { restoreTags } from '../worker/docker/restore-tags.ts'
 import type { NodeImages } from '../worker/streams/serve-command.ts'
 import { rewriteArchive } from './api/cluster/images/image-archive.ts'
 import { type ImageContents, listedContents, listingText } from './api/cluster/images/image-contents.ts'
@@ -51,6 +52,7 @@ export function peerImages(
     }
     let timer = limit(LOOK_MS)
     try {
+      if (built && !(await engineImage(source, name))) await restoreTags(source.docker(), [name]).catch(unlessRefused)
       const image = await find()
       if (!image) return false
       timer.cancel()

@@ -116,3 +116,22 @@ t.test('swarmd keeps the digest for a client whose own look-up has just failed',
   await docker.update(bare)
   t.equal(image(), TAG, 'not for a loaded image')
 })
+
+t.test('a retry with a login pins the image that did not start, and leaves a running one alone', async (t) => {
+  const served = await ServedCluster.start(t)
+  const auths = { 'https://index.docker.io/v1/': { auth: Buffer.from('ann:secret').toString('base64') } }
+  const deploy = (...flags: readonly string[]) =>
+    served.swarmctl(['stack', 'deploy', '-d', '--resolve-image=changed', ...flags, '-c', '-', 'shop'], {
+      stdin: 'services: {web: {image: "missing:locked"}, db: {image: "ok:1"}}',
+      environment: { DOCKER_AUTH_CONFIG: JSON.stringify({ auths }) },
+    })
+  const imageOf = (name: string) =>
+    served.cluster.store.byName('service', name)?.spec.TaskTemplate?.ContainerSpec?.Image
+  await deploy()
+  await served.pass(60_000)
+  for (const image of ['missing:locked', 'ok:1'])
+    served.engineAnswers.set(`/distribution/${image}/json`, { Descriptor: { digest: DIGEST } })
+  await deploy('--with-registry-auth')
+  await served.pass(1_000)
+  t.same(['shop_web', 'shop_db'].map(imageOf), [`missing:locked@${DIGEST}`, 'ok:1'])
+})

@@ -243,7 +243,7 @@ step('a node that was down, and one that joins, get the image from a peer', asyn
   await n3.boot()
   await shows('late_web', /n3 Running/)
   await mustDocker(n4, ['rmi', '--force', ...(await builtOn(n4, 'late'))])
-  // Only the worker n3 keeps the image.
+  // Only the worker n3 keeps the image's tag.
   for (const host of [n1, n2]) await mustDocker(host, ['rmi', '--force', image])
   await Cluster.form(lab)
   await shows('late_web', /n4 Running/)

@@ -127,7 +127,7 @@ test('a drain with a registry that hangs moves the task', async (t) => {
   await service('rm', 'drained')
 })
 
-test("no peer stands in for a refusal, or sends another service's image", async (t) => {
+test("a peer stands in for an expired login, but sends no unknown or other service's image", async (t) => {
   const tag = await publish('private:1', 'private')
   await create('owner', tag, LOGIN, '--mode', 'global', '--constraint', 'node.role==manager')
   await runs('owner', n1, 'private')
@@ -138,11 +138,11 @@ test("no peer stands in for a refusal, or sends another service's image", async 
 
   await registry.changePassword('changed')
   await service('update', '-d', '--constraint-rm', 'node.role==manager', 'owner')
-  for (const host of [n2, n3]) t.notMatch(await rejection('owner', host), NO_HOLDER, 'the leader is not asked')
+  for (const host of [n2, n3]) t.ok(await runs('owner', host, 'private'))
   await service('update', '-d', '--constraint-add', 'node.role==manager', 'owner')
   const wanted = ['-f', 'desired-state=ready', '-f', 'desired-state=running']
   const ownersNodes = () => cluster.swarmctl(n1, 'service', 'ps', ...wanted, '--format', '{{.Node}}', 'owner')
-  await cluster.waitFor('the owner tries no worker any more', async () => (await ownersNodes()) === 'n1\n', WAIT_MS)
+  await cluster.waitFor('the owner is on no worker any more', async () => (await ownersNodes()) === 'n1\n', WAIT_MS)
 
   await registry.stop()
   t.teardown(() => registry.serve())

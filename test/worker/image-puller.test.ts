@@ -5,6 +5,7 @@ import { createServer, type IncomingMessage, type ServerResponse } from 'node:ht
 import { join } from 'node:path'
 import t from 'tap'
 import { copyName } from '../../src/api/images/copy-name.ts'
+import { encodeLogin } from '../../src/api/registry-login.ts'
 import { pullPolicy } from '../../src/api/service-labels.ts'
 import { errorCode, errorMessage } from '../../src/lib/errors.ts'
 import { silentLog } from '../../src/lib/log.ts'
@@ -33,6 +34,7 @@ const socketPath = join(t.testdir(), 'engine.sock')
 function answer(request: IncomingMessage, response: ServerResponse): void {
   const url = new URL(request.url ?? '/', 'http://engine')
   if (url.pathname === '/version') response.end(JSON.stringify({ ApiVersion: '1.41' }))
+  else if (url.pathname === '/v1.41/containers/json') response.end('[]')
   else if (url.pathname === '/v1.41/images/create') {
     const pull: Pulled = { url, auth: request.headers['x-registry-auth']?.toString(), response, closed: false }
     response.on('close', () => {
@@ -154,14 +156,14 @@ t.test('a pull that nobody waits for any more is cancelled', async (t) => {
 })
 
 /** Fetches the image of the service `web`. Its peers bring a copy unless `peerProblem` is set. */
-function fetching(image: string, peerProblem = '') {
+function fetching(image: string, peerProblem = '', registryAuth = '') {
   const asked: boolean[] = []
   const askPeers = async (isRegistryDown: boolean): Promise<string> => {
     asked.push(isRegistryDown)
     if (peerProblem === '') present.add(copyName('web', image))
     return peerProblem
   }
-  const wanted = { serviceId: 'web', image, registryAuth: '', policy: 'always' } as const
+  const wanted = { serviceId: 'web', image, registryAuth, policy: 'always' } as const
   return {
     asked,
     result: new ImageFetcher(puller, silentLog, (name) => name === 'recovered:1').fetch(wanted, askPeers, never),
@@ -196,6 +198,20 @@ t.test('after a refusal, neither a peer nor the earlier copy of a tag counts', a
   await failPull('unauthorized: authentication required')
   t.same(await result, { kind: 'missing', problem: 'unauthorized: authentication required', isRefused: true })
   t.same(asked, [])
+})
+
+t.test('after a refusal, a peer sends only a digest whose stored login has expired', async (t) => {
+  const login = encodeLogin({ username: 'ann', password: 'old' })
+  for (const [image, registryAuth, error, kind] of [
+    [`expired@${DIGEST}`, login, 'denied', 'present'],
+    ['expired:1', login, 'denied', 'missing'],
+    [`anonymous@${DIGEST}`, '', 'denied', 'missing'],
+    [`deleted@${DIGEST}`, login, 'manifest unknown', 'missing'],
+  ] as const) {
+    const { result } = fetching(image, '', registryAuth)
+    await failPull(error)
+    t.equal((await result).kind, kind, image)
+  }
 })
 
 t.test('a stalled pull gives way to a peer', async (t) => {
@@ -306,10 +322,13 @@ t.test('an image that was removed after its pull is pulled again, and one that i
   t.same(pulls, [])
 })
 
-t.test('after a refused login, a task names its image and does not call it missing', async (t) => {
+t.test('after a refused login, a task names its image and the remedy, and does not call it missing', async (t) => {
   const image = 'registry.test/unauthorized:1'
   const text = (problem: string): string => missingImageText(image, problem)
-  t.equal(text('unauthorized: authentication required'), `unauthorized: authentication required (image: ${image})`)
+  const remedy = 'if it is private, run docker login and deploy or update with --with-registry-auth'
+  for (const problem of ['unauthorized: authentication required', 'denied', 'Head "https://registry.test/v2/": denied'])
+    t.equal(text(problem), `${problem} (image: ${image}); ${remedy}`)
+  t.notMatch(text('mkdir /var/lib/docker/tmp: permission denied'), remedy)
   t.notMatch(text(`failed to resolve reference "${image}": unexpected status: 401 Unauthorized`), 'No such image')
   t.match(text(`manifest for ${image} not found`), `(No such image: ${image})`)
 })

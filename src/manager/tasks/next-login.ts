@@ -11,7 +11,7 @@ const DOCKER_HUB_HOSTS: ReadonlySet<string> = new Set(['docker.io', 'index.docke
 
 /** The error texts of registries and engines (with either image store) for a refused login. A task's status has no error code. */
 const REFUSED_LOGIN =
-  /unauthorized|authentication required|authorization failed|no basic auth credentials|incorrect username or password|access denied|denied: |forbidden/i
+  /unauthorized|authentication required|authorization failed|no basic auth credentials|incorrect username or password|access denied|denied: |(?:^|: )denied\b|forbidden/i
 
 /**
  * The login that the service has with the spec `next`. `offered` is the login in the request's header or, in a rollback, the previous

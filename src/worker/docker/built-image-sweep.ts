@@ -1,12 +1,14 @@
 // Removes images that were built by a deployment with --build and that no release, service or task uses any more. This runs even if the
 // general clean-up (clean-up.ts) is off, because each such deployment leaves an image on every node. Tags are removed without force, so an
-// image stays if a container uses it or it has another tag.
+// image stays if a container uses it or it has another tag. It also restores the tags that a prune has taken from needed images, because
+// backups and rollbacks find an image by its name.
 
 import { parseBuiltImage, withVariantNames } from '../../api/images/built-image.ts'
 import { CodedError, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import { type Clock, sleep } from '../../lib/time/clock.ts'
 import type { EngineClient } from './engine-client.ts'
+import { restoreTags } from './restore-tags.ts'
 
 export interface BuiltImageSweepOptions {
   readonly engine: Pick<EngineClient, 'docker'>
@@ -40,7 +42,10 @@ export class BuiltImageSweep {
     const { engine, clock, log } = this.#options
     const images = await engine.docker(signal).listImages()
     const nowMs = clock.nowMs()
-    const names = this.#unneeded(images.flatMap(({ RepoTags }) => RepoTags ?? []))
+    const tags = images.flatMap(({ RepoTags }) => RepoTags ?? [])
+    const missing = this.#options.needed()?.filter((name) => parseBuiltImage(name) && !tags.includes(name)) ?? []
+    await this.#tried(() => restoreTags(engine.docker(signal), missing))
+    const names = this.#unneeded(tags)
     this.#unneededSince = new Map(names.map((name) => [name, this.#unneededSince.get(name) ?? nowMs]))
     for (const [name, sinceMs] of this.#unneededSince) {
       // A new release may need the image by now.
@@ -64,7 +69,7 @@ export class BuiltImageSweep {
       await work()
     } catch (error) {
       if (!(error instanceof CodedError)) throw error
-      this.#options.log.debug({ reason: errorMessage(error) }, 'could not remove a built image')
+      this.#options.log.debug({ reason: errorMessage(error) }, 'could not remove or tag a built image')
     }
   }
 }

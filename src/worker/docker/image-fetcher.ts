@@ -4,10 +4,12 @@
 import { comesFromPeers } from '../../api/images/comes-from-peers.ts'
 import { copyName } from '../../api/images/copy-name.ts'
 import type { WantedImage } from '../../api/images/next-image.ts'
+import { hasCredentials } from '../../api/registry-login.ts'
 import { CodedError } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import type { MissingImage, ResolvedTask } from '../executor.ts'
 import type { ImagePuller, PullStall } from './image-puller.ts'
+import { isRefusedLogin } from './pull-refusal.ts'
 
 /** The result of a fetch. If the image is present, `name` is the name under which the engine has it. */
 export type FetchedImage = { readonly kind: 'present'; readonly name: string } | MissingImage
@@ -56,7 +58,11 @@ export class ImageFetcher {
         const found = await this.#after(UNANSWERED, wanted, askPeers, signal)
         if (found.kind === 'present') return found
       }
-      return await this.#after(await pull, wanted, askPeers, signal)
+      const fetched = await this.#after(await pull, wanted, askPeers, signal)
+      if (fetched.kind === 'present') return fetched
+      // This comes last, because the registry or a manager may have a newer image under the tag.
+      await this.#puller.restoreTag(image, serviceId, signal)
+      return (await this.#find([image], signal)) ?? fetched
     } finally {
       signal.removeEventListener('abort', abort)
       abort()
@@ -77,13 +83,14 @@ export class ImageFetcher {
 
   async #after(
     end: PullEnd,
-    { serviceId, image, policy }: WantedImage,
+    wanted: WantedImage,
     askPeers: AskPeers | undefined,
     signal: AbortSignal,
   ): Promise<FetchedImage> {
+    const { serviceId, image, policy } = wanted
     const own = await this.#find([image], signal)
     if (own) return own
-    const isRegistryDown = end.kind === 'missing' && !end.isRefused
+    const isRegistryDown = end.kind === 'missing' && (!end.isRefused || hasLoginExpired(wanted, end))
     const problems = end.kind === 'missing' ? [end.problem] : []
     // Ask other nodes before using a copy that was fetched from a node earlier, because the tag may stand for a newer image by now.
     if (askPeers && (isRegistryDown || comesFromPeers(image, policy) || this.#isRecovered(image)))
@@ -97,6 +104,11 @@ export class ImageFetcher {
     for (const name of names) if (await this.#puller.has(name, signal)) return { kind: 'present', name }
     return undefined
   }
+}
+
+/** An expired login counts like an outage, but only for a digest: the registry may have another image under a tag by now. */
+function hasLoginExpired({ image, registryAuth }: WantedImage, { problem }: MissingImage): boolean {
+  return image.includes('@') && hasCredentials(registryAuth) && isRefusedLogin(image, problem)
 }
 
 function resolvable<T>(): { readonly promise: Promise<T>; readonly resolve: (value: T) => void } {

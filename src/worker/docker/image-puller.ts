@@ -13,6 +13,7 @@ import { stepAborted } from '../executor.ts'
 import { isEngineError, unlessGone } from './docker-over.ts'
 import { type EngineClient, lines } from './engine-client.ts'
 import { isPullRefusal } from './pull-refusal.ts'
+import { restoreTags } from './restore-tags.ts'
 
 interface Pull {
   readonly done: Promise<void>
@@ -115,6 +116,11 @@ export class ImagePuller {
 
   async has(image: string, signal: AbortSignal): Promise<boolean> {
     return (await this.#engine.docker(signal).getImage(image).inspect().catch(unlessGone)) !== undefined
+  }
+
+  /** Call this only for an image that the engine lacks: see `restoreTags`. */
+  restoreTag(image: string, serviceId: string, signal: AbortSignal): Promise<void> {
+    return restoreTags(this.#engine.docker(signal), [image], serviceId)
   }
 
   async #fetch(image: string, registryAuth: string, watch: PullWatch, signal: AbortSignal): Promise<void> {

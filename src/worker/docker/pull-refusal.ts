@@ -17,7 +17,7 @@ const OTHER_BODY =
 /** containerd's image store asks with HEAD, so it knows only the status of the answer. */
 const STATUS_ONLY = /failed to resolve reference.*(?:not found|\b40[0134]\b)/s
 const REFUSED_LOGIN =
-  /unauthorized|authentication required|authorization failed|no basic auth credentials|incorrect username or password|access denied|denied: |forbidden|\b(?:HTTP|status(?: code)?:?) 40[13]\b/i
+  /unauthorized|authentication required|authorization failed|no basic auth credentials|incorrect username or password|(?<!permission )\bdenied\b|forbidden|\b(?:HTTP|status(?: code)?:?) 40[13]\b/i
 
 /**
  * Whether the registry itself has refused the pull, because of the login or because it does not know the image.
@@ -30,10 +30,15 @@ export function isPullRefusal(image: string, message: string): boolean | undefin
   return STATUS_ONLY.test(words) ? undefined : false
 }
 
+export function isRefusedLogin(image: string, message: string): boolean {
+  return REFUSED_LOGIN.test(withoutName(image, message))
+}
+
 /** The error of a task whose image is missing. After a refused login it does not say "No such image", since the image may exist. */
 export function missingImageText(image: string, problem: string): string {
   if (problem === '') return `No such image: ${image}`
-  return `${problem} (${REFUSED_LOGIN.test(withoutName(image, problem)) ? 'image' : 'No such image'}: ${image})`
+  if (!isRefusedLogin(image, problem)) return `${problem} (No such image: ${image})`
+  return `${problem} (image: ${image}); if it is private, run docker login and deploy or update with --with-registry-auth`
 }
 
 /** Removes the image's name from the message, since the name could match one of the patterns. */

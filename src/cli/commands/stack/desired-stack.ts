@@ -2,7 +2,7 @@
 // secrets and configs.
 
 import { createHash } from 'node:crypto'
-import type { ServiceJson } from '../../../api/docker-json.ts'
+import type { ServiceJson, TaskJson } from '../../../api/docker-json.ts'
 import { PRE_START_LABEL, type PreStartJson, preStartSteps } from '../../../api/hooks/pre-start.ts'
 import { hasCredentials } from '../../../api/registry-login.ts'
 import type { ConfigSpec, SecretSpec, ServiceSpec } from '../../../api/spec.ts'
@@ -20,6 +20,7 @@ import type { ApiClient } from '../../docker/client.ts'
 import { withDefaultTag } from '../../docker/reference.ts'
 import { registryAuth } from '../../docker/registry-auth.ts'
 import { CliError } from '../../line/cli-error.ts'
+import { anyOf } from '../../line/flags.ts'
 import { type ImageOptions, resolveImage } from '../service/image-digest.ts'
 
 export interface DesiredStack {
@@ -136,15 +137,37 @@ export async function pinImages(
     const known = { deployed: specs.get(name), silentRegistries }
     const label = known.deployed?.Labels?.[STACK_IMAGE_LABEL]
     const isNew = label === undefined || label !== service.Spec.Labels?.[STACK_IMAGE_LABEL]
-    const query =
-      resolve === 'always' || (resolve === 'changed' && (isNew || desired.alwaysResolved?.includes(name) === true))
     const registryAuth = sendAuth ? await authOf(context, service) : ''
+    const isDue = async (): Promise<boolean> =>
+      isNew ||
+      desired.alwaysResolved?.includes(name) === true ||
+      (hasCredentials(registryAuth) && (await awaitsBareTag(client, known.deployed)))
+    const query = resolve === 'always' || (resolve === 'changed' && (await isDue()))
     const { spec, warning } = await resolveImage(context, client, service.Spec, { query, registryAuth, ...known })
     const steps = await pinStepImages(context, client, spec, { resolve, sendAuth, ...known })
     if (warning || steps.warning) warnings.set(name, (warning ?? '') + steps.warning)
     services.push({ ...service, Spec: steps.spec, KeepImage: !query })
   }
   return { desired: { ...desired, services }, warnings }
+}
+
+/**
+ * Whether the service has its file's tag without a digest and does not run it yet, as after a deployment without a login. A service that
+ * runs the tag keeps it, because a digest would replace its tasks.
+ */
+async function awaitsBareTag(
+  client: ApiClient,
+  { Name = '', Labels, TaskTemplate }: ServiceSpec = {},
+): Promise<boolean> {
+  const image = TaskTemplate?.ContainerSpec?.Image ?? ''
+  if (image.includes('@') || image !== withDefaultTag(Labels?.[STACK_IMAGE_LABEL] ?? '')) return false
+  const tasks = await client.json<readonly TaskJson[]>('GET', '/tasks', { filters: { service: anyOf([Name]) } })
+  const slotsIn = (...states: readonly string[]) =>
+    tasks
+      .filter(({ Spec, Status }) => Spec?.ContainerSpec?.Image === image && states.includes(Status.State))
+      .map(({ Slot, NodeID }) => Slot ?? NodeID)
+  const started = new Set(slotsIn('starting', 'running', 'complete'))
+  return started.size === 0 || slotsIn('rejected').some((slot) => !started.has(slot))
 }
 
 type StepImageOptions = ImageChoice & Omit<ImageOptions, 'query' | 'registryAuth'>
