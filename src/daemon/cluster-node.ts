@@ -89,6 +89,7 @@ export class ClusterNode {
   readonly #memory: MemoryWatch
   readonly #executor: DockerExecutor
   readonly #agent: Agent
+  readonly #storage: LevelWorkerStorage
   readonly #networkKeeper: NetworkKeeper
   readonly #cleanUp: CleanUp
   readonly #logs: LogKeeper
@@ -111,6 +112,7 @@ export class ClusterNode {
   #isRemoved = false
   #taskSocket: TaskSocketKind = 'swarmd'
   #hasLiveRestore = true
+  #hasEngineAnswered = false
   /** The latest write of the managers' addresses to the membership file. `run` waits for this write before it ends. */
   #noted: Promise<void> | undefined
   readonly #checked = new AbortController()
@@ -158,6 +160,7 @@ export class ClusterNode {
       log,
       dataPlane,
       onInfo: (info) => {
+        this.#hasEngineAnswered = true
         this.#hasLiveRestore = info.LiveRestoreEnabled === true
       },
       beforeRemoval: (container, signal) => this.#logs.beforeRemoval(container, signal),
@@ -205,6 +208,7 @@ export class ClusterNode {
     const sourceClient = new EngineClient(engine)
     const sources = new BindProbe(() => sourceClient.docker(), clock)
     const contents = new BindContents(clock, () => this.#agent.refreshDescription())
+    this.#storage = new LevelWorkerStorage(join(directory, 'worker'), options)
     this.#agent = new Agent({
       nodeId: identity.nodeId,
       dialer: this.#withLocalManager(reportingClock(new WsDialer({ credentials, clock }), credentials, clock)),
@@ -232,7 +236,7 @@ export class ClusterNode {
       peerSockets: tlsPeerSockets(boundHost(membership), credentials, clock),
       usage: this.usage,
       logs: this.#logs,
-      storage: new LevelWorkerStorage(join(directory, 'worker'), options),
+      storage: this.#storage,
       clock,
       random,
       log,
@@ -308,7 +312,16 @@ export class ClusterNode {
   }
 
   nodeStatus(): NodeStatusJson {
-    return this.#agent.nodeStatus()
+    const WaitsFor =
+      this.managerWaitsFor ?? this.#storage.awaited ?? (this.#hasEngineAnswered ? undefined : 'its Docker Engine')
+    return { ...this.#agent.nodeStatus(), ...(WaitsFor && { WaitsFor }) }
+  }
+
+  /** Why this node, which should be a manager, is none yet: what it waits for, as a text for users. */
+  get managerWaitsFor(): string | undefined {
+    if (this.managerRole.role !== 'manager') return undefined
+    if (this.#checked.signal.aborted) return this.managerRole.awaited
+    return this.#storage.awaited ?? 'the check that no other machine has its identity'
   }
 
   /** This node's data for metrics and support bundles. */
@@ -391,6 +404,8 @@ export class ClusterNode {
       this.#checked.abort()
     }
     const mayBeClone = this.managerRole.role === 'manager' && !this.managerRole.hasManager
+    // The agent opens its storage before the manager starts, and on a full disk that needs the reserve.
+    if (this.managerRole.role === 'manager') disk.keepReserve()
     scope.spawn('agent', (running) => this.#agent.run({ signal: running, ...(mayBeClone && { startManager }) }))
     scope.spawn('attachments', (running) => this.attachments.run(running))
     scope.spawn('volumes', (running) => this.volumes.run(running))

@@ -55,6 +55,7 @@ export class ManagerRole {
   #local: LocalManager | undefined
   #damage: Omit<ManagerDamage, 'directory' | 'others'> | undefined
   #repairs = 0
+  #isOpening = false
 
   constructor(options: ManagerRoleOptions) {
     this.#options = options
@@ -73,6 +74,14 @@ export class ManagerRole {
   /** This node's manager, once it is a member of the consensus group; undefined before, and on workers. */
   get manager(): Manager | undefined {
     return this.#membership.joined ? this.#local?.manager : undefined
+  }
+
+  /** What this node's manager waits for before it can serve, as a text for users. */
+  get awaited(): string | undefined {
+    if (this.manager || !(this.#isOpening || this.#local)) return undefined
+    const { disk, directory } = this.#options
+    if (this.#local) return 'a leader that admits it as a manager'
+    return `${disk.state.pressure.length > 0 ? 'free disk space' : 'its files'} in ${directory}`
   }
 
   /** Whether this node runs a manager, even if the manager is still joining the consensus group. */
@@ -185,8 +194,7 @@ export class ManagerRole {
   /** Runs until the signal aborts, the node is demoted, or the consensus group has removed this member. */
   async #runManager(signal: AbortSignal): Promise<void> {
     const { onChange, requestRenewal, clock, log } = this.#options
-    if (!this.#local) await this.#files.requireUsable(this.#membership.raftId)
-    const local = this.#local ?? (await this.#createManager(signal))
+    const local = this.#local ?? (await this.#openManager(signal))
     this.#local = local
     const scope = new Scope(signal)
     try {
@@ -289,6 +297,16 @@ export class ManagerRole {
     await this.#save({ ...this.#membership, joined: true }, signal)
     if (signal.aborted) return
     log.info({ raftId: this.#membership.raftId }, 'joined the consensus group')
+  }
+
+  async #openManager(signal: AbortSignal): Promise<LocalManager> {
+    this.#isOpening = true
+    try {
+      await this.#files.requireUsable(this.#membership.raftId)
+      return await this.#createManager(signal)
+    } finally {
+      this.#isOpening = false
+    }
   }
 
   async #createManager(signal: AbortSignal | undefined): Promise<LocalManager> {

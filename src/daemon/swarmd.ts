@@ -117,7 +117,8 @@ export class Swarmd {
     if (!node) return failure ? { kind: 'error', message: failure } : { kind: 'inactive' }
     const { nodeId, address: nodeAddress, manager, damage } = node
     if (damage) return { kind: 'error', message: damage, isDamaged: true }
-    if (!manager) return { kind: 'worker', nodeId, nodeAddress, managers: node.managers }
+    if (!manager)
+      return { kind: 'worker', nodeId, nodeAddress, managers: node.managers, managerWaitsFor: node.managerWaitsFor }
     return {
       kind: 'manager',
       nodeId,

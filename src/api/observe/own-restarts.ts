@@ -25,6 +25,8 @@ export type RestartPhase = (typeof RESTART_PHASES)[number]
 
 /** The answer of `GET /swarmd/node-status`. */
 export interface NodeStatusJson {
+  /** what this node waits for while it starts, such as "its Docker Engine" */
+  readonly WaitsFor?: string
   /** since when this node has no session (RFC 3339), at most since the start of its swarmd; absent while it has one */
   readonly NoLeaderSince?: string
   /** the tasks that the last leader wanted to run here */

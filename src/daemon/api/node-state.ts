@@ -19,6 +19,8 @@ export type ClusterState =
       /** this node's advertised IP address */
       readonly nodeAddress: string
       readonly managers: readonly ManagerAddress[]
+      /** set if this node is a manager that is still starting */
+      readonly managerWaitsFor?: string | undefined
     }
   | {
       readonly kind: 'manager'
@@ -50,6 +52,8 @@ export function requireManager(state: ClusterState): ManagerState {
     case 'locked':
       throw new CodedError('SWARM_LOCKED', LOCKED)
     case 'worker':
+      if (state.managerWaitsFor)
+        throw notManager(`It is still starting as one, and waits for ${state.managerWaitsFor}.`)
       throw notManager(
         "Worker nodes can't be used to view or modify cluster state. Please run this command on a manager node or promote the current node to a manager.",
       )

@@ -19,11 +19,19 @@ export class LevelWorkerStorage implements WorkerStorage {
   readonly #directory: string
   readonly #options: LevelWorkerStorageOptions
   #file: LevelFile
+  #hasMetFullDisk = false
+  #isOpen = false
 
   constructor(directory: string, options: LevelWorkerStorageOptions) {
     this.#directory = directory
     this.#options = options
     this.#file = this.#newFile()
+  }
+
+  /** What `open` waits for, as a text for users; undefined once it has succeeded. */
+  get awaited(): string | undefined {
+    if (this.#isOpen) return undefined
+    return `${this.#hasMetFullDisk ? 'free disk space' : 'its files'} in ${this.#directory}`
   }
 
   async open(): Promise<WorkerState> {
@@ -37,6 +45,7 @@ export class LevelWorkerStorage implements WorkerStorage {
         throw new CodedError('WORKER_STORAGE_LOCKED', `${this.#directory} is in use by another process`, { cause })
       throw this.#failed('opened', cause)
     }
+    this.#isOpen = true
     return fromRecords(records)
   }
 
@@ -69,7 +78,13 @@ export class LevelWorkerStorage implements WorkerStorage {
 
   #newFile(): LevelFile {
     const { clock, disk } = this.#options
-    const fullDisk = disk && { clock, onFull: () => disk.full() }
+    const fullDisk = disk && {
+      clock,
+      onFull: () => {
+        this.#hasMetFullDisk = true
+        return disk.full()
+      },
+    }
     return new LevelFile({ directory: this.#directory, compression: true, fullDisk })
   }
 

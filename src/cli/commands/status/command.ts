@@ -20,16 +20,22 @@ async function run(context: Context, flags: Flags, stacks: readonly string[]): P
   const isText = flags.text('format') === '' && !flags.on('quiet')
   const status = await readStatus(context, stacks, isText)
   context.stdout.write(output(status, flags, context.clock.wallMs(), context.stdout.isTTY === true))
-  const own = isText && status.Problems.some(({ Kind }) => Kind === 'no-leader') ? await ownText(context) : ''
-  if (own !== '') context.stdout.write(`\n${own}`)
+  const mayBeOwn = isText && status.Problems.some(({ Kind }) => Kind === 'no-leader' || Kind === 'node-down')
+  const own = mayBeOwn ? await ownStatus(context) : undefined
+  const ownText = own ? nodeText(own, context.clock.wallMs()) : ''
+  if (ownText !== '') context.stdout.write(`\n${ownText}`)
+  if (own?.WaitsFor) throw stillStarting(own.WaitsFor)
   if (status.Problems.length > 0) throw new CliError('')
 }
 
-/** Empty if the node has a leader, if its swarmd is older, or if the caller is no admin. */
-async function ownText(context: Context): Promise<string> {
+/** undefined if the node's swarmd is older, or if the caller is no admin. */
+async function ownStatus(context: Context): Promise<NodeStatusJson | undefined> {
   const client = await context.client()
-  const own = await client.json<NodeStatusJson>('GET', '/swarmd/node-status').catch(() => undefined)
-  return own ? nodeText(own, context.clock.wallMs()) : ''
+  return await client.json<NodeStatusJson>('GET', '/swarmd/node-status').catch(() => undefined)
+}
+
+function stillStarting(awaited: string): CliError {
+  return new CliError(`this node is still starting, and waits for ${printable(awaited)}`)
 }
 
 function output(status: StatusJson, flags: Flags, nowMs: number, isTerminal: boolean): string {
@@ -65,8 +71,9 @@ async function explained(context: Context, error: DaemonError, isText: boolean):
   if (isDockerEngine(String(ping.headers.server)))
     return new CliError(`the daemon is a Docker Engine, and status needs swarmd: select a manager with -H or --context`)
   if (ping.headers.swarm === 'active/worker') {
-    if (isText) context.stdout.write(await ownText(context))
-    return await onWorker(client)
+    const own = await ownStatus(context)
+    if (isText && own) context.stdout.write(nodeText(own, context.clock.wallMs()))
+    return own?.WaitsFor ? stillStarting(own.WaitsFor) : await onWorker(client)
   }
   if (isUnknownRoute(error))
     return new CliError(
