@@ -381,6 +381,8 @@ export interface TaskStatus {
   readonly restartPhase?: RestartPhase
   /** Somebody has stopped the container, so the worker does not restart it. Only the worker stores this field. */
   readonly isStoppedByHand?: true
+  /** The task has ended, and somebody has started its container again. An older leader drops this field. */
+  readonly isStartedAgain?: true
 }
 
 /** The container's TCP ports that a spec publishes or routes. */

@@ -6,6 +6,7 @@ import { removeNode } from '../../src/manager/control/cluster/nodes.ts'
 import { removeService } from '../../src/manager/control/services/services.ts'
 import { stateOf } from '../../src/manager/control/volumes/volumes.ts'
 import { WatchedSources } from '../../src/manager/dispatcher/watched-sources.ts'
+import { bindDataProblems } from '../../src/manager/problems/bind-data.ts'
 import { findProblems } from '../../src/manager/problems/find-problems.ts'
 import { updated } from '../../src/manager/volumes/binding.ts'
 import { ownData } from '../../src/worker/tasks/own-data.ts'
@@ -53,6 +54,7 @@ t.test('a server follows its constraint to a copy of its folder', async (t) => {
   await finds(c, 'n3', 'copy')
   await constrain(c, 'node.id==n3')
   t.same([await places(c), holds(c)], ['n3', ''])
+  t.match(bindDataProblems(c.store), [{ Command: 'volume rm', Advice: 'lacks all that was written since' }])
 })
 
 t.test('a server on shared storage leaves a drained node, and later a dead one', async (t) => {

@@ -118,6 +118,17 @@ t.test('an update stops the old server first, also if only the node can tell wha
   }
 })
 
+t.test('docker stop and start bring a server back whose exit with 0 gets no restart, as under up', async (t) => {
+  await create('db', 'stopped', '--restart-condition', 'on-failure', IMAGE)
+  const first = await server('db')
+  await sql(first, 'create table rows as select 1')
+  await engine('stop', first)
+  await until('the task has ended', async () => (await swarmctl('service', 'ps', 'db')).includes('Complete'))
+  await engine('start', first)
+  await until('a task runs', async () => (await swarmctl('service', 'ls')).includes('1/1'))
+  t.equal(await sql(await server('db', first), 'select count(*) from rows'), '1')
+})
+
 t.test('docker restart keeps every row, and a replaced server does not start again', async (t) => {
   await swarmctl('network', 'create', '-d', 'overlay', 'db-net')
   await create('db', folder('restarted'), '--network', 'db-net', IMAGE)

@@ -121,6 +121,7 @@ function parseStatus(value: unknown): TaskStatus {
     ports: Array.isArray(status.ports) ? (status.ports as TaskStatus['ports']) : [],
     ...(Array.isArray(status.exposedPorts) && { exposedPorts: status.exposedPorts.filter(isPort).slice(0, MAX_NAMES) }),
     ...(status.cause !== undefined && { cause: parseCause(status.cause) }),
+    ...(status.isStartedAgain === true && { isStartedAgain: true }),
     ...(status.isNotReady === true && { isNotReady: true }),
     ...(status.isUnconfirmed === true && { isUnconfirmed: true }),
     ...(status.checkWaitMs !== undefined && {

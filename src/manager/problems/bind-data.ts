@@ -35,13 +35,18 @@ function leftBehind(view: StoreView, volume: Volume, claim: VolumeSlot): Problem
     .flatMap((constraint) => ['--constraint-rm', constraint])
   const back = command('service', 'update', ...removals, '--constraint-add', `node.id==${nodeId}`, claim.service)
   const dismiss = command('volume', 'rm', volumeReference(view, volume))
+  const goBack = `${reopening(view, nodeId)}run \`${back}\``
+  // Two folders of a database cannot be merged, and it has usually left on a copy that the operator has made.
+  const advice = volume.hasDatabase
+    ? `If the database has all its data on ${now}, \`${dismiss}\` dismisses this, and deletes no file. The folder on ${before} lacks all that was written since. To go back to it all the same, ${goBack}.`
+    : `To go back, ${goBack}. To stay, copy what you need to ${now}; \`${dismiss}\` then dismisses this, and deletes no file.`
   const problem = ofService(view, service, {
     Kind: 'volume',
     Severity: 'warning',
     Summary: `${claim.service} has left its data in ${spec.Name} on node ${before}`,
     Cause: `replica ${claim.slot} now runs on node ${now}, and writes to the ${spec.Name} of that node`,
-    Advice: `To go back, ${reopening(view, nodeId)}run \`${back}\`. To stay, copy what you need to ${now}; \`${dismiss}\` then dismisses this, and deletes no file.`,
-    Command: back,
+    Advice: advice,
+    Command: volume.hasDatabase ? dismiss : back,
     Since: claim.since ?? '',
   })
   return { ...problem, Key: `${problem.Key}/left/${nodeId}` }

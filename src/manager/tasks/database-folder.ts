@@ -79,7 +79,7 @@ export function databaseAdvice({ slot: { serviceName }, path, record, home }: Da
     ? ['volume', 'rm', '--force', `${record.nodeId}/${record.spec.Name}`]
     : ['service', 'update', '--label-add', `${BINDS_LABEL}=anywhere`, serviceName]
   return [
-    `To move ${serviceName}, scale it to 0, copy ${path} to another node, constrain it to that node and scale it up`,
+    `To move ${serviceName}, scale it to 0, copy ${path} to another node with its owners and modes, constrain it to that node and scale it up`,
     `\`${shellText(['swarmctl', ...giveUp])}\` starts it without this data`,
   ]
 }

@@ -513,6 +513,7 @@ export class TaskManager implements ContainerWatcher {
   #poke(entry: Entry): void {
     this.#step(entry)
     if (this.#startedAgain.has(entry) && this.#hasRunningSuccessor(entry)) this.#giveWay((ended) => ended === entry)
+    this.#reportStartedAgain(entry)
     this.#reportSeen(entry)
     for (const other of [...this.#heldBack]) this.#step(other)
     for (const other of [...this.#joiners]) this.#step(other)
@@ -861,6 +862,20 @@ export class TaskManager implements ContainerWatcher {
     const next = { ...rest, ...this.#facts(entry, status) }
     if (isDeepStrictEqual(next, status)) return
     entry.status = later(next)
+    this.#options.onStatus(task, entry.status, entry.unhealthy)
+  }
+
+  #reportStartedAgain(entry: Entry): void {
+    const { task, status } = entry
+    if (
+      !task ||
+      !entry.assigned ||
+      !this.#startedAgain.has(entry) ||
+      !isTerminal(status.state) ||
+      status.isStartedAgain
+    )
+      return
+    entry.status = later({ ...status, isStartedAgain: true })
     this.#options.onStatus(task, entry.status, entry.unhealthy)
   }
 
