@@ -158,9 +158,20 @@ t.test('the name server on its sockets', async (t) => {
           }
     const cut = await world.ask('long.example.com', WEB, { type: 'TXT' })
     t.equal(cut.packet.flag_tc, true)
-    t.equal(cut.data.length, 0)
+    t.equal(cut.data.length, 2, 'the records that fit into 512 bytes')
     t.equal((await world.askTcp(['long.example.com'], WEB, 'TXT'))[0]?.data.length, 8)
     t.same(first.asked.splice(0), ['udp long.example.com TXT', 'tcp long.example.com TXT'])
+  })
+
+  await t.test('if no name server answers over TCP, only a client of UDP gets the truncated answer', async (t) => {
+    first.script = ({ name }, transport) =>
+      transport === 'udp'
+        ? { flags: dnsPacket.TRUNCATED_RESPONSE, answers: [a(name, '192.0.2.9')] }
+        : { flags: SERVFAIL }
+    second.script = () => ({ flags: SERVFAIL })
+    t.match(await world.ask('part.example.com'), { data: ['192.0.2.9'], packet: { flag_tc: true } })
+    t.match(await world.askTcp(['part.example.com'], WEB), [{ rcode: 'SERVFAIL' }])
+    for (const { asked } of [first, second]) asked.splice(0)
   })
 
   await t.test('after an error the next name server is asked', async (t) => {

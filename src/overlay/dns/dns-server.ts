@@ -259,8 +259,10 @@ export class DnsServer {
     const { query, message } = asked
     const servers = this.#serversOf(client, this.#clients.sandboxOf(address))
     if (META_TYPES.has(query.type)) return encodeReply(message, query, bare(RCODE.REFUSED, false), limitBytes)
+    // Over TCP, a client would take a truncated answer for the whole.
+    const isTcp = limitBytes === MESSAGE_BYTES_MAX
     const finish = (cached: Cached | undefined) =>
-      cached
+      cached && !(isTcp && cached.response.truncated)
         ? encodeForwarded(cached.response, asked, { ageSeconds: cached.ageSeconds, limitBytes })
         : encodeReply(message, query, bare(RCODE.SERVFAIL, true), limitBytes)
     const known = this.#forwarder.known(query, servers)

@@ -41,7 +41,7 @@ const ATTEMPT_MS = 1500
 const ATTEMPTS_MAX = 6
 
 /**
- * Returns the first answer other than SERVFAIL and REFUSED. If there is none, returns the last SERVFAIL or
+ * Returns the first whole answer other than SERVFAIL and REFUSED. If there is none, returns a truncated one, or else the last SERVFAIL or
  * REFUSED; `undefined`: no server answered.
  */
 export function lookUp(options: LookupOptions): Promise<Response | undefined> {
@@ -59,12 +59,13 @@ class Lookup {
   #turn: Timer | undefined
   #attempts = 0
   #refusal: Response | undefined
+  #truncated: Response | undefined
   #done = false
 
   constructor(options: LookupOptions, resolve: (response: Response | undefined) => void) {
     this.#options = options
     this.#resolve = resolve
-    this.#deadline = options.clock.setTimer(TOTAL_MS, () => this.#finish(this.#refusal))
+    this.#deadline = options.clock.setTimer(TOTAL_MS, () => this.#finish(this.#truncated ?? this.#refusal))
   }
 
   /** Sends the query to the next server that has not failed. */
@@ -72,7 +73,7 @@ class Lookup {
     const { servers, clock, onSilent } = this.#options
     this.#turn?.cancel()
     const able = servers.filter((server) => !this.#failed.has(server))
-    if (able.length === 0) this.#finish(this.#refusal)
+    if (able.length === 0) this.#finish(this.#truncated ?? this.#refusal)
     if (able.length === 0 || this.#attempts === ATTEMPTS_MAX) return
     const server = able[this.#attempts++ % able.length]!
     this.#turn = clock.setTimer(ATTEMPT_MS, () => {
@@ -80,8 +81,10 @@ class Lookup {
       this.next()
     })
     this.#ask(server, this.#options.udp, (response) => {
-      if (response.truncated) this.#ask(server, this.#options.tcp, (whole) => this.#take(server, whole))
-      else this.#take(server, response)
+      if (response.truncated) {
+        this.#truncated = response
+        this.#ask(server, this.#options.tcp, (whole) => this.#take(server, whole))
+      } else this.#take(server, response)
     })
   }
 

@@ -318,8 +318,8 @@ export function readResponse(message: Buffer, query: Query, id: number): Respons
 
 /**
  * Turns a name server's answer into one for the client: with the client's query id and spelling of the name, and with
- * times to live reduced by the answer's age. If the answer is longer than `limitBytes`, the client gets an empty one
- * with the flag TC, which tells it to repeat the query over TCP.
+ * times to live reduced by the answer's age. If the answer is longer than `limitBytes`, the client gets the records that fit
+ * and the flag TC, which tells it to repeat the query over TCP. Some cannot, such as musl before 1.2.4, and use these records.
  */
 export function encodeForwarded(
   response: Response,
@@ -327,23 +327,29 @@ export function encodeForwarded(
   options: { readonly ageSeconds: number; readonly limitBytes: number },
 ): Buffer {
   const { query, message } = asked
-  const fits = response.message.length <= options.limitBytes
-  const out = fits ? Buffer.from(response.message) : truncate(response.message, query)
-  message.copy(out, 0, 0, 2)
-  message.copy(out, HEADER_BYTES, HEADER_BYTES, query.questionEnd)
-  if (!fits || options.ageSeconds === 0) return out
+  const aged = Buffer.from(response.message)
+  message.copy(aged, 0, 0, 2)
+  message.copy(aged, HEADER_BYTES, HEADER_BYTES, query.questionEnd)
   for (const offset of response.ttlOffsets) {
-    out.writeUInt32BE(Math.max(0, out.readUInt32BE(offset) - options.ageSeconds), offset)
+    aged.writeUInt32BE(Math.max(0, aged.readUInt32BE(offset) - options.ageSeconds), offset)
   }
-  return out
+  return aged.length > options.limitBytes || response.truncated ? truncate(aged, query, options.limitBytes) : aged
 }
 
-function truncate(message: Buffer, query: Query): Buffer {
-  const { questionEnd, edns } = query
-  const out = Buffer.alloc(questionEnd + (edns ? OPT_BYTES : 0))
-  message.copy(out, 0, 0, questionEnd)
+/** Keeps the first whole records of the answer section. Their compressed names stay valid, because these point backwards. */
+function truncate(message: Buffer, { questionEnd, edns }: Query, limitBytes: number): Buffer {
+  const optBytes = edns ? OPT_BYTES : 0
+  let end = questionEnd
+  let answers = 0
+  for (; answers < message.readUInt16BE(6); answers++) {
+    const record = recordAt(message, end)
+    if (!record || record.dataEnd + optBytes > limitBytes) break
+    end = record.dataEnd
+  }
+  const out = Buffer.alloc(end + optBytes)
+  message.copy(out, 0, 0, end)
   out.writeUInt16BE(message.readUInt16BE(2) | FLAG.TC, 2)
-  writeCounts(out, { questions: 1, answers: 0, authorities: 0, additional: edns ? 1 : 0 })
-  if (edns) writeOpt(out, questionEnd, edns, 0)
+  writeCounts(out, { questions: 1, answers, authorities: 0, additional: edns ? 1 : 0 })
+  if (edns) writeOpt(out, end, edns, 0)
   return out
 }
