@@ -29,7 +29,7 @@ const docker = read('compose-v3.13.json')
 const specification = read('compose-spec.json')
 
 /** Keys that the schemas lack: docker refuses the first with a reason, and Compose 5 has added the others. */
-const BEYOND = new Set(['services.*.volume_driver', 'services.*.build.no_cache_filter', 'services.*.pre_start'])
+const BEYOND = new Set(['jobs', 'services.*.volume_driver', 'services.*.build.no_cache_filter', 'services.*.pre_start'])
 
 function resolve(schema: Schema, part: Schema): Schema {
   return part.$ref === undefined ? part : resolve(schema, schema.definitions![part.$ref.split('/').at(-1)!]!)

@@ -53,7 +53,7 @@ t.test('a mistyped key gets a suggestion, and an unsupported key gets a reason',
   t.match(service('enviornment'), /\(did you mean environment\?\)$/)
   t.match(refusal('sevices: {}'), /\(root\) Additional property sevices is not allowed \(did you mean services\?\)$/)
   t.match(refusal('services: {a: {image: x, deploy: {replica: 1}}}'), /\(did you mean replicas\?\)$/)
-  t.match(service('models'), /is not allowed \(a cluster runs no models;/)
+  t.match(service('models'), /is not supported \(a cluster runs no models;/)
   t.match(service('zzz'), /property zzz is not allowed$/)
 })
 

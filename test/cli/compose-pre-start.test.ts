@@ -75,3 +75,9 @@ t.test('post_start and pre_stop become labels too, and are merged and written as
     t.throws(() => load(hooks('[{command: a, image: b}]')), /property image is not allowed/)
   }
 })
+
+t.test('a key of containers that a step cannot have is refused with a way out', async (t) => {
+  for (const key of ['volumes', 'entrypoint', 'env_file'])
+    t.throws(() => load(file(`[{${key}: [a]}]`)), new RegExp(`0 ${key} is not supported .*make it a service`))
+  t.throws(() => load(file('[{ports: [80]}]')), /Additional property ports is not allowed/)
+})

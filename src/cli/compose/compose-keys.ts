@@ -169,6 +169,9 @@ export const fileShape: MapShape = map(
       ),
       'settings of [releases](../guides/deploy.md)',
     ),
+    jobs: refused(
+      'move each job to `services`. For a schedule, give it `deploy.mode: replicated-job` and io.swarmctl.schedule in `deploy.labels`; to run it only by hand, give it a profile and use `swarmctl compose run`',
+    ),
     models: refused('a cluster runs no models; run a server of models as a service'),
   },
   extensible,

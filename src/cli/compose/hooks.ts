@@ -9,28 +9,54 @@ import * as read from './fields.ts'
 import type { LoadOptions } from './load-objects.ts'
 import type { HookModel, ServiceModel } from './model.ts'
 import { ComposeError, type MapNode } from './node.ts'
-import { applied, bool, command, extensible, list, map, pairs, type Row, text } from './shape.ts'
+import { applied, bool, command, extensible, list, map, pairs, type Row, refused, text } from './shape.ts'
 
 const privileged = applied(bool, 'refused unless the cluster allows it (io.swarmctl.host-access)')
 
-export const preStartKey: Row = applied(
-  list(
-    map(
-      {
-        command,
-        image: text,
-        user: text,
-        privileged,
-        working_dir: text,
-        environment: pairs,
-        per_replica: bool,
-        'x-timeout': applied(text, `the step fails after this time; ${DEFAULT_STEP_TIMEOUT} by default`),
-      },
-      extensible,
-    ),
-  ),
-  'by a label of the service: steps that run once for a release, or in each new task ([hooks](hooks.md))',
+/** The keys of a service that do not describe its container. Compose allows all others in a step of `pre_start`. */
+const NOT_OF_STEPS: ReadonlySet<string> = new Set([
+  'attach',
+  'build',
+  'container_name',
+  'depends_on',
+  'deploy',
+  'develop',
+  'expose',
+  'healthcheck',
+  'ports',
+  'post_start',
+  'pre_stop',
+  'profiles',
+  'restart',
+  'scale',
+  'stdin_open',
+  'tty',
+])
+
+const ofService = refused(
+  'a step has the mounts, networks, secrets and limits of its service. For settings of its own, make it a service, and await that with `depends_on` and `condition: service_completed_successfully`',
 )
+
+export const preStartKey = (serviceKeys: readonly string[]): Row =>
+  applied(
+    list(
+      map(
+        {
+          ...Object.fromEntries(serviceKeys.filter((key) => !NOT_OF_STEPS.has(key)).map((key) => [key, ofService])),
+          command,
+          image: text,
+          user: text,
+          privileged,
+          working_dir: text,
+          environment: pairs,
+          per_replica: bool,
+          'x-timeout': applied(text, `the step fails after this time; ${DEFAULT_STEP_TIMEOUT} by default`),
+        },
+        extensible,
+      ),
+    ),
+    'by a label of the service: steps that run once for a release, or in each new task ([hooks](hooks.md))',
+  )
 
 export function commandHookKey(phase: CommandPhase): Row {
   const timeout = applied(text, `the command fails after this time; ${COMMAND_HOOKS[phase].defaultTimeout} by default`)

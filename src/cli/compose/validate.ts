@@ -101,6 +101,7 @@ function checkDict(node: MapNode, shape: DictShape, path: readonly string[]): re
 }
 
 function notAllowed(key: string, row: Row | undefined, shape: MapShape): string {
+  if (row?.use === 'refused') return `${key} is not supported (${row.reason})`
   const text = `Additional property ${key} is not allowed`
   if (row) return `${text} (${row.reason})`
   return text + didYouMean(key, Object.keys(shape.keys))
