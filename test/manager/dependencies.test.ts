@@ -133,3 +133,28 @@ t.test('removing a dependency ends the wait', async (t) => {
   await cluster.update('web', (one) => ({ ...one, Labels: {} }))
   await cluster.untilRunning('web', 2)
 })
+
+const NOWHERE = { ContainerSpec: { Image: 'ok' }, Placement: { Constraints: ['node.labels.mail==yes'] } }
+
+t.test('a service that wants no task holds only those that ask for more than its start', async (t) => {
+  const cluster = await start(t)
+  await cluster.create('zero', spec('ok', '', { Mode: { Replicated: { Replicas: 0 } } }))
+  await cluster.create('job', spec('ok', '', { Mode: { ReplicatedJob: { TotalCompletions: 0 } } }))
+  await cluster.create('global', spec('ok', '', { Mode: { Global: {} }, TaskTemplate: NOWHERE }))
+  await cluster.create('pending', spec('ok', '', { TaskTemplate: NOWHERE }))
+  await cluster.create('strict', spec('ok', 'zero:healthy,global:completed,pending:started'))
+  await cluster.create('web', spec('ok', 'zero:started,job:started,global:started'))
+  await cluster.untilRunning('web', 2)
+  t.match(cluster.tasks('strict')[0]?.status.error, /^waiting for service zero .*, service global .*, service pending /)
+})
+
+t.test('the wait for a global service ends when that loses its last node', async (t) => {
+  const cluster = await start(t)
+  const label = (mail: string) => cluster.changeNode('n1', (node) => ({ spec: { ...node.spec, Labels: { mail } } }))
+  await label('yes')
+  await cluster.create('mail', spec('ok', 'absent:started', { Mode: { GlobalJob: {} }, TaskTemplate: NOWHERE }))
+  await cluster.create('web', spec('ok', 'mail:started'))
+  await cluster.until(() => cluster.tasks('web').some(({ status }) => status.error.includes('mail')), 'web waits')
+  await label('no')
+  await cluster.untilRunning('web', 2)
+})

@@ -7,11 +7,12 @@ import { type Dependency, dependenciesOf } from '../../api/depends-on.ts'
 import type { Service, Task } from '../../api/objects.ts'
 import { type AwaitedService, awaitedText, type TaskWait } from '../../api/observe/task-wait.ts'
 import { networkOwnerName } from '../../api/service-labels.ts'
-import { compareTaskStates, type Labels } from '../../api/spec.ts'
+import { compareTaskStates, type Labels, type ServiceSpec } from '../../api/spec.ts'
 import type { StoreView } from '../store/types.ts'
+import { nodeMeetsExpressions } from '../tasks/constraint.ts'
 import { isJoinable, ownerOf } from '../tasks/pods.ts'
-import { jobSize } from '../tasks/service-settings.ts'
-import { isRunning } from '../tasks/slots.ts'
+import { isGlobal, isJob, jobSize, replicas } from '../tasks/service-settings.ts'
+import { isInvalidNode, isRunning } from '../tasks/slots.ts'
 
 export interface Waiting {
   /** text for users: "waiting for service st_db to be healthy" */
@@ -76,13 +77,24 @@ function missingOf(view: StoreView, { service: name, condition }: Dependency): A
   const tasks = view.tasksOfService(service.id)
   switch (condition) {
     case 'started':
-      return tasks.some(hasStarted) ? undefined : condition
+      return tasks.some(hasStarted) || wantsNoTask(view, service.spec) ? undefined : condition
     // a task with a health check becomes RUNNING only when it is healthy
     case 'healthy':
       return tasks.some(isRunning) ? undefined : condition
     case 'completed':
       return hasCompleted(service, tasks) ? undefined : condition
   }
+}
+
+/** Whether the service has 0 replicas, or is global and has no node. Waiting for its start would never end. */
+export function wantsNoTask(view: StoreView, spec: ServiceSpec): boolean {
+  if (!isGlobal(spec)) return (isJob(spec) ? jobSize(spec).totalCompletions : replicas(spec)) === 0
+  const constraints = spec.TaskTemplate?.Placement?.Constraints
+  return view
+    .list('node')
+    .every(
+      (node) => isInvalidNode(node) || node.spec.Availability === 'pause' || !nodeMeetsExpressions(node, constraints),
+    )
 }
 
 /** Whether the task's container runs or has run. */

@@ -115,6 +115,8 @@ export class Scheduler implements Controller {
     const { old, new: next } = event
     if (event.objectKind === 'node' || event.objectKind === 'volume' || event.objectKind === 'cluster') {
       yield* emptied(this.#unplaced)
+      // An awaited global service may have lost its last node.
+      if (event.objectKind === 'node') yield* this.#dependent.keys()
     } else if (event.objectKind === 'service') {
       const service = next ?? old
       // After a change of its labels, the service may no longer wait for its volumes or for other services.

@@ -6,6 +6,7 @@ import type { Service, Task } from '../../../src/api/objects.ts'
 import { compareTaskStates } from '../../../src/api/spec.ts'
 import type { Store } from '../../../src/manager/store/store.ts'
 import type { StoreEvent } from '../../../src/manager/store/types.ts'
+import { nodeMeetsExpressions } from '../../../src/manager/tasks/constraint.ts'
 import { ClusterViolation } from '../world/cluster-violation.ts'
 
 const CONDITIONS = ['started', 'healthy', 'completed'] as const
@@ -20,12 +21,21 @@ function completions(tasks: readonly Task[]): number {
     .size
 }
 
+function isSwitchedOff(store: Store, { spec: { Mode = {}, TaskTemplate } }: Service): boolean {
+  if (Mode.ReplicatedJob) return (Mode.ReplicatedJob.TotalCompletions ?? Mode.ReplicatedJob.MaxConcurrent) === 0
+  if (!Mode.Global && !Mode.GlobalJob) return Mode.Replicated?.Replicas === 0
+  return !store
+    .list('node')
+    .filter(({ status, spec }) => status.state !== 'down' && (spec.Availability ?? 'active') === 'active')
+    .some((node) => nodeMeetsExpressions(node, TaskTemplate?.Placement?.Constraints))
+}
+
 function holds(store: Store, { service: name, condition }: Dependency): boolean {
   const service = store.byName('service', name)
   // A rollback runs no migration, so nobody waits for it then.
   if (service?.jobStatus?.isIdle) return true
   const tasks = service ? store.tasksOfService(service.id) : []
-  if (condition === 'started') return tasks.some(hasStarted)
+  if (condition === 'started') return tasks.some(hasStarted) || (service !== undefined && isSwitchedOff(store, service))
   if (condition === 'healthy') return tasks.some((task) => task.status.state === 'running')
   // For a global service a part is enough, because the number of nodes changes all the time.
   return service !== undefined && completions(tasks) >= (service.spec.Mode?.Replicated?.Replicas ?? 1)
@@ -64,6 +74,8 @@ export class DependencyWatch {
       const names = dependencies.map(({ service }) => service)
       this.#edges.set(name, new Set([...(this.#edges.get(name) ?? []), ...names]))
       this.#hold(name, store)
+    } else if ((next ?? old)?.kind === 'node') {
+      for (const name of this.#edges.keys()) this.#hold(name, store)
     } else if (next?.kind === 'task') {
       this.#hold(next.serviceName, store)
       if (hasStarted(next)) this.#started.add(next.serviceId)

@@ -35,6 +35,7 @@ import type { StoreView } from '../../store/types.ts'
 import { isSoleServer } from '../../tasks/sole-server.ts'
 import { tasksReplaced } from '../services/tasks-replaced.ts'
 import { checkClaims } from './claim-checks.ts'
+import { dependencyWarnings } from './dependency-warnings.ts'
 import { externalVersions, isOnlyForOthers, oldValueWarnings } from './shared-payloads.ts'
 import { checkStackSize, checkSteps } from './stack-checks.ts'
 
@@ -100,7 +101,11 @@ export function planStackDeployment(view: StoreView, stack: string, wanted: Want
     if (stack !== ANY_STACK) checkSteps(all, wanted, plan.Actions)
     checkClaims(all, stack, wanted)
   })
-  const Warnings = [...labelMistakes(wanted), ...oldValueWarnings(view, wanted, plan)]
+  const Warnings = [
+    ...labelMistakes(wanted),
+    ...oldValueWarnings(view, wanted, plan),
+    ...dependencyWarnings(view, wanted, plan),
+  ]
   return {
     ...plan,
     Actions: shownActions(

@@ -1,0 +1,27 @@
+// Says in a plan what becomes of a service whose dependency wants no task.
+
+import { dependenciesOf } from '../../../api/depends-on.ts'
+import { networkOwnerName } from '../../../api/service-labels.ts'
+import type { ServiceSpec } from '../../../api/spec.ts'
+import type { StackPlan, WantedStack } from '../../../api/stack-plan.ts'
+import { wantsNoTask } from '../../placement/dependencies.ts'
+import type { StoreView } from '../../store/types.ts'
+import { isGlobal } from '../../tasks/service-settings.ts'
+
+export function dependencyWarnings(view: StoreView, { Services }: WantedStack, plan: StackPlan): readonly string[] {
+  const specs = Services.map(({ Spec }) => withKeptScale(Spec, plan))
+  const idle = new Map(specs.filter((spec) => wantsNoTask(view, spec)).map((spec) => [spec.Name, spec]))
+  return specs.flatMap(({ Name, Labels }) =>
+    dependenciesOf(Labels).flatMap(({ service, condition }) => {
+      const other = idle.get(service)
+      // A joiner needs its owner's task, whatever the condition.
+      if (!other || idle.has(Name) || condition !== 'started' || service === networkOwnerName(Labels)) return []
+      return `service ${Name} does not wait for ${service}, which has ${isGlobal(other) ? 'no node to run on' : '0 replicas'}`
+    }),
+  )
+}
+
+function withKeptScale(spec: ServiceSpec, { Actions }: StackPlan): ServiceSpec {
+  const Replicas = Actions.find(({ Kind, Name }) => Kind === 'service' && Name === spec.Name)?.Kept?.Replicas
+  return Replicas === undefined ? spec : { ...spec, Mode: { Replicated: { Replicas } } }
+}
