@@ -33,6 +33,7 @@ import { portWarnings } from './port-warnings.ts'
 import { buildMode } from './project-builds.ts'
 import { sharedFolderWarnings } from './shared-folders.ts'
 import { requireSubpathEngines } from './subpath-engines.ts'
+import { vpnWarnings } from './vpn-warnings.ts'
 
 export async function up(context: Context, given: Flags, services: readonly string[]): Promise<void> {
   releaseFlags(given)
@@ -100,6 +101,7 @@ export async function deployProject(
     ...adoptionWarnings(prepared.desired, prepared.plan, current),
     ...movedWarnings(prepared.desired, prepared.plan, planned),
     ...siblingWarnings(prepared.desired, current),
+    ...vpnWarnings(prepared.desired, prepared.plan),
     ...socketWarnings(wanted, nodes.length, home),
   ])
     context.stderr.write(`${text}\n`)
