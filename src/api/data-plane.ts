@@ -302,6 +302,8 @@ export const FORWARD_DROPPED = 'FORWARD_DROPPED'
 export const FORWARDING_OFF = 'FORWARDING_OFF'
 /** Problem code: a chain of the host's own nftables drops the tunnel packets that come out of WireGuard. */
 export const TUNNEL_DROPPED = 'TUNNEL_DROPPED'
+/** Problem code: the kernel's connection table has no or little room for new connections. */
+export const CONNTRACK_FULL = 'CONNTRACK_FULL'
 
 /** Problem code: the node's name servers do not answer. */
 export const UPSTREAM_DNS_DEAD = 'UPSTREAM_DNS_DEAD'

@@ -48,7 +48,7 @@ export interface ProbeAnswer {
   readonly results: readonly ProbeResult[]
   /** Set only if the host lacks the address that the node uses for its tunnels. `others` lists some addresses that the host does have. */
   readonly lacksAddress?: { readonly address: string; readonly others: readonly string[] }
-  /** texts for users: what the host's own firewall drops; undefined from older versions */
+  /** texts for users: what the host's own firewall or a full conntrack table drops; undefined from older versions */
   readonly hostProblems?: readonly string[]
 }
 

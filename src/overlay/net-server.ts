@@ -220,8 +220,10 @@ function controlMethods({
     },
     Probe: async (request: ProbeRequest, signal) => {
       const { state, engine } = dataPlane
+      // Read first, so that the leader has the report when it explains the probes.
+      const hostProblems = (await dataPlane.readHostProblems()).map(({ message }) => message)
       const answer = await runProbes(program, { request, state, locals: [...engine.locals()], namespace }, signal)
-      return { ...answer, hostProblems: (await dataPlane.readForwarding()).map(({ message }) => message) }
+      return { ...answer, hostProblems }
     },
     RotateKeys: async () => {
       await dataPlane.rotateKeys()

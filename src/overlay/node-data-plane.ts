@@ -76,6 +76,8 @@ export interface NodeDataPlaneOptions {
 const AUDIT_EVERY_MS = 5000
 /** The tunnels of encrypted networks are checked once in this many audits. */
 const TUNNEL_AUDITS = 6
+/** The same for the conntrack table. No event tells that it is full, and a look starts two programs. */
+const TABLE_AUDITS = 3
 const NETWORK_TIMEOUT_MS = 8000
 const RECALL_TIMEOUT_MS = 5000
 /** How often `drained` checks a task's connections. Each check starts about five programs, so it should not run more often. */
@@ -355,8 +357,15 @@ export class NodeDataPlane {
     return this.#report.refresh()
   }
 
+  /** Looks again for what drops packets on this host, and updates the report. */
+  async readHostProblems(): Promise<readonly DataPlaneProblem[]> {
+    const ofTable = (await this.#kernel?.readConnectionTable()) ?? []
+    this.#reportRefusals()
+    return [...ofTable, ...(await this.#readForwarding())]
+  }
+
   /** Reads the forward chains of the host's own firewall again, and returns what they drop. */
-  async readForwarding(): Promise<readonly DataPlaneProblem[]> {
+  async #readForwarding(): Promise<readonly DataPlaneProblem[]> {
     const [kernel, { self }] = [this.#kernel, this.state]
     if (!kernel || !self) return []
     this.#forwardReadAt = kernel.hostRuleChanges
@@ -574,9 +583,10 @@ export class NodeDataPlane {
         // Check the encryption more often than the kernel: the check costs nothing if no network is encrypted.
         if (comparesKernel || checksTunnels) await this.#encryption.audit()
         if (comparesKernel) await this.#kernel?.audit()
+        if (this.#audits % TABLE_AUDITS === 0) await this.#kernel?.readConnectionTable()
         await this.#steps.run(() => this.#auditNamesAndPorts())
         if (comparesKernel) await this.#sweepLeftovers()
-        if (comparesKernel || this.#forwardReadAt !== this.#kernel?.hostRuleChanges) await this.readForwarding()
+        if (comparesKernel || this.#forwardReadAt !== this.#kernel?.hostRuleChanges) await this.#readForwarding()
       }
     } catch (error) {
       this.#log.warn({ code: errorCode(error), reason: errorMessage(error) }, 'the data plane audit failed')

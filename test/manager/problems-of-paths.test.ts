@@ -1,7 +1,13 @@
 // The problems of paths between nodes, of forwarding and of upstream DNS.
 
 import t, { type Test } from 'tap'
-import { ADDRESS_GONE, type DataPlaneReport, FORWARD_DROPPED, UPSTREAM_DNS_DEAD } from '../../src/api/data-plane.ts'
+import {
+  ADDRESS_GONE,
+  CONNTRACK_FULL,
+  type DataPlaneReport,
+  FORWARD_DROPPED,
+  UPSTREAM_DNS_DEAD,
+} from '../../src/api/data-plane.ts'
 import { peerOf } from '../../src/manager/dispatcher/data-plane-records.ts'
 import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
 import { QUIET_REPORT } from '../sim/machine/simulated-data-plane.ts'
@@ -49,6 +55,14 @@ t.test('a lost address at either end is the cause, and no firewall is blamed', a
     problemsOf(c).find(({ Kind }) => Kind === 'path-broken'),
     { Key: 'node/n2/paths', Cause: 'node n1 has lost its address 192.0.2.1', Advice: /^Restore that address/ },
   )
+})
+
+t.test('a full conntrack table is listed, and is the cause of a broken path', async (t) => {
+  const { c, say } = await started(t)
+  await say('n1', { problems: [{ code: CONNTRACK_FULL, message: '', subject: '' }] })
+  t.same(listed(c), ['critical node-fault: node n1 is running out of room for new connections'])
+  await say('n2', broken(['n1']))
+  t.equal(problemsOf(c).find(({ Kind }) => Kind === 'path-broken')?.Cause, 'the conntrack table of node n1 is full')
 })
 
 t.test('a dropping firewall and dead DNS are listed once each', async (t) => {

@@ -8,6 +8,7 @@ import type { ProbeResult } from '../../src/api/network-check.ts'
 import { SystemClock } from '../../src/lib/time/clock.ts'
 import { type CheckedNode, checkResult, planCheck } from '../../src/manager/control/networks/network-check.ts'
 import { Store } from '../../src/manager/store/store.ts'
+import { tableProblems } from '../../src/overlay/kernel/connection-table.ts'
 import { planProbes } from '../../src/overlay/probe/probe-plan.ts'
 import { probe } from '../../src/overlay/probe/prober.ts'
 import { type DesiredState, EMPTY_STATE, type LocalAttachment } from '../../src/overlay/records/desired-state.ts'
@@ -306,4 +307,37 @@ t.test('the probes follow the MTU of the own link too, as the overlays do', asyn
   const request = { networkIds: ['ingress'], managers: [] }
   const spaces = planProbes({ request, state, locals: [], namespace: NAMESPACE })
   t.same(new Set(spaces.at(-1)?.targets.map(({ mtu }) => mtu)), new Set([1350]))
+})
+
+t.test('a conntrack table counts as full from 95% of its limit until it is below 90%', async (t) => {
+  const isFull = (entries: number, wasFull: boolean): boolean =>
+    tableProblems(
+      [
+        { entries: 5, limit: 0 },
+        { entries, limit: 100 },
+      ],
+      wasFull,
+    ).length > 0
+  t.same([isFull(94, false), isFull(95, false), isFull(90, true), isFull(89, true)], [false, true, true, false])
+})
+
+t.test('a full conntrack table at either end is the cause, and no firewall is blamed', async (t) => {
+  const dataPath = { ...QUIET_REPORT, problems: tableProblems([{ entries: 100, limit: 100 }], false) }
+  const [full, other] = [aNode('n1', { dataPath }), aNode('n2')]
+  const view = new Store()
+  view.restore(1, [aCluster(), full, other, aNetwork('front')])
+  for (const [node, to] of [
+    [full, 'n2'],
+    [other, 'n1'],
+  ] as const) {
+    const results = [result('control', '', to, NOTHING), result('network', 'front', to, NOTHING)]
+    t.match(
+      checkResult(view, [{ node, answer: { results } }]).Problems,
+      results.map(() => /: the conntrack table of n1 is full$/),
+    )
+  }
+  t.match(checkResult(view, [{ node: full, answer: { error: 'late', isTimeout: true } }]).Problems, [
+    /late; the conntrack table of n1 is full$/,
+    /^on n1, .*nf_conntrack_max=200/,
+  ])
 })

@@ -1,9 +1,10 @@
-// Network problems: broken paths between nodes, a firewall that drops forwarded packets, and dead name servers.
+// Network problems: broken paths between nodes, a firewall that drops forwarded packets, a full conntrack table, and dead name servers.
 
 import { encryptedPortOf, sendsEncrypted, WIREGUARD_PORTS_TEXT } from '../../api/cluster-encryption.ts'
 import {
   ADDRESS_GONE,
   type BrokenPath,
+  CONNTRACK_FULL,
   FORWARD_DROPPED,
   FORWARDING_OFF,
   TUNNEL_DROPPED,
@@ -49,6 +50,13 @@ const REPORTED: Readonly<
     Severity: 'critical',
     Summary: 'has a firewall that drops the encrypted traffic from other nodes',
     Advice: 'Accept the tunnel packets of the links swc-wg* in that chain.',
+    Command: command('network', 'check'),
+  },
+  [CONNTRACK_FULL]: {
+    part: 'conntrack',
+    Severity: 'critical',
+    Summary: 'is running out of room for new connections',
+    Advice: 'Raise the limit, also in /etc/sysctl.d, or find with `conntrack -L` who opens so many connections.',
     Command: command('network', 'check'),
   },
   [UPSTREAM_DNS_DEAD]: {
@@ -120,7 +128,7 @@ function brokenPaths(view: StoreView, node: Node, breaks: readonly Break[]): Fin
     Severity: 'critical',
     Peers: [...others].map(({ id }) => id).sort(compareText),
     Summary: `the tunnel between node ${name} and ${someOf(names, NAMED_MAX)} does not work`,
-    ...(lostAddress(view, breaks) ?? diagnosis(view, node, name, breaks)),
+    ...(lostAddress(view, breaks) ?? fullTable(view, breaks) ?? diagnosis(view, node, name, breaks)),
     Command: command('network', 'check'),
     Since: '',
   }
@@ -137,6 +145,19 @@ function lostAddress(view: StoreView, breaks: readonly Break[]): Pick<Finding, '
     }
   }
   return undefined
+}
+
+/** So does a node whose conntrack table is full. */
+function fullTable(view: StoreView, breaks: readonly Break[]): Pick<Finding, 'Cause' | 'Advice'> | undefined {
+  const full = breaks
+    .flatMap(({ ends, mtu }) => (mtu === 0 ? ends : []))
+    .find(({ dataPath }) => dataPath?.problems.some(({ code }) => code === CONNTRACK_FULL))
+  return (
+    full && {
+      Cause: `the conntrack table of node ${nodeName(view, full.id)} is full`,
+      Advice: 'Raise net.netfilter.nf_conntrack_max on that node.',
+    }
+  )
 }
 
 /** Describes only the worst fault among the broken paths. A lesser fault is shown once the worst is repaired. */

@@ -21,6 +21,7 @@ import type { ServedPorts } from '../rules/published-ports.ts'
 import { isAuditDue } from './audit-due.ts'
 import { type Command, Commands, onHost, succeed } from './commands.ts'
 import type { OnEnded } from './connection-ender.ts'
+import { readTableUsage, tableProblems } from './connection-table.ts'
 import { renumberContainerLink } from './container-link.ts'
 import { bridgeOfLocal, localMtu, placementOf } from './derive.ts'
 import { DesiredKernel } from './desired-kernel.ts'
@@ -92,6 +93,7 @@ export class KernelDataPlane {
   /** The node's address, set once it has been seen on a link of the host. */
   #seenAddress = ''
   #suspicious = true
+  #tableProblems: readonly DataPlaneProblem[] = []
   #watching = false
   #repairs = 0
   /** audits since the last change or repair */
@@ -282,7 +284,13 @@ export class KernelDataPlane {
     })
   }
 
-  /** Networks that the kernel refuses, firewalls that refuse the data plane's rules, and lost rules of the engine. */
+  /** Reads how full the conntrack table is, and returns that part of `problems`. */
+  async readConnectionTable(): Promise<readonly DataPlaneProblem[]> {
+    this.#tableProblems = tableProblems(await readTableUsage(this.#commands), this.#tableProblems.length > 0)
+    return this.#tableProblems
+  }
+
+  /** Networks that the kernel refuses, firewalls that refuse the data plane's rules, lost rules of the engine, and a full conntrack table. */
   get problems(): readonly DataPlaneProblem[] {
     const networks = [...this.#state.networks.keys()].flatMap((subject): DataPlaneProblem[] => {
       const message = this.#problemOf(subject)
@@ -290,7 +298,7 @@ export class KernelDataPlane {
     })
     const message = this.#hostLink.firewallProblem
     const refusals = message === '' ? [] : [{ code: 'FIREWALL_REFUSES', message, subject: '' }]
-    return [...networks, ...refusals, ...this.#engineRules.problems]
+    return [...networks, ...refusals, ...this.#engineRules.problems, ...this.#tableProblems]
   }
 
   /** Returns the reason why a network does not work on this node; empty: it works. */

@@ -2,7 +2,7 @@
 
 import { isIP } from 'node:net'
 import { encryptedPortOf, sendsEncrypted, WIREGUARD_PORTS_TEXT } from '../../../api/cluster-encryption.ts'
-import { ADDRESS_GONE, TUNNEL_DROPPED } from '../../../api/data-plane.ts'
+import { ADDRESS_GONE, CONNTRACK_FULL, TUNNEL_DROPPED } from '../../../api/data-plane.ts'
 import type { ManagerAddress } from '../../../api/manager-address.ts'
 import type {
   NetworkCheckJson,
@@ -38,7 +38,7 @@ export function planCheck(view: StoreView, term: string): CheckPlan {
 export interface CheckedNode {
   readonly node: Node
   /** the node's answer, or the reason why the node did not answer */
-  readonly answer: ProbeAnswer | { readonly error: string }
+  readonly answer: ProbeAnswer | { readonly error: string; readonly isTimeout?: boolean }
 }
 
 export function checkResult(view: StoreView, checked: readonly CheckedNode[]): NetworkCheckJson {
@@ -48,7 +48,9 @@ export function checkResult(view: StoreView, checked: readonly CheckedNode[]): N
   for (const { node, answer } of checked) {
     const from = nameOf(node)
     if ('error' in answer) {
-      problems.push(`${from} tested nothing: ${answer.error}`)
+      problems.push(`${from} tested nothing: ${answer.error}${answer.isTimeout ? timeoutHint(view, node) : ''}`)
+      const full = fullTableOf(view, node.id)
+      if (full) problems.push(`on ${from}, ${full}`)
       continue
     }
     problems.push(...(answer.hostProblems ?? []).map((problem) => `on ${from}, ${problem}`))
@@ -57,7 +59,11 @@ export function checkResult(view: StoreView, checked: readonly CheckedNode[]): N
       const to = nameOf(view.get('node', result.to)!)
       const network = result.kind === 'network' ? view.get('network', result.networkId) : undefined
       if (network) probes.push(probeJson(result, network, from, to))
-      const cause = causes.get(result.to) ?? (result.kind === 'network' ? causes.get(node.id) : undefined)
+      const isRejected = result.kind === 'control' && result.state === 'refused'
+      const cause =
+        causes.get(result.to) ??
+        (result.kind === 'network' ? causes.get(node.id) : undefined) ??
+        (isRejected ? undefined : tableCause(view, [result.to, node.id]))
       const problem = problemOf(result, { from, fromId: node.id, to, network, view, results: answer.results, cause })
       if (problem !== '') problems.push(problem)
     }
@@ -111,6 +117,23 @@ function addressCauses(view: StoreView, checked: readonly CheckedNode[]): Readon
   )
 }
 
+function fullTableOf(view: StoreView, nodeId: string): string | undefined {
+  return view.get('node', nodeId)?.dataPath?.problems.find(({ code }) => code === CONNTRACK_FULL)?.message
+}
+
+/** Names an end whose conntrack table is full. That node's line in the result has the remedy. */
+function tableCause(view: StoreView, ends: readonly string[]): string | undefined {
+  const id = ends.find((end) => fullTableOf(view, end))
+  return id && `the conntrack table of ${nameOf(view.get('node', id)!)} is full`
+}
+
+function timeoutHint(view: StoreView, node: Node): string {
+  const managers = view
+    .list('node')
+    .flatMap(({ id, manager, status }) => (manager && status.state === 'ready' ? id : []))
+  return `; ${tableCause(view, [node.id, ...managers]) ?? "does a firewall keep it from new connections to the leader's control port?"}`
+}
+
 function probeJson(result: ProbeResult, network: Network, from: string, to: string): NetworkProbeJson {
   return {
     NetworkID: network.id,
@@ -140,7 +163,7 @@ interface ProbeContext {
   readonly network: Network | undefined
   readonly view: StoreView
   readonly results: readonly ProbeResult[]
-  /** what is wrong with the address of one of the two nodes */
+  /** what is wrong with the address or the conntrack table of one of the two nodes */
   readonly cause: string | undefined
 }
 

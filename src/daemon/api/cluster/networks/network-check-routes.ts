@@ -17,7 +17,6 @@ type Server = ServerContext<NetworkAccess>
 const ANSWER_WITHIN_MS = 60_000
 
 const HINTS: Readonly<Record<string, string>> = {
-  STREAM_TIMEOUT: "; does a firewall keep it from new connections to the leader's control port?",
   STREAM_UNKNOWN: '; its swarmd is an older version without this check',
 }
 
@@ -51,7 +50,13 @@ async function check(server: Server, call: Call, state: ManagerState): Promise<v
         const answer: ProbeAnswer = await server.cluster.probe(node.id, request, signal)
         return { node, answer }
       } catch (error) {
-        return { node, answer: { error: `${errorMessage(error)}${HINTS[errorCode(error) ?? ''] ?? ''}` } }
+        return {
+          node,
+          answer: {
+            error: `${errorMessage(error)}${HINTS[errorCode(error) ?? ''] ?? ''}`,
+            isTimeout: errorCode(error) === 'STREAM_TIMEOUT',
+          },
+        }
       }
     }),
   )
