@@ -7,6 +7,7 @@ import { Scheduler } from '../../src/manager/scheduler/scheduler.ts'
 import { Store } from '../../src/manager/store/store.ts'
 import { VOLUME_TIES } from '../../src/manager/volumes/volume-ties.ts'
 import { aNode, aService, aTask, statusOf } from '../support/objects.ts'
+import { after, ReleasedStack, shopService } from './support/released-stack.ts'
 import { SmallCluster } from './support/small-cluster.ts'
 
 const spec = (Image: string, dependsOn = '', more: Partial<ServiceSpec> = {}): ServiceSpec => ({
@@ -157,4 +158,15 @@ t.test('the wait for a global service ends when that loses its last node', async
   await cluster.until(() => cluster.tasks('web').some(({ status }) => status.error.includes('mail')), 'web waits')
   await label('no')
   await cluster.untilRunning('web', 2)
+})
+
+t.test('a release updates a service whose plain dependency has no node', async (t) => {
+  const stack = await ReleasedStack.start(t)
+  await stack.deploy([shopService('web', 'ok'), shopService('strict', 'ok')])
+  await stack.deploy([
+    shopService('agent', 'ok', { Mode: { Global: {} }, TaskTemplate: NOWHERE }),
+    shopService('web', 'ok:start=10', after('agent:started')),
+    shopService('strict', 'ok:start=10', after('agent:healthy')),
+  ])
+  t.same(stack.images, { agent: 'ok', web: 'ok:start=10', strict: 'ok' })
 })

@@ -46,7 +46,7 @@ export function removalOrder(
       (step) => step.state === 'waiting' && !runningMigration(view, release, step, services.get(step.service)),
     )
     return {
-      holders: holdersIn(steps, specOf, handOver),
+      holders: holdersIn(view, steps, specOf, handOver),
       yields: ({ action }) => removes && action !== 'remove',
       viewFor: () => view,
     }
@@ -70,7 +70,7 @@ export function removalOrder(
       byNeed.has(step.service) ? { ...step, action: 'update' } : step,
     ]),
   )
-  const holders = holdersIn([...byName.values()], specOf, handOver)
+  const holders = holdersIn(view, [...byName.values()], specOf, handOver)
   const dependencies: Holders = ({ service }) => holders(byName.get(service)!)
   // A volume must be free before the `pre_start` steps, which may write to it. All else is needed only after them: services
   // often share a folder, so a failed migration must leave its other writer serving.

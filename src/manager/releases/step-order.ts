@@ -5,11 +5,13 @@ import { dependenciesOf } from '../../api/depends-on.ts'
 import type { ReleaseStep } from '../../api/releases/records.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import { strongComponents } from '../../lib/collections/strong-components.ts'
-import { neededNames } from '../placement/dependencies.ts'
+import { neededNames, wantsNoTask } from '../placement/dependencies.ts'
+import type { StoreView } from '../store/types.ts'
 import type { HandOver } from './hand-over.ts'
 
 /** @returns a function that gives the steps for which a step waits */
 export function holdersIn(
+  view: StoreView,
   steps: readonly ReleaseStep[],
   specOf: (service: string) => ServiceSpec | undefined,
   handOver: HandOver,
@@ -30,6 +32,11 @@ export function holdersIn(
     )
   const isOpenMigration = (step: ReleaseStep, other: ReleaseStep): boolean =>
     step.action !== 'create' && (other.state === 'applied' || other.state === 'failed') && awaitsEnd(step, other)
+  const hasNothingToAwait = (step: ReleaseStep, other: ReleaseStep): boolean => {
+    const spec = specOf(other.service)
+    const isPlain = dependenciesOf(specOf(step.service)?.Labels).every(({ service, condition }) => service !== other.service || condition === 'started')
+    return isPlain && !other.runsPreStart && spec !== undefined && wantsNoTask(view, spec)
+  }
   const heldBy = (step: ReleaseStep, other: ReleaseStep): readonly ReleaseStep[] => {
     // Ignore dependencies within a cycle, which would deadlock.
     if (circles.get(step) === circles.get(other)) return []
@@ -38,6 +45,7 @@ export function holdersIn(
     // An unchanged service blocks no update, unless it is an unfinished migration of an overtaken release.
     if (other.action === 'keep') return isOpenMigration(step, other) ? [other] : holders(other)
     if (other.state === 'done') return []
+    if (hasNothingToAwait(step, other)) return holders(other)
     const isComing =
       other.state === 'applied' || (other.state === 'waiting' && !other.runsPreStart && holders(other).length === 0)
     // A new service need not wait here for a new dependency: the scheduler delays its tasks, and does so without waiting for a monitor

@@ -45,7 +45,7 @@ export function withRelease(view: StoreView, rights: Rights, wanted: WantedStack
     view,
     [...changing.keys()].flatMap((name) => specs.get(name) ?? []),
   )
-  const holders = holdersIn(steps, (name) => specs.get(name), handOver)
+  const holders = holdersIn(view, steps, (name) => specs.get(name), handOver)
 
   const withStep = (action: PlannedAction, step: ReleaseStep, spec: ServiceSpec): PlannedAction => {
     const current = services.get(step.service)
