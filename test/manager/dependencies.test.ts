@@ -165,8 +165,8 @@ t.test('a release updates a service whose plain dependency has no node', async (
   await stack.deploy([shopService('web', 'ok'), shopService('strict', 'ok')])
   await stack.deploy([
     shopService('agent', 'ok', { Mode: { Global: {} }, TaskTemplate: NOWHERE }),
-    shopService('web', 'ok:start=10', after('agent:started')),
-    shopService('strict', 'ok:start=10', after('agent:healthy')),
+    shopService('web', 'ok:2', after('agent:started')),
+    shopService('strict', 'ok:2', after('agent:healthy')),
   ])
-  t.same(stack.images, { agent: 'ok', web: 'ok:start=10', strict: 'ok' })
+  t.same(stack.images, { agent: 'ok', web: 'ok:2', strict: 'ok' })
 })

@@ -161,7 +161,8 @@ function failedOrHeldBack({ view, release }: Observation): ReadonlySet<string> {
   const lost = new Set(release.steps.filter(({ state }) => state === 'failed').map(({ service }) => service))
   if (lost.size === 0 || isRestoring(release.cause)) return lost
   const revisions = revisionsIn(view, release)
-  const holders = holdersIn(view, 
+  const holders = holdersIn(
+    view,
     release.steps,
     (name) => revisions.get(name)?.spec,
     handOverIn(view, release, release.steps),

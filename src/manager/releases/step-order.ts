@@ -34,7 +34,9 @@ export function holdersIn(
     step.action !== 'create' && (other.state === 'applied' || other.state === 'failed') && awaitsEnd(step, other)
   const hasNothingToAwait = (step: ReleaseStep, other: ReleaseStep): boolean => {
     const spec = specOf(other.service)
-    const isPlain = dependenciesOf(specOf(step.service)?.Labels).every(({ service, condition }) => service !== other.service || condition === 'started')
+    const isPlain = dependenciesOf(specOf(step.service)?.Labels).every(
+      ({ service, condition }) => service !== other.service || condition === 'started',
+    )
     return isPlain && !other.runsPreStart && spec !== undefined && wantsNoTask(view, spec)
   }
   const heldBy = (step: ReleaseStep, other: ReleaseStep): readonly ReleaseStep[] => {
