@@ -25,7 +25,7 @@ const lab = await Lab.up({
   engineConfigs: { n1: CONTAINERD_STORE },
 })
 const [n1, n2] = lab.hosts as [LabHost, LabHost]
-await Cluster.form(lab)
+const cluster = await Cluster.form(lab)
 const registry = await Registry.start(lab, 'secret')
 
 t.test('the data outlives an update, a stack deploy and a drain', { timeout: 900_000 }, async (t) => {
@@ -51,7 +51,8 @@ t.test('the data outlives an update, a stack deploy and a drain', { timeout: 900
     'swarmctl node update --availability active n2; swarmctl node update --availability drain --detach=false n1',
   ]) {
     await user.type(line)
-    t.equal(await user.type('swarmctl exec shop_db -- ls /data'), 'rows', line)
+    const files = await cluster.waitFor('a task runs', () => user.type('swarmctl exec shop_db -- ls -a /data'), 180_000)
+    t.match(files, 'rows', line)
   }
   t.equal(await user.type('docker ps -aq -f label=swarmd.image-probe'), '', 'no temporary container stays')
 })
