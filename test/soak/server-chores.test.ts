@@ -54,7 +54,7 @@ const isOnWorker = async (image: string): Promise<boolean> =>
 
 /** Gives the worker's image a second tag that sorts last, so that a prune takes the first. */
 async function pruneTag(image: string): Promise<void> {
-  await mustDocker(n2, ['tag', image, 'zz:last'])
+  await mustDocker(n2, ['tag', image, 'zz.invalid/last:1'])
   await mustDocker(n2, ['image', 'prune', '-af'])
   if (await isOnWorker(image)) throw new Error(`the prune has kept ${image}`)
 }
