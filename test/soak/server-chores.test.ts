@@ -70,7 +70,7 @@ t.test('a service on a local image starts again after a prune has taken its tag'
 })
 
 t.test('a built image gets its tag back: in time, after a crash, and for a drain', { timeout: 600_000 }, async (t) => {
-  const folder = join(dir, 'shop')
+  const folder = join(n1.paths.dir, 'shop')
   const file = join(folder, 'compose.yaml')
   mkdirSync(folder)
   writeFileSync(join(folder, 'Dockerfile'), 'FROM busybox\nCMD ["sleep", "9999"]\n')
