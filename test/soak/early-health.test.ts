@@ -32,6 +32,9 @@ t.test('Traefik with the Docker provider answers the first request after up', OP
   web: {${BOX}, healthcheck: {${CHECK}}, command: [sh, -c, '${SERVE}; exec pause'], labels: [traefik.enable=true,
     'traefik.http.routers.web.rule=PathPrefix("/")', traefik.http.services.web.loadbalancer.server.port=80]}`,
   })
+  // Traefik has no health check, so `up` does not wait for its own start.
+  await user.type(`${UP} traefik`)
+  await cluster.waitFor('Traefik', async () => (await user.attempt(curl(8080))).stdout.includes('404'), OPTIONS.timeout)
   await user.type(UP)
   t.equal(await user.type(curl(8080)), 'ok')
 })
