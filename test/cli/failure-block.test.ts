@@ -116,6 +116,13 @@ t.test('a command that waits through an outage says so once, also in a pipe', as
   t.same(block, ['Still waiting: shop_web has no running task yet.', `shop_web is down. ${BACK}`])
 })
 
+t.test('an update that finds no node says why below its progress, while the old version serves', async (t) => {
+  const type = await start(t)
+  await type(DEPLOY, 'ok')
+  const { earlier } = await type(`${UPDATE} ok --constraint-add node.labels.disk==ssd`)
+  t.match(earlier, /\n\nshop_web: no suitable node.*?disk==ssd.*?\nStill waiting.*?\nshop_web is up/s)
+})
+
 t.test('a task with early traffic is not down while it waits for the check of the engine', async (t) => {
   const type = await start(t)
   await type(DEPLOY, 'ok')

@@ -60,7 +60,7 @@ t.test('an update fails if a later one undoes its change, and only then', async 
     const meanwhile = (): Promise<Ran> => (sent ??= run(later))
     const ran = await run(`${UPDATE} --image ok:start-3000 --env-add V=2 web`, { meanwhile })
     t.match(await sent, { exitCode: 0 })
-    t.match(ran, { exitCode, stderr: exitCode ? /overtaken by a later update/ : /^$/ }, later)
+    t.match(ran, { exitCode, stderr: exitCode ? /overtaken by a later update\n.* runs now\.\n$/ : /^$/ }, later)
   }
 })
 

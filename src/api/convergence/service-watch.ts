@@ -66,7 +66,13 @@ export type Stage =
   | { readonly kind: 'verifying'; readonly leftMs: number }
   | { readonly kind: 'converged' }
   /** `next` tells what the cluster does now or what the user can do. With `mayBeMigrating`, nothing may be rolled back. */
-  | { readonly kind: 'failed'; readonly reason: string; readonly next?: string; readonly mayBeMigrating?: true }
+  | {
+      readonly kind: 'failed'
+      readonly reason: string
+      readonly next?: string
+      readonly mayBeMigrating?: true
+      readonly isOvertaken?: true
+    }
 
 export interface Look {
   readonly lines: readonly ProgressLine[]
@@ -162,7 +168,7 @@ export class ServiceWatch {
       const next = `\`swarmctl service ps ${service.Spec.Name ?? service.ID}\` shows what runs now`
       return {
         lines: [],
-        stage: { kind: 'failed', reason: 'service update was overtaken by a later update', next },
+        stage: { kind: 'failed', reason: 'service update was overtaken by a later update', next, isOvertaken: true },
         isRollingBack,
       }
     }

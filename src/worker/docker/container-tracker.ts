@@ -43,6 +43,8 @@ const EVENTS = ['create', 'start', 'die', 'destroy', 'health_status', 'oom', 'ki
  * failed check is `exec_die`, which also fires for every check of every healthy container.
  */
 const HEALTH_POLL_MS = { first: 2_000, max: 15_000 }
+/** A user waits to see the first failed check, so the interval stays short until then, for this many inspections at most. */
+const QUICK_LOOKS = 150
 const NOT_STARTED = 'the machine restarted before the container started'
 
 export class ContainerTracker {
@@ -218,7 +220,9 @@ export class ContainerTracker {
     }
     this.#checkTimers.delete(containerId)
     if (!this.#tell || !awaitsCheck()) return
-    const timer = this.#clock.setTimer(backoffMs(HEALTH_POLL_MS, looks), () => {
+    const isQuick =
+      looks < QUICK_LOOKS && !this.#known.get(containerId)?.container.failedCheck && !this.#early.overrules(containerId)
+    const timer = this.#clock.setTimer(backoffMs(HEALTH_POLL_MS, isQuick ? 0 : looks), () => {
       if (awaitsCheck()) this.#tell?.(containerId)
       this.#followChecks(containerId, looks + 1)
     })

@@ -67,8 +67,17 @@ export function outcomeLines(
 export function causeText(name: string, task: TaskJson): string | undefined {
   const what = predicate(task)
   return (
-    what && [`${name} ${printable(what).replace(/\.?$/, '.')}`, failureHint(slotTask(task))].filter(Boolean).join(' ')
+    what &&
+    [`${name} ${printable(what).replace(/\.?$/, '.')}`, failureHint(slotTask(task)), constraintsText(task)]
+      .filter(Boolean)
+      .join(' ')
   )
+}
+
+/** The scheduler's error only counts the nodes that fail the constraints. '' unless the task has some, and lacks a node. */
+export function constraintsText({ Spec, Status }: TaskJson): string {
+  const constraints = Status.Wait?.For === 'node' ? Spec?.Placement?.Constraints : undefined
+  return constraints?.length ? `It asks for ${printable(constraints.join(', '))}.` : ''
 }
 
 function predicate(task: TaskJson): string | undefined {

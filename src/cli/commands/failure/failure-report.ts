@@ -11,7 +11,7 @@ import { printable } from '../../../lib/text/escape-units.ts'
 import type { Context } from '../../command.ts'
 import { CliError, ignoreCliError } from '../../line/cli-error.ts'
 import { columnsOf } from '../../output/progress-display.ts'
-import { type Block, blockLines, causeText, type Finding, outcomeLines } from './failure-block.ts'
+import { type Block, blockLines, causeText, constraintsText, type Finding, outcomeLines } from './failure-block.ts'
 import { lastLines, MOST_TASKS, taskLog } from './last-lines.ts'
 import { hasFailedToRollBack, nextStep } from './next-step.ts'
 import { hasLog, type ServiceState, serviceState } from './service-state.ts'
@@ -160,8 +160,10 @@ function tellingTask({ service, tasks, troubled }: ServiceState, blamed: TaskJso
 
 function causeOf({ name, reason, state, task }: Explained): string {
   const given = `${name}: ${printable(reason).replace(/\.?$/, '.')}`
+  if (!state || !task) return given
   // For these, the reason also says what the cluster does next.
-  if (!state || !task || task.Status.State === 'pending' || state.service.UpdateOverdue) return given
+  if (task.Status.State === 'pending' || state.service.UpdateOverdue)
+    return `${given} ${constraintsText(task)}`.trimEnd()
   const cause = causeText(name, task)
   if (!cause) return given
   const { State, Message = '' } = state.service.UpdateStatus ?? {}

@@ -1,9 +1,11 @@
 // Tells a user what is wrong while the command goes on waiting. On a terminal, the block stands below the progress and vanishes with its
 // cause. A pipe cannot take a line back, so it learns only of an outage that lasts, and once for each cause.
 
+import { updateWait } from '../../../api/convergence/older-texts.ts'
 import { isLive } from '../../../api/convergence/slot-state.ts'
 import type { NodeJson, ServiceJson, TaskJson } from '../../../api/docker-json.ts'
 import { lacksCommand } from '../../../api/observe/task-cause.ts'
+import { printable } from '../../../lib/text/escape-units.ts'
 import type { Context } from '../../command.ts'
 import { columnsOf, type ProgressDisplay } from '../../output/progress-display.ts'
 import { blockLines, causeText, type Finding, outcomeLines } from './failure-block.ts'
@@ -26,6 +28,7 @@ export class WaitNotice {
   #downSinceMs: ReadonlyMap<string, number> = new Map()
   readonly #printed = new Set<string>()
   #shown = ''
+  #undrawn: readonly string[] | undefined
   #explained: readonly ServiceState[] = []
 
   constructor(context: Context, report: FailureReport, display: ProgressDisplay | undefined) {
@@ -50,7 +53,13 @@ export class WaitNotice {
     this.#downSinceMs = new Map(down.map(({ service: { ID } }) => [ID, this.#downSinceMs.get(ID) ?? nowMs]))
     const lasting = down.filter((state) => isUnusual(state, nowMs - this.#downSinceMs.get(state.service.ID)!))
     if (!this.#screen) return await this.#print(lasting)
-    await this.#show([...new Set([...lasting, ...states.filter(({ troubled }) => troubled)])].slice(0, MOST_TASKS))
+    await this.#compose([...new Set([...lasting, ...states.filter(knownCause)])].slice(0, MOST_TASKS))
+  }
+
+  /** Shows on a terminal what `look` has found. Call it after the progress is updated, so that no cause stands there twice. */
+  draw(): void {
+    if (this.#undrawn) this.#screen?.footer(this.#undrawn)
+    this.#undrawn = undefined
   }
 
   async #print(states: readonly ServiceState[]): Promise<void> {
@@ -63,15 +72,14 @@ export class WaitNotice {
     }
   }
 
-  async #show(states: readonly ServiceState[]): Promise<void> {
+  async #compose(states: readonly ServiceState[]): Promise<void> {
     const shown = JSON.stringify(states.map((state) => [state.troubled?.ID, causeOf(state), state.availability]))
     if (shown === this.#shown) return
     this.#shown = shown
-    this.#explained = states.filter(({ troubled }) => troubled)
-    if (states.length === 0) return this.#screen?.footer([])
+    this.#explained = states.filter(knownCause)
     const findings = await Promise.all(states.map((state) => this.#finding(state)))
     const block = { findings, notes: [STILL_WAITING], states, next: await this.#report.nextStep(states) }
-    this.#screen?.footer(['', ...blockLines(block, columnsOf(this.#context.stdout))])
+    this.#undrawn = states.length > 0 ? ['', ...blockLines(block, columnsOf(this.#context.stdout))] : []
   }
 
   async #finding(state: ServiceState): Promise<Finding> {
@@ -93,11 +101,19 @@ function isUnusual({ service, troubled }: ServiceState, downMs: number): boolean
   return isUpdate ? downMs >= USUAL_OUTAGE_MS.update : troubled !== undefined && downMs >= USUAL_OUTAGE_MS.firstStart
 }
 
-function causeOf({ service: { Spec }, tasks, troubled }: ServiceState): string {
-  const [kind = 'NONE'] = Spec.TaskTemplate?.ContainerSpec?.Healthcheck?.Test ?? []
-  const isChecked = kind !== 'NONE' && tasks[0]?.Status.State === 'starting'
+function knownCause({ service, troubled }: ServiceState): string | undefined {
+  const { Name = '' } = service.Spec
+  if (troubled) return causeText(Name, troubled)
+  // An update creates no task while no node fits.
+  const wait = updateWait(service)
+  return wait?.waitsFor === 'node' || wait?.waitsFor === 'replica' ? `${Name}: ${printable(wait.reason)}.` : undefined
+}
+
+function causeOf(state: ServiceState): string {
+  const { Name, TaskTemplate } = state.service.Spec
+  const [kind = 'NONE'] = TaskTemplate?.ContainerSpec?.Healthcheck?.Test ?? []
+  const isChecked = kind !== 'NONE' && state.tasks[0]?.Status.State === 'starting'
   return (
-    (troubled && causeText(Spec.Name ?? '', troubled)) ??
-    `${Spec.Name} ${isChecked ? 'has not passed its health check yet' : 'has no running task yet'}.`
+    knownCause(state) ?? `${Name} ${isChecked ? 'has not passed its health check yet' : 'has no running task yet'}.`
   )
 }

@@ -75,6 +75,8 @@ export async function waitForService(context: Context, serviceId: string, option
       if (stage.kind === 'failed' || stage.kind === 'converged') display?.footer([])
       if (stage.kind === 'failed') {
         const said = [stage.reason, ...(stage.next ? [`${stage.next}.`] : [])]
+        // The tasks are now those of another update, and a rollback would undo that one.
+        if (stage.isOvertaken) throw new CliError(said.join('\n'))
         throw await report.error(said, [{ name: service.Spec.Name ?? service.ID, reason: said.join('. ') }])
       }
       if (stage.kind === 'converged') {
@@ -101,6 +103,7 @@ export async function waitForService(context: Context, serviceId: string, option
         const check = checkWaitText(reading.tasks)
         if (check) display?.update({ id: 'verify', action: `A new task ${check}` })
       }
+      notice.draw()
       isVerifying = stage.kind === 'verifying'
     }
     await sleep(context.clock, POLL_MS, interrupted)

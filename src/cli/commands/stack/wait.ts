@@ -67,6 +67,7 @@ export async function waitForServices(
         )
       }
       giveUpDependents(waits)
+      notice.draw()
       await notice.look(
         unconverged().flatMap(({ id }) => services.get(id) ?? []),
         nodes,

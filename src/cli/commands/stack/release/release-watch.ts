@@ -131,6 +131,7 @@ export class ReleaseWatch {
           { id: name, action: line },
           hasFailed ? 'failed' : isOpen && notice.explains(name) ? progress.countOf(name) : undefined,
         )
+      notice.draw()
       const watched = { release, open: lines.filter(({ isOpen }) => isOpen) }
       if (release.State !== 'running' || clock.nowMs() >= endMs + (release.ExtraTimeMs ?? 0)) return watched
       await sleep(clock, POLL_MS, interrupted)
