@@ -120,7 +120,7 @@ t.test('an update that finds no node says why below its progress, while the old 
   const type = await start(t)
   await type(DEPLOY, 'ok')
   const { earlier } = await type(`${UPDATE} ok --constraint-add node.labels.disk==ssd`)
-  t.match(earlier, /\n\nshop_web: no suitable node.*?disk==ssd.*?\nStill waiting.*?\nshop_web is up/s)
+  t.match(earlier, /\n\nshop_web cannot start: no suitable node.*?disk==ssd.*?\nStill waiting.*?\nshop_web is up/s)
 })
 
 t.test('a task with early traffic is not down while it waits for the check of the engine', async (t) => {

@@ -104,7 +104,6 @@ function isUnusual({ service, troubled }: ServiceState, downMs: number): boolean
 function knownCause({ service, troubled }: ServiceState): string | undefined {
   const { Name = '' } = service.Spec
   if (troubled) return causeText(Name, troubled)
-  // An update creates no task while no node fits.
   const wait = updateWait(service)
   return wait?.waitsFor === 'node' || wait?.waitsFor === 'replica' ? `${Name}: ${printable(wait.reason)}.` : undefined
 }
