@@ -136,7 +136,7 @@ async function makeTwice(t: Test, mistake: Mistake, stack: string, port: number)
     t.equal(await answers(), isUp, 'what a client gets')
     t.match(seen, ending === 'warns' ? `Clients do not reach ${name}` : `${name} is ${isUp ? 'up' : 'down'}`)
     if (ending !== 'warns')
-      await cluster.waitFor(`status agrees about ${name}`, async () => (await isReportedDown(name)) !== isUp, WAIT_MS)
+      await cluster.waitFor(`status agrees about ${name}`, () => statusAgrees(name, isUp), WAIT_MS)
     return seen
   }
 
@@ -145,7 +145,7 @@ async function makeTwice(t: Test, mistake: Mistake, stack: string, port: number)
   const [, advice = ''] = /To return to release \d+: +swarmctl (.*)$/.exec(await make(2, second, keepsOldVersion)) ?? []
   t.match(await type(advice), { code: 0 })
   t.ok(advice && (await answers()), 'the advice brings the service back')
-  t.notOk(await isReportedDown(name))
+  t.ok(await statusAgrees(name, true))
 }
 
 async function firstCheckMs(name: string): Promise<number> {
@@ -155,7 +155,9 @@ async function firstCheckMs(name: string): Promise<number> {
   )
 }
 
-async function isReportedDown(name: string): Promise<boolean> {
+/** A warning fits both: a new version may fail beside the old one, and a program that exits with 0 may be meant to. */
+async function statusAgrees(name: string, isUp: boolean): Promise<boolean> {
   const { Down = [], Problems } = await cluster.api<StatusJson>(host, 'GET', '/swarmd/status')
-  return Down.includes(name) || Problems.some(({ Key }) => Key === `service/${name}`)
+  const problem = Problems.find(({ Key }) => Key === `service/${name}`)
+  return isUp ? !Down.includes(name) && problem?.Severity !== 'critical' : Down.includes(name) || problem !== undefined
 }
