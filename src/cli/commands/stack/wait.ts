@@ -20,6 +20,7 @@ import type { ApiClient } from '../../docker/client.ts'
 import { RetryingReader } from '../../docker/retrying-reader.ts'
 import { PROGRAM } from '../../line/program.ts'
 import { ProgressDisplay } from '../../output/progress-display.ts'
+import { longestCheckWaitMs } from '../check-wait.ts'
 import { type FailedService, FailureReport } from '../failure/failure-report.ts'
 import { checkWaitText, WaitNotice } from '../failure/wait-notice.ts'
 import { plannedFilters } from './stack-objects.ts'
@@ -53,10 +54,12 @@ export async function waitForServices(
   const notice = new WaitNotice(context, report, display)
   const waits = deployed.map((service) => new ServiceWait(service, timeoutMs > 0))
   const unconverged = (): readonly ServiceWait[] => waits.filter(({ stage }) => stage.kind !== 'converged')
+  let checkWaitMs = 0
   const hasEnded = await poll(context.clock, { everyMs: POLL_MS, signal: interrupted }, async () => {
     const reading = await reader.read(() => readStack(client, stack))
     if (reading) {
       const { services, tasks, nodes } = reading
+      checkWaitMs = Math.max(checkWaitMs, longestCheckWaitMs([...services.values()], [...tasks.values()].flat()))
       const wallMs = context.clock.wallMs()
       const isAwaited = new Map(waits.map(({ name, isOpen }) => [name, isOpen]))
       for (const wait of waits.filter(({ isOpen }) => isOpen)) {
@@ -73,7 +76,10 @@ export async function waitForServices(
         nodes,
       )
     }
-    return !waits.some(({ isOpen }) => isOpen) || (timeoutMs > 0 && context.clock.nowMs() - startMs >= timeoutMs)
+    return (
+      !waits.some(({ isOpen }) => isOpen) ||
+      (timeoutMs > 0 && context.clock.nowMs() - startMs >= timeoutMs + checkWaitMs)
+    )
   })
   display?.footer([])
   if (!hasEnded) return display?.message(backgroundText(stack))

@@ -21,9 +21,9 @@ export function deadAddressWarnings(
   if (!first || closed.length === 0) return []
   const instead =
     first.Ports.length > 0
-      ? `only on ${portsText(first.Ports)}. Check the container's port in the Compose file`
+      ? `only on ${portsText(first.Ports)}.\nCheck the container's port in the Compose file`
       : first.OnLoopback
-        ? 'only on its loopback address (127.0.0.1). Let the program listen on 0.0.0.0'
-        : 'on no port. It may still be starting'
+        ? 'only on its loopback address (127.0.0.1).\nLet the program listen on 0.0.0.0'
+        : 'on no port.\nIt may still be starting'
   return [`Clients do not reach ${Spec.Name} at its ${portsText(closed)}: so far it listens ${instead}`]
 }

@@ -2,10 +2,8 @@
 
 import { serves, slotTask } from '../../../../api/convergence/slot-task.ts'
 import type { NodeJson, ServiceJson, SwarmJson, TaskJson } from '../../../../api/docker-json.ts'
-import { CHECK_WAIT_MAX_MS } from '../../../../api/early-health.ts'
 import type { ProblemJson } from '../../../../api/observe/problems.ts'
 import type { RebalanceStatusJson } from '../../../../api/rebalance.ts'
-import { firstStartMs } from '../../../../api/service-labels.ts'
 import type { VolumeJson } from '../../../../api/volumes/json.ts'
 import { isReady } from '../node-state.ts'
 
@@ -27,12 +25,6 @@ export function nodeOf({ nodes }: ClusterState, id: string | undefined): NodeJso
 
 export function isJob({ Spec, JobStatus }: ServiceJson): boolean {
   return Boolean(Spec.Mode?.ReplicatedJob ?? Spec.Mode?.GlobalJob ?? JobStatus)
-}
-
-/** How long a starting task of `up` may be ready before its health check says so. The check may be the image's, with any interval. */
-export function longestCheckWaitMs({ services, tasks }: ClusterState): number {
-  const starting = new Set(tasks.filter(({ Status }) => Status.State === 'starting').map(({ ServiceID }) => ServiceID))
-  return services.some(({ ID, Spec }) => starting.has(ID) && firstStartMs(Spec.Labels) > 0) ? CHECK_WAIT_MAX_MS : 0
 }
 
 export function servingTasks(state: ClusterState, service: ServiceJson): readonly TaskJson[] {

@@ -12,8 +12,9 @@ import {
 import { type Clock, formatTime, sleep } from '../../../../lib/time/clock.ts'
 import { limitText } from '../../../../lib/time/no-progress.ts'
 import { CliError } from '../../../line/cli-error.ts'
+import { longestCheckWaitMs } from '../../check-wait.ts'
 import { nodeName } from '../hosts/node-logins.ts'
-import { type ClusterState, longestCheckWaitMs, nodeOf, servicesOnlyOn } from './cluster-state.ts'
+import { type ClusterState, nodeOf, servicesOnlyOn } from './cluster-state.ts'
 import { toleratedOf } from './flaws.ts'
 import { type Attempts, type HostState, nextNodeId, nextStep, type Reach, type Step } from './next-step.ts'
 
@@ -108,7 +109,7 @@ export class RolloutRun {
     const cluster = await managers.read()
     if (typeof cluster !== 'string') {
       for (const node of cluster.nodes) this.#names.set(node.ID, nodeName(node))
-      this.#checkWaitMs = longestCheckWaitMs(cluster)
+      this.#checkWaitMs = longestCheckWaitMs(cluster.services, cluster.tasks)
       const stored = rolloutOf(cluster.swarm.Spec)
       if (stored?.runId === runId) this.#adopt(stored)
       else if (this.#isEnding) return true

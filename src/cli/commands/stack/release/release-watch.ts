@@ -144,10 +144,12 @@ export class ReleaseWatch {
     const { timeoutMs } = this.#options
     stdout.write(`${titleOf(other)} is still running: waiting for it to finish\n`)
     const startMs = clock.nowMs() - this.#queuedMs
-    for (;;) {
+    for (let extraMs = 0; ; ) {
       await sleep(clock, POLL_MS)
-      const hasEnded = (await this.find(other.Number))?.State !== 'running'
-      this.#queuedMs = clock.nowMs() - startMs
+      const current = await this.find(other.Number)
+      const hasEnded = current?.State !== 'running'
+      extraMs = current?.ExtraTimeMs ?? extraMs
+      this.#queuedMs = Math.max(0, clock.nowMs() - startMs - extraMs)
       if (timeoutMs > 0 && this.#queuedMs >= timeoutMs) {
         const waited = formatDuration(timeoutMs * 1e6)
         throw new CliError(`${titleOf(other)} has not ended within ${waited}, so no service was changed`)
