@@ -18,46 +18,59 @@ type Container = Pick<ContainerSpec, 'Image' | 'Command' | 'Args' | 'Env' | 'Mou
 
 interface Database {
   readonly program: RegExp
-  /** the repositories whose default command is the server, in any registry */
+  /** the repositories whose default command is the server, as `ownerAndName` gives them */
   readonly image: RegExp
   /** variables that an image inherits from the official one */
   readonly inherited: readonly string[]
   /** the option and the variables that name the data directory */
   readonly option: RegExp
   readonly variables: readonly string[]
-  readonly directories: readonly string[]
+  readonly directories: (image: string) => readonly string[]
+  /** an option with which only this server prints something and ends */
+  readonly printingOption?: RegExp
 }
 
 const DATABASES: readonly Database[] = [
   {
-    program: /(^|\/)(postgres|postmaster)$|^\/opt\/bitnami\/scripts\/postgresql\/run\.sh$/,
-    image: /(^|\/)(postgres|postgis|pgvector|pgvecto-rs|pgautoupgrade|timescaledb|bitnami(legacy)?\/postgresql)$/,
+    program: /(^|\/s?bin\/|\/libexec\/)(postgres|postmaster)$|^\/opt\/bitnami\/scripts\/postgresql\/run\.sh$/,
+    image:
+      /^(library\/postgres|bitnami(legacy)?\/postgresql)$|\/(postgis|pgvector|pgvecto-rs|pgautoupgrade|timescaledb(-ha)?)$/,
     inherited: ['PG_MAJOR', 'PGDATA'],
     option: /^(?:-D|(?:--)?data[_-]directory=)(.*)$/,
     variables: ['PGDATA', 'POSTGRESQL_DATA_DIR'],
-    directories: ['/var/lib/postgresql/data', '/bitnami/postgresql/data'],
+    directories: (image) => [
+      ...versionedDirectory(image),
+      '/var/lib/postgresql/data',
+      '/bitnami/postgresql/data',
+      '/home/postgres/pgdata/data',
+    ],
+    printingOption: /^-C/,
   },
   {
-    program: /(^|\/)(mysqld|mariadbd)([_-]safe)?$|^\/opt\/bitnami\/scripts\/(mysql|mariadb)\/run\.sh$/,
-    image: /(^|\/)(mysql|mysql-server|mariadb|percona|percona-server)$/,
+    program:
+      /(^|\/s?bin\/|\/libexec\/)(mysqld|mariadbd)([_-]safe)?$|^\/opt\/bitnami\/scripts\/(mysql|mariadb)\/run\.sh$/,
+    image: /^(library|bitnami(legacy)?)\/(mysql|mariadb|percona)$|\/(mysql|percona)-server$/,
     inherited: ['MYSQL_MAJOR', 'MARIADB_VERSION'],
     option: /^--datadir=?(.*)$/,
     variables: [],
-    directories: ['/var/lib/mysql', '/bitnami/mysql/data', '/bitnami/mariadb/data'],
+    directories: () => ['/var/lib/mysql', '/bitnami/mysql/data', '/bitnami/mariadb/data'],
   },
   {
-    program: /(^|\/)mongod$|^\/opt\/bitnami\/scripts\/mongodb\/run\.sh$/,
-    image: /(^|\/)(mongo|mongodb-community-server|percona-server-mongodb|bitnami(legacy)?\/mongodb)$/,
+    program: /(^|\/s?bin\/|\/libexec\/)mongod$|^\/opt\/bitnami\/scripts\/mongodb\/run\.sh$/,
+    image: /^(library\/mongo|bitnami(legacy)?\/mongodb)$|\/(mongodb-community-server|percona-server-mongodb)$/,
     inherited: ['MONGO_MAJOR'],
     option: /^--dbpath=?(.*)$/,
     variables: [],
-    directories: ['/data/db', '/bitnami/mongodb/data/db'],
+    directories: () => ['/data/db', '/bitnami/mongodb/data/db'],
   },
 ]
 
 /** Programs and words of a shell that run the rest of their command. */
-const WRAPPER = /^(exec|env|export|then|else|do|\{|nohup|tini|dumb-init|docker-init|numactl|python3)$|entrypoint/
-/** These do so too, after the name of a user. */
+const WRAPPER =
+  /^(exec|env|export|then|else|do|\{|nohup|nice|ionice|setsid|tini|dumb-init|docker-init|numactl|python3)$|entrypoint/
+/** An option of such a program, or its number. */
+const WRAPPER_OPTION = /^-|^\d+$/
+/** These run it too, after the name of a user. */
 const USER_SWITCH = /^(gosu|su-exec)$/
 const SHELL = /^(sh|ash|bash|dash|su)$/
 /** The entry point of the official images, which passes options on to the server. */
@@ -77,16 +90,40 @@ interface Start {
  *   also recognizes an image that was built from a database's.
  */
 export function databaseServer(container: Container | undefined): DatabaseServer | undefined {
-  const { Image = '', Command = [], Args = [], Env = [], Mounts = [] } = container ?? {}
-  if (Mounts.length === 0) return undefined
+  const { Image = '', Mounts = [] } = container ?? {}
   const env = new Map<string, string>()
+  const start = container && Mounts.length > 0 ? startOf(container, env) : undefined
+  return start && directoriesOf(start, env, Image).flatMap((directory) => placeOf(directory, Mounts) ?? [])[0]
+}
+
+/** Whether the container starts a server, wherever its data is. */
+export function startsDatabase(container: Container | undefined): boolean {
+  return startOf(container ?? {}, new Map()) !== undefined
+}
+
+/** Fills `env` with the server's variables. */
+function startOf(
+  { Image = '', Command = [], Args = [], Env = [] }: Container,
+  env: Map<string, string>,
+): Start | undefined {
   for (const entry of Env) assign(env, entry)
-  const known = DATABASES.find(({ image }) => image.test(repositoryOfImage(Image)))
+  const known = DATABASES.find(({ image }) => image.test(ownerAndName(Image)))
   const base = known ?? DATABASES.find(({ inherited }) => inherited.some((name) => env.has(name)))
   const isDefault = Command.length === 0 && (Args[0]?.startsWith('-') ?? true)
   const start = isDefault ? known && { database: known, args: Args } : startIn([...Command, ...Args], env, base)
-  if (!start || onlyPrints(start.args)) return undefined
-  return directoriesOf(start, env).flatMap((directory) => placeOf(directory, Mounts) ?? [])[0]
+  return start && unlessPrinting(start)
+}
+
+/** `library/postgres` for the official image in any registry. Another owner's `postgres` may be a tool for it. */
+function ownerAndName(image: string): string {
+  const [name = '', owner = ''] = repositoryOfImage(image).split('/').reverse()
+  return `${/^(localhost)?$|[.:]/.test(owner) ? 'library' : owner}/${name}`
+}
+
+/** Since PostgreSQL 18, the official image has a directory for each major version. */
+function versionedDirectory(image: string): readonly string[] {
+  const major = Number(/(?::|pg)(\d\d)(?!\d)[^/]*$/.exec(image.replace(/@.*/, ''))?.[1])
+  return major >= 18 ? [`/var/lib/postgresql/${major}/docker`] : []
 }
 
 /**
@@ -102,18 +139,20 @@ function startIn(
   const [first, ...args] = words
   if (first === undefined || depth > MAX_WRAPPERS) return undefined
   const within = (rest: readonly string[]): Start | undefined => startIn(rest, env, base, depth + 1)
-  if (assign(env, first) || first.startsWith('-')) return within(args)
+  if (assign(env, first) || WRAPPER_OPTION.test(first)) return within(args)
   const database = DATABASES.find(({ program }) => program.test(first))
-  if (database) return onlyPrints(args) ? undefined : { database, args }
+  if (database) return unlessPrinting({ database, args })
   const name = posix.basename(first)
   if (name === OFFICIAL_ENTRYPOINT && args[0]?.startsWith('-')) return base && { database: base, args }
-  // After an option of an unknown script, `postgres` is more likely a user or a host.
-  if (name.includes('entrypoint') && args[0]?.startsWith('-')) return undefined
+  // For an unknown script, `postgres` is more likely a user or a host: after an option, or in an image without that server.
+  const isName = args[0]?.startsWith('-') || (args[0] === 'postgres' && !base && name !== OFFICIAL_ENTRYPOINT)
+  if (name.includes('entrypoint') && isName) return undefined
   if (WRAPPER.test(name)) return within(args)
   if (USER_SWITCH.test(name)) return within(args.slice(1))
   if (!SHELL.test(name)) return undefined
   const flag = args.findIndex((word) => /^-[a-z]{0,8}c[a-z]{0,8}$/.test(word))
-  if (flag < 0 || WRAPPER.test(args[0] ?? '')) return name === 'su' ? undefined : within(args)
+  const runsFile = name !== 'su' && !args[0]?.startsWith('-')
+  if (flag < 0 || runsFile) return name === 'su' ? undefined : within(args)
   for (const command of scriptCommands(args[flag + 1] ?? '')) {
     const start = within(command)
     if (start) return start
@@ -121,8 +160,9 @@ function startIn(
   return undefined
 }
 
-function onlyPrints(args: readonly string[]): boolean {
-  return args.some((word) => PRINTING_OPTION.test(word))
+function unlessPrinting(start: Start): Start | undefined {
+  const prints = start.args.some((word) => PRINTING_OPTION.test(word) || start.database.printingOption?.test(word))
+  return prints ? undefined : start
 }
 
 /** @returns whether the word has the form NAME=VALUE */
@@ -133,12 +173,12 @@ function assign(env: Map<string, string>, word: string): boolean {
 }
 
 /** Where the data may be in the container. */
-function directoriesOf({ database, args }: Start, env: ReadonlyMap<string, string>): readonly string[] {
+function directoriesOf({ database, args }: Start, env: ReadonlyMap<string, string>, image: string): readonly string[] {
   const { option, variables, directories } = database
   const at = args.findLastIndex((word) => option.test(word))
   const named =
     at < 0 ? variables.map((name) => env.get(name)).find(Boolean) : args[at]?.replace(option, '$1') || args[at + 1]
-  if (named === undefined) return directories
+  if (named === undefined) return directories(image)
   const directory = named.replace(/^\$\{?(\w+)\}?/, (text, name: string) => env.get(name) ?? text)
   return /^\/[^$`]*$/.test(directory) ? [posix.resolve(directory)] : []
 }
