@@ -4,6 +4,7 @@
 import { imageVolumeMount, isImageVolume, unmountedVolumes, withImageVolumes } from './image-volumes.ts'
 import { FILLED_FROM_LABEL, IMAGE_VOLUME_LABEL } from './project-files.ts'
 import { SERVICE } from './settings/services.ts'
+import { VOLUME } from './settings/volumes.ts'
 import type { ServiceSpec } from './spec.ts'
 import { STACK_LABEL } from './stack-plan.ts'
 import { type Place, placesOf, type Switch, switchesAfterDown, switchesOf } from './volumes/data-places.ts'
@@ -25,7 +26,7 @@ export function leftByUpdate(
   const { label } = SERVICE.firstStart
   const followsUp = before.Labels?.[label] !== undefined && spec.Labels?.[label] === undefined
   return switchesOf(before, placesOf(withImageVolumesOf(before, spec))).filter(
-    ([{ source }]) => isMadeByUp(spec, source, volumes) || (followsUp && source.startsWith(`${stackOf(spec)}_`)),
+    ([{ source }]) => hasFromUp(before, source, volumes) || (followsUp && source.startsWith(`${stackOf(spec)}_`)),
   )
 }
 
@@ -53,7 +54,14 @@ export function leftByCreation(
   const mountable = volumes.filter(({ Labels }) => !(IMAGE_VOLUME_LABEL in Labels))
   const all = [...switchesAfterDown(mountable, spec.Name ?? '', places), ...byName]
   const distinct = new Map(all.map((one) => [one[0].source, one]))
-  return [...distinct.values()].filter(([{ source }]) => isMadeByUp(spec, source, volumes))
+  const isWanted = (name: string): boolean => volumes.some(({ Name, IsDisowned }) => Name === name && !IsDisowned)
+  return [...distinct.values()].filter(([{ source }]) => mayBeOfUp(spec, source, volumes) && isWanted(source))
+}
+
+/** Whether the volume looks like one of `up`, but the service has left it or has it from another kind of deployment. */
+export function isDisowned(spec: ServiceSpec, volume: KnownVolume): boolean {
+  if (SERVICE.firstStart.label in (spec.Labels ?? {})) return false
+  return mayBeOfUp(spec, volume.Name, [volume]) && !hasFromUp(spec, volume.Name, [volume])
 }
 
 /** Keeps the volumes that `up` has given the image's `VOLUME`s. Without these mounts, a task could start on a node that lacks the data. */
@@ -71,9 +79,23 @@ function stackOf({ Labels }: ServiceSpec): string {
   return Labels?.[STACK_LABEL] ?? ''
 }
 
-function isMadeByUp(spec: ServiceSpec, name: string, volumes: readonly KnownVolume[]): boolean {
+/** A user may name a volume `dir-data`, so the service must show that `up` has deployed it. */
+function hasFromUp(spec: ServiceSpec, name: string, volumes: readonly KnownVolume[]): boolean {
+  const { Labels = {}, TaskTemplate } = spec
+  const mount = TaskTemplate?.ContainerSpec?.Mounts?.find(({ Source = '' }) => firstVolumeName(Source) === name)
+  if (!mount || !mayBeOfUp(spec, name, volumes)) return false
+  // Jobs and the services of an older `up` lack the first label.
+  const isOfUp =
+    SERVICE.firstStart.label in Labels || (VOLUME.volumes.label in Labels && mount.VolumeOptions?.NoCopy === true)
+  return isOfUp || isFilled(name, volumes) || name.startsWith(`${stackOf(spec)}_anon-`)
+}
+
+function mayBeOfUp(spec: ServiceSpec, name: string, volumes: readonly KnownVolume[]): boolean {
   const prefix = `${stackOf(spec)}_`
-  if (name.startsWith(prefix) && NAME_FROM_UP.test(name.slice(prefix.length))) return true
+  return (name.startsWith(prefix) && NAME_FROM_UP.test(name.slice(prefix.length))) || isFilled(name, volumes)
+}
+
+function isFilled(name: string, volumes: readonly KnownVolume[]): boolean {
   return volumes.some(({ Name, Labels }) => Name === name && FILLED_FROM_LABEL in Labels)
 }
 

@@ -25,6 +25,7 @@ import { ReleaseController } from './releases/release-controller.ts'
 import { Scheduler } from './scheduler/scheduler.ts'
 import { ScheduleController } from './schedules/schedule-controller.ts'
 import { BindKeeper } from './volumes/bind-keeper.ts'
+import { ProjectClaims } from './volumes/project-claims.ts'
 import { VOLUME_TIES } from './volumes/volume-ties.ts'
 
 export interface ControlLoopOptions extends LoopOptions {
@@ -53,6 +54,7 @@ export function createControlLoops(options: ControlLoopOptions): readonly KeyedL
     new PublishedPortsWatch(),
     new StartFirstWatch(),
     new BindKeeper(),
+    new ProjectClaims(),
     new Rebalancer(),
     new JoinWatch(),
     new RootRotation(),

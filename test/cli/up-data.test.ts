@@ -33,8 +33,8 @@ async function deployed(test: Pick<typeof t, 'teardown' | 'equal'>, compose: str
       made.write({ 'compose.yaml': text })
       return made.run('stack', 'deploy', '-d', ...FILE, ...flags)
     },
-    used: (name: string, usedAt = '2026-01-01T10:00:00Z', Labels: Labels = FILLED) => {
-      const slots = [{ service: 'myshop_db', serviceId: '', slot: 1, since: usedAt }]
+    used: (name: string, usedAt = '2026-01-01T10:00:00Z', Labels: Labels = FILLED, isDisowned = false) => {
+      const slots = [{ service: 'myshop_db', serviceId: '', slot: 1, since: usedAt, isDisowned }]
       const spec = { Name: `myshop_${name}`, Labels }
       const object = newVolume(name, { spec, nodeId: 'n1', storage: 'plain', presence: 'present', slots, usedAt })
       made.cluster.apply([{ kind: 'create', object }])
@@ -120,7 +120,38 @@ t.test('stack deploy may drop a mount of up, and change its own mounts', async (
   const { deploy } = await deployed(t, db('./pg:/old', 'named:/d'))
   t.match(await deploy(db('named:/d')), { exitCode: 0 })
   t.match(await deploy(`services:\n${service('db', 'file-store:/d')}volumes: {file-store: {}}`), { exitCode: 0 })
+  t.match(await deploy(`services:\n${service('db', 'dir-data:/d')}volumes: {dir-data: {}}`), { exitCode: 0 })
   t.match(await deploy(db('/srv/pg:/d')), { exitCode: 0 })
+})
+
+t.test('stack deploy does not ask again for a volume that a removed service had left', async (t) => {
+  const { deploy, run, used } = await deployed(t, db('/a'))
+  await run('down')
+  used('anon-db.a.1', undefined, {}, true)
+  t.match(await deploy(db('/a')), { exitCode: 0 })
+})
+
+t.test('up names the volume that stack deploy has left, and returns to it', async (t) => {
+  const { deploy, up, upWith, used, source } = await deployed(t, db('./pg:/d'))
+  used('dir-pg')
+  await deploy(db('./pg:/d'), '--leave-volume', 'myshop_dir-pg')
+  t.match(await up(), { exitCode: 1, stderr: 'The volume myshop_dir-pg still has the earlier data of ./pg' })
+  t.match(await upWith(`${db('./pg:/d')}x-swarmctl: {mounts: {./pg: data}}`), { exitCode: 0 })
+  t.equal(source(), 'myshop_dir-pg')
+})
+
+t.test('with start-first, only a database keeps the VOLUMEs of its image', async (t) => {
+  const first = 'deploy: {update_config: {order: start-first}}'
+  const { spec, up, run } = await deployed(
+    t,
+    `services: {db: {image: postgres, ${first}}, web: {image: web, ${first}}}`,
+  )
+  const label = 'io.swarmctl.image-volumes'
+  t.same([spec('myshop_db').Labels?.[label], spec('myshop_web').Labels?.[label]], ['keep', undefined])
+  t.match(await up(), { stdout: /is unchanged/ })
+  await run('service', 'update', '-d', '--label-rm', label, 'myshop_db')
+  await up()
+  t.equal(spec('myshop_db').Labels?.[label], undefined, 'a deployed one gets the label only with data or a change')
 })
 
 t.test('stack deploy keeps the volume that up has given a VOLUME of the image', async (t) => {

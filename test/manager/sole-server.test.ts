@@ -43,6 +43,15 @@ t.test('a server stops first, unless a label allows two or each task has its own
     t.notOk(isSoleServer(store, one))
 })
 
+t.test('a server stops first if it keeps the VOLUME of its image, even before its spec lists that', async (t) => {
+  const { store } = await running(spec(VOLUME))
+  for (const choice of ['keep', 'drop'])
+    t.equal(
+      isSoleServer(store, spec(VOLUME, { ...SERVER, Mounts: [] }, { 'io.swarmctl.image-volumes': choice })),
+      choice === 'keep',
+    )
+})
+
 t.test('a server with start-first runs on if no node fits its successor', async (t) => {
   const cluster = await running(spec(BIND, SERVER))
   const Resources = { Reservations: { NanoCPUs: 900e9 } }

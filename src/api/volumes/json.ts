@@ -25,6 +25,8 @@ export interface VolumeJson {
   readonly Images?: Readonly<Record<string, string>>
   readonly CreatedAt?: string
   readonly Source?: VolumeSource
+  /** set if the volume has a name like those of `up`, but all its services have left it, or never had it from `up` */
+  readonly IsDisowned?: true
   /** when a task last used the volume; empty if no task is known to have used it */
   readonly UsedAt: string
   /** the volume's size; -1 if unknown */

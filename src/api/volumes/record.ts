@@ -102,6 +102,10 @@ export interface VolumeSlot {
   readonly since?: string
   /** the image of the slot's last task; undefined in a claim that an older swarmd, an import or a fill created */
   readonly image?: string
+  /** Only for the source of a bind mount: the data directory, if the node has found the slot's last task to be a database server. */
+  readonly database?: string
+  /** Only for a volume with a name like those of `up`: set if the service has left it, or has it from another kind of deployment. */
+  readonly isDisowned?: boolean
   /** Only in `leftBy`: the digest of the directory, if the slot has found the same contents on its new node. */
   readonly contents?: string
 }

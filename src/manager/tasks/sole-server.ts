@@ -1,7 +1,9 @@
 // Tells whether a service is a database whose old and new task would have the same directory, so that they must not run at once.
 
 import { isPerTask, mountAt, writtenMounts } from '../../api/data-mounts.ts'
-import { databaseServer } from '../../api/database-server.ts'
+import { databaseServer, startsDatabase } from '../../api/database-server.ts'
+import { SERVICE } from '../../api/settings/services.ts'
+import { settingValue } from '../../api/settings/setting.ts'
 import type { MountSpec, ServiceSpec } from '../../api/spec.ts'
 import { allowsAnyWriters } from '../../api/volumes/labels.ts'
 import type { StoreView } from '../store/types.ts'
@@ -9,7 +11,8 @@ import type { StoreView } from '../store/types.ts'
 /** @param spec the service's present spec, or its next one */
 export function isSoleServer(view: StoreView, spec: ServiceSpec): boolean {
   const { mount = reportedMount(view, spec), path = '' } = databaseServer(spec.TaskTemplate?.ContainerSpec) ?? {}
-  return !!mount?.Source && !isPerTask(`${mount.Source}/${path}`) && !mayShare(view, spec, mount)
+  if (!mount) return keepsImageData(spec)
+  return !!mount.Source && !isPerTask(`${mount.Source}/${path}`) && !mayShare(view, spec, mount)
 }
 
 /** Whether the user has allowed several writers. If only some nodes' volumes say so, the other nodes would refuse a second server. */
@@ -28,4 +31,10 @@ function reportedMount(view: StoreView, { Name = '', TaskTemplate }: ServiceSpec
     .tasksOfService(service.id)
     .map(({ spec, status }) => status.databaseTarget && mountAt(spec, status.databaseTarget)?.Source)
   return written.find(({ Source }) => sources.includes(Source))
+}
+
+/** A task has the volumes of its image even before the spec lists them. */
+function keepsImageData({ Labels, TaskTemplate }: ServiceSpec): boolean {
+  const keeps = settingValue(SERVICE.imageVolumes, Labels) === 'keep'
+  return keeps && startsDatabase(TaskTemplate?.ContainerSpec) && !allowsAnyWriters(Labels, undefined)
 }

@@ -2,6 +2,7 @@
 // replaces a task. But every new release runs jobs again, so a deployed service gets them only with its next change, or if it has such
 // data. Pure.
 
+import { startsDatabase } from '../../../api/database-server.ts'
 import { dependenciesOf } from '../../../api/depends-on.ts'
 import { releaseSteps } from '../../../api/hooks/pre-start.ts'
 import { imageVolumeMount, isImageVolume, unmountedVolumes, withImageVolumes } from '../../../api/image-volumes.ts'
@@ -13,6 +14,7 @@ import type { Labels, ServiceSpec } from '../../../api/spec.ts'
 import { specsEqual } from '../../../api/spec-equality.ts'
 import type { StackPlan } from '../../../api/stack-plan.ts'
 import type { VolumeJson } from '../../../api/volumes/json.ts'
+import { allowsAnyWriters } from '../../../api/volumes/labels.ts'
 import { firstVolumeName, isAnonymousName } from '../../../api/volumes/project-names.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import { PROGRAM } from '../../line/program.ts'
@@ -39,7 +41,9 @@ export function withDeployedHabits(
     const before = current.find(({ Name }) => Name === spec.Name)
     const has = before?.Labels?.[SERVICE.firstStart.label] !== undefined
     if (!before || !(has || pathsIn(before).length > 0)) return spec
-    return withHabits(stack, desired, spec, pathsIn(before))
+    // Before 0.7.0, a start-first database did not get the label.
+    const isNew = spec.UpdateConfig?.Order === 'start-first' && before.Labels?.[SERVICE.imageVolumes.label] !== 'keep'
+    return withHabits(stack, spec, pathsIn(before), !isNew && mayKeepData(desired, spec))
   })
 }
 
@@ -49,7 +53,7 @@ export function withPlannedHabits(desired: DesiredStack, plan: StackPlan, known:
   if (!ofImages) return desired
   const next = withSpecs(desired, (spec) => {
     const declared = Object.hasOwn(ofImages, spec.Name ?? '') ? ofImages[spec.Name ?? ''] : undefined
-    const complete = withHabits(known.stack, desired, spec, declared ?? guessedPaths(spec, known))
+    const complete = withHabits(known.stack, spec, declared ?? guessedPaths(spec, known), mayKeepData(desired, spec))
     const isChanged = Actions.some(
       ({ Kind, Name, Action }) => Kind === 'service' && Name === spec.Name && Action !== 'none',
     )
@@ -95,10 +99,10 @@ function guessedPaths(spec: ServiceSpec, { stack, volumes, containers }: Known):
   ]
 }
 
-function withHabits(stack: string, desired: DesiredStack, spec: ServiceSpec, declared: readonly string[]): ServiceSpec {
+function withHabits(stack: string, spec: ServiceSpec, declared: readonly string[], mayKeep: boolean): ServiceSpec {
   if (hasJobMode(spec)) return spec
   const { Name = '', TaskTemplate: { ContainerSpec: container = {} } = {} } = spec
-  const labels = { ...FIRST_START, ...(mayKeepData(desired, spec) && KEEPS), ...spec.Labels }
+  const labels = { ...FIRST_START, ...(mayKeep && KEEPS), ...spec.Labels }
   const keeps = labels[SERVICE.imageVolumes.label] === 'keep'
   const paths = keeps ? unmountedVolumes(container, labels, declared) : []
   const ContainerSpec = withImageVolumes(
@@ -109,9 +113,14 @@ function withHabits(stack: string, desired: DesiredStack, spec: ServiceSpec, dec
   return { ...spec, Labels, TaskTemplate: { ...spec.TaskTemplate, ContainerSpec } }
 }
 
-/** With start-first, two tasks would write to the volume. A migration must not wait for a node because of data that it does not need. */
-function mayKeepData({ services }: DesiredStack, { Name, Mode, UpdateConfig }: ServiceSpec): boolean {
+/**
+ * With start-first, two tasks would write to the volume, but a database is updated stop-first anyway. A migration must not wait for a node
+ * because of data that it does not need.
+ */
+function mayKeepData({ services }: DesiredStack, spec: ServiceSpec): boolean {
+  const { Name, Mode, UpdateConfig, TaskTemplate } = spec
+  const isSoleServer = startsDatabase(TaskTemplate?.ContainerSpec) && !allowsAnyWriters(spec.Labels, undefined)
   const needs = services.flatMap(({ Spec }) => dependenciesOf(Spec.Labels))
   const isMigration = needs.some(({ service, condition }) => service === Name && condition === 'completed')
-  return Mode?.Replicated !== undefined && UpdateConfig?.Order !== 'start-first' && !isMigration
+  return Mode?.Replicated !== undefined && (UpdateConfig?.Order !== 'start-first' || isSoleServer) && !isMigration
 }

@@ -12,6 +12,7 @@ import { quote } from '../../../lib/go-text/fmt.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
 import { chosenMountKinds, chosenVolumes, type MountKind } from '../../compose/compose-keys.ts'
 import type { ComposeModel, VolumeMountModel } from '../../compose/model.ts'
+import { scopedName } from '../../compose/names.ts'
 import { ComposeError } from '../../compose/node.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { mountKind, type PathFacts, type Verdict } from './mount-kind.ts'
@@ -106,7 +107,7 @@ export function mountedPaths(
     const overlapsData = written.some(({ path }) => isInside(path, source.path) || isInside(source.path, path))
     const verdict = verdictOf(source, overlapsData)
     if (verdict.kind !== 'node') checkSource(source, chosen.get(source.path), project, deployed)
-    if (!chosen.has(source.path)) refuseChange(source, verdict, deployed)
+    if (!chosen.has(source.path)) refuseChange(source, verdict, project, deployed)
     return { ...source, ...verdict, isChosen: chosen.has(source.path) }
   })
   const data = new Map(judged.filter(({ kind }) => kind === 'data').map(({ path, name }) => [path, name]))
@@ -209,16 +210,22 @@ const KIND_TEXTS: Readonly<Record<MountKind, string>> = {
   node: 'a path of the nodes',
 }
 
-function refuseChange({ name, uses }: Source, { kind, reason }: Verdict, deployed: Deployed): void {
+function refuseChange(source: Source, { kind, reason }: Verdict, project: Project, deployed: Deployed): void {
+  const { path, name, uses } = source
   // An absolute path leaves no doubt about what the user wants.
   if (kind === 'node') return
   for (const { service, mount } of uses) {
     const before = deployed.kindAt(service, mount.target ?? '')
     // Nothing is left behind if a path of the nodes was only read.
     if (before === undefined || before === kind || (before === 'node' && kind === 'files' && mount.read_only)) continue
+    const volume = volumeOf(source, { data: new Map([[path, name]]), named: new Map() }, project, deployed)
+    const earlier =
+      kind === 'data' && !volume.isNew
+        ? ` The volume ${scopedName(project.stack, volume.name)} still has the earlier data of ${name}, without what the service has written since. With data, the service returns to that volume.`
+        : ''
     throw new ComposeError(
       mount.at,
-      `${mount.target} of service ${service} is ${KIND_TEXTS[before]}, but ${name} would now be ${KIND_TEXTS[kind]} (${reason}). Nothing was changed. Say in the Compose file which you want, ${before} or ${kind}:\n  x-swarmctl:\n    mounts:\n      ${quote(name)}: ${before}`,
+      `${mount.target} of service ${service} is ${KIND_TEXTS[before]}, but ${name} would now be ${KIND_TEXTS[kind]} (${reason}).${earlier} Nothing was changed. Say in the Compose file which you want, ${before} or ${kind}:\n  x-swarmctl:\n    mounts:\n      ${quote(name)}: ${before}`,
     )
   }
 }

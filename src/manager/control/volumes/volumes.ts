@@ -205,6 +205,8 @@ export function volumeRenderer(
       Images: Object.fromEntries(volume.slots.flatMap(({ service, image }) => (image ? [[service, image]] : []))),
       CreatedAt: volume.meta.createdAt,
       ...(volume.source && { Source: volume.source }),
+      ...(volume.slots.length > 0 &&
+        volume.slots.every(({ isDisowned }) => isDisowned) && { IsDisowned: true as const }),
       UsedAt: lastUsedAt(view, volume, names.has(spec.Name), nowMs),
       SizeBytes: volume.sizeBytes,
       CopiesWanted: settingsOf(view, groupOf(view, volume)).copies,
