@@ -1,12 +1,33 @@
 // The bind source in which a database server keeps its data.
 
-import { type BindSource, bindSources } from './bind-sources.ts'
-import type { SlotSpec } from './data-mounts.ts'
-import { databaseServer } from './database-server.ts'
+import { posix } from 'node:path'
+import { type BindSource, bindSources, MAX_BIND_SOURCE_LENGTH } from './bind-sources.ts'
+import { mountAt, type SlotSpec } from './data-mounts.ts'
+import { type DatabaseServer, databaseServer } from './database-server.ts'
+import type { Task } from './objects.ts'
 
-/** undefined if the slot is no database server, or has its data in a volume. */
-export function databaseSource(slot: SlotSpec): BindSource | undefined {
-  const mount = databaseServer(slot.spec.ContainerSpec)?.mount
-  const sources = mount ? bindSources({ ...slot, spec: { ContainerSpec: { Mounts: [mount] } } }) : []
-  return sources.find(({ holdsData }) => holdsData)
+export interface DatabaseSource extends BindSource {
+  /** the data directory on the node: `path`, or a folder in it */
+  readonly directory: string
+}
+
+/** undefined if the spec shows no database server, or one with its data in a volume. */
+export function databaseSource(slot: SlotSpec): DatabaseSource | undefined {
+  const server = databaseServer(slot.spec.ContainerSpec)
+  return server && sourceOf(slot, server)
+}
+
+/** The same from the task's node, which also knows the command and the variables of the image. */
+export function reportedSource(task: Task): DatabaseSource | undefined {
+  const { databaseTarget, databasePath: path = '' } = task.status
+  const mount = databaseTarget ? mountAt(task.spec, databaseTarget) : undefined
+  return mount && sourceOf(task, { mount, path })
+}
+
+function sourceOf(slot: SlotSpec, { mount, path }: DatabaseServer): DatabaseSource | undefined {
+  const [source] = bindSources({ ...slot, spec: { ContainerSpec: { Mounts: [mount] } } })
+  if (!source?.holdsData) return undefined
+  const directory = posix.join(source.path, posix.resolve('/', path), '.')
+  const isWatchable = directory.length <= MAX_BIND_SOURCE_LENGTH && !path.includes('{{')
+  return { ...source, directory: isWatchable ? directory : source.path }
 }

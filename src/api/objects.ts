@@ -372,6 +372,8 @@ export interface TaskStatus {
   readonly missedPorts?: readonly number[]
   /** Set if the node has found the container to be a database server: the target of the mount with its data. It stays when the task ends. */
   readonly databaseTarget?: string
+  /** the data directory below that mount's source, unless it is the source itself */
+  readonly databasePath?: string
   /** whether the node has the image of the task's successor; read it with `nextImageOn` */
   readonly nextImage?: NextImageReport
   /** The task's `unknownSince`, once its worker has looked at the container again. Until then, this status may be from before the silence. */

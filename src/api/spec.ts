@@ -350,7 +350,7 @@ export interface NodeDescription {
   readonly BindContents?: Readonly<Record<string, string>>
   /**
    * The inode number and creation time of each written folder that is too large for a digest. They are equal on nodes that share the
-   * folder, and differ for a copy. undefined from older workers.
+   * folder, and differ for a copy. A network folder that may hold a database has only its inode number. undefined from older workers.
    */
   readonly LargeFolders?: Readonly<Record<string, string>>
   readonly RemovedVolumes?: readonly RemovedVolume[]

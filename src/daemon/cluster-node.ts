@@ -231,7 +231,7 @@ export class ClusterNode {
       backups: this.backups,
       lookAtSources: (paths) => sources.lookAt(paths),
       digestSources: (read, unread) => contents.digestsOf(read, unread),
-      largeFolders: () => contents.largeFolders(),
+      largeFolders: () => ({ ...contents.largeFolders(), ...sources.largeFolders() }),
       images: imageCommands(new Engine(engineAddress, clock)),
       peerSockets: tlsPeerSockets(boundHost(membership), credentials, clock),
       usage: this.usage,

@@ -610,8 +610,11 @@ export class Agent {
       local.filter((path) => this.#comparedSources.includes(path)),
       local.filter((path) => !this.#comparedSources.includes(path) && !isSystemPath(path)),
     )
-    if (!BindContents || Object.keys(BindContents).length === 0) return { BindSources }
-    return { BindSources, BindContents, ...(largeFolders && { LargeFolders: largeFolders() }) }
+    return {
+      BindSources,
+      ...(BindContents && Object.keys(BindContents).length > 0 && { BindContents }),
+      ...(largeFolders && Object.keys(BindSources).length > 0 && { LargeFolders: largeFolders() }),
+    }
   }
 
   /** The paths of this node's tasks count too, because the leader's list has no path that comes from a template. */

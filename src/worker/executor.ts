@@ -57,6 +57,8 @@ export interface DataDirectory {
   /** the mount's volume or folder, and its place in the container */
   readonly source: string
   readonly target: string
+  /** the directory below `source`; empty if it is the source itself */
+  readonly subpath: string
   readonly volumeLabels: Labels
 }
 

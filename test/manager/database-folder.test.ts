@@ -2,6 +2,7 @@
 
 import t from 'tap'
 import { atOnce } from '../../src/lib/async/slices.ts'
+import { formatTime } from '../../src/lib/time/clock.ts'
 import { removeNode } from '../../src/manager/control/cluster/nodes.ts'
 import { removeService } from '../../src/manager/control/services/services.ts'
 import { stateOf } from '../../src/manager/control/volumes/volumes.ts'
@@ -62,6 +63,7 @@ t.test('a server on shared storage leaves a drained node, and later a dead one',
     const c = await startDatabase(database(), found)
     await c.setAvailability('n1', 'drain')
     t.same([holds(c), await places(c)], ['', 'n2'], found)
+    t.same(bindDataProblems(c.store), [], 'no data stays behind')
     await c.setAvailability('n1', 'active')
     await c.takeDown('n2')
     await c.clock.advance(300_000)
@@ -76,7 +78,7 @@ t.test('a server that has written nothing moves', async (t) => {
 })
 
 t.test('a server waits for its drained node, whatever the others have in that folder', async (t) => {
-  for (const found of ['empty', 'missing', 'lost+found', 'just changed', 'copy'] as const) {
+  for (const found of ['empty', 'missing', 'lost+found', 'just changed', 'copy', 'empty share'] as const) {
     const c = await startDatabase(database(), found)
     await c.setAvailability('n1', 'drain')
     t.equal(await places(c), '', found)
@@ -211,4 +213,49 @@ t.test('nodes watch a folder whose path is a template, and a worker knows it wit
   watched.lead()
   t.same(watched.lists.comparedSources, ['/srv/pg1'])
   t.same(ownData(c.tasks('db'), []), [{ name: '/srv/pg1', serviceName: 'db' }])
+})
+
+t.test('a new server waits for the folder of a removed one only if that can be its data', async (t) => {
+  for (const [stack, found, Constraints, place] of [
+    ['blog', 'original', ['node.id==n2'], 'n2'],
+    ['blog', 'original', [], ''],
+    ['blog', 'missing', [], 'n2'],
+    ['shop', 'original', ['node.id==n2'], ''],
+    ['shop', 'empty', ['node.id==n2'], 'n2'],
+  ] as const) {
+    const c = await startDatabase()
+    await places(c)
+    await c.clock.wait(removeService(controlOf(c), 'db'), 10_000, 'a request')
+    await c.setAvailability('n1', 'drain')
+    await finds(c, 'n1', found)
+    const spec = database({ stack })
+    await c.create('new', { ...spec, TaskTemplate: { ...spec.TaskTemplate, Placement: { Constraints } } })
+    t.equal(await places(c, 'new'), place, `${stack}, ${found}`)
+  }
+})
+
+t.test('only a copy of the data directory counts, whether the spec or only the node shows the server', async (t) => {
+  for (const container of [{ Env: [`PGDATA=${FOLDER.Target}/own`] }, { Image: 'shop-db' }]) {
+    const c = await startDatabase(database({ container }), 'copy')
+    const task = c.running('db')[0]!
+    const status = {
+      ...task.status,
+      timestamp: formatTime(c.clock.wallMs()),
+      databaseTarget: FOLDER.Target!,
+      databasePath: 'own',
+    }
+    if (container.Image) await c.write([{ kind: 'task-status', taskId: task.id, status }])
+    await finds(c, 'n1', 'original', '/srv/pg/own')
+    await places(c)
+    const watched = new WatchedSources(c.store)
+    watched.lead()
+    t.same(watched.lists.comparedSources, ['/srv/pg', '/srv/pg/own'])
+    await c.scale('db', 0)
+    await places(c)
+    await constrain(c, 'node.id==n3')
+    await c.scale('db', 1)
+    t.equal(await places(c), '')
+    await finds(c, 'n3', 'copy', '/srv/pg/own')
+    t.equal(await places(c), 'n3')
+  }
 })

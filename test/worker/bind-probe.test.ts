@@ -1,7 +1,7 @@
 // Which file system holds a bind source.
 
 import t from 'tap'
-import { isOnNetwork, parseMountTable } from '../../src/worker/docker/bind-probe.ts'
+import { inodeIfFilled, isOnNetwork, parseMountTable } from '../../src/worker/docker/bind-probe.ts'
 
 t.test('the last mount that contains a path decides whether it is on the network', async (t) => {
   const mounted = parseMountTable(
@@ -18,4 +18,10 @@ t.test('the last mount that contains a path decides whether it is on the network
     paths.filter((path) => isOnNetwork(path, mounted)),
     ['/mnt/my nas', '/mnt/my nas/db'],
   )
+})
+
+t.test('a share with hardly any entries holds no database', async (t) => {
+  const dir = t.testdir({ unused: { 'lost+found': {} }, data: { a: '', b: '', c: '', d: '', e: '' } })
+  t.match(await inodeIfFilled(`${dir}/data`), /^\d+$/)
+  for (const name of ['unused', 'missing', 'data/a']) t.equal(await inodeIfFilled(`${dir}/${name}`), undefined)
 })

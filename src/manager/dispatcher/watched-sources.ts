@@ -3,7 +3,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { type BindSource, commonBindSources, MAX_BIND_SOURCES, MAX_COMPARED_SOURCES } from '../../api/bind-sources.ts'
 import { databaseSource } from '../../api/database-source.ts'
-import type { Service, StoreObject } from '../../api/objects.ts'
+import type { Service, StoreObject, Volume } from '../../api/objects.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
 import { slotOf } from '../tasks/mount-settings.ts'
 import { replicas } from '../tasks/service-settings.ts'
@@ -13,6 +13,8 @@ export interface SourceLists {
   /** Nodes read only the files that some service may write to, because no others tie a task. */
   readonly comparedSources: readonly string[]
 }
+
+type Source = Pick<BindSource, 'path' | 'holdsData'>
 
 export class WatchedSources {
   readonly #view: StoreView
@@ -24,7 +26,11 @@ export class WatchedSources {
 
   /** Call this when this manager becomes the leader. */
   lead(): void {
-    const sources = this.#view.list('service').flatMap(sourcesOf)
+    const bound = this.#view.list('service').flatMap(sourcesOf)
+    const paths = new Set(bound.map(({ path }) => path))
+    const isUsed = ({ spec, slots }: Volume): boolean =>
+      paths.has(spec.Name) || slots.some(({ service }) => this.#view.byName('service', service))
+    const sources = [...bound, ...this.#view.list('volume').filter(isUsed).flatMap(sourcesOf)]
     const bindSources = [...new Set(sources.map(({ path }) => path))].sort().slice(0, MAX_BIND_SOURCES)
     const written = new Set(sources.flatMap(({ path, holdsData }) => (holdsData ? path : [])))
     const comparedSources = bindSources.filter((path) => written.has(path)).slice(0, MAX_COMPARED_SOURCES)
@@ -45,15 +51,25 @@ export class WatchedSources {
 }
 
 /** The previous spec counts too, because its tasks may still be restarted, and a rollback needs it. */
-function sourcesOf(object: StoreObject | undefined): readonly BindSource[] {
+function sourcesOf(object: StoreObject | undefined): readonly Source[] {
+  if (object?.kind === 'volume')
+    return [...object.slots, ...(object.leftBy ?? [])].flatMap(({ database }) =>
+      database ? dataSources(object.spec.Name, database) : [],
+    )
   if (object?.kind !== 'service') return []
   const specs = [object.spec, object.previousSpec ?? {}, object.schedule?.runTemplate?.spec ?? {}]
-  return [...specs.flatMap(commonBindSources), ...databaseTemplates(object)]
+  return [...specs.flatMap(commonBindSources), ...databaseDirectories(object)]
 }
 
-/** A database server moves only to a node that has reported its folder, so nodes also watch those whose path is a template. */
-function databaseTemplates(service: Service): readonly BindSource[] {
-  if (!databaseSource(slotOf(service, 1))?.isTemplate) return []
-  const length = Math.min(replicas(service.spec), MAX_COMPARED_SOURCES)
-  return Array.from({ length }, (_, at) => databaseSource(slotOf(service, at + 1)) ?? []).flat()
+/** A database server moves only to a node that has reported its directory, which may lie below the mount or come from a template. */
+function databaseDirectories(service: Service): readonly Source[] {
+  const length = databaseSource(slotOf(service, 1))?.isTemplate
+    ? Math.min(replicas(service.spec), MAX_COMPARED_SOURCES)
+    : 1
+  const sources = Array.from({ length }, (_, at) => databaseSource(slotOf(service, at + 1)) ?? []).flat()
+  return sources.flatMap(({ path, directory }) => dataSources(path, directory))
+}
+
+function dataSources(...paths: readonly string[]): readonly Source[] {
+  return paths.map((path) => ({ path, holdsData: true }))
 }

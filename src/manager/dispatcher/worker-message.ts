@@ -80,7 +80,10 @@ function withDigests(description: Fields, name: string): Fields {
   const digests = Object.entries(fields(description[name], name)).filter(
     ([path, digest]) => path.length <= MAX_BIND_SOURCE_LENGTH && typeof digest === 'string' && digest.length <= 64,
   )
-  return { ...description, [name]: Object.fromEntries(digests.slice(0, MAX_COMPARED_SOURCES)) }
+  return {
+    ...description,
+    [name]: Object.fromEntries(digests.slice(0, name === 'LargeFolders' ? MAX_BIND_SOURCES : MAX_COMPARED_SOURCES)),
+  }
 }
 
 function withRemovedVolumes(description: Fields): Fields {
@@ -132,6 +135,7 @@ function parseStatus(value: unknown): TaskStatus {
     ...(Array.isArray(status.missedPorts) && { missedPorts: parsePorts(status.missedPorts) }),
     ...(status.isOnLoopback === true && { isOnLoopback: true }),
     ...(status.databaseTarget !== undefined && { databaseTarget: text(status.databaseTarget, 'databaseTarget') }),
+    ...(status.databasePath !== undefined && { databasePath: text(status.databasePath, 'databasePath') }),
     ...(status.seenAfter !== undefined && { seenAfter: text(status.seenAfter, 'seenAfter') }),
     ...(status.restarts !== undefined && { restarts: parseRestarts(status.restarts) }),
     ...(restartPhase && { restartPhase }),

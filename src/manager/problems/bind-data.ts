@@ -7,6 +7,7 @@ import { wholeView } from '../rbac/scoped-view.ts'
 import type { StoreView } from '../store/types.ts'
 import { commonContents, followsBindData, writesTo } from '../tasks/bind-data.ts'
 import { nodeMeetsExpressions } from '../tasks/constraint.ts'
+import { isSameFolder } from '../tasks/database-folder.ts'
 import { isDown, isLive, newest } from '../tasks/slots.ts'
 import { nodeName, volumeReference } from '../volumes/volume-texts.ts'
 import { command, ofService } from './problem.ts'
@@ -58,12 +59,13 @@ function leftBehind(view: StoreView, volume: Volume, claim: VolumeSlot): Problem
  */
 function holdsNothingNew(
   view: StoreView,
-  { nodeId, spec }: Volume,
-  { contents }: VolumeSlot,
+  { nodeId, spec, hasDatabase }: Volume,
+  { contents, database = spec.Name }: VolumeSlot,
   newNodeId: string,
 ): boolean {
   const [before, now] = [nodeId, newNodeId].map((id) => wholeView(view).get('node', id))
   if (contents && (before?.description.BindContents?.[spec.Name] ?? contents) === contents) return true
+  if (hasDatabase && before && now && isSameFolder(before, now, database)) return true
   return Boolean(before && now && commonContents(before, now, { path: spec.Name, isCreated: false }))
 }
 

@@ -4,7 +4,7 @@
 import { EMPTY_FOLDER, overlaps } from '../../api/bind-sources.ts'
 import type { SlotSpec } from '../../api/data-mounts.ts'
 import { databaseServer } from '../../api/database-server.ts'
-import { databaseSource } from '../../api/database-source.ts'
+import { type DatabaseSource, databaseSource } from '../../api/database-source.ts'
 import { standInOf } from '../../api/hooks/step-job.ts'
 import type { Node, Service, Volume } from '../../api/objects.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
@@ -15,7 +15,7 @@ import type { VolumeSlot } from '../../api/volumes/record.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import { shellText } from '../../lib/text/shell-text.ts'
 import type { StoreView } from '../store/types.ts'
-import { claimedDirectories, commonContents, followsBindData, leftDirectories } from './bind-data.ts'
+import { claimedDirectories, commonContents, followsBindData, leftDirectories, writtenPaths } from './bind-data.ts'
 import { nodeMeetsExpressions } from './constraint.ts'
 import { slotOf } from './mount-settings.ts'
 import { isGlobal, isJob, replicas } from './service-settings.ts'
@@ -26,23 +26,28 @@ export interface DatabaseFolder {
   readonly slot: SlotSpec
   /** the source of the server's bind mount */
   readonly path: string
+  /** the data directory: `path`, or a folder in it */
+  readonly directory: string
   readonly record: Volume
   /** undefined if the node was removed */
   readonly home: Node | undefined
 }
 
+type Source = Pick<DatabaseSource, 'path' | 'directory'>
+
 /** undefined if the slot is no database server, has no data in a folder yet, or need not wait for it. */
 export function databaseFolder(view: StoreView, slot: SlotSpec): DatabaseFolder | undefined {
-  const path = databaseSource(slot)?.path
+  const source = claimedSource(view, slot) ?? databaseSource(slot)
   const service = view.get('service', slot.serviceId)
-  if (path === undefined || slot.standsFor || !followsBindData(view, service)) return undefined
-  const record = recordOf(view, slot, path)
+  if (!source || slot.standsFor || !followsBindData(view, service)) return undefined
+  const { path, directory } = source
+  const record = recordOf(view, slot, source)
   // A folder that is backed up has the rules of a volume.
   if (!record || storedFolders(service, slot.slot).includes(record.spec.Name)) return undefined
   const home = view.get('node', record.nodeId)
   // A folder that has had a database and is empty now may lack only its disk.
   const isUnused = home?.description.BindContents?.[path] === EMPTY_FOLDER && !record.hasDatabase
-  return isUnused || isClusterMember(view, service) ? undefined : { slot, path, record, home }
+  return isUnused || isClusterMember(view, service) ? undefined : { slot, path, directory, record, home }
 }
 
 /** The servers that have their data in this folder, and find it on no other node. */
@@ -61,9 +66,9 @@ export function serversNeeding(view: StoreView, record: Volume): readonly Databa
  * with its own data.
  */
 export function mayStartOn(view: StoreView, folder: DatabaseFolder, node: Node): boolean {
-  const { slot, path, home } = folder
+  const { slot, directory, home } = folder
   if (node.id === home?.id || sharesFolder(folder, node)) return true
-  if (!mayHaveDatabase(node, path)) return false
+  if (!mayHaveDatabase(node, directory)) return false
   if (home) return !nodeMeetsExpressions(home, slot.spec.Placement?.Constraints)
   return !leftDirectories(view, slot).some(({ nodeId }) => nodeId === node.id)
 }
@@ -71,6 +76,12 @@ export function mayStartOn(view: StoreView, folder: DatabaseFolder, node: Node):
 /** Even a new database is too large for a digest. An older worker does not tell a large folder from one that has just changed. */
 export function mayHaveDatabase({ description: { LargeFolders, BindContents } }: Node, path: string): boolean {
   return LargeFolders ? path in LargeFolders : BindContents?.[path] === ''
+}
+
+/** Whether both nodes report the same large folder. A network file system passes on the inode number, but not the creation time. */
+export function isSameFolder(home: Node, other: Node, path: string): boolean {
+  const [here, there] = [home, other].map(({ description }) => description.LargeFolders?.[path])
+  return here !== undefined && (there === here || there === here.split('-')[0])
 }
 
 /** The ways to go on without the folder's node, each as a sentence without its full stop. */
@@ -84,8 +95,31 @@ export function databaseAdvice({ slot: { serviceName }, path, record, home }: Da
   ]
 }
 
-/** A renamed service finds its data under the claim of its former name. */
-function recordOf(view: StoreView, slot: SlotSpec, path: string): Volume | undefined {
+/** What a node has found out about the slot's image. The claim keeps that through a scale to 0, `stack rm` and a new name. */
+function claimedSource(view: StoreView, slot: SlotSpec): Source | undefined {
+  const { Image = '', Command = [], Args = [] } = slot.spec.ContainerSpec ?? {}
+  const records = writtenPaths(slot).flatMap((path) => view.volumesNamed(path))
+  const claimsIn = (list: 'slots' | 'leftBy'): readonly (VolumeSlot & { readonly path: string })[] =>
+    records.flatMap((record) =>
+      (record[list] ?? []).flatMap((claim) => (claim.slot === slot.slot ? { ...claim, path: record.spec.Name } : [])),
+    )
+  const isOwn = ({ service }: VolumeSlot): boolean => service === slot.serviceName
+  const isFormer = ({ service, image = '' }: VolumeSlot): boolean =>
+    !view.byName('service', service) &&
+    repositoryOfImage(image) === repositoryOfImage(Image) &&
+    Command.length + Args.length === 0
+  const held = claimsIn('slots')
+  const claims = [held.filter(isOwn), claimsIn('leftBy').filter(isOwn), held.filter(isFormer)].find(
+    ({ length }) => length > 0,
+  )
+  return claims?.flatMap(({ path, database }) => (database ? { path, directory: database } : []))[0]
+}
+
+/**
+ * A renamed service finds its data under the claim of its former name, unless that folder was deleted. A server of another stack whose
+ * constraints exclude that node is a new database.
+ */
+function recordOf(view: StoreView, slot: SlotSpec, { path, directory }: Source): Volume | undefined {
   const isAtPath = ({ spec }: Volume): boolean => overlaps(spec.Name, path)
   const own = claimedDirectories(view, slot).find(isAtPath) ?? leftDirectories(view, slot).find(isAtPath)
   if (own) return own
@@ -94,18 +128,25 @@ function recordOf(view: StoreView, slot: SlotSpec, path: string): Volume | undef
     const node = view.get('node', nodeId)
     return node !== undefined && nodeMeetsExpressions(node, slot.spec.Placement?.Constraints)
   }
+  const isOfStack = ({ slots }: Volume): boolean =>
+    slots.some(({ stack = '' }) => stack === (slot.serviceLabels[STACK_LABEL] ?? ''))
+  const isDeleted = ({ nodeId }: Volume): boolean => {
+    const { BindSources, BindContents } = view.get('node', nodeId)?.description ?? {}
+    return BindSources?.[directory] === 'missing' || Boolean(BindContents?.[directory])
+  }
   const former = view
     .volumesNamed(path)
     .filter(({ hasDatabase, slots }) => hasDatabase && slots.length > 0 && slots.every(isOfRemoved))
+    .filter((record) => !isDeleted(record))
     .sort((a, b) => compareText(b.usedAt, a.usedAt))
-  return former.find(isAdmitted) ?? former[0]
+  return former.find(isAdmitted) ?? former.find(isOfStack)
 }
 
-/** A network file system counts, because the node with the data may serve it. */
-function sharesFolder({ home, path, record }: DatabaseFolder, node: Node): boolean {
+/** A network file system with files counts, because the node with the data may serve it. An older worker does not look into it. */
+function sharesFolder({ home, path, directory, record }: DatabaseFolder, node: Node): boolean {
   const { BindSources, LargeFolders } = node.description
-  if (BindSources?.[path] === 'network') return true
-  if (LargeFolders?.[path]) return LargeFolders[path] === home?.description.LargeFolders?.[path]
+  if (BindSources?.[directory] === 'network') return !LargeFolders || directory in LargeFolders
+  if (home && isSameFolder(home, node, directory)) return true
   return !record.hasDatabase && Boolean(home && commonContents(home, node, { path, isCreated: false }))
 }
 
@@ -120,7 +161,8 @@ function isClusterMember(view: StoreView, { id, spec }: Service): boolean {
     keepsRunning(other) &&
     repositoryOf(other.spec) === repositoryOf(spec) &&
     networksOf(other.spec).some((network) => networks.includes(network)) &&
-    databaseServer(other.spec.TaskTemplate?.ContainerSpec) !== undefined
+    (databaseServer(other.spec.TaskTemplate?.ContainerSpec) !== undefined ||
+      view.tasksOfService(other.id).some(({ status }) => status.databaseTarget))
   return Boolean(stack) && view.list('service').some(isPeer)
 }
 

@@ -4,7 +4,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { bindSources } from '../../api/bind-sources.ts'
 import { dataMounts } from '../../api/data-mounts.ts'
-import { databaseSource } from '../../api/database-source.ts'
+import { databaseSource, reportedSource } from '../../api/database-source.ts'
 import { standInOf } from '../../api/hooks/step-job.ts'
 import type { Node, Service, Task, Volume } from '../../api/objects.ts'
 import { BACKUPS } from '../../api/settings/backups.ts'
@@ -110,8 +110,8 @@ function follow(view: StoreView, edits: Edits, task: Task): void {
       edits.leave(volume, slot, contentsFound(view, volume, task))
   const stored = storedFolders(view.get('service', task.serviceId), task.slot)
   for (const path of localPaths(view, task)) if (!stored.includes(path)) edits.claim(task, path)
-  const [node, source] = [view.get('node', task.nodeId), databaseSource(task)]
-  if (node && source && mayHaveDatabase(node, source.path)) edits.noteDatabase(node.id, source.path)
+  const [node, source] = [view.get('node', task.nodeId), reportedSource(task) ?? databaseSource(task)]
+  if (node && source && mayHaveDatabase(node, source.directory)) edits.noteDatabase(node.id, source.path)
 }
 
 /** A database server waits for its folder, however long the node is down. */
@@ -177,15 +177,20 @@ class Edits {
     this.#context = context
   }
 
-  claim({ nodeId, serviceId, serviceName: service, serviceLabels, slot, spec }: Task, path: string): void {
+  claim(task: Task, path: string): void {
+    const { nodeId, serviceId, serviceName: service, serviceLabels, slot, spec } = task
     const since = formatTime(this.#context.nowMs)
     const volume = this.#atOrNew(nodeId, path)
     const image = spec.ContainerSpec?.Image ?? ''
     const claim = { service, serviceId, slot, stack: serviceLabels[STACK_LABEL] ?? '', since, image }
-    if (volume.slots.some((one) => isSame(one, claim) && one.serviceId === serviceId && one.image === image)) return
+    const old = volume.slots.find((one) => isSame(one, claim))
+    const reported = reportedSource(task)
+    // Until a task runs, its node may not have looked at it.
+    const database = reported?.path === path ? reported.directory : isRunning(task) ? undefined : old?.database
+    if (old?.serviceId === serviceId && old.image === image && old.database === database) return
     const slots = [
       ...without(volume.slots, claim),
-      { ...claim, since: volume.slots.find((one) => isSame(one, claim))?.since ?? since },
+      { ...claim, since: old?.since ?? since, ...(database && { database }) },
     ]
     this.#put({ ...volume, slots, usedAt: since, ...(volume.leftBy && { leftBy: without(volume.leftBy, claim) }) })
   }

@@ -1,6 +1,6 @@
 // Finds out what this node has at the paths that services bind.
 
-import { readFile, realpath, stat } from 'node:fs/promises'
+import { opendir, readFile, realpath, stat } from 'node:fs/promises'
 import type Docker from 'dockerode'
 import { storageOf } from '../../api/data-mounts.ts'
 import type { BindSourceState, BindSourceStates } from '../../api/spec.ts'
@@ -21,6 +21,16 @@ const NO_IMAGE = `sha256:${'0'.repeat(64)}`
 /** `storageOf` counts these types as shared, but their files are on one node. */
 const ON_ONE_NODE = /^(tmpfs|ramfs|fuse\.(mergerfs|shfs|fuse-overlayfs))$/
 
+/** The directory of a new database has more entries, and an unused share has fewer, such as `lost+found`. */
+const MIN_DATABASE_ENTRIES = 5
+
+interface Known {
+  readonly state: BindSourceState
+  readonly engineAskedMs?: number
+  /** only for a network folder that may hold a database */
+  readonly inode?: string | undefined
+}
+
 export class BindProbe {
   readonly #docker: () => Docker
   readonly #clock: Clock
@@ -30,7 +40,7 @@ export class BindProbe {
    */
   readonly #queues = { local: new Mutex(), network: new Mutex() }
   readonly #looking = new Map<string, Promise<void>>()
-  readonly #known = new Map<string, { readonly state: BindSourceState; readonly engineAskedMs?: number }>()
+  readonly #known = new Map<string, Known>()
 
   constructor(docker: () => Docker, clock: Clock) {
     this.#docker = docker
@@ -50,6 +60,11 @@ export class BindProbe {
     return Object.fromEntries([...wanted].map((path) => [path, this.#known.get(path)?.state ?? 'unknown']))
   }
 
+  /** The network folders of `NodeDescription.LargeFolders`, as `lookAt` has last found them. */
+  largeFolders(): Readonly<Record<string, string>> {
+    return Object.fromEntries([...this.#known].flatMap(([path, { inode }]) => (inode ? [[path, inode]] : [])))
+  }
+
   #begin(path: string, mounted: readonly MountedFileSystem[]): Promise<void> {
     const look = this.#look(path, mounted).finally(() => this.#looking.delete(path))
     this.#looking.set(path, look)
@@ -59,8 +74,9 @@ export class BindProbe {
   async #look(path: string, mounted: readonly MountedFileSystem[]): Promise<void> {
     const queue = this.#queues[isOnNetwork(path, mounted) ? 'network' : 'local']
     const state = await queue.run(() => stateOnDisk(path, mounted))
+    const inode = state === 'network' ? await this.#queues.network.run(() => inodeIfFilled(path)) : undefined
     const nowMs = this.#clock.nowMs()
-    if (state) this.#known.set(path, { state })
+    if (state) this.#known.set(path, { state, inode })
     else if (nowMs - (this.#known.get(path)?.engineAskedMs ?? -Infinity) >= ENGINE_ANSWER_MS)
       this.#known.set(path, { state: await this.#stateInEngine(path), engineAskedMs: nowMs })
   }
@@ -103,4 +119,16 @@ async function stateOnDisk(path: string, mounted: readonly MountedFileSystem[]):
   } catch {
     return undefined
   }
+}
+
+/** Reads only a few names, to spare the file server. A folder that the server closes to root counts as filled, as that of a database is. */
+export async function inodeIfFilled(path: string): Promise<string | undefined> {
+  const stats = await stat(path, { bigint: true }).catch(() => undefined)
+  return stats?.isDirectory() && (await hasManyEntries(path).catch(() => true)) ? String(stats.ino) : undefined
+}
+
+async function hasManyEntries(path: string): Promise<boolean> {
+  let count = 0
+  for await (const _entry of await opendir(path)) if (++count >= MIN_DATABASE_ENTRIES) return true
+  return false
 }

@@ -86,7 +86,13 @@ async function findDirectory(docker: Docker, containerId: string): Promise<DataD
   const folder = (volume && folderOf(volume)) || source
   // The folder may be missing until the container's first start.
   const root = folder.startsWith('/') ? await realpath(folder).catch(() => folder) : folder
-  return { path: posix.join(root, server.path, '.'), source, target, volumeLabels: volume?.Labels ?? {} }
+  return {
+    path: posix.join(root, server.path, '.'),
+    source,
+    target,
+    subpath: server.path,
+    volumeLabels: volume?.Labels ?? {},
+  }
 }
 
 /** Only `Mounts` has all mounts, and only `HostConfig` has their subpaths. */

@@ -51,6 +51,10 @@ export class ServerWatch {
     return this.#directory?.target
   }
 
+  get subpath(): string | undefined {
+    return this.#directory?.subpath
+  }
+
   get other(): OtherServer | undefined {
     if (this.#otherName === undefined) return undefined
     return { Container: this.#otherName, ...(this.#container.state !== 'running' && { IsAwaited: true }) }

@@ -73,6 +73,7 @@ type Facts = Pick<
   TaskStatus,
   | 'cause'
   | 'databaseTarget'
+  | 'databasePath'
   | 'isNotReady'
   | 'checkWaitMs'
   | 'listeningPorts'
@@ -825,9 +826,11 @@ export class TaskManager implements ContainerWatcher {
     const { listeningPorts, quickPorts, missedPorts, isOnLoopback } = watch?.facts ?? entry.status
     const checkWaitMs = view.container?.checkWaitMs ?? entry.status.checkWaitMs
     const databaseTarget = (this.#leaderKeepsServers && entry.server?.target) || entry.status.databaseTarget
+    const databasePath = (this.#leaderKeepsServers && entry.server?.subpath) || entry.status.databasePath
     return {
       ...(cause && { cause }),
       ...(databaseTarget && { databaseTarget }),
+      ...(databasePath && { databasePath }),
       ...(isNotReady && { isNotReady }),
       ...(checkWaitMs && { checkWaitMs }),
       ...(listeningPorts && { listeningPorts }),

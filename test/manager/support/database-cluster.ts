@@ -14,13 +14,14 @@ export const FOLDER: MountSpec = { Type: 'bind', Source: '/srv/pg', Target: '/va
 
 /** `original` on a second node is shared storage that looks like a local disk. */
 const REPORTS = {
-  original: { state: 'local', digest: '', identity: '1' },
-  copy: { state: 'local', digest: '', identity: '2' },
+  original: { state: 'local', digest: '', identity: '1-5' },
+  copy: { state: 'local', digest: '', identity: '2-6' },
   empty: { state: 'local', digest: EMPTY_FOLDER },
   'lost+found': { state: 'local', digest: 'small' },
   'just changed': { state: 'local', digest: '' },
   missing: { state: 'missing' },
-  network: { state: 'network' },
+  network: { state: 'network', identity: '1' },
+  'empty share': { state: 'network' },
 } as const
 
 export type Found = keyof typeof REPORTS

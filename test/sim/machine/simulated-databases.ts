@@ -37,5 +37,5 @@ function directoryOf(spec: ContainerSpec | undefined): DataDirectory | undefined
   const server = databaseServer(spec)
   if (!server) return undefined
   const { Source: source = '', Target: target = '' } = server.mount
-  return { path: `${source}/${server.path}`, source, target, volumeLabels: {} }
+  return { path: `${source}/${server.path}`, source, target, subpath: server.path, volumeLabels: {} }
 }
