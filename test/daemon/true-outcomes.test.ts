@@ -35,6 +35,12 @@ t.test('a release fails if a service keeps crashing after it has converged', asy
   t.same(stack.summary, ['1 deploy failed'])
 })
 
+t.test('an update fails if a server with a published port now exits with 0, and is not restarted', async (t) => {
+  const { run } = await withWeb(t)
+  const flags = '--restart-condition on-failure --publish-add published=80,target=80,mode=host'
+  t.match(await run(`${UPDATE} ${flags} --image exit-500 web`), { exitCode: 1, stderr: 'paused' })
+})
+
 t.test('a service that only lacked its database succeeds after its trial, which extends the timeout', async (t) => {
   const stack = await ReleasedStack.start(t)
   const { cluster } = stack

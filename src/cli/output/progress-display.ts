@@ -73,6 +73,12 @@ export class ProgressDisplay {
     if (this.#footer.length > 0) this.#out.write(`${this.#footer.join('\n')}\n`)
   }
 
+  /** Leaves the footer on the screen. Whoever presses Ctrl-C needs its advice at the prompt. */
+  keepFooter(): void {
+    this.#footer = []
+    this.#beginBelow()
+  }
+
   /** Prints a message below all lines. Later updates start below it. */
   message(text: string): void {
     this.footer([])

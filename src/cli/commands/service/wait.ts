@@ -115,6 +115,7 @@ export async function waitForService(context: Context, serviceId: string, option
       INTERRUPTED_EXIT_CODE,
     )
   if (isVerifying) return
+  display?.keepFooter()
   display?.message('Operation continuing in background.')
   display?.message(`Use \`${PROGRAM} service ps ${serviceId}\` to check progress.`)
 }

@@ -81,7 +81,8 @@ export async function waitForServices(
       (timeoutMs > 0 && context.clock.nowMs() - startMs >= timeoutMs + checkWaitMs)
     )
   })
-  display?.footer([])
+  if (hasEnded) display?.footer([])
+  else display?.keepFooter()
   if (!hasEnded) return display?.message(backgroundText(stack))
   if (unconverged().length === 0) return
   const open = waits.filter(({ isOpen }) => isOpen)

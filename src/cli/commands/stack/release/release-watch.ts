@@ -106,7 +106,8 @@ export class ReleaseWatch {
     try {
       return await this.#follow(first, display)
     } finally {
-      display?.footer([])
+      if (this.#context.interrupted().aborted) display?.keepFooter()
+      else display?.footer([])
     }
   }
 
