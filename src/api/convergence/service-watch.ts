@@ -191,7 +191,8 @@ export class ServiceWatch {
     // The managers pause an update if a task ends early. The pause is no failure if every slot has completed its work. But a
     // program with a published port is a server, which has probably put itself into the background.
     const isWorkDone = step.converged && step.slots.length > 0 && step.slots.every((slot) => isDone(service.Spec, slot))
-    if (state === 'paused' && (!isWorkDone || service.Spec.EndpointSpec?.Ports?.length)) return end(`service update paused: ${message}`)
+    if (state === 'paused' && (!isWorkDone || service.Spec.EndpointSpec?.Ports?.length))
+      return end(`service update paused: ${message}`)
     if (service.UpdateOverdue && !this.#options.hasDeadline) {
       const reason = `after ${CLOSED_MAX_MS / 1000}s, the ${message}`
       return {
