@@ -359,6 +359,8 @@ export interface TaskStatus {
   readonly isUnconfirmed?: true
   /** Set if the node checks the container early: how long a ready program may wait for the check that counts. An older leader drops it. */
   readonly checkWaitMs?: number
+  /** the start period of the image's health check, if the spec sets none */
+  readonly imageStartPeriodMs?: number
   /**
    * The TCP ports on which the program accepts connections from outside its container. They are reported from the state `running` on, or
    * earlier if the task waits only for its ports, and stay in the status when the task ends. undefined for jobs, and from older workers.

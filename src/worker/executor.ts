@@ -27,6 +27,8 @@ export interface ObservedContainer {
   readonly isUnconfirmed?: true
   /** see `TaskStatus.checkWaitMs` */
   readonly checkWaitMs?: number
+  /** the start period of its health check, until that has passed */
+  readonly startPeriodMs?: number
   /** the last health check, if it has failed; its output may contain secrets */
   readonly failedCheck?: FailedCheck
   /** set if the kernel's OOM killer has killed one of the container's processes */

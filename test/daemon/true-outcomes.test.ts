@@ -1,5 +1,6 @@
 // What a deployment, an update, a rollback and the status report is what has happened to the service.
 
+import { writeFileSync } from 'node:fs'
 import t, { type Test } from 'tap'
 import type { ServiceSpec } from '../../src/api/spec.ts'
 import type { Ran } from '../cli/compose-run.ts'
@@ -99,6 +100,45 @@ t.test('a stack does not roll back to 0 replicas of its failed version', async (
     await stack.pass(60_000)
   }
   t.match(await stack.rollBack(), { state: 'live', restores: 1 })
+})
+
+t.test('a stopped service that had failed does not hide the later releases of the others', async (t) => {
+  const stack = await ReleasedStack.start(t)
+  await stack.deploy([shopService('web', 'ok:1', ONE), shopService('mail', 'broken:1', ONE)])
+  await stack.update('mail', (spec) => ({ ...spec, Mode: { Replicated: { Replicas: 0 } } }))
+  await stack.pass(60_000)
+  await stack.deploy([shopService('web', 'broken:2', ONE)])
+  t.match(await stack.rollBack(), { state: 'live', restores: 2 })
+})
+
+t.test('a version that was scaled in its update is the way back once it has run for a while', async (t) => {
+  const { served, run } = await withWeb(t)
+  await run(`${UPDATE} -d --image ok:start-20000 web`)
+  await served.pass(5_000)
+  await run('service scale -d web=2')
+  await served.pass(200_000)
+  const web = () => served.cluster.store.byName('service', 'web')!
+  for (const task of served.cluster.running(web().id)) await served.cluster.kill(task)
+  await served.pass(40_000)
+  await run(`${UPDATE} -d --image ok:3 web`)
+  t.equal(web().previousSpec?.TaskTemplate?.ContainerSpec?.Image, 'ok:start-20000')
+})
+
+t.test('neither a long restart delay nor a worker that exits with 0 holds a release', async (t) => {
+  const stack = await ReleasedStack.start(t)
+  const hourly = shopService('backup', 'ok:crash-20000', { ...ONE, TaskTemplate: { RestartPolicy: { Delay: 3600e9 } } })
+  await stack.submit([hourly, shopService('queue', 'ok:exit-30000', ONE), SLOW_DATABASE])
+  await stack.pass(80_000)
+  t.same(stack.summary, ['1 deploy live'])
+})
+
+t.test('an unchanged deployment succeeds after a service has returned to its file', async (t) => {
+  const { served, run } = await withWeb(t)
+  writeFileSync(`${served.folder}/shop.yml`, 'services: {api: {image: ok}}')
+  const deploy = `stack deploy --resolve-image never -c ${served.folder}/shop.yml shop`
+  for (const line of [deploy, `${UPDATE} --env-add A=1 shop_api`, 'service rollback shop_api']) await run(line)
+  await served.pass(10_000)
+  t.match(await run(deploy), { exitCode: 0, stdout: 'unchanged' })
 })
 
 t.test('the summary names a service that is down, with exit code 0', async (t) => {

@@ -125,6 +125,9 @@ function parseStatus(value: unknown): TaskStatus {
     ...(Array.isArray(status.exposedPorts) && { exposedPorts: status.exposedPorts.filter(isPort).slice(0, MAX_NAMES) }),
     ...(status.cause !== undefined && { cause: parseCause(status.cause) }),
     ...(status.isStartedAgain === true && { isStartedAgain: true }),
+    ...(status.imageStartPeriodMs !== undefined && {
+      imageStartPeriodMs: within(status.imageStartPeriodMs, 0, Number.MAX_SAFE_INTEGER, 'imageStartPeriodMs'),
+    }),
     ...(status.isNotReady === true && { isNotReady: true }),
     ...(status.isUnconfirmed === true && { isUnconfirmed: true }),
     ...(status.checkWaitMs !== undefined && {

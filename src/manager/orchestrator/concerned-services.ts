@@ -36,7 +36,8 @@ function startsNormally(view: StoreView, old: Task, next: Task): boolean {
   if (!isStarting(old) || hasEnded(next) || next.leaving) return false
   if (old.status.isUnconfirmed !== next.status.isUnconfirmed) return false
   if (next.nodeId !== '' && isInvalidNode(view.get('node', next.nodeId))) return false
-  const isFirst = !next.origin?.predecessorId && !view.get('service', next.serviceId)?.updateStatus
+  const { updateStatus, keptSpecVersion } = view.get('service', next.serviceId) ?? {}
+  const isFirst = !next.origin?.predecessorId && !updateStatus && keptSpecVersion === undefined
   return isFirst || (PREPARATION.has(next.status.state) && !hasNoNode(old) && !next.status.listeningPorts)
 }
 

@@ -18,7 +18,7 @@ import { reconcileOneOff } from './one-off.ts'
 import { reconcileReplicated } from './replicated.ts'
 import { ServicePlan } from './service-plan.ts'
 import type { ServiceTies } from './service-ties.ts'
-import { noteTask } from './task-notes.ts'
+import { noteProvenVersion, noteTask } from './task-notes.ts'
 import { settleUnknownTasks } from './unknown-tasks.ts'
 
 const MAX_REMOVALS_PER_PASS = 1_000
@@ -100,6 +100,7 @@ export class ServiceController implements Controller {
     else RECONCILERS[serviceKind(service.spec)](plan, tasks)
     grantEarlyTraffic(plan, tasks)
     for (const task of tasks) noteTask(plan, task)
+    noteProvenVersion(plan, tasks)
     return plan.decision()
   }
 

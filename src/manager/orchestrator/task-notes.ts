@@ -1,6 +1,6 @@
 // Stores on tasks what users and later passes need to know. A task that a rule has changed gets its note in the next pass.
 
-import { isBeforeTurn } from '../../api/convergence/slot-task.ts'
+import { isBeforeTurn, serves } from '../../api/convergence/slot-task.ts'
 import type { Task } from '../../api/objects.ts'
 import { RECOVERED_AFTER_MS } from '../../api/restart-settings.ts'
 import { formatTime } from '../../lib/time/clock.ts'
@@ -36,4 +36,12 @@ export function noteTask(plan: ServicePlan, task: Task): void {
   if (task.failures && isRunning(task) && !plan.isWithin(task.meta.updatedAt, RECOVERED_AFTER_MS))
     plan.note({ ...task, failures: 0 })
   plan.revisePorts(task)
+}
+
+/** A version that a scale has left unproven becomes the target of the next rollback once it has run for a while (specs/open-update.ts). */
+export function noteProvenVersion(plan: ServicePlan, tasks: readonly Task[]): void {
+  if (plan.service.keptSpecVersion === undefined || plan.service.jobStatus || !plan.isEmpty) return
+  const proves = (task: Task): boolean =>
+    serves(task) && !plan.isDirty(task) && !plan.isWithin(task.meta.updatedAt, RECOVERED_AFTER_MS)
+  if (tasks.some(proves)) plan.updateService({ keptSpecVersion: undefined })
 }

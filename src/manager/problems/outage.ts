@@ -3,13 +3,14 @@
 import { isEndedByNode, wasDown } from '../../api/convergence/failure-series.ts'
 import { wasNeverHealthy } from '../../api/convergence/older-texts.ts'
 import { isDone } from '../../api/convergence/slot-state.ts'
-import { oldestFirst } from '../../api/convergence/slot-task.ts'
+import { hasExited, oldestFirst } from '../../api/convergence/slot-task.ts'
 import { checkIntervalMs } from '../../api/early-health.ts'
 import { hookTimeMs } from '../../api/hooks/task-hooks.ts'
 import type { Service, Task } from '../../api/objects.ts'
 import { restartSettings } from '../../api/restart-settings.ts'
 import { formatTime, parseTime } from '../../lib/time/clock.ts'
 import type { StoreView } from '../store/types.ts'
+import { stopGraceMs } from '../tasks/service-settings.ts'
 import { getsTraffic } from '../tasks/serving.ts'
 import { hasEnded, isDown } from '../tasks/slots.ts'
 import type { ReplicaCount } from './replica-count.ts'
@@ -32,7 +33,7 @@ export function longOutageSince(view: StoreView, count: ReplicaCount, nowMs: num
   if (!last || last.isPlanned) return undefined
   if (view.volumesOfService(service.spec.Name ?? '').some(({ move, restore }) => move ?? restore)) return undefined
   const allowedMs = lacking.reduce((most, { task }) => Math.max(most, ownDelaysMs(task)), 0)
-  return nowMs - last.sinceMs >= OUTAGE_MS + allowedMs ? formatTime(last.sinceMs) : undefined
+  return nowMs - last.sinceMs >= OUTAGE_MS + allowedMs + last.stopMs ? formatTime(last.sinceMs) : undefined
 }
 
 /** A server exits with 0 too when somebody stops it, but it has a port. */
@@ -42,6 +43,8 @@ function hasDoneWork({ spec }: Service, slot: EvaluatedSlot): boolean {
 
 interface Interruption {
   readonly sinceMs: number
+  /** how long the last task that served may take to stop, if the user allows more than the default */
+  readonly stopMs: number
   /** a reboot, a move or a restore, for which only the limits of late-slot.ts apply */
   readonly isPlanned: boolean
 }
@@ -61,6 +64,7 @@ function interruptionOf(view: StoreView, slot: EvaluatedSlot): Interruption | un
   const isRebooting = served && (isEndedByNode(served) || view.get('node', served.nodeId)?.awayUntil !== undefined)
   return {
     sinceMs: Math.min(parseTime(since), parseTime(served?.meta.updatedAt ?? since)),
+    stopMs: served && !hasExited(served) ? Math.max(0, stopGraceMs(served.spec) - stopGraceMs({})) : 0,
     isPlanned:
       isRebooting ||
       served?.leaving !== undefined ||
@@ -82,5 +86,5 @@ function ownDelaysMs({ spec, serviceLabels, status }: Task): number {
     check && check.Test?.[0] !== 'NONE'
       ? (check.StartPeriod ?? 0) / 1e6 + checkIntervalMs(check)
       : (status.checkWaitMs ?? 0)
-  return checkMs + hookTimeMs(serviceLabels) + restartSettings(spec).delayMs
+  return checkMs + (status.imageStartPeriodMs ?? 0) + hookTimeMs(serviceLabels) + restartSettings(spec).delayMs
 }

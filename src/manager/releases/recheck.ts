@@ -4,9 +4,10 @@
 import { failureSeries, RECOVERY_MS } from '../../api/convergence/failure-series.ts'
 import type { Stage } from '../../api/convergence/service-watch.ts'
 import { slotCondition } from '../../api/convergence/slot-condition.ts'
-import { isDone, mayExit, reasonOf } from '../../api/convergence/slot-state.ts'
+import { isDone, reasonOf } from '../../api/convergence/slot-state.ts'
 import { oldestFirst, placedStartMs } from '../../api/convergence/slot-task.ts'
 import type { Service, Task } from '../../api/objects.ts'
+import { restartSettings } from '../../api/restart-settings.ts'
 import { parseTime } from '../../lib/time/clock.ts'
 import { NO_PROGRESS_MS, noProgressText } from '../../lib/time/no-progress.ts'
 import { endOfWait } from '../loop/waits.ts'
@@ -24,7 +25,8 @@ const CONVERGED: Stage = { kind: 'converged' }
 
 /** @param sinceMs when all services of the release had converged */
 export function recheck(view: StoreView, service: Service, sinceMs: number, nowMs: number): Stage {
-  if (service.jobStatus) return CONVERGED
+  // A service with a long restart delay, such as a backup loop, could not show anything in time.
+  if (service.jobStatus || restartSettings(service.spec.TaskTemplate ?? {}).delayMs >= RECOVERY_MS) return CONVERGED
   const open = wantedSlots(view, service)
     .map(({ tasks }) => slotStage(view, service, tasks.toSorted(oldestFirst), { sinceMs, nowMs }))
     .filter(({ kind }) => kind !== 'converged')
@@ -53,7 +55,8 @@ function slotStage(
   const series = failureSeries(tasks, nowMs)
   if (!series || series.timesWithSpec === 0 || series.how === 'rejected') return CONVERGED
   const slot = slotCondition(tasks, { nowMs, isNodeDown: (id) => isDown(view.get('node', id)) })
-  if (isDone(service.spec, slot) || (series.how === 'exit-0' && mayExit(service.spec))) return CONVERGED
+  // Queue workers exit with 0 after a while, to be started afresh.
+  if (isDone(service.spec, slot) || series.how === 'exit-0') return CONVERGED
   const { task, serving } = slot
   const cause = series.last ? `: ${reasonOf(unquoted(series.last))}` : ''
   if (!isLive(task))

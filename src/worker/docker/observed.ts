@@ -41,6 +41,7 @@ export interface InspectedContainer {
           readonly Test?: readonly string[] | null | undefined
           readonly Interval?: number | undefined
           readonly Timeout?: number | undefined
+          readonly StartPeriod?: number | undefined
           readonly Retries?: number | undefined
         }
       | null
@@ -68,6 +69,7 @@ export function observed(container: InspectedContainer, memory?: Pick<MemoryWatc
   const exposed =
     container.Config.Labels?.[OWN_PORTS_MARK]?.split(',') ?? Object.keys(container.Config.ExposedPorts ?? {})
   const tcp = exposed.filter((key) => /^\d+(\/tcp)?$/.test(key))
+  const startPeriodMs = Math.ceil((container.Config.Healthcheck?.StartPeriod ?? 0) / 1e6)
   const failedCheck = failedCheckOf(container)
   const LimitBytes = container.HostConfig?.Memory ?? 0
   const kill = stateOf(state) === 'exited' ? memory?.killIn(container.Id, LimitBytes) : undefined
@@ -81,6 +83,7 @@ export function observed(container: InspectedContainer, memory?: Pick<MemoryWatc
     error: state.Error,
     health: healthOf(container),
     ...(failedCheck && { failedCheck }),
+    ...(startPeriodMs > 0 && healthOf(container) === 'starting' && { startPeriodMs }),
     ...((kill ?? state.OOMKilled) && { outOfMemory: kill ?? { LimitBytes } }),
     ...(tcp.length > 0 && { exposedPorts: tcp.map((key) => Number.parseInt(key, 10)) }),
     ...(container.Config.Labels?.[PRE_STOP_MARK] === 'true' && { hasPreStop: true }),

@@ -76,6 +76,7 @@ type Facts = Pick<
   | 'databasePath'
   | 'isNotReady'
   | 'checkWaitMs'
+  | 'imageStartPeriodMs'
   | 'listeningPorts'
   | 'quickPorts'
   | 'missedPorts'
@@ -824,6 +825,9 @@ export class TaskManager implements ContainerWatcher {
     const tellsPorts = state === 'running' || isUnconfirmed || (state === 'starting' && entry.ports?.waitsOnlyForPorts)
     const watch = tellsPorts && this.#leaderKeepsPorts && !restartPhase ? entry.ports : undefined
     const { listeningPorts, quickPorts, missedPorts, isOnLoopback } = watch?.facts ?? entry.status
+    const imageStartPeriodMs = entry.task?.spec.ContainerSpec?.Healthcheck?.StartPeriod
+      ? 0
+      : view.container?.startPeriodMs
     const checkWaitMs = view.container?.checkWaitMs ?? entry.status.checkWaitMs
     const databaseTarget = (this.#leaderKeepsServers && entry.server?.target) || entry.status.databaseTarget
     const databasePath = (this.#leaderKeepsServers && entry.server?.subpath) || entry.status.databasePath
@@ -832,6 +836,7 @@ export class TaskManager implements ContainerWatcher {
       ...(databaseTarget && { databaseTarget }),
       ...(databasePath && { databasePath }),
       ...(isNotReady && { isNotReady }),
+      ...(imageStartPeriodMs && { imageStartPeriodMs }),
       ...(checkWaitMs && { checkWaitMs }),
       ...(listeningPorts && { listeningPorts }),
       ...(quickPorts && !isTerminal(state) && { quickPorts }),
@@ -847,6 +852,7 @@ export class TaskManager implements ContainerWatcher {
     if (
       status.state !== 'running' &&
       !container.checkWaitMs &&
+      !container.startPeriodMs &&
       !entry.server?.target &&
       !container.failedCheck &&
       !container.outOfMemory &&

@@ -64,22 +64,33 @@ export class WaitNotice {
 
   async #print(states: readonly ServiceState[]): Promise<void> {
     for (const state of states) {
-      const key = `${state.service.ID} ${state.troubled !== undefined}`
+      const key = `${state.service.ID} ${state.troubled !== undefined} ${this.#needsAdvice(state)}`
       if (this.#printed.has(key) || state.availability.kind !== 'down') continue
       this.#printed.add(key)
-      const outcome = outcomeLines([state], await this.#report.nextStep([state]))
+      const outcome = outcomeLines([state], await this.#report.nextStep(this.#needsAdvice(state) ? [state] : []))
       this.#context.stderr.write(`${[`Still waiting: ${causeOf(state)}`, ...outcome].join('\n')}\n`)
     }
   }
 
   async #compose(states: readonly ServiceState[]): Promise<void> {
-    const shown = JSON.stringify(states.map((state) => [state.troubled?.ID, causeOf(state), state.availability]))
+    const advised = states.filter((state) => this.#needsAdvice(state))
+    const shown = JSON.stringify([
+      advised.length,
+      states.map((state) => [state.troubled?.ID, causeOf(state), state.availability]),
+    ])
     if (shown === this.#shown) return
     this.#shown = shown
     this.#explained = states.filter(knownCause)
     const findings = await Promise.all(states.map((state) => this.#finding(state)))
-    const block = { findings, notes: [STILL_WAITING], states, next: await this.#report.nextStep(states) }
+    const block = { findings, notes: [STILL_WAITING], states, next: await this.#report.nextStep(advised) }
     this.#undrawn = states.length > 0 ? ['', ...blockLines(block, columnsOf(this.#context.stdout))] : []
+  }
+
+  /** A task in its start period may be migrating data, and a rollback would cut that short. */
+  #needsAdvice({ service: { ID, Spec }, tasks: [task] }: ServiceState): boolean {
+    if (task?.Status.State !== 'starting' || task.Failures || lacksCommand(task.Status.Cause?.HealthCheck)) return true
+    const downMs = this.#lookedAtMs - (this.#downSinceMs.get(ID) ?? -Infinity)
+    return downMs >= (Spec.TaskTemplate?.ContainerSpec?.Healthcheck?.StartPeriod ?? 0) / 1e6
   }
 
   async #finding(state: ServiceState): Promise<Finding> {

@@ -140,6 +140,8 @@ export interface Deployed {
    * need not stay up for the monitor period.
    */
   readonly before: ServiceSpec | undefined
+  /** An earlier rollback has brought the service to the spec that the deployment wants. */
+  readonly rollbackWanted?: boolean
 }
 
 /** The progress of one service of a stack, as one line. */
@@ -152,10 +154,10 @@ export class ServiceWait {
   stage: Stage = { kind: 'coming', why: '' }
   line = 'waiting'
 
-  constructor({ id, name, before }: Deployed, hasDeadline: boolean) {
+  constructor({ id, name, before, rollbackWanted = false }: Deployed, hasDeadline: boolean) {
     this.id = id
     this.name = name
-    this.#watch = new ServiceWatch({ isNew: before === undefined, before, hasDeadline })
+    this.#watch = new ServiceWatch({ isNew: before === undefined, before, hasDeadline, rollbackWanted })
   }
 
   get isOpen(): boolean {

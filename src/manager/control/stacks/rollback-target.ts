@@ -52,7 +52,10 @@ function defaultTarget(view: StoreView, history: readonly Release[]): Release | 
   const newest = history.at(-1)
   // Skip releases that differ only in scale, or repeated rollbacks would undo and redo the scaling forever.
   if (newest && undoesOnlyScale(view, history, newest)) return earlierVersion(view, history, newest)
-  const good = history.filter((one) => one.state === 'live' && !stopsFailedVersion(view, history, one))
+  // Once a version has changed since, the stop is a good state of the other services.
+  const isDeadEnd = (one: Release): boolean =>
+    hasSameVersions(view, one, newest ?? one) && stopsFailedVersion(view, history, one)
+  const good = history.filter((one) => one.state === 'live' && !isDeadEnd(one))
   // If the newest release is not live, the target is the last live one, even if the services have already returned to it.
   return newest?.state === 'live' ? good.findLast((one) => one !== newest && !isInPlace(view, one)) : good.at(-1)
 }

@@ -102,7 +102,12 @@ async function awaitUnchanged(
   if (choice.detach) return true
   const services = await stackServices(await context.client(), release.Stack)
   const deployed = services
-    .map(({ ID, Spec }) => ({ id: ID, name: Spec.Name ?? '', before: Spec }))
+    .map(({ ID, Spec, UpdateStatus }) => ({
+      id: ID,
+      name: Spec.Name ?? '',
+      before: Spec,
+      rollbackWanted: UpdateStatus?.State?.startsWith('rollback') === true,
+    }))
     .filter(({ name }) => isAwaited(name))
     .sort((a, b) => compareText(a.name, b.name))
   await waitForServices(context, release.Stack, deployed, choice, new FailureReport(context, choice.releases))
