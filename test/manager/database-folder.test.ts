@@ -100,6 +100,18 @@ t.test('`status` names the folder as soon as the drain has stopped the server', 
   ])
 })
 
+t.test('earlier crashes do not hide the folder in `status`', async (t) => {
+  const c = await startDatabase()
+  for (let crashes = 0; crashes < 3; crashes++) {
+    await c.kill(c.running('db')[0]!)
+    await c.untilRunning('db', 1)
+  }
+  await c.setAvailability('n1', 'drain')
+  await c.clock.advance(5_000)
+  const facts = { nowMs: c.clock.wallMs(), hasLeader: true, reachability: () => 'reachable' as const }
+  t.match(atOnce(findProblems(c.store, facts)), [{ Cause: '/srv/pg on node n1, which is drained' }])
+})
+
 t.test('the label `anywhere` ends the wait', async (t) => {
   const c = await startDatabase()
   await c.setAvailability('n1', 'drain')

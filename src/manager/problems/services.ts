@@ -14,6 +14,7 @@ import { wholeView } from '../rbac/scoped-view.ts'
 import { lossAdvice } from '../specs/way-back.ts'
 import type { StoreView } from '../store/types.ts'
 import { isShortLived } from '../tasks/restart-policy.ts'
+import { hasNoNode } from '../tasks/slots.ts'
 import { isPaused } from '../tasks/update-run.ts'
 import { type LateSlot, lateSlot, STALLED_TIMEOUT_MS, STARTING_TIMEOUT_MS } from './late-slot.ts'
 import { migrationAdvice } from './migration-advice.ts'
@@ -36,7 +37,9 @@ export function serviceProblem(
   const downSince = longOutageSince(view, count, nowMs)
   // In a long outage, every slot is late, and the finding only has to explain it.
   const late = downSince ? new Set(lacking.map(placeOf)) : onsets?.outage(service.id, nowMs)
-  const found = crashLoop(count) ?? missingReplicas(view, count, nowMs, late)
+  // Earlier crashes do not explain a replica that is now kept from starting.
+  const isBlocked = loops.every(({ task }) => hasNoNode(task) || task.status.cause?.OtherServer?.IsAwaited)
+  const found = (isBlocked ? missingReplicas(view, count, nowMs, late) : undefined) ?? crashLoop(count)
   const outage: Finding | undefined =
     found && downSince
       ? { ...found, Severity: 'critical', Since: found.Since < downSince ? found.Since : downSince }
