@@ -8,7 +8,7 @@ import { CodedError, errorMessage } from '../lib/errors.ts'
 import { type PeerClient, readBody } from '../lib/net/tls-request.ts'
 import type { Clock } from '../lib/time/clock.ts'
 import type { StoreView } from '../manager/store/types.ts'
-import { volumeHolds } from '../manager/volumes/retirement.ts'
+import { volumeHolds } from '../manager/volumes/removal/retirement.ts'
 import type { ControlPort } from './control-port.ts'
 
 const PATH = '/retirement'

@@ -24,8 +24,8 @@ import { Rebalancer } from './rebalance/rebalancer.ts'
 import { ReleaseController } from './releases/release-controller.ts'
 import { Scheduler } from './scheduler/scheduler.ts'
 import { ScheduleController } from './schedules/schedule-controller.ts'
-import { BindKeeper } from './volumes/bind-keeper.ts'
-import { ProjectClaims } from './volumes/project-claims.ts'
+import { BindKeeper } from './volumes/claims/bind-keeper.ts'
+import { ProjectClaims } from './volumes/claims/project-claims.ts'
 import { VOLUME_TIES } from './volumes/volume-ties.ts'
 
 export interface ControlLoopOptions extends LoopOptions {

@@ -31,7 +31,7 @@ import { AnswerWatch } from './releases/answer-watch.ts'
 import { isRehearsal } from './store/is-rehearsal.ts'
 import type { Store } from './store/store.ts'
 import type { Proposer } from './store/types.ts'
-import { Surveyor } from './volumes/surveyor.ts'
+import { Surveyor } from './volumes/survey/surveyor.ts'
 import { VolumeKeeper } from './volumes/volume-keeper.ts'
 
 export interface LeadershipOptions {

@@ -10,7 +10,7 @@ import type { StoreObject } from '../../src/api/objects.ts'
 import { tarOf } from '../../src/lib/encoding/write-tar.ts'
 import { errorCode } from '../../src/lib/errors.ts'
 import { SystemClock } from '../../src/lib/time/clock.ts'
-import { newVolume } from '../../src/manager/volumes/binding.ts'
+import { newVolume } from '../../src/manager/volumes/claims/binding.ts'
 import { aCluster, aNode, aService, UNSTORED } from '../support/objects.ts'
 
 const clock = new SystemClock()

@@ -4,7 +4,7 @@
 import { join } from 'node:path'
 import t from 'tap'
 import type { Labels } from '../../src/api/spec.ts'
-import { newVolume } from '../../src/manager/volumes/binding.ts'
+import { newVolume } from '../../src/manager/volumes/claims/binding.ts'
 import { aNode } from '../support/objects.ts'
 import { project } from './up-project.ts'
 

@@ -4,7 +4,7 @@
 import { symlinkSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import t from 'tap'
-import { newVolume } from '../../src/manager/volumes/binding.ts'
+import { newVolume } from '../../src/manager/volumes/claims/binding.ts'
 import { project } from './up-project.ts'
 
 const app = (...mounts: readonly string[]): string =>

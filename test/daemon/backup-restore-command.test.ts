@@ -3,7 +3,7 @@
 import t, { type Test } from 'tap'
 import { tagsOf } from '../../src/api/backups/snapshot-tags.ts'
 import { formatTime } from '../../src/lib/time/clock.ts'
-import { newVolume, updated } from '../../src/manager/volumes/binding.ts'
+import { newVolume, updated } from '../../src/manager/volumes/claims/binding.ts'
 import { ScriptedNodes } from '../manager/support/scripted-nodes.ts'
 import { aRepository } from '../support/objects.ts'
 import { ServedCluster } from '../support/served-cluster.ts'

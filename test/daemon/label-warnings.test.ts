@@ -3,7 +3,7 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { volumeLines } from '../../src/manager/volumes/problems.ts'
+import { volumeLines } from '../../src/manager/volumes/advice/problems.ts'
 import { swarmctl } from '../cli/compose-run.ts'
 import { UNSTORED } from '../support/objects.ts'
 import { serveSwarm } from '../support/served-api.ts'

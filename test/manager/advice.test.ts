@@ -4,10 +4,10 @@ import { readdirSync, readFileSync } from 'node:fs'
 import t from 'tap'
 import { holdsText } from '../../src/api/retirement.ts'
 import { formatTime } from '../../src/lib/time/clock.ts'
-import { updated } from '../../src/manager/volumes/binding.ts'
-import { choiceText } from '../../src/manager/volumes/choice-texts.ts'
-import { volumeHolds } from '../../src/manager/volumes/retirement.ts'
-import { remediesFor } from '../../src/manager/volumes/wait-texts.ts'
+import { choiceText } from '../../src/manager/volumes/advice/choice-texts.ts'
+import { remediesFor } from '../../src/manager/volumes/advice/wait-texts.ts'
+import { updated } from '../../src/manager/volumes/claims/binding.ts'
+import { volumeHolds } from '../../src/manager/volumes/removal/retirement.ts'
 import { lossyBeginning } from '../support/lossy-advice.ts'
 import { COPIED, DATA, record, spec, start } from './support/volume-cluster.ts'
 
@@ -29,10 +29,10 @@ const EXCUSED: Readonly<Record<string, number>> = {
   'api/retirement.ts': 1,
   'manager/control/volumes/volume-maintenance.ts': 1,
   'manager/membership/damage-advice.ts': 2,
-  'manager/volumes/choice-texts.ts': 2,
-  'manager/volumes/retirement.ts': 2,
-  'manager/volumes/stack-data.ts': 1,
-  'manager/volumes/wait-texts.ts': 2,
+  'manager/volumes/advice/choice-texts.ts': 2,
+  'manager/volumes/removal/retirement.ts': 2,
+  'manager/volumes/removal/stack-data.ts': 1,
+  'manager/volumes/advice/wait-texts.ts': 2,
 }
 
 t.test('the check tells a lossy first step from a later one', async (t) => {

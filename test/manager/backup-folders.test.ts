@@ -15,7 +15,7 @@ import { recoveredVolume } from '../../src/manager/backups/recovered-volumes.ts'
 import { volumeTurn } from '../../src/manager/backups/volume-turn.ts'
 import { settingViolations } from '../../src/manager/rbac/rules/label-rules.ts'
 import { updateTo } from '../../src/manager/store/types.ts'
-import { updated } from '../../src/manager/volumes/binding.ts'
+import { updated } from '../../src/manager/volumes/claims/binding.ts'
 import { RestoreCluster } from './support/restore-cluster.ts'
 import { places, random, record, waitText } from './support/volume-cluster.ts'
 

@@ -11,7 +11,7 @@ import { changeRepository, requireRepository } from '../../src/manager/backups/r
 import { requestRun, runsJson } from '../../src/manager/control/backups/runs.ts'
 import { Links } from '../../src/manager/links/links.ts'
 import { updateTo } from '../../src/manager/store/types.ts'
-import { newVolume, updated } from '../../src/manager/volumes/binding.ts'
+import { newVolume, updated } from '../../src/manager/volumes/claims/binding.ts'
 import { aRepository } from '../support/objects.ts'
 import { LeaderLoops } from './support/leader-loops.ts'
 import { after, ReleasedStack, shopJob, shopService } from './support/released-stack.ts'

@@ -9,7 +9,7 @@ import { createOneOff, oneOffJson } from '../../src/manager/control/services/one
 import { volumeRenderer } from '../../src/manager/control/volumes/volumes.ts'
 import { findProblems } from '../../src/manager/problems/find-problems.ts'
 import { movableTasks } from '../../src/manager/rebalance/rebalance-rules.ts'
-import { tasksMounting } from '../../src/manager/volumes/volume-users.ts'
+import { tasksMounting } from '../../src/manager/volumes/records/volume-users.ts'
 import { SmallCluster } from './support/small-cluster.ts'
 import { keep, places, random, record, spec, waitText } from './support/volume-cluster.ts'
 

@@ -9,7 +9,7 @@ import { stateOf } from '../../src/manager/control/volumes/volumes.ts'
 import { WatchedSources } from '../../src/manager/dispatcher/watched-sources.ts'
 import { bindDataProblems } from '../../src/manager/problems/bind-data.ts'
 import { findProblems } from '../../src/manager/problems/find-problems.ts'
-import { updated } from '../../src/manager/volumes/binding.ts'
+import { updated } from '../../src/manager/volumes/claims/binding.ts'
 import { ownData } from '../../src/worker/tasks/own-data.ts'
 import {
   constrain,

@@ -22,7 +22,7 @@ import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
 import { Store } from '../../src/manager/store/store.ts'
 import { StoreMachine } from '../../src/manager/store/store-machine.ts'
 import { StoreProposer } from '../../src/manager/store/store-proposer.ts'
-import { newVolume } from '../../src/manager/volumes/binding.ts'
+import { newVolume } from '../../src/manager/volumes/claims/binding.ts'
 import { aConfig, aNetwork, aNode, aRelease, aSecret, aService, aTask, UNSTORED } from '../support/objects.ts'
 
 const clock = new SystemClock()

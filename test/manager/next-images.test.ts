@@ -9,7 +9,7 @@ import { encodeLogin } from '../../src/api/registry-login.ts'
 import type { ContainerSpec, UpdateState } from '../../src/api/spec.ts'
 import { STACK_LABEL } from '../../src/api/stack-plan.ts'
 import { imageSources } from '../../src/manager/dispatcher/image-sources.ts'
-import { newVolume } from '../../src/manager/volumes/binding.ts'
+import { newVolume } from '../../src/manager/volumes/claims/binding.ts'
 import { aService, aTask, statusOf } from '../support/objects.ts'
 import { Dispatched, type FakeWorker, node } from './support/dispatched.ts'
 

@@ -8,7 +8,7 @@ import { atOnce } from '../../src/lib/async/slices.ts'
 import { drainOf } from '../../src/manager/control/cluster/drain.ts'
 import { taskObstacles } from '../../src/manager/diagnosis/why-task.ts'
 import { clusterStatus } from '../../src/manager/problems/find-problems.ts'
-import { withMove } from '../../src/manager/volumes/moves.ts'
+import { withMove } from '../../src/manager/volumes/moves/moves.ts'
 import { imageOf, nanos, replicatedSpec, SmallCluster } from './support/small-cluster.ts'
 import { DATA, keep, record, report, spec, start } from './support/volume-cluster.ts'
 

@@ -11,8 +11,8 @@ import { removeVolume } from '../../src/manager/control/volumes/volume-maintenan
 import { newHistory } from '../../src/manager/membership/new-history.ts'
 import { problemsOfVolumes } from '../../src/manager/problems/volumes.ts'
 import { updateTo } from '../../src/manager/store/types.ts'
-import { withRestore } from '../../src/manager/volumes/restores.ts'
-import { surveyCopies } from '../../src/manager/volumes/survey-copies.ts'
+import { withRestore } from '../../src/manager/volumes/restores/restores.ts'
+import { surveyCopies } from '../../src/manager/volumes/survey/survey-copies.ts'
 import { RestoreCluster } from './support/restore-cluster.ts'
 import { DATA, places, spec, waitText } from './support/volume-cluster.ts'
 

@@ -14,7 +14,7 @@ import { createCluster } from '../../src/manager/ca/create-cluster.ts'
 import { type RestoreOptions, restoredCluster } from '../../src/manager/membership/restored-cluster.ts'
 import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
 import { Store } from '../../src/manager/store/store.ts'
-import { nodesInDoubt } from '../../src/manager/volumes/history.ts'
+import { nodesInDoubt } from '../../src/manager/volumes/records/history.ts'
 import { aNode, aRelease, aService, aStepJob } from '../support/objects.ts'
 
 const random = new SeededRandom(1)

@@ -8,9 +8,9 @@ import type { VolumeMove, VolumeRecord } from '../../src/api/volumes/record.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import { drainOf } from '../../src/manager/control/cluster/drain.ts'
 import { removeNode } from '../../src/manager/control/cluster/nodes.ts'
-import { removed, updated } from '../../src/manager/volumes/binding.ts'
-import { abandonMove, completeMove } from '../../src/manager/volumes/moves.ts'
-import { volumeHolds } from '../../src/manager/volumes/retirement.ts'
+import { removed, updated } from '../../src/manager/volumes/claims/binding.ts'
+import { abandonMove, completeMove } from '../../src/manager/volumes/moves/moves.ts'
+import { volumeHolds } from '../../src/manager/volumes/removal/retirement.ts'
 import { SmallCluster } from './support/small-cluster.ts'
 
 const DATA: MountSpec = { Type: 'volume', Source: 'data', Target: '/data' }

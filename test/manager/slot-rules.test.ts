@@ -11,7 +11,7 @@ import { successorOf } from '../../src/manager/diagnosis/why-history.ts'
 import { RULES } from '../../src/manager/orchestrator/rules.ts'
 import { updateTo } from '../../src/manager/store/types.ts'
 import { isLive, isStarting } from '../../src/manager/tasks/slots.ts'
-import { abandonMove } from '../../src/manager/volumes/moves.ts'
+import { abandonMove } from '../../src/manager/volumes/moves/moves.ts'
 import { imageOf, replicatedSpec, SmallCluster } from './support/small-cluster.ts'
 import { DATA, keep, record, report, spec, start } from './support/volume-cluster.ts'
 

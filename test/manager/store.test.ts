@@ -15,7 +15,7 @@ import { Store } from '../../src/manager/store/store.ts'
 import { CHECKPOINT_INTERVAL, StoreMachine } from '../../src/manager/store/store-machine.ts'
 import { StoreProposer } from '../../src/manager/store/store-proposer.ts'
 import type { Change, StoreEvent, Transaction, TransactionResult } from '../../src/manager/store/types.ts'
-import { newVolume } from '../../src/manager/volumes/binding.ts'
+import { newVolume } from '../../src/manager/volumes/claims/binding.ts'
 import { aCluster, aConfig, aNetwork, aNode, aSecret, aService, aTask, statusOf } from '../support/objects.ts'
 
 const WALL_MS = Date.UTC(2026, 0, 1)

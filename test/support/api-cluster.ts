@@ -28,7 +28,7 @@ import { ReleaseController } from '../../src/manager/releases/release-controller
 import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
 import { Store } from '../../src/manager/store/store.ts'
 import type { Transaction } from '../../src/manager/store/types.ts'
-import { Surveyor } from '../../src/manager/volumes/surveyor.ts'
+import { Surveyor } from '../../src/manager/volumes/survey/surveyor.ts'
 import { VolumeKeeper } from '../../src/manager/volumes/volume-keeper.ts'
 import type { StoredSnapshot } from '../../src/raft/raft-storage.ts'
 import type { OwnData } from '../../src/worker/tasks/own-data.ts'

@@ -7,7 +7,7 @@ import { captured, confirmed, contains, firstLineage, granted, type Lineage } fr
 import { SeededRandom } from '../../src/lib/random.ts'
 import { formatTime, SystemClock } from '../../src/lib/time/clock.ts'
 import { isRedundant } from '../../src/manager/control/volumes/volume-maintenance.ts'
-import { newVolume } from '../../src/manager/volumes/binding.ts'
+import { newVolume } from '../../src/manager/volumes/claims/binding.ts'
 import type { CatalogVolume } from '../../src/worker/volumes/volume-catalog.ts'
 import { type MarkedVolume, VolumeMarks } from '../../src/worker/volumes/volume-marks.ts'
 import { VolumeReport } from '../../src/worker/volumes/volume-report.ts'

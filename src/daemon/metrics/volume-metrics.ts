@@ -3,8 +3,8 @@
 import type { Volume } from '../../api/objects.ts'
 import { parseTime } from '../../lib/time/clock.ts'
 import type { StoreView } from '../../manager/store/types.ts'
-import { hasOutdatedCopy } from '../../manager/volumes/problems.ts'
-import { lostSeconds, nodeName } from '../../manager/volumes/volume-texts.ts'
+import { hasOutdatedCopy } from '../../manager/volumes/advice/problems.ts'
+import { lostSeconds, nodeName } from '../../manager/volumes/records/volume-texts.ts'
 import type { Metric } from './metric.ts'
 
 function perVolume(

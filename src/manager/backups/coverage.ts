@@ -9,7 +9,7 @@ import { isFolder, isStorableFolder, pathOfFolder } from '../../api/stored-folde
 import type { StoreView } from '../store/types.ts'
 import { labelsOf, slotOf } from '../tasks/mount-settings.ts'
 import { foldersContaining, isForeignFolder } from '../tasks/stored-folders.ts'
-import { isKept, tasksMounting } from '../volumes/volume-users.ts'
+import { isKept, tasksMounting } from '../volumes/records/volume-users.ts'
 
 export type Coverage =
   | { readonly kind: 'due' }

@@ -3,7 +3,7 @@
 import type { RunVolumeJson } from '../../api/backups/json.ts'
 import type { AnonymousData } from '../../api/backups/records.ts'
 import type { StoreView } from '../store/types.ts'
-import { nodeName } from '../volumes/volume-texts.ts'
+import { nodeName } from '../volumes/records/volume-texts.ts'
 import { bindReason, coverageOf } from './coverage.ts'
 import { type UnstoredMount, unstoredMounts } from './unstored-mounts.ts'
 

@@ -6,8 +6,8 @@ import type { Volume } from '../../api/objects.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { groupBy } from '../../lib/collections/group-by.ts'
 import type { StoreView } from '../store/types.ts'
-import { nodeName } from '../volumes/volume-texts.ts'
-import { lineageOf } from '../volumes/volume-users.ts'
+import { nodeName } from '../volumes/records/volume-texts.ts'
+import { lineageOf } from '../volumes/records/volume-users.ts'
 
 export type VolumeSnapshot = Snapshot<VolumeSubject>
 

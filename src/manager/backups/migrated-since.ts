@@ -3,7 +3,7 @@
 import type { Release, Service, Volume } from '../../api/objects.ts'
 import type { StoreView } from '../store/types.ts'
 import { isMigration, isMigrationIn, isRunningMigration } from '../tasks/migrations.ts'
-import { recordedStacks } from '../volumes/volume-users.ts'
+import { recordedStacks } from '../volumes/records/volume-users.ts'
 
 /**
  * The name of a service in the volume's stack whose migration may have written after the store had this index, or is about to; undefined if

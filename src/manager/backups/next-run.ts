@@ -9,7 +9,7 @@ import { nextDueMs } from '../cron/due-times.ts'
 import type { ReconcileContext } from '../loop/controller.ts'
 import { endOfWait, isFromTheFuture } from '../loop/waits.ts'
 import type { StoreView } from '../store/types.ts'
-import { historyOf } from '../volumes/history.ts'
+import { historyOf } from '../volumes/records/history.ts'
 
 /** A run replaces the results of the last one, so a client that follows the last one gets this long to read them. */
 const GAP_MS = 1_000

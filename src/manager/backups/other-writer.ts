@@ -4,7 +4,7 @@
 import type { Snapshot } from '../../api/backups/snapshot-tags.ts'
 import { someOf } from '../../lib/text/some-of.ts'
 import { formatTime, parseTime } from '../../lib/time/clock.ts'
-import { toSecond } from '../volumes/volume-texts.ts'
+import { toSecond } from '../volumes/records/volume-texts.ts'
 import { changeRepository } from './repository.ts'
 import type { StepContext } from './step-context.ts'
 

@@ -6,7 +6,7 @@ import { CodedError, errorCode } from '../../lib/errors.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import type { StoreView } from '../store/types.ts'
 import { isDown } from '../tasks/slots.ts'
-import { nodeName } from '../volumes/volume-texts.ts'
+import { nodeName } from '../volumes/records/volume-texts.ts'
 
 /** A store that is down costs each node its whole timeout. */
 const MAX_NODES = 3

@@ -2,9 +2,9 @@
 
 import { groupBy } from '../../lib/collections/group-by.ts'
 import type { StoreView } from '../store/types.ts'
-import { byUrgency, isUnplaced } from '../volumes/restore-places.ts'
-import { volumeReference } from '../volumes/volume-texts.ts'
-import { isLost } from '../volumes/volume-users.ts'
+import { volumeReference } from '../volumes/records/volume-texts.ts'
+import { isLost } from '../volumes/records/volume-users.ts'
+import { byUrgency, isUnplaced } from '../volumes/restores/restore-places.ts'
 
 const MAX_NAMED = 10
 

@@ -10,7 +10,7 @@ import { ageMs } from '../loop/waits.ts'
 import type { StoreView } from '../store/types.ts'
 import { stopGraceMs } from '../tasks/service-settings.ts'
 import { isLive, mayRun } from '../tasks/slots.ts'
-import { nodeName } from '../volumes/volume-texts.ts'
+import { nodeName } from '../volumes/records/volume-texts.ts'
 import { slotName } from './why-history.ts'
 
 /** The time that an engine gets after the stop's own time limits. */

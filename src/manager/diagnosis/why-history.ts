@@ -13,7 +13,7 @@ import { countText } from '../../lib/text/count-text.ts'
 import { storedObject } from '../rbac/scoped-view.ts'
 import type { StoreView } from '../store/types.ts'
 import { hasEnded, isLive, isRunning, newest } from '../tasks/slots.ts'
-import { nodeName } from '../volumes/volume-texts.ts'
+import { nodeName } from '../volumes/records/volume-texts.ts'
 
 export interface WhyOptions {
   /** the current wall time */

@@ -18,9 +18,9 @@ import { slotKey, slotRoom, startsAfterOthers } from '../placement/slot-room.ts'
 import { isScoped, storedObject, wholeView } from '../rbac/scoped-view.ts'
 import type { StoreView } from '../store/types.ts'
 import { isLive, newest } from '../tasks/slots.ts'
-import { arrivingTasks } from '../volumes/targets.ts'
-import { filtersWithVolumes } from '../volumes/volume-filter.ts'
-import { nodeName } from '../volumes/volume-texts.ts'
+import { arrivingTasks } from '../volumes/moves/targets.ts'
+import { filtersWithVolumes } from '../volumes/placement/volume-filter.ts'
+import { nodeName } from '../volumes/records/volume-texts.ts'
 
 const MAX_CANDIDATES = 50
 

@@ -20,8 +20,8 @@ import { backoffText, isBackingOff, ordinal, startsAtMs } from '../tasks/restart
 import { shouldRestart } from '../tasks/restart-policy.ts'
 import { isJob } from '../tasks/service-settings.ts'
 import { hasEnded, isDown, isLive, isRunning, mayRun } from '../tasks/slots.ts'
-import { volumeLines } from '../volumes/problems.ts'
-import { nodeName } from '../volumes/volume-texts.ts'
+import { volumeLines } from '../volumes/advice/problems.ts'
+import { nodeName } from '../volumes/records/volume-texts.ts'
 import { limitKills } from './limit-kills.ts'
 import { isStopOverdue, overdueStopText } from './overdue-stop.ts'
 import {

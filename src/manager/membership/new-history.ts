@@ -1,5 +1,5 @@
 // A restored or forced cluster continues from a state that may be older than the nodes' disks. So it cancels unfinished volume moves, job
-// runs and releases, and its tasks wait until the nodes have reported their data (volumes/history.ts).
+// runs and releases, and its tasks wait until the nodes have reported their data (volumes/records/history.ts).
 
 import { REPOSITORY_ID } from '../../api/backups/records.ts'
 import type { Volume } from '../../api/objects.ts'
@@ -9,9 +9,9 @@ import { withoutWaiting, withState } from '../cron/settle-due-times.ts'
 import { packChanges } from '../loop/pack-changes.ts'
 import { type Change, type StoreView, type Transaction, updateTo } from '../store/types.ts'
 import { isLive, mayRun } from '../tasks/slots.ts'
-import { updated } from '../volumes/binding.ts'
-import { isRestoring, unplaced } from '../volumes/restores.ts'
-import { hasLastingSlot, trackedMounts } from '../volumes/volume-users.ts'
+import { updated } from '../volumes/claims/binding.ts'
+import { hasLastingSlot, trackedMounts } from '../volumes/records/volume-users.ts'
+import { isRestoring, unplaced } from '../volumes/restores/restores.ts'
 
 /** @param id the id of the new history; different for each restore */
 export function newHistory(view: StoreView, id: string): readonly Transaction[] {
@@ -33,7 +33,7 @@ export function newHistory(view: StoreView, id: string): readonly Transaction[] 
   return packChanges(changes.map((change) => [change]))
 }
 
-/** Notes the first history after `backup recover`, which tells the cluster's data from leftovers (volumes/leftovers.ts). */
+/** Notes the first history after `backup recover`, which tells the cluster's data from leftovers (volumes/records/leftovers.ts). */
 function beginRecovery(view: StoreView, history: string): readonly Change[] {
   const repository = view.get('repository', REPOSITORY_ID)
   if (!repository?.recovery || repository.recovery.history !== undefined) return []

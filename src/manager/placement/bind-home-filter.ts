@@ -1,4 +1,4 @@
-// Keeps a replica on the node on whose disk it has written through a bind mount, or on one with the same contents. volumes/bind-keeper.ts
+// Keeps a replica on the node on whose disk it has written through a bind mount, or on one with the same contents. volumes/claims/bind-keeper.ts
 // records that node.
 
 import { bindSources, EMPTY_FOLDER } from '../../api/bind-sources.ts'

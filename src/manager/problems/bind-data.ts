@@ -9,7 +9,7 @@ import { commonContents, followsBindData, writesTo } from '../tasks/bind-data.ts
 import { nodeMeetsExpressions } from '../tasks/constraint.ts'
 import { isSameFolder } from '../tasks/database-folder.ts'
 import { isDown, isLive, newest } from '../tasks/slots.ts'
-import { nodeName, volumeReference } from '../volumes/volume-texts.ts'
+import { nodeName, volumeReference } from '../volumes/records/volume-texts.ts'
 import { command, ofService } from './problem.ts'
 
 /** One problem for each service and node, however many replicas and directories it concerns. */

@@ -8,7 +8,7 @@ import { routeTable } from '../http/route-table.ts'
 import { redactedText, wholeView } from '../rbac/scoped-view.ts'
 import { redactedAcmeText } from '../rbac/shown-texts.ts'
 import type { StoreView } from '../store/types.ts'
-import { toSecond } from '../volumes/volume-texts.ts'
+import { toSecond } from '../volumes/records/volume-texts.ts'
 import { command } from './problem.ts'
 
 const DAY_MS = 24 * 3_600_000

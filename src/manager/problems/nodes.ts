@@ -10,7 +10,7 @@ import { someOf } from '../../lib/text/some-of.ts'
 import { parseTime } from '../../lib/time/clock.ts'
 import { ageMs } from '../loop/waits.ts'
 import type { StoreView } from '../store/types.ts'
-import { nodeName, nodeReference } from '../volumes/volume-texts.ts'
+import { nodeName, nodeReference } from '../volumes/records/volume-texts.ts'
 import { command, type Finding, isAway, ofNode, type ProblemFacts, RESTORE_ADDRESS } from './problem.ts'
 
 /** A node's state may be `unknown` for this long before it is reported, because every node has that state just after an election. */

@@ -16,7 +16,7 @@ import type { ProblemJson } from '../../api/observe/problems.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import { someOf } from '../../lib/text/some-of.ts'
 import type { StoreView } from '../store/types.ts'
-import { nodeName } from '../volumes/volume-texts.ts'
+import { nodeName } from '../volumes/records/volume-texts.ts'
 import { command, type Finding, isAway, ofNode, RESTORE_ADDRESS } from './problem.ts'
 
 /** A broken path, whichever of its ends has reported it. */

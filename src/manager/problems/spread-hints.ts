@@ -13,7 +13,7 @@ import { planMoves } from '../rebalance/rebalance-plan.ts'
 import { movableTasks, obstacleOf } from '../rebalance/rebalance-rules.ts'
 import type { StoreView } from '../store/types.ts'
 import { isLive } from '../tasks/slots.ts'
-import { nodeName } from '../volumes/volume-texts.ts'
+import { nodeName } from '../volumes/records/volume-texts.ts'
 import { command } from './problem.ts'
 import type { ReplicaCount } from './replica-count.ts'
 

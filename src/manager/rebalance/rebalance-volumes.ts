@@ -2,10 +2,10 @@
 
 import type { Rebalance, Service, Task, Volume } from '../../api/objects.ts'
 import type { StoreView } from '../store/types.ts'
-import { movingGroup } from '../volumes/moving-group.ts'
-import { slotsWithData } from '../volumes/seniority.ts'
-import { slotData } from '../volumes/slot-data.ts'
-import { groupOfTask, isFilled, trackedMounts, usersOf, type VolumeGroup } from '../volumes/volume-users.ts'
+import { slotsWithData } from '../volumes/claims/seniority.ts'
+import { slotData } from '../volumes/claims/slot-data.ts'
+import { movingGroup } from '../volumes/moves/moving-group.ts'
+import { groupOfTask, isFilled, trackedMounts, usersOf, type VolumeGroup } from '../volumes/records/volume-users.ts'
 
 /**
  * The volumes that move with the task. Returns undefined if the task moves without them, because other replicas keep using them, or because

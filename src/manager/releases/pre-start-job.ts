@@ -15,7 +15,7 @@ import { plainVolumes } from '../rbac/plain-volumes.ts'
 import { creationOf, newService, type Writer } from '../specs/service-changes.ts'
 import type { StoreView, Transaction } from '../store/types.ts'
 import { unchanged } from '../store/unchanged.ts'
-import { replicaOf, STAND_IN_MODE, standInLabels, standInTask } from '../volumes/stand-in.ts'
+import { replicaOf, STAND_IN_MODE, standInLabels, standInTask } from '../volumes/claims/stand-in.ts'
 import { actingRights } from './step-writes.ts'
 
 const ID_DIGITS = 25

@@ -8,7 +8,7 @@ import { formatDuration } from '../../lib/go-text/fmt.ts'
 import { waitsFor } from '../placement/dependencies.ts'
 import type { StoreView } from '../store/types.ts'
 import { hasEnded, isDown, isLive, mayRun } from '../tasks/slots.ts'
-import { nodeName } from '../volumes/volume-texts.ts'
+import { nodeName } from '../volumes/records/volume-texts.ts'
 import { revisionsIn } from './history.ts'
 import { type StepRun, stepJobId } from './pre-start-job.ts'
 

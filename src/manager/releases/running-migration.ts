@@ -10,7 +10,7 @@ import { endOfWait } from '../loop/waits.ts'
 import type { StoreView } from '../store/types.ts'
 import { isMigration, isMigrationIn, isRunningMigration } from '../tasks/migrations.ts'
 import { isDown } from '../tasks/slots.ts'
-import { nodeName } from '../volumes/volume-texts.ts'
+import { nodeName } from '../volumes/records/volume-texts.ts'
 import { releasedServices, revisionsIn } from './history.ts'
 import { earlierPreStart } from './pre-start.ts'
 

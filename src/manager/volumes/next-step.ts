@@ -14,19 +14,12 @@ import { isOfGlobalService } from '../tasks/service-settings.ts'
 import { hasClients } from '../tasks/serving.ts'
 import { isDown, isLive } from '../tasks/slots.ts'
 import { isStoredFolder } from '../tasks/stored-folders.ts'
-import { removed, updated } from './binding.ts'
-import { uncovered } from './found-data.ts'
-import { type Gathering, nextGathering } from './gathering.ts'
-import { isSilent, unheardNodes } from './history.ts'
-import { lineStep } from './line-step.ts'
-import { isContested } from './lines.ts'
-import { hasReaders, misplacedTask } from './misplaced-tasks.ts'
-import { abandonMove, askToFollow, isFromCopy, isWanted, withMove } from './moves.ts'
-import { movingGroup, suitsAll } from './moving-group.ts'
-import { type KeeperContext, newestUsableCopy, takeoverOf } from './recovery.ts'
-import type { RestoreJob } from './restore-jobs.ts'
-import { jobUsing, tasksToStop } from './restore-step.ts'
-import { isRestoring, type Restoring } from './restores.ts'
+import { removed, updated } from './claims/binding.ts'
+import { hasReaders, misplacedTask } from './claims/misplaced-tasks.ts'
+import { type Gathering, nextGathering } from './moves/gathering.ts'
+import { abandonMove, askToFollow, isFromCopy, isWanted, withMove } from './moves/moves.ts'
+import { movingGroup, suitsAll } from './moves/moving-group.ts'
+import { type KeeperContext, newestUsableCopy, takeoverOf } from './moves/recovery.ts'
 import {
   moveObstacle,
   nodeObstacle,
@@ -36,8 +29,10 @@ import {
   targetObstacle,
   targetsOf,
   unpinnedWriterObstacle,
-} from './targets.ts'
-import { nodeName } from './volume-texts.ts'
+} from './moves/targets.ts'
+import { isSilent, unheardNodes } from './records/history.ts'
+import { isContested } from './records/lines.ts'
+import { nodeName } from './records/volume-texts.ts'
 import {
   isImported,
   namesOf,
@@ -46,7 +41,12 @@ import {
   usersOf,
   type VolumeGroup,
   wholeCopies,
-} from './volume-users.ts'
+} from './records/volume-users.ts'
+import type { RestoreJob } from './restores/restore-jobs.ts'
+import { jobUsing, tasksToStop } from './restores/restore-step.ts'
+import { isRestoring, type Restoring } from './restores/restores.ts'
+import { uncovered } from './survey/found-data.ts'
+import { lineStep } from './survey/line-step.ts'
 
 export type VolumeStep =
   /** Nothing to do until `untilMs`, or until something changes. */

@@ -1,16 +1,16 @@
 // Implements the volume interfaces of the scheduler and the orchestrator.
 
 import type { VolumeTies } from '../orchestrator/service-ties.ts'
-import { bindVolumes, claimFoundData } from './binding.ts'
-import { companionNodes } from './companion-nodes.ts'
-import { apartText } from './gathering.ts'
-import { slotsWithData } from './seniority.ts'
-import { isDataTakenOver } from './taken-over.ts'
-import { arrivingTasks, leavesWithVolumes } from './targets.ts'
-import { filtersWithVolumes, volumeFilter } from './volume-filter.ts'
-import { volumeReference } from './volume-texts.ts'
-import { trackedMounts } from './volume-users.ts'
-import { waitText } from './wait-texts.ts'
+import { waitText } from './advice/wait-texts.ts'
+import { bindVolumes, claimFoundData } from './claims/binding.ts'
+import { companionNodes } from './claims/companion-nodes.ts'
+import { slotsWithData } from './claims/seniority.ts'
+import { apartText } from './moves/gathering.ts'
+import { arrivingTasks, leavesWithVolumes } from './moves/targets.ts'
+import { isDataTakenOver } from './placement/taken-over.ts'
+import { filtersWithVolumes, volumeFilter } from './placement/volume-filter.ts'
+import { volumeReference } from './records/volume-texts.ts'
+import { trackedMounts } from './records/volume-users.ts'
 
 export const VOLUME_TIES: VolumeTies = {
   trackedMounts,

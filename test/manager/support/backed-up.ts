@@ -25,7 +25,7 @@ import { NodeCommands, type OpenCommand } from '../../../src/manager/links/node-
 import { clusterStatus } from '../../../src/manager/problems/find-problems.ts'
 import { recordDamage } from '../../../src/manager/store/record-damage.ts'
 import { type StoreView, updateTo } from '../../../src/manager/store/types.ts'
-import { newVolume, updated } from '../../../src/manager/volumes/binding.ts'
+import { newVolume, updated } from '../../../src/manager/volumes/claims/binding.ts'
 import { applyBackupCommand } from '../../../src/worker/backups/node-backups.ts'
 import { SIMULATED_STEPS, SimulatedBackups } from '../../sim/machine/simulated-backups.ts'
 import { SimulatedEngine } from '../../sim/machine/simulated-engine.ts'

@@ -6,7 +6,7 @@ import type { ContainerSpec, Labels, MountSpec, ServiceSpec } from '../../../src
 import { STACK_LABEL } from '../../../src/api/stack-plan.ts'
 import type { ControlContext } from '../../../src/manager/control/context.ts'
 import { createNetwork } from '../../../src/manager/control/networks/networks.ts'
-import { volumeHolds } from '../../../src/manager/volumes/retirement.ts'
+import { volumeHolds } from '../../../src/manager/volumes/removal/retirement.ts'
 import { SmallCluster } from './small-cluster.ts'
 import { places, random } from './volume-cluster.ts'
 

@@ -7,8 +7,8 @@ import { errorCode } from '../../../src/lib/errors.ts'
 import { SeededRandom } from '../../../src/lib/random.ts'
 import type { Transaction } from '../../../src/manager/store/types.ts'
 import { nextVolumeStep, type VolumeStep } from '../../../src/manager/volumes/next-step.ts'
-import { type Survey, surveyNode } from '../../../src/manager/volumes/survey.ts'
-import { groupOf } from '../../../src/manager/volumes/volume-users.ts'
+import { groupOf } from '../../../src/manager/volumes/records/volume-users.ts'
+import { type Survey, surveyNode } from '../../../src/manager/volumes/survey/survey.ts'
 import { SmallCluster } from './small-cluster.ts'
 
 export const DATA: MountSpec = { Type: 'volume', Source: 'data', Target: '/data' }

@@ -9,7 +9,7 @@ import { unrecorded } from '../../backups/left-out.ts'
 import { backupOf, changeRepository, refuseRehearsal, requireRepository } from '../../backups/repository.ts'
 import { volumeTurn } from '../../backups/volume-turn.ts'
 import type { StoreView } from '../../store/types.ts'
-import { nodeName } from '../../volumes/volume-texts.ts'
+import { nodeName } from '../../volumes/records/volume-texts.ts'
 import type { ControlContext } from '../context.ts'
 
 /**

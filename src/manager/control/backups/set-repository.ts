@@ -28,7 +28,7 @@ import { noRestic, resticNodes, resticObstacle } from '../../backups/repository-
 import { BackupCommands } from '../../links/backup-commands.ts'
 import { proposeCurrent } from '../../store/propose-current.ts'
 import { updateTo } from '../../store/types.ts'
-import { nodeName } from '../../volumes/volume-texts.ts'
+import { nodeName } from '../../volumes/records/volume-texts.ts'
 import type { MaintenanceContext } from '../volumes/volume-maintenance.ts'
 
 const PROBE_WITHIN_MS = 60_000

@@ -10,7 +10,7 @@ import { withoutRepeatedReads } from '../../backups/marked-snapshots.ts'
 import { requireRepository } from '../../backups/repository.ts'
 import { wholeView } from '../../rbac/scoped-view.ts'
 import type { StoreView } from '../../store/types.ts'
-import { lineageOf } from '../../volumes/volume-users.ts'
+import { lineageOf } from '../../volumes/records/volume-users.ts'
 import type { MaintenanceContext } from '../volumes/volume-maintenance.ts'
 import { mayReadSnapshot } from './snapshot-rights.ts'
 

@@ -5,7 +5,7 @@ import type { DrainJson, HoldJson } from '../../../api/retirement.ts'
 import type { StoreView } from '../../store/types.ts'
 import { leavingText } from '../../tasks/leaving.ts'
 import { isDown, isLive, mayRun, newest } from '../../tasks/slots.ts'
-import { drainObstacles, volumeHolds } from '../../volumes/retirement.ts'
+import { drainObstacles, volumeHolds } from '../../volumes/removal/retirement.ts'
 
 const MAX_FAILED_SUCCESSORS = 3
 

@@ -5,9 +5,9 @@ import { kindOf } from '../../../api/kinds/kinds.ts'
 import type { Certificate, Node, ObjectKind, Release, Service, StoreObject, Volume } from '../../../api/objects.ts'
 import { formatTime, parseTime } from '../../../lib/time/clock.ts'
 import type { StoreEvent, StoreView } from '../../store/types.ts'
-import { choicesAmong } from '../../volumes/choice-texts.ts'
-import { rivalsOf } from '../../volumes/lines.ts'
-import { lostSeconds } from '../../volumes/volume-texts.ts'
+import { choicesAmong } from '../../volumes/advice/choice-texts.ts'
+import { rivalsOf } from '../../volumes/records/lines.ts'
+import { lostSeconds } from '../../volumes/records/volume-texts.ts'
 import { equalsOne, type Filters } from '../filters.ts'
 
 export interface ClusterEvent {

@@ -13,7 +13,7 @@ import type { StoreView } from '../../store/types.ts'
 import { asJob } from '../../tasks/job-runs.ts'
 import { isGlobal, jobSize } from '../../tasks/service-settings.ts'
 import { hasEnded, isOlder } from '../../tasks/slots.ts'
-import { nodeName } from '../../volumes/volume-texts.ts'
+import { nodeName } from '../../volumes/records/volume-texts.ts'
 
 /** The job with its whole history of runs. */
 export function jobJson(view: StoreView, job: Service, nowMs: number): JobJson {

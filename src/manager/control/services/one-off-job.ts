@@ -22,7 +22,7 @@ import { followsBindData } from '../../tasks/bind-data.ts'
 import { mountSettings, slotOf } from '../../tasks/mount-settings.ts'
 import { isJob } from '../../tasks/service-settings.ts'
 import { hasEnded, isLive, isRunning, newest } from '../../tasks/slots.ts'
-import { replicaOf, STAND_IN_MODE, standInLabels, standInTask } from '../../volumes/stand-in.ts'
+import { replicaOf, STAND_IN_MODE, standInLabels, standInTask } from '../../volumes/claims/stand-in.ts'
 
 const ALSO_KEPT = [STACK_LABEL, containerLabel('privileged'), SERVICE.networkOf.label]
 

@@ -18,7 +18,7 @@ import { type StoreView, updateTo } from '../../store/types.ts'
 import { slotOf } from '../../tasks/mount-settings.ts'
 import { isJob } from '../../tasks/service-settings.ts'
 import { hasEnded, isDown, isLive } from '../../tasks/slots.ts'
-import { nodeName } from '../../volumes/volume-texts.ts'
+import { nodeName } from '../../volumes/records/volume-texts.ts'
 import type { ControlContext } from '../context.ts'
 import { oneOffJob } from './one-off-job.ts'
 

@@ -9,8 +9,8 @@ import type { StoreView } from '../../store/types.ts'
 import { currentTasks } from '../../tasks/restart-policy.ts'
 import { replicas, serviceKind } from '../../tasks/service-settings.ts'
 import { isDown, slotsOf } from '../../tasks/slots.ts'
-import { slotsWithData } from '../../volumes/seniority.ts'
-import { isLost, mountedNames } from '../../volumes/volume-users.ts'
+import { slotsWithData } from '../../volumes/claims/seniority.ts'
+import { isLost, mountedNames } from '../../volumes/records/volume-users.ts'
 
 const MAX_NAMES = 3
 

@@ -4,9 +4,9 @@ import type { Volume } from '../../../api/objects.ts'
 import type { Inventory } from '../../../api/volumes/commands.ts'
 import type { VolumeCheckJson } from '../../../api/volumes/json.ts'
 import { COPY_MAX_PAUSE_LABEL } from '../../../api/volumes/labels.ts'
-import { volumeProblems } from '../../volumes/problems.ts'
-import { nodeName, volumeReference } from '../../volumes/volume-texts.ts'
-import { groupOf, isKept, settingsOf, usersOf, type VolumeGroup } from '../../volumes/volume-users.ts'
+import { volumeProblems } from '../../volumes/advice/problems.ts'
+import { nodeName, volumeReference } from '../../volumes/records/volume-texts.ts'
+import { groupOf, isKept, settingsOf, usersOf, type VolumeGroup } from '../../volumes/records/volume-users.ts'
 import { isRedundant, type MaintenanceContext, surveyAll } from './volume-maintenance.ts'
 
 /**

@@ -1,5 +1,5 @@
 // `swarmctl volume use`: a user chooses which version of a volume's data is valid. The node records the choice next to the data, so that it
-// survives a restore of the cluster. The leader reads it from the node's next report, and updates the slots' claims (volumes/line-step.ts).
+// survives a restore of the cluster. The leader reads it from the node's next report, and updates the slots' claims (volumes/survey/line-step.ts).
 
 import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
 import type { Volume } from '../../../api/objects.ts'
@@ -10,11 +10,11 @@ import { CodedError } from '../../../lib/errors.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
 import { formatTime } from '../../../lib/time/clock.ts'
 import type { StoreView } from '../../store/types.ts'
-import { historyOf } from '../../volumes/history.ts'
-import { relativesOf } from '../../volumes/lines.ts'
-import { leftByOthers } from '../../volumes/seniority.ts'
-import { nodeName, volumeReference, withoutNodeText } from '../../volumes/volume-texts.ts'
-import { groupOf, isKept, isLeft, lineageOf, tasksMounting } from '../../volumes/volume-users.ts'
+import { leftByOthers } from '../../volumes/claims/seniority.ts'
+import { historyOf } from '../../volumes/records/history.ts'
+import { relativesOf } from '../../volumes/records/lines.ts'
+import { nodeName, volumeReference, withoutNodeText } from '../../volumes/records/volume-texts.ts'
+import { groupOf, isKept, isLeft, lineageOf, tasksMounting } from '../../volumes/records/volume-users.ts'
 import { type MaintenanceContext, surveyAll } from './volume-maintenance.ts'
 import { beingRestored, findVolume, matchingVolumes } from './volumes.ts'
 

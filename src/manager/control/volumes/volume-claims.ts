@@ -8,7 +8,7 @@ import { VOLUMES_LABEL } from '../../../api/volumes/labels.ts'
 import { CodedError } from '../../../lib/errors.ts'
 import { formatTime } from '../../../lib/time/clock.ts'
 import { proposeCurrent } from '../../store/propose-current.ts'
-import { newVolume, updated } from '../../volumes/binding.ts'
+import { newVolume, updated } from '../../volumes/claims/binding.ts'
 import type { ControlContext } from '../context.ts'
 
 const MAX_SLOTS = 1_000

@@ -9,9 +9,9 @@ import type { PathContentsJson, VolumeFillJson, VolumeFillsRequest } from '../..
 import { CodedError } from '../../../lib/errors.ts'
 import { newService } from '../../specs/service-changes.ts'
 import { isDown } from '../../tasks/slots.ts'
-import { fillPlaces } from '../../volumes/fill-places.ts'
-import { nodeObstacle } from '../../volumes/targets.ts'
-import { nodeName } from '../../volumes/volume-texts.ts'
+import { nodeObstacle } from '../../volumes/moves/targets.ts'
+import { fillPlaces } from '../../volumes/placement/fill-places.ts'
+import { nodeName } from '../../volumes/records/volume-texts.ts'
 import { type MaintenanceContext, surveyAll } from './volume-maintenance.ts'
 
 const SIZE_AGE_MS = 3_600_000

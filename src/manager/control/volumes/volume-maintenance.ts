@@ -20,15 +20,11 @@ import type { NodeCommands } from '../../links/node-commands.ts'
 import { proposeCurrent } from '../../store/propose-current.ts'
 import type { StoreView } from '../../store/types.ts'
 import { isDown, isLive } from '../../tasks/slots.ts'
-import { removed, updated } from '../../volumes/binding.ts'
-import { contestedVolumes, isContested, relativesOf } from '../../volumes/lines.ts'
-import { isUnplaced } from '../../volumes/restore-places.ts'
-import { hasWriter } from '../../volumes/slot-data.ts'
-import { eachCopy, type FoundCopy } from '../../volumes/survey-copies.ts'
-import type { Surveyor } from '../../volumes/surveyor.ts'
-import { nodeObstacle } from '../../volumes/targets.ts'
-import type { VolumeKeeper } from '../../volumes/volume-keeper.ts'
-import { nodeName, toSecond, volumeReference } from '../../volumes/volume-texts.ts'
+import { removed, updated } from '../../volumes/claims/binding.ts'
+import { hasWriter } from '../../volumes/claims/slot-data.ts'
+import { nodeObstacle } from '../../volumes/moves/targets.ts'
+import { contestedVolumes, isContested, relativesOf } from '../../volumes/records/lines.ts'
+import { nodeName, toSecond, volumeReference } from '../../volumes/records/volume-texts.ts'
 import {
   groupOf,
   isKept,
@@ -38,7 +34,11 @@ import {
   storedAs,
   tasksMounting,
   wholeCopies,
-} from '../../volumes/volume-users.ts'
+} from '../../volumes/records/volume-users.ts'
+import { isUnplaced } from '../../volumes/restores/restore-places.ts'
+import { eachCopy, type FoundCopy } from '../../volumes/survey/survey-copies.ts'
+import type { Surveyor } from '../../volumes/survey/surveyor.ts'
+import type { VolumeKeeper } from '../../volumes/volume-keeper.ts'
 import type { ControlContext } from '../context.ts'
 import { beingRestored, findVolume, stateOf } from './volumes.ts'
 

@@ -5,7 +5,7 @@ import { invalidArgument } from '../../../api/validation/refusal.ts'
 import type { VolumeSourceRequest } from '../../../api/volumes/json.ts'
 import { formatTime } from '../../../lib/time/clock.ts'
 import { proposeCurrent } from '../../store/propose-current.ts'
-import { updated } from '../../volumes/binding.ts'
+import { updated } from '../../volumes/claims/binding.ts'
 import type { ControlContext } from '../context.ts'
 import { findVolume } from './volumes.ts'
 

@@ -15,11 +15,9 @@ import type { StoreView } from '../../store/types.ts'
 import { serversNeeding } from '../../tasks/database-folder.ts'
 import { leavingText } from '../../tasks/leaving.ts'
 import { isDown, isRunning, isStarting, mayRun } from '../../tasks/slots.ts'
-import { updated } from '../../volumes/binding.ts'
-import { abandonMove, isFromCopy, isRetry, withMove } from '../../volumes/moves.ts'
-import { movingGroup } from '../../volumes/moving-group.ts'
-import { restoreText } from '../../volumes/restore-step.ts'
-import { isRestoring, type Restoring } from '../../volumes/restores.ts'
+import { updated } from '../../volumes/claims/binding.ts'
+import { abandonMove, isFromCopy, isRetry, withMove } from '../../volumes/moves/moves.ts'
+import { movingGroup } from '../../volumes/moves/moving-group.ts'
 import {
   cutPeers,
   moveObstacle,
@@ -29,8 +27,8 @@ import {
   targetObstacle,
   targetsOf,
   unpinnedWriterObstacle,
-} from '../../volumes/targets.ts'
-import { lastUsedAt, nodeName, volumeReference } from '../../volumes/volume-texts.ts'
+} from '../../volumes/moves/targets.ts'
+import { lastUsedAt, nodeName, volumeReference } from '../../volumes/records/volume-texts.ts'
 import {
   groupOf,
   isKept,
@@ -43,7 +41,9 @@ import {
   usersOf,
   type VolumeGroup,
   wholeCopies,
-} from '../../volumes/volume-users.ts'
+} from '../../volumes/records/volume-users.ts'
+import { restoreText } from '../../volumes/restores/restore-step.ts'
+import { isRestoring, type Restoring } from '../../volumes/restores/restores.ts'
 import type { ControlContext } from '../context.ts'
 
 const NAMED_NODES = 3

@@ -19,7 +19,7 @@ import { pathProblems } from '../../problems/paths.ts'
 import { storedObject, wholeView } from '../../rbac/scoped-view.ts'
 import type { StoreView } from '../../store/types.ts'
 import { hasEnded, isRunning } from '../../tasks/slots.ts'
-import { filtersWithVolumes } from '../../volumes/volume-filter.ts'
+import { filtersWithVolumes } from '../../volumes/placement/volume-filter.ts'
 
 const MAX_SERVICES = 8
 

@@ -14,7 +14,7 @@ import { currentUpdateSettings } from '../../tasks/service-settings.ts'
 import { dueMs, isLive } from '../../tasks/slots.ts'
 import { DirtyTasks } from '../../tasks/task-dirty.ts'
 import { startsFirst } from '../../tasks/update-run.ts'
-import { nodeName } from '../../volumes/volume-texts.ts'
+import { nodeName } from '../../volumes/records/volume-texts.ts'
 
 const MAX_LINES = 4
 const HOLDS = {

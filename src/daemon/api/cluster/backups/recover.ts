@@ -18,7 +18,7 @@ import { repositoryOf, requireRepository } from '../../../../manager/backups/rep
 import { surplusVolumes } from '../../../../manager/backups/surplus-volumes.ts'
 import { unplacedServices } from '../../../../manager/backups/unplaced-services.ts'
 import type { StoreView } from '../../../../manager/store/types.ts'
-import { toSecond } from '../../../../manager/volumes/volume-texts.ts'
+import { toSecond } from '../../../../manager/volumes/records/volume-texts.ts'
 import { unlessRefused } from '../../../../worker/docker/docker-over.ts'
 import type { RestoreRequest } from '../../../membership-requests.ts'
 import type { MembershipAccess, ResticAccess } from '../../cluster-access.ts'

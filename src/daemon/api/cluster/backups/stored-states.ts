@@ -19,7 +19,7 @@ import { lastStates, type StateSnapshot } from '../../../../manager/backups/last
 import { originOf, repositoryOf, requireRepository } from '../../../../manager/backups/repository.ts'
 import { Store } from '../../../../manager/store/store.ts'
 import type { StoreView } from '../../../../manager/store/types.ts'
-import { toSecond } from '../../../../manager/volumes/volume-texts.ts'
+import { toSecond } from '../../../../manager/volumes/records/volume-texts.ts'
 import type { NodeBackups } from '../../../../worker/backups/node-backups.ts'
 
 export interface StateSource {

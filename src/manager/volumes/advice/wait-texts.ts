@@ -1,0 +1,176 @@
+// Why a task waits for a volume, and the commands that end the wait.
+
+import type { Volume } from '../../../api/objects.ts'
+import { compareText } from '../../../lib/text/compare-text.ts'
+import { formatTime } from '../../../lib/time/clock.ts'
+import type { StoreView } from '../../store/types.ts'
+import { isDown, isReadyAndActive } from '../../tasks/slots.ts'
+import { newestUsableCopy, takeoverOf } from '../moves/recovery.ts'
+import { moveObstacle, targetObstacle } from '../moves/targets.ts'
+import { isUnheard, nodesInDoubt, unheardNodes } from '../records/history.ts'
+import { relativesOf, rivalsOf } from '../records/lines.ts'
+import {
+  ago,
+  lastUsedAt,
+  nodeName,
+  nodeReference,
+  toSecond,
+  volumeReference,
+  withoutNodeText,
+  writtenText,
+} from '../records/volume-texts.ts'
+import {
+  groupOf,
+  isInService,
+  isKept,
+  isLost,
+  lineageOf,
+  recoveryGroup,
+  tasksMounting,
+  usersOf,
+  wholeCopies,
+} from '../records/volume-users.ts'
+import { isUnplaced, placeRestore } from '../restores/restore-places.ts'
+import { restoreText } from '../restores/restore-step.ts'
+import { isRestoring, type Restoring } from '../restores/restores.ts'
+import { stoppedRestoreAdvice } from '../restores/stopped-restore.ts'
+import { choiceText, divergenceText, RESTORE_ADVICE } from './choice-texts.ts'
+
+/** @param obstacle why the volume's node does not take the task; empty if the node is not the cause */
+export function waitText(view: StoreView, volume: Volume, obstacle: string, nowMs: number): string {
+  const { nodeId, spec, move, presence, awaits, isReplaced } = volume
+  const node = nodeName(view, nodeId)
+  const what = `the ${spec.Name.startsWith('/') ? 'directory' : 'volume'} ${spec.Name}`
+  if (isRestoring(volume) && (move || isLost(view, volume))) return restoreWaitText(view, volume)
+  if (move) return `waiting for ${what} to move to node ${nodeName(view, move.toNodeId)}`
+  if (rivalsOf(view, volume).length > 0) return `waiting for a choice: ${divergenceText(view, volume)}`
+  const [silent] = nodesInDoubt(view, volume).filter((id) => id !== nodeId)
+  if (silent && !isUnheard(view, nodeId)) {
+    const own = `\`swarmctl volume use ${volumeReference(view, volume)}\` starts on this node's data`
+    const without = isLost(view, volume) ? remediesFor(view, volume, nowMs) : [own]
+    return [unheardText(view, silent, spec.Name), ...without].join('; ')
+  }
+  const usedAt = lastUsedAt(view, volume, tasksMounting(view, nodeId, [spec.Name]).length > 0, nowMs)
+  const cause =
+    awaits === 'copies'
+      ? `waiting for ${what}, which ${withoutNodeText(volume)}`
+      : presence === 'missing'
+        ? `waiting for ${what}, which ${isReplaced ? `has a damaged file swarmd-lineage on node ${node}, or was replaced by other or older data` : `was removed from node ${node}`}`
+        : `waiting for node ${node}, which has ${what}${usedAt && ` (last used ${ago(usedAt, nowMs)})`}${obstacle && `: ${obstacle}`}`
+  return [cause, ...remediesFor(view, volume, nowMs)].join('; ')
+}
+
+export function restoreWaitText(view: StoreView, volume: Restoring): string {
+  const { spec, restore, problem } = volume
+  const failure = problem?.action === 'restore' ? `; the last attempt has failed: ${problem.message}` : ''
+  return `waiting for the volume ${spec.Name} to be restored from the backup of ${toSecond(restore.takenAt)}: ${restoreText(view, volume)}${failure}${unplacedRemedy(view, volume)}`
+}
+
+/** The end of a text about a restore that no node can take; otherwise empty. */
+export function unplacedRemedy(view: StoreView, volume: Restoring): string {
+  if (!isUnplaced(volume) || placeRestore(view, volume).kind === 'node') return ''
+  // A node that is renaming its own data may be able to take the volume in a moment.
+  const renamed = view.volumesNamed(volume.spec.Name).flatMap(({ leftBehind }) => leftBehind)
+  if (renamed.some(({ nodeId }) => !isDown(view.get('node', nodeId)))) return ''
+  const nodes = view.list('node').filter((node) => !isDown(node))
+  const paused = nodes.find(({ spec }) => spec.Availability === 'pause')
+  if (paused && !nodes.some(isReadyAndActive))
+    return `; let a machine join, or run \`swarmctl node update --availability active ${nodeReference(view, paused.id)}\``
+  return `; let a suitable machine join, or end the wait without the data: \`swarmctl volume rm --force ${volumeReference(view, volume)}\``
+}
+
+export function unheardText(view: StoreView, nodeId: string, name: string): string {
+  const node = nodeName(view, nodeId)
+  const text = `waiting for node ${node}, which has not reported its volumes since the restore and may have newer data of ${name}`
+  return view.get('node', nodeId)
+    ? `${text}: start it, or let it rejoin; \`swarmctl node rm --force ${nodeReference(view, nodeId)}\` gives the node up`
+    : `${text}: it has joined after the backup, so let its machine join again, and go on by hand once every machine is back`
+}
+
+export function ambiguityText(view: StoreView, volumes: readonly [Volume, ...Volume[]]): string {
+  const unknown = volumes.find((volume) => volume.mayBeFilled && !isLost(view, volume))
+  if (unknown)
+    return `waiting for the writer of ${volumeReference(view, unknown)} to end, to see whether it leaves data`
+  return `waiting for a choice: ${volumes.length} nodes have data under the name ${volumes[0].spec.Name}; ${choiceText(view, volumes)}`
+}
+
+/** The commands that let a slot continue although its volume is unreachable. */
+export function remediesFor(view: StoreView, volume: Volume, nowMs: number): readonly string[] {
+  const reference = volumeReference(view, volume)
+  const node = view.get('node', volume.nodeId)
+  if (node?.status.state === 'unknown' && !isUnheard(view, node.id)) return []
+  if (node?.status.state === 'ready' && volume.presence !== 'missing') {
+    if (isUnheard(view, node.id)) return []
+    const label = volume.spec.Name.startsWith('/') ? 'binds' : 'volumes'
+    const apart = usersOf(view, volume)
+      .flatMap(({ service, slot }) => view.volumesOfSlot(service.spec.Name ?? '', slot))
+      .filter((other) => other.nodeId !== volume.nodeId && other.storage === 'plain' && usersOf(view, other).length > 0)
+    const [stray] = apart.filter((other) => !isLost(view, other) && !moveObstacle(view, groupOf(view, other), node.id))
+    return [
+      ...(stray
+        ? [
+            `\`swarmctl volume move ${volumeReference(view, stray)} ${nodeReference(view, node.id)}\` brings the slot's volumes together`,
+          ]
+        : []),
+      ...(volume.storage === 'plain' ? [`\`swarmctl volume move ${reference} NODE\` moves the volume`] : []),
+      `the service's label io.swarmctl.${label}=anywhere starts without the data`,
+    ]
+  }
+  const others = otherData(view, volume).map((other) =>
+    isBesideReplica(view, other, volume)
+      ? `data of it is kept as ${volumeReference(view, other)}${writtenText(other)}, where another replica has its volume`
+      : `\`swarmctl volume use ${volumeReference(view, other)}\` starts on ${isKept(other) ? 'the data that is kept' : 'the data'} there${writtenText(other)}`,
+  )
+  const group = recoveryGroup(view, volume)
+  const copy = newestUsableCopy(view, group) ?? wholeCopies(group)[0]
+  const stored = volume.backup?.stored
+  if (stored)
+    others.push(`\`swarmctl backup restore ${reference}\` starts from the backup of ${ago(stored.takenAt, nowMs)}`)
+  const giveUp = `\`swarmctl volume rm --force ${reference}\` starts without ${volume.isReplaced ? 'the missing' : 'the'} data${unheardNodes(view).length > 0 ? ' once every node has reported or was removed' : ''}`
+  const [saved] = stoppedRestoreAdvice(view, volume)
+  const isDeleted = volume.presence === 'missing' && node !== undefined
+  if (saved && !isDeleted) others.unshift(saved)
+  const keep = isDeleted
+    ? (saved ?? `${RESTORE_ADVICE}${copy ? ' that is newer than the copy' : ''}`)
+    : `${node ? 'start that node' : 'let its machine join again'} to keep all data`
+  // If the node has other data under the volume's name, suggest that data first: it may be intact, and restoring a backup would replace it.
+  if (!copy) return volume.isReplaced && !saved ? [...others, keep, giveUp] : [keep, ...others, giveUp]
+  const obstacle = targetObstacle(view, group, copy.nodeId, true)
+  const isAlone = group.length < groupOf(view, volume).length
+  const takeover = node && node.status.state !== 'down' ? undefined : takeoverOf(view, groupOf(view, volume), { nowMs })
+  return [
+    keep,
+    ...(takeover?.kind === 'due' && takeover.atMs > nowMs
+      ? [`a copy takes over at ${toSecond(formatTime(takeover.atMs))}`]
+      : []),
+    ...(takeover?.kind === 'never' && takeover.reason ? [`no copy takes over by itself: ${takeover.reason}`] : []),
+    `\`swarmctl volume move --from-copy ${reference} ${nodeReference(view, copy.nodeId)}\` starts from the copy of ${ago(copy.takenAt, nowMs)}${isAlone ? ', which does not match the other volumes of the task' : ''}${obstacle && `, but that node cannot take it yet: ${obstacle}`}`,
+    ...others,
+    `${giveUp}, and deletes its copies`,
+  ]
+}
+
+/**
+ * Other reachable data that a user could choose instead of the volume: the data that has replaced it on its node, related volumes such as
+ * the leftover of a failed move, and the newest data of its line that a node has set aside.
+ */
+function otherData(view: StoreView, volume: Volume): readonly Volume[] {
+  const line = lineageOf(volume)?.line
+  // A record from an older swarmd, or from before the first report, has no lineage. The best guess is then the data that its node set
+  // aside.
+  const mayBeOwn = ({ nodeId, lineage }: Volume): boolean =>
+    !volume.lineage && lineage !== undefined && nodeId === volume.nodeId
+  const kept = view
+    .volumesKeptFrom(volume.spec.Name)
+    .filter((one) => mayBeOwn(one) || (line !== undefined && lineageOf(one)?.line === line))
+    .sort((a, b) => compareText(lineageOf(a)?.writtenAt ?? '', lineageOf(b)?.writtenAt ?? ''))
+  const related = [...relativesOf(view, volume).map(({ other }) => other), ...kept.slice(-1)]
+  const isInReach = volume.isReplaced && !isDown(view.get('node', volume.nodeId))
+  return [...(isInReach ? [volume] : []), ...new Set(related.filter((other) => !isLost(view, other)))]
+}
+
+/** Whether the node that has set `kept` aside now has another replica's volume under the wanted name. Choosing `kept` would displace it. */
+function isBesideReplica(view: StoreView, kept: Volume, wanted: Volume): boolean {
+  const there = isKept(kept) ? view.volumeAt(kept.nodeId, wanted.spec.Name) : undefined
+  return there !== undefined && there !== wanted && there.slots.some((claim) => isInService(view, claim))
+}

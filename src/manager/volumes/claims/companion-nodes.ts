@@ -1,0 +1,70 @@
+// Chooses nodes for a slot that has no data yet, so that its companions (companions.ts) can run there too.
+
+import type { SlotSpec } from '../../../api/data-mounts.ts'
+import { asItsReplica } from '../../../api/hooks/step-job.ts'
+import type { Task } from '../../../api/objects.ts'
+import { filtersFor, passes } from '../../placement/filters.ts'
+import type { NodeInfo } from '../../placement/node-info.ts'
+import type { CompanionNodes, NodeTest } from '../../scheduler/volume-placement.ts'
+import type { StoreView } from '../../store/types.ts'
+import { isLive, mayRun } from '../../tasks/slots.ts'
+import { trackedMounts } from '../records/volume-users.ts'
+import { companionsOf, sharedMounts } from './companions.ts'
+import { neededVolumes, taskOfSlot, volumesOfOthers } from './needed-volumes.ts'
+
+export function companionNodes(view: StoreView, given: Task): CompanionNodes {
+  const task = asItsReplica(given)
+  const companions = companionsOf(view, task)
+  if (companions.length === 0) {
+    // A job that is not tied to data still runs beside it, if it can.
+    const volumes = trackedMounts(view, task).map((mount) => volumesOfOthers(view, task, mount))
+    const hasAll: NodeTest = ({ node }) =>
+      volumes.every((all) => all.length === 0 || all.some(({ nodeId }) => nodeId === node.id))
+    return { names: [], preferences: volumes.flat().length > 0 ? [hasAll] : [] }
+  }
+  const homes = new Set(companions.flatMap((slot) => homesOf(view, slot)))
+  const isHome: NodeTest = ({ node }) => homes.has(node.id)
+  const [admits, hasRoom] = [admitsAll(task, companions), hasRoomForAll(view, [task, ...companions])]
+  const all =
+    (...tests: readonly NodeTest[]): NodeTest =>
+    (info) =>
+      tests.every((test) => test(info))
+  return {
+    names: companions.flatMap((slot) => sharedMounts(view, slot).map(({ name }) => name)),
+    preferences: [all(isHome, admits, hasRoom), all(admits, hasRoom), all(isHome, admits), admits, isHome],
+  }
+}
+
+/**
+ * Whether a node meets the constraints, platforms and plugins of all the slots.
+ * @param model any task; it provides the fields that a slot lacks
+ */
+export function admitsAll(model: Task, slots: readonly SlotSpec[]): NodeTest {
+  const filters = slots
+    .flatMap(({ spec, serviceId, serviceLabels }) => filtersFor({ ...model, spec, serviceId, serviceLabels }))
+    .filter(({ dependsOnTasks }) => !dependsOnTasks)
+  return (info) => passes(filters, info)
+}
+
+/** Whether a node has the CPUs and memory for the reservations of all the slots that do not run there yet. */
+export function hasRoomForAll(view: StoreView, slots: readonly SlotSpec[]): NodeTest {
+  const wanted = slots.flatMap(({ spec, serviceId, slot }) => {
+    const { NanoCPUs = 0, MemoryBytes = 0 } = spec.Resources?.Reservations ?? {}
+    const nodeIds = view.tasksOfSlot(serviceId, slot).flatMap((task) => (mayRun(task) ? task.nodeId : []))
+    return NanoCPUs + MemoryBytes > 0 ? [{ NanoCPUs, MemoryBytes, nodeIds }] : []
+  })
+  return ({ node, freeNanoCpus, freeMemoryBytes }: NodeInfo) => {
+    const coming = wanted.filter(({ nodeIds }) => !nodeIds.includes(node.id))
+    const fits = (key: 'NanoCPUs' | 'MemoryBytes', free: number): boolean =>
+      coming.reduce((sum, one) => sum + one[key], 0) <= Math.max(0, free)
+    return fits('NanoCPUs', freeNanoCpus) && fits('MemoryBytes', freeMemoryBytes)
+  }
+}
+
+/** The nodes of the slot's data or, if it has none, of its task. */
+function homesOf(view: StoreView, slot: SlotSpec): readonly string[] {
+  const task = taskOfSlot(view, slot)
+  if (!task) return []
+  const nodeIds = neededVolumes(view, task).map(([{ move, nodeId }]) => move?.toNodeId ?? nodeId)
+  return nodeIds.length === 0 && isLive(task) && task.nodeId ? [task.nodeId] : nodeIds
+}

@@ -1,0 +1,22 @@
+// Fencing keeps a disconnected node from writing to a volume after a copy has replaced that volume elsewhere. A fenced task stops by itself
+// when its node cannot reach a leader, early enough to have ended before the copy takes over.
+
+import type { Task } from '../../../api/objects.ts'
+import { TIMES } from '../../../api/times.ts'
+import type { CopySettings } from '../../../api/volumes/labels.ts'
+import { stopGraceMs } from '../../tasks/service-settings.ts'
+
+/** A safety factor, because the clocks of the node and the leader may run at different speeds. */
+const DRIFT = 1.05
+
+/** `Task.stopAloneAfterMs` for a writer of a volume with these settings; Infinity: the task never stops by itself. */
+export function stopAloneAfterMs({ spec }: Task, { isFenced, copies, waitMs }: CopySettings): number {
+  if (!isFenced || copies === 0) return Infinity
+  return Math.max(TIMES.leastAloneMs, Math.floor((waitMs - TIMES.killMs) / DRIFT - stopGraceMs(spec)))
+}
+
+/** How long after the loss of its node the task is certain to have ended; 0 if it is not fenced. */
+export function fencedWithinMs(task: Task): number {
+  const { stopAloneAfterMs: aloneMs, spec } = task
+  return aloneMs === undefined ? 0 : (aloneMs + stopGraceMs(spec)) * DRIFT + TIMES.killMs
+}

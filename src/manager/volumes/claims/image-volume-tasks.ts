@@ -1,0 +1,25 @@
+// A task can start before its service lists the `VOLUME`s of its image (api/image-volumes.ts). Its record then lacks these mounts, and a
+// drain would leave their data behind. Pure.
+
+import { LEVELS } from '../../../api/feature-levels.ts'
+import { isImageVolume, withImageVolumes } from '../../../api/image-volumes.ts'
+import type { Task } from '../../../api/objects.ts'
+import { SERVICE } from '../../../api/settings/services.ts'
+import { settingValue } from '../../../api/settings/setting.ts'
+import { specsEqual } from '../../../api/spec-equality.ts'
+import type { StoreView } from '../../store/types.ts'
+import { hasEnded } from '../../tasks/slots.ts'
+
+/** The node's tasks that lack such mounts in their records, with these mounts. */
+export function withKnownImageVolumes(view: StoreView, nodeId: string): readonly Task[] {
+  // An older worker has given its tasks anonymous volumes.
+  if ((view.get('node', nodeId)?.olderLevel ?? LEVELS.projectHabits) < LEVELS.projectHabits) return []
+  return view.tasksOfNode(nodeId).flatMap((task) => {
+    const { ContainerSpec: own } = task.spec
+    if (!own || hasEnded(task) || settingValue(SERVICE.imageVolumes, task.serviceLabels) !== 'keep') return []
+    const wanted = view.get('service', task.serviceId)?.spec.TaskTemplate?.ContainerSpec
+    const mounts = wanted?.Image === own.Image ? (wanted?.Mounts ?? []).filter(isImageVolume) : []
+    const next = { ...task, spec: { ...task.spec, ContainerSpec: withImageVolumes(own, mounts) } }
+    return mounts.length === 0 || specsEqual(next.spec, task.spec) ? [] : [next]
+  })
+}

@@ -1,0 +1,65 @@
+// Finds tasks that run on the wrong data: a writer whose claim has moved to another node, a replica that uses the volume of another replica
+// that has left, and a reader that started before its writer.
+
+import { dataMounts } from '../../../api/data-mounts.ts'
+import type { Task, Volume } from '../../../api/objects.ts'
+import { nodeInfoOf } from '../../placement/cluster-map.ts'
+import { filtersOfSlot, passes } from '../../placement/filters.ts'
+import type { StoreView } from '../../store/types.ts'
+import { isLive, isStarting, mayRun } from '../../tasks/slots.ts'
+import { isContested } from '../records/lines.ts'
+import { hasLastingSlot, usersOf } from '../records/volume-users.ts'
+import { lendersTo, slotData } from './slot-data.ts'
+
+/** A task that belongs on the volume's node and runs elsewhere; undefined if there is none. */
+export function misplacedTask(view: StoreView, volume: Volume): Task | undefined {
+  const isElsewhere = (task: Task): boolean =>
+    isLive(task) && mayRun(task) && task.nodeId !== volume.nodeId && task.leaving?.kind !== 'volume'
+  const users = usersOf(view, volume)
+  for (const { service, slot } of users) {
+    for (const task of view.tasksOfSlot(service.id, slot).filter(isElsewhere)) {
+      const mount = dataMounts(task).find(({ name, writes }) => writes && name === volume.spec.Name)
+      if (mount && !lendersTo(view, task, mount, volume).some(({ nodeId }) => nodeId === task.nodeId)) return task
+    }
+  }
+  if (volume.presence === 'missing' || isContested(view, volume)) return undefined
+  const sources = new Set([volume.spec.Name, ...users.map(({ mount }) => mount.source)])
+  for (const service of new Set([...sources].flatMap((source) => view.servicesMounting(source)))) {
+    if (!service.spec.TaskTemplate?.ContainerSpec?.Mounts?.some(({ ReadOnly }) => ReadOnly)) continue
+    const tasks = view.tasksOfService(service.id)
+    // One reader at a time, because the node may not have room for all.
+    const reader = tasks.some((task) => isStarting(task) || (isLive(task) && task.leaving))
+      ? undefined
+      : tasks.find((task) => isElsewhere(task) && shouldRead(view, task, volume))
+    if (reader) return reader
+  }
+  return undefined
+}
+
+function shouldRead(view: StoreView, task: Task, volume: Volume): boolean {
+  const mount = dataMounts(task).find(({ name, writes }) => !writes && name === volume.spec.Name)
+  const node = view.get('node', volume.nodeId)
+  if (!mount || !node || !hasLastingSlot(view, task)) return false
+  const data = slotData(view, task, mount)
+  const wanted = data.kind === 'found' ? data.volumes : data.kind === 'own' ? [data.volume] : []
+  if (!wanted.includes(volume) || wanted.some(({ nodeId }) => nodeId === task.nodeId)) return false
+  const isTiedHere = dataMounts(task).some(
+    ({ name, writes }) => writes && view.volumeAt(task.nodeId, name)?.slots.length,
+  )
+  return !isTiedHere && passes(filtersOfSlot(view, task), nodeInfoOf(node, view))
+}
+
+/**
+ * Whether a replica reads the volume or waits for it. Readers take no claims. So a volume that a job has filled has none, but a drain must
+ * still move it for its readers.
+ */
+export function hasReaders(view: StoreView, volume: Volume): boolean {
+  const reads = (task: Task): boolean =>
+    dataMounts(task).some((mount) => {
+      const data = mount.name === volume.spec.Name && !mount.writes ? slotData(view, task, mount) : undefined
+      return data?.kind === 'found' && data.volumes.includes(volume)
+    })
+  return view
+    .servicesMounting(volume.spec.Name)
+    .some(({ id }) => view.tasksOfService(id).some((task) => isLive(task) && hasLastingSlot(view, task) && reads(task)))
+}

@@ -1,0 +1,29 @@
+// What a node has to know to find a volume, and to say in a snapshot whose data it is.
+
+import type { VolumeToStore } from '../../../api/backup-commands.ts'
+import type { Volume } from '../../../api/objects.ts'
+import { STACK_LABEL } from '../../../api/stack-plan.ts'
+import type { StoreView } from '../../store/types.ts'
+import { bySeniority } from '../claims/seniority.ts'
+import { nodeName } from '../records/volume-texts.ts'
+import { lineageOf } from '../records/volume-users.ts'
+
+export function volumeToStore(view: StoreView, volume: Volume, repositoryId: string): Omit<VolumeToStore, 'hook'> {
+  const { id, spec, stamp, nodeId, slots, guest, backup } = volume
+  const lineage = lineageOf(volume)
+  const claim = slots.toSorted(bySeniority)[0]
+  const reached = lineage && { branch: lineage.branch, state: lineage.state, past: lineage.past }
+  return {
+    source: { id, name: spec.Name, stamp, ...(reached && { reached }) },
+    identity: {
+      name: spec.Name,
+      line: lineage?.line ?? id,
+      stack: (claim ?? guest)?.stack ?? spec.Labels[STACK_LABEL] ?? '',
+      service: (claim ?? guest)?.service ?? '',
+      slot: claim?.slot ?? 0,
+      node: nodeName(view, nodeId),
+      labels: spec.Labels,
+    },
+    parentId: backup?.repositoryId === repositoryId ? backup.stored?.snapshotId : undefined,
+  }
+}
