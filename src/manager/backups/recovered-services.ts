@@ -5,7 +5,7 @@ import { bindSources, isWithin, overlaps } from '../../api/bind-sources.ts'
 import { isInMemory, storageOf } from '../../api/data-mounts.ts'
 import type { Service, Task, Volume } from '../../api/objects.ts'
 import type { MountSpec } from '../../api/spec.ts'
-import { pathOfFolder } from '../../api/stored-folders.ts'
+import { isFolder, pathOfFolder } from '../../api/stored-folders.ts'
 import { labelledToStay } from '../../api/volumes/labels.ts'
 import type { StoreView } from '../store/types.ts'
 import { followsBindData } from '../tasks/bind-data.ts'
@@ -62,7 +62,7 @@ function holdReason(view: StoreView, service: Service, isRehearsal: boolean): st
   if (!followsBindData(view, service)) return undefined
   const paths = view
     .volumesOfService(service.spec.Name ?? '')
-    .filter((volume) => volume.spec.Name.startsWith('/') && !isBackedUp(view, volume, service))
+    .filter((volume) => isFolder(volume.spec.Name) && !isBackedUp(view, volume, service))
     .map(({ spec }) => spec.Name)
   const used = writtenFolders(service).filter((path) => paths.some((other) => overlaps(path, other)))
   const isTemplate = bindSources(slotOf(service, 1)).some((source) => source.isTemplate)

@@ -2,6 +2,7 @@
 
 import type { Snapshot } from '../../api/backups/snapshot-tags.ts'
 import type { Volume } from '../../api/objects.ts'
+import { isFolder } from '../../api/stored-folders.ts'
 import { bytesSize } from '../../lib/go-text/units.ts'
 import type { Random } from '../../lib/random.ts'
 import { formatTime } from '../../lib/time/clock.ts'
@@ -58,7 +59,7 @@ export function recoveredVolume(view: StoreView, stored: Volume, sources: Volume
       ],
     }
   }
-  if (spec.Name.startsWith('/')) return { volume, notices: directoryNotices(view, stored) }
+  if (isFolder(spec.Name)) return { volume, notices: directoryNotices(view, stored) }
   const hasRun = tasksMounting(view, nodeId, [spec.Name]).some(({ status }) => status.container !== undefined)
   if (presence === 'expected' && !hasRun && !wanted) return { volume: undefined, notices: [] }
   const reason = wanted

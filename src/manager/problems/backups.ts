@@ -7,6 +7,7 @@ import type { Repository, Volume } from '../../api/objects.ts'
 import type { HintJson, ProblemJson } from '../../api/observe/problems.ts'
 import { BACKUPS } from '../../api/settings/backups.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
+import { isFolder } from '../../api/stored-folders.ts'
 import { countText } from '../../lib/text/count-text.ts'
 import { someOf } from '../../lib/text/some-of.ts'
 import { formatTime, parseTime } from '../../lib/time/clock.ts'
@@ -157,7 +158,7 @@ export function backupHints(view: StoreView, stacks: readonly string[] | undefin
   const isAsked = (stack: string): boolean => stacks?.includes(stack) ?? true
   const volumes = view
     .list('volume')
-    .filter((volume) => !volume.spec.Name.startsWith('/') || coverageOf(whole, volume).kind === 'due')
+    .filter((volume) => !isFolder(volume.spec.Name) || coverageOf(whole, volume).kind === 'due')
     .filter((volume) => !volume.restore && isAsked(stackOf(volume)))
   const named = (kind: Coverage['kind'], test: (backup: VolumeBackup | undefined) => boolean): readonly string[] =>
     volumes

@@ -9,6 +9,7 @@ import { standInOf } from '../../api/hooks/step-job.ts'
 import type { Node, Service, Volume } from '../../api/objects.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
+import { isFolder } from '../../api/stored-folders.ts'
 import { repositoryOfImage } from '../../api/validation/image-reference.ts'
 import { BINDS_LABEL } from '../../api/volumes/labels.ts'
 import type { VolumeSlot } from '../../api/volumes/record.ts'
@@ -52,7 +53,7 @@ export function databaseFolder(view: StoreView, slot: SlotSpec): DatabaseFolder 
 
 /** The servers that have their data in this folder, and find it on no other node. */
 export function serversNeeding(view: StoreView, record: Volume): readonly DatabaseFolder[] {
-  if (!record.spec.Name.startsWith('/')) return []
+  if (!isFolder(record.spec.Name)) return []
   return [...record.slots, ...(record.leftBy ?? [])].flatMap((claim) => {
     const service = view.byName('service', claim.service)
     const folder = service && databaseFolder(view, slotOf(service, claim.slot))

@@ -2,6 +2,7 @@
 
 import { dataMounts } from '../../api/data-mounts.ts'
 import type { Task, Volume } from '../../api/objects.ts'
+import { isFolder } from '../../api/stored-folders.ts'
 import type { LeftVolume, VolumeMove, VolumeProblem } from '../../api/volumes/record.ts'
 import { backoffMs } from '../../lib/async/backoff.ts'
 import { formatTime, parseTime } from '../../lib/time/clock.ts'
@@ -315,10 +316,7 @@ function withoutRemovedNodes(view: StoreView, volume: Volume, { random }: Reconc
     (!exists(volume) && volume.awaits !== 'node') ||
     // A missing volume with a claim keeps its record while a node has not reported since a restore, because that node may have a copy.
     (volume.presence === 'missing' && (volume.slots.length === 0 || unheardNodes(view).length === 0)) ||
-    (volume.spec.Name.startsWith('/') &&
-      volume.slots.length === 0 &&
-      !volume.leftBy?.length &&
-      !isStoredFolder(view, volume))
+    (isFolder(volume.spec.Name) && volume.slots.length === 0 && !volume.leftBy?.length && !isStoredFolder(view, volume))
   const isClaimed =
     usersOf(view, volume).length > 0 || isImported(volume) || isRestoring(volume) || awaitsService(view, volume)
   if (hasNoData && copies.length + leftBehind.length === 0 && !isClaimed && serversNeeding(view, volume).length === 0)
@@ -332,7 +330,7 @@ function withoutRemovedNodes(view: StoreView, volume: Volume, { random }: Reconc
  * may be deployed again, and only its labels at that time say whether it needs the data.
  */
 function awaitsService(view: StoreView, { slots, presence, storage, spec, hasDatabase = false }: Volume): boolean {
-  const hasData = spec.Name.startsWith('/') ? hasDatabase : presence === 'present' && storage !== 'shared'
+  const hasData = isFolder(spec.Name) ? hasDatabase : presence === 'present' && storage !== 'shared'
   return hasData && slots.length > 0 && !slots.some(({ service }) => view.byName('service', service))
 }
 

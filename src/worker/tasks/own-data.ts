@@ -4,6 +4,7 @@
 import { dataMounts } from '../../api/data-mounts.ts'
 import { databaseServer } from '../../api/database-server.ts'
 import type { Task } from '../../api/objects.ts'
+import { isFolder } from '../../api/stored-folders.ts'
 import type { FoundVolume } from '../../api/volumes/commands.ts'
 import { labelledToStay } from '../../api/volumes/labels.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
@@ -26,7 +27,7 @@ export function ownData(
   const filled = new Set(
     volumes?.filter(({ storage, isEmpty }) => storage !== 'shared' && !isEmpty).map(({ name }) => name),
   )
-  const isHere = (name: string): boolean => !volumes || name.startsWith('/') || filled.has(name)
+  const isHere = (name: string): boolean => !volumes || isFolder(name) || filled.has(name)
   const lastOfSlot = new Map<string, Task>()
   for (const task of tasks.toSorted((a, b) => compareText(a.meta.createdAt, b.meta.createdAt))) {
     const isReplica = task.slot > 0 && task.jobIteration === undefined

@@ -9,6 +9,7 @@ import type { ComposeWriter } from '../../api/node-troubles.ts'
 import type { Task } from '../../api/objects.ts'
 import { compareTaskStates, isTerminal, type NodeDescription } from '../../api/spec.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
+import { isFolder } from '../../api/stored-folders.ts'
 import { writtenPlaces } from '../../api/written-places.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import type { ComposeContainer } from '../executor.ts'
@@ -34,7 +35,7 @@ function isWanted({ desiredState, status }: Task): boolean {
 }
 
 function placesOf(task: Task): readonly string[] {
-  const volumes = dataMounts(task).flatMap(({ name, writes }) => (writes && !name.startsWith('/') ? name : []))
+  const volumes = dataMounts(task).flatMap(({ name, writes }) => (writes && !isFolder(name) ? name : []))
   return [...volumes, ...writtenPlaces(task)]
 }
 

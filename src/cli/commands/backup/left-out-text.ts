@@ -2,6 +2,7 @@
 
 import type { RunVolumeJson } from '../../../api/backups/json.ts'
 import { BACKUPS } from '../../../api/settings/backups.ts'
+import { isFolder } from '../../../api/stored-folders.ts'
 
 /** One warning for each entry, followed by advice on how to include bind mounts. */
 export function leftOutText(leftOut: readonly RunVolumeJson[]): string {
@@ -11,10 +12,10 @@ export function leftOutText(leftOut: readonly RunVolumeJson[]): string {
 
 /** One line of advice; empty if no bind mount is left out. */
 export function bindAdvice(volumes: readonly RunVolumeJson[]): string {
-  const hasBind = volumes.some(({ Name, State }) => State === 'skipped' && Name.startsWith('/'))
+  const hasBind = volumes.some(({ Name, State }) => State === 'skipped' && isFolder(Name))
   return hasBind ? `A service's label ${BACKUPS.binds.label}=true includes the local folders that it writes to.\n` : ''
 }
 
 export function nameOf({ Node, Name }: RunVolumeJson): string {
-  return Name.startsWith('/') ? `${Node}:${Name}` : `${Node}/${Name}`
+  return isFolder(Name) ? `${Node}:${Name}` : `${Node}/${Name}`
 }

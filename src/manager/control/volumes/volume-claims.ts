@@ -2,6 +2,7 @@
 
 import { isVolumeName } from '../../../api/data-mounts.ts'
 import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
+import { isFolder } from '../../../api/stored-folders.ts'
 import { invalidArgument } from '../../../api/validation/refusal.ts'
 import type { VolumeClaimJson } from '../../../api/volumes/json.ts'
 import { VOLUMES_LABEL } from '../../../api/volumes/labels.ts'
@@ -29,7 +30,7 @@ export async function claimVolume(
   // On an upgraded cluster without VOLUMES_LABEL, the scheduler ignores claims. Refuse, or the importer would think the data is safe.
   if (!cluster?.volumesStay && cluster?.spec.Labels?.[VOLUMES_LABEL] === undefined)
     throw new CodedError('FEATURE_LEVEL', `claims need the label ${VOLUMES_LABEL}=stay on an upgraded cluster`)
-  const isPath = Name.startsWith('/') && Name.length <= MAX_PATH_LENGTH
+  const isPath = isFolder(Name) && Name.length <= MAX_PATH_LENGTH
   if (!isPath && !isVolumeName(Name)) throw invalidArgument('Name must be the name of a volume, or an absolute path')
   if (!HOSTNAME.test(Node)) throw invalidArgument('Node must be a host name')
   const given = Slots.map(({ Service = '', Slot = 0 }) => ({ service: Service, slot: Slot }))

@@ -3,6 +3,7 @@
 
 import { dataMounts } from '../../../api/data-mounts.ts'
 import type { Task, Volume } from '../../../api/objects.ts'
+import { isFolder } from '../../../api/stored-folders.ts'
 import {
   type FoundCopies,
   type FoundVolume,
@@ -195,7 +196,7 @@ function isAwaited(view: StoreView, volume: Volume): boolean {
 async function deleteVolume(context: MaintenanceContext, volume: Volume, isOnNode: boolean): Promise<void> {
   const { Name: name } = volume.spec
   await context.surveyor.dropping(async () => {
-    if (isOnNode && !name.startsWith('/'))
+    if (isOnNode && !isFolder(name))
       await context.commands.call(volume.nodeId, { kind: 'remove', name }, context.signal)
     await forgetVolume(context, volume)
   })

@@ -1,6 +1,7 @@
 // Why a task waits for a volume, and the commands that end the wait.
 
 import type { Volume } from '../../../api/objects.ts'
+import { isFolder } from '../../../api/stored-folders.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
 import { formatTime } from '../../../lib/time/clock.ts'
 import type { StoreView } from '../../store/types.ts'
@@ -40,7 +41,7 @@ import { choiceText, divergenceText, RESTORE_ADVICE } from './choice-texts.ts'
 export function waitText(view: StoreView, volume: Volume, obstacle: string, nowMs: number): string {
   const { nodeId, spec, move, presence, awaits, isReplaced } = volume
   const node = nodeName(view, nodeId)
-  const what = `the ${spec.Name.startsWith('/') ? 'directory' : 'volume'} ${spec.Name}`
+  const what = `the ${isFolder(spec.Name) ? 'directory' : 'volume'} ${spec.Name}`
   if (isRestoring(volume) && (move || isLost(view, volume))) return restoreWaitText(view, volume)
   if (move) return `waiting for ${what} to move to node ${nodeName(view, move.toNodeId)}`
   if (rivalsOf(view, volume).length > 0) return `waiting for a choice: ${divergenceText(view, volume)}`
@@ -101,7 +102,7 @@ export function remediesFor(view: StoreView, volume: Volume, nowMs: number): rea
   if (node?.status.state === 'unknown' && !isUnheard(view, node.id)) return []
   if (node?.status.state === 'ready' && volume.presence !== 'missing') {
     if (isUnheard(view, node.id)) return []
-    const label = volume.spec.Name.startsWith('/') ? 'binds' : 'volumes'
+    const label = isFolder(volume.spec.Name) ? 'binds' : 'volumes'
     const apart = usersOf(view, volume)
       .flatMap(({ service, slot }) => view.volumesOfSlot(service.spec.Name ?? '', slot))
       .filter((other) => other.nodeId !== volume.nodeId && other.storage === 'plain' && usersOf(view, other).length > 0)

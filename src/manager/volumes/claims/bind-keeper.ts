@@ -11,7 +11,7 @@ import { BACKUPS } from '../../../api/settings/backups.ts'
 import { settingValue } from '../../../api/settings/setting.ts'
 import type { TaskSpec } from '../../../api/spec.ts'
 import { STACK_LABEL } from '../../../api/stack-plan.ts'
-import { pathOfFolder } from '../../../api/stored-folders.ts'
+import { isFolder, pathOfFolder } from '../../../api/stored-folders.ts'
 import type { VolumeSlot } from '../../../api/volumes/record.ts'
 import { formatTime, parseTime } from '../../../lib/time/clock.ts'
 import type { Controller, Decision, ReconcileContext } from '../../loop/controller.ts'
@@ -70,7 +70,7 @@ export class BindKeeper implements Controller {
     if (!followsBindData(view, service)) return { transactions: edits.transactions() }
     const name = service.spec.Name ?? ''
     let requeueAtMs = Infinity
-    for (const volume of view.volumesOfService(name).filter(({ spec }) => spec.Name.startsWith('/'))) {
+    for (const volume of view.volumesOfService(name).filter(({ spec }) => isFolder(spec.Name))) {
       const node = view.get('node', volume.nodeId)
       const state = node?.description.BindSources?.[pathOfFolder(volume.spec.Name)]
       const dueMs = node && isDown(node) ? endOfWait(parseTime(node.downSince), BIND_WAIT_MS, context.nowMs) : Infinity

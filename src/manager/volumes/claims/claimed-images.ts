@@ -2,6 +2,7 @@
 // does not count, because its update may still fail. Pure.
 
 import type { Task } from '../../../api/objects.ts'
+import { isFolder } from '../../../api/stored-folders.ts'
 import type { Change, StoreView } from '../../store/types.ts'
 import { isLive, isRunning, newest } from '../../tasks/slots.ts'
 import { updated } from './binding.ts'
@@ -10,7 +11,7 @@ import { updated } from './binding.ts'
 export function imageChanges(view: StoreView, nodeId: string): readonly Change[] {
   const runsHere = (task: Task): boolean => task.nodeId === nodeId && isLive(task) && isRunning(task)
   return view.volumesOfNode(nodeId).flatMap((volume) => {
-    if (volume.spec.Name.startsWith('/')) return []
+    if (isFolder(volume.spec.Name)) return []
     const slots = volume.slots.map((claim) => {
       const image = newest(view.tasksOfSlot(claim.serviceId, claim.slot).filter(runsHere))?.spec.ContainerSpec?.Image
       return image === undefined || image === claim.image ? claim : { ...claim, image }

@@ -6,6 +6,7 @@ import { hasFeature } from '../../../api/feature-levels.ts'
 import { standInOf } from '../../../api/hooks/step-job.ts'
 import type { Service, Task, Volume } from '../../../api/objects.ts'
 import { STACK_LABEL } from '../../../api/stack-plan.ts'
+import { isFolder } from '../../../api/stored-folders.ts'
 import { type CopySettings, copySettings, KEPT_LABEL, labelledToStay } from '../../../api/volumes/labels.ts'
 import { firstLineage, type Lineage } from '../../../api/volumes/lineage.ts'
 import type { VolumeCopy, VolumeSlot } from '../../../api/volumes/record.ts'
@@ -170,7 +171,7 @@ export function tasksMounting(
 
 /** As `tasksMounting`, but for a folder also the tasks that bind a part of it, or write to a parent. */
 export function tasksUsing(view: StoreView, nodeId: string, name: string): readonly Task[] {
-  if (!name.startsWith('/')) return tasksMounting(view, nodeId, [name])
+  if (!isFolder(name)) return tasksMounting(view, nodeId, [name])
   return view.tasksOfNode(nodeId).filter((task) => mayRun(task) && usesFolder(task, name))
 }
 

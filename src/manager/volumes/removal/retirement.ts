@@ -2,6 +2,7 @@
 
 import type { Node, Volume } from '../../../api/objects.ts'
 import type { HoldJson } from '../../../api/retirement.ts'
+import { isFolder } from '../../../api/stored-folders.ts'
 import type { VolumeCopy, VolumeMove } from '../../../api/volumes/record.ts'
 import { parseTime } from '../../../lib/time/clock.ts'
 import type { StoreView } from '../../store/types.ts'
@@ -149,7 +150,7 @@ function whileDrained(view: StoreView, group: VolumeGroup, node: Node, obstacle:
 function stuck(view: StoreView, group: VolumeGroup, obstacle: string): Finding {
   const [first] = group
   const fixed = group.find(({ storage }) => storage !== 'plain')
-  const label = fixed?.spec.Name.startsWith('/') ? 'binds' : 'volumes'
+  const label = fixed && isFolder(fixed.spec.Name) ? 'binds' : 'volumes'
   const remedy = fixed
     ? `Carry the data over by hand; the service's label io.swarmctl.${label}=anywhere then lets its tasks start elsewhere`
     : obstacle
@@ -252,7 +253,7 @@ function copiesWithout(view: StoreView, group: VolumeGroup, nodeId: string): rea
 
 function subjectOf(group: VolumeGroup): string {
   const names = namesOf(group).toSorted()
-  return `${names.length > 1 ? 'volumes' : names[0]!.startsWith('/') ? 'directory' : 'volume'} ${names.join(', ')}`
+  return `${names.length > 1 ? 'volumes' : isFolder(names[0]!) ? 'directory' : 'volume'} ${names.join(', ')}`
 }
 
 function moveText(view: StoreView, { toNodeId, phase }: VolumeMove): string {

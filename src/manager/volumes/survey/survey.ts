@@ -3,6 +3,7 @@
 
 import { dataMounts } from '../../../api/data-mounts.ts'
 import type { Task, Volume } from '../../../api/objects.ts'
+import { isFolder } from '../../../api/stored-folders.ts'
 import { type FoundVolume, type Inventory, keptName } from '../../../api/volumes/commands.ts'
 import { isReverted, type Lineage, replaces } from '../../../api/volumes/lineage.ts'
 import { stampsMatch, type VolumeRecord } from '../../../api/volumes/record.ts'
@@ -108,7 +109,7 @@ class SurveyPass {
       const { Name } = volume.spec
       const tasks = (mountsByName.get(Name) ?? []).map(({ task }) => task)
       const versions = [volume.meta.version, ...(found.has(Name) ? [] : tasks.map((task) => task.statusVersion))]
-      if (Name.startsWith('/') || this.#isOfMove(Name, found.get(Name)) || this.#isNewer(versions)) continue
+      if (isFolder(Name) || this.#isOfMove(Name, found.get(Name)) || this.#isNewer(versions)) continue
       const change = repaired(view, volume, found.get(Name), tasks)
       this.#add(volume, change)
       // The data that the node now has under this name gets its record in the next pass.
@@ -124,7 +125,7 @@ class SurveyPass {
     for (const volume of hostname ? view.volumesOfNode(hostname).filter(({ awaits }) => awaits === 'node') : []) {
       const here = view.volumeAt(nodeId, volume.spec.Name)
       this.isOutdated = true
-      const isThere = volume.spec.Name.startsWith('/') || volumes.some(({ name }) => name === volume.spec.Name)
+      const isThere = isFolder(volume.spec.Name) || volumes.some(({ name }) => name === volume.spec.Name)
       if (!here)
         this.#add(volume, updated(volume, { nodeId, awaits: undefined, presence: isThere ? 'present' : 'missing' }))
       else if (!this.changes.has(here.id)) {

@@ -2,6 +2,7 @@
 // wait for volumes that are being moved, and refuse if data would stay behind.
 
 import { type HoldJson, holdsText, retirementRefusal } from '../../../../api/retirement.ts'
+import { isFolder } from '../../../../api/stored-folders.ts'
 import { CodedError, errorCode, errorMessage } from '../../../../lib/errors.ts'
 import { leaveRefusal } from '../../../../manager/control/cluster/cluster.ts'
 import { drainOf } from '../../../../manager/control/cluster/drain.ts'
@@ -100,7 +101,7 @@ async function awaitOwnVolumes(server: Server, call: Call, nodeId: string): Prom
 async function suspectedData({ cluster }: Server): Promise<readonly Pick<HoldJson, 'ID' | 'Subject' | 'Loss'>[]> {
   return (await cluster.ownData()).map(({ name, serviceName }) => ({
     ID: name,
-    Subject: `${name.startsWith('/') ? 'directory' : 'volume'} ${name}`,
+    Subject: `${isFolder(name) ? 'directory' : 'volume'} ${name}`,
     Loss: `${serviceName} may lose this data`,
   }))
 }

@@ -2,6 +2,7 @@
 // the store, one entry for each name, whichever nodes have it.
 
 import type { Volume } from '../../../../api/objects.ts'
+import { isFolder } from '../../../../api/stored-folders.ts'
 import { groupBy } from '../../../../lib/collections/group-by.ts'
 import { CodedError } from '../../../../lib/errors.ts'
 import { equalsOne, hasLabels, parseFilters } from '../../../../manager/control/filters.ts'
@@ -48,7 +49,7 @@ function inspect(view: StoreView, { id }: Call): object {
 
 /** Whether the record stands for a volume that exists in an engine. A record of a bind-mounted folder, whose name is a path, does not. */
 function isInEngine({ spec, presence }: Volume): boolean {
-  return presence === 'present' && !spec.Name.startsWith('/')
+  return presence === 'present' && !isFolder(spec.Name)
 }
 
 function dockerVolume(view: StoreView, namesakes: readonly Volume[]) {
