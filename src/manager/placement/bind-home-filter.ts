@@ -1,5 +1,5 @@
-// Keeps a replica on the node on whose disk it has written through a bind mount, or on one with the same contents. volumes/claims/bind-keeper.ts
-// records that node.
+// Keeps a replica on the node on whose disk it has written through a bind mount, or on one with the same contents.
+// volumes/claims/bind-keeper.ts records that node.
 
 import { bindSources, EMPTY_FOLDER } from '../../api/bind-sources.ts'
 import { dataMounts, type SlotSpec } from '../../api/data-mounts.ts'

@@ -1,5 +1,5 @@
-// Executes the steps that send commands to nodes (copy, move, rename, restore), and stores their results. A volume's record may change during such a
-// job, so each result is checked against the current records before it is stored.
+// Executes the steps that send commands to nodes (copy, move, rename, restore), and stores their results. A volume's record may change
+// during such a job, so each result is checked against the current records before it is stored.
 
 import { LEVELS } from '../../api/feature-levels.ts'
 import { successorImage } from '../../api/images/next-image.ts'

@@ -135,7 +135,7 @@ function whileMoving(view: StoreView, group: VolumeGroup, move: VolumeMove, cont
   return { kind: 'move', nodeId: move.toNodeId, move }
 }
 
-/** Until a restore has ended, its group is not copied or moved, and no copy takes over. restore-step.ts decides when its tasks stop. */
+/** During a restore, the group is not copied or moved, and no copy takes over. restores/restore-step.ts decides when its tasks stop. */
 function whileDownloading(view: StoreView, volumes: readonly Restoring[], nowMs: number): VolumeStep | undefined {
   const [next] = volumes
     .filter(({ restore }) => !restore.reached && !isDown(view.get('node', restore.toNodeId)))

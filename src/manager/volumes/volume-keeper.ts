@@ -28,7 +28,7 @@ import type { VolumeLoopOptions } from './survey/surveyor.ts'
  */
 const TRANSFERS_AT_ONCE = 4
 const RETRY_MS = 1_000
-/** The key for the decisions that concern several groups (restore-step.ts). */
+/** The key for the decisions that concern several groups (restores/restore-step.ts). */
 const RESTORES = '/restores'
 /** How often a waiting restore looks again, because no event says that a node has room or that a job has ended. */
 const RESTORES_EVERY_MS = 5_000
@@ -74,7 +74,7 @@ export class VolumeKeeper implements Controller {
   readonly #queued = { copy: new Set<string>(), move: new Set<string>() }
   /** Ids of the volumes that must be reconciled whenever any node changes. */
   readonly #watched = new Set<string>()
-  /** Ids of the volumes that are related to another volume of the same name, so that it must be decided which is valid (lines.ts). */
+  /** Ids of the volumes that are related to another volume of the same name, so that records/lines.ts must decide which is valid. */
   readonly #related = new Set<string>()
   readonly #interruptions = new Map<string, number>()
   #hasRestores = false
@@ -140,9 +140,9 @@ export class VolumeKeeper implements Controller {
       for (const { name, writes } of dataMounts(object)) {
         const namesakes = view.volumesNamed(name)
         if (!next || hasEnded(object)) yield* idsOf(namesakes).filter((id) => this.#watched.has(id))
-        // A writer was scaled away or a reader has started, so another task may now have to move to its data (misplaced-tasks.ts).
+        // A writer was scaled away or a reader has started, so another task may have to move to its data (claims/misplaced-tasks.ts).
         if (writes ? isScaledAway : hasSettled) yield* idsOf(namesakes)
-        // The task may wait for volumes that are on different nodes (gathering.ts).
+        // The task may wait for volumes that are on different nodes (moves/gathering.ts).
         else if (next && waitsForVolume(object)) yield* idsOf(namesakes)
       }
     }

@@ -1,5 +1,6 @@
 // `swarmctl volume use`: a user chooses which version of a volume's data is valid. The node records the choice next to the data, so that it
-// survives a restore of the cluster. The leader reads it from the node's next report, and updates the slots' claims (volumes/survey/line-step.ts).
+// survives a restore of the cluster. The leader reads it from the node's next report, and updates the slots' claims
+// (volumes/survey/line-step.ts).
 
 import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
 import type { Volume } from '../../../api/objects.ts'

@@ -1,5 +1,5 @@
-// A claim remembers the image that runs on its volume, so that `up` can start on the same one after `down`. A task that is only prepared
-// does not count, because its update may still fail. Pure.
+// Decides which image a claim remembers: the one that runs on its volume, so that `up` can start on the same one after `down`. A task that
+// is only prepared does not count, because its update may still fail. Pure.
 
 import type { Task } from '../../../api/objects.ts'
 import { isFolder } from '../../../api/stored-folders.ts'

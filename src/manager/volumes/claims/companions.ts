@@ -1,4 +1,4 @@
-// Companions are slots of different services that belong on one node, because they share a local volume or a network namespace, directly or
+// Decides which slots of different services belong on one node. These companions share a local volume or a network namespace, directly or
 // through others. They follow from the specs alone, so they are known before any of them has a task, a volume or even a service.
 
 import { type DataMount, dataMounts, type SlotSpec } from '../../../api/data-mounts.ts'

@@ -1,5 +1,5 @@
-// Fencing keeps a disconnected node from writing to a volume after a copy has replaced that volume elsewhere. A fenced task stops by itself
-// when its node cannot reach a leader, early enough to have ended before the copy takes over.
+// Decides how long a fenced task may run while its node cannot reach a leader. The task stops by itself early enough to have ended before a
+// copy replaces its volume elsewhere.
 
 import type { Task } from '../../../api/objects.ts'
 import { TIMES } from '../../../api/times.ts'

@@ -1,5 +1,5 @@
-// A task can start before its service lists the `VOLUME`s of its image (api/image-volumes.ts). Its record then lacks these mounts, and a
-// drain would leave their data behind. Pure.
+// Decides which tasks get the mounts for their image's `VOLUME`s afterwards. A task can start before its service lists them
+// (api/image-volumes.ts), and a drain would then leave their data behind. Pure.
 
 import { LEVELS } from '../../../api/feature-levels.ts'
 import { isImageVolume, withImageVolumes } from '../../../api/image-volumes.ts'

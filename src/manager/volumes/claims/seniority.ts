@@ -1,5 +1,5 @@
-// Seniority is the order in which the slots of a service got their data. A service that is scaled down keeps its oldest data, and one that
-// is scaled up reuses the oldest data first.
+// Decides which slots keep or inherit data, by seniority: the order in which the slots of a service got their data. A service that is
+// scaled down keeps its oldest data, and one that is scaled up reuses the oldest data first.
 
 import { type DataMount, dataMounts, type SlotSpec } from '../../../api/data-mounts.ts'
 import type { Service, Task, Volume } from '../../../api/objects.ts'

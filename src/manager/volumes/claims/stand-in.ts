@@ -1,5 +1,5 @@
-// What the job of a `pre_start` step and that of a one-off command have in common. The job's task stands in for one replica of a service:
-// it has that replica's volumes, but no ports, routes or aliases, so that it gets no traffic.
+// Decides which replica the job of a `pre_start` step or a one-off command stands in for, and what it takes from that service. Its task has
+// that replica's volumes, but no ports, routes or aliases, so that it gets no traffic.
 
 import type { StandsFor } from '../../../api/hooks/step-job.ts'
 import type { Service } from '../../../api/objects.ts'

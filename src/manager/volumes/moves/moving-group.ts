@@ -1,5 +1,6 @@
-// Finds what has to move with a group of volumes. A group (volume-users.ts) has the volumes that replicas write. Readers and jobs take no
-// claims, but need their volumes on one node too, so a move takes those along. Copies are not affected: they keep their own schedules.
+// Finds what has to move with a group of volumes. A group (records/volume-users.ts) has the volumes that replicas write. Readers and jobs
+// take no claims, but need their volumes on one node too, so a move takes those along. Copies are not affected: they keep their own
+// schedules.
 
 import type { Task, Volume } from '../../../api/objects.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'

@@ -1,5 +1,5 @@
-// A task goes only to a node that has the data that it needs (volumes/claims/slot-data.ts). It waits while that data is unreachable, possibly
-// outdated, or still being written by a stopping task. A slot without data can go anywhere.
+// Decides which nodes a task's volumes allow: only those that have the data that it needs (claims/slot-data.ts). The task waits while that
+// data is unreachable, possibly outdated, or still being written by a stopping task. A slot without data can go anywhere.
 
 import { bindSources } from '../../../api/bind-sources.ts'
 import { type DataMount, dataMounts } from '../../../api/data-mounts.ts'

@@ -1,5 +1,6 @@
-// After `backup recover`, a machine may still have data of a rehearsal, of an earlier recovery or of the old cluster. By its lineage such a
-// leftover may look newer than the snapshot that the user has asked for. So it is kept under another name, until a user chooses it.
+// Decides which data is a leftover after `backup recover`: that of a rehearsal, of an earlier recovery or of the old cluster. By its
+// lineage a leftover may look newer than the snapshot that the user has asked for. So it is kept under another name, until a user chooses
+// it.
 
 import { REPOSITORY_ID } from '../../../api/backups/records.ts'
 import type { Volume } from '../../../api/objects.ts'

@@ -1,4 +1,4 @@
-// Texts about volumes for `service ps` and `swarmctl why`.
+// Says how messages name a node, a volume, a time and a recovery.
 
 import type { Volume } from '../../../api/objects.ts'
 import type { VolumeRecovery } from '../../../api/volumes/record.ts'

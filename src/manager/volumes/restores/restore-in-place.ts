@@ -1,5 +1,6 @@
-// A disk may have no room for a snapshot beside the volume's data. The node then proves that it can read the snapshot while the tasks run,
-// stores the present data in the repository once they have stopped, and only then deletes that data and downloads the snapshot.
+// Decides whether a restore may replace a volume's data in place, on a disk without room for both, and backs that data up. The node proves
+// that it can read the snapshot while the tasks run, stores the present data in the repository once they have stopped, and only then
+// deletes that data and downloads the snapshot.
 
 import { REPOSITORY_ID } from '../../../api/backups/records.ts'
 import { writerOf } from '../../../api/backups/recovery.ts'

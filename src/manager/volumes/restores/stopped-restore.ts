@@ -1,4 +1,5 @@
-// After a stopped restore in place, the volume's newest data is in a marked snapshot, which a restore takes only by its id. Pure.
+// Decides whether a volume's newest data is in the marked snapshot of a stopped restore in place. A restore takes that snapshot only by
+// its id. Pure.
 
 import type { Volume } from '../../../api/objects.ts'
 import { parseTime } from '../../../lib/time/clock.ts'
