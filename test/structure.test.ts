@@ -1,7 +1,7 @@
 // Checks the structure of the source in ARCHITECTURE.md: imports go only downward and never in a circle, time and chance come only from
 // src/lib, and every file and export is used.
 
-import { readdirSync, readFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { dirname, join, relative, resolve } from 'node:path'
 import t from 'tap'
 
@@ -175,6 +175,34 @@ t.test('imports in the manager go only downward', async (t) => {
 t.test("the manager's core imports nothing about volumes, routes or releases", async (t) => {
   t.same(
     managerImports((from, to) => CORE.includes(from) && !CORE.includes(to)),
+    [],
+  )
+})
+
+const VOLUMES = 'src/manager/volumes'
+const volumesPage = readFileSync(join(ROOT, 'docs/design/volumes.md'), 'utf8')
+
+t.test('the folders of the volumes import each other in the order of their design page', async (t) => {
+  const order = [...(volumesPage.match(/(?<=^\| `)\w+(?=\/` \|)/gm) ?? []), '.']
+  const heightOf = (path: string): number => order.indexOf(dirname(relative(VOLUMES, path)))
+  const isInside = (path: string): boolean => path.startsWith(`${VOLUMES}/`)
+  const wrong = source
+    .filter(({ path }) => isInside(path))
+    .flatMap(({ path, imports }) =>
+      heightOf(path) < 0
+        ? [`${path} is in no folder of the page`]
+        : imports
+            .filter((target) => isInside(target) && heightOf(target) > heightOf(path))
+            .map((target) => `${path} imports ${target}`),
+    )
+  t.same(wrong, [])
+})
+
+t.test('every file that the design page of the volumes names exists', async (t) => {
+  const named = volumesPage.match(/(?<=`)[\w/-]+\.ts(?=`)/g) ?? []
+  t.ok(named.length > 30, `${named.length} files are named`)
+  t.same(
+    named.filter((path) => ![VOLUMES, 'src', 'test/sim/data'].some((base) => existsSync(join(ROOT, base, path)))),
     [],
   )
 })
