@@ -46,6 +46,13 @@ t.test('package.json has the version of the changelog’s newest release', async
   t.equal(newestRelease(), manifest().version)
 })
 
+t.test('each earlier version of the changelog has its date and commit', async (t) => {
+  // The newest version cannot name the commit that releases it.
+  const [, ...earlier] = project.read('CHANGELOG.md').match(/^## \d.*\n\n.*/gm) ?? []
+  t.ok(earlier.length > 0)
+  for (const opening of earlier) t.match(opening, /^## \S+ - \d{4}-\d\d-\d\d\n\nThis is commit [0-9a-f]{7}\b/)
+})
+
 t.test('a build names its commit', async (t) => {
   const { version } = manifest()
   writeFileSync(join(project.path, 'CHANGELOG.md'), `## ${version} - unreleased\n\n- a change\n\n## 0.1.0\n`)
