@@ -11,6 +11,12 @@ t.test('every prompt, stack file and power switch of the page becomes a step', a
   t.match(steps[0], { line: /^swarmctl cluster create prod/, output: /^Checking 3 hosts\n[^$]*n3\n$/ })
 })
 
+t.test('the page shows the version of package.json', async (t) => {
+  const { version } = JSON.parse(readFileSync('package.json', 'utf8')) as { version: string }
+  const shown = readFileSync('docs/guides/tutorial.md', 'utf8').match(/\S+(?=\+[0-9a-f]{8}$)/gm)
+  t.strictSame(new Set(shown), new Set([version]))
+})
+
 t.test('an output may differ in ids, times and the lines that the page leaves out, and in nothing else', async (t) => {
   const shown = 'eyhylkf66dyk   web   3/3   2027-03-26\n…\ndone (1)\n'
   t.ok(isShownOutput(shown, 'oxfsgprs6wuh  web  3/3  2030-01-01  \none\ntwo\ndone (1)\n'))

@@ -14,12 +14,14 @@ import { shell, VolumeLab, volumeDirectory } from '../e2e/support/volume-lab.ts'
 import { releasedBuild } from '../support/released-build.ts'
 
 const { version: VERSION } = JSON.parse(readFileSync(join(projectRoot, 'package.json'), 'utf8')) as { version: string }
-const guide = readFileSync(join(projectRoot, 'docs/guides/upgrade.md'), 'utf8')
+const manual = ['docs/guides/upgrade.md', 'docs/reference/feature-levels.md']
+  .map((page) => readFileSync(join(projectRoot, page), 'utf8'))
+  .join('\n')
 
 /** The commands of a numbered step in the first list after `text`. */
 function commandsOf(text: string, step: number): readonly string[] {
-  const [, block] = new RegExp(`${text}[^]*?\\n${step}\\. [^]*?\`\`\`sh\\n([^]*?)\\n +\`\`\``).exec(guide) ?? []
-  if (!block) throw new Error(`the guide has no step ${step} after "${text}"`)
+  const [, block] = new RegExp(`${text}[^]*?\\n${step}\\. [^]*?\`\`\`sh\\n([^]*?)\\n +\`\`\``).exec(manual) ?? []
+  if (!block) throw new Error(`the manual has no step ${step} after "${text}"`)
   return block.split('\n').map((line) => line.trim())
 }
 
@@ -68,6 +70,7 @@ for (const { commit, version, managers } of CASES) {
       }
     }
     const back = (step: number) => commandsOf('After the level has risen', step)
+    const mendVolume = (step: number) => commandsOf('## Downgrade to 0.2.0', step)
 
     await Promise.all(hosts.hosts.map((host) => host.restartSwarmd(released)))
     const cluster = await Cluster.form(hosts)
@@ -131,8 +134,8 @@ for (const { commit, version, managers } of CASES) {
         await lab.volume(VOLUME, ({ State }) => State === 'missing')
         await lab.volume(VOLUME, ({ Node }) => Node === host.name)
         const words = { VOLUME, NEW_NODE: host.name, OLD_NODE: 'n3', '/var/lib/docker': host.paths.engineData }
-        await follow(keeper, back(7), words)
-        if (host !== n3) await follow(keeper, back(8), words)
+        await follow(keeper, mendVolume(1), words)
+        if (host !== n3) await follow(keeper, mendVolume(2), words)
       }
     }
     for (const volume of VOLUMES) t.equal(await rowsOf(volume), 'before\nafter\n', volume)
@@ -146,7 +149,7 @@ for (const { commit, version, managers } of CASES) {
       await lab.until('a divergence is reported', async () =>
         /diverged/.test((await n1.swarmctl(['volume', 'check'])).stderr),
       )
-      await follow(keeper, back(9), { VOLUME: 'returns', OLD_NODE: 'n3' }, join(projectRoot, 'dist'))
+      await follow(keeper, mendVolume(3), { VOLUME: 'returns', OLD_NODE: 'n3' }, join(projectRoot, 'dist'))
     }
     await succeeds('volume check')
     for (const volume of VOLUMES) t.equal(await rowsOf(volume), 'before\nafter\nback\n', `${volume}, upgraded again`)
