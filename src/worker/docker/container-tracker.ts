@@ -3,6 +3,7 @@
 
 import type { Readable } from 'node:stream'
 import { backoffMs } from '../../lib/async/backoff.ts'
+import { withinTime } from '../../lib/async/within-time.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { type Clock, sleep, type Timer } from '../../lib/time/clock.ts'
 import type { ContainerWatcher, ObservedContainer } from '../executor.ts'
@@ -45,6 +46,8 @@ const EVENTS = ['create', 'start', 'die', 'destroy', 'health_status', 'oom', 'ki
 const HEALTH_POLL_MS = { first: 2_000, max: 15_000 }
 /** A user waits to see the first failed check, so the interval stays short until then, for this many inspections at most. */
 const QUICK_LOOKS = 150
+/** An engine whose log driver hangs may never report an exit. */
+const LATE_EXIT_MS = 60_000
 const NOT_STARTED = 'the machine restarted before the container started'
 
 export class ContainerTracker {
@@ -189,6 +192,18 @@ export class ContainerTracker {
     }
     look.then(done, done)
     return look
+  }
+
+  /**
+   * The state of a container whose process is gone. A busy engine calls it running for seconds, which would let a program that exits at
+   * once pass the monitor period.
+   */
+  async awaitExit(container: ObservedContainer): Promise<ObservedContainer> {
+    const { containerId } = container
+    await withinTime(this.#clock, LATE_EXIT_MS, undefined, (limited) =>
+      this.#engine.docker(limited).getContainer(containerId).wait(),
+    ).catch(() => {}) // the inspection says what has become of the container
+    return (await this.inspect(containerId)) ?? container
   }
 
   async #look(containerId: string): Promise<ObservedContainer | undefined> {

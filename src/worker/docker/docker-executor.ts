@@ -498,8 +498,9 @@ export class DockerExecutor implements Executor {
           .then(() => (this.#withOneGateway.has(taskId) ? undefined : this.#adaptToOtherNetworks(taskId, containerId))),
       ])
       if (!now) throw taskFailed('starting container failed: the container is gone')
-      this.#processes.runs(now) // lets `#processes` learn now, while the container runs, whether /proc shows it
-      return now
+      // This call also lets `#processes` learn, while the container runs, whether /proc shows it.
+      const hasEnded = this.#processes.runs(now) === false
+      return hasEnded ? await this.#tracker.awaitExit(now) : now
     } catch (error) {
       if (errorCode(error) !== 'ENGINE_ERROR') throw error
       this.#networks.forget() // somebody may have removed a network, so check all networks before the next use
