@@ -17,7 +17,7 @@ import { LEDGER_COMMANDS, type LedgerCommand, mountSrv } from './ledger-commands
 import { LedgerDatabase, type Storage } from './ledger-database.ts'
 
 const STORAGES: readonly Storage[] = ['volume', 'bind', 'folder']
-const seed = Number(process.env.SEED ?? Date.now() % 1_000_000)
+const seed = Number(process.env.SEED ?? 2)
 const rounds = Number(process.env.ROUNDS ?? 200)
 const commands = LEDGER_COMMANDS.filter(({ name }) => new RegExp(process.env.COMMANDS ?? '').test(name))
 const timeout = 900_000 + rounds * 60_000

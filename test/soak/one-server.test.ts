@@ -41,16 +41,7 @@ const mount = (source: string) => [
 const create = (service: string, source: string, ...rest: readonly string[]) =>
   swarmctl(
     ...['service', 'create', '-q', '--no-resolve-image', '--label', 'io.swarmctl.pull-policy=never', '--name', service],
-    ...[
-      '--constraint',
-      'node.hostname==n2',
-
-      '--restart-delay',
-      '2s',
-      ...TRUST,
-      ...mount(source),
-      ...rest,
-    ],
+    ...['--constraint', 'node.hostname==n2', '--restart-delay', '2s', ...TRUST, ...mount(source), ...rest],
   )
 const update = (service: string) => swarmctl('service', 'update', '-q', '--no-resolve-image', '--force', service)
 const run = (container: string, source: string) =>
@@ -134,7 +125,8 @@ t.test('docker restart keeps every row, and a replaced server does not start aga
   await create('db', folder('restarted'), '--network', 'db-net', IMAGE)
   const first = await server('db')
   await sql(first, 'create table rows as select 1')
-  await cluster.docker(n2, 'restart', first)
+  // Its start may fail, because a node drops an overlay while none of its tasks is on it.
+  await cluster.tryDocker(n2, ['restart', first])
   await until('a task runs', async () => (await swarmctl('service', 'ls')).includes('1/1'))
   // The task may survive a quick restart, or be about to end. After an update, it is certain which container serves.
   await update('db')
