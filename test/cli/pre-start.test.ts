@@ -31,6 +31,15 @@ t.test('a failed step is reported, and the next plan names the steps and takes i
   t.notMatch((await stack('plan --resolve-image=never', failing)).stderr, /-pre-start-1-/)
 })
 
+t.test('on a terminal, a failed step of a new service ends with a next command', async (t) => {
+  const { served } = await serve(t)
+  served.access.logs = async function* () {}
+  const deploy = 'stack deploy --resolve-image=never -c - shop'.split(' ')
+  const { stderr } = await served.swarmctl(deploy, { stdin: file('[{image: broken}]'), isTTY: true })
+  t.match(stderr, /Correct the cause and deploy again\. For details:\s+swarmctl stack ps --no-trunc shop\n$/)
+  t.match((await served.swarmctl(['stack', 'ps', '--no-trunc', 'shop'])).stdout, /pre-start.*non-zero exit/)
+})
+
 t.test('a cluster below level 10 refuses every kind of step', async (t) => {
   const { served, stack } = await serve(t, 9)
   for (const steps of ['[{}]', '[{per_replica: true}]'])

@@ -94,12 +94,15 @@ export class FailureReport {
     failed: readonly FailedService[],
   ): Promise<string> {
     const states = await this.#currentStates(failed)
-    const block = { findings, notes, states, next: await this.nextStep(states) }
+    const block = { findings, notes, states, next: failed.length > 0 ? await this.#advise(states) : undefined }
     return ['', ...blockLines(block, columnsOf(this.#context.stdout))].join('\n')
   }
 
   async nextStep(states: readonly ServiceState[]): Promise<Block['next']> {
-    if (states.length === 0) return undefined
+    return states.length > 0 ? await this.#advise(states) : undefined
+  }
+
+  async #advise(states: readonly ServiceState[]): Promise<Block['next']> {
     const history = this.#releases && ((await this.#releases.list().catch(ignoreCliError)) ?? [])
     const sorted = states.toSorted((a, b) => Number(!!a.troubled) - Number(!!b.troubled))
     return nextStep(

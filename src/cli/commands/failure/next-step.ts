@@ -14,13 +14,11 @@ export function nextStep(
   if (migrating) return { purpose: 'To see what it does', command: `${PROGRAM} service logs ${migrating.Spec.Name}` }
   const last = services.at(-1)
   const back = releases ? stackRollback(releases) : last && serviceRollback(last)
-  return (
-    back ??
-    (last && {
-      purpose: 'Correct the cause and deploy again. For details',
-      command: `${PROGRAM} why ${last.Spec.Name}`,
-    })
-  )
+  // A service whose first `pre_start` step has failed does not exist.
+  const stack = releases?.at(-1)?.Stack
+  const details = last ? `why ${last.Spec.Name}` : stack && `stack ps --no-trunc ${stack}`
+  if (back || !details) return back
+  return { purpose: 'Correct the cause and deploy again. For details', command: `${PROGRAM} ${details}` }
 }
 
 /** Whether the managers should have rolled the update back, and could not. */
