@@ -2,8 +2,9 @@
 import { readFileSync } from 'node:fs'
 import { basename } from 'node:path'
 import { build } from 'esbuild'
+import { bundledLibraries, licenseTexts } from './bundled-libraries.mjs'
 
-/** @returns the text of each file by its name */
+/** @returns the text of each file by its name, and esbuild's metafile */
 export async function bundlePage() {
   const { outputFiles, metafile } = await build({
     entryPoints: { page: 'src/ui/main.tsx', terminal: 'src/ui/terminal/screen.ts' },
@@ -17,21 +18,10 @@ export async function bundlePage() {
     target: ['chrome111', 'firefox120', 'safari17.5'],
     legalComments: 'eof',
   })
-  return Object.fromEntries([
+  const files = Object.fromEntries([
     ...['index.html', 'icon.svg'].map((name) => [name, readFileSync(`src/ui/${name}`, 'utf8')]),
     ...outputFiles.map(({ path, text }) => [basename(path), text]),
-    ['licenses.txt', licenses(Object.keys(metafile.inputs))],
+    ['licenses.txt', licenseTexts(bundledLibraries([metafile]))],
   ])
-}
-
-/** The page's libraries have their licenses in files, not in comments that esbuild would keep. */
-function licenses(inputs) {
-  const packages = new Set(inputs.flatMap((path) => /^.*node_modules\/(?:@[^/]+\/)?[^/]+/.exec(path) ?? []))
-  return [...packages]
-    .sort()
-    .map(
-      (folder) =>
-        `\n${folder.replace(/^.*node_modules\//, '')}:\n${readFileSync(`${folder}/LICENSE`, 'utf8').trim()}\n`,
-    )
-    .join('')
+  return { files, metafile }
 }

@@ -81,8 +81,11 @@ for program in swarmctl swarmd swarmd-net; do
   sed "1s|.*|#!$node --|" "dist/$program.mjs" | place_program "$program.mjs"
 done
 place 755 "$libexec/docker-socket" <packaging/docker-socket.sh
-# the licenses, and the manual that "swarmctl cluster" passes on to hosts
-for text in dist/*.txt; do place 644 "$libexec/${text#dist/}" <"$text"; done
+# the licenses, the bills of materials, and the manual that "swarmctl cluster" passes on to hosts
+for text in dist/*.txt dist/*.cdx.json; do [ ! -f "$text" ] || place 644 "$libexec/${text#dist/}" <"$text"; done
+if [ -f dist/node ] && [ -f dist/package-with-node.txt ]; then
+  place 644 "$libexec/package.cdx.json" <dist/package-with-node.txt
+fi
 sed "1s|.*|#!$node --|" dist/swarmctl-launcher.cjs | place 755 "$libexec/swarmctl-launcher.cjs"
 link ../libexec/swarmctl/swarmctl-launcher.cjs "$prefix/bin/swarmctl"
 for program in swarmd swarmd-net; do link "../libexec/swarmctl/$program.mjs" "$prefix/bin/$program"; done

@@ -43,9 +43,10 @@ build() {
 
   mkdir -p "$stage/dist" "$stage/scripts"
   # With both addons, "swarmctl cluster" can install on hosts of the other architecture.
-  cp dist/*.mjs dist/*.cjs dist/*.txt dist/*.node "$stage/dist"
+  cp dist/*.mjs dist/*.cjs dist/*.txt dist/*.cdx.json dist/*.node "$stage/dist"
   cp "$node/bin/node" "$stage/dist/node"
   cp "$node/LICENSE" "$stage/dist/node.LICENSE"
+  cp dist/package-with-node.txt "$stage/dist/package.cdx.json"
   cp -r packaging "$stage/packaging"
   cp scripts/{install,uninstall,pack}.sh "$stage/scripts"
   cp -r LICENSE README.md CHANGELOG.md docs compose-examples "$stage"
