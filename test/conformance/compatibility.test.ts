@@ -166,14 +166,10 @@ t.test('the page has all requests of Docker, with their parameters', async (t) =
   }
 })
 
-t.test('the page has all our own requests, and no others', async (t) => {
-  const folder = 'src/daemon/api'
-  const source = readdirSync(join(root, folder), { recursive: true, encoding: 'utf8' })
-    .filter((name) => name.endsWith('.ts'))
-    .map((name) => read(join(folder, name)))
-  const routes = source.flatMap((text) => [...text.matchAll(/'(\/swarmd\/[^'?]*)'/g)].map(([, path]) => path!))
-  t.same(sorted(namesOf('Requests of our own')), sorted(routes))
-  t.same(sorted(rowsOf('Requests of our own').flatMap(([paths = []]) => paths)), sorted(routes), 'on the page')
+t.test('our own requests are those of their reference', async (t) => {
+  // own-requests.test.ts compares that page with the route table.
+  const paths = [...read('docs/reference/api.md').matchAll(/^\| `[A-Z]+ (\S+)`/gm)].map(([, path]) => path!)
+  t.same(sorted(namesOf('Requests of our own')), sorted(paths))
 })
 
 interface Shown {

@@ -5,8 +5,13 @@ import { settingsTables } from '../api/settings-tables.ts'
 import { composeTables } from '../cli/compose-table.ts'
 import { commandReference } from './command-reference.ts'
 import { withTables } from './doc-tables.ts'
+import { ownRequests, requestTables } from './request-reference.ts'
 
-const documents = { 'docs/reference/compose.md': composeTables(), 'docs/reference/settings.md': settingsTables() }
+const documents = {
+  'docs/reference/api.md': requestTables(await ownRequests()),
+  'docs/reference/compose.md': composeTables(),
+  'docs/reference/settings.md': settingsTables(),
+}
 for (const [file, tables] of Object.entries(documents)) {
   writeFileSync(file, withTables(readFileSync(file, 'utf8'), tables))
 }

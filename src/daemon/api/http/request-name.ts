@@ -1,4 +1,4 @@
-// What the authorizer and the audit log know about a kind of request.
+// What the authorizer, the audit log and the manual know about a kind of request.
 
 import type { Action } from '../../../api/rbac/rights.ts'
 
@@ -25,8 +25,19 @@ type RequestObject =
   | 'channel'
   | 'backup'
 
+/**
+ * What docs/reference/api.md says about a request below `/swarmd/`. In `body` and `answer`, a capitalized word outside of braces names a
+ * type, to which the page links: 'UserJson[]', 'lines of PushLine'. Braces list fields that have no type: '{ ID }'.
+ */
+export interface RequestDescription {
+  /** A sentence or two, with the query's parameters in backquotes. Every route below `/swarmd/` needs it. */
+  readonly purpose?: string
+  readonly body?: string
+  readonly answer?: string
+}
+
 /** One row of the table of requests. */
-export interface RequestName {
+export interface RequestName extends RequestDescription {
   readonly method: string
   /** the path without the API version; `{id}` stands for the id or name of the object */
   readonly path: string

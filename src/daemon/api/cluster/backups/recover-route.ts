@@ -31,21 +31,32 @@ export function recoverRoutes(server: RecoverOptions['server']): readonly Route[
   /** A repeated request waits until the interrupted one has ended. */
   const mutex = new Mutex()
   return [
-    nodeRoute('POST', '/swarmd/backups/recover', { action: 'administer', object: 'machine' }, async (call) => {
-      const { response, signal } = call
-      const say = (line: RecoverLine): void => {
-        if (!response.headersSent) response.writeHead(200, { 'Content-Type': 'application/json' })
-        response.write(`${JSON.stringify(line)}\n`)
-      }
-      const options = { ...requested(call), server, state: () => call.state(), say, signal }
-      try {
-        say({ Recovered: await mutex.run(() => recover(options)) })
-      } catch (error) {
-        if (!response.headersSent) throw error
-        say({ Error: errorMessage(error) })
-      }
-      response.end()
-    }),
+    nodeRoute(
+      'POST',
+      '/swarmd/backups/recover',
+      {
+        action: 'administer',
+        object: 'machine',
+        purpose: 'Makes this machine the only manager of the cluster that a repository holds.',
+        body: 'RecoverRequest',
+        answer: 'lines of RecoverLine',
+      },
+      async (call) => {
+        const { response, signal } = call
+        const say = (line: RecoverLine): void => {
+          if (!response.headersSent) response.writeHead(200, { 'Content-Type': 'application/json' })
+          response.write(`${JSON.stringify(line)}\n`)
+        }
+        const options = { ...requested(call), server, state: () => call.state(), say, signal }
+        try {
+          say({ Recovered: await mutex.run(() => recover(options)) })
+        } catch (error) {
+          if (!response.headersSent) throw error
+          say({ Error: errorMessage(error) })
+        }
+        response.end()
+      },
+    ),
   ]
 }
 

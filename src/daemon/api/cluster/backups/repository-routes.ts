@@ -33,33 +33,94 @@ const repairDecoder = object<{ readonly Forget?: boolean }>({ Forget: flag })
 
 export function repositoryRoutes(server: ServerContext<VolumeAccess>): readonly Route[] {
   return [
-    leaderRoute('POST', '/swarmd/backups/repository', WITH_RESTIC, async (call, state) => {
-      const request = decodeJson(call, repositoryDecoder)
-      sendJson(call, 200, await setRepository(maintenanceOf(server, state, call), request))
-    }),
-    leaderRoute('DELETE', '/swarmd/backups/repository', FOR_ADMINS, async (call, state) =>
-      sendJson(call, 200, await removeRepository(maintenanceOf(server, state, call))),
+    leaderRoute(
+      'POST',
+      '/swarmd/backups/repository',
+      {
+        ...WITH_RESTIC,
+        purpose: 'Opens or creates the repository for backups, stores it, and tries it from every node.',
+        body: 'RepositoryRequest',
+        answer: 'RepositoryJson',
+      },
+      async (call, state) => {
+        const request = decodeJson(call, repositoryDecoder)
+        sendJson(call, 200, await setRepository(maintenanceOf(server, state, call), request))
+      },
     ),
-    leaderRoute('GET', '/swarmd/backups/password', { ...FOR_ADMINS, recorded: true }, async (call, { view }) =>
-      sendJson(call, 200, passwordJson(view)),
+    leaderRoute(
+      'DELETE',
+      '/swarmd/backups/repository',
+      {
+        ...FOR_ADMINS,
+        purpose: 'Stops using the repository, which stays as it is. Lists the nodes that still have local copies.',
+        answer: 'NodeProblemJson[]',
+      },
+      async (call, state) => sendJson(call, 200, await removeRepository(maintenanceOf(server, state, call))),
     ),
-    leaderRoute('POST', '/swarmd/backups/password', WITH_RESTIC, async (call, state) => {
-      const request = decodeJson(call, passwordDecoder)
-      sendJson(call, 201, await changePassword(maintenanceOf(server, state, call), request))
-    }),
-    leaderRoute('POST', '/swarmd/backups/repair', FOR_ADMINS, async (call, state) => {
-      const forgets = decodeJson(call, repairDecoder).Forget === true
-      sendJson(call, 201, { ID: await requestRun(controlOf(server, state, call), { forgets }) })
-    }),
-    leaderRoute('POST', '/swarmd/backups/runs/create', FOR_ADMINS, async (call, state) =>
-      sendJson(call, 201, { ID: await requestRun(controlOf(server, state, call)) }),
+    leaderRoute(
+      'GET',
+      '/swarmd/backups/password',
+      {
+        ...FOR_ADMINS,
+        recorded: true,
+        purpose: "Returns the key of the stored states and the earlier passwords, sealed with the user's password.",
+        answer: 'PasswordJson',
+      },
+      async (call, { view }) => sendJson(call, 200, passwordJson(view)),
     ),
-    leaderRoute('GET', '/swarmd/backups/runs', FOR_ADMINS, async (call, { view }) =>
-      sendJson(call, 200, runsJson(view)),
+    leaderRoute(
+      'POST',
+      '/swarmd/backups/password',
+      {
+        ...WITH_RESTIC,
+        purpose: "Changes the backups' password. A run completes the change.",
+        body: 'PasswordRequest',
+        answer: 'PasswordChangeJson',
+      },
+      async (call, state) => {
+        const request = decodeJson(call, passwordDecoder)
+        sendJson(call, 201, await changePassword(maintenanceOf(server, state, call), request))
+      },
     ),
-    leaderRoute('GET', '/swarmd/backups/snapshots', { ...WITH_RESTIC, action: 'deploy' }, async (call, state) => {
-      const context = maintenanceOf(server, state, call)
-      sendJson(call, 200, await snapshotsJson(context, parameter(call, 'name'), flagParameter(call, 'others')))
-    }),
+    leaderRoute(
+      'POST',
+      '/swarmd/backups/repair',
+      { ...FOR_ADMINS, purpose: 'Asks for a run that repairs the repository.', body: '{ Forget }', answer: '{ ID }' },
+      async (call, state) => {
+        const forgets = decodeJson(call, repairDecoder).Forget === true
+        sendJson(call, 201, { ID: await requestRun(controlOf(server, state, call), { forgets }) })
+      },
+    ),
+    leaderRoute(
+      'POST',
+      '/swarmd/backups/runs/create',
+      { ...FOR_ADMINS, purpose: 'Asks for a run that backs up everything.', answer: '{ ID }' },
+      async (call, state) => sendJson(call, 201, { ID: await requestRun(controlOf(server, state, call)) }),
+    ),
+    leaderRoute(
+      'GET',
+      '/swarmd/backups/runs',
+      {
+        ...FOR_ADMINS,
+        purpose: 'Returns the current or last run, and the id of one that was asked for.',
+        answer: 'RunsJson',
+      },
+      async (call, { view }) => sendJson(call, 200, runsJson(view)),
+    ),
+    leaderRoute(
+      'GET',
+      '/swarmd/backups/snapshots',
+      {
+        ...WITH_RESTIC,
+        action: 'deploy',
+        purpose:
+          'Lists the snapshots, or those of the stack or volume `name`. For an admin, `others=1` adds other clusters.',
+        answer: 'SnapshotJson[]',
+      },
+      async (call, state) => {
+        const context = maintenanceOf(server, state, call)
+        sendJson(call, 200, await snapshotsJson(context, parameter(call, 'name'), flagParameter(call, 'others')))
+      },
+    ),
   ]
 }

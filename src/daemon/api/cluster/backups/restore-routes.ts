@@ -28,11 +28,30 @@ const requestDecoder = object<RestoreRequest>({
 
 export function volumeRestoreRoutes(server: ServerContext<VolumeAccess>): readonly Route[] {
   return [
-    leaderRoute('POST', '/swarmd/backups/restores/create', { ...FOR_DEPLOYERS, isSlow: true }, async (call, state) =>
-      sendJson(call, 200, await restoreVolumes(maintenanceOf(server, state, call), decodeJson(call, requestDecoder))),
+    leaderRoute(
+      'POST',
+      '/swarmd/backups/restores/create',
+      {
+        ...FOR_DEPLOYERS,
+        isSlow: true,
+        purpose: 'Begins to restore a volume, or the volumes of a stack, from the repository.',
+        body: 'RestoreRequest',
+        answer: 'RestoreJson',
+      },
+      async (call, state) =>
+        sendJson(call, 200, await restoreVolumes(maintenanceOf(server, state, call), decodeJson(call, requestDecoder))),
     ),
-    leaderRoute('POST', '/swarmd/backups/restores/stop', FOR_DEPLOYERS, async (call, state) =>
-      sendJson(call, 200, await stopRestore(controlOf(server, state, call), decodeJson(call, requestDecoder))),
+    leaderRoute(
+      'POST',
+      '/swarmd/backups/restores/stop',
+      {
+        ...FOR_DEPLOYERS,
+        purpose: 'Stops the restores of a volume or stack.',
+        body: '{ Name, IsStack }',
+        answer: 'RestoreStopJson',
+      },
+      async (call, state) =>
+        sendJson(call, 200, await stopRestore(controlOf(server, state, call), decodeJson(call, requestDecoder))),
     ),
   ]
 }

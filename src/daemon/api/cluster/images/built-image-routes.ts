@@ -27,6 +27,7 @@ import {
   tagImage,
 } from '../../engine/image-store.ts'
 import { type Call, parameter, sendEmpty, sendJson } from '../../http/call.ts'
+import type { RequestDescription } from '../../http/request-name.ts'
 import { managerRoute, type Route } from '../../http/router.ts'
 import type { ManagerState } from '../../node-state.ts'
 import type { ServerContext } from '../../server-context.ts'
@@ -43,7 +44,7 @@ export function builtImageRoutes(server: Server): readonly Route[] {
     method: string,
     path: string,
     handle: Handler,
-    options: Pick<Route, 'recorded' | 'streamsBody'> = {},
+    options: RequestDescription & Pick<Route, 'recorded' | 'streamsBody'>,
   ): Route =>
     managerRoute(method, path, { action: 'deploy', object: 'stack', ...options }, async (call, state) => {
       if (!sees(call.rights, call.id)) throw forbidden('stack', `the stack ${call.id} is not one of yours`)
@@ -51,10 +52,25 @@ export function builtImageRoutes(server: Server): readonly Route[] {
       await handle(server, call, state)
     })
   return [
-    route('GET', '/swarmd/stacks/{id}/images/platforms', platforms),
-    route('POST', '/swarmd/stacks/{id}/images/offer', offer, { recorded: false }),
-    route('POST', '/swarmd/stacks/{id}/images/load', load, { streamsBody: true }),
-    route('POST', '/swarmd/stacks/{id}/images/push', push),
+    route('GET', '/swarmd/stacks/{id}/images/platforms', platforms, {
+      purpose: 'Lists the platforms of the nodes that take tasks, for `stack deploy --build`.',
+      answer: 'BuildPlatformsJson',
+    }),
+    route('POST', '/swarmd/stacks/{id}/images/offer', offer, {
+      recorded: false,
+      purpose: 'Says whether this manager has the built image `name`, or else how many of its layers.',
+      body: 'ImageOffer',
+      answer: 'OfferAnswer',
+    }),
+    route('POST', '/swarmd/stacks/{id}/images/load', load, {
+      streamsBody: true,
+      purpose: "Loads the built image `name` into this manager's engine.",
+      body: 'a gzipped tar archive of UploadHead and layers',
+    }),
+    route('POST', '/swarmd/stacks/{id}/images/push', push, {
+      purpose: 'Copies the built image `name` from this manager to the ready nodes that can run it.',
+      answer: 'lines of PushLine',
+    }),
   ]
 }
 

@@ -28,8 +28,17 @@ export interface Delivery {
 
 export function imagePushRoutes(server: Server): readonly Route[] {
   return [
-    managerRoute('POST', '/swarmd/images/push', { action: 'administer', object: 'image', recorded: true }, (call) =>
-      push(server, call),
+    managerRoute(
+      'POST',
+      '/swarmd/images/push',
+      {
+        action: 'administer',
+        object: 'image',
+        recorded: true,
+        purpose: 'Copies the image `name` from this manager to all ready nodes, or to those in `node=A,B`.',
+        answer: 'lines of PushLine',
+      },
+      (call) => push(server, call),
     ),
   ]
 }

@@ -19,7 +19,12 @@ export function deleteLogsRoute({ cluster, clock }: ServerContext<StreamAccess>)
   return leaderRoute(
     'DELETE',
     '/swarmd/services/{id}/logs',
-    { action: 'administer', object: 'service' },
+    {
+      action: 'administer',
+      object: 'service',
+      purpose: 'Deletes the logs that the nodes keep of a service, which may be removed already.',
+      answer: 'DeletedLogsJson',
+    },
     async (call, { view }) => {
       const serviceName = findOptional(view, 'service', call.id)?.spec.Name ?? call.id
       if (serviceName.length > NAME_CHARACTERS)

@@ -22,11 +22,25 @@ const ANSWER_MS = 5_000
 export function leftoverRoutes(server: Server): readonly Route[] {
   const options = { object: 'network', recorded: false } as const
   return [
-    managerRoute('DELETE', '/swarmd/network-leftovers', { ...options, action: 'deploy' }, (call) =>
-      removeEverywhere(server, call),
+    managerRoute(
+      'DELETE',
+      '/swarmd/network-leftovers',
+      {
+        ...options,
+        action: 'deploy',
+        purpose: 'Removes from every engine what is left of the removed networks `ids=A,B`.',
+      },
+      (call) => removeEverywhere(server, call),
     ),
-    nodeRoute('DELETE', '/swarmd/network-parts', { ...options, action: 'administer' }, (call) =>
-      removeHere(server, call),
+    nodeRoute(
+      'DELETE',
+      '/swarmd/network-parts',
+      {
+        ...options,
+        action: 'administer',
+        purpose: 'Internal: removes from this engine its parts of the networks `ids=A,B`.',
+      },
+      (call) => removeHere(server, call),
     ),
   ]
 }

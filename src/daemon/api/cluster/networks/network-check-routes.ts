@@ -22,14 +22,33 @@ const HINTS: Readonly<Record<string, string>> = {
 
 export function networkCheckRoutes(server: Server): readonly Route[] {
   return [
-    leaderRoute('GET', '/swarmd/network-check', { action: 'administer', object: 'network' }, (call, state) =>
-      check(server, call, state),
+    leaderRoute(
+      'GET',
+      '/swarmd/network-check',
+      {
+        action: 'administer',
+        object: 'network',
+        purpose: 'Tests the connections between the nodes, on all networks or on `network`.',
+        answer: 'NetworkCheckJson',
+      },
+      (call, state) => check(server, call, state),
     ),
-    leaderRoute('GET', '/swarmd/encryption', { action: 'administer', object: 'network' }, async (call, state) =>
-      sendJson(call, 200, encryptionStatus(state.view)),
+    leaderRoute(
+      'GET',
+      '/swarmd/encryption',
+      {
+        action: 'administer',
+        object: 'network',
+        purpose: "Returns the stage of the cluster's encryption, and what it waits for.",
+        answer: 'EncryptionJson',
+      },
+      async (call, state) => sendJson(call, 200, encryptionStatus(state.view)),
     ),
-    nodeRoute('POST', '/swarmd/network-keys/rotate', { action: 'administer', object: 'network' }, (call) =>
-      rotate(server, call),
+    nodeRoute(
+      'POST',
+      '/swarmd/network-keys/rotate',
+      { action: 'administer', object: 'network', purpose: 'Has every node replace its key for encrypted traffic.' },
+      (call) => rotate(server, call),
     ),
   ]
 }

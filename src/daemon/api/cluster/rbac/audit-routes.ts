@@ -25,16 +25,36 @@ const recordsDecoder = list(object<Partial<IdentifiedRecord>>({ id: text, user: 
 /** `ownState` returns this node's state with a proposer that does not add an audit record to each transaction. */
 export function auditRoutes(server: ServerContext, ownState: Call['state']): readonly Route[] {
   return [
-    managerRoute('GET', '/swarmd/audit', { action: 'administer', object: 'audit' }, (call, state) =>
-      send(server, call, state),
+    managerRoute(
+      'GET',
+      '/swarmd/audit',
+      {
+        action: 'administer',
+        object: 'audit',
+        purpose:
+          'Sends the audit log, oldest first. Takes `since`, `until`, `user`, `stack`, `outcome`, `object`, `tail`, `follow`.',
+        answer: 'lines of AuditLine',
+      },
+      (call, state) => send(server, call, state),
     ),
     // This is no `leaderRoute`, because a follower would then forward a client's request, and the leader would take the client's records
     // for the follower's own.
-    nodeRoute('POST', '/swarmd/audit', { action: 'administer', object: 'audit', recorded: false }, async (call) => {
-      if (!call.forwarded) throw new CodedError('FORBIDDEN', 'only managers may add audit records')
-      await proposeRecords(requireManager(ownState()), decodeJson(call, recordsDecoder).map(whole))
-      sendEmpty(call, 204)
-    }),
+    nodeRoute(
+      'POST',
+      '/swarmd/audit',
+      {
+        action: 'administer',
+        object: 'audit',
+        recorded: false,
+        purpose: 'Internal: a follower gives its audit records to the leader. Clients are refused.',
+        body: 'IdentifiedRecord[]',
+      },
+      async (call) => {
+        if (!call.forwarded) throw new CodedError('FORBIDDEN', 'only managers may add audit records')
+        await proposeRecords(requireManager(ownState()), decodeJson(call, recordsDecoder).map(whole))
+        sendEmpty(call, 204)
+      },
+    ),
   ]
 }
 

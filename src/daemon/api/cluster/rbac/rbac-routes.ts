@@ -36,35 +36,62 @@ const FOR_ADMINS = { action: 'administer', object: 'user' } as const
 export function userRoutes(server: ServerContext): readonly Route[] {
   const { clock } = server
   return [
-    managerRoute('GET', '/swarmd/users', FOR_ADMINS, async (call, { view }) =>
-      sendJson(
-        call,
-        200,
-        allUsers(view).map((user) => userJson(view, user, clock.wallMs())),
-      ),
+    managerRoute(
+      'GET',
+      '/swarmd/users',
+      { ...FOR_ADMINS, purpose: 'Lists the users.', answer: 'UserJson[]' },
+      async (call, { view }) =>
+        sendJson(
+          call,
+          200,
+          allUsers(view).map((user) => userJson(view, user, clock.wallMs())),
+        ),
     ),
-    leaderRoute('POST', '/swarmd/users/create', FOR_ADMINS, async (call, state) => {
-      const spec = decodeJson(call, userSpecDecoder)
-      await createUser(controlOf(server, state, call), spec)
-      sendJson(call, 201, { Name: spec.Name })
-    }),
-    managerRoute('GET', '/swarmd/users/{id}', FOR_ADMINS, async (call, { view }) =>
-      sendJson(call, 200, userJson(view, requireUser(view, call.id), clock.wallMs())),
+    leaderRoute(
+      'POST',
+      '/swarmd/users/create',
+      { ...FOR_ADMINS, purpose: 'Creates a user.', body: 'UserSpecJson', answer: '{ Name }' },
+      async (call, state) => {
+        const spec = decodeJson(call, userSpecDecoder)
+        await createUser(controlOf(server, state, call), spec)
+        sendJson(call, 201, { Name: spec.Name })
+      },
     ),
-    leaderRoute('POST', '/swarmd/users/{id}/update', FOR_ADMINS, async (call, state) => {
-      const user = { name: call.id, version: versionParameter(call, 'user') }
-      await updateUser(controlOf(server, state, call), call.caller, user, decodeJson(call, userSpecDecoder))
-      sendEmpty(call, 200)
-    }),
-    leaderRoute('DELETE', '/swarmd/users/{id}', FOR_ADMINS, async (call, state) => {
-      await removeUser(controlOf(server, state, call), call.id)
-      sendEmpty(call, 204)
-    }),
-    nodeRoute('GET', '/swarmd/whoami', { action: 'read', object: 'user' }, async (call) => {
-      const state = call.state()
-      const until = state.kind === 'manager' ? endOfAccess(wholeView(state.view), call.caller) : undefined
-      sendJson(call, 200, whoamiJson(call.caller, call.rights, until))
-    }),
+    managerRoute(
+      'GET',
+      '/swarmd/users/{id}',
+      { ...FOR_ADMINS, purpose: 'Returns a user.', answer: 'UserJson' },
+      async (call, { view }) => sendJson(call, 200, userJson(view, requireUser(view, call.id), clock.wallMs())),
+    ),
+    leaderRoute(
+      'POST',
+      '/swarmd/users/{id}/update',
+      { ...FOR_ADMINS, purpose: "Replaces a user's rights. Needs the `version` that was read.", body: 'UserSpecJson' },
+      async (call, state) => {
+        const user = { name: call.id, version: versionParameter(call, 'user') }
+        await updateUser(controlOf(server, state, call), call.caller, user, decodeJson(call, userSpecDecoder))
+        sendEmpty(call, 200)
+      },
+    ),
+    leaderRoute(
+      'DELETE',
+      '/swarmd/users/{id}',
+      { ...FOR_ADMINS, purpose: "Removes a user, and ends the user's certificate." },
+      async (call, state) => {
+        await removeUser(controlOf(server, state, call), call.id)
+        sendEmpty(call, 204)
+      },
+    ),
+    nodeRoute(
+      'GET',
+      '/swarmd/whoami',
+      { action: 'read', object: 'user', purpose: "Returns the caller's name and rights.", answer: 'WhoamiJson' },
+      async (call) => {
+        const state = call.state()
+        const until = state.kind === 'manager' ? endOfAccess(wholeView(state.view), call.caller) : undefined
+        sendJson(call, 200, whoamiJson(call.caller, call.rights, until))
+      },
+    ),
   ]
 }
 
@@ -72,14 +99,32 @@ const ACCESS_PATH = '/swarmd/access'
 
 export function accessRoutes(server: ServerContext): readonly Route[] {
   return [
-    managerRoute('GET', ACCESS_PATH, FOR_ADMINS, async (call, { view }) =>
-      sendJson(call, 200, listAccess(view, server.clock.wallMs())),
+    managerRoute(
+      'GET',
+      ACCESS_PATH,
+      { ...FOR_ADMINS, purpose: 'Lists the certificates of users.', answer: 'AccessJson[]' },
+      async (call, { view }) => sendJson(call, 200, listAccess(view, server.clock.wallMs())),
     ),
-    nodeRoute('POST', ACCESS_PATH, FOR_ADMINS, (call) => grant(server, call)),
-    leaderRoute('DELETE', '/swarmd/access/{id}', FOR_ADMINS, async (call, state) => {
-      await revokeAccess(controlOf(server, state, call), call.id)
-      sendEmpty(call, 204)
-    }),
+    nodeRoute(
+      'POST',
+      ACCESS_PATH,
+      {
+        ...FOR_ADMINS,
+        purpose: "Issues a user's certificate. A user who does not exist yet is created as an admin.",
+        body: 'AccessRequestJson',
+        answer: 'GrantedAccessJson',
+      },
+      (call) => grant(server, call),
+    ),
+    leaderRoute(
+      'DELETE',
+      '/swarmd/access/{id}',
+      { ...FOR_ADMINS, purpose: "Revokes a user's certificate, and keeps the user." },
+      async (call, state) => {
+        await revokeAccess(controlOf(server, state, call), call.id)
+        sendEmpty(call, 204)
+      },
+    ),
   ]
 }
 
@@ -119,20 +164,38 @@ function reachableManagers(view: StoreView): readonly string[] {
 }
 
 export function exceptionRoutes(server: ServerContext): readonly Route[] {
-  const change = (path: string, apply: typeof allow): Route =>
-    leaderRoute('POST', path, { action: 'administer', object: 'stack' }, async (call, state) => {
-      const given = exceptionsOf(decodeJson(call, exceptionsDecoder))
-      sendJson(call, 200, await apply(controlOf(server, state, call), call.id, given))
-    })
+  const change = (path: string, apply: typeof allow, purpose: string): Route =>
+    leaderRoute(
+      'POST',
+      path,
+      { action: 'administer', object: 'stack', purpose, body: 'ExceptionsJson', answer: 'ChangedExceptionsJson' },
+      async (call, state) => {
+        const given = exceptionsOf(decodeJson(call, exceptionsDecoder))
+        sendJson(call, 200, await apply(controlOf(server, state, call), call.id, given))
+      },
+    )
   return [
-    managerRoute('GET', '/swarmd/stacks', { action: 'read', object: 'stack' }, async (call, { view }) =>
-      sendJson(
-        call,
-        200,
-        view.list('stack').map(({ name, exceptions }) => stackJson(name, exceptions)),
-      ),
+    managerRoute(
+      'GET',
+      '/swarmd/stacks',
+      {
+        action: 'read',
+        object: 'stack',
+        purpose: 'Lists the exceptions of stacks: what their deployers may use outside of them.',
+        answer: 'StackJson[]',
+      },
+      async (call, { view }) =>
+        sendJson(
+          call,
+          200,
+          view.list('stack').map(({ name, exceptions }) => stackJson(name, exceptions)),
+        ),
     ),
-    change('/swarmd/stacks/{id}/allow', allow),
-    change('/swarmd/stacks/{id}/disallow', disallow),
+    change('/swarmd/stacks/{id}/allow', allow, 'Adds exceptions to a stack, which need not exist yet.'),
+    change(
+      '/swarmd/stacks/{id}/disallow',
+      disallow,
+      'Revokes exceptions, and warns about each service that still uses one.',
+    ),
   ]
 }

@@ -30,25 +30,54 @@ export function forwardRoutes(server: ServerContext<StreamAccess>): readonly Rou
   const ports = new ContainerPorts(server.engine, server.clock)
   return [
     // Lets the client find a wrong name or a missing right before it listens.
-    managerRoute('GET', FORWARD, { action: 'exec', object: 'service' }, async (call, { view }) => {
-      const service = find(view, 'service', call.id)
-      if (call.rights.role !== 'admin') requireConfined(wholeView(view), slotOf(service, 0))
-      sendEmpty(call, 204)
-    }),
-    rawRoute('POST', FORWARD, { action: 'exec', object: 'service' }, async (authorized, request) => {
-      const port = portOf(authorized)
-      const { view } = requireManager(authorized.state())
-      const task = taskToReach(view, find(view, 'service', authorized.id))
-      const node = enterTask(authorized, task)
-      if ((node.olderLevel ?? LEVELS.portForward) < LEVELS.portForward)
-        throw new CodedError('UNIMPLEMENTED', `node ${nameOf(node)} cannot forward ports: upgrade its swarmd`)
-      if (authorized.rights.role !== 'admin') await authorized.trail.commit()
-      return upgradeAtNode(authorized, request, engines.of(node), `/swarmd${containerPath(task)}/connect?port=${port}`)
-    }),
+    managerRoute(
+      'GET',
+      FORWARD,
+      {
+        action: 'exec',
+        object: 'service',
+        purpose: 'Checks that the service exists, and that the caller may forward its ports.',
+      },
+      async (call, { view }) => {
+        const service = find(view, 'service', call.id)
+        if (call.rights.role !== 'admin') requireConfined(wholeView(view), slotOf(service, 0))
+        sendEmpty(call, 204)
+      },
+    ),
+    rawRoute(
+      'POST',
+      FORWARD,
+      {
+        action: 'exec',
+        object: 'service',
+        purpose: 'Connects the caller to `port` of one task of the service.',
+        answer: 'a raw stream',
+      },
+      async (authorized, request) => {
+        const port = portOf(authorized)
+        const { view } = requireManager(authorized.state())
+        const task = taskToReach(view, find(view, 'service', authorized.id))
+        const node = enterTask(authorized, task)
+        if ((node.olderLevel ?? LEVELS.portForward) < LEVELS.portForward)
+          throw new CodedError('UNIMPLEMENTED', `node ${nameOf(node)} cannot forward ports: upgrade its swarmd`)
+        if (authorized.rights.role !== 'admin') await authorized.trail.commit()
+        return upgradeAtNode(
+          authorized,
+          request,
+          engines.of(node),
+          `/swarmd${containerPath(task)}/connect?port=${port}`,
+        )
+      },
+    ),
     rawRoute(
       'POST',
       '/swarmd/containers/{id}/connect',
-      { action: 'administer', object: 'container' },
+      {
+        action: 'administer',
+        object: 'container',
+        purpose: 'Internal: connects the caller to `port` of a container on this node.',
+        answer: 'a raw stream',
+      },
       async (authorized, { client }) => {
         const socket = await ports.connect(authorized.id, portOf(authorized))
         acceptUpgrade(client)

@@ -13,19 +13,49 @@ import { streamAccessLog } from '../logs/access-log-route.ts'
 
 export function httpRoutes(server: ServerContext<StateAccess & StreamAccess>): readonly Route[] {
   return [
-    leaderRoute('GET', '/swarmd/routes/logs', { action: 'logs', object: 'route' }, (call, state) =>
-      streamAccessLog(server, call, state),
+    leaderRoute(
+      'GET',
+      '/swarmd/routes/logs',
+      {
+        action: 'logs',
+        object: 'route',
+        purpose:
+          'Sends the access logs of the proxies. Takes `of` (a host or service), `status`, `since`, `tail`, `follow`.',
+        answer: 'lines of AccessLogLine',
+      },
+      (call, state) => streamAccessLog(server, call, state),
     ),
-    managerRoute('GET', '/swarmd/routes', { action: 'read', object: 'route' }, async (call, { view }) =>
-      sendJson(call, 200, listRoutes(view, server.clock.wallMs())),
+    managerRoute(
+      'GET',
+      '/swarmd/routes',
+      { action: 'read', object: 'route', purpose: 'Lists the HTTP routes.', answer: 'RouteJson[]' },
+      async (call, { view }) => sendJson(call, 200, listRoutes(view, server.clock.wallMs())),
     ),
-    managerRoute('GET', '/swarmd/routes/ca', { action: 'read', object: 'route' }, async (call, { view }) => {
-      const root = view.get('certificate', ROOT_ID)
-      if (!root) throw new CodedError('NO_SUCH_OBJECT', 'the cluster creates its web CA with the first https route')
-      sendJson(call, 200, { Certificate: root.certPem })
-    }),
-    leaderRoute('POST', '/swarmd/routes/renew', { action: 'administer', object: 'route' }, async (call, state) =>
-      sendJson(call, 200, { Host: await renewCertificate(state, parameter(call, 'host')) }),
+    managerRoute(
+      'GET',
+      '/swarmd/routes/ca',
+      {
+        action: 'read',
+        object: 'route',
+        purpose: 'Returns the root of the certificates that the cluster signs for routes.',
+        answer: '{ Certificate }',
+      },
+      async (call, { view }) => {
+        const root = view.get('certificate', ROOT_ID)
+        if (!root) throw new CodedError('NO_SUCH_OBJECT', 'the cluster creates its web CA with the first https route')
+        sendJson(call, 200, { Certificate: root.certPem })
+      },
+    ),
+    leaderRoute(
+      'POST',
+      '/swarmd/routes/renew',
+      {
+        action: 'administer',
+        object: 'route',
+        purpose: 'Makes the certificate of `host` due for renewal.',
+        answer: '{ Host }',
+      },
+      async (call, state) => sendJson(call, 200, { Host: await renewCertificate(state, parameter(call, 'host')) }),
     ),
   ]
 }

@@ -26,12 +26,25 @@ const IMAGE_WITHIN_MS = 800
 /** `GET /swarmd/bind-sources?path=…`: what this node has at these paths. Only admins and managers may ask. */
 export function bindSourceRoute({ engine, clock }: ServerContext): Route {
   const probe = new BindProbe(() => engine.docker(), clock)
-  return nodeRoute('GET', '/swarmd/bind-sources', { action: 'administer', object: 'node' }, async (call) => {
-    const paths = call.query.getAll('path')
-    if (paths.length > MAX_PATHS || paths.some((path) => !path.startsWith('/') || path.length > MAX_BIND_SOURCE_LENGTH))
-      throw refusal(`name at most ${MAX_PATHS} absolute paths, each of at most ${MAX_BIND_SOURCE_LENGTH} characters`)
-    sendJson(call, 200, await probe.lookAt(paths))
-  })
+  return nodeRoute(
+    'GET',
+    '/swarmd/bind-sources',
+    {
+      action: 'administer',
+      object: 'node',
+      purpose: 'Internal: says what this node has at each `path`, for the warnings of a plan.',
+      answer: 'BindSourceStates',
+    },
+    async (call) => {
+      const paths = call.query.getAll('path')
+      if (
+        paths.length > MAX_PATHS ||
+        paths.some((path) => !path.startsWith('/') || path.length > MAX_BIND_SOURCE_LENGTH)
+      )
+        throw refusal(`name at most ${MAX_PATHS} absolute paths, each of at most ${MAX_BIND_SOURCE_LENGTH} characters`)
+      sendJson(call, 200, await probe.lookAt(paths))
+    },
+  )
 }
 
 /** A node that does not answer in time, or is too old, has no findings. */

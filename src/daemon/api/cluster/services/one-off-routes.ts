@@ -44,29 +44,54 @@ export function oneOffRoutes(server: ServerContext<StreamAccess>): readonly Rout
   /** Whether the whole output has reached the client, by job id. Only the manager that has passed it on can know. */
   const outputs = new RecentMap<string, Promise<boolean>>(EXECS_KEPT)
   return [
-    leaderRoute('POST', '/swarmd/services/{id}/one-offs/create', recorded, async (call, state) => {
-      const request = decodeJson(call, decoder)
-      call.authorized.trail.runs(request)
-      sendJson(call, 201, { ID: await createOneOff(controlOf(server, state, call), call.id, request) })
-    }),
-    managerRoute('GET', '/swarmd/one-offs/{id}', unrecorded, async (call, { view }) => {
-      const json = oneOffJson(view, call.id)
-      sendJson(call, 200, { ...json, Reason: redactedText(view, json.Reason) })
-    }),
-    rawRoute('POST', '/swarmd/one-offs/{id}/attach', recorded, async (authorized, request) => {
-      const task = taskOf(requireManager(authorized.state()).view, authorized.id)
-      const engine = engines.of(enterTask(authorized, task))
-      authorized.trail.runs({ Cmd: task.spec.ContainerSpec?.Args })
-      if (authorized.rights.role !== 'admin') await authorized.trail.commit()
-      const stdin = task.spec.ContainerSpec?.OpenStdin ? '?stdin=1' : ''
-      const url = `/swarmd${containerPath(task)}/attach${stdin}`
-      outputs.set(authorized.id, endsWithContainer(request.client, engine, task))
-      return upgradeAtNode(authorized, request, engine, url)
-    }),
+    leaderRoute(
+      'POST',
+      '/swarmd/services/{id}/one-offs/create',
+      {
+        ...recorded,
+        purpose: 'Creates a one-off command of a service, as `swarmctl run` does. Its container waits for `start`.',
+        body: 'OneOffRequest',
+        answer: '{ ID }',
+      },
+      async (call, state) => {
+        const request = decodeJson(call, decoder)
+        call.authorized.trail.runs(request)
+        sendJson(call, 201, { ID: await createOneOff(controlOf(server, state, call), call.id, request) })
+      },
+    ),
+    managerRoute(
+      'GET',
+      '/swarmd/one-offs/{id}',
+      { ...unrecorded, purpose: 'Returns the state of a one-off command.', answer: 'OneOffJson' },
+      async (call, { view }) => {
+        const json = oneOffJson(view, call.id)
+        sendJson(call, 200, { ...json, Reason: redactedText(view, json.Reason) })
+      },
+    ),
+    rawRoute(
+      'POST',
+      '/swarmd/one-offs/{id}/attach',
+      { ...recorded, purpose: 'Attaches the caller to the container of a one-off command.', answer: 'a raw stream' },
+      async (authorized, request) => {
+        const task = taskOf(requireManager(authorized.state()).view, authorized.id)
+        const engine = engines.of(enterTask(authorized, task))
+        authorized.trail.runs({ Cmd: task.spec.ContainerSpec?.Args })
+        if (authorized.rights.role !== 'admin') await authorized.trail.commit()
+        const stdin = task.spec.ContainerSpec?.OpenStdin ? '?stdin=1' : ''
+        const url = `/swarmd${containerPath(task)}/attach${stdin}`
+        outputs.set(authorized.id, endsWithContainer(request.client, engine, task))
+        return upgradeAtNode(authorized, request, engine, url)
+      },
+    ),
     rawRoute(
       'POST',
       '/swarmd/containers/{id}/attach',
-      { action: 'administer', object: 'container' },
+      {
+        action: 'administer',
+        object: 'container',
+        purpose: 'Internal: attaches the caller to a container on this node; with `stdin=1` also to its input.',
+        answer: 'a raw stream',
+      },
       async ({ id, target }, { client }) => {
         await attachContainer(client, {
           engine: server.engine,
@@ -77,27 +102,51 @@ export function oneOffRoutes(server: ServerContext<StreamAccess>): readonly Rout
         return UPGRADED
       },
     ),
-    managerRoute('GET', '/swarmd/one-offs/{id}/output', unrecorded, async (call, { view }) => {
-      const IsComplete = (await outputs.get(findOneOff(view, call.id).id)) ?? false
-      sendJson(call, 200, { IsComplete } satisfies OneOffOutputJson)
-    }),
-    managerRoute('POST', '/swarmd/one-offs/{id}/resize', unrecorded, async (call, { view }) => {
-      const task = taskOf(view, call.id)
-      const engine = engines.of(enterTask(call.authorized, task))
-      const size = new URLSearchParams({ h: parameter(call, 'h'), w: parameter(call, 'w') })
-      const url = await engine.versionedUrl(`${containerPath(task)}/resize?${size.toString()}`)
-      sendAnswer(call, await engine.get(url, 'POST', call.signal, callerHeader(call.caller)))
-    }),
-    leaderRoute('POST', '/swarmd/one-offs/{id}/start', unrecorded, async (call, state) => {
-      call.authorized.trail.omitChanges()
-      await renewOneOff(controlOf(server, state, call), call.id, { mayStart: true })
-      sendEmpty(call, 204)
-    }),
-    leaderRoute('POST', '/swarmd/one-offs/{id}/renew', unrecorded, async (call, state) => {
-      call.authorized.trail.omitChanges()
-      await renewOneOff(controlOf(server, state, call), call.id)
-      sendEmpty(call, 204)
-    }),
+    managerRoute(
+      'GET',
+      '/swarmd/one-offs/{id}/output',
+      {
+        ...unrecorded,
+        purpose: 'Says whether this manager has passed on the whole output of a one-off command.',
+        answer: 'OneOffOutputJson',
+      },
+      async (call, { view }) => {
+        const IsComplete = (await outputs.get(findOneOff(view, call.id).id)) ?? false
+        sendJson(call, 200, { IsComplete } satisfies OneOffOutputJson)
+      },
+    ),
+    managerRoute(
+      'POST',
+      '/swarmd/one-offs/{id}/resize',
+      { ...unrecorded, purpose: 'Sets the terminal of a one-off command to `h` rows and `w` columns.' },
+      async (call, { view }) => {
+        const task = taskOf(view, call.id)
+        const engine = engines.of(enterTask(call.authorized, task))
+        const size = new URLSearchParams({ h: parameter(call, 'h'), w: parameter(call, 'w') })
+        const url = await engine.versionedUrl(`${containerPath(task)}/resize?${size.toString()}`)
+        sendAnswer(call, await engine.get(url, 'POST', call.signal, callerHeader(call.caller)))
+      },
+    ),
+    leaderRoute(
+      'POST',
+      '/swarmd/one-offs/{id}/start',
+      { ...unrecorded, purpose: 'Lets the container of a one-off command start, and renews its lease.' },
+      async (call, state) => {
+        call.authorized.trail.omitChanges()
+        await renewOneOff(controlOf(server, state, call), call.id, { mayStart: true })
+        sendEmpty(call, 204)
+      },
+    ),
+    leaderRoute(
+      'POST',
+      '/swarmd/one-offs/{id}/renew',
+      { ...unrecorded, purpose: 'Renews the lease of a one-off command.' },
+      async (call, state) => {
+        call.authorized.trail.omitChanges()
+        await renewOneOff(controlOf(server, state, call), call.id)
+        sendEmpty(call, 204)
+      },
+    ),
   ]
 }
 

@@ -25,18 +25,49 @@ const PATH = '/swarmd/rebalance'
 
 export function rebalanceRoutes(server: ServerContext): readonly Route[] {
   return [
-    // `?service=` is a name or id and can be repeated; without it, the answer contains all services that were rebalanced before
-    managerRoute('GET', PATH, { action: 'read', object: 'service' }, async (call, { view }) => {
-      const named = call.query.getAll('service').map((input) => find(view, 'service', input))
-      const services = named.length > 0 ? named : view.list('service')
-      sendJson(call, 200, rebalanceStatus(view, services, server.clock.wallMs()))
-    }),
-    leaderRoute('POST', PATH, { action: 'operate', object: 'service' }, (call, state) => begin(server, call, state)),
-    leaderRoute('POST', `${PATH}/stop`, { action: 'operate', object: 'service' }, async (call, state) => {
-      const { Services = [] } = decodeJson(call, rebalanceRequestDecoder)
-      for (const service of Services) await stopRebalance(controlOf(server, state, call), service)
-      sendEmpty(call, 204)
-    }),
+    managerRoute(
+      'GET',
+      PATH,
+      {
+        action: 'read',
+        object: 'service',
+        purpose: 'Returns the progress or result of the last rebalancing of each `service`, or of all services.',
+        answer: 'RebalanceStatusJson[]',
+      },
+      async (call, { view }) => {
+        const named = call.query.getAll('service').map((input) => find(view, 'service', input))
+        const services = named.length > 0 ? named : view.list('service')
+        sendJson(call, 200, rebalanceStatus(view, services, server.clock.wallMs()))
+      },
+    ),
+    leaderRoute(
+      'POST',
+      PATH,
+      {
+        action: 'operate',
+        object: 'service',
+        purpose:
+          'Plans which tasks move to other nodes, and begins the moves unless it is a dry run. `Volumes` is for admins.',
+        body: 'RebalanceRequestJson',
+        answer: 'RebalancePlanJson',
+      },
+      (call, state) => begin(server, call, state),
+    ),
+    leaderRoute(
+      'POST',
+      `${PATH}/stop`,
+      {
+        action: 'operate',
+        object: 'service',
+        purpose: 'Stops the rebalancing of services. Running tasks stay where they are.',
+        body: '{ Services }',
+      },
+      async (call, state) => {
+        const { Services = [] } = decodeJson(call, rebalanceRequestDecoder)
+        for (const service of Services) await stopRebalance(controlOf(server, state, call), service)
+        sendEmpty(call, 204)
+      },
+    ),
   ]
 }
 

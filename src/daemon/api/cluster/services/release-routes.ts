@@ -47,37 +47,81 @@ const RELEASES = '/swarmd/stacks/{id}/releases'
 
 export function releaseRoutes(server: ServerContext<StreamAccess>): readonly Route[] {
   const routes: readonly ClusterRoute[] = [
-    managerRoute('GET', RELEASES, { action: 'read', object: 'stack' }, async (call, { view }) =>
-      sendJson(call, 200, historyJson(view, call.id)),
+    managerRoute(
+      'GET',
+      RELEASES,
+      {
+        action: 'read',
+        object: 'stack',
+        purpose: "Lists a stack's releases, oldest first and without their services.",
+        answer: 'ReleaseJson[]',
+      },
+      async (call, { view }) => sendJson(call, 200, historyJson(view, call.id)),
     ),
     managerRoute(
       'GET',
       '/swarmd/stacks/{id}/releases/{number}',
-      { action: 'read', object: 'stack' },
+      {
+        action: 'read',
+        object: 'stack',
+        purpose: 'Returns the release with this number, or the `latest`. `specs=1` adds the specs of its services.',
+        answer: 'ReleaseJson',
+      },
       async (call, { view }) => {
         const number = decodePart(call.path.slice(call.path.lastIndexOf('/') + 1))
         sendJson(call, 200, releaseJson(view, call.id, number, booleanParameter(call, 'specs')))
       },
     ),
-    leaderRoute('POST', RELEASES, { action: 'deploy', object: 'stack' }, async (call, state) => {
-      const request = decodeJson(call, deployDecoder)
-      const Services = forVersion(request.Services, call)
-      const context = repeatable(controlOf(server, state, call), call, request)
-      for (const network of request.Networks ?? []) await checkReleasedNetwork(server, call, network)
-      answer(call, state, await deployWithObjects(context, call.caller, call.id, { ...request, Services }))
-    }),
-    leaderRoute('POST', '/swarmd/stacks/{id}/rollback', { action: 'operate', object: 'stack' }, async (call, state) => {
-      const request = decodeJson(call, rollbackDecoder)
-      const context = repeatable(controlOf(server, state, call), call, request)
-      const stored = await rollBackRelease(context, call.caller, call.id, request, (target) =>
-        requireBuiltImages(server, state, target),
-      )
-      answer(call, state, stored)
-    }),
-    leaderRoute('DELETE', RELEASES, { action: 'deploy', object: 'stack' }, async (call, state) => {
-      await removeHistory(controlOf(server, state, call), call.id)
-      sendEmpty(call, 204)
-    }),
+    leaderRoute(
+      'POST',
+      RELEASES,
+      {
+        action: 'deploy',
+        object: 'stack',
+        purpose: 'Deploys a stack as a release. The answer does not wait for the release to end.',
+        body: 'DeployRequest',
+        answer: 'ReleaseAnswer',
+      },
+      async (call, state) => {
+        const request = decodeJson(call, deployDecoder)
+        const Services = forVersion(request.Services, call)
+        const context = repeatable(controlOf(server, state, call), call, request)
+        for (const network of request.Networks ?? []) await checkReleasedNetwork(server, call, network)
+        answer(call, state, await deployWithObjects(context, call.caller, call.id, { ...request, Services }))
+      },
+    ),
+    leaderRoute(
+      'POST',
+      '/swarmd/stacks/{id}/rollback',
+      {
+        action: 'operate',
+        object: 'stack',
+        purpose: 'Begins a release that returns the stack to an earlier one.',
+        body: 'RollbackRequest',
+        answer: 'ReleaseAnswer',
+      },
+      async (call, state) => {
+        const request = decodeJson(call, rollbackDecoder)
+        const context = repeatable(controlOf(server, state, call), call, request)
+        const stored = await rollBackRelease(context, call.caller, call.id, request, (target) =>
+          requireBuiltImages(server, state, target),
+        )
+        answer(call, state, stored)
+      },
+    ),
+    leaderRoute(
+      'DELETE',
+      RELEASES,
+      {
+        action: 'deploy',
+        object: 'stack',
+        purpose: "Removes a stack's releases, and stops a running one. The services stay.",
+      },
+      async (call, state) => {
+        await removeHistory(controlOf(server, state, call), call.id)
+        sendEmpty(call, 204)
+      },
+    ),
   ]
   return routes.map(checked)
 }
@@ -125,14 +169,31 @@ export function stackRoutes(server: ServerContext<StreamAccess>): readonly Route
     managerRoute(
       'POST',
       '/swarmd/stacks/{id}/plan',
-      { action: 'deploy', object: 'stack', recorded: false },
+      {
+        action: 'deploy',
+        object: 'stack',
+        recorded: false,
+        purpose: 'Lists what a deployment of the stack would change, and changes nothing.',
+        body: 'WantedStack',
+        answer: 'StackPlan',
+      },
       async (call, state) => {
         if (call.id === '') throw refusal('invalid stack name: ""')
         await sendPlan(server, engines, call, state, call.id)
       },
     ),
-    managerRoute('POST', '/swarmd/plan', { action: 'deploy', object: 'stack', recorded: false }, async (call, state) =>
-      sendPlan(server, engines, call, state, ANY_STACK),
+    managerRoute(
+      'POST',
+      '/swarmd/plan',
+      {
+        action: 'deploy',
+        object: 'stack',
+        recorded: false,
+        purpose: 'Plans a deployment of objects of any stack, which it matches by name. Changes nothing.',
+        body: 'WantedStack',
+        answer: 'StackPlan',
+      },
+      async (call, state) => sendPlan(server, engines, call, state, ANY_STACK),
     ),
   ]
 }

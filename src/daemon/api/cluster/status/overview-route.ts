@@ -18,10 +18,20 @@ const BEAT_MS = 4_000
 
 export function overviewRoutes(server: ServerContext<StateAccess>): readonly Route[] {
   return [
-    managerRoute('GET', '/swarmd/overview', { action: 'read', object: 'service' }, async (call, state) => {
-      if (flagParameter(call, 'follow')) await follow(server, call, state)
-      else sendJson(call, 200, new Overview(state.view).nextLine(observationOf(state).leaderId))
-    }),
+    managerRoute(
+      'GET',
+      '/swarmd/overview',
+      {
+        action: 'read',
+        object: 'service',
+        purpose: 'Returns the nodes, services and current tasks. With `follow=1`, their changes follow.',
+        answer: 'lines of OverviewJson',
+      },
+      async (call, state) => {
+        if (flagParameter(call, 'follow')) await follow(server, call, state)
+        else sendJson(call, 200, new Overview(state.view).nextLine(observationOf(state).leaderId))
+      },
+    ),
   ]
 }
 

@@ -18,14 +18,25 @@ const REQUESTS_AT_ONCE = 16
 export function statsRoutes({ cluster, clock }: ServerContext<StreamAccess>): readonly Route[] {
   const limiter = new Limiter(REQUESTS_AT_ONCE)
   return [
-    leaderRoute('GET', '/swarmd/stats', { action: 'read', object: 'service' }, async (call, { view }) => {
-      const request = requestOf(call)
-      await limiter.run('begin', async () => {
-        const plan = usagePlan(view, call.rights, request, clock.wallMs())
-        const answers = await collectUsage(plan, { open: cluster.usage.bind(cluster), clock, signal: call.signal })
-        sendJson(call, 200, usageRows(view, plan, answers))
-      })
-    }),
+    leaderRoute(
+      'GET',
+      '/swarmd/stats',
+      {
+        action: 'read',
+        object: 'service',
+        purpose:
+          'Returns what tasks use, grouped `by` service, stack, task or node. Takes `service`, `stack`, `node`, `since`.',
+        answer: 'UsageJson',
+      },
+      async (call, { view }) => {
+        const request = requestOf(call)
+        await limiter.run('begin', async () => {
+          const plan = usagePlan(view, call.rights, request, clock.wallMs())
+          const answers = await collectUsage(plan, { open: cluster.usage.bind(cluster), clock, signal: call.signal })
+          sendJson(call, 200, usageRows(view, plan, answers))
+        })
+      },
+    ),
   ]
 }
 

@@ -23,11 +23,27 @@ const WAITS_FOR_A_SLOW_LEADER = 3
 
 export function statusRoutes(server: ServerContext<WorkerAccess>): readonly Route[] {
   return [
-    nodeRoute('GET', '/swarmd/status', { action: 'read', object: 'service' }, (call) => answer(server, call)),
+    nodeRoute(
+      'GET',
+      '/swarmd/status',
+      {
+        action: 'read',
+        object: 'service',
+        purpose: 'Lists what is wrong now, in the cluster or in `stacks=A,B`. A manager answers even without a leader.',
+        answer: 'StatusJson',
+      },
+      (call) => answer(server, call),
+    ),
     nodeRoute(
       'GET',
       '/swarmd/node-status',
-      { action: 'administer', object: 'machine', recorded: false },
+      {
+        action: 'administer',
+        object: 'machine',
+        recorded: false,
+        purpose: 'Returns what this node knows about its leader and its own tasks.',
+        answer: 'NodeStatusJson',
+      },
       async (call) => sendJson(call, 200, server.cluster.nodeStatus()),
     ),
   ]

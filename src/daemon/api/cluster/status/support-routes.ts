@@ -13,6 +13,17 @@ export function supportRoutes(bundle: (() => Promise<Buffer>) | undefined): read
     response.end(body)
   }
   return [
-    nodeRoute('GET', '/swarmd/support-bundle', { action: 'administer', object: 'machine', recorded: true }, handle),
+    nodeRoute(
+      'GET',
+      '/swarmd/support-bundle',
+      {
+        action: 'administer',
+        object: 'machine',
+        recorded: true,
+        purpose: 'Makes a support bundle of this node.',
+        answer: 'a gzipped tar archive',
+      },
+      handle,
+    ),
   ]
 }

@@ -18,8 +18,17 @@ const MAX_LIMIT = 100
 
 export function whyRoutes(server: ServerContext): readonly Route[] {
   return [
-    managerRoute('GET', '/swarmd/why', { action: 'read', object: 'service' }, (call, state) =>
-      answer(server, call, state),
+    managerRoute(
+      'GET',
+      '/swarmd/why',
+      {
+        action: 'read',
+        object: 'service',
+        purpose:
+          'Explains the state of the task, service or node `of`. `type` names its kind, and `limit` the number of events.',
+        answer: 'WhyJson',
+      },
+      (call, state) => answer(server, call, state),
     ),
   ]
 }

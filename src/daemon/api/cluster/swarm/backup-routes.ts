@@ -44,7 +44,13 @@ export function backupRoutes({ cluster, clock }: ServerContext<DiskAccess>): rea
     managerRoute(
       'GET',
       '/swarmd/backup',
-      { action: 'administer', object: 'cluster', recorded: true },
+      {
+        action: 'administer',
+        object: 'cluster',
+        recorded: true,
+        purpose: "Returns a backup of the cluster's state, encrypted for the age key `recipient`.",
+        answer: 'an encrypted backup',
+      },
       (call, { view }) => send(call, () => view),
     ),
     // Snapshots of earlier states are on this manager's disk, so this route also works without a leader, for example after the loss of the
@@ -52,7 +58,13 @@ export function backupRoutes({ cluster, clock }: ServerContext<DiskAccess>): rea
     nodeRoute(
       'GET',
       '/swarmd/snapshots/{id}/backup',
-      { action: 'administer', object: 'cluster', recorded: true },
+      {
+        action: 'administer',
+        object: 'cluster',
+        recorded: true,
+        purpose: 'Returns a backup of an earlier state on this manager, encrypted for the age key `recipient`.',
+        answer: 'an encrypted backup',
+      },
       (call) => {
         requireManager(call.state())
         return send(call, () => cluster.snapshotState(snapshotIndex(call.id)))
@@ -64,14 +76,34 @@ export function backupRoutes({ cluster, clock }: ServerContext<DiskAccess>): rea
 /** Lists the earlier cluster states on this manager's disk. These routes need no leader, because the quorum may be lost. */
 export function snapshotRoutes({ cluster }: ServerContext<DiskAccess>): readonly Route[] {
   return [
-    nodeRoute('GET', '/swarmd/snapshots', { action: 'administer', object: 'cluster' }, async (call) => {
-      requireManager(call.state())
-      sendJson(call, 200, cluster.snapshots().map(snapshotJson))
-    }),
-    nodeRoute('GET', '/swarmd/snapshots/{id}', { action: 'administer', object: 'cluster' }, async (call) => {
-      requireManager(call.state())
-      sendJson(call, 200, snapshotContents(await cluster.snapshotState(snapshotIndex(call.id))))
-    }),
+    nodeRoute(
+      'GET',
+      '/swarmd/snapshots',
+      {
+        action: 'administer',
+        object: 'cluster',
+        purpose: "Lists the earlier states of the cluster on this manager's disk. Needs no leader.",
+        answer: 'a list of { Index, Term, SizeBytes, ReplacedAt }',
+      },
+      async (call) => {
+        requireManager(call.state())
+        sendJson(call, 200, cluster.snapshots().map(snapshotJson))
+      },
+    ),
+    nodeRoute(
+      'GET',
+      '/swarmd/snapshots/{id}',
+      {
+        action: 'administer',
+        object: 'cluster',
+        purpose: 'Lists what the earlier state with this index holds. Needs no leader.',
+        answer: '{ Nodes, Services, Networks, Secrets, Configs }',
+      },
+      async (call) => {
+        requireManager(call.state())
+        sendJson(call, 200, snapshotContents(await cluster.snapshotState(snapshotIndex(call.id))))
+      },
+    ),
   ]
 }
 
@@ -108,15 +140,33 @@ export function restoreRoutes(server: ServerContext<MembershipAccess>): readonly
     nodeRoute(
       'POST',
       '/swarmd/restore',
-      { action: 'administer', object: 'machine', maxBodyBytes: MAX_BACKUP_BYTES },
+      {
+        action: 'administer',
+        object: 'machine',
+        maxBodyBytes: MAX_BACKUP_BYTES,
+        purpose:
+          'Creates a cluster on this machine from a backup. Needs `availability` and `awaitNodesMs`; takes `listenAddr`, `advertiseAddr`, `dataPathAddr`.',
+        body: 'a decrypted backup',
+        answer: "the node's id",
+      },
       (call) => restore(server, call),
     ),
-    nodeRoute('POST', '/swarmd/rejoin', { action: 'administer', object: 'machine' }, async (call) => {
-      const { Address = '' } = decodeJson(call, rejoinDecoder)
-      if (Address === '') throw refusal('the address of a manager is necessary')
-      await server.cluster.rejoin(remoteAddress(Address))
-      sendEmpty(call, 200)
-    }),
+    nodeRoute(
+      'POST',
+      '/swarmd/rejoin',
+      {
+        action: 'administer',
+        object: 'machine',
+        purpose: 'Tells this node the new address of a manager.',
+        body: '{ Address }',
+      },
+      async (call) => {
+        const { Address = '' } = decodeJson(call, rejoinDecoder)
+        if (Address === '') throw refusal('the address of a manager is necessary')
+        await server.cluster.rejoin(remoteAddress(Address))
+        sendEmpty(call, 200)
+      },
+    ),
   ]
 }
 

@@ -24,7 +24,13 @@ export function nodeStreamRoutes(server: ServerContext<StreamAccess>): readonly 
     leaderRoute(
       'POST',
       '/swarmd/nodes/{id}/stream',
-      { action: 'administer', object: 'node', recorded: false },
+      {
+        action: 'administer',
+        object: 'node',
+        recorded: false,
+        purpose: 'Internal: a manager asks the leader to have a node open a tunnel to it. Clients are refused.',
+        body: 'NodeStreamRequest',
+      },
       async (call) => {
         if (!call.forwarded) throw new CodedError('FORBIDDEN', 'only managers may ask for streams of nodes')
         const { StreamId, NodeId, Address } = decodeJson(call, decoder)

@@ -20,17 +20,37 @@ type Server = ServerContext<RetirementAccess & VolumeAccess>
 
 export function retirementRoutes(server: Server): readonly Route[] {
   return [
-    leaderRoute('GET', '/swarmd/nodes/{id}/drain', { action: 'administer', object: 'node' }, async (call, { view }) => {
-      const drain = drainOf(view, find(view, 'node', call.id), server.clock.wallMs())
-      const { keeper } = server.cluster.volumeLoops()
-      const Holds = drain.Holds.map((hold) => ({ ...hold, Transfer: keeper.transferOf(hold.ID) }))
-      sendJson(call, 200, { ...drain, Holds })
-    }),
-    nodeRoute('GET', '/swarmd/retirement', { action: 'administer', object: 'machine' }, async (call) => {
-      const { cluster } = server
-      // The list is empty unless this node is a worker, because only a worker waits for its volumes before it leaves.
-      sendJson(call, 200, { Holds: call.state().kind === 'worker' ? await cluster.ownProgress() : [] })
-    }),
+    leaderRoute(
+      'GET',
+      '/swarmd/nodes/{id}/drain',
+      {
+        action: 'administer',
+        object: 'node',
+        purpose: 'Returns what the drain of a node still waits for.',
+        answer: 'DrainJson',
+      },
+      async (call, { view }) => {
+        const drain = drainOf(view, find(view, 'node', call.id), server.clock.wallMs())
+        const { keeper } = server.cluster.volumeLoops()
+        const Holds = drain.Holds.map((hold) => ({ ...hold, Transfer: keeper.transferOf(hold.ID) }))
+        sendJson(call, 200, { ...drain, Holds })
+      },
+    ),
+    nodeRoute(
+      'GET',
+      '/swarmd/retirement',
+      {
+        action: 'administer',
+        object: 'machine',
+        purpose: 'Lists the data that keeps this worker from leaving the cluster.',
+        answer: '{ Holds } with HoldJson[]',
+      },
+      async (call) => {
+        const { cluster } = server
+        // The list is empty unless this node is a worker, because only a worker waits for its volumes before it leaves.
+        sendJson(call, 200, { Holds: call.state().kind === 'worker' ? await cluster.ownProgress() : [] })
+      },
+    ),
     nodeRoute('POST', '/swarm/leave', { action: 'administer', object: 'machine' }, (call) => leave(server, call)),
     nodeRoute('DELETE', '/nodes/{id}', { action: 'administer', object: 'node' }, (call) => remove(server, call)),
   ]

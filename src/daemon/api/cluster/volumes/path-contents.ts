@@ -27,19 +27,37 @@ export function pathContentsRoutes(server: ServerContext<StreamAccess>): readonl
   const probe = new BindProbe(() => engine.docker(), clock)
   const action = { action: 'administer', object: 'node' } as const
   return [
-    managerRoute('GET', '/swarmd/path-contents', action, async (call, { view }) =>
-      sendJson(call, 200, await askForContents(engines, view, call.query.getAll('path'))),
+    managerRoute(
+      'GET',
+      '/swarmd/path-contents',
+      {
+        ...action,
+        purpose: 'Lists the nodes that have something at each `path`, with its size.',
+        answer: 'PathContentsJson[]',
+      },
+      async (call, { view }) => sendJson(call, 200, await askForContents(engines, view, call.query.getAll('path'))),
     ),
-    nodeRoute('GET', ON_NODE, action, async (call) => {
-      const paths = call.query.getAll('path')
-      if (paths.length > MAX_PATHS || paths.some((path) => path[0] !== '/' || path.length > MAX_BIND_SOURCE_LENGTH))
-        throw refusal(`name at most ${MAX_PATHS} absolute paths, each of at most ${MAX_BIND_SOURCE_LENGTH} characters`)
-      const states = await probe.lookAt(paths)
-      const found = paths
-        .filter((path) => states[path] !== 'missing')
-        .map(async (Path) => ({ Path, SizeBytes: states[Path] === 'local' ? await sizeOf(Path, clock) : -1 }))
-      sendJson(call, 200, await Promise.all(found))
-    }),
+    nodeRoute(
+      'GET',
+      ON_NODE,
+      {
+        ...action,
+        purpose: 'Internal: returns the size of what this node has at each `path`.',
+        answer: 'a list of { Path, SizeBytes }',
+      },
+      async (call) => {
+        const paths = call.query.getAll('path')
+        if (paths.length > MAX_PATHS || paths.some((path) => path[0] !== '/' || path.length > MAX_BIND_SOURCE_LENGTH))
+          throw refusal(
+            `name at most ${MAX_PATHS} absolute paths, each of at most ${MAX_BIND_SOURCE_LENGTH} characters`,
+          )
+        const states = await probe.lookAt(paths)
+        const found = paths
+          .filter((path) => states[path] !== 'missing')
+          .map(async (Path) => ({ Path, SizeBytes: states[Path] === 'local' ? await sizeOf(Path, clock) : -1 }))
+        sendJson(call, 200, await Promise.all(found))
+      },
+    ),
   ]
 }
 

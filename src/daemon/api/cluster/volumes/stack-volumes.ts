@@ -31,8 +31,16 @@ interface RemovedVolume {
 
 export function stackVolumeRoutes(server: Server): readonly Route[] {
   return [
-    leaderRoute('DELETE', '/swarmd/stacks/{id}/volumes', { action: 'administer', object: 'stack' }, (call, state) =>
-      removeAll(server, call, state),
+    leaderRoute(
+      'DELETE',
+      '/swarmd/stacks/{id}/volumes',
+      {
+        action: 'administer',
+        object: 'stack',
+        purpose: "Removes a stack's volumes on all nodes, with their copies. Says why a volume has stayed.",
+        answer: 'a list of { Node, Name, Error }',
+      },
+      (call, state) => removeAll(server, call, state),
     ),
   ]
 }

@@ -78,39 +78,118 @@ export function volumeArchiveRoutes(server: Server): readonly Route[] {
   const editing = { action: 'administer', object: 'volume', recorded: true, streamsBody: true } as const
   const comparing = { ...editing, recorded: false } as const
   return [
-    managerRoute('GET', path, { action: 'administer', object: 'volume', recorded: true }, (call, { view }) =>
-      passOn(server, call, view, backupPlace),
+    managerRoute(
+      'GET',
+      path,
+      {
+        action: 'administer',
+        object: 'volume',
+        recorded: true,
+        purpose: 'Returns the files of a volume.',
+        answer: 'a tar archive',
+      },
+      (call, { view }) => passOn(server, call, view, backupPlace),
     ),
     managerRoute(
       'PUT',
       path,
-      { action: 'administer', object: 'volume', recorded: true, streamsBody: true },
+      {
+        action: 'administer',
+        object: 'volume',
+        recorded: true,
+        streamsBody: true,
+        purpose: 'Replaces the data of a volume, and keeps the former data. `NODE/NAME` may name a new volume.',
+        body: 'a tar archive',
+        answer: '{ KeptAs }',
+      },
       (call, { view }) => passOn(server, call, view, restorePlace),
     ),
     managerRoute(
       'PUT',
       '/swarmd/volumes/{id}/fill',
-      { action: 'administer', object: 'volume', recorded: true, streamsBody: true },
+      {
+        action: 'administer',
+        object: 'volume',
+        recorded: true,
+        streamsBody: true,
+        purpose:
+          'Creates the volume `NODE/NAME` with these files, and with `labels` in JSON. Refuses a name that exists.',
+        body: 'a tar archive',
+        answer: '{ KeptAs }',
+      },
       (call, { view }) => passOn(server, call, view, (_, input) => fillPlace(view, input, parameter(call, 'labels'))),
     ),
-    managerRoute('PUT', '/swarmd/volumes/{id}/edits', editing, (call, { view }) =>
-      passOn(server, call, view, editPlace, 'edits'),
+    managerRoute(
+      'PUT',
+      '/swarmd/volumes/{id}/edits',
+      {
+        ...editing,
+        purpose: 'Writes files into a volume while its containers are paused, and keeps the files that they replace.',
+        body: 'a tar archive',
+        answer: '{ KeptAs }',
+      },
+      (call, { view }) => passOn(server, call, view, editPlace, 'edits'),
     ),
-    managerRoute('POST', '/swarmd/volumes/{id}/compare', comparing, (call, { view }) =>
-      passOn(server, call, view, editPlace, 'compare'),
+    managerRoute(
+      'POST',
+      '/swarmd/volumes/{id}/compare',
+      {
+        ...comparing,
+        purpose: 'Returns the sizes, times and digests of files in a volume, so that `swarmctl up` finds edits.',
+        body: 'CompareFilesRequest',
+        answer: 'ComparedFilesJson',
+      },
+      (call, { view }) => passOn(server, call, view, editPlace, 'compare'),
     ),
-    nodeRoute('PUT', '/swarmd/node-volumes/{id}/edits', editing, (call) => edit(server, call)),
+    nodeRoute(
+      'PUT',
+      '/swarmd/node-volumes/{id}/edits',
+      {
+        ...editing,
+        purpose: 'Internal: writes files into a volume on this node.',
+        body: 'a tar archive',
+        answer: '{ KeptAs }',
+      },
+      (call) => edit(server, call),
+    ),
     nodeRoute(
       'POST',
       '/swarmd/node-volumes/{id}/compare',
-      { action: 'administer', object: 'volume', recorded: false },
+      {
+        action: 'administer',
+        object: 'volume',
+        recorded: false,
+        purpose: 'Internal: returns the sizes, times and digests of files in a volume on this node.',
+        body: 'CompareFilesRequest',
+        answer: 'ComparedFilesJson',
+      },
       (call) => compare(server, call),
     ),
-    nodeRoute('GET', onNode, { action: 'administer', object: 'volume', recorded: true }, (call) =>
-      backUp(server, call),
+    nodeRoute(
+      'GET',
+      onNode,
+      {
+        action: 'administer',
+        object: 'volume',
+        recorded: true,
+        purpose: 'Internal: returns the files of a volume on this node.',
+        answer: 'a tar archive',
+      },
+      (call) => backUp(server, call),
     ),
-    nodeRoute('PUT', onNode, { action: 'administer', object: 'volume', recorded: true, streamsBody: true }, (call) =>
-      restore(server, call),
+    nodeRoute(
+      'PUT',
+      onNode,
+      {
+        action: 'administer',
+        object: 'volume',
+        recorded: true,
+        streamsBody: true,
+        purpose: 'Internal: replaces or creates a volume on this node.',
+        body: 'a tar archive',
+        answer: '{ KeptAs }',
+      },
+      (call) => restore(server, call),
     ),
   ]
 }

@@ -1,6 +1,5 @@
 // `/swarmd/volumes`: the volumes of all nodes. `{id}` is an id, a name, or `node/name`. docker-volume-routes.ts has Docker's `/volumes`.
 
-import type { Action } from '../../../../api/rbac/rights.ts'
 import { flag, labels, list as listOf, object, taskCount, text } from '../../../../api/validation/decode.ts'
 import { refusal } from '../../../../api/validation/refusal.ts'
 import { serviceSpecDecoder } from '../../../../api/validation/service-decoder.ts'
@@ -28,6 +27,7 @@ import {
 } from '../../../../manager/control/volumes/volumes.ts'
 import type { StreamAccess, VolumeAccess } from '../../cluster-access.ts'
 import { type Call, decodeJson, flagParameter, parameter, sendEmpty, sendJson, sendList } from '../../http/call.ts'
+import type { RequestDescription } from '../../http/request-name.ts'
 import { leaderRoute, type Route } from '../../http/router.ts'
 import type { ManagerState } from '../../node-state.ts'
 import { controlOf, type ServerContext } from '../../server-context.ts'
@@ -62,10 +62,10 @@ export function volumeRoutes(server: ServerContext<StreamAccess & VolumeAccess>)
   const route = (
     method: string,
     path: string,
-    action: Action,
+    options: RequestDescription & Pick<Route, 'action'>,
     handle: (call: Call, context: MaintenanceContext) => Promise<void>,
   ): Route =>
-    leaderRoute(method, path, { action, object: 'volume' }, async (call, state) => {
+    leaderRoute(method, path, { ...options, object: 'volume' }, async (call, state) => {
       requireVolumeRecords(state.view)
       const context = maintenanceOf(server, state, call)
       // Only admins may refresh, because that makes every node's engine measure its volumes.
@@ -75,46 +75,138 @@ export function volumeRoutes(server: ServerContext<StreamAccess & VolumeAccess>)
   return [
     ...dockerVolumeRoutes(server),
     ...pathContentsRoutes(server),
-    route('GET', '/swarmd/volumes', 'read', list),
-    route('GET', '/swarmd/volumes/{id}', 'read', async (call, context) => show(call, context, call.id)),
-    route('POST', '/swarmd/volumes/{id}/move', 'administer', move),
-    route('DELETE', '/swarmd/volumes/{id}/move', 'administer', async (call, context) => {
-      await stopMove(context, call.id)
-      sendEmpty(call, 204)
-    }),
-    route('POST', '/swarmd/volumes/{id}/copy', 'administer', async (call, context) => {
-      await copyVolume(context, call.id, parameter(call, 'node'))
-      show(call, context, call.id)
-    }),
-    route('POST', '/swarmd/volumes/{id}/use', 'administer', async (call, context) =>
-      sendJson(call, 200, await useVolume(context, call.id)),
+    route(
+      'GET',
+      '/swarmd/volumes',
+      {
+        action: 'read',
+        purpose:
+          "Lists the volumes of all nodes. Takes `filters` (label, name, node, state); an admin's `refresh=1` measures them.",
+        answer: 'VolumeJson[]',
+      },
+      list,
     ),
-    route('POST', '/swarmd/volume-claims', 'administer', async (call, context) => {
-      await claimVolume(context, decodeJson(call, claimDecoder))
-      sendEmpty(call, 204)
-    }),
-    route('POST', '/swarmd/volume-fills', 'administer', async (call, context) =>
-      sendJson(
-        call,
-        200,
-        await planVolumeFills(context, decodeJson(call, fillsDecoder), (paths) =>
-          askForContents(engines, context.view, paths),
+    route(
+      'GET',
+      '/swarmd/volumes/{id}',
+      { action: 'read', purpose: "Returns a volume. An admin's `refresh=1` measures it.", answer: 'VolumeJson' },
+      async (call, context) => show(call, context, call.id),
+    ),
+    route(
+      'POST',
+      '/swarmd/volumes/{id}/move',
+      {
+        action: 'administer',
+        purpose: 'Begins to move a volume to `node`. With `fromCopy=1`, the copy on that node replaces the volume.',
+        answer: 'VolumeJson',
+      },
+      move,
+    ),
+    route(
+      'DELETE',
+      '/swarmd/volumes/{id}/move',
+      { action: 'administer', purpose: 'Stops the move of a volume.' },
+      async (call, context) => {
+        await stopMove(context, call.id)
+        sendEmpty(call, 204)
+      },
+    ),
+    route(
+      'POST',
+      '/swarmd/volumes/{id}/copy',
+      {
+        action: 'administer',
+        purpose:
+          'Asks for a fresh copy of a volume: on `node`, or where copies are, or else on the most suitable node.',
+        answer: 'VolumeJson',
+      },
+      async (call, context) => {
+        await copyVolume(context, call.id, parameter(call, 'node'))
+        show(call, context, call.id)
+      },
+    ),
+    route(
+      'POST',
+      '/swarmd/volumes/{id}/use',
+      {
+        action: 'administer',
+        purpose: 'Makes this volume, and the others of its slot, the valid data for their names. Deletes nothing.',
+        answer: 'VolumeUseJson',
+      },
+      async (call, context) => sendJson(call, 200, await useVolume(context, call.id)),
+    ),
+    route(
+      'POST',
+      '/swarmd/volume-claims',
+      { action: 'administer', purpose: 'Ties slots of services to a volume on a node.', body: 'VolumeClaimJson' },
+      async (call, context) => {
+        await claimVolume(context, decodeJson(call, claimDecoder))
+        sendEmpty(call, 204)
+      },
+    ),
+    route(
+      'POST',
+      '/swarmd/volume-fills',
+      {
+        action: 'administer',
+        purpose: "Chooses the nodes for the volumes that `swarmctl up` fills from a project's folders.",
+        body: 'VolumeFillsRequest',
+        answer: 'VolumeFillJson[]',
+      },
+      async (call, context) =>
+        sendJson(
+          call,
+          200,
+          await planVolumeFills(context, decodeJson(call, fillsDecoder), (paths) =>
+            askForContents(engines, context.view, paths),
+          ),
         ),
-      ),
     ),
-    route('PUT', '/swarmd/volumes/{id}/source', 'administer', async (call, context) => {
-      await rememberSource(context, call.id, decodeJson(call, sourceDecoder))
-      sendEmpty(call, 204)
-    }),
-    route('DELETE', '/swarmd/volumes/{id}', 'administer', async (call, context) => {
-      await removeVolume(context, call.id, flagParameter(call, 'force'))
-      sendEmpty(call, 204)
-    }),
-    route('POST', '/swarmd/volumes/prune', 'administer', async (call, context) =>
-      sendJson(call, 200, await pruneVolumes(context)),
+    route(
+      'PUT',
+      '/swarmd/volumes/{id}/source',
+      {
+        action: 'administer',
+        purpose: "Records which folder of a project a volume's files came from.",
+        body: 'VolumeSourceRequest',
+      },
+      async (call, context) => {
+        await rememberSource(context, call.id, decodeJson(call, sourceDecoder))
+        sendEmpty(call, 204)
+      },
     ),
-    route('GET', '/swarmd/volume-check', 'administer', async (call, context) =>
-      sendJson(call, 200, await checkVolumes(context)),
+    route(
+      'DELETE',
+      '/swarmd/volumes/{id}',
+      {
+        action: 'administer',
+        purpose:
+          'Deletes a volume and its copies; with `force=1` even if a service keeps its data there or its node is down.',
+      },
+      async (call, context) => {
+        await removeVolume(context, call.id, flagParameter(call, 'force'))
+        sendEmpty(call, 204)
+      },
+    ),
+    route(
+      'POST',
+      '/swarmd/volumes/prune',
+      {
+        action: 'administer',
+        purpose: 'Deletes copies that are no longer needed, and kept data whose writes are all in another volume.',
+        answer: 'VolumePruneJson',
+      },
+      async (call, context) => sendJson(call, 200, await pruneVolumes(context)),
+    ),
+    route(
+      'GET',
+      '/swarmd/volume-check',
+      {
+        action: 'administer',
+        purpose: 'Checks whether the nodes can send and receive volumes.',
+        answer: 'VolumeCheckJson',
+      },
+      async (call, context) => sendJson(call, 200, await checkVolumes(context)),
     ),
   ]
 }
