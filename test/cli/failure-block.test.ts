@@ -1,10 +1,14 @@
 // What a user reads when a deployment fails, or goes on waiting while its service is down.
 
+import { once } from 'node:events'
 import t, { type Test } from 'tap'
 import type { TaskJson } from '../../src/api/docker-json.ts'
 import { encodeFrame, STREAM } from '../../src/api/logs/log-frames.ts'
 import { type TaskCause, withoutOutput } from '../../src/api/observe/task-cause.ts'
+import type { Context } from '../../src/cli/command.ts'
 import { blockLines, causeText } from '../../src/cli/commands/failure/failure-block.ts'
+import { taskLog } from '../../src/cli/commands/failure/last-lines.ts'
+import { VirtualClock } from '../sim/world/virtual-clock.ts'
 import { screenLines } from '../support/screen.ts'
 import { ServedCluster } from '../support/served-cluster.ts'
 
@@ -153,4 +157,16 @@ t.test('a long cause wraps, the log gives way, and the command stays in one piec
   t.ok(lines.every(({ length }) => length <= 40))
   t.match(lines.join(' '), cause)
   t.same(lines.slice(-3), ['  | line 49', 'To return to release 1:', '  swarmctl stack rollback shop'])
+})
+
+t.test('a log that a busy node does not send in time is named with its command', async (t) => {
+  const clock = new VirtualClock()
+  const json = async (_method: string, _path: string, { signal }: { readonly signal: AbortSignal }): Promise<void> => {
+    await once(signal, 'abort')
+    signal.throwIfAborted()
+  }
+  const context = { clock, client: async () => ({ json }) } as unknown as Context
+  t.same(await clock.wait(taskLog(context, 'abc'), 60_000), [
+    '(The log did not arrive in time: swarmctl service logs --tail 10 abc)',
+  ])
 })

@@ -43,12 +43,17 @@ export async function lastLines(context: Context, tasks: readonly FailedTask[], 
 
 /** The end of a task's log, safe to print on a terminal; empty if the user may not read it. */
 export async function taskLog(context: Context, id: string): Promise<readonly string[]> {
-  const { log, isWithheld } = await read(context, id)
-  return isWithheld ? [`(The log ${withheldText(id)})`] : linesOf(log)
+  const { log, isWithheld, isLate } = await read(context, id)
+  if (isWithheld) return [`(The log ${withheldText(id)})`]
+  return isLate && log === '' ? [`(The log did not arrive in time: ${logCommand(id)})`] : linesOf(log)
 }
 
 function withheldText(id: string): string {
-  return `may show its secrets: ${PROGRAM} service logs --tail ${LINES} ${id}`
+  return `may show its secrets: ${logCommand(id)}`
+}
+
+function logCommand(id: string): string {
+  return `${PROGRAM} service logs --tail ${LINES} ${id}`
 }
 
 /** The task that failed last, or whose health check keeps failing. Tasks without a container are skipped: they have no log. */
@@ -75,6 +80,7 @@ interface Found {
   readonly task: TaskJson | undefined
   readonly log: string
   readonly isWithheld?: true
+  readonly isLate?: boolean
 }
 
 async function read(context: Context, id: string): Promise<Found> {
@@ -108,7 +114,7 @@ async function read(context: Context, id: string): Promise<Found> {
   } finally {
     timer.cancel()
   }
-  return { task, log: Buffer.concat(chunks).toString().trimEnd() }
+  return { task, log: Buffer.concat(chunks).toString().trimEnd(), isLate: signal.aborted }
 }
 
 /** The actions that the user's role allows. A daemon that has no roles answers 404, and allows both actions that matter here. */
