@@ -14,7 +14,11 @@ import { type NodeRelease, nodeArchive } from './node-archive.ts'
 declare const SWARMCTL_PACKAGING: string | undefined
 
 const BUNDLES = ['swarmctl.mjs', 'swarmd.mjs', 'swarmd-net.mjs']
-const LICENSES = ['swarmctl.mjs.LEGAL.txt', 'swarmd.mjs.LEGAL.txt']
+/** the license texts and the bills of materials */
+const NOTICES = [
+  ...BUNDLES.flatMap((name) => [`${name}.LEGAL.txt`, name.replace('.mjs', '.cdx.json')]),
+  'package-with-node.txt',
+]
 const MANUAL = ['swarmctl.1', 'swarmd.8', 'swarmd-net.8', 'completion.bash', 'completion.zsh', 'completion.fish']
 const ADDONS: Readonly<Record<string, string>> = { amd64: 'classic-level-x64.node', arm64: 'classic-level-arm64.node' }
 
@@ -29,7 +33,7 @@ export async function ownPrograms(context: Context, architecture: string): Promi
   if (addon === undefined) throw new CliError(`there is no swarmd for ${architecture}: hosts must be amd64 or arm64`)
   const texts = JSON.parse(SWARMCTL_PACKAGING) as Readonly<Record<string, string>>
   const folder = dirname(realpathSync(import.meta.filename))
-  const names = [...BUNDLES, ...LICENSES, ...MANUAL.map((name) => `${name}.txt`), addon]
+  const names = [...BUNDLES, ...NOTICES, ...MANUAL.map((name) => `${name}.txt`), addon]
   const files = [
     ...Object.entries(texts).map(([path, text]) => ({ name: `package/${path}`, data: Buffer.from(text) })),
     ...names.map((name) => ({ name: `package/dist/${name}`, data: readOwn(folder, name) })),
