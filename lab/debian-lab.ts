@@ -8,6 +8,7 @@ import { chmodSync, copyFileSync, existsSync, mkdirSync, readFileSync, rmSync, w
 import { join, resolve } from 'node:path'
 import { DebianMachine } from './debian-machine.ts'
 import { buildImages, type ImageSet } from './images.ts'
+import { keepLogs, LOGS_VARIABLE, noteLab } from './kept-logs.ts'
 import { swarmctlLauncher } from './lab-host.ts'
 import * as layout from './layout.ts'
 import * as network from './network.ts'
@@ -78,6 +79,7 @@ export class DebianLab {
     const layers = [...(engine ? ['engine'] : []), 'bare'].map((layer) => join(shared, layer)).join(':')
     mkdirSync(dir, { recursive: true })
     writeFileSync(join(dir, FILE), JSON.stringify({ name, count, layers, isRouted } satisfies Stored))
+    noteLab(dir)
     const lab = DebianLab.attach(dir)
     try {
       await lab.#start(join(shared, 'key'))
@@ -126,6 +128,8 @@ export class DebianLab {
   }
 
   async down(): Promise<void> {
+    if (process.env[LOGS_VARIABLE]) await Promise.all(this.machines.map((machine) => machine.saveJournal()))
+    keepLogs(this.dir)
     await Promise.all(this.machines.map((machine) => machine.powerOff()))
     await network.deleteNetns(layout.clientNetns(this.name))
     await network.deleteNetns(layout.switchNetns(this.name))

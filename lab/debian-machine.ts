@@ -73,6 +73,13 @@ export class DebianMachine {
     await this.unplug()
   }
 
+  /** Writes the end of systemd's journal to `journal.log` beside the machine's disk, if the machine runs. */
+  async saveJournal(): Promise<void> {
+    if (!this.#systemd()) return
+    const argv = ['journalctl', '--no-pager', '--output=short-iso-precise', '--lines=20000']
+    writeFileSync(join(this.dir, 'journal.log'), (await this.exec(argv)).stdout)
+  }
+
   /** Removes what one boot has left in the kernel. */
   async unplug(): Promise<void> {
     await disconnectHost(this.#lab.name, this.plan)

@@ -9,6 +9,7 @@ import { delegateControllers, hostCgroup, removeCgroups, thawCgroups, withDaemon
 import { loadImages } from './engine-api.ts'
 import { inHost, startInHost, tail } from './host-process.ts'
 import { keepImageStore, restoreImageStore } from './image-store.ts'
+import { saveNetLog } from './kept-logs.ts'
 import { CLOSED_HOSTS, type HostPaths, type HostPlan, hostPaths, projectRoot } from './layout.ts'
 import { connectHost, deleteNetns, disconnectHost, inNetns } from './network.ts'
 import { childrenOf, isAlive, type ProcessId, resume, signal, waitGone } from './processes.ts'
@@ -132,6 +133,7 @@ export class LabHost {
   /** Simulates a power loss: first the network goes silent, then all processes die at once. The disk stays. */
   async powerOff(): Promise<void> {
     await disconnectHost(this.#labName, this.plan)
+    saveNetLog(this.#labDir, this.name)
     const all = (['init', 'engine', 'swarmd'] as const)
       .map((name) => this.process(name))
       .filter((id) => id !== undefined)

@@ -8,6 +8,7 @@ import { removeCgroups, thawCgroups } from './cgroups.ts'
 import { loadImages } from './engine-api.ts'
 import { CONTAINERD_STORE, labEngine, unpackedEngines } from './engine-releases.ts'
 import { buildImages, type ImageSet } from './images.ts'
+import { keepLogs, noteLab } from './kept-logs.ts'
 import { LabHost, swarmdProgram, type UnexpectedExit } from './lab-host.ts'
 import * as layout from './layout.ts'
 import * as network from './network.ts'
@@ -117,6 +118,7 @@ export class Lab {
     }
     state.writeState(dir, record)
     state.registerDir(name, dir)
+    noteLab(dir)
     const lab = new Lab({ record, dir, log, onUnexpectedExit: exitReporter(options) })
     try {
       await lab.#start(options)
@@ -146,6 +148,7 @@ export class Lab {
     refuseOther(name, dir)
     const record = state.readState(dir)
     if (record && record.name !== name) throw new Error(`${dir} contains the lab "${record.name}", not "${name}"`)
+    keepLogs(dir)
     const namespaces = (await network.listNetns()).filter((netns) => layout.isNetnsOf(name, netns))
     // The first process of each host is killed first, because all processes of its pid namespace, including containers,
     // end with it.

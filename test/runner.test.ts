@@ -1,9 +1,10 @@
 // The runner of test/runner/ on small projects: what it starts beside what, what it reports, and which changes void a pass.
 
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { setImmediate } from 'node:timers/promises'
 import t, { type Test } from 'tap'
+import { LOG_BYTES_MAX } from '../lab/kept-logs.ts'
 import { run } from '../lab/run.ts'
 import { inputHasher } from './runner/inputs.ts'
 import { pool } from './runner/pool.ts'
@@ -45,6 +46,7 @@ async function output(
     })
     console.log(passed, 'passed', failed, 'failed', skipped, 'skipped')`
   const { stdout, stderr } = await run([process.execPath, '--input-type=module', '-e', script], {
+    cwd: options.root,
     timeoutMs: PATIENT.timeout,
   })
   return stdout + stderr
@@ -82,6 +84,30 @@ t.test(
     t.match(second, /\n4 passed 7 failed 4 skipped\n$/)
   },
 )
+
+t.test('only a failed file keeps its output, the load, and the logs of each of its labs', PATIENT, async (t) => {
+  const withLabs = (name: string, end: string) => `// sharedLab(t)
+    import('${new URL('../lab/kept-logs.js', import.meta.url)}').then(({ keepLogs, noteLab }) => {
+      noteLab('${name}-left'); keepLogs('${name}-removed'); ${end} })`
+  const root = project(t, {
+    'e2e/fails': withLabs('fails', printing('# a hint\nnot ok 1\n1..1')),
+    'e2e/passes': withLabs('passes', PASSES),
+  })
+  write(root, {
+    'fails-removed/n1/swarmd.log': `${'x'.repeat(LOG_BYTES_MAX)}the end`,
+    'fails-left/n2/engine.log': 'left',
+    'passes-removed/n1/swarmd.log': '',
+    'the-lab/n3/swarmd.log': 'shared',
+  })
+  t.match(await output({ root, suites: ['e2e'], demandsAll: true }), 'and the load: .build/failures/e2e/fails/\n')
+  t.same(readdirSync(join(root, '.build/failures/e2e')), ['fails'])
+  const kept = (path: string) => readFileSync(join(root, '.build/failures/e2e/fails', path), 'utf8')
+  t.equal(kept('output.tap'), '# a hint\nnot ok 1\n1..1\n')
+  t.match(kept('load.tsv'), /^time\tload.*\n\S+Z\t[\d.]+\t.*e2e\/fails/)
+  const long = kept('1-fails-removed/n1/swarmd.log')
+  t.same([long.length, long.slice(-8)], [LOG_BYTES_MAX, 'xthe end'])
+  t.same([kept('2-fails-left/n2/engine.log'), kept('3-the-lab/n3/swarmd.log')], ['left', 'shared'])
+})
 
 t.test('a name without a file is refused, also beside a good one', PATIENT, async (t) => {
   const root = project(t, { plain: PASSES })

@@ -23,6 +23,8 @@ export interface Outcome {
   readonly failures: readonly string[]
   /** what it has skipped, and why */
   readonly skips: readonly string[]
+  /** the end of what it has printed */
+  readonly output: string
   readonly wallMs: number
   /** with the programs whose end it has waited for, which leaves out a lab's daemons */
   readonly cpuMs: number | undefined
@@ -41,12 +43,14 @@ export interface FileRun {
 const GRACE_MS = 15_000
 /** Programs that the file has detached may keep its output open for ever. */
 const OUTPUT_MS = 5_000
+const OUTPUT_BYTES_MAX = 4 * 1024 ** 2
 const TIMED = '"$@" 3>&-; code=$?; LC_ALL=C; times >&3; exit $code'
 
 export async function runFile(parent: Test, { root, built, node, env, limitMs, signal }: FileRun): Promise<Outcome> {
   const startMs = performance.now()
   const found: Findings = { counts: { cases: 0, passed: 0, failed: 0, skipped: 0 }, failures: [], skips: [] }
   const withoutHooks = env.NODE_OPTIONS ? [`NODE_OPTIONS=${env.NODE_OPTIONS}`] : ['-u', 'NODE_OPTIONS']
+  const output: Buffer[] = []
   let times = ''
   let end = 'no start'
   parent.once('subtestAdd', (file) => {
@@ -58,6 +62,7 @@ export async function runFile(parent: Test, { root, built, node, env, limitMs, s
     file.once('process', (child: ChildProcess) => {
       const kill = (): void => killGroup(child)
       signal.addEventListener('abort', kill)
+      child.stdout?.on('data', (chunk: Buffer) => output.push(chunk))
       child.stdio[3]?.on('data', (chunk: Buffer) => {
         times += chunk.toString()
       })
@@ -94,6 +99,7 @@ export async function runFile(parent: Test, { root, built, node, env, limitMs, s
     counts,
     failures: failures.map((failure) => withSourcePlaces(root, failure)),
     skips,
+    output: Buffer.concat(output).subarray(-OUTPUT_BYTES_MAX).toString(),
     wallMs: Math.round(performance.now() - startMs),
     cpuMs: times === '' ? undefined : sumOfTimes(times),
   }

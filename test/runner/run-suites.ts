@@ -2,14 +2,17 @@
 import { join } from 'node:path'
 import { Writable } from 'node:stream'
 import t from 'tap'
+import { LOGS_VARIABLE } from '../../lab/kept-logs.ts'
 import { machineNode, productNode } from '../../lab/product-node.ts'
 import { errorMessage } from '../../src/lib/errors.ts'
 import { FILE_TIMEOUT_MS, LAB_NAME, SHARED_LAB_VARIABLE } from '../e2e/support/shared-lab.ts'
+import { Evidence, evidencePath } from './evidence.ts'
 import { inputHasher } from './inputs.ts'
+import { SAMPLE_MS, type Sample, sampleLoad } from './load.ts'
 import { type LentLab, pool } from './pool.ts'
 import { readPasses, recordPass } from './record.ts'
 import { type Counts, type Outcome, runFile } from './run-file.ts'
-import { builtPath, hasName, inOrder, type Suite, type TestFile, testFiles } from './test-files.ts'
+import { builtPath, hasName, inOrder, type Suite, shortName, type TestFile, testFiles } from './test-files.ts'
 
 export interface RunOptions {
   readonly root: string
@@ -64,6 +67,10 @@ export async function runSuites(options: RunOptions): Promise<Counts> {
   const outcomes = new Map<TestFile, Outcome>()
   let labs = 0
   let started = 0
+  const running = new Set<TestFile>()
+  const load: Sample[] = []
+  const sample = (): number => load.push(sampleLoad([...running].map(shortName)))
+  const sampling = setInterval(sample, SAMPLE_MS)
   await pool(
     inOrder(possible, long === 'soak', (file) => passes[file.source]?.wallMs),
     {
@@ -73,8 +80,10 @@ export async function runSuites(options: RunOptions): Promise<Counts> {
       run: async (file, turn) => {
         const built = builtPath(file.source)
         const node = file.source === ON_MACHINE_NODE ? machineNode : productNode
+        const evidence = new Evidence(root, file)
         // Files that make a lab of their own may take its name from here.
         const env = environment(file, long, { SWARMCTL_NODE: node, SWARMCTL_E2E_NAME: `${LAB_NAME}f${++started}` })
+        env[LOGS_VARIABLE] = evidence.pending
         try {
           if (file.sharesLab) env[SHARED_LAB_VARIABLE] = (await turn.lab()).dir
         } catch (error) {
@@ -83,7 +92,15 @@ export async function runSuites(options: RunOptions): Promise<Counts> {
           return false
         }
         const limitMs = long ? LONG_LIMIT_MS : file.folder === 'unit' ? UNIT_LIMIT_MS : FILE_TIMEOUT_MS
+        running.add(file)
+        const firstSample = sample() - 1
         const outcome = await runFile(t, { root, built, node, env, limitMs, signal })
+        if (outcome.kind === 'failed' && !signal.aborted) {
+          sample()
+          const sharedLabDir = file.sharesLab ? env[SHARED_LAB_VARIABLE] : undefined
+          evidence.keep({ output: outcome.output, load: load.slice(firstSample), sharedLabDir })
+        } else evidence.discard()
+        running.delete(file)
         if (signal.aborted) return false
         outcomes.set(file, outcome)
         for (const key of ['cases', 'passed', 'failed', 'skipped'] as const) sum[key] += outcome.counts[key]
@@ -92,10 +109,13 @@ export async function runSuites(options: RunOptions): Promise<Counts> {
         if (outcome.kind === 'passed')
           recordPass(record, file.source, { ...(hash && { hash }), wallMs: outcome.wallMs, shareMs: turn.shareMs() })
         sayOutcome(built, outcome, long !== undefined)
+        if (outcome.kind === 'failed')
+          console.log(`# its output, its labs' logs and the load: ${evidencePath(file)}/\n`)
         return outcome.kind !== 'failed'
       },
     },
   )
+  clearInterval(sampling)
   if (signal.aborted) sum.failed ||= 1
 
   saySlowest(outcomes)
@@ -152,7 +172,7 @@ function sayLeftOut(lacks: ReadonlyMap<TestFile, string | undefined>): void {
   for (const lack of new Set(lacks.values())) {
     if (lack === undefined) continue
     const files = [...lacks.keys()].filter((file) => lacks.get(file) === lack)
-    const names = files.map(({ source }) => source.slice('test/'.length, -'.test.ts'.length))
+    const names = files.map(shortName)
     console.log(`\n# left out: ${files.length} of ${lacks.size} files, because ${lack}\n${names.join(' ')}`)
   }
 }

@@ -20,6 +20,9 @@ export interface TestFile {
 /** A path of the sources, as tsc names its output. */
 export const builtPath = (source: string): string => join('build', source.replace(/\.ts$/, '.js'))
 
+/** `manager/store` */
+export const shortName = ({ source }: TestFile): string => source.slice('test/'.length, -'.test.ts'.length)
+
 export const hasName = (source: string, name: string): boolean => (source + builtPath(source)).includes(name)
 
 /** @param names if there are any, only the files whose path contains one of them */
