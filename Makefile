@@ -11,7 +11,7 @@ SEED ?=
 ARGS ?=
 LAB := node build/lab/main.js
 
-.PHONY: help deps deps-lab deps-bench deps-tests deps-soak deps-release deps-package deps-node build docs check unit e2e test demo lab-up lab-down sim mutations bench package soak release-check soak-left clean install uninstall
+.PHONY: help deps deps-lab deps-bench deps-tests deps-soak deps-release deps-package deps-node build docs check quick unit e2e test demo lab-up lab-down sim explore mutations bench package soak release-check soak-left clean install uninstall
 
 help: ## show this
 	@sed -nE 's/^([a-z0-9-]+):.*## (.*)/  \1\t\2/p' $(MAKEFILE_LIST) | expand -t 17
@@ -72,8 +72,11 @@ lab-down: deps-node ## remove them
 sim: build ## run the simulator; SEED=n repeats a run
 	@node build/test/sim/main.js $(SEED)
 
-mutations: build ## count how many negated conditions of the orchestrator the tests catch; ARGS="--seed n" repeats a run
-	@node build/test/mutations/main.js $(ARGS)
+explore: build ## search fresh seeds for ten minutes, and record each failure; ARGS="--minutes 60 --kind data"
+	@node build/test/sim/explore-main.js $(ARGS)
+
+mutations: build ## count how many negated conditions the tests catch; FOLDER=src/x for others than the orchestrator's
+	@node build/test/mutations/main.js $(if $(FOLDER),--folder $(FOLDER)) $(ARGS)
 
 bench: deps-bench build ## measure, beside the engine's own Swarm mode
 	@node build/bench/main.js $(ARGS)
@@ -81,10 +84,10 @@ bench: deps-bench build ## measure, beside the engine's own Swarm mode
 package: deps-package build ## .deb, .rpm and .tar.gz in dist/packages, for machines without Node.js; ARGS=amd64 for one architecture
 	@scripts/package.sh $(ARGS)
 
-soak: deps-soak build ## fresh cases and long labs, except the files that have passed on these programs; FILE=name for some of them
+soak: deps-soak build ## the gate: fixed seeds, past failures and long labs, except the files that have passed on these programs; FILE=name for some of them
 	@node scripts/test.mjs soak -- $(FILE)
 
-release-check: deps-release build ## in the same way, before a version: packages, a booted machine, old versions
+release-check: deps-release build ## the rest of the gate, before a version: packages, a booted machine, old versions
 	@scripts/package.sh $$(dpkg --print-architecture)
 	@node scripts/test.mjs release-check -- $(FILE)
 

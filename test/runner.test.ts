@@ -135,14 +135,14 @@ t.test(
   },
 )
 
-t.test('each suite has its files, and the soak starts with the fresh ones and then the longest', async (t) => {
+t.test('each suite has its files, and the soak starts with the simulated ones and then the longest', async (t) => {
   const root = project(t, {
     'api/plain': '',
     'api/seeds': IMPORTS_SOAK,
     'e2e/plain': "import '../support/network.ts'\nenterOwnNetwork()",
     'e2e/further': IMPORTS_SOAK,
     'soak/alone': '// It measures.\n// Runs alone: it fills the disk.\n',
-    'soak/fresh-cases': '',
+    'soak/sim-cases': '',
     'soak/long': '',
     'release-check/packages': IMPORTS_SOAK,
   })
@@ -157,7 +157,7 @@ t.test('each suite has its files, and the soak starts with the fresh ones and th
   const timeMs = ({ source }: TestFile) => (/long|alone/.test(source) ? 600_000 : undefined)
   t.equal(
     names(inOrder(testFiles(root, ['soak']), true, timeMs)),
-    'soak/fresh-cases api/seeds soak/long e2e/further soak/alone',
+    'soak/sim-cases api/seeds soak/long e2e/further soak/alone',
   )
 })
 
@@ -219,7 +219,7 @@ t.test('only a change of what a file runs voids its pass', async (t) => {
   }
   const root = project(t, {
     'soak/hosts': "import '../support/writers.js'",
-    'soak/fresh-cases': "import { help } from '../../src/api/rule.js'",
+    'soak/sim-cases': "import { help } from '../../src/api/rule.js'",
   })
   const tests = testFiles(write(root, files), ['soak'])
   const voidedBy = (path: string, text?: string): string => {
@@ -232,8 +232,8 @@ t.test('only a change of what a file runs voids its pass', async (t) => {
   const expected = {
     'docs/guides/a.md': '',
     'build/src/cli/main.js': '',
-    'build/src/api/rule.js': 'fresh-cases',
-    'build/test/soak/fresh-cases.test.js': 'fresh-cases',
+    'build/src/api/rule.js': 'sim-cases',
+    'build/test/soak/sim-cases.test.js': 'sim-cases',
     'dist/swarmd.mjs': 'hosts',
     'lab/host-init.sh': 'hosts',
     'test/soak/helper.sh': 'hosts',

@@ -1,5 +1,5 @@
 // The table of routes with the real Caddy: it answers as a configuration with all routes does, and the common changes
-// need no reload. SEED=7 repeats a run; ROUNDS=50 makes it longer.
+// need no reload. SEED=7 draws other routes; ROUNDS=50 makes it longer.
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -30,7 +30,7 @@ import { firstOrRest, quickTest, soakTest } from '../support/soak.ts'
 enterOwnNetwork()
 t.setTimeout(600_000)
 
-const SEED = Number(process.env.SEED ?? Date.now() % 1e6)
+const SEED = Number(process.env.SEED ?? 1)
 const ROUNDS = Number(process.env.ROUNDS ?? 2)
 const SERVICES: readonly string[] = ['one', 'two', 'three']
 const HOSTS: readonly string[] = ['a.test', 'b.a.test', 'x_y.a.test', '*.a.test', '*.test', 'test', '']

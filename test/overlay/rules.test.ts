@@ -720,7 +720,7 @@ t.test('after changes in any order, the tables equal those of a full load', asyn
       anew.run(new RuleSet({ config, controlPorts: [2377] }).full(node.store.state, [here]))
       assert.deepEqual(node.kernel.meaning, anew.meaning)
     }),
-    { numRuns: quickOrFull(30, 100) },
+    { numRuns: quickOrFull(30, 100), seed: Number(process.env.SEED ?? 1) },
   )
 })
 

@@ -13,8 +13,9 @@ import { fromConda, fromDebian } from '../../lab/image-sources.ts'
 import { defaultLabDir, projectRoot } from '../../lab/layout.ts'
 import { labProblems } from '../../lab/preflight.ts'
 import { bringUpSharedLab, LAB_NAME, takeDownTestLabs } from '../e2e/support/shared-lab.ts'
+import { openFailures, readPastFailures } from '../sim/past-failures.ts'
 import { runSuites, sayRecord } from './run-suites.ts'
-import { LAB, SUITES } from './test-files.ts'
+import { LAB, longSuite, SUITES } from './test-files.ts'
 
 const JOBS_MAX = 8
 /** about what a lab of three hosts uses */
@@ -29,7 +30,11 @@ const { values, positionals } = parseArgs({
     name: { type: 'string', multiple: true, default: [] },
   },
 })
-if (values.left) process.exit(sayRecord(projectRoot, 'soak') + sayRecord(projectRoot, 'release-check') === 0 ? 0 : 1)
+if (values.left) {
+  const left = sayRecord(projectRoot, 'soak') + sayRecord(projectRoot, 'release-check')
+  sayOpenFailures()
+  process.exit(left === 0 ? 0 : 1)
+}
 if (process.env.JOBS && !/^[1-9]\d?$/.test(process.env.JOBS)) {
   console.log(`JOBS must be a number from 1 to 99, not "${process.env.JOBS}"`)
   process.exit(1)
@@ -66,8 +71,14 @@ async function main(): Promise<number> {
     },
     startLab: (name) => bringUpSharedLab(console.log, name),
   })
+  if (longSuite(suites)) sayOpenFailures()
   if (values.counts) writeFileSync(values.counts, JSON.stringify(counts))
   return counts.failed === 0 ? 0 : 1
+}
+
+function sayOpenFailures(): void {
+  const open = openFailures(readPastFailures())
+  console.log([`\n# open failures of the simulators: ${open.length}`, ...open].join('\n'))
 }
 
 /** More than there are cores: a file with a lab waits about half of its time, and others wait for timers and disks. */

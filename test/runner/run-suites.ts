@@ -12,7 +12,7 @@ import { SAMPLE_MS, type Sample, sampleLoad } from './load.ts'
 import { type LentLab, pool } from './pool.ts'
 import { readPasses, recordPass } from './record.ts'
 import { type Counts, type Outcome, runFile } from './run-file.ts'
-import { builtPath, hasName, inOrder, type Suite, shortName, type TestFile, testFiles } from './test-files.ts'
+import { builtPath, hasName, inOrder, longSuite, type Suite, shortName, type TestFile, testFiles } from './test-files.ts'
 
 export interface RunOptions {
   readonly root: string
@@ -141,11 +141,6 @@ export function sayRecord(root: string, suite: Suite, hashOf = inputHasher(root)
   )
   for (const file of left) console.log(`not passed: ${file.source}`)
   return left.length
-}
-
-/** The suite whose passes count beyond one run, if there is one. */
-function longSuite(suites: readonly Suite[]): Suite | undefined {
-  return suites.find((suite) => suite === 'soak' || suite === 'release-check')
 }
 
 function recordPath(root: string, long: Suite | undefined): string {

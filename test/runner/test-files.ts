@@ -25,6 +25,11 @@ export const shortName = ({ source }: TestFile): string => source.slice('test/'.
 
 export const hasName = (source: string, name: string): boolean => (source + builtPath(source)).includes(name)
 
+/** The suite whose passes count beyond one run, if there is one. */
+export function longSuite(suites: readonly Suite[]): Suite | undefined {
+  return suites.find((suite) => suite === 'soak' || suite === 'release-check')
+}
+
 /** @param names if there are any, only the files whose path contains one of them */
 export function testFiles(root: string, suites: readonly Suite[], names: readonly string[] = []): readonly TestFile[] {
   const texts = new Map<string, string>()
@@ -50,7 +55,7 @@ export function testFiles(root: string, suites: readonly Suite[], names: readonl
         }
       }
       const stated = [...files].flatMap((file) => topLine(read(file), 'Needs')?.split(', ') ?? [])
-      const makesHosts = folder !== 'unit' && !isFresh(source) && !/^enterOwnNetwork\(\)/m.test(text)
+      const makesHosts = folder !== 'unit' && !isSimulated(source) && !/^enterOwnNetwork\(\)/m.test(text)
       return {
         source,
         folder,
@@ -71,7 +76,7 @@ export function inOrder(
   lastTimeMs: (file: TestFile) => number | undefined,
 ): readonly TestFile[] {
   const stage = ({ source, folder, runsAlone }: TestFile): number => {
-    if (isSoak && isFresh(source)) return runsAlone ? 0 : 1
+    if (isSoak && isSimulated(source)) return runsAlone ? 0 : 1
     if (runsAlone) return 4
     return isSoak && folder === 'unit' ? 2 : 3
   }
@@ -81,8 +86,8 @@ export function inOrder(
   return files.toSorted((a, b) => stage(a) - stage(b) || timeMs(b) - timeMs(a))
 }
 
-function isFresh(source: string): boolean {
-  return /^test\/soak\/fresh-(cases|seeds)\.test\.ts$/.test(source)
+function isSimulated(source: string): boolean {
+  return source.startsWith('test/soak/sim-')
 }
 
 function folderOf(source: string): Suite {

@@ -1,5 +1,5 @@
-// The whole cluster in the simulator, with fixed seeds. `make soak` runs other ones: those that have found a fault, and those that reach
-// rare branches. test/soak/fresh-seeds.test.ts runs new ones.
+// The whole cluster in the simulator, with fixed seeds. `make soak` runs other ones, which reach rare branches. A seed that has found a fault
+// belongs in past-failures.jsonl.
 
 import t from 'tap'
 import { Store } from '../../src/manager/store/store.ts'
@@ -129,14 +129,9 @@ const OF_THE_SOAK: Readonly<Record<string, Case>> = {
     seeds: [2005],
     reaches: ["a worker's storage is lost"],
   },
-  'an update says why it waits, also if one report brings the state and the ports of its task': {
-    simulate: SIMULATORS.cluster,
-    seeds: [5027],
-    reaches: [],
-  },
-  'the seeds of data that have found faults keep the five rules, also through upgrades': {
+  'the five rules of data hold through upgrades': {
     simulate: SIMULATORS.data,
-    seeds: [27, 57, 1024, 1110, 10262, 21256, 30524, 30808, 34565, 41404],
+    seeds: [57],
     furtherSeeds: from(5),
     reaches: ['cluster upgrade: done', 'cluster upgrade --finish: done'],
   },
@@ -160,7 +155,6 @@ const OF_THE_SOAK: Readonly<Record<string, Case>> = {
   'pre_stop runs in its order': { simulate: hooks, furtherSeeds: from(5), reaches: ['hooks: pre_stop 2'] },
   'releases are rolled back, wait for each other and follow their pre_start': {
     simulate: SIMULATORS.releases,
-    seeds: [5049, 9100013, 370990413],
     furtherSeeds: from(4),
     reaches: ['take-back live', 'rollback live', 'a deployment is busy', 'a service follows its pre_start'].map(
       (branch) => `releases: ${branch}`,

@@ -15,7 +15,7 @@ import { seconds } from './seconds.ts'
 const WAIT_MS = 600_000
 const PORT = 8080
 const WRITE_PAUSE_MS = 50
-const seed = Number(process.env.SEED ?? Date.now() % 1_000_000)
+const seed = Number(process.env.SEED ?? 1)
 const rounds = Number(process.env.ROUNDS ?? 1)
 const random = new SeededRandom(seed)
 

@@ -4,7 +4,7 @@ import t from 'tap'
 import { fuzz } from '../fuzz/fuzz.ts'
 import { PARSERS } from '../fuzz/parsers.ts'
 
-const firstSeed = Number(process.env.SEED ?? Date.now() % 1_000_000)
+const firstSeed = Number(process.env.SEED ?? 1)
 const rounds = Number(process.env.ROUNDS ?? 0.06)
 t.setTimeout(0)
 t.comment(`SEED=${firstSeed} ROUNDS=${rounds}`)

@@ -1,4 +1,4 @@
-// A run takes a few variants of a costly case, and the next run takes others. SEED repeats a choice, and ALL=1 takes every variant.
+// A run takes a few variants of a costly case, always the same ones. Another SEED chooses others, and ALL=1 takes every variant.
 
 import type { Test } from 'tap'
 import { SeededRandom } from '../../src/lib/random.ts'
@@ -9,7 +9,7 @@ export type SomeOf = <T>(variants: readonly T[], count?: number) => readonly T[]
 /** Prints the seed. */
 export function sampler(t: Pick<Test, 'comment'>): SomeOf {
   if (process.env.ALL === '1') return (variants) => variants
-  const seed = Number(process.env.SEED ?? Date.now() % 1_000_000)
+  const seed = Number(process.env.SEED ?? 1)
   const random = new SeededRandom(seed)
   t.comment(`SEED=${seed}`)
   return (variants, count = 1) => {

@@ -11,7 +11,7 @@ import { SeededRandom } from '../../src/lib/random.ts'
 import { useXfs, VolumeLab } from '../e2e/support/volume-lab.ts'
 import { ownCluster } from './own-lab.ts'
 
-const seed = Number(process.env.SEED ?? Date.now() % 1_000_000)
+const seed = Number(process.env.SEED ?? 1)
 const rounds = Number(process.env.ROUNDS ?? 3)
 const random = new SeededRandom(seed)
 const cluster = await ownCluster(t)

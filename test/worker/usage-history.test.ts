@@ -20,7 +20,7 @@ const [FINE, COARSE] = USAGE_TIERS
 const MINUTE_MS = 60_000
 const HOUR_MS = 60 * MINUTE_MS
 const TRACK_BYTES = new Track(0).stored().cells.length
-const RUNS = { numRuns: quickOrFull(30, 2_000) }
+const RUNS = { numRuns: quickOrFull(30, 2_000), seed: Number(process.env.SEED ?? 1) }
 
 const isNear = (a: number, b: number): boolean => Math.abs(a - b) <= 1e-4 * Math.max(1, a, b)
 const known = (column: readonly (number | null)[]): readonly number[] => column.filter((value) => value !== null)

@@ -1,13 +1,12 @@
-// Generated cases with fixed seeds (docs/design/simulator.md#small-cases). test/soak/fresh-cases.test.ts runs fresh ones.
+// Generated cases with fixed seeds (docs/design/simulator.md#small-cases). test/soak/sim-cases.test.ts runs further ones.
 
 import { execFile } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import t from 'tap'
-import { soakTest } from '../../support/soak.ts'
 import { BoundedClock } from './bounded-clock.ts'
-import { type Action, type Case, linesOf, type Shape } from './case.ts'
+import { type Action, linesOf, type Shape } from './case.ts'
 import { LIMITS } from './limits.ts'
 import { runCase } from './run-case.ts'
 import { caseOf, type Finding, report, search, shrink } from './search.ts'
@@ -26,11 +25,6 @@ t.test('the cases of the fixed seeds pass', async (t) => {
     const finding = await firstOf(search(seed, 1))
     t.equal(finding && report(finding), undefined, `seed ${seed}`)
   }
-})
-
-soakTest('the cases that have once failed pass', async (t) => {
-  for (const line of readFileSync(`${ROOT}test/sim/cases/past-failures.jsonl`, 'utf8').trim().split('\n'))
-    t.same(await runCase(JSON.parse(line) as Case), undefined, line)
 })
 
 const SERVICE: Shape = {

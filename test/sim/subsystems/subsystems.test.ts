@@ -1,4 +1,4 @@
-// One fixed seed of each simulator of a subsystem. test/soak/fresh-seeds.test.ts runs further ones.
+// One fixed seed of each simulator of a subsystem. test/soak/sim-seeds.test.ts runs further ones.
 
 import t from 'tap'
 import { runUntraced } from '../../support/untraced.ts'

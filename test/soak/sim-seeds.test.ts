@@ -1,9 +1,9 @@
-// Every kind of simulation with seeds that have never run. `SEED=n make soak FILE=fresh-seeds` repeats all of them, and a failure names the
-// command that repeats its run alone.
+// Every kind of simulation with a range of fixed seeds. SEED is the first one. A failure names the command that repeats its run alone.
 
 import t from 'tap'
-import { SystemRandom } from '../../src/lib/random.ts'
-import { type Kind, SIMULATORS, verdictOf } from '../sim/simulators.ts'
+import { commandOf, objectionToRun, readPastFailures } from '../sim/past-failures.ts'
+import { breachOf } from '../sim/run-trial.ts'
+import { type Kind, SIMULATORS } from '../sim/simulators.ts'
 import { runUntraced } from '../support/untraced.ts'
 
 /** Together they take about five minutes of one processor. */
@@ -31,10 +31,9 @@ const RUNS: Readonly<Record<Kind, number>> = {
 /** These share the simulator of `cluster`, which repeats its run for all of them. */
 const LIKE_CLUSTER: readonly Kind[] = ['data', 'backups', 'rbac', 'damage', 'hooks', 'causes', 'clocks', 'releases']
 
-const first = process.env.SEED ? Number(process.env.SEED) : new SystemRandom().below(1_000_000_000)
+const first = Number(process.env.SEED ?? 1_000_000)
 if (!Number.isSafeInteger(first)) throw new Error(`SEED must be a whole number, not "${process.env.SEED}"`)
-// The runner shows only failures from the standard output.
-console.error(`# fresh seeds: SEED=${first}`)
+const past = readPastFailures()
 
 runUntraced(t)
 t.setTimeout(0) // limited by seeds, because a busy machine is no failure
@@ -45,7 +44,7 @@ for (const kind of Object.keys(RUNS) as Kind[]) {
     const digests: string[] = []
     for (let seed = first; seed < first + RUNS[kind]; seed++) {
       const outcome = await SIMULATORS[kind]({ seed })
-      t.equal(verdictOf(outcome), 'passed', `node build/test/sim/main.js ${kind}:${seed}`)
+      t.equal(objectionToRun(past, { kind, seed }, breachOf(outcome)), undefined, commandOf({ kind, seed }))
       digests.push(outcome.digest)
     }
     t.ok(new Set(digests).size > 1, 'the seeds give different runs')
