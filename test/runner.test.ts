@@ -7,6 +7,7 @@ import t, { type Test } from 'tap'
 import { LOG_BYTES_MAX } from '../lab/kept-logs.ts'
 import { run } from '../lab/run.ts'
 import { inputHasher } from './runner/inputs.ts'
+import { jobsFor } from './runner/jobs.ts'
 import { pool } from './runner/pool.ts'
 import type { RunOptions } from './runner/run-suites.ts'
 import { builtPath, inOrder, LAB, type TestFile, testFiles } from './runner/test-files.ts'
@@ -84,6 +85,33 @@ t.test(
     t.match(second, /\n4 passed 7 failed 4 skipped\n$/)
   },
 )
+
+t.test('a pass after a failure on the same programs is reported as such, also by later runs', PATIENT, async (t) => {
+  const root = project(t, {
+    'soak/flaky': `const fs = require('node:fs'); if (!fs.existsSync('mark')) process.exitCode = 1
+      fs.writeFileSync('mark', ''); ${PASSES}`,
+  })
+  const soak = () => output({ root, suites: ['soak'], demandsAll: true })
+  const history = 'test/soak/flaky.test.ts, after 1 failure (.build/failures/soak/flaky/)'
+  t.match(await soak(), `not passed: ${history}`)
+  t.match(await soak(), /flaky\.test\.js runs again, after 1 failure on these programs\nok /)
+  t.match(await soak(), `passed only when repeated: ${history}`)
+})
+
+t.test('the soak fails if a build changes its programs during the run', PATIENT, async (t) => {
+  const root = project(t, { 'soak/builds': `require('node:fs').appendFileSync(__filename, ';'); ${PASSES}` })
+  const text = await output({ root, suites: ['soak'], demandsAll: true })
+  t.match(text, /changed during the run: soak\/builds\n.*0 of 1 files have passed.*\n1 passed 1 failed/s)
+})
+
+t.test('a long suite runs one file for each core, and no suite more than the memory holds', async (t) => {
+  const machine = { cores: 2, memoryBytes: 16 * 1024 ** 3, hasLabs: true }
+  t.same(
+    [jobsFor(['soak'], machine), jobsFor(['release-check'], machine), jobsFor(['unit', 'e2e'], machine)],
+    [2, 2, 4],
+  )
+  t.equal(jobsFor(['soak'], { ...machine, cores: 8, memoryBytes: 3 * 1024 ** 3 }), 3)
+})
 
 t.test('only a failed file keeps its output, the load, and the logs of each of its labs', PATIENT, async (t) => {
   const withLabs = (name: string, end: string) => `// sharedLab(t)
@@ -229,6 +257,7 @@ t.test('only a change of what a file runs voids its pass', async (t) => {
     return tests.flatMap(({ source }, at) => (before[at] === after[at] ? [] : source.slice(10, -8))).join()
   }
   t.equal(voidedBy('dist/swarmd.mjs', program('b', 'code')), '', 'another commit')
+  t.notSame(tests.map(inputHasher(root, { SEED: '7' })), tests.map(inputHasher(root, {})), 'another seed')
   const expected = {
     'docs/guides/a.md': '',
     'build/src/cli/main.js': '',

@@ -8,6 +8,9 @@ import { builtPath, LAB, type TestFile } from './test-files.ts'
 const TOOLS = ['package-lock.json', 'packaging/node.json', 'scripts/deps.sh']
 const PACKAGING = ['packaging', 'scripts', 'Makefile', 'package.json']
 
+/** A run with one of them is another run than the gate's. */
+const VARIABLES = ['SEED', 'ROUNDS', 'ALL', 'ENGINES', 'LAB_ENGINE', 'CADDY']
+
 const IMPORT = /\b(?:from|import) ?\(?['"](\.[^'"]+)['"]/g
 const COMMENT = /^\s*\/\*[\s\S]*?\*\/|(?:^|\s)\/\/.*$/gm
 /** A word of a string that could name a file or a folder. */
@@ -22,7 +25,7 @@ interface Input {
  * It covers the compiled file and what it imports, the scripts and data that these name, and the programs in dist/ if they name one. The
  * line of a program that names its commit is left out.
  */
-export function inputHasher(root: string): (file: TestFile) => string {
+export function inputHasher(root: string, env = process.env): (file: TestFile) => string {
   const statOf = (path: string) => statSync(join(root, path), { throwIfNoEntry: false })
   const exists = (path: string): boolean => {
     try {
@@ -73,6 +76,7 @@ export function inputHasher(root: string): (file: TestFile) => string {
       for (const other of input.uses) paths.add(other)
     }
     const lines = [...paths].toSorted().map((path) => `${path} ${inputs.get(path)?.hash}\n`)
+    for (const name of VARIABLES) if (env[name]) lines.push(`${name}=${env[name]}\n`)
     return createHash('sha256').update(lines.join('')).digest('hex').slice(0, 16)
   }
 }

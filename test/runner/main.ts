@@ -14,12 +14,9 @@ import { defaultLabDir, projectRoot } from '../../lab/layout.ts'
 import { labProblems } from '../../lab/preflight.ts'
 import { bringUpSharedLab, LAB_NAME, takeDownTestLabs } from '../e2e/support/shared-lab.ts'
 import { openFailures, readPastFailures } from '../sim/past-failures.ts'
+import { jobsFor } from './jobs.ts'
 import { runSuites, sayRecord } from './run-suites.ts'
 import { LAB, longSuite, SUITES } from './test-files.ts'
-
-const JOBS_MAX = 8
-/** about what a lab of three hosts uses */
-const JOB_BYTES = 1024 ** 3
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
@@ -58,12 +55,13 @@ async function main(): Promise<number> {
   process.env.NODE_COMPILE_CACHE = join(tmpdir(), 'compiled')
   const stop = new AbortController()
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => stop.abort())
+  const memoryBytes = Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY)
   const counts = await runSuites({
     root: projectRoot,
     suites,
     names: values.name,
     demandsAll: values.everything || !suites.includes('unit'),
-    jobs: Number(process.env.JOBS) || jobs(),
+    jobs: Number(process.env.JOBS) || jobsFor(suites, { cores: availableParallelism(), memoryBytes, hasLabs }),
     signal: stop.signal,
     lackOf: (need) => {
       if (!lacks.has(need)) lacks.set(need, lackOf(need))
@@ -79,13 +77,6 @@ async function main(): Promise<number> {
 function sayOpenFailures(): void {
   const open = openFailures(readPastFailures())
   console.log([`\n# open failures of the simulators: ${open.length}`, ...open].join('\n'))
-}
-
-/** More than there are cores: a file with a lab waits about half of its time, and others wait for timers and disks. */
-function jobs(): number {
-  const cores = availableParallelism()
-  const memoryBytes = Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY)
-  return Math.min(hasLabs ? 2 * cores : cores + 1, Math.ceil(memoryBytes / JOB_BYTES), JOBS_MAX)
 }
 
 /** A need is a lab, `namespaces`, or the name of a program. */

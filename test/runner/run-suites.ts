@@ -10,7 +10,7 @@ import { Evidence, evidencePath } from './evidence.ts'
 import { inputHasher } from './inputs.ts'
 import { SAMPLE_MS, type Sample, sampleLoad } from './load.ts'
 import { type LentLab, pool } from './pool.ts'
-import { readPasses, recordPass } from './record.ts'
+import { failuresOf, hasPassed, readResults, recordResult } from './record.ts'
 import { type Counts, type Outcome, runFile } from './run-file.ts'
 import { builtPath, hasName, inOrder, longSuite, type Suite, shortName, type TestFile, testFiles } from './test-files.ts'
 
@@ -50,11 +50,11 @@ export async function runSuites(options: RunOptions): Promise<Counts> {
   }
   const long = longSuite(suites)
   const record = recordPath(root, long)
-  const passes = readPasses(record)
+  const results = readResults(record)
   // The hashes are taken first, so that a build during the run cannot give an old pass to new programs.
   const hashOf = inputHasher(root)
   const hashes = new Map(long ? chosen.map((file) => [file, hashOf(file)]) : [])
-  const due = chosen.filter((file) => !long || passes[file.source]?.hash !== hashes.get(file))
+  const due = chosen.filter((file) => !hasPassed(results[file.source], hashes.get(file)))
   if (due.length < chosen.length)
     console.log(`${chosen.length - due.length} of ${chosen.length} files have passed before`)
 
@@ -72,7 +72,7 @@ export async function runSuites(options: RunOptions): Promise<Counts> {
   const sample = (): number => load.push(sampleLoad([...running].map(shortName)))
   const sampling = setInterval(sample, SAMPLE_MS)
   await pool(
-    inOrder(possible, long === 'soak', (file) => passes[file.source]?.wallMs),
+    inOrder(possible, long === 'soak', (file) => results[file.source]?.wallMs),
     {
       jobs,
       signal,
@@ -80,6 +80,9 @@ export async function runSuites(options: RunOptions): Promise<Counts> {
       run: async (file, turn) => {
         const built = builtPath(file.source)
         const node = file.source === ON_MACHINE_NODE ? machineNode : productNode
+        const hash = hashes.get(file)
+        const failures = failuresOf(results[file.source], hash)
+        if (failures > 0) console.log(`# ${built} runs again, after ${failed(failures)} on these programs`)
         const evidence = new Evidence(root, file)
         // Files that make a lab of their own may take its name from here.
         const env = environment(file, long, { SWARMCTL_NODE: node, SWARMCTL_E2E_NAME: `${LAB_NAME}f${++started}` })
@@ -88,6 +91,7 @@ export async function runSuites(options: RunOptions): Promise<Counts> {
           if (file.sharesLab) env[SHARED_LAB_VARIABLE] = (await turn.lab()).dir
         } catch (error) {
           console.log(`FAIL ${built}\n\nnot ok its lab did not start\n${errorMessage(error)}`)
+          recordResult(record, file.source, { hash, hasFailed: true, wallMs: 0, shareMs: 0 })
           sum.failed++
           return false
         }
@@ -105,9 +109,8 @@ export async function runSuites(options: RunOptions): Promise<Counts> {
         outcomes.set(file, outcome)
         for (const key of ['cases', 'passed', 'failed', 'skipped'] as const) sum[key] += outcome.counts[key]
         if (outcome.kind === 'skipped' && long) sum.failed++
-        const hash = hashes.get(file)
-        if (outcome.kind === 'passed')
-          recordPass(record, file.source, { ...(hash && { hash }), wallMs: outcome.wallMs, shareMs: turn.shareMs() })
+        const result = { hash, hasFailed: outcome.kind === 'failed', wallMs: outcome.wallMs, shareMs: turn.shareMs() }
+        if (outcome.kind !== 'skipped') recordResult(record, file.source, result)
         sayOutcome(built, outcome, long !== undefined)
         if (outcome.kind === 'failed')
           console.log(`# its output, its labs' logs and the load: ${evidencePath(file)}/\n`)
@@ -122,25 +125,40 @@ export async function runSuites(options: RunOptions): Promise<Counts> {
   const skips = [...outcomes.values()].flatMap((outcome) => outcome.skips)
   if (skips.length > 0) console.log(`\n# skipped by their files\n${skips.join('\n')}`)
   sayLeftOut(lacks)
-  if (long && names.length === 0) sayRecord(root, long, hashOf)
+  const hashNow = inputHasher(root)
+  const changed = [...hashes].filter(([file, hash]) => hashNow(file) !== hash).map(([file]) => shortName(file))
+  if (changed.length > 0) {
+    console.log(`\nnot ok the programs of these files have changed during the run: ${changed.join(' ')}`)
+    sum.failed++
+  }
+  if (long && names.length === 0) sayRecord(root, long, hashNow)
   return sum
 }
 
 /** Says how far a long suite has come, and how long that has taken. @returns the number of files that have not passed */
 export function sayRecord(root: string, suite: Suite, hashOf = inputHasher(root)): number {
   const all = testFiles(root, [suite])
-  const passes = readPasses(recordPath(root, suite))
-  const left = all.filter((file) => passes[file.source]?.hash !== hashOf(file))
+  const results = readResults(recordPath(root, suite))
+  const left = all.filter((file) => !hasPassed(results[file.source], hashOf(file)))
   const minutes = (key: 'wallMs' | 'shareMs'): string => {
     const passed = all.filter((file) => !left.includes(file))
-    return (passed.reduce((sum, file) => sum + (passes[file.source]?.[key] ?? 0), 0) / 60_000).toFixed(1)
+    return (passed.reduce((sum, file) => sum + (results[file.source]?.[key] ?? 0), 0) / 60_000).toFixed(1)
   }
   console.log(
     `\n# ${suite}: ${all.length - left.length} of ${all.length} files have passed on these programs, ` +
       `in ${minutes('shareMs')} minutes (${minutes('wallMs')} if their times are added)`,
   )
-  for (const file of left) console.log(`not passed: ${file.source}`)
+  for (const file of all) {
+    const failures = failuresOf(results[file.source], hashOf(file))
+    const history = failures > 0 ? `, after ${failed(failures)} (${evidencePath(file)}/)` : ''
+    if (left.includes(file)) console.log(`not passed: ${file.source}${history}`)
+    else if (failures > 0) console.log(`passed only when repeated: ${file.source}${history}`)
+  }
   return left.length
+}
+
+function failed(count: number): string {
+  return count === 1 ? '1 failure' : `${count} failures`
 }
 
 function recordPath(root: string, long: Suite | undefined): string {
