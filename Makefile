@@ -49,6 +49,9 @@ docs: build ## write the generated parts of docs/
 check: deps-node ## formatting and lint; `make build` checks the types
 	@node scripts/test.mjs check
 
+quick: deps-node ## build, lint what differs from main, and run the fast tests
+	@node scripts/test.mjs --quick build check unit
+
 unit: deps-node ## build, and run the tests that need no root; FILE=name for some of them
 	@node scripts/test.mjs build unit -- $(FILE)
 

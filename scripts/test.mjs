@@ -1,6 +1,7 @@
 // Runs the given steps and suites, and prints the sum of all in the last line, which CI reads: "N passed, N failed".
-//   node scripts/test.mjs [--everything] [install] [build] [check] [unit] [e2e] [soak | release-check] [-- NAME...]
+//   node scripts/test.mjs [--everything] [--quick] [install] [build] [check] [unit] [e2e] [soak | release-check] [-- NAME...]
 // NAMEs choose test files. With --everything, a file that cannot run on this machine is a failure.
+// With --quick, check looks only at the files that differ from the branch main, and unit runs the fast tests and some of those files' own.
 // Install, build and check count as one failure if they fail. Nothing runs after a failed installation or build.
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
@@ -10,16 +11,18 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
 const SUITES = ['unit', 'e2e', 'soak', 'release-check']
+const LINTED = ['src', 'test', 'lab', 'bench']
 
 const argv = process.argv.slice(2)
 const dashes = argv.includes('--') ? argv.indexOf('--') : argv.length
 const words = argv.slice(0, dashes)
 const names = argv.slice(dashes + 1)
-const flags = words.filter((word) => word === '--everything')
+const flags = words.filter((word) => word === '--everything' || word === '--quick')
 const suites = words.filter((word) => SUITES.includes(word))
 
 const root = fileURLToPath(new URL('..', import.meta.url))
 const bin = (name) => join(root, 'node_modules/.bin', name)
+const changed = flags.includes('--quick') ? changedFiles() : undefined
 const sum = { cases: 0, passed: 0, failed: 0, skipped: 0 }
 /** the exit code of the installation of Debian's packages, which takes one core while build and check take the other */
 let installing = Promise.resolve(0)
@@ -42,18 +45,20 @@ const steps = {
       installing = once(child, 'exit').then(([code]) => code)
     } else {
       console.log(`No lab can run here:\n${rights.stdout.trimEnd()}`)
-      if (flags.length > 0) return failed()
+      if (flags.includes('--everything')) return failed()
       console.log('So no Debian package is installed, and the tests that need a lab or a missing program are left out.')
     }
     return (await run('scripts/deps.sh', ['--node-only'])) === 0 || failed()
   },
   build: async () => (await run(process.execPath, ['scripts/build.mjs'])) === 0 || failed(),
   check: async () => {
+    const sources = changed?.filter((path) => path.endsWith('.ts') && LINTED.includes(path.split('/')[0]))
     const checks = [
-      [bin('biome'), 'check', '--error-on-warnings', '.'],
-      [bin('oxlint'), '--type-aware', '--deny-warnings', ...['src', 'test', 'lab', 'bench'].filter(hasSources)],
+      ['biome', ['check', '--error-on-warnings', '--no-errors-on-unmatched'], changed ?? ['.']],
+      ['oxlint', ['--type-aware', '--deny-warnings'], sources ?? LINTED.filter(hasSources)],
     ]
-    for (const [program, ...args] of checks) if ((await run(program, args)) !== 0) sum.failed++
+    for (const [program, args, paths] of checks)
+      if (paths.length > 0 && (await run(bin(program), [...args, ...paths])) !== 0) sum.failed++
     return true
   },
 }
@@ -83,11 +88,27 @@ async function runSuites() {
   const scratch = mkdtempSync(join(tmpdir(), 'swc-'))
   const file = join(scratch, 'counts')
   const args = [...flags, `--counts=${file}`, ...names.map((name) => `--name=${name}`), ...suites]
+  for (const path of changed ?? []) args.push(`--changed=${path}`)
   const code = await run(process.execPath, ['build/test/runner/main.js', ...args])
   const counts = existsSync(file) ? JSON.parse(readFileSync(file, 'utf8')) : {}
   rmSync(scratch, { recursive: true })
   if (code !== 0) counts.failed ||= 1
   for (const key of Object.keys(counts)) sum[key] += counts[key]
+}
+
+/** Since the branch has left main, with what is not committed. Undefined outside a checkout of git, where check then looks at all files. */
+function changedFiles() {
+  const git = (...args) => {
+    const { status, stdout } = spawnSync('git', args, { cwd: root, encoding: 'utf8' })
+    return status === 0 ? stdout : undefined
+  }
+  const base = git('merge-base', 'HEAD', 'main')?.trim() ?? 'HEAD'
+  const lists = [
+    git('diff', '-z', '--name-only', '--relative', base, '--'),
+    git('ls-files', '-z', '--others', '--exclude-standard'),
+  ]
+  if (lists.includes(undefined)) return undefined
+  return lists.flatMap((list) => list.split('\0')).filter((path) => path !== '' && existsSync(join(root, path)))
 }
 
 function announce(step) {

@@ -1,14 +1,16 @@
 // The runner of test/runner/ on small projects: what it starts beside what, what it reports, and which changes void a pass.
 
-import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { setImmediate } from 'node:timers/promises'
 import t, { type Test } from 'tap'
 import { LOG_BYTES_MAX } from '../lab/kept-logs.ts'
+import { projectRoot } from '../lab/layout.ts'
 import { run } from '../lab/run.ts'
 import { inputHasher } from './runner/inputs.ts'
 import { jobsFor } from './runner/jobs.ts'
 import { pool } from './runner/pool.ts'
+import { FAST, quickFiles } from './runner/quick-files.ts'
 import type { RunOptions } from './runner/run-suites.ts'
 import { builtPath, inOrder, LAB, type TestFile, testFiles } from './runner/test-files.ts'
 
@@ -186,6 +188,23 @@ t.test('each suite has its files, and the soak starts with the simulated ones an
   t.equal(
     names(inOrder(testFiles(root, ['soak']), true, timeMs)),
     'soak/sim-cases api/seeds soak/long e2e/further soak/alone',
+  )
+})
+
+t.test('make quick takes the fast files, the changed ones, and a few that import a changed file', async (t) => {
+  const imports = "import { rule } from '../../src/rule.ts'"
+  const users = Object.fromEntries([...'abcdefghijk'].map((letter) => [`cli/${letter}`, imports]))
+  const root = project(t, { 'api/fast': '', 'cli/other': '', 'e2e/lab': imports, 'worker/edited': '', ...users })
+  const chosen = (...changed: string[]) => {
+    const { files, leftOut } = quickFiles(root, changed)
+    return [files.map(({ source }) => source.replace(/.*\/|\..*/g, '')).join(' '), leftOut]
+  }
+  t.same(chosen(), ['fast', 0])
+  t.same(chosen('src/rule.ts', 'test/worker/edited.test.ts'), ['fast edited a b c d e f g h i', 2])
+  t.same(
+    FAST.filter((path) => !existsSync(join(projectRoot, path))),
+    [],
+    'the fast files exist',
   )
 })
 

@@ -1,6 +1,7 @@
 /**
  * Runs test files on this machine. scripts/test.mjs starts it after the build, and prints the counts.
  *   main.js [--everything] [--counts=FILE] [--name=NAME]... SUITE...    JOBS=N sets how many files run at a time
+ *   main.js --quick [--changed=PATH]... unit                           runs the files of `make quick`
  *   main.js --left                                                     lists what has not passed of the long suites
  */
 import { spawnSync } from 'node:child_process'
@@ -15,6 +16,7 @@ import { labProblems } from '../../lab/preflight.ts'
 import { bringUpSharedLab, LAB_NAME, takeDownTestLabs } from '../e2e/support/shared-lab.ts'
 import { openFailures, readPastFailures } from '../sim/past-failures.ts'
 import { jobsFor } from './jobs.ts'
+import { quickFiles } from './quick-files.ts'
 import { runSuites, sayRecord } from './run-suites.ts'
 import { LAB, longSuite, SUITES } from './test-files.ts'
 
@@ -23,6 +25,8 @@ const { values, positionals } = parseArgs({
   options: {
     everything: { type: 'boolean', default: false },
     left: { type: 'boolean', default: false },
+    quick: { type: 'boolean', default: false },
+    changed: { type: 'string', multiple: true, default: [] },
     counts: { type: 'string' },
     name: { type: 'string', multiple: true, default: [] },
   },
@@ -59,7 +63,7 @@ async function main(): Promise<number> {
   const counts = await runSuites({
     root: projectRoot,
     suites,
-    names: values.name,
+    names: values.quick ? quickNames() : values.name,
     demandsAll: values.everything || !suites.includes('unit'),
     jobs: Number(process.env.JOBS) || jobsFor(suites, { cores: availableParallelism(), memoryBytes, hasLabs }),
     signal: stop.signal,
@@ -72,6 +76,12 @@ async function main(): Promise<number> {
   if (longSuite(suites)) sayOpenFailures()
   if (values.counts) writeFileSync(values.counts, JSON.stringify(counts))
   return counts.failed === 0 ? 0 : 1
+}
+
+function quickNames(): readonly string[] {
+  const { files, leftOut } = quickFiles(projectRoot, values.changed)
+  if (leftOut > 0) console.log(`${leftOut} more files test what has changed; make unit runs them`)
+  return files.map(({ source }) => source)
 }
 
 function sayOpenFailures(): void {

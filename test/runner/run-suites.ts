@@ -12,7 +12,16 @@ import { SAMPLE_MS, type Sample, sampleLoad } from './load.ts'
 import { type LentLab, pool } from './pool.ts'
 import { failuresOf, hasPassed, readResults, recordResult } from './record.ts'
 import { type Counts, type Outcome, runFile } from './run-file.ts'
-import { builtPath, hasName, inOrder, longSuite, type Suite, shortName, type TestFile, testFiles } from './test-files.ts'
+import {
+  builtPath,
+  hasName,
+  inOrder,
+  longSuite,
+  type Suite,
+  shortName,
+  type TestFile,
+  testFiles,
+} from './test-files.ts'
 
 export interface RunOptions {
   readonly root: string

@@ -94,7 +94,7 @@ function folderOf(source: string): Suite {
   return SUITES.find((suite) => source.startsWith(`test/${suite}/`)) ?? 'unit'
 }
 
-function importsOf(source: string, text: string): readonly string[] {
+export function importsOf(source: string, text: string): readonly string[] {
   const imports = text.matchAll(/^import (?!type )[^']*'(\.[^']+\.ts)'/gm)
   return [...imports].map(([, path = '']) => join(dirname(source), path))
 }

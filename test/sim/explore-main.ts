@@ -54,5 +54,6 @@ function readSearch(): Search {
 const search = readSearch()
 console.log(`searching from seed ${search.firstSeed}, for at most ${search.durationMs / 60_000} minutes`)
 const recorded = await explore(search)
-if (recorded > 0) console.log(`${PAST_FAILURES} has new failures: ${recorded}. The gate fails until each has a verdict.`)
+if (recorded > 0)
+  console.log(`${PAST_FAILURES} has new failures: ${recorded}. The gate fails until each has a verdict.`)
 process.exitCode = recorded > 0 ? 1 : 0

@@ -1,6 +1,6 @@
 // Searches for failures among seeds that have never run, and records each one without a verdict.
 
-import { shrink, caseOf, type Finding } from './cases/search.ts'
+import { caseOf, type Finding, shrink } from './cases/search.ts'
 import {
   type Breach,
   commandOf,
@@ -43,7 +43,12 @@ export async function explore(search: Search, run: typeof runTrial = runTrial): 
     const isKnown = unclosedLine(known, trial, breach) !== undefined
     print(`${nameOf(trial)} breaks "${breach.check}"${isKnown ? ', as recorded' : ''}: ${breach.text}`)
     if (isKnown) continue
-    const failure = { ...trial, commit, ...breach, ...(trial.kind === 'case' && (await shrunk(trial.seed, breach, run))) }
+    const failure = {
+      ...trial,
+      commit,
+      ...breach,
+      ...(trial.kind === 'case' && (await shrunk(trial.seed, breach, run))),
+    }
     recordFailure(failure, path)
     print(`  ${commandOf(failure)}`)
     recorded++

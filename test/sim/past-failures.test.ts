@@ -65,7 +65,8 @@ t.test('the search records each new failure once, a small case shrunk, and ends 
   const path = join(t.testdir({ lines: '' }), 'lines')
   const lines: string[] = []
   const search = { kinds: ['data', 'case'], firstSeed: 5, count: 3, durationMs: Infinity, commit: 'abc', path } as const
-  const run = async (trial: Trial) => ((trial.kind === 'data' ? trial.seed === 7 : trial.case || trial.seed === 5) ? BREACH : undefined)
+  const run = async (trial: Trial) =>
+    (trial.kind === 'data' ? trial.seed === 7 : trial.case || trial.seed === 5) ? BREACH : undefined
   const print = (line: string) => lines.push(line)
   t.equal(await explore({ ...search, print }, run), 2)
   const [small, ...others] = readPastFailures(path).toSorted((a, b) => a.kind.localeCompare(b.kind))
