@@ -194,7 +194,8 @@ t.test('each suite has its files, and the soak starts with the simulated ones an
 t.test('make quick takes the fast files, the changed ones, and a few that import a changed file', async (t) => {
   const imports = "import { rule } from '../../src/rule.ts'"
   const users = Object.fromEntries([...'abcdefghijk'].map((letter) => [`cli/${letter}`, imports]))
-  const root = project(t, { 'api/fast': '', 'cli/other': '', 'e2e/lab': imports, 'worker/edited': '', ...users })
+  const slow = { 'e2e/lab': imports, 'sim/run': imports }
+  const root = project(t, { 'api/fast': '', 'cli/other': '', 'worker/edited': '', ...slow, ...users })
   const chosen = (...changed: string[]) => {
     const { files, leftOut } = quickFiles(root, changed)
     return [files.map(({ source }) => source.replace(/.*\/|\..*/g, '')).join(' '), leftOut]

@@ -9,7 +9,6 @@ export const FAST = [
   'test/lib/',
   'test/raft/',
   'test/ui/',
-  'test/sim/cases/cases.test.ts',
   'test/documents.test.ts',
   'test/structure.test.ts',
 ]
@@ -23,12 +22,13 @@ export interface QuickFiles {
   readonly leftOut: number
 }
 
-/** Unit tests that have changed come before those that import a changed file. */
+/** Unit tests that have changed come before those that import a changed file. A simulator is too slow to run for an import. */
 export function quickFiles(root: string, changed: readonly string[]): QuickFiles {
   const all = testFiles(root, ['unit'])
   const fast = all.filter(({ source }) => FAST.some((start) => source.startsWith(start)))
   const others = all.filter((file) => !fast.includes(file))
   const importsChanged = ({ source }: TestFile): boolean =>
+    !source.startsWith('test/sim/') &&
     importsOf(source, readFileSync(join(root, source), 'utf8')).some((path) => changed.includes(path))
   const related = [
     ...new Set([...others.filter(({ source }) => changed.includes(source)), ...others.filter(importsChanged)]),

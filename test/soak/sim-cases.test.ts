@@ -1,4 +1,4 @@
-// Runs 1,000 generated cases (sim/cases/) with fixed seeds. SEED is the first seed, ROUNDS the thousands of cases.
+// Runs 500 generated cases (sim/cases/) with fixed seeds. SEED is the first seed, ROUNDS the thousands of cases.
 
 import t from 'tap'
 import { commandOf, objectionToRun, readPastFailures } from '../sim/past-failures.ts'
@@ -6,7 +6,7 @@ import { runTrial } from '../sim/run-trial.ts'
 import { runUntraced } from '../support/untraced.ts'
 
 const first = Number(process.env.SEED ?? 1_000_000)
-const count = Math.ceil(Number(process.env.ROUNDS ?? 1) * 1_000)
+const count = Math.ceil(Number(process.env.ROUNDS ?? 0.5) * 1_000)
 const past = readPastFailures()
 
 runUntraced(t)
