@@ -72,7 +72,7 @@ export class Cluster {
     // one after another, because each new manager changes the quorum for the next
     for (const host of members) {
       if ((await cluster.swarmState(host)).LocalNodeState !== 'inactive') continue
-      await cluster.api(host, 'POST', '/swarm/join', {
+      await cluster.#join(host, {
         ...own(host),
         RemoteAddrs: [`${first.address}:${CONTROL_PORT}`],
         JoinToken: roleOf(host) === 'manager' ? JoinTokens.Manager : JoinTokens.Worker,
@@ -179,6 +179,20 @@ export class Cluster {
       await this.waitFor(`the ${kind} of ${prefix} are removed`, remove, RESET_MS, host)
     }
     await this.waitFor(`no container of ${prefix} is left`, async () => !(await this.#hasContainers(prefix)), RESET_MS)
+  }
+
+  /**
+   * On a busy machine, a manager can need more than the 20 s that the request waits. As in Docker, the request then fails and the join
+   * continues, so this waits for its end. After any other failure, the host is in no cluster.
+   */
+  async #join(host: LabHost, request: object): Promise<void> {
+    try {
+      await this.api(host, 'POST', '/swarm/join', request)
+    } catch (error) {
+      if ((await this.swarmState(host)).LocalNodeState === 'inactive') throw error
+      t.comment(`waiting for the join of ${host.name}: ${String(error)}`)
+      await waitFor(`${host.name} is a manager`, async () => (await this.swarmState(host)).ControlAvailable, FORM_MS)
+    }
   }
 
   async #hasContainers(prefix: string): Promise<boolean> {
