@@ -76,6 +76,11 @@ export class ManagerRole {
     return this.#membership.joined ? this.#local?.manager : undefined
   }
 
+  /** Whether this node is a member of the consensus group, even if its manager does not run yet. */
+  get hasJoined(): boolean {
+    return this.#membership.joined
+  }
+
   /** What this node's manager waits for before it can serve, as a text for users. */
   get awaited(): string | undefined {
     if (this.manager || !(this.#isOpening || this.#local)) return undefined

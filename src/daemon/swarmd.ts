@@ -117,8 +117,10 @@ export class Swarmd {
     if (!node) return failure ? { kind: 'error', message: failure } : { kind: 'inactive' }
     const { nodeId, address: nodeAddress, manager, damage } = node
     if (damage) return { kind: 'error', message: damage, isDamaged: true }
-    if (!manager)
-      return { kind: 'worker', nodeId, nodeAddress, managers: node.managers, managerWaitsFor: node.managerWaitsFor }
+    if (!manager) {
+      const { managers, managerWaitsFor, managerRole } = node
+      return { kind: 'worker', nodeId, nodeAddress, managers, managerWaitsFor, hasJoined: managerRole.hasJoined }
+    }
     return {
       kind: 'manager',
       nodeId,

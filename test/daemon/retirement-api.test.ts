@@ -246,3 +246,14 @@ t.test('any manager with a leader answers a worker, even beside older ones', asy
   await t.rejects(askAs(holder, old), { code: 'NO_MANAGER', message: /too old/ })
   await t.rejects(askAs(holder, leaderless), { code: 'NO_MANAGER', message: /no manager that has a leader/ })
 })
+
+t.test('a manager that is still starting needs --force to leave, unless it was never admitted', async (t) => {
+  const api = await asWorker(t)
+  api.cluster.ownHolds = async () => []
+  const starting = { kind: 'worker', nodeId: NODE_ID, nodeAddress: '', managers: [], managerWaitsFor: 'space' } as const
+  api.cluster.current = { ...starting, hasJoined: true }
+  t.match(await swarmctl(api, 'swarm leave'), /^1 .*still starting, and waits for space.*erases all.*--force/)
+  t.equal(api.cluster.current.kind, 'worker')
+  api.cluster.current = { ...starting, hasJoined: false }
+  t.equal(await swarmctl(api, 'swarm leave'), '0 Node left the swarm.\n')
+})

@@ -117,6 +117,7 @@ t.test(
     t.notOk(await hasReserve())
     await startOnFullDisk()
     t.ok(await statusSays(n1, /still starting, and waits for free disk space/))
+    t.match(await n1.swarmctl(['swarm', 'leave']), { code: 1, stderr: /erases all current state.*--force/ })
     t.match(await n1.swarmctl(['service', 'ls']), { code: 1, stderr: /waits for free disk space/ })
     await onManager(`rm ${root}/filler`)
     t.ok(await statusSays(n1, /Nodes ready: 2\/2/))

@@ -21,6 +21,8 @@ export type ClusterState =
       readonly managers: readonly ManagerAddress[]
       /** set if this node is a manager that is still starting */
       readonly managerWaitsFor?: string | undefined
+      /** whether this node is a member of the consensus group, and so may have the only copy of the cluster's state */
+      readonly hasJoined?: boolean
     }
   | {
       readonly kind: 'manager'

@@ -61,6 +61,7 @@ async function leave(server: Server, call: Call): Promise<void> {
   const force = flagParameter(call, 'force')
   const before = call.state()
   if (before.kind === 'worker' && !force) {
+    if (before.managerWaitsFor && before.hasJoined) throw startingManagerRefusal(before.managerWaitsFor)
     await awaitOwnVolumes(server, call, before.nodeId)
     if (call.signal.aborted) return
   }
@@ -78,6 +79,13 @@ async function leave(server: Server, call: Call): Promise<void> {
   await cluster.leave(force)
   server.events.refresh()
   sendEmpty(call, 200)
+}
+
+function startingManagerRefusal(awaited: string): CodedError {
+  return new CodedError(
+    'NOT_MANAGER',
+    `You are attempting to leave the swarm on a manager that is still starting, and waits for ${awaited}. If it is the last manager, leaving erases all current state of the swarm. Use \`--force\` to ignore this message.`,
+  )
 }
 
 /**
