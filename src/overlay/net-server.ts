@@ -221,7 +221,7 @@ function controlMethods({
     Probe: async (request: ProbeRequest, signal) => {
       const { state, engine } = dataPlane
       // Read first, so that the leader has the report when it explains the probes.
-      const hostProblems = (await dataPlane.readHostProblems()).map(({ message }) => message)
+      const hostProblems = await dataPlane.readHostProblems()
       const answer = await runProbes(program, { request, state, locals: [...engine.locals()], namespace }, signal)
       return { ...answer, hostProblems }
     },

@@ -357,11 +357,12 @@ export class NodeDataPlane {
     return this.#report.refresh()
   }
 
-  /** Looks again for what drops packets on this host, and updates the report. */
-  async readHostProblems(): Promise<readonly DataPlaneProblem[]> {
+  /** Looks again for what drops packets on this host, and updates the report. @returns texts for users */
+  async readHostProblems(): Promise<readonly string[]> {
     const ofTable = (await this.#kernel?.readConnectionTable()) ?? []
     this.#reportRefusals()
-    return [...ofTable, ...(await this.#readForwarding())]
+    const found = [...ofTable, ...(await this.#readForwarding())].map(({ message }) => message)
+    return [this.#report.failure, ...found].filter(Boolean)
   }
 
   /** Reads the forward chains of the host's own firewall again, and returns what they drop. */
