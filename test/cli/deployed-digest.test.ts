@@ -135,3 +135,20 @@ t.test('a retry with a login pins the image that did not start, and leaves a run
   await served.pass(1_000)
   t.same(['shop_web', 'shop_db'].map(imageOf), [`missing:locked@${DIGEST}`, 'ok:1'])
 })
+
+t.test('an update that only renews the login says how to pin an image that did not start', async (t) => {
+  const served = await ServedCluster.start(t)
+  const auths = { 'https://index.docker.io/v1/': { auth: Buffer.from('ann:secret').toString('base64') } }
+  const run = (words: string) =>
+    served.swarmctl(words.split(' '), { environment: { DOCKER_AUTH_CONFIG: JSON.stringify({ auths }) } })
+  await run('service create -d --name web missing:locked')
+  await run('service create -d --name db ok:1')
+  await served.pass(60_000)
+  served.engineAnswers.set('/distribution/missing:locked/json', { Descriptor: { digest: DIGEST } })
+  t.equal((await run('service update -d --with-registry-auth db')).stderr, '')
+  const { stderr } = await run('service update -d --with-registry-auth web')
+  const [, advice] = /has no digest.* with (--image \S+)/.exec(stderr) ?? []
+  await run(`service update -d --with-registry-auth ${advice} web`)
+  const image = served.cluster.store.byName('service', 'web')?.spec.TaskTemplate?.ContainerSpec?.Image
+  t.equal(image, `missing:locked@${DIGEST}`)
+})

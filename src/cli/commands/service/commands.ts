@@ -1,6 +1,8 @@
 // The commands of `swarmctl service`.
 
 import type { NetworkJson, ServiceJson } from '../../../api/docker-json.ts'
+import { hasCredentials } from '../../../api/registry-login.ts'
+import { pullPolicy } from '../../../api/service-labels.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import { errorMessage } from '../../../lib/errors.ts'
 import { cut, parseUint } from '../../../lib/go-text/strconv.ts'
@@ -15,6 +17,7 @@ import { inspect } from '../../output/inspect.ts'
 import { serviceShape } from '../../output/shapes/swarm.ts'
 import { serviceRebalanceCommand } from '../rebalance.ts'
 import { removeAll } from '../shared.ts'
+import { awaitsBareTag } from './awaits-bare-tag.ts'
 import { createSpec } from './create-spec.ts'
 import { createFlags, detachFlag, quietProgressFlag, updateCommandFlags } from './flags.ts'
 import { resolveImage } from './image-digest.ts'
@@ -105,7 +108,7 @@ async function update(context: Context, flags: Flags, operands: readonly string[
         registryAuth: auth,
         deployed: service.Spec,
       })
-    : { spec: changed, warning: undefined }
+    : { spec: changed, warning: hasCredentials(auth) ? await unpinnedWarning(client, changed) : undefined }
   await postUpdate(context, client, service, spec, {
     rollback,
     ...(auth === '' ? { registryAuthFrom: 'spec' } : { auth }),
@@ -114,6 +117,13 @@ async function update(context: Context, flags: Flags, operands: readonly string[
   context.stdout.write(`${ref}\n`)
   if (!flags.on('detach'))
     await waitForService(context, ref, { quiet: flags.on('quiet'), rollbackWanted: rollback, replaced: service.Spec })
+}
+
+/** This command does not pin the image by itself, because some users rely on `--force` pulling a bare tag again. */
+async function unpinnedWarning(client: ApiClient, spec: ServiceSpec): Promise<string | undefined> {
+  if (pullPolicy(spec.Labels) !== 'always' || !(await awaitsBareTag(client, spec))) return undefined
+  const image = spec.TaskTemplate?.ContainerSpec?.Image
+  return `image ${image} has no digest, so no other node can get it once this login has expired. To pin it, repeat this command with --image ${image}`
 }
 
 async function rollback(context: Context, flags: Flags, operands: readonly string[]): Promise<void> {

@@ -2,7 +2,7 @@
 // secrets and configs.
 
 import { createHash } from 'node:crypto'
-import type { ServiceJson, TaskJson } from '../../../api/docker-json.ts'
+import type { ServiceJson } from '../../../api/docker-json.ts'
 import { PRE_START_LABEL, type PreStartJson, preStartSteps } from '../../../api/hooks/pre-start.ts'
 import { hasCredentials } from '../../../api/registry-login.ts'
 import type { ConfigSpec, SecretSpec, ServiceSpec } from '../../../api/spec.ts'
@@ -20,7 +20,7 @@ import type { ApiClient } from '../../docker/client.ts'
 import { withDefaultTag } from '../../docker/reference.ts'
 import { registryAuth } from '../../docker/registry-auth.ts'
 import { CliError } from '../../line/cli-error.ts'
-import { anyOf } from '../../line/flags.ts'
+import { awaitsBareTag } from '../service/awaits-bare-tag.ts'
 import { type ImageOptions, resolveImage } from '../service/image-digest.ts'
 
 export interface DesiredStack {
@@ -138,10 +138,12 @@ export async function pinImages(
     const label = known.deployed?.Labels?.[STACK_IMAGE_LABEL]
     const isNew = label === undefined || label !== service.Spec.Labels?.[STACK_IMAGE_LABEL]
     const registryAuth = sendAuth ? await authOf(context, service) : ''
+    const { deployed = {} } = known
+    // A service that runs its tag keeps it, because a digest would replace its tasks.
     const isDue = async (): Promise<boolean> =>
       isNew ||
       desired.alwaysResolved?.includes(name) === true ||
-      (hasCredentials(registryAuth) && (await awaitsBareTag(client, known.deployed)))
+      (hasCredentials(registryAuth) && hasImageOfFile(deployed) && (await awaitsBareTag(client, deployed)))
     const query = resolve === 'always' || (resolve === 'changed' && (await isDue()))
     const { spec, warning } = await resolveImage(context, client, service.Spec, { query, registryAuth, ...known })
     const steps = await pinStepImages(context, client, spec, { resolve, sendAuth, ...known })
@@ -151,23 +153,9 @@ export async function pinImages(
   return { desired: { ...desired, services }, warnings }
 }
 
-/**
- * Whether the service has its file's tag without a digest and does not run it yet, as after a deployment without a login. A service that
- * runs the tag keeps it, because a digest would replace its tasks.
- */
-async function awaitsBareTag(
-  client: ApiClient,
-  { Name = '', Labels, TaskTemplate }: ServiceSpec = {},
-): Promise<boolean> {
-  const image = TaskTemplate?.ContainerSpec?.Image ?? ''
-  if (image.includes('@') || image !== withDefaultTag(Labels?.[STACK_IMAGE_LABEL] ?? '')) return false
-  const tasks = await client.json<readonly TaskJson[]>('GET', '/tasks', { filters: { service: anyOf([Name]) } })
-  const slotsIn = (...states: readonly string[]) =>
-    tasks
-      .filter(({ Spec, Status }) => Spec?.ContainerSpec?.Image === image && states.includes(Status.State))
-      .map(({ Slot, NodeID }) => Slot ?? NodeID)
-  const started = new Set(slotsIn('starting', 'running', 'complete'))
-  return started.size === 0 || slotsIn('rejected').some((slot) => !started.has(slot))
+/** Whether the service's image is the one of its file, and not one that somebody has set by hand. */
+function hasImageOfFile({ Labels, TaskTemplate }: ServiceSpec): boolean {
+  return TaskTemplate?.ContainerSpec?.Image === withDefaultTag(Labels?.[STACK_IMAGE_LABEL] ?? '')
 }
 
 type StepImageOptions = ImageChoice & Omit<ImageOptions, 'query' | 'registryAuth'>
