@@ -129,6 +129,7 @@ t.test('a node that starts without its engine says so', { timeout: 600_000 }, as
     await host.killSwarmd()
     await host.killEngine()
     await host.startSwarmd()
-    t.ok(await statusSays(host, /still starting, and waits for its Docker Engine/))
+    // A manager whose tasks run on gets a session without its engine, and then lists the engine as a problem.
+    t.ok(await statusSays(host, /waits for its Docker Engine|n1 has a Docker Engine that does not answer/))
   }
 })
