@@ -15,5 +15,5 @@ for (const seed of process.argv.slice(2).map(Number)) {
   reached.clear()
   const failure = await runCase(caseOf(seed))
   console.log(JSON.stringify({ seed, reached: [...reached], check: failure?.check } satisfies CaseResult))
-  if (failure && process.env.MUTATION) break
+  if (failure && process.env.MUTATIONS) break
 }
