@@ -209,3 +209,10 @@ t.test(
     t.pass()
   },
 )
+
+t.test('a task that may have been replaced begins no pre_start step, but waits for one that has begun', async (t) => {
+  const created = container({ state: 'created' })
+  const due = view('starting', { container: created, dueHooks: ['pre_start'], mayBeReplaced: true })
+  t.strictSame(nextStep(due), { kind: 'rest' })
+  t.strictSame(nextStep({ ...due, hasStep: true }), { kind: 'hooks', container: created, phase: 'pre_start' })
+})

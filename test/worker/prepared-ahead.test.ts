@@ -29,6 +29,7 @@ function prepared(facts: Partial<Task> = {}, behaviour: Behaviour = {}) {
   let agent = startAgent([m1])
   return {
     engine,
+    executor: agent.executor,
     clock,
     task,
     m1,
@@ -54,6 +55,15 @@ t.test('a container that is removed before its turn is created again at once, al
   giveTurn()
   await reach('running')
   t.same(moments, ['start'])
+})
+
+t.test('only the first container of a task asks the registry for its image', async (t) => {
+  const { engine, executor, reach, until } = prepared()
+  const calls = t.capture(executor, 'prepare', executor.prepare.bind(executor))
+  await reach('ready')
+  engine.destroy('a')
+  await until(() => engine.containers().length === 1, 'a second container')
+  t.match(calls.args(), [[{ isFetched: false }], [{ isFetched: true }]])
 })
 
 t.test('a container that is removed during its start is created again, but not without end', async (t) => {

@@ -261,6 +261,20 @@ t.test('restarts go on after a restart of swarmd, but not after a reboot', async
   t.match(own(), { State: 'failed', Restarts: 2, NotRestarted: /machine/ })
 })
 
+t.test('the node blames a reboot only for a task that the reboot has ended', async (t) => {
+  const { clock, engine, cut, own, restartWorker } = await cluster([web(), makeTask({ id: 'removed' })])
+  await cut()
+  engine.destroy('removed')
+  await clock.advance(1_000)
+  await restartWorker(() => {
+    engine.goDown()
+    engine.goUp()
+  })
+  await clock.advance(60_000)
+  t.match(own(), { State: 'failed', Restarts: 0, NotRestarted: /machine/ })
+  t.match(own('removed'), { State: 'failed', NotRestarted: undefined })
+})
+
 t.test('a joiner follows the restart of its owner, and restarts alone after its own crash', async (t) => {
   const joiner = { ...makeTask({ id: 'joiner' }), joinedTaskId: 'web' }
   const { clock, engine, manager, cut, heal, own, moments } = await cluster(
