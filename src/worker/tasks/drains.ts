@@ -1,0 +1,77 @@
+// Drains a task before its stop, so that its clients can finish.
+
+import { drainTimeMs } from '../../api/service-labels.ts'
+import type { Clock } from '../../lib/time/clock.ts'
+import type { DataPlane } from '../../overlay/control/client.ts'
+import type { TaskEntry } from './task-entry.ts'
+import type { Waiters } from './waiters.ts'
+
+export interface DrainsOptions {
+  readonly dataPlane?: Pick<DataPlane, 'drained'> | undefined
+  /** connections count as idle after this time without a packet */
+  readonly quietMs: number
+  /** woken with a task's id when the task changes */
+  readonly changes: Waiters
+  readonly clock: Clock
+}
+
+/**
+ * How long a stopping task waits for the message that its end point is withdrawn. Managers send this message within a minute, even if some
+ * nodes do not answer. Some older managers never send it, so the limit for them is short.
+ */
+const WITHDRAWAL_MAX_MS = 90_000
+const OLDER_WITHDRAWAL_MAX_MS = 1_000
+
+export class Drains {
+  readonly #options: DrainsOptions
+  /** the tasks to whose end point no node sends new connections any more */
+  readonly #withdrawn = new WeakSet<TaskEntry>()
+  readonly #drained = new WeakSet<TaskEntry>()
+  #withdrawalMaxMs = WITHDRAWAL_MAX_MS
+
+  constructor(options: DrainsOptions) {
+    this.#options = options
+  }
+
+  /** The new leader's limit also holds for the drains that have begun. */
+  sessionBegan(tellsWithdrawals: boolean | undefined, entries: readonly TaskEntry[]): void {
+    this.#withdrawalMaxMs = tellsWithdrawals ? WITHDRAWAL_MAX_MS : OLDER_WITHDRAWAL_MAX_MS
+    for (const { taskId, performing } of entries) if (performing?.kind === 'drain') this.#options.changes.wake(taskId)
+  }
+
+  withdrawn(entry: TaskEntry): void {
+    this.#withdrawn.add(entry)
+    this.#options.changes.wake(entry.taskId)
+  }
+
+  /** Whether clients may still be connected to the task. */
+  isDue(entry: TaskEntry): boolean {
+    return this.#options.dataPlane !== undefined && hasEndpoint(entry) && !this.#drained.has(entry)
+  }
+
+  /**
+   * Waits until no node sends new connections to the task, and then until the task's connections are idle. The second wait is limited to
+   * the service's drain time.
+   */
+  async drain(entry: TaskEntry, signal: AbortSignal): Promise<void> {
+    const { clock, dataPlane, changes, quietMs } = this.#options
+    const startMs = clock.nowMs()
+    // Managers keep a task in the assignments until its end point is withdrawn, so a task that they have removed needs no wait.
+    while (entry.assigned && !this.#withdrawn.has(entry) && !signal.aborted) {
+      const leftMs = startMs + this.#withdrawalMaxMs - clock.nowMs()
+      if (leftMs <= 0) break
+      const late = new AbortController()
+      const timer = clock.setTimer(leftMs, () => late.abort())
+      await changes.next(entry.taskId, AbortSignal.any([signal, late.signal]))
+      timer.cancel()
+    }
+    const maxMs = drainTimeMs(entry.task?.serviceLabels)
+    if (maxMs > 0 && !signal.aborted)
+      await dataPlane?.drained({ taskId: entry.taskId, quietMs: Math.min(quietMs, maxMs), maxMs }, signal)
+    this.#drained.add(entry)
+  }
+}
+
+function hasEndpoint({ task }: TaskEntry): boolean {
+  return task?.attachments.some(({ addresses }) => addresses.length > 0) === true
+}
