@@ -101,6 +101,14 @@ t.test('a writer stays through updates, restarts, elections, a scale to 0 and a 
   t.same(leftBehind(c), [])
 })
 
+t.test("the claim on a folder names the image of the slot's last task", async (t) => {
+  const c = await start(spec([BIND]), LOCAL)
+  await places(c)
+  await constrain(c, [], 'ok:2')
+  t.equal(await places(c), 'n1')
+  t.match(record(c, 'n1', '/srv/db').slots, [{ image: 'ok:2' }])
+})
+
 t.test('only data on a disk of the node ties a task', async (t) => {
   const cases: readonly (readonly [string, ServiceSpec, BindSourceState])[] = [
     ['read-only', spec([{ ...BIND, ReadOnly: true }]), 'local'],

@@ -210,6 +210,13 @@ t.test('a disk that was set back counts as missing', async (t) => {
   t.match(record(c), { presence: 'missing', isReplaced: true })
 })
 
+t.test('a copy under an id that no record has belongs to the volume of its line', async (t) => {
+  const c = await start(spec([COPIED]))
+  await report(c, 'n1', { lineage: OLD })
+  await reportWithCopies(c, 'n2', [], copies('other', second.copy))
+  t.match(record(c).copies, [{ nodeId: 'n2', storedAs: 'other' }])
+})
+
 t.test('a copy with writes that the recovery lacks becomes kept data', async (t) => {
   const c = await start(spec([COPIED]))
   await report(c, 'n1', { lineage: RECOVERED })

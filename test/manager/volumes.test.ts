@@ -13,9 +13,11 @@ import { NodeCommands } from '../../src/manager/links/node-commands.ts'
 import { KeyedLoop } from '../../src/manager/loop/keyed-loop.ts'
 import { TurnBudget } from '../../src/manager/loop/turn-budget.ts'
 import { newHistory } from '../../src/manager/membership/new-history.ts'
-import { removed, updated } from '../../src/manager/volumes/claims/binding.ts'
+import { nodeInfoOf } from '../../src/manager/placement/cluster-map.ts'
+import { newVolume, removed, updated } from '../../src/manager/volumes/claims/binding.ts'
 import { Transfer } from '../../src/manager/volumes/moves/transfer.ts'
 import type { VolumeStep } from '../../src/manager/volumes/next-step.ts'
+import { filtersWithVolumes } from '../../src/manager/volumes/placement/volume-filter.ts'
 import { parseInventory } from '../../src/manager/volumes/survey/inventory.ts'
 import { surveyNode, unboundTasks } from '../../src/manager/volumes/survey/survey.ts'
 import { Surveyor } from '../../src/manager/volumes/survey/surveyor.ts'
@@ -25,6 +27,7 @@ import {
   COPIED,
   DATA,
   inventory,
+  labelled,
   places,
   random,
   record,
@@ -183,6 +186,52 @@ t.test('records follow what the node reports', async (t) => {
   await report(c, 'n3', {})
   t.equal(await places(c), 'n3', 'the same data under another node takes over')
   t.throws(() => parseInventory({ volumes: 1 }), { code: 'MALFORMED' })
+})
+
+t.test('a size that a node reports is kept if it is a number, and is unknown otherwise', async (t) => {
+  const { volumes } = parseInventory(inventory({ sizeBytes: 9 }, { sizeBytes: Number.NaN }))
+  t.strictSame(
+    volumes.map(({ sizeBytes }) => sizeBytes),
+    [9, -1],
+  )
+})
+
+t.test('a node that is refused for a volume gets the name of its writer, or of the node that has it', async (t) => {
+  const c = await start(spec([labelled({ writers: '1' })]))
+  const [task] = c.running('db')
+  const detail = (slot: number, nodeId: string): string | undefined =>
+    filtersWithVolumes(c.store, { ...task!, id: 'next', slot, nodeId: '' })
+      .at(-1)
+      ?.detail?.(nodeInfoOf(c.store.get('node', nodeId)!, c.store))
+  t.equal(detail(2, 'n1'), 'the task db.1 writes to it')
+  t.equal(detail(1, 'n2'), 'data is on node n1')
+})
+
+t.test('the restore of a folder goes on when a running task that binds a part of it is deleted', async (t) => {
+  const c = await start(spec([BIND]))
+  const folder = newVolume('folder', {
+    spec: { Name: '/srv', Labels: {} },
+    nodeId: 'n1',
+    storage: 'fixed',
+    restore: { id: 'r', snapshotId: 's', takenAt: '', requestedAt: '', toNodeId: 'n1', reached: 'downloaded' },
+    move: { id: 'm', toNodeId: 'n1', cause: 'restore', phase: 'stopping' },
+  })
+  const [task] = c.running('db')
+  await c.write([{ kind: 'create', object: folder }])
+  const options = { ...c.context(random), commands: new NodeCommands(() => Promise.reject(new Error()), c.clock) }
+  const keeper = new VolumeKeeper({ ...options, links: new Links(options), surveyor: new Surveyor(options) })
+  const restores = [...keeper.start(c.store)].at(-1)!
+  keeper.reconcile(c.store, restores, { nowMs: c.clock.wallMs(), random })
+  const event = { index: 0, kind: 'remove', objectKind: 'task', id: task!.id, old: task, new: undefined } as const
+  t.ok([...keeper.affected(event, c.store)].includes('folder'))
+})
+
+t.test('data that a move has left behind on a node gets no record there', async (t) => {
+  const c = await start(spec([DATA]))
+  await report(c, 'n1', {})
+  await c.write([updated(record(c), { leftBehind: [{ nodeId: 'n3', stamp: 'old', keepAs: 'data.moved' }] })])
+  for (const nodeId of ['n2', 'n3']) await report(c, nodeId, { stamp: 'old' })
+  t.strictSame([record(c, 'n2')?.stamp, record(c, 'n3')], ['old', undefined])
 })
 
 t.test('a survey forgets no copy if the node cannot list them, and adds none during a deletion', async (t) => {
