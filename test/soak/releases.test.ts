@@ -10,8 +10,6 @@ import type { LabHost } from '../../lab/lab-host.ts'
 import type { RunResult } from '../../lab/run.ts'
 import type { ReleaseJson } from '../../src/api/releases/json.ts'
 import { freshCluster } from '../e2e/support/fresh-cluster.ts'
-import type { LoadResult } from '../e2e/support/mesh-load.ts'
-import { startLoad } from '../e2e/support/outside.ts'
 import { type Client, ReleaseLab, serving } from '../e2e/support/release-lab.ts'
 import { heldSocket } from './held-socket.ts'
 import { sampler } from './sampler.ts'
@@ -20,6 +18,8 @@ const PAIRS = Number(process.env.PAIRS ?? 4)
 const LIMIT_MS = 3_600_000
 const ROLLBACK_FLAG = '--rollback-on-failure'
 const [API, WEB] = [8001, 8002]
+const VISITORS = 2
+const VISIT_EVERY_MS = 200
 const QUICK = '{order: start-first, monitor: 1s}'
 
 const someOf = sampler(t)
@@ -69,7 +69,7 @@ function shop(version: string, migration: string, { isWebBroken = false } = {}):
     image: postgres:15-alpine
     ${NO_DATA}
     environment: {POSTGRES_HOST_AUTH_METHOD: trust}
-    healthcheck: {test: pg_isready -h 127.0.0.1, interval: 2s, timeout: 1m, start_period: 5m}
+    healthcheck: {test: pg_isready -h 127.0.0.1 --timeout 0, interval: 2s, timeout: 1m, start_period: 5m}
   migrate:
     image: postgres:15-alpine
     command: [psql, -h, db, -U, postgres, -v, ON_ERROR_STOP=1, --single-transaction, -f, /migration.sql]
@@ -98,19 +98,51 @@ const schema = (): Promise<string> =>
   sql(`select (select string_agg(version, ' ' order by version) from migrations),
     (select string_agg(column_name, ' ' order by ordinal_position) from information_schema.columns where table_name = 'visits')`)
 
-/** Checks that every request during `work` was answered, and has left exactly one row. */
-async function underLoad(t: Test, work: () => Promise<void>): Promise<LoadResult> {
-  await sql('truncate visits')
+interface Visits {
+  /** the number of answers from each version */
+  readonly versions: Record<string, number>
+  readonly failures: string[]
+}
+
+/**
+ * Visits both services at each host in turn, until `over` aborts. Each visitor waits for its answer, because a visit starts several
+ * processes: at a fixed rate, they would pile up on a busy machine until the health checks fail.
+ */
+async function visitUntil(over: AbortSignal): Promise<Visits> {
   const urls = hosts.flatMap(({ address }) => [API, WEB].map((port) => `http://${address}:${port}/cgi-bin/visit`))
-  const load = startLoad(cluster.lab, 10, urls)
-  await lab.until('requests arrive', async () => (await sql('select count(distinct version) from visits')) === '2')
-  await work()
-  const result = await load.stop()
-  t.comment(`${result.sent} requests, the slowest ${result.slowestMs} ms: ${JSON.stringify(result.versions)}`)
-  t.same(result.failures, [], 'no request is lost')
+  const visits: Visits = { versions: {}, failures: [] }
+  let sent = 0
+  const visit = async (): Promise<void> => {
+    const url = urls[sent++ % urls.length]!
+    const { code, stdout, stderr } = await cluster.lab.client(['curl', '-sSf', '--max-time', '10', url])
+    const version = code === 0 && /^version=(\S+)/.exec(stdout)?.[1]
+    if (version) visits.versions[version] = (visits.versions[version] ?? 0) + 1
+    else visits.failures.push(`${new Date().toISOString()} ${url}: ${stderr}${stdout}`)
+  }
+  const visitor = async (): Promise<void> => {
+    while (!over.aborted) await Promise.all([visit(), delay(VISIT_EVERY_MS)])
+  }
+  await Promise.all(Array.from({ length: VISITORS }, visitor))
+  return visits
+}
+
+/** Checks that every request during `work` was answered, and has left exactly one row. */
+async function underLoad(t: Test, work: () => Promise<void>): Promise<Visits> {
+  await sql('truncate visits')
+  const over = new AbortController()
+  const visiting = visitUntil(over.signal)
+  try {
+    await lab.until('requests arrive', async () => (await sql('select count(distinct version) from visits')) === '2')
+    await work()
+  } finally {
+    over.abort()
+  }
+  const visits = await visiting
+  t.comment(`answers: ${JSON.stringify(visits.versions)}`)
+  t.same(visits.failures, [], 'no request is lost')
   const counts = 'select version, count(*) from visits group by version'
-  t.same(JSON.parse(await sql(`select json_object_agg(version, count) from (${counts}) counts`)), result.versions)
-  return result
+  t.same(JSON.parse(await sql(`select json_object_agg(version, count) from (${counts}) counts`)), visits.versions)
+  return visits
 }
 
 async function shopVersions(): Promise<readonly string[]> {
