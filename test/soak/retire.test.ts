@@ -1,8 +1,11 @@
 // The usual way to retire a node, on real engines: drain, `swarm leave`, `node rm`. The service's task stops only when the test lets it, and
 // writes its last rows then, so each move lasts as long as the test needs.
 
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
 import t from 'tap'
-import type { LabHost } from '../../lab/lab-host.ts'
+import { type LabHost, swarmctlLauncher } from '../../lab/lab-host.ts'
+import { productNode } from '../../lab/product-node.ts'
 import { shell, VolumeLab, volumeDirectory } from '../e2e/support/volume-lab.ts'
 import { ownCluster } from './own-lab.ts'
 
@@ -31,6 +34,20 @@ async function rowsOn(host: LabHost): Promise<number> {
 async function join(host: LabHost): Promise<void> {
   const token = (await lab.swarmctl('swarm join-token --quiet worker')).trim()
   await cluster.swarmctl(host, 'swarm', 'join', '--token', token, `${n1.address}:2377`)
+}
+
+/**
+ * Starts `swarm leave`, and returns when it says that it waits. A leave that begins while there is no leader does not wait, but is refused.
+ * @returns a function that waits for the command's end
+ */
+async function waitingLeave(host: LabHost): Promise<() => Promise<{ code: unknown; stderr: string }>> {
+  const argv = [swarmctlLauncher, 'swarm', 'leave']
+  const child = spawn(productNode, argv, { env: host.clientEnv('swarmd'), stdio: ['ignore', 'ignore', 'pipe'] })
+  const closed = once(child, 'close')
+  let stderr = ''
+  child.stderr.setEncoding('utf8').on('data', (text: string) => (stderr += text))
+  await lab.until('the leave waits', async () => stderr.includes('Waiting for volume db') || child.exitCode !== null)
+  return async () => ({ code: (await closed)[0], stderr })
 }
 
 await lab.swarmctl('node update --availability pause n3')
@@ -107,7 +124,7 @@ t.test('a manager is told about its data; demoted, it waits through the loss of 
   t.match(await n2.swarmctl(['swarm', 'leave']), { code: 1, stderr: /as a manager[\s\S]*volume db[\s\S]*node demote/ })
   await lab.swarmctl('node update --role worker --availability drain n2')
   await hasRole(n2, false)
-  const leaving = n2.swarmctl(['swarm', 'leave'])
+  const left = await waitingLeave(n2)
   await isStopping()
   const leader = await cluster.leader()
   await leader.killSwarmd()
@@ -115,7 +132,8 @@ t.test('a manager is told about its data; demoted, it waits through the loss of 
   await isStopping()
   t.equal(await stateOf(n2), 'active')
   await mayStop(n2)
-  t.match(await leaving, { code: 0 })
+  const { code, stderr } = await left()
+  t.equal(code, 0, 'it has left', { stderr })
   t.equal(await rowsOn(n3), 500)
   await isDown(n2)
   await lab.swarmctl('node rm n2')
