@@ -139,7 +139,7 @@ t.test('a wait ends with its client, and when the managers stay silent', async (
   const clock = new VirtualClock()
   const client = new AbortController()
   const wait = (look: () => Promise<readonly HoldJson[]>): Promise<unknown> =>
-    clock.wait(awaitRetirement([MOVING], look, clock, client.signal), 60_000, 'the wait')
+    clock.wait(awaitRetirement([MOVING], look, clock, client.signal), 120_000, 'the wait')
   await t.rejects(
     wait(() => Promise.reject(silence())),
     { code: 'NO_MANAGER' },
@@ -149,6 +149,13 @@ t.test('a wait ends with its client, and when the managers stay silent', async (
     return []
   }
   await t.rejects(wait(goesAway), { code: 'CONNECTION_ABORTED' })
+})
+
+t.test('a wait outlasts the slow restart of a manager that the quorum needs', async (t) => {
+  const clock = new VirtualClock()
+  const backMs = clock.nowMs() + 45_000
+  const look = async (): Promise<readonly HoldJson[]> => (clock.nowMs() < backMs ? Promise.reject(silence()) : [])
+  t.same(await clock.wait(awaitRetirement([MOVING], look, clock, new AbortController().signal), 60_000, 'the wait'), [])
 })
 
 t.test('without an answer, a worker judges by its tasks and its engine', async (t) => {

@@ -7,8 +7,8 @@ import { CodedError } from '../../../../lib/errors.ts'
 import { type Clock, sleep } from '../../../../lib/time/clock.ts'
 
 const POLL_MS = 250
-/** How long retryable errors are tolerated. An election takes a few seconds. */
-const TIMEOUT_MS = 20_000
+/** How long retryable errors are tolerated. If the quorum needs a manager that restarts, a busy machine has no leader for about 20 s. */
+const TIMEOUT_MS = 60_000
 
 /**
  * Waits as long as all holds (volumes and tasks that still need the node) will end by themselves.
