@@ -1,6 +1,7 @@
 // Real kernels in a cluster so large that its workers do not know each other until they share a network or a published port.
 // Simulated workers join only to make it large.
 
+import { setTimeout as delay } from 'node:timers/promises'
 import t from 'tap'
 import { Crowd } from '../../bench/crowd.ts'
 import type { LabHost } from '../../lab/lab-host.ts'
@@ -11,6 +12,7 @@ import { fetchFrom, type Inside, insideOf } from '../e2e/support/inside.ts'
 import { ask } from '../e2e/support/outside.ts'
 
 const WAIT_MS = 180_000
+const LOOK_EVERY_MS = 1_000
 const PORT = 8080
 
 const cluster = await freshCluster(t, { workers: ['n2', 'n3'] })
@@ -21,11 +23,27 @@ const [n1, n2, n3] = [lab.host('n1'), lab.host('n2'), lab.host('n3')]
 const { JoinTokens } = await cluster.api<{ JoinTokens: { Worker: string } }>(n1, 'GET', '/swarm')
 const workers = SMALL_UP_TO + 1 - lab.hosts.length
 const crowd = new Crowd(lab, { manager: `${n1.address}:2377`, token: JoinTokens.Worker, first: 1, workers })
-const haveJoined = async () => (await crowd.report()).sessions.length === workers
 try {
-  await Promise.race([cluster.waitFor('the crowd has joined', haveJoined, WAIT_MS), crowd.failure()])
+  await Promise.race([untilRegistered(), crowd.failure()])
 } finally {
   await crowd.close()
+}
+
+/**
+ * On a busy machine the crowd needs minutes, and its first workers may be down before the last have joined. They count all the same, so
+ * each must register only once, and the time limit is for the next one.
+ */
+async function untilRegistered(): Promise<void> {
+  const countAbove = async (before: number): Promise<number | false> => {
+    const nodes = await cluster.api<readonly { Description: { Hostname?: string } }[]>(n1, 'GET', '/nodes')
+    const count = nodes.filter(({ Description }) => Description.Hostname).length
+    return count > before && count
+  }
+  for (let count = 0; count <= SMALL_UP_TO; ) {
+    const before = count
+    count = await cluster.waitFor(`more than ${before} nodes have registered`, () => countAbove(before), WAIT_MS)
+    await delay(LOOK_EVERY_MS)
+  }
 }
 
 async function knows(host: LabHost, other: LabHost): Promise<boolean> {
