@@ -76,7 +76,7 @@ sim: build ## run the simulator; SEED=n repeats a run
 	@node build/test/sim/main.js $(SEED)
 
 explore: build ## search fresh seeds for ten minutes, and record each failure; ARGS="--minutes 60 --kind data"
-	@node build/test/sim/explore-main.js $(ARGS)
+	@node build/test/sim/explore-main.js $(if $(SEED),--seed $(SEED)) $(ARGS)
 
 mutations: build ## count how many negated conditions the tests catch; FOLDER=src/x for others than the orchestrator's
 	@node build/test/mutations/main.js $(if $(FOLDER),--folder $(FOLDER)) $(ARGS)

@@ -102,13 +102,17 @@ function changedFiles() {
     const { status, stdout } = spawnSync('git', args, { cwd: root, encoding: 'utf8' })
     return status === 0 ? stdout : undefined
   }
-  const base = git('merge-base', 'HEAD', 'main')?.trim() ?? 'HEAD'
+  // The remote branch comes first, so that commits on main itself count until they are pushed.
+  const branch = ['origin/main', 'main'].find((name) => git('merge-base', 'HEAD', name)) ?? 'HEAD'
+  const base = git('merge-base', 'HEAD', branch)?.trim() ?? 'HEAD'
   const lists = [
     git('diff', '-z', '--name-only', '--relative', base, '--'),
     git('ls-files', '-z', '--others', '--exclude-standard'),
   ]
   if (lists.includes(undefined)) return undefined
-  return lists.flatMap((list) => list.split('\0')).filter((path) => path !== '' && existsSync(join(root, path)))
+  const paths = lists.flatMap((list) => list.split('\0')).filter((path) => path !== '' && existsSync(join(root, path)))
+  console.log(`${paths.length} files differ from ${branch}`)
+  return paths
 }
 
 function announce(step) {

@@ -7,7 +7,7 @@ import t, { type Test } from 'tap'
 import { LOG_BYTES_MAX } from '../lab/kept-logs.ts'
 import { projectRoot } from '../lab/layout.ts'
 import { run } from '../lab/run.ts'
-import { inputHasher } from './runner/inputs.ts'
+import { inputHasher, VARIABLES } from './runner/inputs.ts'
 import { jobsFor } from './runner/jobs.ts'
 import { pool } from './runner/pool.ts'
 import { FAST, quickFiles } from './runner/quick-files.ts'
@@ -120,7 +120,7 @@ t.test('only a failed file keeps its output, the load, and the logs of each of i
     import('${new URL('../lab/kept-logs.js', import.meta.url)}').then(({ keepLogs, noteLab }) => {
       noteLab('${name}-left'); keepLogs('${name}-removed'); ${end} })`
   const root = project(t, {
-    'e2e/fails': withLabs('fails', printing('# a hint\nnot ok 1\n1..1')),
+    'e2e/fails': withLabs('fails', `console.error('a crash'); ${printing('# a hint\nnot ok 1\n1..1')}`),
     'e2e/passes': withLabs('passes', PASSES),
   })
   write(root, {
@@ -133,6 +133,7 @@ t.test('only a failed file keeps its output, the load, and the logs of each of i
   t.same(readdirSync(join(root, '.build/failures/e2e')), ['fails'])
   const kept = (path: string) => readFileSync(join(root, '.build/failures/e2e/fails', path), 'utf8')
   t.equal(kept('output.tap'), '# a hint\nnot ok 1\n1..1\n')
+  t.equal(kept('errors.log'), 'a crash\n')
   t.match(kept('load.tsv'), /^time\tload.*\n\S+Z\t[\d.]+\t.*e2e\/fails/)
   const long = kept('1-fails-removed/n1/swarmd.log')
   t.same([long.length, long.slice(-8)], [LOG_BYTES_MAX, 'xthe end'])
@@ -290,4 +291,15 @@ t.test('only a change of what a file runs voids its pass', async (t) => {
     'build/test/support/load.js': 'hosts',
   }
   t.same(Object.fromEntries(Object.keys(expected).map((path) => [path, voidedBy(path)])), expected)
+})
+
+t.test('a pass does not count for the gate if a variable has changed what the file does', async (t) => {
+  const harmless = ['PATH', 'TERM', 'SWARMCTL_E2E_NAME', 'SWARMCTL_E2E_LAB', 'SCREENS', 'PICTURES', 'FIGURES']
+  const ofContainers = ['PORT', 'BROKEN', 'HOSTNAME']
+  const read = testFiles(projectRoot, ['soak', 'release-check'])
+    .filter(({ folder }) => folder !== 'unit')
+    .flatMap(({ source }) => readFileSync(join(projectRoot, source), 'utf8').match(/process\.env\.\w+|\{.*\} = process\.env/g) ?? [])
+    .flatMap((text) => text.match(/\b[A-Z][A-Z0-9_]+\b/g) ?? [])
+  t.ok(read.includes('ONLY'))
+  t.same([...new Set(read)].filter((name) => ![...VARIABLES, ...harmless, ...ofContainers].includes(name)), [])
 })

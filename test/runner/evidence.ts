@@ -7,6 +7,7 @@ import { shortName, type TestFile } from './test-files.ts'
 
 export interface Failure {
   readonly output: string
+  readonly errors: string
   readonly load: readonly Sample[]
   readonly sharedLabDir: string | undefined
 }
@@ -25,11 +26,12 @@ export class Evidence {
     this.discard()
   }
 
-  keep({ output, load, sharedLabDir }: Failure): void {
+  keep({ output, errors, load, sharedLabDir }: Failure): void {
     mkdirSync(this.pending, { recursive: true })
     keepRemainingLogs(this.pending)
     if (sharedLabDir) keepLogs(sharedLabDir, this.pending)
     writeFileSync(join(this.pending, 'output.tap'), output)
+    writeFileSync(join(this.pending, 'errors.log'), errors)
     writeFileSync(join(this.pending, 'load.tsv'), loadTable(load))
     rmSync(this.#kept, { recursive: true, force: true })
     renameSync(this.pending, this.#kept)

@@ -9,7 +9,11 @@ const TOOLS = ['package-lock.json', 'packaging/node.json', 'scripts/deps.sh']
 const PACKAGING = ['packaging', 'scripts', 'Makefile', 'package.json']
 
 /** A run with one of them is another run than the gate's. */
-const VARIABLES = ['SEED', 'ROUNDS', 'ALL', 'ENGINES', 'LAB_ENGINE', 'CADDY']
+export const VARIABLES = [
+  ...['SEED', 'ROUNDS', 'ALL', 'ONLY', 'COMMANDS', 'PAIRS', 'TASKS', 'SAVES', 'FLOOD_SECONDS', 'IDLE', 'RUNS'],
+  ...['RECORD', 'RECORD_DOCKER_CLI', 'LIVE_RESTORE', 'DIRECTORY', 'FROM', 'ROLLING_FROM', 'STORED'],
+  ...['ENGINE', 'ENGINES', 'LAB_ENGINE', 'CADDY', 'COMPOSE', 'BUILDX', 'SWARMD', 'SWARMCTL_NODE'],
+]
 
 const IMPORT = /\b(?:from|import) ?\(?['"](\.[^'"]+)['"]/g
 const COMMENT = /^\s*\/\*[\s\S]*?\*\/|(?:^|\s)\/\/.*$/gm

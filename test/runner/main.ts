@@ -80,7 +80,8 @@ async function main(): Promise<number> {
 
 function quickNames(): readonly string[] {
   const { files, leftOut } = quickFiles(projectRoot, values.changed)
-  if (leftOut > 0) console.log(`${leftOut} more files test what has changed; make unit runs them`)
+  if (leftOut > 0) console.log(`${leftOut} more files import what has changed.`)
+  console.log('Most tests reach a file only through others, and do not run now: make unit runs them all.')
   return files.map(({ source }) => source)
 }
 

@@ -3,9 +3,10 @@
  * program that the file starts; the command line here removes them.
  */
 import type { ChildProcess, SpawnOptions } from 'node:child_process'
-import { existsSync, readFileSync } from 'node:fs'
+import { closeSync, existsSync, mkdtempSync, openSync, readFileSync, rmSync } from 'node:fs'
 import { SourceMap } from 'node:module'
-import { join } from 'node:path'
+import { tmpdir } from 'node:os'
+import { dirname, join } from 'node:path'
 import type { Test } from 'tap'
 import type { Parser, Result } from 'tap-parser'
 
@@ -25,6 +26,8 @@ export interface Outcome {
   readonly skips: readonly string[]
   /** the end of what it has printed */
   readonly output: string
+  /** the same for its standard error */
+  readonly errors: string
   readonly wallMs: number
   /** with the programs whose end it has waited for, which leaves out a lab's daemons */
   readonly cpuMs: number | undefined
@@ -51,13 +54,16 @@ export async function runFile(parent: Test, { root, built, node, env, limitMs, s
   const found: Findings = { counts: { cases: 0, passed: 0, failed: 0, skipped: 0 }, failures: [], skips: [] }
   const withoutHooks = env.NODE_OPTIONS ? [`NODE_OPTIONS=${env.NODE_OPTIONS}`] : ['-u', 'NODE_OPTIONS']
   const output: Buffer[] = []
+  // With a pipe, a program that the file has detached would keep the runner waiting.
+  const errorsPath = join(mkdtempSync(join(tmpdir(), 'errors-')), 'text')
+  const errorsFile = openSync(errorsPath, 'a')
   let times = ''
   let end = 'no start'
   parent.once('subtestAdd', (file) => {
     watch(file.parser, built, found)
     file.parser.on('child', () => found.counts.cases++)
     file.once('preprocess', (options: SpawnOptions) => {
-      Object.assign(options, { detached: true, stdio: ['ignore', 'pipe', 'inherit', 'pipe'] })
+      Object.assign(options, { detached: true, stdio: ['ignore', 'pipe', errorsFile, 'pipe'] })
     })
     file.once('process', (child: ChildProcess) => {
       const kill = (): void => killGroup(child)
@@ -85,6 +91,9 @@ export async function runFile(parent: Test, { root, built, node, env, limitMs, s
     timeout: limitMs + GRACE_MS,
     silent: true, // runs in the background, unless `buffered` is given too
   })
+  closeSync(errorsFile)
+  const errors = readFileSync(errorsPath).subarray(-OUTPUT_BYTES_MAX).toString()
+  rmSync(dirname(errorsPath), { recursive: true })
   const { counts, failures, skips } = found
   if (failures.length === 0 && (end !== 'exit code 0' || !results?.ok)) {
     failures.push(`not ok ${built}: it ended with ${end}\n`)
@@ -100,6 +109,7 @@ export async function runFile(parent: Test, { root, built, node, env, limitMs, s
     failures: failures.map((failure) => withSourcePlaces(root, failure)),
     skips,
     output: Buffer.concat(output).subarray(-OUTPUT_BYTES_MAX).toString(),
+    errors,
     wallMs: Math.round(performance.now() - startMs),
     cpuMs: times === '' ? undefined : sumOfTimes(times),
   }

@@ -111,9 +111,10 @@ export async function runSuites(options: RunOptions): Promise<Counts> {
         if (outcome.kind === 'failed' && !signal.aborted) {
           sample()
           const sharedLabDir = file.sharesLab ? env[SHARED_LAB_VARIABLE] : undefined
-          evidence.keep({ output: outcome.output, load: load.slice(firstSample), sharedLabDir })
+          evidence.keep({ ...outcome, load: load.slice(firstSample), sharedLabDir })
         } else evidence.discard()
         running.delete(file)
+        process.stderr.write(outcome.errors)
         if (signal.aborted) return false
         outcomes.set(file, outcome)
         for (const key of ['cases', 'passed', 'failed', 'skipped'] as const) sum[key] += outcome.counts[key]

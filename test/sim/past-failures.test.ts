@@ -10,6 +10,7 @@ import {
   openFailures,
   type PastFailure,
   readPastFailures,
+  recordFailure,
   type Trial,
 } from './past-failures.ts'
 import { breachOf } from './run-trial.ts'
@@ -76,4 +77,10 @@ t.test('the search records each new failure once, a small case shrunk, and ends 
   t.equal(await explore({ ...search, print }, run), 0)
   await explore({ ...search, kinds: ['data'], durationMs: 0, print }, run)
   t.equal(lines.at(-1), 'data: 0 of 1 seeds from 5 failed')
+})
+
+t.test('a failure is added to a file with blank lines and without a final line break', async (t) => {
+  const path = join(t.testdir({ lines: ` \r\n${JSON.stringify(OPEN)}` }), 'lines')
+  recordFailure(FOUND, path)
+  t.same(readPastFailures(path), [OPEN, FOUND])
 })

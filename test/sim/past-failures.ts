@@ -38,7 +38,7 @@ export function readPastFailures(path = join(projectRoot, PAST_FAILURES)): reado
     .split('\n')
     .flatMap((line, at) => {
       try {
-        return line === '' ? [] : [checked(JSON.parse(line) as PastFailure)]
+        return line.trim() === '' ? [] : [checked(JSON.parse(line) as PastFailure)]
       } catch (error) {
         throw new Error(`${path}:${at + 1}: ${(error as Error).message}`, { cause: error })
       }
@@ -46,7 +46,9 @@ export function readPastFailures(path = join(projectRoot, PAST_FAILURES)): reado
 }
 
 export function recordFailure(failure: PastFailure, path = join(projectRoot, PAST_FAILURES)): void {
-  appendFileSync(path, `${JSON.stringify(failure)}\n`)
+  // An editor may have saved a verdict without a final line break.
+  const lineBreak = /[^\n]$/.test(readFileSync(path, 'utf8')) ? '\n' : ''
+  appendFileSync(path, `${lineBreak}${JSON.stringify(failure)}\n`)
 }
 
 export const nameOf = ({ kind, seed }: Trial): string => `${kind}:${seed ?? 'without a seed'}`
