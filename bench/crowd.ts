@@ -20,15 +20,20 @@ const BEHIND_MANAGERS = ['setsid', 'sh', '-c', 'echo 10 2>&- >/proc/self/autogro
 /** The programs leave out msgpackr's addon, whose texts keep their whole message in memory. */
 const AS_BUNDLED = { MSGPACKR_NATIVE_ACCELERATION_DISABLED: 'true' }
 
+interface CrowdOptions extends CrowdPlan {
+  /** For a small crowd in a test: with a low priority on a busy machine, it cannot even connect in time. */
+  readonly hasNormalPriority?: boolean
+}
+
 export class Crowd {
   readonly #children: ChildProcess[] = []
   readonly #ends: readonly Promise<unknown>[]
 
-  constructor(lab: Lab, plan: CrowdPlan, env: Readonly<Record<string, string>> = {}, program: string = OWN_PROGRAM) {
+  constructor(lab: Lab, plan: CrowdOptions, env: Readonly<Record<string, string>> = {}, program: string = OWN_PROGRAM) {
     for (let done = 0; done < plan.workers; done += WORKERS_PER_PROCESS) {
       const part = { ...plan, first: plan.first + done, workers: Math.min(WORKERS_PER_PROCESS, plan.workers - done) }
       const [command = '', ...args] = lab.clientArgv([
-        ...BEHIND_MANAGERS,
+        ...(plan.hasNormalPriority ? ['setsid'] : BEHIND_MANAGERS),
         process.execPath,
         ...FLAGS,
         program,

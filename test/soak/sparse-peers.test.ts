@@ -22,7 +22,8 @@ const [n1, n2, n3] = [lab.host('n1'), lab.host('n2'), lab.host('n3')]
 
 const { JoinTokens } = await cluster.api<{ JoinTokens: { Worker: string } }>(n1, 'GET', '/swarm')
 const workers = SMALL_UP_TO + 1 - lab.hosts.length
-const crowd = new Crowd(lab, { manager: `${n1.address}:2377`, token: JoinTokens.Worker, first: 1, workers })
+const manager = `${n1.address}:2377`
+const crowd = new Crowd(lab, { manager, token: JoinTokens.Worker, first: 1, workers, hasNormalPriority: true })
 try {
   await Promise.race([untilRegistered(), crowd.failure()])
 } finally {
