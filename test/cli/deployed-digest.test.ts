@@ -143,9 +143,11 @@ t.test('an update that only renews the login says how to pin an image that did n
     served.swarmctl(words.split(' '), { environment: { DOCKER_AUTH_CONFIG: JSON.stringify({ auths }) } })
   await run('service create -d --name web missing:locked')
   await run('service create -d --name db ok:1')
+  await run('service create -d --name idle --replicas 0 ok:1')
   await served.pass(60_000)
   served.engineAnswers.set('/distribution/missing:locked/json', { Descriptor: { digest: DIGEST } })
-  t.equal((await run('service update -d --with-registry-auth db')).stderr, '')
+  for (const words of ['db', 'idle', '--no-resolve-image web'])
+    t.equal((await run(`service update -d --with-registry-auth ${words}`)).stderr, '', words)
   const { stderr } = await run('service update -d --with-registry-auth web')
   const [, advice] = /has no digest.* with (--image \S+)/.exec(stderr) ?? []
   await run(`service update -d --with-registry-auth ${advice} web`)

@@ -17,7 +17,7 @@ import { inspect } from '../../output/inspect.ts'
 import { serviceShape } from '../../output/shapes/swarm.ts'
 import { serviceRebalanceCommand } from '../rebalance.ts'
 import { removeAll } from '../shared.ts'
-import { awaitsBareTag } from './awaits-bare-tag.ts'
+import { bareTagStarts } from './bare-tag-starts.ts'
 import { createSpec } from './create-spec.ts'
 import { createFlags, detachFlag, quietProgressFlag, updateCommandFlags } from './flags.ts'
 import { resolveImage } from './image-digest.ts'
@@ -102,13 +102,10 @@ async function update(context: Context, flags: Flags, operands: readonly string[
   printWarnings(context, removals.warnings())
   const image = changed.TaskTemplate?.ContainerSpec?.Image ?? ''
   const auth = flags.on('with-registry-auth') ? await registryAuth(context, image) : ''
+  const query = !flags.on('no-resolve-image')
   const { spec, warning } = flags.changed('image')
-    ? await resolveImage(context, client, changed, {
-        query: !flags.on('no-resolve-image'),
-        registryAuth: auth,
-        deployed: service.Spec,
-      })
-    : { spec: changed, warning: hasCredentials(auth) ? await unpinnedWarning(client, changed) : undefined }
+    ? await resolveImage(context, client, changed, { query, registryAuth: auth, deployed: service.Spec })
+    : { spec: changed, warning: hasCredentials(auth) && query ? await unpinnedWarning(client, changed) : undefined }
   await postUpdate(context, client, service, spec, {
     rollback,
     ...(auth === '' ? { registryAuthFrom: 'spec' } : { auth }),
@@ -121,7 +118,7 @@ async function update(context: Context, flags: Flags, operands: readonly string[
 
 /** This command does not pin the image by itself, because some users rely on `--force` pulling a bare tag again. */
 async function unpinnedWarning(client: ApiClient, spec: ServiceSpec): Promise<string | undefined> {
-  if (pullPolicy(spec.Labels) !== 'always' || !(await awaitsBareTag(client, spec))) return undefined
+  if (pullPolicy(spec.Labels) !== 'always' || !(await bareTagStarts(client, spec))?.isRejected) return undefined
   const image = spec.TaskTemplate?.ContainerSpec?.Image
   return `image ${image} has no digest, so no other node can get it once this login has expired. To pin it, repeat this command with --image ${image}`
 }

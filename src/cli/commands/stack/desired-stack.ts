@@ -20,7 +20,7 @@ import type { ApiClient } from '../../docker/client.ts'
 import { withDefaultTag } from '../../docker/reference.ts'
 import { registryAuth } from '../../docker/registry-auth.ts'
 import { CliError } from '../../line/cli-error.ts'
-import { awaitsBareTag } from '../service/awaits-bare-tag.ts'
+import { bareTagStarts } from '../service/bare-tag-starts.ts'
 import { type ImageOptions, resolveImage } from '../service/image-digest.ts'
 
 export interface DesiredStack {
@@ -138,12 +138,10 @@ export async function pinImages(
     const label = known.deployed?.Labels?.[STACK_IMAGE_LABEL]
     const isNew = label === undefined || label !== service.Spec.Labels?.[STACK_IMAGE_LABEL]
     const registryAuth = sendAuth ? await authOf(context, service) : ''
-    const { deployed = {} } = known
-    // A service that runs its tag keeps it, because a digest would replace its tasks.
     const isDue = async (): Promise<boolean> =>
       isNew ||
       desired.alwaysResolved?.includes(name) === true ||
-      (hasCredentials(registryAuth) && hasImageOfFile(deployed) && (await awaitsBareTag(client, deployed)))
+      (hasCredentials(registryAuth) && (await awaitsBareTag(client, known.deployed)))
     const query = resolve === 'always' || (resolve === 'changed' && (await isDue()))
     const { spec, warning } = await resolveImage(context, client, service.Spec, { query, registryAuth, ...known })
     const steps = await pinStepImages(context, client, spec, { resolve, sendAuth, ...known })
@@ -153,9 +151,14 @@ export async function pinImages(
   return { desired: { ...desired, services }, warnings }
 }
 
-/** Whether the service's image is the one of its file, and not one that somebody has set by hand. */
-function hasImageOfFile({ Labels, TaskTemplate }: ServiceSpec): boolean {
-  return TaskTemplate?.ContainerSpec?.Image === withDefaultTag(Labels?.[STACK_IMAGE_LABEL] ?? '')
+/**
+ * Whether the service has its file's tag without a digest and does not run it yet, as after a deployment without a login. A service that
+ * runs the tag keeps it, because a digest would replace its tasks.
+ */
+async function awaitsBareTag(client: ApiClient, spec: ServiceSpec = {}): Promise<boolean> {
+  if (spec.TaskTemplate?.ContainerSpec?.Image !== withDefaultTag(spec.Labels?.[STACK_IMAGE_LABEL] ?? '')) return false
+  const starts = await bareTagStarts(client, spec)
+  return starts !== undefined && (starts.isUnused || starts.isRejected)
 }
 
 type StepImageOptions = ImageChoice & Omit<ImageOptions, 'query' | 'registryAuth'>

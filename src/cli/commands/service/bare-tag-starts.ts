@@ -5,15 +5,25 @@ import type { ServiceSpec } from '../../../api/spec.ts'
 import type { ApiClient } from '../../docker/client.ts'
 import { anyOf } from '../../line/flags.ts'
 
-/** Whether the service has a tag without a digest, and does not run it yet. */
-export async function awaitsBareTag(client: ApiClient, { Name = '', TaskTemplate }: ServiceSpec): Promise<boolean> {
+export interface BareTagStarts {
+  /** no task has started with the tag */
+  readonly isUnused: boolean
+  /** a replica was rejected with the tag, and has not started with it since */
+  readonly isRejected: boolean
+}
+
+/** How the service's tasks have fared with its image; undefined if that image has a digest. */
+export async function bareTagStarts(
+  client: ApiClient,
+  { Name = '', TaskTemplate }: ServiceSpec,
+): Promise<BareTagStarts | undefined> {
   const image = TaskTemplate?.ContainerSpec?.Image ?? ''
-  if (image.includes('@')) return false
+  if (image.includes('@')) return undefined
   const tasks = await client.json<readonly TaskJson[]>('GET', '/tasks', { filters: { service: anyOf([Name]) } })
   const slotsIn = (...states: readonly string[]) =>
     tasks
       .filter(({ Spec, Status }) => Spec?.ContainerSpec?.Image === image && states.includes(Status.State))
       .map(({ Slot, NodeID }) => Slot ?? NodeID)
   const started = new Set(slotsIn('starting', 'running', 'complete'))
-  return started.size === 0 || slotsIn('rejected').some((slot) => !started.has(slot))
+  return { isUnused: started.size === 0, isRejected: slotsIn('rejected').some((slot) => !started.has(slot)) }
 }
