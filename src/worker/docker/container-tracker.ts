@@ -198,9 +198,9 @@ export class ContainerTracker {
    * The state of a container whose process is gone. A busy engine calls it running for seconds, which would let a program that exits at
    * once pass the monitor period.
    */
-  async awaitExit(container: ObservedContainer): Promise<ObservedContainer> {
+  async awaitExit(container: ObservedContainer, signal: AbortSignal | undefined): Promise<ObservedContainer> {
     const { containerId } = container
-    await withinTime(this.#clock, LATE_EXIT_MS, undefined, (limited) =>
+    await withinTime(this.#clock, LATE_EXIT_MS, signal, (limited) =>
       this.#engine.docker(limited).getContainer(containerId).wait(),
     ).catch(() => {}) // the inspection says what has become of the container
     return (await this.inspect(containerId)) ?? container

@@ -220,6 +220,8 @@ export class DockerExecutor implements Executor {
         this.#info = undefined
         this.#logOptions = undefined
         this.#sweepNetworksSoon()
+        // Lets `#processes` learn whether /proc shows containers, which one that exits at once cannot teach it.
+        containers.some((container) => this.#processes.runs(container))
         watcher.onList(containers, withSteps)
       },
       onChange: (container) => {
@@ -486,7 +488,7 @@ export class DockerExecutor implements Executor {
     if (waiting && this.#watcher) this.#sweepNetworksSoon()
   }
 
-  async start(container: ObservedContainer): Promise<ObservedContainer> {
+  async start(container: ObservedContainer, signal?: AbortSignal): Promise<ObservedContainer> {
     const { containerId, taskId } = container
     const started = this.#tracker.starting(containerId)
     try {
@@ -500,7 +502,7 @@ export class DockerExecutor implements Executor {
       if (!now) throw taskFailed('starting container failed: the container is gone')
       // This call also lets `#processes` learn, while the container runs, whether /proc shows it.
       const hasEnded = this.#processes.runs(now) === false
-      return hasEnded ? await this.#tracker.awaitExit(now) : now
+      return hasEnded ? await this.#tracker.awaitExit(now, signal) : now
     } catch (error) {
       if (errorCode(error) !== 'ENGINE_ERROR') throw error
       this.#networks.forget() // somebody may have removed a network, so check all networks before the next use
@@ -524,9 +526,9 @@ export class DockerExecutor implements Executor {
     return (await hasOtherWriter(this.#engine, inspected, soleWriterOf)) ? 'writer' : undefined
   }
 
-  async restart(container: ObservedContainer): Promise<ObservedContainer> {
+  async restart(container: ObservedContainer, signal?: AbortSignal): Promise<ObservedContainer> {
     await this.#hooks.reset(container.taskId)
-    return this.start(container)
+    return this.start(container, signal)
   }
 
   async #requestStart({ containerId, taskId, state }: ObservedContainer): Promise<void> {
