@@ -5,6 +5,8 @@ import fc from 'fast-check'
 import t from 'tap'
 import { parseSshUrl, sshArguments } from '../../src/cli/docker/ssh-url.ts'
 
+fc.configureGlobal({ seed: Number(process.env.SEED ?? 1) })
+
 const OPTIONS =
   'ConnectTimeout=30 ServerAliveInterval=10 ServerAliveCountMax=6 ClearAllForwardings=yes RemoteCommand=none'
 const FLAGS = [...OPTIONS.split(' ').flatMap((option) => ['-o', option]), '-T', '--']

@@ -20,6 +20,8 @@ import {
 import { SystemRandom } from '../../src/lib/random.ts'
 import { TestAuthority } from '../support/credentials.ts'
 
+fc.configureGlobal({ seed: Number(process.env.SEED ?? 1) })
+
 const directory = mkdtempSync(join(tmpdir(), 'x509-'))
 t.teardown(() => spawnSync('rm', ['-rf', directory]))
 

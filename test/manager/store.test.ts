@@ -18,6 +18,8 @@ import type { Change, StoreEvent, Transaction, TransactionResult } from '../../s
 import { newVolume } from '../../src/manager/volumes/claims/binding.ts'
 import { aCluster, aConfig, aNetwork, aNode, aSecret, aService, aTask, statusOf } from '../support/objects.ts'
 
+fc.configureGlobal({ seed: Number(process.env.SEED ?? 1) })
+
 const WALL_MS = Date.UTC(2026, 0, 1)
 
 function applyOne(store: Store, transaction: Transaction): TransactionResult {

@@ -21,6 +21,8 @@ import { type EngineAttachment, EngineNames, parseLink } from '../../src/overlay
 import { type DesiredChange, DesiredStore } from '../../src/overlay/records/desired-state.ts'
 import * as records from './support/records.ts'
 
+fc.configureGlobal({ seed: Number(process.env.SEED ?? 1) })
+
 const network = (id: string, name: string, subnets: readonly string[]): DataPlaneRecord => ({
   kind: 'overlay-network',
   network: {

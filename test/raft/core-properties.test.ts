@@ -11,6 +11,8 @@ import { EMPTY_STATE } from '../../src/raft/stored-state.ts'
 import type { ConfChangeStep, ConfState, Entry } from '../../src/raft/types.ts'
 import { isLinearizable } from '../sim/raft/linearizability.ts'
 
+fc.configureGlobal({ seed: Number(process.env.SEED ?? 1) })
+
 const IDS = ['a', 'b', 'c', 'd', 'e', 'f', 'g']
 const idSets = fc.subarray(IDS)
 const voterSets: fc.Arbitrary<VoterSets> = fc.record({ voters: idSets, outgoing: idSets })

@@ -9,6 +9,8 @@ import { LOG_LIMITS, LogBuffer } from '../../src/ui/model/log-buffer.ts'
 import { LINE_BYTES_MAX, type LogLine, LogReader } from '../../src/ui/model/log-reader.ts'
 import { gapsOf, linePieces, literalPattern } from '../../src/ui/model/log-text.ts'
 
+fc.configureGlobal({ seed: Number(process.env.SEED ?? 1) })
+
 const stampOf = (second: number): string => `2030-01-01T00:00:${String(second).padStart(2, '0')}.000000000Z`
 const line = (text: string, fields: Partial<LogLine> = {}): LogLine => ({
   stamp: stampOf(0),

@@ -20,6 +20,8 @@ import { taskLogStream } from '../../src/worker/logs/log-streams.ts'
 import { containerOf, logLine, memoryFolder } from '../sim/machine/simulated-logs.ts'
 import { damageFile, filesBelow } from '../support/file-damage.ts'
 
+fc.configureGlobal({ seed: Number(process.env.SEED ?? 1) })
+
 const BOUNDS = { sizeBytes: 2 ** 20, ageMs: 1_000 }
 const ALL: LogOptions = { follow: false, tail: undefined, since: '', until: '', stdout: true, stderr: true }
 const { signal } = new AbortController()
