@@ -298,6 +298,23 @@ t.test('a running reader has to follow the writer, unless its own volume or its 
   t.same(await complaints([], ['node.id==w3']), [])
 })
 
+t.test('a scale down keeps the oldest data, unless the operator has given it up', async (t) => {
+  const complaints = async (before: (play: Play) => unknown) => {
+    const play = new Play({}, { Mode: { Replicated: { Replicas: 1 } } })
+    await play.ran('w2')
+    before(play)
+    await play.pass(10_000)
+    await play.run('w3', { slot: 2 })
+    await play.ran('w2')
+    return play.checker.complaints()
+  }
+  const wrong = ["db.2 on w3 is the only replica, and does not have the first one's data"]
+  const remove = (play: Play) => play.checker.removing(play.record('w2'), true)
+  t.same(await complaints(() => {}), wrong)
+  t.same(await complaints(remove), [])
+  t.same(await complaints((play) => remove(play).refused?.()), wrong)
+})
+
 t.test('after a restore, only data on a node of the cluster counts', async (t) => {
   const restored = (action: (play: Play) => void) =>
     verdict(async (play) => {

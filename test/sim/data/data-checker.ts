@@ -177,7 +177,8 @@ export class DataChecker {
 
   /** The list must become empty after the faults. */
   complaints(): readonly string[] {
-    return [...this.#divergences.complaints(this.#claims), ...dataComplaints(this.#cluster, this.#view, this.#claims)]
+    const wanted = this.#claims.all().filter(({ writes = [] }) => !this.#deletions.isGivenUp(writes))
+    return [...this.#divergences.complaints(this.#claims), ...dataComplaints(this.#cluster, this.#view, wanted)]
   }
 
   #starts(machine: SimMachine, task: Task): void {

@@ -7,7 +7,7 @@ import type { StoreView } from '../../../src/manager/store/types.ts'
 import { nodeMeetsExpressions } from '../../../src/manager/tasks/constraint.ts'
 import type { SimMachine } from '../cluster/cluster-machine.ts'
 import type { SimulatedCluster } from '../cluster/simulated-cluster.ts'
-import { type Claim, type Claims, START_TAKES_MS } from './data-claims.ts'
+import { type Claim, START_TAKES_MS } from './data-claims.ts'
 import { allDisks, contentsAt, isSameLine } from './data-contents.ts'
 import { isTiedReader } from './data-limits.ts'
 
@@ -21,7 +21,12 @@ interface Running {
   readonly task: Task
 }
 
-export function dataComplaints(cluster: SimulatedCluster, view: StoreView, claims: Claims): readonly string[] {
+/** @param claims those whose data the operator has never given up, because other data is promised no seniority */
+export function dataComplaints(
+  cluster: SimulatedCluster,
+  view: StoreView,
+  claims: readonly Claim[],
+): readonly string[] {
   return cluster.machines.flatMap((machine) =>
     [...machine.volumes.running.values()].flatMap((task) => {
       const running = { cluster, view, machine, task }
@@ -48,12 +53,14 @@ function strayReader({ cluster, view, machine, task }: Running): string | undefi
 }
 
 /** Scaling up and down again must not leave the newcomer's data in place of the first slot's. */
-function wrongSurvivor({ view, machine, task }: Running, claims: Claims): string | undefined {
+function wrongSurvivor({ view, machine, task }: Running, claims: readonly Claim[]): string | undefined {
   if (task.slot === 1 || view.get('service', task.serviceId)?.spec.Mode?.Replicated?.Replicas !== 1) return undefined
   const ownSinceMs = contentsAt(machine, dataMounts(task)[0]?.name ?? '')[0]?.wallMs ?? 0
   const isOlder = ({ slot, writes: [first] = [] }: Claim): boolean =>
     slot === 1 && first !== undefined && first.wallMs + START_TAKES_MS < ownSinceMs
-  const lost = dataMounts({ ...task, slot: 1 }).find(({ name }) => claims.named(name).some(isOlder))
+  const lost = dataMounts({ ...task, slot: 1 }).find(({ name }) =>
+    claims.some((one) => one.name === name && isOlder(one)),
+  )
   return lost && `is the only replica, and does not have the first one's ${lost.name}`
 }
 

@@ -32,6 +32,13 @@ export class Deletions {
     return () => this.#removals.delete(removal)
   }
 
+  /** Whether the operator has removed a volume of this line. Its node may have been down, and still have it. */
+  isGivenUp(writes: Contents): boolean {
+    return [...this.#removals].some(
+      ({ contents, copiesOf }) => copiesOf !== undefined && contents.some((one) => isSameLine(one, writes)),
+    )
+  }
+
   /** Call this before a machine loses its disk. @throws {ClusterViolation} */
   erasing(machine: SimMachine): void {
     this.look()
