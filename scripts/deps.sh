@@ -176,6 +176,7 @@ lab_programs() {
   fi
   if [ -n "$soak" ]; then
     need mke2fs e2fsprogs
+    need systemd-analyze systemd # without systemd-sysv, it does not become the machine's init
     from_conda docker-buildx 0.34.1 "the test of BuildKit's features is skipped"
     from_conda traefik 3.7.1 "the comparison with a running Traefik is skipped"
     from_conda prometheus 2.34.0 "the tests with a running Prometheus are skipped"

@@ -1,0 +1,123 @@
+#!/bin/bash
+# Deploys the newest commit of a branch with `swarmctl up`, once. docs/guides/from-git.md explains it and its variables.
+#   deploy-from-git PROJECT
+set -euo pipefail
+project=${1:?name the project}
+: "${DEPLOY_REPOSITORY:?}" "${DEPLOY_BRANCH:?}"
+
+# Another mode of a mounted file would replace its tasks.
+umask 022
+cd "${STATE_DIRECTORY:?}"
+exec 9>lock
+flock 9
+mkdir -p reported
+
+# report KEY TEXT: logs the text, and sends it unless a report with this key has arrived
+report() {
+  echo "$project: $2" >&2
+  [ ! -e "reported/$1" ] || return 0
+  if echo "$project: $2" | timeout 1m sh -c "${DEPLOY_REPORT:-cat}" >/dev/null; then touch "reported/$1"; fi
+}
+
+# Ends a run that has failed for another reason than its commit, so the next run tries again.
+postpone() {
+  report outage "$1"
+  exit 1
+}
+
+# remember RESULT: what has become of $commit
+remember() {
+  echo "$commit $1" >tried.new
+  mv tried.new tried
+}
+
+# Sets $newest to the number of the stack's newest release, and $state to the state of the last release of a commit, if that is $commit.
+# The cluster thus tells what an interrupted run or another machine has done.
+read_history() {
+  local stacks releases=
+  stacks=$(swarmctl stack ls --format '{{.Name}}') || postpone "the cluster does not answer"
+  if grep -qxF "$project" <<<"$stacks"; then
+    releases=$(swarmctl stack history --format '{{.Number}} {{.State}} {{.Message}}' "$project") || postpone "the cluster does not answer"
+  fi
+  newest=$(awk 'END { print $1 }' <<<"$releases")
+  state=$(awk -v commit="${commit:0:12}" '
+    length($3) == 12 && $3 ~ /^[0-9a-f]+$/ { state = ($3 "" == commit "") ? $2 : "" }
+    END { print state }' <<<"$releases")
+}
+
+# Sets $commit to the head of the branch.
+fetch() {
+  # Git's own files change with each fetch, so they must not be part of a mounted folder or a build.
+  [ -e checkout/.git ] || git init -q --separate-git-dir git checkout
+  git -C checkout config remote.origin.url "$DEPLOY_REPOSITORY"
+  timeout 5m git -C checkout -c gc.autoDetach=false fetch -q --no-tags --no-recurse-submodules origin \
+    "+refs/heads/$DEPLOY_BRANCH:refs/remotes/origin/deployed" || postpone "the branch $DEPLOY_BRANCH cannot be fetched"
+  commit=$(git -C checkout rev-parse origin/deployed)
+}
+
+check_out() {
+  git -C checkout checkout -q --force --detach "$commit" &&
+    git -C checkout clean -qffdx &&
+    git -C checkout submodule -q sync --recursive &&
+    timeout 5m git -C checkout submodule -q update --init --recursive --force ||
+    postpone "commit ${commit:0:12} cannot be checked out"
+}
+
+up() {
+  # shellcheck disable=SC2086 # several words each
+  (cd checkout && timeout 1h ${DEPLOY_PREFIX-} swarmctl up -p "$project" --prune --rollback-on-failure --timeout 15m ${DEPLOY_FLAGS-} "$@")
+}
+
+report_failed_commit() {
+  report "commit-$commit" "commit ${commit:0:12} has failed, and is not tried again. See: journalctl -u swarmctl-deploy@$project"
+}
+
+# Runs `up`, and sets $state also if that makes no release.
+try_commit() {
+  local code=0
+  check_out
+  up -m "${commit:0:12} $(git -C checkout log -1 --format='%<(100,trunc)%s')" || code=$?
+  read_history
+  if [ $code = 0 ]; then
+    state=live
+  elif [ -n "$state" ]; then
+    return
+  elif [ $code != 1 ]; then
+    postpone "swarmctl up could not run (exit code $code). See: journalctl -u swarmctl-deploy@$project"
+  elif grep -qsx "$commit" refused; then
+    state=failed
+  else
+    # A short outage looks like a mistake in the files.
+    echo "$commit" >refused
+    state=refused
+  fi
+}
+
+deploy_commit() {
+  fetch
+  if [ "$commit" = "$tried" ]; then
+    [ "$result" != failed ] || report_failed_commit
+    return
+  fi
+  read_history
+  [ -n "$state" ] || try_commit
+  case $state in
+  running) echo "$project: the release of commit ${commit:0:12} is still running" ;;
+  refused) echo "$project: commit ${commit:0:12} has changed nothing, and gets a second attempt" ;;
+  live) remember "$newest" ;;
+  superseded) remember superseded ;;
+  *)
+    remember failed
+    rm -f reported/*
+    report_failed_commit
+    exit 1
+    ;;
+  esac
+}
+
+# The last commit that was tried, and its result: "failed", "superseded", or the number of the release that it left live
+tried='' result=''
+[ ! -e tried ] || read -r tried result <tried
+
+deploy_commit
+rm -f reported/outage

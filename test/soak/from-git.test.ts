@@ -1,0 +1,128 @@
+// The guide to deployments from Git, with its own commands and files, on one host.
+
+import { renameSync } from 'node:fs'
+import t from 'tap'
+import { Lab } from '../../lab/lab.ts'
+import { defaultLabDir } from '../../lab/layout.ts'
+import { Cluster } from '../e2e/support/cluster.ts'
+import { Registry, trustRegistry } from '../e2e/support/registry.ts'
+import { LAB_NAME } from '../e2e/support/shared-lab.ts'
+import { setUpTimer } from './git-timer.ts'
+import { GuideReader, prepareHost } from './guide-reader.ts'
+
+const OPTIONS = { timeout: 1_200_000 }
+const FAST = 'stop_grace_period: 1s, deploy: {update_config: {monitor: 1s}}'
+const QUIET = { code: 0, stdout: /^$/ }
+
+const name = LAB_NAME
+const dir = defaultLabDir(name)
+t.setTimeout(3_600_000)
+t.teardown(() => Lab.down({ name, dir }))
+const lab = await Lab.up({ name, dir, managers: 1, workers: 0, engineArgs: trustRegistry(name) })
+const host = lab.host('n1')
+const cluster = await Cluster.form(lab)
+const registry = await Registry.start(lab, 'secret')
+const image = await registry.publish(host, 'shop:2', 'first')
+const env = registry.loggedIn()
+await prepareHost(host)
+
+const project = (more = '') => ({
+  'compose.yaml': `services: {web: {image: "${image}", ${FAST}, volumes: ["./site:/site:ro"], ${more}}}`,
+})
+
+t.test('deploy from Git', OPTIONS, async (t) => {
+  const { developer, root, repository, push, tick, reports, history, read } = await setUpTimer(t, host, env)
+  const page = () => read('web', '/site/page')
+  const otherManager = () => new GuideReader(host, env).start('swarmctl-deploy@shop')
+
+  await t.test('systemd accepts the units', async (t) => {
+    const units = 'ls /etc/systemd/system/swarmctl-* | sed s/@/@shop/'
+    t.notMatch(await root.type(`systemd-analyze verify $(${units})`), 'swarmctl-')
+  })
+
+  await t.test('a push goes live once, with its commit in the history, also if two runs meet', async (t) => {
+    await developer.type(`
+      git init -q ../theme; (cd ../theme; echo blue >colour; git add .; git commit -qm blue)
+      git submodule -q add ../theme site/theme`)
+    const first = await push('open the shop', { ...project(), 'site/page': 'open' })
+    const runs = await Promise.all([tick(), tick()])
+    t.match(
+      runs.toSorted((a, b) => a.stdout.length - b.stdout.length),
+      [QUIET, { code: 0, stdout: 'is live' }],
+    )
+    t.equal(await read('web', '/site/theme/colour'), 'blue')
+
+    await root.type('cd ../state/swarmctl-deploy/shop/checkout; echo edit >site/page; echo x: >compose.override.yaml')
+    const second = await push('faster cart', { 'site/page': 'fast' })
+    t.match(await tick(), { code: 0 }, 'edits in the checkout do not count')
+    t.equal(await page(), 'fast')
+    t.same(await history(), [`superseded deploy ${first} open the shop`, `live deploy ${second} faster cart`])
+    t.same(reports(), [])
+  })
+
+  await t.test('a rollback by hand stays until the next commit', async (t) => {
+    await root.type('swarmctl stack rollback shop')
+    t.match([await tick(), await otherManager()], [QUIET, QUIET])
+    t.equal(await page(), 'open')
+    await push('again')
+    await tick()
+    t.equal(await page(), 'fast')
+  })
+
+  await t.test('a broken commit is rolled back, reported once and not tried again', async (t) => {
+    const broken = await push('new search', { ...project('command: [/missing]'), 'site/page': 'search' })
+    t.match(await tick(), { code: 1, stdout: 'has returned to release' })
+    const after = await history()
+    t.match(after.slice(-2), [`failed deploy ${broken}`, 'live take-back'])
+    t.match([await tick(), await tick()], [{ code: 0 }, { code: 0 }])
+    t.match(reports().join(''), new RegExp(`^shop: commit ${broken} has failed.*\n$`))
+    t.match(await otherManager(), { code: 1 })
+    t.equal(reports().length, 1, 'a run that knows only the history reports it too')
+    t.same(await history(), after)
+    t.equal(await page(), 'fast')
+  })
+
+  await t.test('a mistake in the files gets two attempts, and its report is repeated until it arrives', async (t) => {
+    const wrong = await push('typo', project('replica: 2'))
+    t.match(await tick(), { code: 0, stdout: 'replica' })
+    await root.type('mv /etc/swarmctl-deploy/report{,.away}')
+    t.match(await tick(), { code: 1, stdout: 'replica' })
+    t.same(reports(), [])
+    await root.type('mv /etc/swarmctl-deploy/report{.away,}')
+    for (const run of [await tick(), await tick()]) t.notMatch(run.stdout, 'replica')
+    t.match(reports().join(''), new RegExp(`^shop: commit ${wrong} has failed.*\n$`))
+  })
+
+  await t.test('a force-push deploys an older commit', async (t) => {
+    await developer.type('git reset -q --hard "$(git rev-list --max-parents=0 HEAD)"; git push -qf origin main')
+    t.match(await tick(), { code: 0 })
+    t.equal(await page(), 'open')
+  })
+
+  await t.test('an outage is reported once, and costs no commit', async (t) => {
+    await push('sale', { 'site/page': 'sale' })
+    await host.stopSwarmd()
+    t.match([await tick(), await tick(), await tick()], [{ code: 1 }, { code: 1 }, { code: 1 }])
+    t.same(reports(), ['shop: the cluster does not answer\n'])
+    await host.startSwarmd()
+    await cluster.waitFor('a leader', () => cluster.swarmctl(host, 'stack', 'ls'), OPTIONS.timeout)
+    t.match(await tick(), { code: 0 })
+    t.equal(await page(), 'sale')
+
+    renameSync(repository, `${repository}.away`)
+    t.match([await tick(), await tick()], [{ code: 1 }, { code: 1 }])
+    t.same(reports(), ['shop: the branch main cannot be fetched\n'])
+    renameSync(`${repository}.away`, repository)
+    t.match(await tick(), QUIET)
+  })
+
+  await t.test('the release of an interrupted run is awaited, and not repeated after a rollback', async (t) => {
+    const slow = project()['compose.yaml'].replace('monitor: 1s', 'monitor: 1h')
+    const commit = await push('slow', { 'compose.yaml': slow, 'site/page': 'slow' })
+    await developer.type(`swarmctl up --detach --with-registry-auth -m '${commit} slow'`)
+    t.match(await tick(), { code: 0, stdout: 'is still running' })
+    await root.type('swarmctl stack rollback shop')
+    t.match(await tick(), { code: 1, stdout: `${commit} has failed` })
+    t.equal(await page(), 'sale')
+  })
+})
