@@ -1,6 +1,7 @@
 #!/bin/bash
 # Deploys the newest commit of a branch with `swarmctl up`, once. docs/guides/from-git.md explains it and its variables.
 #   deploy-from-git PROJECT
+#   deploy-from-git PROJECT images    updates the images of the deployed commit instead: docs/guides/newer-images.md
 set -euo pipefail
 project=${1:?name the project}
 : "${DEPLOY_REPOSITORY:?}" "${DEPLOY_BRANCH:?}"
@@ -115,9 +116,35 @@ deploy_commit() {
   esac
 }
 
+# Acts only while the stack is as its commit has left it, because `up` would undo a rollback or a scale.
+deploy_images() {
+  commit=$tried
+  read_history
+  if [ -z "$commit" ] || [ "$result" != "$newest" ]; then
+    report "images-$commit" "newer images wait for the next commit, because a deployment has failed or the stack was changed by hand"
+    return
+  fi
+  local code=0
+  check_out
+  up --resolve-image always -m "newer images for ${commit:0:12}" || code=$?
+  read_history
+  if [ $code = 0 ]; then
+    remember "$newest"
+  elif [ "$result" = "$newest" ]; then
+    postpone "newer images could not be applied. See: journalctl -u swarmctl-images@$project"
+  else
+    report "images-$commit" "newer images have failed, and wait for the next commit. See: journalctl -u swarmctl-images@$project"
+    exit 1
+  fi
+}
+
 # The last commit that was tried, and its result: "failed", "superseded", or the number of the release that it left live
 tried='' result=''
 [ ! -e tried ] || read -r tried result <tried
 
-deploy_commit
+case ${2-} in
+'') deploy_commit ;;
+images) deploy_images ;;
+*) echo "usage: deploy-from-git PROJECT [images]" >&2 && exit 2 ;;
+esac
 rm -f reported/outage

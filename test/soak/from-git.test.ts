@@ -1,14 +1,15 @@
-// The guide to deployments from Git, with its own commands and files, on one host.
+// The guides to deployments from Git and to newer images, with their own commands and files, on one host.
 
 import { renameSync } from 'node:fs'
 import t from 'tap'
 import { Lab } from '../../lab/lab.ts'
 import { defaultLabDir } from '../../lab/layout.ts'
 import { Cluster } from '../e2e/support/cluster.ts'
-import { Registry, trustRegistry } from '../e2e/support/registry.ts'
+import { mustDocker, Registry, trustRegistry } from '../e2e/support/registry.ts'
 import { LAB_NAME } from '../e2e/support/shared-lab.ts'
+import { isShownOutput } from '../support/tutorial.ts'
 import { setUpTimer } from './git-timer.ts'
-import { GuideReader, prepareHost } from './guide-reader.ts'
+import { blocksOf, GuideReader, prepareHost } from './guide-reader.ts'
 
 const OPTIONS = { timeout: 1_200_000 }
 const FAST = 'stop_grace_period: 1s, deploy: {update_config: {monitor: 1s}}'
@@ -124,5 +125,70 @@ t.test('deploy from Git', OPTIONS, async (t) => {
     await root.type('swarmctl stack rollback shop')
     t.match(await tick(), { code: 1, stdout: `${commit} has failed` })
     t.equal(await page(), 'sale')
+  })
+})
+
+t.test('know of newer images', OPTIONS, async (t) => {
+  const block = blocksOf('docs/guides/newer-images.md')
+  const { developer, root, push, tick, reports, history, container, read } = await setUpTimer(t, host, env)
+  const night = () => root.start('swarmctl-images@shop')
+  const publish = (text: string) => registry.publish(host, 'shop:2', text)
+  const steady = await registry.publish(host, 'db:17', 'steady')
+  const commit = await push('open the shop', {
+    'compose.yaml': `services: {web: {image: "${image}", ${FAST}}, db: {image: "${steady}", ${FAST}}}`,
+  })
+  await tick()
+  await root.type(block('## Apply them every night'))
+  const [web, db] = [await container('web'), await container('db')]
+  const [, list = '', shown = ''] = /^\$ (.*?)\n(.*)/s.exec(block('# Know of newer images')) ?? []
+
+  await t.test('one command lists the service whose tag has moved, and changes nothing', async (t) => {
+    t.match(await developer.type(list), 'nothing to do')
+    await publish('second')
+    const printed = await developer.type(list)
+    const short = (text: string) =>
+      text.replaceAll(registry.address, 'registry.example.com').replace(/:\w{4}…|:\w{64}/g, '')
+    t.ok(isShownOutput(short(shown), short(printed)), 'the guide shows the output', { printed })
+    t.notMatch(printed, 'shop_db')
+    t.match(await developer.attempt(block('stack file, this')), {
+      code: 2,
+      stdout: /shop_web.*\n(?:.*\n)*?.*\.Image: /,
+    })
+    await registry.stop()
+    t.match(await developer.type(list), /shop:2.*nothing to do/s, 'it warns of a registry that is down')
+    await registry.serve()
+    t.match(await tick(), QUIET)
+    t.same([await container('web'), await history()], [web, [`live deploy ${commit} open the shop`]])
+  })
+
+  await t.test('the timer applies it, and restarts no other service', async (t) => {
+    t.match(await night(), { code: 0 })
+    t.same([await read('web', '/text'), await container('db')], ['second', db])
+    t.match(await night(), { code: 0, stdout: 'is unchanged' })
+    t.same((await history()).slice(1), [`live deploy newer images for ${commit}`])
+    t.same(reports(), [])
+  })
+
+  await t.test('a rollback by hand stays until the next commit', async (t) => {
+    await root.type('swarmctl stack rollback shop')
+    await night()
+    t.equal(await read('web', '/text'), 'first')
+    t.match(reports(), ['wait for the next commit'])
+    await push('go on')
+    await tick()
+    await night()
+    t.equal(await read('web', '/text'), 'second')
+  })
+
+  await t.test('a broken image is rolled back, reported once and not tried again', async (t) => {
+    t.teardown(() => publish('first'))
+    await mustDocker(host, ['create', '--name', 'broken', '--network', 'none', 'busybox', '/missing'])
+    await mustDocker(host, ['commit', 'broken', image])
+    await mustDocker(host, ['push', image], env)
+    t.match(await night(), { code: 1, stdout: 'has returned to release' })
+    const after = await history()
+    t.match(await night(), { code: 0 })
+    t.same([await read('web', '/text'), await history()], ['second', after])
+    t.match(reports().join(''), /^shop: newer images have failed.*\n$/)
   })
 })
