@@ -30,6 +30,7 @@ const FETCHED_BY = {
   'docker-registry': '--tests',
   pebble: '--tests',
   nginx: '--tests',
+  age: '--soak',
   etcd: '--soak',
   etcdctl: '--soak',
 } as const

@@ -1,9 +1,12 @@
-// The guides to deployments from Git and to newer images, with their own commands and files, on one host.
+// The guides to deployments from Git, newer images and encrypted secrets, with their own commands and files, on one host.
 
-import { renameSync } from 'node:fs'
+import { existsSync, renameSync } from 'node:fs'
+import { dirname, join } from 'node:path'
 import t from 'tap'
+import { findServer } from '../../lab/image-sources.ts'
 import { Lab } from '../../lab/lab.ts'
-import { defaultLabDir } from '../../lab/layout.ts'
+import { defaultLabDir, projectRoot } from '../../lab/layout.ts'
+import { run } from '../../lab/run.ts'
 import { Cluster } from '../e2e/support/cluster.ts'
 import { mustDocker, Registry, trustRegistry } from '../e2e/support/registry.ts'
 import { LAB_NAME } from '../e2e/support/shared-lab.ts'
@@ -13,6 +16,7 @@ import { blocksOf, GuideReader, prepareHost } from './guide-reader.ts'
 
 const OPTIONS = { timeout: 1_200_000 }
 const FAST = 'stop_grace_period: 1s, deploy: {update_config: {monitor: 1s}}'
+const SOPS_FOLDER = join(projectRoot, '.build/tools/conda/go-sops/bin')
 const QUIET = { code: 0, stdout: /^$/ }
 
 const name = LAB_NAME
@@ -90,7 +94,7 @@ t.test('deploy from Git', OPTIONS, async (t) => {
     t.match(await tick(), { code: 1, stdout: 'replica' })
     t.same(reports(), [])
     await root.type('mv /etc/swarmctl-deploy/report{.away,}')
-    for (const run of [await tick(), await tick()]) t.notMatch(run.stdout, 'replica')
+    for (const later of [await tick(), await tick()]) t.notMatch(later.stdout, 'replica')
     t.match(reports().join(''), new RegExp(`^shop: commit ${wrong} has failed.*\n$`))
   })
 
@@ -190,5 +194,89 @@ t.test('know of newer images', OPTIONS, async (t) => {
     t.match(await night(), { code: 0 })
     t.same([await read('web', '/text'), await history()], ['second', after])
     t.match(reports().join(''), /^shop: newer images have failed.*\n$/)
+  })
+})
+
+t.test('keep secrets in the repository', OPTIONS, async (t) => {
+  const block = blocksOf('docs/guides/encrypted-secrets.md')
+  const PATH = [dirname(findServer('age')), SOPS_FOLDER, process.env.PATH].join(':')
+  const { developer, root, push, tick, reports, container, read } = await setUpTimer(t, host, { ...env, PATH })
+  const deploy = () => developer.type(block('Commit the folder'))
+  const password = () => read('db', '/run/secrets/db_password')
+  const passwords: string[] = []
+  await developer.type(block('## Make a key'))
+  await developer.type(block('## Encrypt and deploy'))
+  developer.write({
+    'compose.yaml': block('The script sets'),
+    'compose.override.yaml': `services: {db: {image: busybox, pull_policy: never, command: [sleep, 1h], ${FAST}}}`,
+  })
+
+  await t.test('the service gets the password, which is in no argument or variable', async (t) => {
+    t.match(await developer.attempt('swarmctl up'), { code: 1, stdout: 'needs-with-secrets/db_password' })
+    await developer.type('with-secrets swarmctl up --dry-run')
+    await deploy()
+    passwords.push(await password())
+    t.match(passwords, [/^[0-9a-f]{48}$/])
+    const look = 'stat -c %a "$SECRETS"; stat -f -c %T "$SECRETS"; env; cat /proc/$PPID/environ /proc/$PPID/cmdline'
+    t.match(await developer.type(`with-secrets sh -c '${look}'`), /^700\ntmpfs\n/)
+    await developer.type('swarmctl compose logs')
+  })
+
+  await t.test('the timer waits for its key, and an unchanged secret restarts nothing', async (t) => {
+    const before = await container('db')
+    await root.type(block('## Make a key'))
+    root.append(block('The timer needs one more line'))
+    await push('add the password')
+    t.match([await tick(), await tick()], Array(2).fill({ code: 1, stdout: 'db_password.age cannot be decrypted' }))
+    t.match(reports().join(''), /^shop: swarmctl up could not run.*\n$/)
+
+    await developer.type(
+      `echo ${await root.type('age-keygen -y ~/.config/sops/age/keys.txt')} >>secrets/recipients.txt`,
+    )
+    await developer.type(block('## Add a colleague'))
+    t.match(await developer.type('git status --short'), 'M secrets/db_password.age')
+    await push('let the timer in')
+    await root.type('mv ~/.config{,.away}')
+    t.match(await tick(), { code: 1 })
+    await root.type('mv ~/.config{.away,}')
+    t.match(await tick(), { code: 0, stdout: 'is unchanged' })
+    t.equal(await container('db'), before)
+  })
+
+  await t.test('a changed secret reaches the service', async (t) => {
+    await developer.type(block('## Encrypt and deploy'))
+    t.match(await developer.type('with-secrets swarmctl up --dry-run'), 'contents differ')
+    await push('change the password')
+    t.match(await tick(), { code: 0 })
+    passwords.push(await password())
+    t.equal(new Set(passwords).size, 2)
+  })
+
+  const skip = !existsSync(SOPS_FOLDER) && 'there is no SOPS: run "scripts/deps.sh --soak"'
+  await t.test('SOPS takes the place of age', { skip }, async (t) => {
+    const typed = 'pa$word "of" #two\nlines'
+    passwords.push('pa$word')
+    developer.write({ '../editor': 'stat -f -c %T "$1"; printf "db_password: %s\\n" "$TYPED" >"$1"' })
+    const editor = { EDITOR: 'sh ../editor', TYPED: JSON.stringify(typed) }
+    t.equal(await developer.type(block('## With SOPS'), editor), 'tmpfs')
+    t.match(await developer.attempt('with-secrets true'), { code: 125, stdout: 'is both in' })
+    await developer.type('rm secrets/*.age')
+    await push('move to SOPS')
+    t.match(await tick(), { code: 0 })
+    t.equal(await password(), typed)
+    const before = await container('db')
+    await developer.type('sops rotate -i --add-age "$(age-keygen 2>/dev/null | age-keygen -y)" secrets.sops.yaml')
+    t.match(await deploy(), 'is unchanged')
+    t.equal(await container('db'), before)
+  })
+
+  await t.test('no password is on the disk, in an output, or left in memory', async (t) => {
+    await developer.attempt(`with-secrets sh -c 'kill $PPID'`)
+    t.equal(await root.type('find /dev/shm /run/swarmctl-deploy-shop -mindepth 1'), '')
+    await developer.type('git log -p; swarmctl stack inspect --specs shop; with-secrets swarmctl compose config')
+    for (const one of passwords) {
+      t.notMatch(developer.printed + root.printed, one)
+      t.match(await run(['grep', '-rlF', one, developer.disk, root.disk]), { code: 1 })
+    }
   })
 })
