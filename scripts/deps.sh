@@ -21,6 +21,8 @@ tools=.build/tools/bin
 servers=.build/tools/servers
 # sshd: only unpacked, for the same reason
 openssh=.build/tools/openssh
+# named, nsupdate and dig: only unpacked, for the same reason
+bind=.build/tools/bind
 # servers that need only the libraries of every Debian, each unpacked into .build/tools/PROGRAM: pairs of a program and its package
 plain_servers=()
 # programs from conda-forge, each in a folder of its own, and their names with versions
@@ -130,6 +132,7 @@ packages=()
 unpack_servers=
 unpack_busybox=
 unpack_openssh=
+unpack_bind=
 # test/programs.test.ts compares these with what is started
 need() { have "$1" || packages+=("$2"); }
 need_unpacked() { compgen -G ".build/tools/$1/usr/*bin/$1" >/dev/null || plain_servers+=("$1:$2"); }
@@ -187,6 +190,7 @@ lab_programs() {
     from_conda seaweedfs 4.18 "the tests with an S3 server are skipped"
     have age || need_unpacked age age
     from_conda go-sops 3.13.1 "the test of secrets with SOPS is skipped"
+    [ -x $bind/usr/sbin/named ] || unpack_bind=1
     have rclone || need_unpacked rclone rclone # an append-only store
     have etcd || need_unpacked etcd etcd-server
     have etcdctl || need_unpacked etcdctl etcd-client
@@ -247,7 +251,7 @@ case ${1-} in
 esac
 
 missing=$(printf '%s\n' "${packages[@]}" | sort -u | xargs)
-unpacked=$(echo ${unpack_busybox:+busybox-static} ${unpack_servers:+redis postgresql} ${unpack_openssh:+openssh-server} "${plain_servers[@]#*:}")
+unpacked=$(echo ${unpack_busybox:+busybox-static} ${unpack_servers:+redis postgresql} ${unpack_openssh:+openssh-server} ${unpack_bind:+bind9} "${plain_servers[@]#*:}")
 if [ -n "$missing$unpacked" ] && ! have apt-get; then
   lacks+=("apt-get: install these with this machine's package manager (Debian's names): $missing $unpacked")
 elif [ -n "$missing" ] && { [ ${#lacks[@]} != 0 ] || [ "$(id -u)" != 0 ]; }; then
@@ -334,22 +338,28 @@ for program in "${conda_programs[@]}"; do
   }
 done
 
-if [ -n "$unpack_openssh" ]; then
-  say "unpacking Debian's openssh-server into $openssh, for the tests (nothing is installed, and no server starts)"
-  fetch_openssh() {
+# unpack_with_libraries FOLDER PACKAGE...: also unpacks the libraries that the packages need and this machine lacks
+unpack_with_libraries() {
+  local folder=$1 package
+  shift
+  say "unpacking Debian's $* into $folder, for the tests (nothing is installed, and no server starts)"
+  fetch_all() {
     local missing
-    missing=$(LC_ALL=C apt-get install -s --no-install-recommends openssh-server 2>/dev/null |
+    missing=$(LC_ALL=C apt-get install -s --no-install-recommends "$@" 2>/dev/null |
       sed -nE 's/^Inst (lib[^ ]+) \(.*/\1/p') || :
     # shellcheck disable=SC2086 # one word each
-    fetch openssh-server $missing
+    fetch "$@" $missing
   }
-  fetch_openssh || { apt-get update -qq && fetch_openssh; } || fail "openssh-server could not be fetched"
+  fetch_all "$@" || { apt-get update -qq && fetch_all "$@"; } || fail "$* could not be fetched"
   for package in "$work"/*.deb; do dpkg-deb -x "$package" "$work/tree"; done
-  mkdir -p "${openssh%/*}"
-  rm -rf "$openssh"
-  mv "$work/tree" "$openssh"
-  chmod 755 "$openssh"
-fi
+  mkdir -p "${folder%/*}"
+  rm -rf "$folder"
+  mv "$work/tree" "$folder"
+  chmod 755 "$folder"
+}
+
+[ -z "$unpack_openssh" ] || unpack_with_libraries $openssh openssh-server
+[ -z "$unpack_bind" ] || unpack_with_libraries $bind bind9 bind9-dnsutils bind9-libs
 
 if [ -n "$unpack_servers" ]; then
   # Also downloads the libraries that the servers need and this machine lacks, except for parts that the images omit.

@@ -26,11 +26,13 @@ export interface AcmeServer {
   stop(): void
 }
 
+/** @param nameServer another one for Pebble to ask, with its port */
 export async function startAcmeServer(
   lab: Lab,
   web: Web,
   nodeAddress: string,
   lifeSeconds: number,
+  nameServer = '127.0.0.1:8053',
 ): Promise<AcmeServer> {
   const address = lab.clientAddress
   const [certificate, privateKey, log] = [web.file('acme.pem', ''), web.file('acme.key', ''), web.file('requests', '')]
@@ -62,7 +64,7 @@ export async function startAcmeServer(
   const env = { PATH: process.env.PATH, PEBBLE_VA_NOSLEEP: '1', PEBBLE_AUTHZREUSE: '0', PEBBLE_WFE_NONCEREJECT: '0' }
   const children = [
     [`${program}-challtestsrv`, `-defaultIPv4=${nodeAddress}`, '-defaultIPv6=', '-http01=', '-https01=', '-tlsalpn01='],
-    [program, '-config', web.file('pebble.json', JSON.stringify({ pebble })), '-dnsserver', '127.0.0.1:8053'],
+    [program, '-config', web.file('pebble.json', JSON.stringify({ pebble })), '-dnsserver', nameServer],
     [process.execPath, join(import.meta.dirname, 'acme-front.js'), dirname(log), '14000', '14001'],
   ].map((argv) => {
     const [command = '', ...args] = lab.clientArgv(argv)
