@@ -298,8 +298,14 @@ t.test('a pass does not count for the gate if a variable has changed what the fi
   const ofContainers = ['PORT', 'BROKEN', 'HOSTNAME']
   const read = testFiles(projectRoot, ['soak', 'release-check'])
     .filter(({ folder }) => folder !== 'unit')
-    .flatMap(({ source }) => readFileSync(join(projectRoot, source), 'utf8').match(/process\.env\.\w+|\{.*\} = process\.env/g) ?? [])
+    .flatMap(
+      ({ source }) =>
+        readFileSync(join(projectRoot, source), 'utf8').match(/process\.env\.\w+|\{.*\} = process\.env/g) ?? [],
+    )
     .flatMap((text) => text.match(/\b[A-Z][A-Z0-9_]+\b/g) ?? [])
   t.ok(read.includes('ONLY'))
-  t.same([...new Set(read)].filter((name) => ![...VARIABLES, ...harmless, ...ofContainers].includes(name)), [])
+  t.same(
+    [...new Set(read)].filter((name) => ![...VARIABLES, ...harmless, ...ofContainers].includes(name)),
+    [],
+  )
 })

@@ -109,12 +109,12 @@ t.test(
   'a program that has exited at once does not count as started while a busy engine calls it running',
   async (t) => {
     const HANGING = '30'
-  const awaited = new Set<string>()
-  const stop = new AbortController()
+    const awaited = new Set<string>()
+    const stop = new AbortController()
     const directory = await serveEngine(t, ({ url = '' }, response) => {
       const [, Id = '', verb] = /\/containers\/(\d+)\/(\w+)/.exec(url) ?? []
       if (verb === 'wait' && Id === HANGING) return stop.abort()
-    if (verb === 'wait') awaited.add(Id)
+      if (verb === 'wait') awaited.add(Id)
       if (verb === 'start') response.statusCode = 204
       const State = awaited.has(Id) ? KILLED.State : { ...KILLED.State, Status: 'running', Pid: Number(Id) }
       response.end(JSON.stringify(Id ? { ...KILLED, Id, State } : { ApiVersion: '1.41' }))
@@ -141,6 +141,6 @@ t.test(
     t.match(await executor.start({ ...created, containerId: '10' }), { state: 'running' })
     t.match(await executor.start({ ...created, containerId: '20' }), { state: 'exited', exitCode: 137 })
     t.same([...awaited], ['20'])
-  t.match(await executor.start({ ...created, containerId: HANGING }, stop.signal), { state: 'running' }, 'an abort')
+    t.match(await executor.start({ ...created, containerId: HANGING }, stop.signal), { state: 'running' }, 'an abort')
   },
 )
