@@ -44,13 +44,16 @@ export async function simulatePaths(options: {
   const checker = (): void => {
     for (const { node, service, chosen } of views()) {
       const all = endpoints.filter(({ serviceId }) => serviceId === service)
-      const hasChoice = all.some((one) => paths.works(node, one))
+      const isBackUnheard = (one: (typeof all)[number]): boolean =>
+        node.saved.deadTasks.some(({ taskIds }) => taskIds.includes(one.taskId)) &&
+        paths.works(node, one) &&
+        !canAsk(node, paths.nodeOf(one))
+      const hasChoice = all.some((one) => paths.works(node, one) && !isBackUnheard(one))
       for (const one of all) {
         const isChosen = chosen.some(({ taskId }) => taskId === one.taskId)
         const detail = `${one.taskId} on node${one.nodeNumber}, from ${node.peer.nodeId}`
         if (!isChosen) bypassed++
-        const isListedAsDead = node.saved.deadTasks.some(({ taskIds }) => taskIds.includes(one.taskId))
-        if (isListedAsDead && paths.works(node, one) && !canAsk(node, paths.nodeOf(one))) continue
+        if (isBackUnheard(one)) continue
         // Nothing can be known of an older node.
         if (paths.works(node, one) || !paths.nodeOf(one).peer.answersProbes)
           hold(isChosen, 'what works is used', detail)
