@@ -84,7 +84,7 @@ async function leave(server: Server, call: Call): Promise<void> {
 function startingManagerRefusal(awaited: string): CodedError {
   return new CodedError(
     'NOT_MANAGER',
-    `You are attempting to leave the swarm on a manager that is still starting, and waits for ${awaited}. If it is the last manager, leaving erases all current state of the swarm. Use \`--force\` to ignore this message.`,
+    `You are attempting to leave the swarm on a manager that is still starting, and waits for ${awaited}. Let it start first. If it is the last manager, leaving erases all current state of the swarm. Use \`--force\` to ignore this message.`,
   )
 }
 
