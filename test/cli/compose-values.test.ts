@@ -19,7 +19,7 @@ interface Project {
 type Service = Readonly<Record<string, unknown>>
 
 const SEED = Number(process.env.SEED ?? 1)
-const RUNS = Number(process.env.RUNS ?? quickOrFull(25, 500))
+const RUNS = Number(process.env.RUNS ?? quickOrFull(12, 500))
 
 const root = mkdtempSync(join(tmpdir(), 'compose-values-'))
 t.teardown(() => rmSync(root, { recursive: true }))

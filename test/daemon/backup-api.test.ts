@@ -48,6 +48,14 @@ const file = join(folder, 'swarm.age')
 const passphraseFile = join(folder, 'passphrase')
 writeFileSync(passphraseFile, 'correct horse\n')
 
+/** For cases that are not about passphrases, whose key takes a second to derive. */
+async function newKeyFile(): Promise<{ readonly key: string; readonly recipient: string }> {
+  const { identity, recipient } = await newAgeKey()
+  const key = join(folder, `${recipient}.txt`)
+  writeFileSync(key, identity)
+  return { key, recipient }
+}
+
 t.test('a backup is encrypted with a passphrase, and inspect lists its contents', async (t) => {
   const made = await swarmctl('swarm', 'backup', '-o', file, '--passphrase-file', passphraseFile)
   t.match(made, { code: 0, text: '', stderr: /Backup written: / })
@@ -141,9 +149,7 @@ t.test('bad input is refused at once', async (t) => {
 })
 
 t.test('a backup is sent to a machine that is in no swarm, with what the flags say', async (t) => {
-  const { identity, recipient } = await newAgeKey()
-  const key = join(folder, 'restore-key.txt')
-  writeFileSync(key, identity)
+  const { key, recipient } = await newKeyFile()
   t.equal((await swarmctl('swarm', 'update', '--label-add', 'site=a')).code, 0)
   t.equal((await swarmctl('swarm', 'backup', '-o', file, '--recipient', recipient)).code, 0)
   const init = (...words: readonly string[]) => swarmctl('swarm', 'init', '--from-backup', file, '-i', key, ...words)
@@ -171,9 +177,7 @@ t.test('a backup is sent to a machine that is in no swarm, with what the flags s
 })
 
 t.test('a stack that was removed comes back, with its secrets and networks; what exists stays', async (t) => {
-  const { identity, recipient } = await newAgeKey()
-  const key = join(folder, 'stack-key.txt')
-  writeFileSync(key, identity)
+  const { key, recipient } = await newKeyFile()
   const labels = ['--label', 'com.docker.stack.namespace=blog']
   const run = async (...words: readonly string[]) => {
     const { code, text, stderr } = await swarmctl(...words)
@@ -232,10 +236,11 @@ t.test('a job that was paused in the backup is restored paused', async (t) => {
   for (const name of ['active', 'paused', 'resumed'])
     await run(`${create} --name jobs_${name} -l`, 'io.swarmctl.schedule=30 2 * * *', 'busybox')
   await run('job pause jobs_paused jobs_resumed')
-  await run('swarm backup -o', file, '--passphrase-file', passphraseFile)
+  const { key, recipient } = await newKeyFile()
+  await run('swarm backup -o', file, '--recipient', recipient)
   await run('job resume jobs_resumed')
   await run('service rm jobs_active jobs_paused')
-  t.match(await run('stack restore jobs --from', file, '--passphrase-file', passphraseFile), 'Pausing job jobs_paused')
+  t.match(await run('stack restore jobs --from', file, '-i', key), 'Pausing job jobs_paused')
   t.same((await run('job ls')).match(/^\S+(?=.* paused by )/gm), ['jobs_paused'])
 })
 

@@ -9,6 +9,7 @@ import type { ServiceSpec } from '../../src/api/spec.ts'
 import { openAgeFile } from '../../src/lib/crypto/age-file.ts'
 import { parseTime } from '../../src/lib/time/clock.ts'
 import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
+import { firstOrRest } from '../support/soak.ts'
 import { SmallCluster } from './support/small-cluster.ts'
 
 /** The spec as a client that sorts in another way would post it back. */
@@ -19,7 +20,7 @@ function reordered(spec: ServiceSpec): ServiceSpec {
   ) as ServiceSpec
 }
 
-for (const commit of ['6ee9a00', '6c5a123', 'f0481de'])
+for (const commit of firstOrRest(['f0481de', '6c5a123', '6ee9a00']))
   t.test(`the upgrade from ${commit} replaces no task`, async (t) => {
     const sealed = readFileSync(join(process.cwd(), `test/manager/stored/${commit}.backup`))
     const backup = await readBackup(await openAgeFile(sealed, 'kept'))
