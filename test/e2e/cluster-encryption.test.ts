@@ -1,11 +1,8 @@
 // One setting sends all traffic between nodes through WireGuard: without a lost request, and then never in clear.
 
-import { spawn } from 'node:child_process'
-import { once } from 'node:events'
-import { createInterface } from 'node:readline'
-import { fileURLToPath } from 'node:url'
 import t, { type Test } from 'tap'
 import type { LabHost } from '../../lab/lab-host.ts'
+import { type LostRequest, steadyLoad } from '../../lab/steady-load.ts'
 import type { EncryptionJson } from '../../src/api/cluster-encryption.ts'
 import { ownLab } from '../soak/own-lab.ts'
 import { IS_SOAK, soakTest, variants } from '../support/soak.ts'
@@ -16,7 +13,6 @@ import { NetworkLab, shell } from './support/network-lab.ts'
 
 /** what the tasks answer */
 const CLEAR = 'hostname='
-const LOAD = fileURLToPath(new URL('../release-check/steady-load.js', import.meta.url))
 
 const lab = await (IS_SOAK ? ownLab(t) : bareLab(t))
 const [n1, n2] = lab.hosts as [LabHost, LabHost, LabHost]
@@ -43,15 +39,10 @@ async function onTheWire(): Promise<string> {
 }
 
 /** Sends requests to the published port of each node. The result waits for 20 more answers, and tells what was lost. */
-function startLoad(t: Test): () => Promise<readonly string[]> {
-  const [program = '', ...args] = lab.clientArgv([process.execPath, LOAD])
-  const load = spawn(program, args, { stdio: ['pipe', 'pipe', 'inherit'] })
-  const lines = createInterface(load.stdout)
-  t.teardown(() => load.stdin.end())
-  const counts = async (): Promise<{ readonly answered: number; readonly lost: readonly string[] }> => {
-    load.stdin.write(`${lab.hosts.map(({ address }) => `http://${address}:8080/`).join(' ')}\n`)
-    return JSON.parse(String(await once(lines, 'line')))
-  }
+function startLoad(t: Test): () => Promise<readonly LostRequest[]> {
+  const load = steadyLoad(lab)
+  t.teardown(() => load.end())
+  const counts = () => load.aimAt(lab.hosts.map(({ address }) => `http://${address}:8080/`))
   return async () => {
     const { answered } = await counts()
     await net.until('more requests are answered', async () => (await counts()).answered > answered + 20)

@@ -12,6 +12,7 @@ import { DebianLab } from '../../lab/debian-lab.ts'
 import type { DebianMachine } from '../../lab/debian-machine.ts'
 import { projectRoot } from '../../lab/layout.ts'
 import { must } from '../../lab/run.ts'
+import { type LoadCounts, steadyLoad } from '../../lab/steady-load.ts'
 import type { VolumeJson } from '../../src/api/volumes/json.ts'
 import { poll } from '../../src/lib/async/poll.ts'
 import { SystemClock } from '../../src/lib/time/clock.ts'
@@ -80,17 +81,13 @@ await sh(
 let before = await containers()
 let ports = [8080, 8081]
 
-const [program = '', ...args] = lab.clientArgv([process.execPath, join(import.meta.dirname, 'steady-load.js')])
-const load = spawn(program, args, { stdio: ['pipe', 'pipe', 'inherit'] })
-t.teardown(() => load.stdin.end())
-const reports = createInterface(load.stdout)[Symbol.asyncIterator]()
+const load = steadyLoad(lab)
+t.teardown(() => load.end())
 
 /** Like a load balancer, the load avoids a machine that is announced to reboot. */
-async function loadWithout(name?: string): Promise<{ readonly answered: number; readonly lost: readonly string[] }> {
+function loadWithout(name?: string): Promise<LoadCounts> {
   const machines = lab.machines.filter((machine) => machine.name !== name)
-  const urls = machines.flatMap(({ address }) => ports.map((port) => `http://${address}:${port}/`))
-  load.stdin.write(`${urls.join(' ')}\n`)
-  return JSON.parse(String((await reports.next()).value)) as never
+  return load.aimAt(machines.flatMap(({ address }) => ports.map((port) => `http://${address}:${port}/`)))
 }
 await loadWithout()
 
