@@ -97,6 +97,11 @@ place 644 "$prefix/share/fish/vendor_completions.d/swarmctl.fish" <dist/completi
 for page in swarmctl.1 swarmd.8 swarmd-net.8; do
   place 644 "$prefix/share/man/man${page##*.}/$page" <"dist/$page.txt"
 done
+# The guides install these. They are not below share/doc, which minimal systems leave out.
+for file in packaging/examples/*/*; do
+  case $file in *.sh) mode=755 ;; *) mode=644 ;; esac
+  place $mode "$prefix/share/swarmctl/${file#packaging/}" <"$file"
+done
 
 echo "installed swarmctl and swarmd below $dest$prefix"
 start="$prefix/bin/swarmd -H unix://$socket"

@@ -66,7 +66,7 @@ t.test('the index leads to every page', async (t) => {
 })
 
 t.test('every page that the source, the examples and the alert rules name exists', async (t) => {
-  const named = ['src', 'scripts', 'compose-examples', 'docs/observability']
+  const named = ['src', 'scripts', 'compose-examples', 'packaging/examples', 'docs/observability']
     .flatMap((folder) => filesBelow(folder, /\.(?:ts|mjs|sh|yml)$/))
     .flatMap((file) => readFileSync(join(ROOT, file), 'utf8').match(/(?<!libnetwork's )docs\/[\w/-]+\.md/g) ?? [])
   t.ok(named.length > 10, `${named.length} pages are named`)

@@ -64,7 +64,7 @@ export class GuideReader {
 
   /** Runs lines of a shell, until one fails. `stdout` has both streams. */
   async attempt(lines: string, env: NodeJS.ProcessEnv = {}): Promise<RunResult> {
-    const typed = lines.replaceAll('/usr/share/doc/swarmctl', projectRoot)
+    const typed = lines.replaceAll('/usr/share/swarmctl/examples', join(projectRoot, 'packaging/examples'))
     const script = `${SHELL}\ncd '${this.folder}'\n${typed}`
     const result = await this.#host.exec(['bash', '--norc', '-ec', script], { env: { ...this.#env, ...env } })
     this.printed += result.stdout
