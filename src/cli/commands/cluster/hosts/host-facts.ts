@@ -3,6 +3,7 @@
 import type { InfoJson } from '../../../../api/docker-json.ts'
 import { USER_NAMESPACE_TRIAL } from '../../../../api/user-namespace.ts'
 import { tryJson } from '../../../../lib/encoding/try-json.ts'
+import { containsAddress, parseAddress, parseCidr } from '../../../../lib/ip/cidr.ts'
 import type { Clock } from '../../../../lib/time/clock.ts'
 import type { HostShell } from './host-shell.ts'
 import { HOST_SWARMCTL } from './ssh-shell.ts'
@@ -150,7 +151,7 @@ export function parseFacts(login: string, output: string, askedMs: number, answe
     usedPorts: ['tcp', 'udp'].flatMap((protocol) =>
       all(protocol).map((hex) => `${Number.parseInt(hex, 16)}/${protocol}`),
     ),
-    addresses: all('address').map((line) => addressOf(line, all('route'))),
+    addresses: floatingLast(all('address').map((line) => addressOf(line, all('route')))),
     clockAheadMs: { least: hostMs - answeredMs, most: hostMs + 1000 - askedMs },
   }
 }
@@ -176,4 +177,22 @@ function addressOf(line: string, routes: readonly string[]): HostAddress {
     networks: [subnet, ...targets].filter((target) => target.includes('/')),
     hasDefaultRoute: targets.includes('default'),
   }
+}
+
+/**
+ * The first address of a device counts as the host's own. But the kernel lists keepalived's address first if that came before the lease of
+ * DHCP. It is a /32 within the subnet of another address of its device.
+ */
+function floatingLast(addresses: readonly HostAddress[]): readonly HostAddress[] {
+  const floats = (one: HostAddress): boolean =>
+    one.networks[0] === `${one.address}/32` &&
+    addresses.some(
+      (other) => other !== one && other.device === one.device && isIn(other.networks.slice(0, 1), one.address),
+    )
+  return addresses.toSorted((a, b) => Number(floats(a)) - Number(floats(b)))
+}
+
+export function isIn(networks: readonly string[], text: string): boolean {
+  const address = parseAddress(text)
+  return networks.map(parseCidr).some((network) => network && address && containsAddress(network, address))
 }

@@ -1,8 +1,8 @@
 // Guesses from their devices and routes which address each new host should advertise. tried-addresses.ts corrects that by a test. Pure.
 
 import { isPublicAddress } from '../../../../api/cluster-encryption.ts'
-import { containsAddress, parseAddress, parseCidr } from '../../../../lib/ip/cidr.ts'
-import type { HostAddress, HostFacts } from '../hosts/host-facts.ts'
+import { parseAddress } from '../../../../lib/ip/cidr.ts'
+import { type HostAddress, type HostFacts, isIn } from '../hosts/host-facts.ts'
 
 type Host = Pick<HostFacts, 'login' | 'addresses' | 'outerAddress'>
 
@@ -113,9 +113,4 @@ export function namedAddress({ addresses, outerAddress }: Host, wanted: readonly
       .filter(({ device, address }) => text === device || text === address || isIn([text], address))
       .map(({ address }) => address)
   return wanted.flatMap(fitting)[0]
-}
-
-function isIn(networks: readonly string[], text: string): boolean {
-  const address = parseAddress(text)
-  return networks.map(parseCidr).some((network) => network && address && containsAddress(network, address))
 }
