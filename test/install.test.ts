@@ -40,6 +40,18 @@ t.test('swarmctl starts with its launcher', async (t) => {
   t.equal(realpathSync(installed('bin/swarmctl')), realpathSync(installed('libexec/swarmctl/swarmctl-launcher.cjs')))
 })
 
+t.test('every file that a guide takes from the installation is there', async (t) => {
+  const guides = join(projectRoot, 'docs/guides')
+  const named = readdirSync(guides).flatMap(
+    (guide) => readFileSync(join(guides, guide), 'utf8').match(/(?<= \/usr\/)share\/(?:doc\/)?swarmctl\S*/g) ?? [],
+  )
+  t.ok(named.length >= 5)
+  t.same(
+    named.filter((path) => !existsSync(installed(path))),
+    [],
+  )
+})
+
 t.test('an upgrade removes the cache file of a released version', async (t) => {
   const cache = installed('libexec/swarmctl/swarmctl.cache')
   writeFileSync(cache, '')
