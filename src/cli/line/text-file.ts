@@ -1,6 +1,8 @@
 // Reads text files as editors save them: UTF-8, or UTF-16 with a byte-order mark. Files in other encodings are refused,
 // because the cluster would receive other characters than the user sees in the editor. Comments may have any encoding.
 
+import { statSync } from 'node:fs'
+import { resolve } from 'node:path'
 import { LIMITS } from '../../api/limits.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
 import { readFileWithin } from '../../lib/files/read-file.ts'
@@ -11,6 +13,10 @@ const LINE_END = /\r\n|\n|\r/
 const AS_UTF8 = 'save the file as UTF-8'
 /** The characters 0x80 to 0x9F of Windows-1252. Its other characters are the same as in Latin-1. */
 const WINDOWS_LETTERS = '€ ‚ƒ„…†‡ˆ‰Š‹Œ Ž  ‘’“”•–—˜™š›œ žŸ'
+/** On macOS, these paths continue where the last read has ended, even if they stand for a regular file. */
+const DESCRIPTOR = /^\/dev\/(stdin$|fd\/)/
+/** By absolute path. A pipe gives its contents to this process only once, but a command may load its files several times. */
+const PIPED = new Map<string, Buffer>()
 
 /** Gets a text in which U+FFFD replaces each invalid byte, and returns whether all of these are in places that have no effect. */
 export type IsHarmless = (damaged: string) => boolean
@@ -24,10 +30,16 @@ export function readText(path: string, isHarmless?: IsHarmless): string {
   return decodeText(readBytes(path), path, isHarmless)
 }
 
-/** @throws {ValueError} with Go's text for the reason, or if the file is too large */
+/**
+ * Each call reads a regular file anew. For a pipe or a device, later calls return what the first has read.
+ * @throws {ValueError} with Go's text for the reason, or if the file is too large
+ */
 export function readBytes(path: string, maxBytes: number = LIMITS.textFileBytes): Buffer {
   try {
-    return readFileWithin(path, maxBytes)
+    if (statSync(path).isFile() && !DESCRIPTOR.test(path)) return readFileWithin(path, maxBytes)
+    const bytes = PIPED.get(resolve(path)) ?? readFileWithin(path, maxBytes)
+    PIPED.set(resolve(path), bytes)
+    return bytes
   } catch (error) {
     if (error instanceof ValueError) throw error
     const code = errorCode(error)

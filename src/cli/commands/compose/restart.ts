@@ -27,10 +27,7 @@ export async function restart(context: Context, flags: Flags, names: readonly st
     changesOf(one).every((path) => path.includes('.Secrets'))
   const edited = services.filter(hasOnlyEdits)
   const choice = { builds: 'kept', services: edited.map(({ key }) => key), extent: 'services' } as const
-  const sending =
-    planned &&
-    edited.length > 0 &&
-    (await planProject(context, given, { ...choice, project: planned.project }).catch(ignoreCliError))
+  const sending = edited.length > 0 && (await planProject(context, given, choice).catch(ignoreCliError))
   if (sending) await deployProject(context, sending)
   const rest = sending ? services.filter((one) => !edited.includes(one)) : services
   if (planned ? rest.some((one) => changesOf(one).length > 0) : rest.some(hasMounts))

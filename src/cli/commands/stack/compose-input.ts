@@ -18,6 +18,9 @@ import { type Flag, type Flags, textsType } from '../../line/flags.ts'
 import { decodeText, readText } from '../../line/text-file.ts'
 import { csvValues } from '../shared.ts'
 
+/** Standard input can be read only once, but a command may load its files several times. */
+const STDIN_BYTES = new WeakMap<Context['stdin'], Promise<Buffer>>()
+
 export const composeFlags: readonly Flag[] = [
   { name: 'compose-file', short: 'c', type: textsType, help: 'Path to a Compose file, or "-" to read from stdin' },
   {
@@ -91,9 +94,11 @@ export function checkImages(model: ComposeModel): void {
   }
 }
 
-async function readStdin(context: Context): Promise<string> {
+async function readStdin({ stdin }: Context): Promise<string> {
+  const bytes = STDIN_BYTES.get(stdin) ?? readStdinWithin(stdin, LIMITS.textFileBytes)
+  STDIN_BYTES.set(stdin, bytes)
   try {
-    return decodeText(await readStdinWithin(context.stdin, LIMITS.textFileBytes), 'stdin', isOnlyInYamlComments)
+    return decodeText(await bytes, 'stdin', isOnlyInYamlComments)
   } catch (error) {
     throw error instanceof ValueError ? new CliError(error.message) : error
   }

@@ -53,8 +53,6 @@ export interface ProjectChoice {
   readonly isOneOff?: boolean
   /** The plan only finds edits. So it asks no node, and leaves out the services that the files no longer have. */
   readonly isForEdits?: boolean
-  /** the project of an earlier plan, because a pipe can be read only once */
-  readonly project?: FoundProject
   readonly scale?: ReadonlyMap<string, number>
 }
 
@@ -83,7 +81,7 @@ export async function planProject(
   choice: ProjectChoice,
 ): Promise<PlannedProject | undefined> {
   const isDryRun = given.on('dry-run')
-  const project = choice.project ?? (await findProject(context, given, choice.services))
+  const project = await findProject(context, given, choice.services)
   const { name: stack, settings } = project
   const client = await context.client()
   const info = await requireManager(client)
