@@ -4,7 +4,7 @@
  *   --only NAME   standing, idle, command, writes (cold: only its first part), secrets, deploy, update, image,
  *                 requests (single, label: only its row for one replica, or a moved label), failover,
  *                 loss, power, overlay, encryption, dump, start, spread, tables, dns, routes, sites, placement or scale; may be repeated;
- *                 endurance (ten minutes of full load), stack, project, cause, churn, backups and silence (dead: only its last row)
+ *                 endurance (ten minutes of full load), stack, project, up, cause, churn, backups and silence (dead: only its last row)
  *                 run only if they are named
  *   --runs N      number of runs of each measure (default 5)
  *   --quick       a first impression in about five minutes
@@ -57,6 +57,7 @@ import { stack } from './stack.ts'
 import { standing } from './standing.ts'
 import { start } from './start.ts'
 import { tables } from './tables.ts'
+import { up } from './up.ts'
 import { update } from './update.ts'
 import { writes } from './writes.ts'
 
@@ -68,7 +69,7 @@ const MEASURES: readonly Measure[] = [
   ...[standing, idle, command, coldWrites, writes, secrets, deploy],
   ...[update, newImage, lostRequests, oneReplica, movedLabel, failover, loss, power],
   ...[overlay, encryption, dump, start, spreading, tables, dns, routes, sites, placement, scale],
-  ...[endurance, stack, project, cause, churn, backups, silence, dead],
+  ...[endurance, stack, project, up, cause, churn, backups, silence, dead],
 ]
 
 /** Time limits of the whole bench. A measure in progress may take longer than its share. */
