@@ -59,6 +59,8 @@ export interface StackSource {
   readonly files: ComposeModel
   /** Set by `up`, which has already selected the dependencies of the named services. */
   readonly isProject?: true
+  /** the answer of `requireManager`, if the caller has it; the engine starts several programs for each such answer */
+  readonly info?: InfoJson
   /** what the files have and a deployment ignores */
   readonly warnings: readonly string[]
   /** adds what Compose's model has no keys for */
@@ -166,7 +168,7 @@ export async function prepareStack(
   )
   const asked = complete(desiredStack(stack, model, { only, existing, prune: flags.on('prune'), keepsScale }))
   for (const text of skippedJobWarnings(model, source.isProject ? [] : only)) context.stderr.write(`${text}\n`)
-  const info = await requireManager(client)
+  const info = source.info ?? (await requireManager(client))
   const { services, warning } = withoutHostAccess(asked.services, info.Swarm?.Cluster?.Spec)
   if (warning !== undefined) {
     refuseLostAccess(asked.services, await stackServices(client, stack))

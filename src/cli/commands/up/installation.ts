@@ -9,7 +9,7 @@ import { someOf } from '../../../lib/text/some-of.ts'
 import { parseTime } from '../../../lib/time/clock.ts'
 import type { Context } from '../../command.ts'
 import { scopedName } from '../../compose/names.ts'
-import { type ApiClient, ignoreDaemonError, restrictedRole } from '../../docker/client.ts'
+import { type ApiClient, ignoreDaemonError } from '../../docker/client.ts'
 import { CLUSTER_VIEW, MISSING_HEADER, NODE_LABEL } from '../../docker/cluster-view.ts'
 import { anyOf } from '../../line/flags.ts'
 import type { FoundProject } from './find-project.ts'
@@ -90,8 +90,6 @@ export const UNREAD_INSTALLATION: Installation = { containers: [], volumes: [], 
 /** @param isStarting whether a service is about to be created. Otherwise only running containers on the nodes matter. */
 export async function readInstallation(context: Context, stack: string, isStarting: boolean): Promise<Installation> {
   const client = await context.client()
-  // Only an admin may list containers, and a refusal would be audited on every `up`.
-  if (await restrictedRole(client)) return UNREAD_INSTALLATION
   const onNodes = await containersOf(client, stack, isStarting, [])
   if (!isStarting) return { ...UNREAD_INSTALLATION, containers: onNodes }
   const [nodes, answer, local] = await Promise.all([

@@ -97,9 +97,11 @@ export async function planProject(
   const isDeployed = (key: string): boolean => current.some(({ Name }) => Name === scopedName(stack, key))
   const selected = selectedKeys(stack, loaded.model, choice).filter((key) => !choice.isOnlyMissing || !isDeployed(key))
   if (selected.length === 0) return undefined
-  const installation = choice.isForEdits
-    ? UNREAD_INSTALLATION
-    : await readInstallation(context, stack, !selected.every(isDeployed) || given.on('take-volumes'))
+  // Only an admin may list containers, and a refusal would be audited on every `up`.
+  const installation =
+    choice.isForEdits || role !== undefined
+      ? UNREAD_INSTALLATION
+      : await readInstallation(context, stack, !selected.every(isDeployed) || given.on('take-volumes'))
   const namesakes =
     current.length === 0 && role === undefined ? await otherNameWarnings(context, project, installation) : []
   // These come before the refusals, so that the user reads them while Compose still serves.
@@ -141,6 +143,7 @@ export async function planProject(
     only: isWhole ? [] : selected,
     files: model,
     isProject: true,
+    info,
     warnings: [
       ...loaded.warnings,
       ...builds.warnings,
