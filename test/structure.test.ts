@@ -244,11 +244,21 @@ t.test('time, chance and locale come from src/lib only', async (t) => {
   t.same(found, [])
 })
 
-t.test('the page loads nothing of Node.js', async (t) => {
-  const loaded = new Set(source.filter(({ path }) => layerOf(path) === 'ui'))
+function loadedWith(isStart: (path: string) => boolean): readonly SourceFile[] {
+  const loaded = new Set(source.filter(({ path }) => isStart(path)))
   for (const { loads } of loaded) for (const file of source) if (loads.includes(file.path)) loaded.add(file)
+  return [...loaded]
+}
+
+t.test('a deployment does not load the ciphers of backups, which are slow to start', async (t) => {
+  const loaded = loadedWith((path) => /^src\/cli\/commands\/(up|compose|stack)\/commands\.ts$/.test(path))
+  t.notOk(loaded.some(({ code }) => code.includes("'age-encryption'")))
+})
+
+t.test('the page loads nothing of Node.js', async (t) => {
+  const loaded = loadedWith((path) => layerOf(path) === 'ui')
   t.same(
-    [...loaded].filter(({ code }) => NODE_MODULE.test(code)).map(({ path }) => path),
+    loaded.filter(({ code }) => NODE_MODULE.test(code)).map(({ path }) => path),
     [],
   )
 })

@@ -8,27 +8,12 @@ import { errorCode, errorMessage } from '../../lib/errors.ts'
 import { readFileWithin } from '../../lib/files/read-file.ts'
 import type { Context } from '../command.ts'
 import { CliError } from '../line/cli-error.ts'
-import { type Flag, type Flags, textType } from '../line/flags.ts'
+import type { Flags } from '../line/flags.ts'
 import { linesOf, readText } from '../line/text-file.ts'
 import { hiddenLine } from '../prompts.ts'
 
 /** The size limit for a backup file. A backup's content has at most 512 MiB, and encryption adds little, so no real backup reaches it. */
 const MAX_FILE_BYTES = 640 * 1024 * 1024
-
-/** Flags that name the file with the key of a backup. Without these flags, swarmctl asks for the passphrase. */
-export const openFlags: readonly Flag[] = [
-  {
-    name: 'identity',
-    short: 'i',
-    type: textType,
-    help: 'Open the backup with the age key in this file (AGE-SECRET-KEY-1…)',
-  },
-  {
-    name: 'passphrase-file',
-    type: textType,
-    help: 'Open the backup with the passphrase, or unlock key, in this file',
-  },
-]
 
 export interface OpenedBackup extends Backup {
   /** The decrypted archive, still compressed. */

@@ -12,7 +12,7 @@ import {
   switchType,
   textType,
 } from '../../line/flags.ts'
-import { openFlags } from '../backup-file.ts'
+import { openFlags } from '../open-flags.ts'
 import { WHICH_RESTORE } from '../which-backup.ts'
 import { buildFlag } from './builds.ts'
 import { composeFlags, readCompose } from './compose-input.ts'
@@ -22,7 +22,6 @@ import { listStackServices, listStacks, listStackTasks } from './listings.ts'
 import { diffReleases, inspectRelease, listHistory, rollBackStack } from './release/history.ts'
 import { detachFlag, messageFlag, timeoutFlag } from './release/release-flags.ts'
 import { removeStacks } from './remove.ts'
-import { restoreStack } from './restore.ts'
 
 const keepScaleFlag: Flag = {
   name: 'keep-scale',
@@ -242,7 +241,7 @@ export const stackCommands: readonly Command[] = [
   swarmctl stack restore --from earlier.age shop`,
     flags: [{ name: 'from', type: textType, help: 'File of "swarm backup" (required)' }, ...openFlags],
     operands: { min: 1, max: 1 },
-    run: restoreStack,
+    run: async (...given) => (await import('./restore.ts')).restoreStack(...given),
   },
   {
     name: 'rm',

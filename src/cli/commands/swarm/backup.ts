@@ -15,7 +15,8 @@ import type { ApiClient } from '../../docker/client.ts'
 import { BROKEN_PIPE, CliError } from '../../line/cli-error.ts'
 import { type Flags, formatFlag, quietFlag, switchType, textType, uintType } from '../../line/flags.ts'
 import { printListing, row } from '../../output/listing.ts'
-import { openBackup, openFlags, passphrase } from '../backup-file.ts'
+import { openBackup, passphrase } from '../backup-file.ts'
+import { openFlags } from '../open-flags.ts'
 import { WHICH_BACKUP } from '../which-backup.ts'
 
 const WAYS = ['recipient', 'passphrase-file', 'unlock-key']
