@@ -26,7 +26,11 @@ export interface PeerOptions {
 }
 
 /** The host whose paths lead to a second service, without their prefix. All of its routes add two headers to the answer. */
-export const SPLIT_SITE = { host: 'paths.test', paths: ['/admin', '/files', '/api'] } as const
+export const SPLIT_SITE = {
+  host: 'paths.test',
+  paths: ['/admin', '/files', '/api'],
+  headers: { 'io.swarmctl.http.hsts': 'on', 'io.swarmctl.http.response-header.X-Frame-Options': 'DENY' },
+} as const
 
 export const PEER_PORT = 8080
 export const PEER_TITLES = {

@@ -25,7 +25,6 @@ const LOAD_MS = { keepAlive: 3_000, handshakes: 1_000 } as const
 const PUBLISHED = 'a published port'
 const ECHO: ContainerSpec = { Image: 'echo:1' }
 const ECHO_PORT = 8080
-const HEADERS: Labels = { 'io.swarmctl.http.hsts': 'on', 'io.swarmctl.http.response-header.X-Frame-Options': 'DENY' }
 const SERVICES_IN_TURN = 10
 /** About 70 requests a second. */
 const QUIET = {
@@ -146,9 +145,9 @@ async function startProxies({ ours, say }: Bench, node: LabHost): Promise<Proxie
   const specs = [
     ...HOSTS.filter((host) => host !== HOST).map((host, at) => ({ ...spec(`idle${at}`, ECHO, host), ...idle })),
     spec('shop', ECHO, HOST),
-    spec('pages', ECHO, SPLIT_SITE.host, HEADERS),
+    spec('pages', ECHO, SPLIT_SITE.host, SPLIT_SITE.headers),
     spec('api', ECHO, SPLIT_SITE.paths.map((path) => SPLIT_SITE.host + path).join(), {
-      ...HEADERS,
+      ...SPLIT_SITE.headers,
       'io.swarmctl.http.strip-prefix': 'on',
     }),
     ...peers.map(({ name, container, port }) => ({ ...spec(name, container), ...published(port, PEER_PORT) })),

@@ -61,6 +61,8 @@ export interface ProxyOptions {
   readonly hasTable?: boolean
   /** changes the text of each configuration */
   readonly edit?: (config: string) => string
+  /** variables for Caddy */
+  readonly env?: Readonly<Record<string, string>>
 }
 
 const TASK = 'proxy'
@@ -73,7 +75,7 @@ export function isOldCaddy(program: string = findServer('caddy')): boolean {
 export async function realProxy(
   t: Test,
   program: string = findServer('caddy'),
-  { hasTable = true, edit = (config) => config }: ProxyOptions = {},
+  { hasTable = true, edit = (config) => config, env }: ProxyOptions = {},
 ): Promise<RealProxy> {
   const files = new TaskFiles('/run')
   const link = files.pathOf(TASK, 'proxy')
@@ -86,7 +88,10 @@ export async function realProxy(
   if (hasTable) await tableMount(files, TASK, { rootUid: 0, rootGid: 0 })
   const start = join(PROXY_FOLDER, PROXY_START_FILE)
   writeFileSync(start, JSON.stringify(START_CONFIG))
-  const caddy = spawn(program, ['run', '--config', start], { env: { HOME: '/run' }, stdio: ['ignore', 'pipe', 'pipe'] })
+  const caddy = spawn(program, ['run', '--config', start], {
+    env: { HOME: '/run', ...env },
+    stdio: ['ignore', 'pipe', 'pipe'],
+  })
   let log = ''
   for (const output of [caddy.stdout, caddy.stderr])
     output.on('data', (chunk: Buffer) => {
