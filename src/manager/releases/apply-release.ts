@@ -48,8 +48,7 @@ export function applyRelease(
 
   const evaluated = evaluateSteps(observation, watches, nowMs)
   const next = nextSteps(observation, evaluated.steps, context)
-  const limitMs = release.timeoutMs && release.timeoutMs + extraTimeMs(view, { ...release, steps: next.steps })
-  const deadlineMs = limitMs > 0 ? endOfWatch(parseTime(release.meta.createdAt), limitMs, context) : Infinity
+  const deadlineMs = deadlineOf(view, { ...release, steps: next.steps }, evaluated.nextLookMs, context)
   const isOpen = ({ service, state }: ReleaseStep): boolean =>
     state === 'applied' || (state === 'waiting' && !next.held.has(service))
   const isLate = deadlineMs <= nowMs
@@ -80,6 +79,15 @@ export function applyRelease(
   if (isDeepStrictEqual(steps, release.steps)) return lookAgain(lookMs)
   const dueMs = endOfWait(parseTime(release.meta.updatedAt), steps.length * REST_MS_PER_STEP, nowMs)
   return dueMs > nowMs ? lookAgain(Math.min(lookMs, dueMs)) : { transactions: [[updateTo({ ...release, steps })]] }
+}
+
+/** When the time limit ends; Infinity if it cannot end by the next look. That spares most passes a read of all tasks of the stack. */
+function deadlineOf(view: StoreView, release: Release, nextLookMs: number, context: ReconcileContext): number {
+  const { timeoutMs, meta } = release
+  const { nowMs } = context
+  const startMs = parseTime(meta.createdAt)
+  const mayEnd = timeoutMs > 0 && endOfWait(startMs, timeoutMs, nowMs) <= Math.max(nowMs, nextLookMs)
+  return mayEnd ? endOfWatch(startMs, timeoutMs + extraTimeMs(view, release), context) : Infinity
 }
 
 /**

@@ -9,7 +9,8 @@ import type { StoreView } from '../../store/types.ts'
 import { isGlobal } from '../../tasks/service-settings.ts'
 
 export function dependencyWarnings(view: StoreView, { Services }: WantedStack, plan: StackPlan): readonly string[] {
-  const specs = Services.map(({ Spec }) => withKeptScale(Spec, plan))
+  const kept = new Map(plan.Actions.filter(({ Kind }) => Kind === 'service').map(({ Name, Kept }) => [Name, Kept]))
+  const specs = Services.map(({ Spec }) => withKeptScale(Spec, kept.get(Spec.Name ?? '')?.Replicas))
   const idle = new Map(specs.filter((spec) => wantsNoTask(view, spec)).map((spec) => [spec.Name, spec]))
   return specs.flatMap(({ Name, Labels }) =>
     dependenciesOf(Labels).flatMap(({ service, condition }) => {
@@ -21,7 +22,6 @@ export function dependencyWarnings(view: StoreView, { Services }: WantedStack, p
   )
 }
 
-function withKeptScale(spec: ServiceSpec, { Actions }: StackPlan): ServiceSpec {
-  const Replicas = Actions.find(({ Kind, Name }) => Kind === 'service' && Name === spec.Name)?.Kept?.Replicas
+function withKeptScale(spec: ServiceSpec, Replicas: number | undefined): ServiceSpec {
   return Replicas === undefined ? spec : { ...spec, Mode: { Replicated: { Replicas } } }
 }
