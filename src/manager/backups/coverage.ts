@@ -8,7 +8,7 @@ import type { Labels } from '../../api/spec.ts'
 import { isFolder, isStorableFolder, pathOfFolder } from '../../api/stored-folders.ts'
 import type { StoreView } from '../store/types.ts'
 import { labelsOf, slotOf } from '../tasks/mount-settings.ts'
-import { foldersContaining, isForeignFolder } from '../tasks/stored-folders.ts'
+import { foldersContaining, isForeignFolder, isStoredFolder } from '../tasks/stored-folders.ts'
 import { isKept, tasksMounting } from '../volumes/records/volume-users.ts'
 
 export type Coverage =
@@ -19,24 +19,37 @@ export type Coverage =
   | { readonly kind: 'uncovered'; readonly reason: string }
 
 export function coverageOf(view: StoreView, volume: Volume): Coverage {
-  const { spec, storage, presence, slots } = volume
-  const isWanted = labelsInEffect(view, volume).some((labels) => settingValue(BACKUPS.includesVolume, labels))
-  // A volume that was removed after its service is no loss.
-  const isRemoved = presence === 'missing' && !slots.some(({ service }) => view.byName('service', service))
-  if (!isWanted || isKept(volume) || isRemoved) return { kind: 'ignored' }
-  if (storage === 'plain') return { kind: presence === 'expected' ? 'ignored' : 'due' }
+  const { spec, storage } = volume
+  if (isDue(view, volume)) return { kind: 'due' }
+  if (storage === 'plain' || !isWanted(view, volume)) return { kind: 'ignored' }
   if (isFolder(spec.Name)) return coverageOfFolder(view, volume)
   const reason =
     storage === 'shared' ? 'it is on shared or temporary storage' : 'it has a driver or a device of its own'
   return { kind: 'uncovered', reason }
 }
 
-/** Nodes report no folders, so the record of a bind mount stays `expected`. */
+/** Much cheaper than `coverageOf`, which may read all services to tell why a folder is not due. */
+export function isDue(view: StoreView, volume: Volume): boolean {
+  const { spec, storage, presence, nodeId } = volume
+  // Nodes report no folders, so the record of a bind mount stays `expected`.
+  const isStorable =
+    storage === 'plain'
+      ? presence !== 'expected'
+      : isStoredFolder(view, volume) && !isForeignFolder(view.get('node', nodeId), spec.Name)
+  return isStorable && isWanted(view, volume)
+}
+
+function isWanted(view: StoreView, volume: Volume): boolean {
+  const { presence, slots } = volume
+  // A volume that was removed after its service is no loss.
+  const isRemoved = presence === 'missing' && !slots.some(({ service }) => view.byName('service', service))
+  if (isRemoved || isKept(volume)) return false
+  return labelsInEffect(view, volume).some((labels) => settingValue(BACKUPS.includesVolume, labels))
+}
+
 function coverageOfFolder(view: StoreView, volume: Volume): Coverage {
   const { nodeId, spec } = volume
-  const stored = foldersContaining(view, nodeId, spec.Name)
-  if (stored.length > 0) return { kind: stored.some(({ id }) => id === volume.id) ? 'due' : 'ignored' }
-  if (!isUsedFolder(view, volume)) return { kind: 'ignored' }
+  if (foldersContaining(view, nodeId, spec.Name).length > 0 || !isUsedFolder(view, volume)) return { kind: 'ignored' }
   return { kind: 'uncovered', reason: bindReason(view, nodeId, spec.Name) }
 }
 

@@ -11,7 +11,7 @@ import { isFolder } from '../../api/stored-folders.ts'
 import { countText } from '../../lib/text/count-text.ts'
 import { someOf } from '../../lib/text/some-of.ts'
 import { formatTime, parseTime } from '../../lib/time/clock.ts'
-import { type Coverage, coverageOf } from '../backups/coverage.ts'
+import { type Coverage, coverageOf, isDue } from '../backups/coverage.ts'
 import { backupOf, damageOf, repositoryOf } from '../backups/repository.ts'
 import { type UnstoredMount, unstoredMounts } from '../backups/unstored-mounts.ts'
 import { backupTiming } from '../cron/backup-timing.ts'
@@ -59,7 +59,7 @@ export function backupProblems(view: StoreView, nowMs: number): readonly Problem
     const { id, spec, meta } = volume
     const { stored, failure, isLost } = backupOf(whole, volume) ?? {}
     // If the last run has neither stored the volume nor failed to, the volume was not due then.
-    if ((!failure && !clusterMissedAt) || volume.restore || coverageOf(whole, volume).kind !== 'due') return []
+    if ((!failure && !clusterMissedAt) || volume.restore || !isDue(whole, volume)) return []
     const missed = missedAt(stored?.takenAt ?? meta.createdAt)
     if (!missed && !failure) return []
     const summary = `the backup of volume ${spec.Name} ${missed ? 'is overdue' : 'has failed'}`
@@ -158,7 +158,7 @@ export function backupHints(view: StoreView, stacks: readonly string[] | undefin
   const isAsked = (stack: string): boolean => stacks?.includes(stack) ?? true
   const volumes = view
     .list('volume')
-    .filter((volume) => !isFolder(volume.spec.Name) || coverageOf(whole, volume).kind === 'due')
+    .filter((volume) => !isFolder(volume.spec.Name) || isDue(whole, volume))
     .filter((volume) => !volume.restore && isAsked(stackOf(volume)))
   const named = (kind: Coverage['kind'], test: (backup: VolumeBackup | undefined) => boolean): readonly string[] =>
     volumes
