@@ -10,7 +10,7 @@ export function closedPortLines(tasks: readonly Task[], nowMs: number): readonly
   const published = ({ endpoint, status }: Task) => ({ status, publicPorts: { ports: targetPorts(endpoint?.spec) } })
   const staysClosed = (task: Task): boolean =>
     !task.publicPorts && isClosed(published(task)) && nowMs - parseTime(task.status.timestamp) >= LISTEN_MAX_MS
-  const running = tasks.filter(isRunning)
-  const [first] = running
-  return first && running.every(staysClosed) ? [`${first.serviceName} ${closedText(published(first))}`] : []
+  const first = tasks.find(isRunning)
+  const areClosed = first && tasks.every((task) => !isRunning(task) || staysClosed(task))
+  return areClosed ? [`${first.serviceName} ${closedText(published(first))}`] : []
 }

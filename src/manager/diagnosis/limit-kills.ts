@@ -8,9 +8,10 @@ import { slotName } from './why-history.ts'
 
 /** One line for each affected task. */
 export function limitKills(view: StoreView, tasks: readonly Task[]): readonly string[] {
-  return tasks.filter(isRunning).flatMap((task) => {
-    const killed = view.get('node', task.nodeId)?.description.KilledAtLimit
-    if (!killed?.includes(task.status.container?.ContainerID ?? '')) return []
+  const isKilled = ({ nodeId, status }: Task): boolean =>
+    view.get('node', nodeId)?.description.KilledAtLimit?.includes(status.container?.ContainerID ?? '') === true
+  const affected = tasks.filter((task) => isKilled(task) && isRunning(task))
+  return affected.map((task) => {
     const limitBytes = task.spec.Resources?.Limits?.MemoryBytes
     return `the kernel keeps killing processes of ${slotName(view, task)} at its memory limit${limitBytes ? ` of ${bytesSize(limitBytes)}` : ''}`
   })

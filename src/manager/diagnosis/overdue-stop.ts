@@ -20,10 +20,10 @@ export function isStopOverdue(view: StoreView, task: Task, nowMs: number): boole
   const { state, error, isNotReady, restartPhase } = task.status
   // A running task has an error if its worker stops it as unhealthy, or has found that its process is gone.
   const isEnding = isLive(task) ? state === 'running' && error !== '' && !isNotReady && !restartPhase : mayRun(task)
+  if (!isEnding) return false
   const node = view.get('node', task.nodeId)
   // A node that is away or has no engine is a problem of its own.
-  if (!isEnding || isUnknown(task) || node?.status.state !== 'ready' || node.awayUntil || node.description.EngineOutage)
-    return false
+  if (isUnknown(task) || node?.status.state !== 'ready' || node.awayUntil || node.description.EngineOutage) return false
   const stopMs = drainTimeMs(task.serviceLabels) + hookTimeMs(task.serviceLabels, ['pre_stop']) + stopGraceMs(task.spec)
   return ageMs(parseTime(task.meta.updatedAt), nowMs) >= stopMs + OVERDUE_MS
 }

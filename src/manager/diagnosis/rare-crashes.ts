@@ -16,7 +16,11 @@ const FORGET_AFTER_MS = 7 * 24 * 3_600_000
 
 /** One line for each such replica, until its spec changes or its task has run twice as long as those that crashed. */
 export function rareCrashes(view: StoreView, tasks: readonly Task[], nowMs: number): readonly string[] {
-  return [...groupBy(tasks, slotKey).values()].flatMap((ofSlot) => {
+  const failed = tasks.filter(({ status }) => status.state === 'failed')
+  if (failed.length < FAILURES_IN_A_LOOP) return []
+  const failures = groupBy(failed, slotKey)
+  const suspects = tasks.filter((task) => (failures.get(slotKey(task))?.length ?? 0) >= FAILURES_IN_A_LOOP)
+  return [...groupBy(suspects, slotKey).values()].flatMap((ofSlot) => {
     const sorted = ofSlot.toSorted(oldestFirst)
     const current = sorted.at(-1)!
     const livesMs = sorted.slice(0, -1).flatMap((task, at) => {

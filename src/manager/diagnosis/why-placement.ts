@@ -99,6 +99,14 @@ interface Lack {
   readonly text?: (amount: number) => string
 }
 
+interface Load {
+  readonly info: NodeInfo
+  readonly holdersOf: (lack: Lack) => string
+}
+
+/** Caches `loadOf` until the store changes, because `status` asks about the same nodes for each service that waits. */
+const latest = new WeakMap<StoreView, { readonly index: number; readonly loads: Map<string, Load> }>()
+
 /**
  * For the first few nodes that would take the task if they were empty, returns a sentence that says who holds the lacking resources. The
  * sentences reveal no name, count or amount of services that the view hides.
@@ -114,14 +122,32 @@ export function roomHolders(view: StoreView, waiting: Task): readonly string[] {
     .filter(isSuitable)
     .slice(0, MAX_NODES)
     .flatMap((node) => {
-      const info = nodeInfoOf(node, whole)
-      const moving = aheadOf(whole, task, node.id).flatMap((other) => info.keepFor(other) ?? [])
+      const { info, holdersOf } = loadOf(view, node, aheadOf(whole, task, node.id))
       const room = info.roomFor(task, startsAfterOthers(whole, task))
-      const present = whole.tasksOfNode(node.id).filter((other) => occupiesNode(other) || keepsRoom(whole, other))
-      const holding = [...present, ...moving]
-      const held = lacksOf(task, room).map((lack) => `${lack.what} held by ${holdersText(view, holding, lack)}`)
+      const held = lacksOf(task, room).map((lack) => `${lack.what} held by ${holdersOf(lack)}`)
       return held.length > 0 ? [`on node ${nodeName(view, node.id)}, ${held.join(', and ')}`] : []
     })
+}
+
+function loadOf(view: StoreView, node: Node, ahead: readonly Task[]): Load {
+  if (latest.get(view)?.index !== view.index) latest.set(view, { index: view.index, loads: new Map() })
+  const { loads } = latest.get(view)!
+  const key = [node, ...ahead].map(({ id }) => id).join()
+  if (!loads.has(key)) loads.set(key, readLoad(view, node, ahead))
+  return loads.get(key)!
+}
+
+function readLoad(view: StoreView, node: Node, ahead: readonly Task[]): Load {
+  const whole = wholeView(view)
+  const info = nodeInfoOf(node, whole)
+  const moving = ahead.flatMap((other) => info.keepFor(other) ?? [])
+  const present = whole.tasksOfNode(node.id).filter((other) => occupiesNode(other) || keepsRoom(whole, other))
+  const texts = new Map<string, string>()
+  const holdersOf = (lack: Lack): string => {
+    if (!texts.has(lack.what)) texts.set(lack.what, holdersText(view, [...present, ...moving], lack))
+    return texts.get(lack.what)!
+  }
+  return { info, holdersOf }
 }
 
 function lacksOf(task: Task, room: Room): readonly Lack[] {

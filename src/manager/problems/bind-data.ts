@@ -14,7 +14,9 @@ import { command, ofService } from './problem.ts'
 
 /** One problem for each service and node, however many replicas and directories it concerns. */
 export function bindDataProblems(view: StoreView): readonly ProblemJson[] {
-  const records = wholeView(view).list('volume')
+  const records = wholeView(view)
+    .list('volume')
+    .filter(({ leftBy }) => leftBy)
   return records.flatMap((volume) => volume.leftBy?.flatMap((claim) => leftBehind(view, volume, claim) ?? []) ?? [])
 }
 

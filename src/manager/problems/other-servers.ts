@@ -13,10 +13,10 @@ import { secondWriterKey } from './compose-writers.ts'
 import { command, ofService } from './problem.ts'
 
 export function otherServerProblems(view: StoreView, service: Service): readonly ProblemJson[] {
-  return view.tasksOfService(service.id).flatMap((task) => {
-    const other = task.status.cause?.OtherServer
-    return (other && isLive(task) && !hasEnded(task) && problemOf(view, service, task, other)) || []
-  })
+  return view
+    .tasksOfService(service.id)
+    .filter((task) => task.status.cause?.OtherServer && isLive(task) && !hasEnded(task))
+    .flatMap((task) => problemOf(view, service, task, task.status.cause!.OtherServer!) ?? [])
 }
 
 function problemOf(

@@ -28,15 +28,18 @@ export function taskHints(view: StoreView, counts: readonly ReplicaCount[], nowM
         'Correct the target of the published port, or the address on which the program listens.',
       ),
       ...hint(loops.length > 0 ? [] : rareCrashes(view, tasks, nowMs), 'Read why its tasks have failed.'),
-      ...tasks.filter(isLive).flatMap((task) => pausedHint(view, task) ?? []),
+      ...tasks.filter((task) => isLeftPaused(view, task) && isLive(task)).map((task) => pausedHint(view, task)),
     ]
   })
 }
 
-function pausedHint(view: StoreView, task: Task): HintJson | undefined {
-  const { LeftPaused, Hostname = task.nodeId } = view.get('node', task.nodeId)?.description ?? {}
+function isLeftPaused(view: StoreView, { nodeId, status }: Task): boolean {
+  return view.get('node', nodeId)?.description.LeftPaused?.includes(status.container?.ContainerID ?? '') === true
+}
+
+function pausedHint(view: StoreView, task: Task): HintJson {
+  const { Hostname = task.nodeId } = view.get('node', task.nodeId)?.description ?? {}
   const id = task.status.container?.ContainerID ?? ''
-  if (!LeftPaused?.includes(id)) return undefined
   return {
     Summary: `the container of ${slotName(view, task)} is paused, and answers nobody`,
     Advice: `Unless a copy or backup of its data is under way, run this on node ${Hostname}.`,

@@ -213,10 +213,9 @@ function few<T>(all: readonly T[], line: (one: T) => string): readonly string[] 
 // Says why a started task gets no traffic, or why it gets traffic although it may be unable to serve it.
 
 export function whyTraffic(view: StoreView, tasks: readonly Task[]): readonly string[] {
-  return tasks.filter(isLive).flatMap((task) => {
-    const text = trafficText(task)
-    return text === '' ? [] : [`${slotName(view, task)} is ${text}`]
-  })
+  return tasks
+    .filter((task) => isLive(task) && trafficText(task) !== '')
+    .map((task) => `${slotName(view, task)} is ${trafficText(task)}`)
 }
 
 function trafficText(task: Task): string {
