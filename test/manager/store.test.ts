@@ -221,6 +221,17 @@ t.test('every list shows a new status, and a slot lists only its own tasks', asy
   )
 })
 
+t.test('a task is listed as waiting for a move only while its status says so', async (t) => {
+  const store = new Store()
+  create(store, aTask('t', 'db', { status: statusOf('pending') }))
+  const listed = (['volume-move', 'volume-move', 'volume'] as const).map((For, at) => {
+    const status = statusOf('pending', { wait: { For }, error: `${at}`, timestamp: `2026-01-02T00:00:0${at}Z` })
+    applyOne(store, [{ kind: 'task-status', taskId: 't', status }])
+    return store.tasksAwaitingMove().map((task) => task.status.error)
+  })
+  t.same(listed, [['0'], ['1'], []])
+})
+
 t.test('secrets, configs and networks in use cannot be removed', async (t) => {
   const store = new Store()
   const service = aService('web', {

@@ -12,6 +12,9 @@ export const VOLUME_TEMPLATES = 'volume-templates'
 
 export const MANAGERS = 'managers'
 
+/** the group of the volumes that are being moved or restored, and that of the tasks that wait for a move */
+export const MOVING = 'moving'
+
 const SLOTS_PER_GROUP = 16
 
 /** the index groups of a node: its host name, and MANAGERS if it is a Raft member, or its current or desired role is manager */
@@ -60,22 +63,33 @@ export function slotsGroup(serviceId: string, slot: number): string {
   return `slots/${serviceId}/${slot === 0 ? '' : Math.floor(slot / SLOTS_PER_GROUP)}`
 }
 
-/** the index groups of a task: its service, slot, node and networks */
+/** Whether the task is in MOVING, the only group that depends on its status. */
+export function awaitsMove({ nodeId, status }: Task): boolean {
+  return !nodeId && status.wait?.For === 'volume-move'
+}
+
+/** the index groups of a task: its service, slot, node and networks, and MOVING */
 export function taskGroups(task: Task): readonly string[] {
   return [
     ...(task.serviceId ? [`service/${task.serviceId}`, slotsGroup(task.serviceId, task.slot)] : []),
     ...(task.nodeId ? [`node/${task.nodeId}`] : []),
     ...task.attachments.map((attachment) => `network/${attachment.networkId}`),
+    ...(awaitsMove(task) ? [MOVING] : []),
   ]
 }
 
-/** the index groups of a volume: its name, its original name (KEPT_LABEL), its node, the nodes of its copies, its services and slots */
-export function volumeGroups({ spec, nodeId, copies, slots }: Volume): readonly string[] {
+/**
+ * The index groups of a volume: its name, its original name (KEPT_LABEL), its node, the nodes of its copies, its services and slots, the
+ * services that have left it, and MOVING.
+ */
+export function volumeGroups({ spec, nodeId, copies, slots, leftBy = [], move, restore }: Volume): readonly string[] {
   return [
     `name/${spec.Name}`,
     ...(spec.Labels[KEPT_LABEL] === undefined ? [] : [`kept/${spec.Labels[KEPT_LABEL]}`]),
     `node/${nodeId}`,
     ...copies.map((copy) => `copy/${copy.nodeId}`),
     ...slots.flatMap(({ service, slot }) => [`service/${service}`, `slot/${service}/${slot}`]),
+    ...new Set(leftBy.map(({ service }) => `left/${service}`)),
+    ...(move || restore ? [MOVING] : []),
   ]
 }

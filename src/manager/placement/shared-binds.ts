@@ -113,14 +113,16 @@ function sharesOf(view: StoreView, task: Task): readonly Share[] {
   const name = (task.standsFor ?? task).serviceName
   const { Labels = task.serviceLabels, ...spec } = view.byName('service', name)?.spec ?? {}
   if (isGlobal(spec) || !hasDefaultBindRules(view, Labels)) return []
-  return view.list('service').flatMap((service) => {
+  const meet = (own: BindSource, other: BindSource): boolean =>
+    (own.holdsData || other.holdsData) && overlaps(own.path, other.path)
+  const isShared = (other: BindSource): boolean => sources.some((own) => meet(own, other))
+  const sharing = view.list('service').filter((service) => sourcesOf(service).some(isShared))
+  return sharing.flatMap((service) => {
     const shares = sourcesOf(service).flatMap((other) =>
-      sources.flatMap((own) =>
-        (own.holdsData || other.holdsData) && overlaps(own.path, other.path) ? { own, other, service } : [],
-      ),
+      sources.flatMap((own) => (meet(own, other) ? { own, other, service } : [])),
     )
     const isFree = (): boolean => labelledToStay(true, {}, service.spec.Labels, view.cluster()?.spec.Labels) === false
-    return shares.length === 0 || service.spec.Name === name || isFree() ? [] : shares
+    return service.spec.Name === name || isFree() ? [] : shares
   })
 }
 
@@ -154,7 +156,7 @@ function nodesWithData(view: StoreView, share: Share): readonly Node[] {
       .filter(({ description }) => !['network', 'special'].includes(description.BindSources?.[other.path] ?? ''))
   const current = [...nodesOfTasks(view, share), ...nodesOf(view.volumesOfService(name))]
   if (current.length > 0) return current
-  return nodesOf(view.list('volume').filter(({ leftBy }) => leftBy?.some((claim) => claim.service === name)))
+  return nodesOf(view.volumesLeftBy(name))
 }
 
 /** The nodes on whose own disks the other service's tasks use the directory. The finished tasks of a job count too. */

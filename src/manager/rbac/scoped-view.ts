@@ -149,6 +149,10 @@ class ScopedView implements StoreView {
     return this.#all(this.whole.tasksOfSlot(serviceId, slot))
   }
 
+  tasksAwaitingMove(): readonly Task[] {
+    return this.#all(this.whole.tasksAwaitingMove())
+  }
+
   servicesUsingSecret(secretId: string): readonly Service[] {
     return this.#all(this.whole.servicesUsingSecret(secretId))
   }
@@ -231,6 +235,14 @@ class ScopedView implements StoreView {
 
   volumesCopiedTo(nodeId: string): readonly Volume[] {
     return this.#all(this.whole.volumesCopiedTo(nodeId))
+  }
+
+  volumesLeftBy(serviceName: string): readonly Volume[] {
+    return this.#all(this.whole.volumesLeftBy(serviceName))
+  }
+
+  movingVolumes(): readonly Volume[] {
+    return this.#all(this.whole.movingVolumes())
   }
 
   volumesOfService(name: string): readonly Volume[] {

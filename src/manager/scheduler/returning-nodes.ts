@@ -42,13 +42,15 @@ export function readyToPlace(view: StoreView, waiting: readonly Task[], context:
  * meanwhile could write to another replica's data there. It waits, because on one of the other nodes it might have to share a volume.
  */
 function withoutUnreportedData(view: StoreView, tasks: readonly Task[], nowMs: number): readonly Task[] {
-  if (!tasks.some((task) => dataMounts(task).length > 0)) return tasks
+  const lacksClaim = ({ serviceName, slot }: Task, name: string): boolean =>
+    !view.volumesOfSlot(serviceName, slot).some(({ spec }) => spec.Name === name)
+  if (!tasks.some((task) => dataMounts(task).some(({ name }) => lacksClaim(task, name)))) return tasks
   const isNew = ({ meta, readySince = '' }: Node): boolean =>
     ageMs(parseTime(meta.createdAt), nowMs) < CONNECTS_MS && ageMs(parseTime(readySince), nowMs) < REPORTS_VOLUMES_MS
   const joined = view.list('node').filter(isNew)
   if (joined.length === 0) return tasks
-  const mayBeBrought = ({ serviceName, slot }: Task, name: string): boolean =>
-    !view.volumesOfSlot(serviceName, slot).some(({ spec }) => spec.Name === name) &&
+  const mayBeBrought = (task: Task, name: string): boolean =>
+    lacksClaim(task, name) &&
     view.volumesNamed(name).some(({ meta }) => joined.some((node) => meta.createdAt < node.meta.createdAt))
   return tasks.filter(
     (task) => task.nodeId !== '' || !dataMounts(task).some(({ name, writes }) => writes && mayBeBrought(task, name)),

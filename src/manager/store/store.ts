@@ -10,7 +10,7 @@ import {
   vniKey,
   volumeKey,
 } from '../../api/kinds/claims.ts'
-import { MANAGERS, slotsGroup, VOLUME_TEMPLATES } from '../../api/kinds/groups.ts'
+import { awaitsMove, MANAGERS, MOVING, slotsGroup, VOLUME_TEMPLATES } from '../../api/kinds/groups.ts'
 import { kindOf, OBJECT_KINDS } from '../../api/kinds/kinds.ts'
 import { occupiesNode, portKey, subnetsOf } from '../../api/object-facts.ts'
 import type { ObjectKind, ObjectsByKind, StoreObject, Task, TaskStatus, Volume } from '../../api/objects.ts'
@@ -92,6 +92,10 @@ export class Store implements StoreView {
 
   tasksOfSlot(serviceId: string, slot: number): readonly Task[] {
     return this.#state.groups.task.filter(slotsGroup(serviceId, slot), (task) => task.slot === slot)
+  }
+
+  tasksAwaitingMove(): readonly Task[] {
+    return this.#state.groups.task.get(MOVING)
   }
 
   servicesUsingSecret(secretId: string): readonly ObjectsByKind['service'][] {
@@ -181,6 +185,14 @@ export class Store implements StoreView {
 
   volumesCopiedTo(nodeId: string): readonly Volume[] {
     return this.#state.groups.volume.get(`copy/${nodeId}`)
+  }
+
+  volumesLeftBy(serviceName: string): readonly Volume[] {
+    return this.#state.groups.volume.get(`left/${serviceName}`)
+  }
+
+  movingVolumes(): readonly Volume[] {
+    return this.#state.groups.volume.get(MOVING)
   }
 
   volumesOfService(name: string): readonly Volume[] {
@@ -338,7 +350,8 @@ export class Store implements StoreView {
     const old = this.get('task', taskId)
     if (!old || !supersedes(status, old.status)) return undefined
     const updated: Task = { ...old, status, statusVersion: index, meta: { ...old.meta, updatedAt: time } }
-    if (!holdsTheSame(old, updated)) return this.#replace(index, old, updated, events)
+    if (!holdsTheSame(old, updated) || awaitsMove(old) !== awaitsMove(updated))
+      return this.#replace(index, old, updated, events)
     this.#state.swap(old, updated)
     events.push({ index, kind: 'update', objectKind: 'task', id: old.id, old, new: updated })
     return undefined

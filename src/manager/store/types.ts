@@ -112,6 +112,8 @@ export interface StoreView {
   tasksOfService(serviceId: string): readonly ObjectsByKind['task'][]
   tasksOfNode(nodeId: string): readonly ObjectsByKind['task'][]
   tasksOfSlot(serviceId: string, slot: number): readonly ObjectsByKind['task'][]
+  /** tasks without a node whose status says that they wait for a volume's move, which may be over */
+  tasksAwaitingMove(): readonly ObjectsByKind['task'][]
   servicesUsingSecret(secretId: string): readonly ObjectsByKind['service'][]
   servicesUsingConfig(configId: string): readonly ObjectsByKind['service'][]
   servicesUsingNetwork(networkId: string): readonly ObjectsByKind['service'][]
@@ -144,6 +146,10 @@ export interface StoreView {
   volumesCopiedTo(nodeId: string): readonly ObjectsByKind['volume'][]
   volumesOfService(name: string): readonly ObjectsByKind['volume'][]
   volumesOfSlot(serviceName: string, slot: number): readonly ObjectsByKind['volume'][]
+  /** the folders that a slot of the service had to leave */
+  volumesLeftBy(serviceName: string): readonly ObjectsByKind['volume'][]
+  /** volumes that are being moved or restored */
+  movingVolumes(): readonly ObjectsByKind['volume'][]
 }
 
 /** The only way to change the store, for the leader's control loops and for API requests. */

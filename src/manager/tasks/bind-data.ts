@@ -32,6 +32,9 @@ export function hasDefaultBindRules(view: StoreView, labels: Labels | undefined)
 }
 
 export function writtenPaths(slot: SlotSpec): readonly string[] {
+  // A placement asks this many times, and `bindSources` expands the templates of plain volumes too.
+  const mayBind = slot.spec.ContainerSpec?.Mounts?.some((one) => one.Type === 'bind' || one.VolumeOptions?.DriverConfig)
+  if (!mayBind) return []
   return [...new Set(bindSources(slot).flatMap(({ path, holdsData }) => (holdsData ? path : [])))]
 }
 
@@ -56,7 +59,7 @@ export function leftDirectories(view: StoreView, task: SlotSpec): readonly Volum
   const claimIn = ({ leftBy }: Volume): VolumeSlot | undefined =>
     leftBy?.find(({ service, slot }) => service === task.serviceName && slot === task.slot)
   return view
-    .list('volume')
+    .volumesLeftBy(task.serviceName)
     .filter((volume) => claimIn(volume) && writesTo(task, volume.spec.Name))
     .sort((a, b) => compareText(claimIn(b)?.since ?? '', claimIn(a)?.since ?? ''))
 }

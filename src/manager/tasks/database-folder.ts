@@ -153,18 +153,16 @@ function sharesFolder({ home, path, directory, record }: DatabaseFolder, node: N
 
 /** Whether another server of the same image repository, stack and network could refill an empty folder. Replicas count too. */
 function isClusterMember(view: StoreView, { id, spec }: Service): boolean {
-  const stack = spec.Labels?.[STACK_LABEL]
   const networks = networksOf(spec)
   if (networks.length > 0 && replicas(spec) > 1) return true
   const isPeer = (other: Service): boolean =>
     other.id !== id &&
-    other.spec.Labels?.[STACK_LABEL] === stack &&
+    networksOf(other.spec).some((network) => networks.includes(network)) &&
     keepsRunning(other) &&
     repositoryOf(other.spec) === repositoryOf(spec) &&
-    networksOf(other.spec).some((network) => networks.includes(network)) &&
     (databaseServer(other.spec.TaskTemplate?.ContainerSpec) !== undefined ||
       view.tasksOfService(other.id).some(({ status }) => status.databaseTarget))
-  return Boolean(stack) && view.list('service').some(isPeer)
+  return view.servicesOfStack(spec.Labels?.[STACK_LABEL] ?? '').some(isPeer)
 }
 
 function keepsRunning(service: Service): boolean {

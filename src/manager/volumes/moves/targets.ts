@@ -1,10 +1,12 @@
 // Decides whether volumes can leave their node, and which nodes can take them: a target has to be able to run the volumes' tasks.
 
 import { dataMounts } from '../../../api/data-mounts.ts'
+import { awaitsMove } from '../../../api/kinds/groups.ts'
 import type { Node, Task, Volume } from '../../../api/objects.ts'
 import { isFolder } from '../../../api/stored-folders.ts'
 import { VOLUMES_LABEL } from '../../../api/volumes/labels.ts'
 import type { VolumeSlot } from '../../../api/volumes/record.ts'
+import { compareText } from '../../../lib/text/compare-text.ts'
 import { type NewTask, newTask } from '../../orchestrator/new-task.ts'
 import { nodeInfoOf } from '../../placement/cluster-map.ts'
 import { filtersFor, refusalOf, usesWireguard, withHome } from '../../placement/filters.ts'
@@ -198,15 +200,17 @@ function serversFollow(view: StoreView, group: VolumeGroup, node: Node): boolean
 /** The tasks that other volumes are about to bring to a node, each with that node. */
 export function arrivingTasks(view: StoreView, except: readonly Volume[], toNodeId?: string): readonly Task[] {
   const own = new Set(except.map(({ id }) => id))
-  const tasks = view.list('volume').flatMap((volume) => {
+  const awaited = view.tasksAwaitingMove().flatMap(({ serviceName, slot }) => view.volumesOfSlot(serviceName, slot))
+  const volumes = [...new Set([...view.movingVolumes(), ...awaited])].sort((a, b) => compareText(a.id, b.id))
+  const tasks = volumes.flatMap((volume) => {
     const nodeId = volume.move?.toNodeId ?? (volume.restore?.toNodeId || volume.nodeId)
     if (own.has(volume.id) || nodeId !== (toNodeId ?? nodeId)) return []
     return volume.slots.flatMap(({ service, slot }) => {
       const live = view.tasksOfSlot(view.byName('service', service)?.id ?? '', slot).filter(isLive)
       const task = newest(live)
       // After a move, the successor has no node until the scheduler's next pass.
-      const isComing = nodeId === volume.nodeId ? task?.status.wait?.For === 'volume-move' && !task.nodeId : true
-      return task && isComing && !live.some((one) => one.nodeId === nodeId) ? { ...task, nodeId } : []
+      const isComing = task && (nodeId !== volume.nodeId || awaitsMove(task))
+      return isComing && !live.some((one) => one.nodeId === nodeId) ? { ...task, nodeId } : []
     })
   })
   const ownSlots = except.flatMap(({ slots }) => slots)

@@ -1,14 +1,13 @@
 // Decides which nodes a task's volumes allow: only those that have the data that it needs (claims/slot-data.ts). The task waits while that
 // data is unreachable, possibly outdated, or still being written by a stopping task. A slot without data can go anywhere.
 
-import { bindSources } from '../../../api/bind-sources.ts'
 import { type DataMount, dataMounts } from '../../../api/data-mounts.ts'
 import { releaseSteps } from '../../../api/hooks/pre-start.ts'
 import { asItsReplica } from '../../../api/hooks/step-job.ts'
 import type { Task, Volume } from '../../../api/objects.ts'
-import { nodeInfoOf } from '../../placement/cluster-map.ts'
 import type { Filter } from '../../placement/filter.ts'
 import { filtersOfSlot, passes } from '../../placement/filters.ts'
+import { NodeInfo } from '../../placement/node-info.ts'
 import { joinersFilter } from '../../scheduler/joiner-needs.ts'
 import type { VolumeFilter } from '../../scheduler/volume-placement.ts'
 import type { StoreView } from '../../store/types.ts'
@@ -123,9 +122,8 @@ function awaitedRestore(view: StoreView, task: Task, mounts: readonly DataMount[
 
 /** The folders that are being restored and that the task uses, whether its own service has them backed up or not. */
 function restoredFolders(view: StoreView, task: Task): readonly Restoring[] {
-  if (!task.spec.ContainerSpec?.Mounts?.length || bindSources(task).length === 0) return []
   return view
-    .list('volume')
+    .movingVolumes()
     .filter(isRestoring)
     .filter(({ spec }) => usesFolder(task, spec.Name))
 }
@@ -202,7 +200,7 @@ function nodesFor(
   const node = view.get('node', own.nodeId)
   const lasting = others.filter(({ dependsOnTasks }) => !dependsOnTasks)
   // A node's state is `unknown` for a moment after an election. That is no reason to borrow the volume of another replica.
-  const isOpen = node && (node.status.state === 'unknown' || passes(lasting, nodeInfoOf(node, view)))
+  const isOpen = node && (node.status.state === 'unknown' || passes(lasting, new NodeInfo(node)))
   const lenders = isOpen && own.presence !== 'missing' ? [] : usableNodes(view, lendersTo(view, task, mount, own))
   return lenders.length > 0 ? lenders : usableNodes(view, [own])
 }
