@@ -30,7 +30,7 @@ interface Time {
 }
 
 const SIZES = [1_000, 10_000]
-const [ROW_MS, TURN_MS, MIN_ROUNDS] = [2_500, 20, 4]
+const [ROW_MS, TURN_MS, MIN_ROUNDS] = [1_800, 20, 4]
 
 /** The reads of the build in this folder, by their names. None changes an object. */
 async function readsOf(build: URL, objects: readonly StoreObject[]): Promise<Readonly<Record<string, Read>>> {
