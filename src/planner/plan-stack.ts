@@ -80,7 +80,10 @@ export function planStack(stack: string, wanted: WantedStack, current: CurrentSt
   const wantedNames = new Set(wanted.Services.map(({ Spec }) => Spec.Name))
   const surplus = wanted.Prune ? current.services.filter(({ Spec }) => !wantedNames.has(Spec.Name)) : []
   const remaining = current.services.filter((service) => !surplus.includes(service))
-  const services = wanted.Services.map((each) => planService(each, secrets.ids, configs.ids, current))
+  const byName = new Map(current.services.map((service) => [service.Spec.Name, service]))
+  const services = wanted.Services.map((each) =>
+    planService(each, byName.get(each.Spec.Name ?? ''), secrets.ids, configs.ids, current),
+  )
   const actions = [
     ...surplus.map(
       (service): PlannedAction => ({
@@ -96,11 +99,11 @@ export function planStack(stack: string, wanted: WantedStack, current: CurrentSt
     ...services.map(({ action }) => action),
   ]
   const used = new Set(current.usedByOthers)
+  const changedIds = new Set(services.filter(({ action }) => action.Action !== 'none').map(({ action }) => action.ID))
   for (const service of remaining) {
     // Secrets and configs stay if a rollback would need them. If this plan updates the service, a rollback restores the
     // current spec, otherwise the previous spec.
-    const update = services.find(({ action }) => action.ID === service.ID)
-    const changed = update !== undefined && update.action.Action !== 'none'
+    const changed = changedIds.has(service.ID)
     for (const spec of [service.Spec, changed ? undefined : service.PreviousSpec]) collectReferences(spec, used)
   }
   for (const { spec } of services) collectReferences(spec, used)
@@ -280,12 +283,12 @@ function collectReferences(spec: ServiceSpec | undefined, ids: Set<string>): voi
 
 function planService(
   wanted: WantedService,
+  existing: CurrentService | undefined,
   secrets: PlannedPayloads['ids'],
   configs: PlannedPayloads['ids'],
   current: CurrentStack,
 ): { readonly action: PlannedAction; readonly spec: ServiceSpec } {
   const name = wanted.Spec.Name ?? ''
-  const existing = current.services.find(({ Spec }) => Spec.Name === name)
   const Kept = existing && keptOf(wanted, existing.Spec)
   const spec = withReferences(withKept(wanted.Spec, Kept), {
     secrets: wanted.Secrets.map((reference) => {

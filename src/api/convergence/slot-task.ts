@@ -92,7 +92,9 @@ export function placedStartMs(task: SlotTask): number {
 
 export function oldestFirst(a: SlotTask, b: SlotTask): number {
   const byIndex = (a.createdIndex ?? 0) - (b.createdIndex ?? 0)
-  return byIndex || parseTime(a.meta.createdAt) - parseTime(b.meta.createdAt) || a.meta.version - b.meta.version
+  // The tasks of one entry have the same time, and parsing it is slow.
+  if (byIndex || a.meta.createdAt === b.meta.createdAt) return byIndex || a.meta.version - b.meta.version
+  return parseTime(a.meta.createdAt) - parseTime(b.meta.createdAt) || a.meta.version - b.meta.version
 }
 
 /** The task's cause and error in one line; empty if it has neither. Includes the output of a failed health check, if any. */

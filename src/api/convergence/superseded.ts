@@ -9,8 +9,8 @@ import { oldestFirst, type SlotTask } from './slot-task.ts'
  * @param tasks the tasks of the same service
  */
 export function isSuperseded(failed: SlotTask, tasks: readonly SlotTask[]): boolean {
-  const later = tasks.filter((task) => oldestFirst(task, failed) > 0).sort(oldestFirst)
-  const newest = later.at(-1)
+  const later = tasks.filter((task) => oldestFirst(task, failed) > 0)
+  const newest = later.length > 0 && later.reduce((last, task) => (oldestFirst(task, last) >= 0 ? task : last))
   if (!newest) return false
   if (later.some((task) => cannotStart(task) && (task === newest || !specsEqual(task.spec, failed.spec)))) return true
   return !tasks.some((task) => oldestFirst(task, failed) <= 0 && specsEqual(task.spec, newest.spec))
