@@ -5,18 +5,20 @@ import http from 'node:http'
 import https from 'node:https'
 import { createInterface } from 'node:readline'
 import { createSecureContext } from 'node:tls'
-import type { LoadCounts, LoadSite, LostRequest } from './steady-load.ts'
+import type { LoadCounts, LoadOptions, LostRequest } from './steady-load.ts'
 
 const EVERY_MS = 50
 const LATE_MS = 2_000
 const ANSWER_MS = 20_000
 
-const site = JSON.parse(process.argv[2] ?? '{}') as Partial<LoadSite>
+const { site, keepAlive = false } = JSON.parse(process.argv[2] ?? '') as LoadOptions
+const toPort = { agent: new http.Agent({ keepAlive }) }
 // The proxy would repeat a failed GET, and so hide the loss.
 const toSite = {
   method: 'POST',
-  headers: { host: site.host },
-  secureContext: createSecureContext({ ca: site.ca }),
+  agent: false,
+  headers: { host: site?.host },
+  secureContext: createSecureContext({ ca: site?.ca }),
 }
 const counts = { answered: 0, lost: [] as LostRequest[], lastLateMs: 0 } satisfies LoadCounts
 const open = new Set<Promise<unknown>>()
@@ -24,9 +26,9 @@ let urls: readonly string[] = []
 let sent = 0
 
 function send(url: string): Promise<void> {
-  const [client, options] = url.startsWith('https:') ? [https, toSite] : [http, {}]
+  const [client, options] = url.startsWith('https:') ? [https, toSite] : [http, toPort]
   return new Promise((resolve, reject) => {
-    const request = client.request(url, { ...options, agent: false, timeout: ANSWER_MS }, (answer) => {
+    const request = client.request(url, { ...options, timeout: ANSWER_MS }, (answer) => {
       answer.on('error', reject).resume()
       answer.on('end', () => (answer.statusCode === 200 ? resolve() : reject(new Error(`status ${answer.statusCode}`))))
     })

@@ -1,13 +1,14 @@
-// Sends 20 requests a second from a lab's client, each on a new connection, and counts those that are not answered.
+// Sends 20 requests a second from a lab's client, by default each on a new connection, and counts those that are not answered.
 
 import { spawn } from 'node:child_process'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 
-/** What `https` URLs ask for, whatever their address. */
-export interface LoadSite {
-  readonly host: string
-  readonly ca: string
+export interface LoadOptions {
+  /** what `https` URLs ask for and trust, whatever their address */
+  readonly site?: { readonly host: string; readonly ca: string }
+  /** whether `http` URLs reuse their connections */
+  readonly keepAlive?: boolean
 }
 
 export interface LostRequest {
@@ -29,9 +30,12 @@ export interface SteadyLoad {
   end(): void
 }
 
-export function steadyLoad(lab: { clientArgv(argv: readonly string[]): string[] }, site?: LoadSite): SteadyLoad {
+export function steadyLoad(
+  lab: { clientArgv(argv: readonly string[]): string[] },
+  options: LoadOptions = {},
+): SteadyLoad {
   const program = join(import.meta.dirname, 'steady-load-program.js')
-  const [command = '', ...args] = lab.clientArgv([process.execPath, program, JSON.stringify(site ?? {})])
+  const [command = '', ...args] = lab.clientArgv([process.execPath, program, JSON.stringify(options)])
   const child = spawn(command, args, { stdio: ['pipe', 'pipe', 'inherit'] })
   const reports = createInterface(child.stdout)[Symbol.asyncIterator]()
   return {

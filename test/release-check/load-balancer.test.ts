@@ -20,7 +20,7 @@ const folder = t.testdir()
 await must([join(projectRoot, 'test/release-check/released-packages.sh'), 'f0481de', folder], { timeoutMs: LIMIT_MS })
 const lab = await DebianLab.up({ name: process.env.SWARMCTL_E2E_NAME ?? 'e2ebalancer', count: 4, images: 'https' })
 t.teardown(() => lab.down())
-const shop = new ShopCluster(lab)
+const shop = new ShopCluster(lab, { keepAlive: true })
 const balancer = lab.machine('n4')
 const published = `http://${balancer.address}:8080`
 const urls = [`https://${balancer.address}`, published]
@@ -50,6 +50,10 @@ function passing(count: number): Promise<boolean> {
 
 t.test("the site sees the client's address", async (t) => {
   t.match(JSON.parse(await shop.visit(balancer.address)), { headers: { 'x-real-ip': clientAddress(lab.name) } })
+})
+
+t.test("the proxy's redirect does not pass for the site", async (t) => {
+  t.match(await type(lab.machine('n1'), `CHECK_URL=${HOST} node-check`), /^HTTP\/1.0 503 .*\(47\)/s)
 })
 
 t.test('an upgrade and its rollback lose no request and restart no task', LONG, async (t) => {

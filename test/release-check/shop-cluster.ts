@@ -12,6 +12,8 @@ export const HOST = 'shop.example.com'
 const WAIT_MS = 180_000
 /** The subnet of the guides and their files. */
 export const SHOWN_SUBNET = '192.168.1.'
+/** Its registry is a closed port, so that no engine asks for Docker Hub. */
+const PROXY_IMAGE = '127.0.0.1:1/caddy:lab'
 /** The site answers late, so that some requests are open at every moment. */
 const PAGE = '/?wait=300'
 /** Ten seconds of the load, which is longer than a check needs to fail. */
@@ -30,9 +32,11 @@ export class ShopCluster {
   /** what stands in the lab for SHOWN_SUBNET */
   readonly subnet: string
   readonly #lab: DebianLab
+  readonly #keepAlive: boolean
   #ca = ''
 
-  constructor(lab: DebianLab) {
+  constructor(lab: DebianLab, { keepAlive = false } = {}) {
+    this.#keepAlive = keepAlive
     this.#lab = lab
     this.nodes = lab.machines.slice(0, 3)
     this.subnet = lab.machine('n1').address.replace(/\d+$/, '')
@@ -40,9 +44,10 @@ export class ShopCluster {
 
   /** @param flags of `cluster create` */
   async create(flags = ''): Promise<void> {
+    await this.onNodes(`docker tag caddy:lab ${PROXY_IMAGE}`)
     await this.onClient(`
       swarmctl cluster create ${flags} prod root@n1 root@n2 root@n3
-      swarmctl swarm update --label-add io.swarmctl.http.image=caddy:lab
+      swarmctl swarm update --label-add io.swarmctl.http.image=${PROXY_IMAGE}
       swarmctl service create -q --no-resolve-image --name web --replicas 3 -p 8080:8080 \
         -l io.swarmctl.pull-policy=never -l io.swarmctl.http=${HOST} echo:1`)
     await this.isWhole()
@@ -69,7 +74,7 @@ export class ShopCluster {
 
   /** Sends requests from before `work` until the site answers steadily after it. */
   async underLoad(t: Test, urls: readonly string[], work: () => Promise<unknown>): Promise<LoadCounts> {
-    const load = steadyLoad(this.#lab, { host: HOST, ca: this.#ca })
+    const load = steadyLoad(this.#lab, { site: { host: HOST, ca: this.#ca }, keepAlive: this.#keepAlive })
     t.teardown(() => load.end())
     const counts = (): Promise<LoadCounts> => load.aimAt(urls.map((url) => url + PAGE))
     await until('the first answers', async () => (await counts()).answered > 10)
