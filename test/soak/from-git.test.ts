@@ -139,7 +139,7 @@ t.test('know of newer images', OPTIONS, async (t) => {
   const publish = (text: string) => registry.publish(host, 'shop:2', text)
   const steady = await registry.publish(host, 'db:17', 'steady')
   const commit = await push('open the shop', {
-    'compose.yaml': `services: {web: {image: "${image}", ${FAST}}, db: {image: "${steady}", ${FAST}}}`,
+    'compose.yaml': `services: {web: {image: "${image}", ${FAST}}, db: {image: "${steady}", environment: ["MODE=\${MODE:-slow}"], ${FAST}}}`,
   })
   await tick()
   await root.type(block('## Apply them every night'))
@@ -173,6 +173,13 @@ t.test('know of newer images', OPTIONS, async (t) => {
     t.same(reports(), [])
   })
 
+  await t.test('a registry that is down is reported once', async (t) => {
+    await registry.stop()
+    t.teardown(() => registry.serve())
+    t.match([await night(), await night()], [{ code: 0 }, { code: 0 }])
+    t.match(reports().join(''), /^shop: the search for newer images has warned.*\n$/)
+  })
+
   await t.test('a rollback by hand stays until the next commit', async (t) => {
     await root.type('swarmctl stack rollback shop')
     await night()
@@ -182,6 +189,18 @@ t.test('know of newer images', OPTIONS, async (t) => {
     await tick()
     await night()
     t.equal(await read('web', '/text'), 'second')
+  })
+
+  await t.test('changed variables go live with the next commit, not at night', async (t) => {
+    const variables = () => root.type('swarmctl service inspect -f {{.Spec.TaskTemplate.ContainerSpec.Env}} shop_db')
+    root.append(blocksOf('docs/guides/from-git.md')('and name the copy'))
+    root.append('# /etc/swarmctl-deploy/shop.variables\nexport MODE=fast # a comment\n')
+    await night()
+    t.equal(await variables(), '[MODE=slow]')
+    t.match(reports(), ['the settings have changed'])
+    await push('again')
+    await tick()
+    t.equal(await variables(), '[MODE=fast]')
   })
 
   await t.test('a broken image is rolled back, reported once and not tried again', async (t) => {
@@ -268,6 +287,10 @@ t.test('keep secrets in the repository', OPTIONS, async (t) => {
     await developer.type('sops rotate -i --add-age "$(age-keygen 2>/dev/null | age-keygen -y)" secrets.sops.yaml')
     t.match(await deploy(), 'is unchanged')
     t.equal(await container('db'), before)
+    await developer.type(`sops set secrets.sops.yaml '["pin"]' 123`)
+    t.match(await developer.attempt('with-secrets true'), { code: 125, stdout: /for: pin\. .*in quotes/ })
+    await developer.type(`sops set secrets.sops.yaml '["pin"]' '"0123"'`)
+    t.equal(await developer.type(`with-secrets sh -c 'cat "$SECRETS/pin"'`), '0123')
   })
 
   await t.test('no password is on the disk, in an output, or left in memory', async (t) => {

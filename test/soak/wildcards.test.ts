@@ -109,7 +109,11 @@ t.test('the hook adds and removes only its own value, and waits for the secondar
 
   const present = (zone: string) => reader.attempt(`WAIT_SECONDS=1 dns-hook present _acme-challenge.${zone}. value`)
   t.match(await present('example.net'), { code: 1, stdout: 'has not reached: ns2.example.net.' })
-  t.match(await present('example.org'), { code: 0 }, 'a server that is down stops no order')
+  t.match(
+    await present('example.org'),
+    { code: 0, stdout: 'do not answer: ns2' },
+    'a server that is down stops no order',
+  )
   t.match(await present('example.test'), { code: 1, stdout: 'no zone has' })
 })
 

@@ -20,6 +20,8 @@ set -a
 # shellcheck disable=SC1090
 . $settings
 set +a
+[[ ${WAIT_SECONDS:=180} =~ ^[0-9]+$ ]] || fail "WAIT_SECONDS must be a number of seconds"
+command -v dig >/dev/null || fail "dig is missing: install bind9-dnsutils"
 
 # The owner of the SOA record is compared, because a wildcard CNAME can lead into another zone.
 find_zone() {
@@ -33,7 +35,7 @@ find_zone() {
 
 # Only this value is added or deleted, because example.com and *.example.com use the same record at the same time.
 with_nsupdate() {
-  nsupdate -k "${KEY:?}" <<END
+  nsupdate -k "${KEY:?}" <<END || fail "${SERVER-} has not changed the zone $zone: check the key and the zone's update-policy"
 server ${SERVER:?}
 zone $zone
 update $nsupdate_verb $record 60 TXT "$value"
@@ -53,7 +55,7 @@ with_acme_sh() {
 
 # The ACME server may ask any name server of the zone. One that stays silent cannot give it a wrong answer.
 await_name_servers() {
-  local servers server answer behind silent end=$((SECONDS + ${WAIT_SECONDS:-180}))
+  local servers server answer behind silent end=$((SECONDS + 10#$WAIT_SECONDS))
   servers=$(dig +short NS "$zone") || fail "the resolver does not answer"
   while :; do
     behind='' silent=''
@@ -67,7 +69,8 @@ await_name_servers() {
     if [ -z "$behind$silent" ] || [ $SECONDS -ge $end ]; then break; fi
     sleep 2
   done
-  [ -z "$behind" ] || fail "$record has not reached:$behind"
+  [ -z "$behind" ] || fail "$record has not reached:$behind (if it is a CNAME, remove that)"
+  [ -z "$silent" ] || echo "dns-hook: these name servers do not answer:$silent" >&2
 }
 
 find_zone

@@ -27,11 +27,16 @@ for file in secrets/*.age; do
 done
 
 if [ -e secrets.sops.yaml ]; then
-  mapfile -t names < <(sed -nE 's/^([[:alnum:]_.-]+): ENC\[.*/\1/p' secrets.sops.yaml)
+  # YAML reads 0123 as the number 83, so only text is safe.
+  text='^"?([[:alnum:]_.-]+)"?: (ENC\[.*,type:str\]|"")(\s.*)?$'
+  other=$(sed -E "/$text/d; /^([ #]|sops:|\$)/d; s/:.*//" secrets.sops.yaml | xargs)
+  [ -z "$other" ] || refuse "secrets.sops.yaml has no plain NAME: 'VALUE' for: $other. Type each value again, in quotes"
+  mapfile -t names < <(sed -nE "s/$text/\1/p" secrets.sops.yaml)
   for name in "${names[@]}"; do
     [ ! -e "$SECRETS/$name" ] || refuse "$name is both in secrets/ and in secrets.sops.yaml"
     sops --decrypt --extract "[\"$name\"]" secrets.sops.yaml >"$SECRETS/$name" || refuse "secrets.sops.yaml cannot be decrypted"
   done
 fi
 
+[ -n "$(ls -A "$SECRETS")" ] || echo "with-secrets: $PWD has neither secrets/*.age nor secrets.sops.yaml" >&2
 "$@"

@@ -4,7 +4,6 @@
 #   deploy-from-git PROJECT images    updates the images of the deployed commit instead: docs/guides/newer-images.md
 set -euo pipefail
 project=${1:?name the project}
-: "${DEPLOY_REPOSITORY:?}" "${DEPLOY_BRANCH:?}"
 
 # Another mode of a mounted file would replace its tasks.
 umask 022
@@ -69,14 +68,19 @@ up() {
   (cd checkout && timeout 1h ${DEPLOY_PREFIX-} swarmctl up -p "$project" --prune --rollback-on-failure --timeout 15m ${DEPLOY_FLAGS-} "$@")
 }
 
+settings_hash() {
+  cat "/etc/swarmctl-deploy/$project".* | sha256sum
+}
+
 report_failed_commit() {
-  report "commit-$commit" "commit ${commit:0:12} has failed, and is not tried again. See: journalctl -u swarmctl-deploy@$project"
+  report "commit-$commit" "commit ${commit:0:12} has failed, and the timer waits for the next one, which may be empty. See: journalctl -u swarmctl-deploy@$project"
 }
 
 # Runs `up`, and sets $state also if that makes no release.
 try_commit() {
   local code=0
   check_out
+  settings_hash >settings
   up -m "${commit:0:12} $(git -C checkout log -1 --format='%<(100,trunc)%s')" || code=$?
   read_history
   if [ $code = 0 ]; then
@@ -104,7 +108,7 @@ deploy_commit() {
   [ -n "$state" ] || try_commit
   case $state in
   running) echo "$project: the release of commit ${commit:0:12} is still running" ;;
-  refused) echo "$project: commit ${commit:0:12} has changed nothing, and gets a second attempt" ;;
+  refused) echo "$project: commit ${commit:0:12} was refused, and gets a second attempt" ;;
   live) remember "$newest" ;;
   superseded) remember superseded ;;
   *)
@@ -116,6 +120,18 @@ deploy_commit() {
   esac
 }
 
+# A registry that is down or refuses the login causes only a warning, and would stop all patches unnoticed.
+report_new_warnings() {
+  local usual warnings
+  usual=$(up --dry-run 2>&1 >/dev/null) || return 0
+  warnings=$(up --dry-run --resolve-image always 2>&1 >/dev/null) || return 0
+  if grep -qvxFf <(printf '%s\n\n' "$usual") <<<"$warnings"; then
+    report warnings "the search for newer images has warned. See: journalctl -u swarmctl-images@$project"
+  else
+    rm -f reported/warnings
+  fi
+}
+
 # Acts only while the stack is as its commit has left it, because `up` would undo a rollback or a scale.
 deploy_images() {
   commit=$tried
@@ -124,8 +140,13 @@ deploy_images() {
     report "images-$commit" "newer images wait for the next commit, because a deployment has failed or the stack was changed by hand"
     return
   fi
+  if [ -e settings ] && [ "$(settings_hash)" != "$(<settings)" ]; then
+    report "images-$commit" "newer images wait for the next commit, because the settings have changed"
+    return
+  fi
   local code=0
   check_out
+  report_new_warnings
   up --resolve-image always -m "newer images for ${commit:0:12}" || code=$?
   read_history
   if [ $code = 0 ]; then
@@ -137,6 +158,8 @@ deploy_images() {
     exit 1
   fi
 }
+
+[ -n "${DEPLOY_REPOSITORY-}" ] && [ -n "${DEPLOY_BRANCH-}" ] || postpone "its settings lack DEPLOY_REPOSITORY or DEPLOY_BRANCH"
 
 # The last commit that was tried, and its result: "failed", "superseded", or the number of the release that it left live
 tried='' result=''
