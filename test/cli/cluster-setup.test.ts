@@ -129,14 +129,14 @@ t.test('create takes over no other cluster and no other context, and add no rein
 
 t.test('a host does not advertise a floating address that the kernel lists before its own', async (t) => {
   const chosen = (subnets: readonly string[], ...wanted: string[]) => {
-    const lines = [...subnets.map((subnet) => `address eth0 ${subnet}`), 'route default dev eth0']
+    const lines = [...subnets.map((subnet) => `address eth0 ${subnet}`), 'leased 10.0.0.1/24', 'route default dev eth0']
     return chooseAddresses([parseFacts('n1', lines.join('\n'), 0, 0)], [], wanted).addresses.get('n1')
   }
   const floatingFirst = ['10.0.0.100/32', '10.0.0.1/24']
   t.equal(chosen(floatingFirst), '10.0.0.1')
   t.equal(chosen(floatingFirst, 'eth0'), '10.0.0.1')
   t.equal(chosen(floatingFirst, '10.0.0.100'), '10.0.0.100', 'unless the user names it')
-  t.equal(chosen(['203.0.113.1/32', '198.51.100.1/29']), '203.0.113.1', 'a /32 outside the subnet is its own')
+  t.equal(chosen(['203.0.113.1/32', '203.0.113.100/24']), '203.0.113.1', 'a /32 outside a leased subnet is its own')
 })
 
 t.test('hosts advertise the network that they share', async (t) => {

@@ -97,7 +97,7 @@ fi
 cat /proc/net/tcp /proc/net/tcp6 | awk '$4 == "0A" { sub(/.*:/, "", $2); print "tcp", $2 }' | sort -u
 cat /proc/net/udp /proc/net/udp6 | awk '$4 == "07" { sub(/.*:/, "", $2); print "udp", $2 }' | sort -u
 if has ip; then
-  ip -o address show up scope global | grep -Ev ' (temporary|deprecated) ' | awk '{ print "address", $2, $4 }'
+  ip -o address show up scope global | grep -Ev ' (temporary|deprecated) ' | awk '{ print "address", $2, $4 } / dynamic / { print "leased", $4 }'
   { ip -o -4 route; ip -o -6 route; } | each route
 else
   for address in $(hostname -I); do echo address "$address" "$address"; done
@@ -151,7 +151,10 @@ export function parseFacts(login: string, output: string, askedMs: number, answe
     usedPorts: ['tcp', 'udp'].flatMap((protocol) =>
       all(protocol).map((hex) => `${Number.parseInt(hex, 16)}/${protocol}`),
     ),
-    addresses: floatingLast(all('address').map((line) => addressOf(line, all('route')))),
+    addresses: floatingLast(
+      all('address').map((line) => addressOf(line, all('route'))),
+      all('leased'),
+    ),
     clockAheadMs: { least: hostMs - answeredMs, most: hostMs + 1000 - askedMs },
   }
 }
@@ -181,14 +184,11 @@ function addressOf(line: string, routes: readonly string[]): HostAddress {
 
 /**
  * The first address of a device counts as the host's own. But the kernel lists keepalived's address first if that came before the lease of
- * DHCP. It is a /32 within the subnet of another address of its device.
+ * DHCP. It is a /32 within the leased subnet, and has no lease itself.
  */
-function floatingLast(addresses: readonly HostAddress[]): readonly HostAddress[] {
-  const floats = (one: HostAddress): boolean =>
-    one.networks[0] === `${one.address}/32` &&
-    addresses.some(
-      (other) => other !== one && other.device === one.device && isIn(other.networks.slice(0, 1), one.address),
-    )
+function floatingLast(addresses: readonly HostAddress[], leased: readonly string[]): readonly HostAddress[] {
+  const floats = ({ address, networks: [subnet = ''] }: HostAddress): boolean =>
+    subnet === `${address}/32` && !leased.includes(subnet) && isIn(leased, address)
   return addresses.toSorted((a, b) => Number(floats(a)) - Number(floats(b)))
 }
 
