@@ -1,8 +1,9 @@
 // Commands load their files several times, but a pipe gives its contents only once.
 
-import { spawn } from 'node:child_process'
+import { execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import t from 'tap'
+import { forgetNamedPipes, readText } from '../../src/cli/line/text-file.ts'
 import { swarmctl } from './compose-run.ts'
 import { project } from './up-project.ts'
 
@@ -38,4 +39,28 @@ t.test('all services of a stack get the variables of one pipe', async (t) => {
   const file = JSON.stringify({ services: { a: service, b: service } })
   const { stdout } = await swarmctl(['stack', 'config', '-c', '-'], {}, file)
   t.equal(stdout.match(/WORD: shared/g)?.length, 2)
+})
+
+t.test('a secret does not get what a pipe has given to another', async (t) => {
+  const secret = { file: await pipeOf(t, 'password') }
+  const file = {
+    services: { web: { image: 'web', secrets: ['admin', 'guest'] } },
+    secrets: { admin: secret, guest: secret },
+  }
+  const { run } = await project(t, { 'compose.yaml': JSON.stringify(file) })
+  t.match(await run('stack', 'deploy', '--resolve-image=never', '-c', 'compose.yaml', 'shop'), {
+    exitCode: 1,
+    stderr: 'larger than 0',
+  })
+})
+
+t.test('a watch reads a named pipe again, and keeps the contents of an unnamed one', async (t) => {
+  const [named, unnamed] = [`${t.testdir()}/env`, await pipeOf(t, 'once')]
+  execFileSync('mkfifo', [named])
+  for (const text of ['old', 'new']) {
+    const server = spawn('sh', ['-c', 'printf $0 >"$1"', text, named])
+    t.teardown(() => void server.kill())
+    forgetNamedPipes()
+    t.strictSame([readText(named), readText(named), readText(unnamed)], [text, text, 'once'])
+  }
 })

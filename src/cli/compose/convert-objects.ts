@@ -4,7 +4,7 @@ import { LIMITS } from '../../api/limits.ts'
 import { MAX_CONFIG_BYTES, MAX_SECRET_BYTES } from '../../api/object-checks.ts'
 import type { ConfigSpec, Labels, SecretSpec } from '../../api/spec.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
-import { readBytes } from '../line/text-file.ts'
+import { readRepeatably } from '../line/text-file.ts'
 import { compact, located } from './fields.ts'
 import type { ComposeModel, FileObjectModel, ServiceModel } from './model.ts'
 import { scopedName, stackLabels } from './names.ts'
@@ -99,7 +99,7 @@ export function convertSecrets(stack: string, compose: ComposeModel): readonly S
             Options: object.driver_opts?.size ? Object.fromEntries(object.driver_opts) : undefined,
           }),
         }
-      : { Data: contents(object) }),
+      : { Data: contents(object, base.Name) }),
     ...(object.template_driver ? { Templating: { Name: object.template_driver } } : {}),
   }))
 }
@@ -109,7 +109,7 @@ export function convertConfigs(stack: string, compose: ComposeModel): readonly C
   const contents = contentReader('config', MAX_CONFIG_BYTES)
   return objects(stack, compose.configs).map(({ base, object }) => ({
     ...base,
-    Data: contents(object),
+    Data: contents(object, base.Name),
     ...(object.template_driver ? { Templating: { Name: object.template_driver } } : {}),
   }))
 }
@@ -128,11 +128,17 @@ function objects(stack: string, all: ReadonlyMap<string, FileObjectModel>) {
  * Returns a function that gives the contents of each object in base64.
  * @param limitBytes the smallest size that is refused
  */
-function contentReader(kind: 'secret' | 'config', limitBytes: number): (object: FileObjectModel) => string {
+function contentReader(
+  kind: 'secret' | 'config',
+  limitBytes: number,
+): (object: FileObjectModel, name: string) => string {
   let totalBytes = 0
-  return (object) => {
+  return (object, name) => {
     const { value, file = '', at } = object
-    const bytes = value === undefined ? located(object, () => readBytes(file, limitBytes)) : Buffer.from(value)
+    const bytes =
+      value === undefined
+        ? located(object, () => readRepeatably(file, `${kind} ${name}`, limitBytes))
+        : Buffer.from(value)
     if (bytes.length >= limitBytes) throw new ComposeError(at, `${kind} data must be less than ${limitBytes} bytes`)
     totalBytes += bytes.length
     if (totalBytes > LIMITS.stackPayloadBytes) {

@@ -13,9 +13,9 @@ const LINE_END = /\r\n|\n|\r/
 const AS_UTF8 = 'save the file as UTF-8'
 /** The characters 0x80 to 0x9F of Windows-1252. Its other characters are the same as in Latin-1. */
 const WINDOWS_LETTERS = '€ ‚ƒ„…†‡ˆ‰Š‹Œ Ž  ‘’“”•–—˜™š›œ žŸ'
-/** On macOS, these paths continue where the last read has ended, even if they stand for a regular file. */
-const DESCRIPTOR = /^\/dev\/(stdin$|fd\/)/
-/** By absolute path. A pipe gives its contents to this process only once, but a command may load its files several times. */
+/** These paths continue where the last read has ended; on macOS even if they stand for a regular file. */
+const DESCRIPTOR = /^\/(dev\/stdin|(dev|proc\/\w+)\/fd\/)/
+/** What pipes have given, by absolute path and reader. */
 const PIPED = new Map<string, Buffer>()
 
 /** Gets a text in which U+FFFD replaces each invalid byte, and returns whether all of these are in places that have no effect. */
@@ -27,19 +27,29 @@ export const isOnlyInCommentLines: IsHarmless = (damaged) =>
 
 /** @throws {ValueError} with Go's text for the reason, or with the position of the first byte that is not UTF-8 */
 export function readText(path: string, isHarmless?: IsHarmless): string {
-  return decodeText(readBytes(path), path, isHarmless)
+  return decodeText(readRepeatably(path, 'text'), path, isHarmless)
 }
 
 /**
- * Each call reads a regular file anew. For a pipe or a device, later calls return what the first has read.
- * @throws {ValueError} with Go's text for the reason, or if the file is too large
+ * Like `readBytes`, but a reader that asks again for a pipe gets the same bytes, because a command may load its files several times.
+ * @param reader keeps one secret from getting what was meant for another
  */
+export function readRepeatably(path: string, reader: string, maxBytes?: number): Buffer {
+  const key = `${resolve(path)}\0${reader}`
+  const bytes = PIPED.get(key) ?? readBytes(path, maxBytes)
+  if (DESCRIPTOR.test(path) || statSync(path, { throwIfNoEntry: false })?.isFIFO()) PIPED.set(key, bytes)
+  return bytes
+}
+
+/** For a command that deploys again and again: a password manager serves its named pipe anew to each reader. */
+export function forgetNamedPipes(): void {
+  for (const key of PIPED.keys()) if (!DESCRIPTOR.test(key)) PIPED.delete(key)
+}
+
+/** @throws {ValueError} with Go's text for the reason, or if the file is too large */
 export function readBytes(path: string, maxBytes: number = LIMITS.textFileBytes): Buffer {
   try {
-    if (statSync(path).isFile() && !DESCRIPTOR.test(path)) return readFileWithin(path, maxBytes)
-    const bytes = PIPED.get(resolve(path)) ?? readFileWithin(path, maxBytes)
-    PIPED.set(resolve(path), bytes)
-    return bytes
+    return readFileWithin(path, maxBytes)
   } catch (error) {
     if (error instanceof ValueError) throw error
     const code = errorCode(error)

@@ -13,6 +13,7 @@ import type { ApiClient } from '../../../docker/client.ts'
 import { orUndefined } from '../../../docker/client.ts'
 import { BROKEN_PIPE, CliError } from '../../../line/cli-error.ts'
 import { Flags } from '../../../line/flags.ts'
+import { forgetNamedPipes } from '../../../line/text-file.ts'
 import { readCompose } from '../compose-input.ts'
 import { deployStack, requireManager } from '../deploy.ts'
 import { chosen } from '../desired-stack.ts'
@@ -187,6 +188,7 @@ class StackWatch {
 
   /** Runs `stack deploy` without a terminal, because its progress bars would overwrite the logs. */
   #deploy(some: readonly string[], signal: AbortSignal): Promise<void> {
+    forgetNamedPipes()
     const { context, flags, output, stack, services, isWholeStack, isBuilding } = this.#setup
     const values = new Map(flags.names().map((name) => [name, flags.list(name)]))
     values.set('build', [String(isBuilding)])
