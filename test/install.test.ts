@@ -117,7 +117,8 @@ t.test(
     await must(['rpmbuild', '-bb', ...settings.flatMap((each) => ['--define', each]), join(folder, 'spec')])
     const format = '[%{FILEMODES:perms} %{FILENAMES}\\n]'
     const listed = await must(['rpm', '--dbpath', top, '-qp', '--queryformat', format, join(top, 'RPMS/made.rpm')])
-    t.same(listed.match(/(?<=^d\S+ ).*/gm), ['/usr/lib/swarmctl', '/usr/libexec/swarmctl'])
+    const topFolders = listed.match(/(?<=^d\S+ ).*/gm)?.filter((path) => !path.startsWith('/usr/share/swarmctl/'))
+    t.same(topFolders, ['/usr/lib/swarmctl', '/usr/libexec/swarmctl', '/usr/share/swarmctl'])
   },
 )
 
