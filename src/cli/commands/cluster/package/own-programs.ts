@@ -1,7 +1,7 @@
 // Packs the programs beside this swarmctl, their installer and Node.js for a host. The programs are JavaScript, so a client on any system
 // has all but Node.js itself.
 
-import { readFileSync, realpathSync } from 'node:fs'
+import { existsSync, readFileSync, realpathSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { gzipSync } from 'node:zlib'
 import { tarOf } from '../../../../lib/encoding/write-tar.ts'
@@ -14,11 +14,10 @@ import { type NodeRelease, nodeArchive } from './node-archive.ts'
 declare const SWARMCTL_PACKAGING: string | undefined
 
 const BUNDLES = ['swarmctl.mjs', 'swarmd.mjs', 'swarmd-net.mjs']
-/** the license texts and the bills of materials */
-const NOTICES = [
-  ...BUNDLES.flatMap((name) => [`${name}.LEGAL.txt`, name.replace('.mjs', '.cdx.json')]),
-  'package-with-node.txt',
-]
+/** the license texts and the package's bill of materials */
+const NOTICES = [...BUNDLES.map((name) => `${name}.LEGAL.txt`), 'package-with-node.txt']
+/** The package's bill has all their entries, so a copy of the client without them can still install. */
+const BILLS = BUNDLES.map((name) => name.replace('.mjs', '.cdx.json'))
 const MANUAL = ['swarmctl.1', 'swarmd.8', 'swarmd-net.8', 'completion.bash', 'completion.zsh', 'completion.fish']
 const ADDONS: Readonly<Record<string, string>> = { amd64: 'classic-level-x64.node', arm64: 'classic-level-arm64.node' }
 
@@ -33,7 +32,8 @@ export async function ownPrograms(context: Context, architecture: string): Promi
   if (addon === undefined) throw new CliError(`there is no swarmd for ${architecture}: hosts must be amd64 or arm64`)
   const texts = JSON.parse(SWARMCTL_PACKAGING) as Readonly<Record<string, string>>
   const folder = dirname(realpathSync(import.meta.filename))
-  const names = [...BUNDLES, ...NOTICES, ...MANUAL.map((name) => `${name}.txt`), addon]
+  const bills = BILLS.filter((name) => existsSync(join(folder, name)))
+  const names = [...BUNDLES, ...NOTICES, ...bills, ...MANUAL.map((name) => `${name}.txt`), addon]
   const files = [
     ...Object.entries(texts).map(([path, text]) => ({ name: `package/${path}`, data: Buffer.from(text) })),
     ...names.map((name) => ({ name: `package/dist/${name}`, data: readOwn(folder, name) })),
