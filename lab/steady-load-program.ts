@@ -12,11 +12,10 @@ const LATE_MS = 2_000
 const ANSWER_MS = 20_000
 
 const { site, keepAlive = false } = JSON.parse(process.argv[2] ?? '') as LoadOptions
-const toPort = { agent: new http.Agent({ keepAlive }) }
+const pools = { http: new http.Agent({ keepAlive }), https: new https.Agent({ keepAlive }) }
 // The proxy would repeat a failed GET, and so hide the loss.
 const toSite = {
   method: 'POST',
-  agent: false,
   headers: { host: site?.host },
   secureContext: createSecureContext({ ca: site?.ca }),
 }
@@ -25,23 +24,29 @@ const open = new Set<Promise<unknown>>()
 let urls: readonly string[] = []
 let sent = 0
 
-function send(url: string): Promise<void> {
-  const [client, options] = url.startsWith('https:') ? [https, toSite] : [http, toPort]
+function send(url: string, reuses: boolean): Promise<void> {
+  const [client, options, pool] = url.startsWith('https:') ? [https, toSite, pools.https] : [http, {}, pools.http]
+  const startMs = Date.now()
   return new Promise((resolve, reject) => {
-    const request = client.request(url, { ...options, timeout: ANSWER_MS }, (answer) => {
+    const request = client.request(url, { ...options, agent: reuses && pool, timeout: ANSWER_MS }, (answer) => {
       answer.on('error', reject).resume()
       answer.on('end', () => (answer.statusCode === 200 ? resolve() : reject(new Error(`status ${answer.statusCode}`))))
     })
     request.on('timeout', () => request.destroy(new Error('no answer')))
-    request.on('error', reject).end()
+    // A server may close an idle connection while a request is on its way. Browsers send that one again.
+    request.on('error', (error) =>
+      request.reusedSocket && Date.now() - startMs < LATE_MS ? resolve(send(url, false)) : reject(error),
+    )
+    request.end()
   })
 }
 
 setInterval(() => {
+  const reuses = keepAlive && Math.floor(sent / urls.length) % 2 === 0
   const url = urls[sent++ % urls.length]
   if (url === undefined) return
   const sentAt = new Date().toISOString()
-  const request: Promise<unknown> = send(url)
+  const request: Promise<unknown> = send(url, reuses)
     .then(
       () => {
         counts.answered++

@@ -7,7 +7,7 @@ import { createInterface } from 'node:readline'
 export interface LoadOptions {
   /** what `https` URLs ask for and trust, whatever their address */
   readonly site?: { readonly host: string; readonly ca: string }
-  /** whether `http` URLs reuse their connections */
+  /** whether every second request to a URL reuses a connection */
   readonly keepAlive?: boolean
 }
 

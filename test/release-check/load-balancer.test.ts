@@ -20,7 +20,7 @@ const folder = t.testdir()
 await must([join(projectRoot, 'test/release-check/released-packages.sh'), 'f0481de', folder], { timeoutMs: LIMIT_MS })
 const lab = await DebianLab.up({ name: process.env.SWARMCTL_E2E_NAME ?? 'e2ebalancer', count: 4, images: 'https' })
 t.teardown(() => lab.down())
-const shop = new ShopCluster(lab, { keepAlive: true })
+const shop = new ShopCluster(lab)
 const balancer = lab.machine('n4')
 const published = `http://${balancer.address}:8080`
 const urls = [`https://${balancer.address}`, published]
@@ -67,11 +67,12 @@ t.test('an upgrade and its rollback lose no request and restart no task', LONG, 
   t.same(await containers(), before)
 })
 
-t.test('a reboot of all nodes loses no request', LONG, async (t) => {
-  await shop.losesNothing(t, urls, async () => {
+t.test('a reboot of all nodes loses no request, also on kept connections', LONG, async (t) => {
+  const reboot = async (): Promise<void> => {
     t.match(await shop.onClient('swarmctl cluster reboot'), 'Rebooted 3 nodes')
     await passing(3)
-  })
+  }
+  await shop.losesNothing(t, urls, reboot, { keepAlive: true })
 })
 
 t.test('a page that fails on all nodes does not close the other sites', LONG, async (t) => {

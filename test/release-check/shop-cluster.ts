@@ -4,7 +4,7 @@ import type { Test } from 'tap'
 import type { DebianLab } from '../../lab/debian-lab.ts'
 import type { DebianMachine } from '../../lab/debian-machine.ts'
 import { must } from '../../lab/run.ts'
-import { type LoadCounts, steadyLoad } from '../../lab/steady-load.ts'
+import { type LoadCounts, type LoadOptions, steadyLoad } from '../../lab/steady-load.ts'
 import { waitFor } from '../e2e/support/wait-for.ts'
 
 export const LIMIT_MS = 900_000
@@ -32,11 +32,9 @@ export class ShopCluster {
   /** what stands in the lab for SHOWN_SUBNET */
   readonly subnet: string
   readonly #lab: DebianLab
-  readonly #keepAlive: boolean
   #ca = ''
 
-  constructor(lab: DebianLab, { keepAlive = false } = {}) {
-    this.#keepAlive = keepAlive
+  constructor(lab: DebianLab) {
     this.#lab = lab
     this.nodes = lab.machines.slice(0, 3)
     this.subnet = lab.machine('n1').address.replace(/\d+$/, '')
@@ -44,7 +42,9 @@ export class ShopCluster {
 
   /** @param flags of `cluster create` */
   async create(flags = ''): Promise<void> {
-    await this.onNodes(`docker tag caddy:lab ${PROXY_IMAGE}`)
+    // An engine that `cluster create` installs has live-restore.
+    await this.onNodes(`echo '{"live-restore": true}' >/etc/docker/daemon.json; systemctl restart docker
+      docker tag caddy:lab ${PROXY_IMAGE}`)
     await this.onClient(`
       swarmctl cluster create ${flags} prod root@n1 root@n2 root@n3
       swarmctl swarm update --label-add io.swarmctl.http.image=${PROXY_IMAGE}
@@ -73,8 +73,13 @@ export class ShopCluster {
   }
 
   /** Sends requests from before `work` until the site answers steadily after it. */
-  async underLoad(t: Test, urls: readonly string[], work: () => Promise<unknown>): Promise<LoadCounts> {
-    const load = steadyLoad(this.#lab, { site: { host: HOST, ca: this.#ca }, keepAlive: this.#keepAlive })
+  async underLoad(
+    t: Test,
+    urls: readonly string[],
+    work: () => Promise<unknown>,
+    options?: LoadOptions,
+  ): Promise<LoadCounts> {
+    const load = steadyLoad(this.#lab, { site: { host: HOST, ca: this.#ca }, ...options })
     t.teardown(() => load.end())
     const counts = (): Promise<LoadCounts> => load.aimAt(urls.map((url) => url + PAGE))
     await until('the first answers', async () => (await counts()).answered > 10)
@@ -88,8 +93,13 @@ export class ShopCluster {
     return load.aimAt([])
   }
 
-  async losesNothing(t: Test, urls: readonly string[], work: () => Promise<unknown>): Promise<void> {
-    const { answered, lost } = await this.underLoad(t, urls, work)
+  async losesNothing(
+    t: Test,
+    urls: readonly string[],
+    work: () => Promise<unknown>,
+    options?: LoadOptions,
+  ): Promise<void> {
+    const { answered, lost } = await this.underLoad(t, urls, work, options)
     t.same(lost, [], `none of ${answered} requests is lost`)
   }
 }
