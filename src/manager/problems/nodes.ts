@@ -17,6 +17,8 @@ import { command, type Finding, isAway, ofNode, type ProblemFacts, RESTORE_ADDRE
 const UNKNOWN_MS = 10_000
 /** A promotion may take this long, because the new manager has to catch up with the Raft log. */
 const PROMOTION_MS = 60_000
+/** A manager's session may be this far ahead of its Raft link, because a starting swarmd opens the two independently. */
+const LINK_MS = 10_000
 const NAMED_MAX = 5
 const MAY_HAVE_LEADER = 'this manager reaches no leader: containers keep running, and the other managers may have one'
 
@@ -77,7 +79,7 @@ export function absentNodes(view: StoreView, facts: ProblemFacts): readonly Prob
   const reached = managers.filter((node) => !isUnreachable(node, facts)).length
   return nodes.flatMap((node) => {
     if (isAway(node, facts.nowMs) && !runsNothing(node.description)) return []
-    if (node.manager && isUnreachable(node, facts))
+    if (node.manager && isUnreachable(node, facts) && !hasJustReturned(node, facts.nowMs))
       return [ofNode(node, 'absent', unreachable(view, node, reached, managers.length))]
     const isPromoted = node.spec.Role === 'manager' && !node.manager && node.status.state === 'ready'
     if (isPromoted && ageMs(parseTime(node.meta.updatedAt), facts.nowMs) > PROMOTION_MS)
@@ -114,6 +116,10 @@ function isUnreachable(node: Node, { reachability }: ProblemFacts): boolean {
   return observation === 'unknown'
     ? node.status.state === 'down' && !runsNothing(node.description)
     : observation === 'unreachable'
+}
+
+function hasJustReturned({ status, readySince = '' }: Node, nowMs: number): boolean {
+  return status.state === 'ready' && ageMs(parseTime(readySince), nowMs) < LINK_MS
 }
 
 function quorumOf(managers: number): number {
