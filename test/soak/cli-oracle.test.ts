@@ -255,10 +255,11 @@ t.test('an update that fails and pauses ends with its reason and exit code 1', a
   ]
   const outcome = await swarmctl(...words)
   t.equal(outcome.code, 1)
-  t.match(
-    outcome.stderr,
-    /^service update paused: update paused due to failure or early termination of task [a-z0-9]{25}\n$/,
-  )
+  t.same(outcome.stderr.replace(/\b[a-z0-9]{25}\b/, 'ID').split('\n'), [
+    'service update paused: update paused due to failure or early termination of task ID',
+    'live is down. To undo the last change: swarmctl service rollback live',
+    '',
+  ])
 })
 
 t.test('an update that is rolled back ends with its reason and exit code 1, a requested rollback with 0', async (t) => {
