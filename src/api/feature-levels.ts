@@ -91,6 +91,8 @@ export const LEVELS = {
   nestedBackups: 12,
   /** An older leader would make no backup to the repository. */
   backups: 12,
+  /** An older leader would raise the level although an upgrade holds it. */
+  hold: 12,
   /** An older leader would go on with an update whose new task listens on none of its published ports. */
   publicPorts: 13,
   /** An older leader would not finish a restore that deletes the volume's data to make room. */

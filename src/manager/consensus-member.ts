@@ -7,6 +7,7 @@ import { CodedError, errorCode, errorMessage } from '../lib/errors.ts'
 import type { Log } from '../lib/log.ts'
 import { type Clock, sleep } from '../lib/time/clock.ts'
 import type { Manager, MemberRequest } from './manager.ts'
+import { levelToRecord } from './membership/feature-level.ts'
 
 /** `add` joins the consensus, `refresh` reports the address and feature level, `leave` leaves the cluster. */
 export type MemberCall = 'add' | 'refresh' | 'leave'
@@ -124,19 +125,39 @@ export class ConsensusMember {
    * it nothing more. So after some time without a leader, it asks them with `refresh`. If the leader answers
    * MEMBER_REMOVED, this manager stops and the node joins again.
    *
-   * It also reports its address again if the store has another. At the start, the store may have lacked the entry with that other address.
+   * It also reports again if its record is outdated.
    */
   async #watch(signal: AbortSignal): Promise<void> {
-    const { manager, managers, address, clock } = this.#options
+    const { manager, managers } = this.#options
     for (let wasLeaderless = false; !signal.aborted; ) {
-      await sleep(clock, LEADERLESS_CHECK_MS, signal)
+      await this.#untilNextCheck(signal)
       const status = manager.status()
       const leaderless = this.#joined && status !== undefined && status.leader === undefined
-      const stored = manager.store.get('node', manager.nodeId)?.manager?.address ?? address
-      const isOutdated = this.#joined && status?.leader !== undefined && stored !== address
+      const isOutdated = this.#joined && status?.leader !== undefined && this.#hasOutdatedRecord()
       if ((leaderless && wasLeaderless) || isOutdated) await this.#ask('refresh', signal, managers().length + 1)
       wasLeaderless = leaderless
     }
+  }
+
+  /** At the start, the store may have lacked the entry with another address. And a hold may have kept the stored level low. */
+  #hasOutdatedRecord(): boolean {
+    const { manager, address, featureLevel } = this.#options
+    const stored = manager.store.get('node', manager.nodeId)?.manager
+    if (!stored) return false
+    return stored.address !== address || stored.featureLevel < levelToRecord(manager.store.cluster(), featureLevel)
+  }
+
+  /** Returns early at the end of a hold, because a user may need a new feature right after `cluster upgrade --finish`. */
+  async #untilNextCheck(signal: AbortSignal): Promise<void> {
+    const { manager, featureLevel, clock } = this.#options
+    const toRecord = (): number => levelToRecord(manager.store.cluster(), featureLevel)
+    const before = toRecord()
+    const holdEnded = new AbortController()
+    const unsubscribe = manager.store.subscribe(() => {
+      if (toRecord() > before) holdEnded.abort()
+    })
+    await sleep(clock, LEADERLESS_CHECK_MS, signal, holdEnded.signal)
+    unsubscribe()
   }
 
   async #ask(what: MemberCall, signal: AbortSignal, maxAttempts = Number.POSITIVE_INFINITY): Promise<void> {

@@ -33,7 +33,7 @@ import { FailureCounts, type Failures } from './failure-counts.ts'
 import type { AcmeClient } from './http/acme-client.ts'
 import { Leadership } from './leadership.ts'
 import type { Problem } from './loop/controller.ts'
-import { admitLevel } from './membership/feature-level.ts'
+import { admitLevel, levelToRecord } from './membership/feature-level.ts'
 import { forcedChanges } from './membership/forced-cluster.ts'
 import { endedReleases, newHistory } from './membership/new-history.ts'
 import type { Sender } from './notify/sender.ts'
@@ -448,7 +448,7 @@ export class Manager {
       throw new CodedError('NODE_FORBIDDEN', `node ${member.nodeId} is not a manager`)
     }
     admitLevel(this.store, member.featureLevel)
-    const { raftId, address, featureLevel } = member
+    const { raftId, address } = member
     // The node may still have an old Raft member: from before it lost its disk or its role, or from an interrupted
     // join.
     const stale = this.raft.status().conf.members.filter(({ id }) => nodeOfRaftId(id) === node.id && id !== raftId)
@@ -462,8 +462,7 @@ export class Manager {
       await this.raft.changeMembership({ steps: [{ kind: 'add-voter', member: { id: raftId, address } }] })
     }
     try {
-      const manager = { raftId, address, featureLevel }
-      await this.#recordMember(member, (current) => ({ ...current, manager }))
+      await this.#recordMember(member, (current, manager) => ({ ...current, manager }))
     } catch (error) {
       // The cluster's feature level has risen while the member caught up.
       if (errorCode(error) === 'FEATURE_LEVEL') await this.#removeMember(raftId)
@@ -485,17 +484,23 @@ export class Manager {
     if (known.address !== address) {
       await this.raft.changeMembership({ steps: [{ kind: 'update', member: { id: raftId, address } }] })
     }
-    await this.#recordMember(member, (node) =>
+    await this.#recordMember(member, (node, manager) =>
       node.manager?.raftId === raftId &&
-      (node.manager.address !== address || node.manager.featureLevel !== featureLevel)
-        ? { ...node, manager: { raftId, address, featureLevel } }
+      (node.manager.address !== address || node.manager.featureLevel !== manager.featureLevel)
+        ? { ...node, manager }
         : undefined,
     )
     this.#options.log.info({ nodeId: member.nodeId, address, featureLevel }, 'a manager has reconnected')
   }
 
-  #recordMember({ nodeId, featureLevel }: MemberRequest, change: (node: Node) => Node | undefined): Promise<void> {
-    return updateNode(this.store, this.proposer, nodeId, change, () => admitLevel(this.store, featureLevel))
+  #recordMember(
+    { nodeId, raftId, address, featureLevel }: MemberRequest,
+    change: (node: Node, record: NonNullable<Node['manager']>) => Node | undefined,
+  ): Promise<void> {
+    const { store, proposer } = this
+    const withRecord = (node: Node): Node | undefined =>
+      change(node, { raftId, address, featureLevel: levelToRecord(store.cluster(), featureLevel) })
+    return updateNode(store, proposer, nodeId, withRecord, () => admitLevel(store, featureLevel))
   }
 
   /**

@@ -6,7 +6,7 @@ import { LEVELS, requireLevel } from '../../src/api/feature-levels.ts'
 import type { Node } from '../../src/api/objects.ts'
 import { HOLD_LABEL, ROLLOUT_LABEL } from '../../src/api/rollout.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
-import { admitLevel, FeatureLevel } from '../../src/manager/membership/feature-level.ts'
+import { admitLevel, FeatureLevel, levelToRecord } from '../../src/manager/membership/feature-level.ts'
 import { forcedChanges } from '../../src/manager/membership/forced-cluster.ts'
 import { rolloutHints } from '../../src/manager/problems/rollout-hints.ts'
 import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
@@ -70,9 +70,18 @@ t.test('a forced cluster keeps a held level, and raises any other', async (t) =>
   const levels = [{ [HOLD_LABEL]: '1' }, {}].map((labels) => {
     const store = upgraded(labels)
     store.apply(2, 0, [forcedChanges(store, 'm1', record('m1', OWN_FEATURE_LEVEL)!, {}, new SeededRandom(1))])
-    return store.cluster()?.featureLevel
+    return [store.cluster()?.featureLevel, store.get('node', 'm1')?.manager?.featureLevel]
   })
-  t.same(levels, [OLD, OWN_FEATURE_LEVEL])
+  t.same(levels, [
+    [OLD, OLD],
+    [OWN_FEATURE_LEVEL, OWN_FEATURE_LEVEL],
+  ])
+})
+
+t.test('a record has the true level if the old version knows the hold, or the manager is older', async (t) => {
+  const held = upgraded({ [HOLD_LABEL]: '1' }).cluster()!
+  t.equal(levelToRecord({ ...held, featureLevel: LEVELS.hold }, OWN_FEATURE_LEVEL), OWN_FEATURE_LEVEL)
+  t.equal(levelToRecord(held, OWN_FEATURE_LEVEL - 1), OWN_FEATURE_LEVEL - 1)
 })
 
 t.test('status names a rollback that has not ended, and offers --finish only without one', async (t) => {

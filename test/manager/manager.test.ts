@@ -1,15 +1,19 @@
 // One manager alone, with a disk in memory: how it manages its own consensus member.
 
 import t from 'tap'
+import { LEVELS } from '../../src/api/feature-levels.ts'
 import type { Cluster } from '../../src/api/objects.ts'
+import { HOLD_LABEL } from '../../src/api/rollout.ts'
 import { CodedError, errorCode } from '../../src/lib/errors.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import { ConsensusMember } from '../../src/manager/consensus-member.ts'
 import type { Manager } from '../../src/manager/manager.ts'
 import { encodeEntry, encodeTransaction } from '../../src/manager/store/entry.ts'
+import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
 import { Store } from '../../src/manager/store/store.ts'
 import { StoreMachine } from '../../src/manager/store/store-machine.ts'
+import { updateTo } from '../../src/manager/store/types.ts'
 import { bootstrapState } from '../../src/raft/core.ts'
 import { encodeEnvelope } from '../../src/raft/proposal-envelope.ts'
 import { SimulatedDisk } from '../sim/world/disk.ts'
@@ -263,6 +267,35 @@ t.test('a manager reports its address again if an entry with another one arrives
   t.equal(stored(), '127.0.0.2:2377')
   await clock.advance(6_000)
   t.equal(stored(), own.address)
+  abort.abort()
+  await kept
+  await stop()
+})
+
+t.test('a manager keeps a level held for 0.3.0 in its record, and lets it rise as soon as the hold ends', async (t) => {
+  const clock = new VirtualClock()
+  const { manager, stop } = await startManager(clock, new SimulatedDisk({ clock, random: new SeededRandom(2) }), {})
+  const own = { raftId: 'n1-1', address: '127.0.0.1:2377', featureLevel: OWN_FEATURE_LEVEL }
+  const old = LEVELS.hold - 1
+  const label = (Labels: Record<string, string>): Promise<unknown> => {
+    const cluster = manager.store.cluster()!
+    const changed = { ...cluster, featureLevel: old, spec: { ...cluster.spec, Labels } }
+    return clock.wait(manager.proposer.propose([updateTo(changed)]), 1_000, 'the labels')
+  }
+  const levels = (): readonly unknown[] => [
+    manager.store.get('node', 'n1')?.manager?.featureLevel,
+    manager.store.cluster()?.featureLevel,
+  ]
+  await label({ [HOLD_LABEL]: '1' })
+  const ask = (): Promise<void> => Promise.reject(new Error('a leader asks nobody'))
+  const member = new ConsensusMember({ ...own, manager, joined: true, managers: () => [], ask, clock, log: silentLog })
+  const abort = new AbortController()
+  const kept = member.keep(abort.signal)
+  await clock.advance(6_000)
+  t.same(levels(), [old, old])
+  await label({})
+  await clock.advance(200)
+  t.same(levels(), [OWN_FEATURE_LEVEL, OWN_FEATURE_LEVEL])
   abort.abort()
   await kept
   await stop()

@@ -1,6 +1,7 @@
 // Raises the cluster's feature level, which is the highest level that all managers support. The level rises after an upgrade and never
 // falls. `swarmctl cluster upgrade` holds it back until `--finish`, so that the managers can return to the old version.
 
+import { hasFeature } from '../../api/feature-levels.ts'
 import type { Cluster, Node } from '../../api/objects.ts'
 import { holdsLevel } from '../../api/rollout.ts'
 import { CodedError } from '../../lib/errors.ts'
@@ -15,6 +16,16 @@ function raisedFeatureLevel(cluster: Cluster, nodes: readonly Node[]): number | 
   const levels = nodes.flatMap((node) => (node.manager ? [node.manager.featureLevel] : []))
   const common = levels.length > 0 ? Math.min(...levels) : cluster.featureLevel
   return common > cluster.featureLevel ? common : undefined
+}
+
+/**
+ * The level to store for a manager that supports `featureLevel`. After a rollback, a version that ignores the hold could lead before it has
+ * stored its own level, and would raise the cluster's level beyond its reach. So the records keep the held level until the hold ends.
+ * An older manager gets its true level, because it would not report that again.
+ */
+export function levelToRecord(cluster: Cluster | undefined, featureLevel: number): number {
+  if (!cluster || !holdsLevel(cluster.spec) || hasFeature(cluster, 'hold')) return featureLevel
+  return featureLevel < OWN_FEATURE_LEVEL ? featureLevel : cluster.featureLevel
 }
 
 /**

@@ -1,5 +1,6 @@
 // Checks every manager's store after each entry: conditions on each state, and on each step to the next.
 
+import { LEVELS } from '../../../src/api/feature-levels.ts'
 import { isBypassed, isBypassedAsMissing } from '../../../src/api/missing-node.ts'
 import { isNodeLocal } from '../../../src/api/node-local-network.ts'
 import { heldVirtualIps } from '../../../src/api/object-facts.ts'
@@ -123,6 +124,7 @@ export class ClusterCheckers {
     if (next?.kind === 'task') checkExitCode(next)
     if (next?.kind === 'node') checkNode(next, store)
     if (next?.kind === 'node' && old?.kind === 'node') checkBypass(old, next)
+    if (next?.kind === 'node' && old?.kind === 'node') checkHeldRecord(old, next, store)
     if (next?.kind !== 'task' || next.nodeId === '') return
     if (old?.kind === 'task' ? old.nodeId === '' : next.placement) checkAssignment(next, store)
   }
@@ -132,6 +134,15 @@ function checkHold(old: Cluster, next: Cluster): void {
   if (next.spec.Labels?.[HOLD_LABEL] === undefined || old.spec.Labels?.[HOLD_LABEL] === undefined) return
   if (next.featureLevel === old.featureLevel) return
   throw new ClusterViolation('a held feature level stays', `${old.featureLevel} → ${next.featureLevel}`)
+}
+
+/** A version that ignores the hold takes the cluster's level from the managers' records. */
+function checkHeldRecord(old: Node, next: Node, store: Store): void {
+  const cluster = store.cluster()
+  if (cluster?.spec.Labels?.[HOLD_LABEL] === undefined || cluster.featureLevel >= LEVELS.hold) return
+  const [before = 0, after = 0] = [old.manager?.featureLevel, next.manager?.featureLevel]
+  if (after <= Math.max(before, cluster.featureLevel)) return
+  throw new ClusterViolation('an old version can return under a hold', `${next.id}: level ${before} → ${after}`)
 }
 
 function checkBypass(old: Node, next: Node): void {

@@ -6,6 +6,7 @@ export type ClusterProperty =
   | 'task states only rise'
   | 'no task moves'
   | 'a held feature level stays'
+  | 'an old version can return under a hold'
   | 'unique names, ports and numbers'
   | 'unique addresses'
   | 'a login is not lost'
