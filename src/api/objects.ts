@@ -143,6 +143,8 @@ export interface Node extends Base {
    * the time (RFC 3339) by which the node should be back if it only reboots. The node may be marked down before that time.
    */
   readonly awayUntil?: string
+  /** When a manager has last returned from a planned stop (RFC 3339). An older leader does not write it. */
+  readonly returnedAt?: string
   /** How far the node's clock is ahead of the leader's clock; only set while the two clocks differ. */
   readonly clockAheadMs?: number
   /**

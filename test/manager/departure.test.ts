@@ -6,6 +6,8 @@ import type { Task } from '../../src/api/objects.ts'
 import { TIMES } from '../../src/api/times.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
+import { parseTime } from '../../src/lib/time/clock.ts'
+import { updateTo } from '../../src/manager/store/types.ts'
 import { Agent } from '../../src/worker/agent.ts'
 import { SimulatedDataPlane } from '../sim/machine/simulated-data-plane.ts'
 import { SimulatedEngine } from '../sim/machine/simulated-engine.ts'
@@ -199,4 +201,17 @@ t.test('the successor of a task that still writes on a node that shuts down wait
   await cluster.clock.advance(100)
   t.equal(successor()?.desiredState, 'running')
   await cluster.stop()
+})
+
+t.test("a manager's record tells its return from a planned stop", async (t) => {
+  const { cluster, clock, store, n1 } = await world()
+  const manager = { raftId: 'n1', address: '', featureLevel: 2 }
+  await cluster.write([updateTo({ ...store.get('node', 'n1')!, manager })])
+  await clock.advance(10_000)
+  t.equal(store.get('node', 'n1')?.returnedAt, undefined)
+  await n1.stop()
+  const startedMs = clock.wallMs()
+  n1.start()
+  await clock.advance(2_000)
+  t.ok(parseTime(store.get('node', 'n1')?.returnedAt ?? '') >= startedMs)
 })

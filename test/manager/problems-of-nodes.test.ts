@@ -165,24 +165,23 @@ t.test('an unreachable manager is critical when the quorum is at its edge', asyn
   ])
 })
 
-t.test(
-  'a manager whose session has just begun has ten seconds for its Raft link, unless it is lost again',
-  async (t) => {
-    const c = await started(t, 3)
-    const readySince = new Date(later(c, 0).nowMs).toISOString()
-    for (const { id } of c.store.list('node'))
-      await c.changeNode(id, () => ({
-        readySince,
-        manager: { raftId: id, address: '', featureLevel: OWN_FEATURE_LEVEL },
-      }))
-    const after = (ms: number) =>
-      listed(c, { ...later(c, ms), reachability: (id) => (id === 'n3' ? 'unreachable' : 'reachable') })
-    t.same(after(9_000), [])
-    t.same(after(11_000), ['critical manager-unreachable: manager n3 is unreachable'])
-    await c.takeDown('n3')
-    t.same(after(0), ['critical manager-unreachable: manager n3 is down'])
-  },
-)
+t.test('a manager has ten seconds for its Raft link after a planned stop, but not after a crash', async (t) => {
+  const c = await started(t, 3)
+  const readySince = new Date(later(c, 0).nowMs).toISOString()
+  for (const { id } of c.store.list('node'))
+    await c.changeNode(id, () => ({
+      readySince,
+      manager: { raftId: id, address: '', featureLevel: OWN_FEATURE_LEVEL },
+    }))
+  const after = (ms: number) =>
+    listed(c, { ...later(c, ms), reachability: (id) => (id === 'n3' ? 'unreachable' : 'reachable') })
+  t.same(after(0), ['critical manager-unreachable: manager n3 is unreachable'])
+  await c.changeNode('n3', () => ({ returnedAt: readySince }))
+  t.same(after(9_000), [])
+  t.same(after(11_000), ['critical manager-unreachable: manager n3 is unreachable'])
+  await c.takeDown('n3')
+  t.same(after(0), ['critical manager-unreachable: manager n3 is down'])
+})
 
 t.test('a node whose address has another family than most is named', async (t) => {
   const c = await started(t)

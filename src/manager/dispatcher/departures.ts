@@ -60,9 +60,11 @@ export class Departures {
    * only then has it reported which containers have ended.
    */
   beats(session: Session): void {
-    const { view, write } = this.#options
+    const { view, write, clock } = this.#options
     if (view.get('node', session.nodeId)?.awayUntil === undefined || this.#leaving.has(session)) return
-    void write(session.nodeId, ({ awayUntil: _until, stoppingTaskIds: _ids, ...node }) => node)
+    void write(session.nodeId, ({ awayUntil: _until, stoppingTaskIds: _ids, ...node }) =>
+      node.manager ? { ...node, returnedAt: formatTime(clock.wallMs()) } : node,
+    )
   }
 
   witnessReported(nodeId: string, connection: Connection, sequence: number, report: WitnessReport): void {

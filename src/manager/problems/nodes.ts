@@ -118,8 +118,9 @@ function isUnreachable(node: Node, { reachability }: ProblemFacts): boolean {
     : observation === 'unreachable'
 }
 
-function hasJustReturned({ status, readySince = '' }: Node, nowMs: number): boolean {
-  return status.state === 'ready' && ageMs(parseTime(readySince), nowMs) < LINK_MS
+/** Only a planned stop counts, or a swarmd that crashes every few seconds would never be reported. */
+function hasJustReturned({ status, returnedAt = '' }: Node, nowMs: number): boolean {
+  return status.state === 'ready' && ageMs(parseTime(returnedAt), nowMs) < LINK_MS
 }
 
 function quorumOf(managers: number): number {
