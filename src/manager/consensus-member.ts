@@ -139,12 +139,15 @@ export class ConsensusMember {
     }
   }
 
-  /** At the start, the store may have lacked the entry with another address. And a hold may have kept the stored level low. */
+  /** At the start, the store may have lacked the entry with another address. The level to record changes with a hold. */
   #hasOutdatedRecord(): boolean {
     const { manager, address, featureLevel } = this.#options
     const stored = manager.store.get('node', manager.nodeId)?.manager
     if (!stored) return false
-    return stored.address !== address || stored.featureLevel < levelToRecord(manager.store.cluster(), featureLevel)
+    if (stored.address !== address) return true
+    const level = levelToRecord(manager.store.cluster(), featureLevel)
+    // An older leader would not lower the stored level, however often a follower asked.
+    return manager.isLeader ? stored.featureLevel !== level : stored.featureLevel < level
   }
 
   /** Returns early at the end of a hold, because a user may need a new feature right after `cluster upgrade --finish`. */
