@@ -189,7 +189,7 @@ fi
 touch "$dir/installing"
 trap - EXIT
 sync "$dir"
-why= old_pid=$(main_pid)
+why= old_pid=$(main_pid) began=$(date +%s)
 # The new swarmd is watched from its start, because the installation waits for it and may go on for long afterwards.
 (${installScript(build.path)}) 2>"$dir/errors" &
 installer=$!
@@ -207,7 +207,7 @@ elif [ -z "$why" ] && { [ "$(main_pid)" = "$last" ] || starts ${START_SECONDS.ne
   exit
 else
   why=\${why:-$(why_not_started)}
-  journalctl --identifier swarmd --lines 12 --output cat --no-pager >"$dir/errors" || :
+  journalctl --identifier swarmd --since "@$began" --lines 12 --output cat --no-pager >"$dir/errors" || :
 fi
 { echo "$why:"; sed 's/^/  /' "$dir/errors"; } >"$dir/failure"
 if restore "$dir/$(readlink "$dir/last")" && starts ${START_SECONDS.old}; then
