@@ -23,7 +23,7 @@ export interface DiskFaults {
 export const CALM_DISK: DiskFaults = { syncMs: [0.2, 2], writeMs: [0.01, 0.1], stallRate: 0, stallMs: 0 }
 
 interface Unsynced {
-  readonly operations: readonly RecordOperation[]
+  operations: readonly RecordOperation[]
   /** The promise has resolved, so only a power loss can lose the write. */
   written: boolean
 }
@@ -144,6 +144,10 @@ export class SimulatedDisk {
     if (!sync) return
     applyOperations(this.#durable, operations)
     this.#unsynced = this.#unsynced.filter((other) => other !== batch)
+    // LevelDB numbers its writes, so an earlier one that was not synced never undoes this one.
+    const keys = new Set(operations.map(({ key }) => key))
+    for (const earlier of this.#unsynced)
+      if (earlier.written) earlier.operations = earlier.operations.filter(({ key }) => !keys.has(key))
   }
 
   #durationMs(sync: boolean): number {
