@@ -21,5 +21,5 @@ t.test('--finish names a manager that is away, because its record may keep the l
       .stdout
   }
   t.match(await finish('reachable'), /are on\.\n$/)
-  t.match(await finish('unreachable'), /are on\.\n.*stay off until these managers return: m2\.\n$/)
+  t.match(await finish('unreachable'), /^The upgrade is finished\.\n.*stay off until these managers return: m2\.\n$/)
 })

@@ -179,10 +179,10 @@ async function finish(fleet: Fleet, flags: Flags): Promise<void> {
     ...(isOurs && { [ROLLOUT_LABEL]: undefined }),
   })
   if (failure !== undefined) throw new CliError(failure)
-  fleet.say('The upgrade is finished: the features of the new version are on.')
   const away = managers.filter(({ ManagerStatus }) => ManagerStatus?.Reachability === 'unreachable').map(nodeName)
-  if (away.length > 0)
-    fleet.say(`After an upgrade from 0.3.0 or older, they stay off until these managers return: ${away.join(', ')}.`)
+  if (away.length === 0) return fleet.say('The upgrade is finished: the features of the new version are on.')
+  fleet.say('The upgrade is finished.')
+  fleet.say(`If it was from 0.3.0 or older, the new features stay off until these managers return: ${away.join(', ')}.`)
 }
 
 export const clusterUpgrade: Command = {
