@@ -154,7 +154,7 @@ export function requireLevel(
   if (current >= level) return
   const advice = holdsLevel(cluster?.spec)
     ? `an upgrade holds it there until "${FINISH_COMMAND}"`
-    : 'upgrade swarmd on every manager first'
+    : 'upgrade swarmd on every manager first, and start any manager that is down'
   const message = `${what} needs feature level ${level} and the cluster is at ${current}: ${advice}`
   throw code === 'FEATURE_LEVEL' ? new CodedError(code, message) : managerRefusal(code, message)
 }

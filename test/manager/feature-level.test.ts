@@ -103,5 +103,5 @@ t.test('the refusal of a newer feature names the command that ends the hold', as
   const refuse = (labels: Record<string, string>) => () =>
     requireLevel(upgraded(labels).cluster(), LEVELS.rbac, 'a user')
   t.throws(refuse({ [HOLD_LABEL]: '1' }), { message: /swarmctl cluster upgrade --finish/ })
-  t.throws(refuse({}), { message: /upgrade swarmd on every manager first$/ })
+  t.throws(refuse({}), { message: /upgrade swarmd on every manager first, and start any manager that is down$/ })
 })
