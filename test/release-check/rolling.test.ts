@@ -169,12 +169,13 @@ async function packageWith(name: string, program: string): Promise<string> {
 }
 
 t.test('a node whose new swarmd does not start gets the old one back, also without the client', async (t) => {
-  const upgrade = ['upgrade', '--package', await packageWith('broken', "throw new Error('a broken build')")]
+  const failsLate = "console.error('starting\\n'.repeat(20) + 'a broken build'); process.exit(1)"
+  const upgrade = ['upgrade', '--package', await packageWith('broken', failsLate)]
   await leaveHostAlone(t, upgrade)
   t.same(await versions(), [OLD, OLD, OLD])
   t.match(await cluster(t, upgrade), {
     code: 1,
-    output: /at node n2: the new swarmd does not start:.*previous version again(?!.*by hand)/s,
+    output: /at node n2: the new swarmd does not start:.*a broken build.*previous version again(?!.*by hand)/s,
   })
   await isUndisturbed(t)
 })

@@ -207,7 +207,8 @@ elif [ -z "$why" ] && { [ "$(main_pid)" = "$last" ] || starts ${START_SECONDS.ne
   exit
 else
   why=\${why:-$(why_not_started)}
-  journalctl --identifier swarmd --since "@$began" --lines 12 --output cat --no-pager >"$dir/errors" || :
+  # With --since, the option --lines selects the first lines, and the reason is in the last.
+  journalctl --identifier swarmd --since "@$began" --output cat --no-pager | tail -n 12 >"$dir/errors" || :
 fi
 { echo "$why:"; sed 's/^/  /' "$dir/errors"; } >"$dir/failure"
 if restore "$dir/$(readlink "$dir/last")" && starts ${START_SECONDS.old}; then
