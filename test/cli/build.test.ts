@@ -1,11 +1,12 @@
 // What `--build` makes of a Compose file before docker runs, and the names of built images. test/soak/build.test.ts runs the builds.
 
-import { chmodSync } from 'node:fs'
+import { chmodSync, closeSync, openSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { builtImageName, builtPrefix, builtRepository, parseBuiltImage } from '../../src/api/images/built-image.ts'
 import { fingerprint, imageContent } from '../../src/api/images/image-content.ts'
 import { isImageReference } from '../../src/api/validation/image-reference.ts'
+import { convertSecrets } from '../../src/cli/compose/convert-objects.ts'
 import { loadCompose } from '../../src/cli/compose/load.ts'
 import { writeConfig } from '../../src/cli/compose/write-config.ts'
 import { recipeOf } from '../../src/cli/images/build-service.ts'
@@ -20,7 +21,7 @@ const load = (texts: readonly string[], { isBuilding = true, directory = '/proje
     { directory, environment: { GIVEN: 'from outside', TOKEN: 'hush' }, envFiles: [], isBuilding },
   )
 const web = (build: string, rest = ''): string => `services:\n  web:\n    build: ${build}\n${rest}`
-const callOf = (...texts: readonly string[]) => recipeOf(load(texts).model, 'web').call
+const callOf = (...texts: readonly string[]) => recipeOf('shop', load(texts).model, 'web').call
 
 t.test('each key of build becomes one argument, whatever it contains', async (t) => {
   const build = `
@@ -51,6 +52,7 @@ t.test('each key of build becomes one argument, whatever it contains', async (t)
     context: '/project/-app',
     dockerfile: undefined,
     environment: { SWARMCTL_BUILD_SECRET_0: 'hush' },
+    files: [],
     flags: [
       ...['--file=/project/docker/Dockerfile', '--target=--push'],
       ...['--build-arg=A=$(id); "x" y', '--build-arg=GIVEN=from outside', '--build-arg=EMPTY=', '--label=team=a b'],
@@ -76,7 +78,7 @@ t.test('each key of build becomes one argument, whatever it contains', async (t)
 t.test('a context leads from the file that names it, also if a later file adds keys', async (t) => {
   const directory = t.testdir({ sub: { 'base.yml': web('app') } })
   const extending = web('{target: prod}', '    extends: {file: sub/base.yml, service: web}\n')
-  t.match(recipeOf(load([extending], { directory }).model, 'web').call, {
+  t.match(recipeOf('shop', load([extending], { directory }).model, 'web').call, {
     context: join(directory, 'sub/app'),
     flags: ['--target=prod'],
   })
@@ -108,6 +110,18 @@ t.test('a secret that only builds use stays out of the cluster', async (t) => {
   const model = modelForBuilds('shop', load([web('{secrets: [token, both]}', rest)]).model)
   t.same([...model.secrets.keys()], ['both', 'spare'])
   t.equal(model.services.get('web')?.pull_policy, undefined)
+})
+
+t.test('each build and the cluster get the same bytes of a secret that can be read only once', async (t) => {
+  const bytes = Buffer.from([0x61, 0, 0xff])
+  const descriptor = openSync(join(t.testdir({ key: bytes }), 'key'), 'r')
+  t.teardown(() => closeSync(descriptor))
+  const file = web('{secrets: [key]}', `secrets: {key: {file: /dev/fd/${descriptor}}}`)
+  t.equal(convertSecrets('shop', load([file]).model)[0]?.Data, bytes.toString('base64'))
+  // Linux opens a regular file anew at this path, so only a changed file shows a second read.
+  writeFileSync(join(t.testdirName, 'key'), '')
+  const { flags, files } = callOf(file)
+  t.strictSame({ flags, files }, { flags: ['--secret=id=key,src=/dev/fd/3'], files: [bytes] })
 })
 
 t.test('the name of an image changes with its layers, settings and platform, but not with its time', async (t) => {
@@ -165,6 +179,7 @@ t.test('a build runs where docker points; if that is the cluster, this machine c
   t.match(await find({ DOCKER_HOST: 'cluster', LOCAL: '1' }), { platform: 'linux/local' })
   t.match(await find({ DOCKER_HOST: 'cluster' }), { platform: 'linux/manager', environment: { DOCKER_BUILDKIT: '1' } })
   await t.rejects(find({ DOCKER_HOST: 'cluster' }, false), /docker reaches none: Cannot connect$/)
+  await t.rejects(find({}), /docker reaches none: Cannot connect\nAn admin can build on a manager/)
   const contexts = (current: string) =>
     ['colima unix:///c', 'default unix:///d', 'node unix:///n', 'prod ssh://p', 'remote tcp://r']
       .map((line) => `${line.startsWith(current)} ${line}\\r\\n`)

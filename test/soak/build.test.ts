@@ -13,6 +13,7 @@ import {
   symlinkSync,
   writeFileSync,
 } from 'node:fs'
+import { writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
@@ -203,6 +204,32 @@ secrets:
     t.match(await deploy(), { code: 1, stderr: /absent\.txt.*the build of service both failed/s })
     t.same(await builtOn(n1, 'kit'), before)
     await cluster.swarmctl(n1, 'stack', 'rm', 'kit')
+  },
+  withBuildx,
+)
+
+step(
+  'a secret in a pipe reaches each step of each build, and the cluster',
+  async (t) => {
+    const read = 'RUN --mount=type=secret,id=key od -An -tx1 /run/secrets/key >>/text\n'
+    const service = (word: string) =>
+      `  ${word}: {build: {secrets: [key], network: none, no_cache: true}, secrets: [key], command: sleep 1000, init: true}\n`
+    const file = project('piped', {
+      'compose.yml': `services:\n${service('one')}${service('two')}secrets: {key: {file: ../pipe}}`,
+      Dockerfile: `FROM busybox\n${read}${read}`,
+    })
+    const pipe = join(work, 'pipe')
+    await must(['mkfifo', pipe])
+    t.teardown(() => rmSync(pipe))
+    await Promise.all([
+      writeFile(pipe, Buffer.from([0x61, 0, 0xff])),
+      succeeds(from({}, 'stack', 'deploy', '-dq', '--build', '-c', file, 'piped')),
+    ])
+    for (const built of ['piped_one', 'piped_two']) {
+      t.equal(await inImage(n3, await imageOf(built), 'cat', '/text'), ' 61 00 ff\n 61 00 ff\n')
+    }
+    t.match(await cluster.swarmctl(n1, 'secret', 'ls'), /piped_key/)
+    await cluster.swarmctl(n1, 'stack', 'rm', 'piped')
   },
   withBuildx,
 )

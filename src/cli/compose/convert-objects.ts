@@ -4,7 +4,7 @@ import { LIMITS } from '../../api/limits.ts'
 import { MAX_CONFIG_BYTES, MAX_SECRET_BYTES } from '../../api/object-checks.ts'
 import type { ConfigSpec, Labels, SecretSpec } from '../../api/spec.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
-import { readRepeatably } from '../line/text-file.ts'
+import { isPipe, readRepeatably } from '../line/text-file.ts'
 import { compact, located } from './fields.ts'
 import type { ComposeModel, FileObjectModel, ServiceModel } from './model.ts'
 import { scopedName, stackLabels } from './names.ts'
@@ -114,13 +114,28 @@ export function convertConfigs(stack: string, compose: ComposeModel): readonly C
   }))
 }
 
+/**
+ * The contents of a secret whose file is a pipe. The builds and the cluster get the same bytes.
+ * @returns undefined for other secrets
+ * @throws {ComposeError} if the pipe cannot be read
+ */
+export function pipedSecret(stack: string, key: string, secret: FileObjectModel): Buffer | undefined {
+  const { file } = secret
+  if (!file || !isPipe(file)) return undefined
+  return located(secret, () => readRepeatably(file, `secret ${objectName(stack, key, secret)}`))
+}
+
+function objectName(stack: string, key: string, { name }: FileObjectModel): string {
+  return name || scopedName(stack, key)
+}
+
 function objects(stack: string, all: ReadonlyMap<string, FileObjectModel>) {
   return [...all]
     .filter(([, object]) => !object.external)
     .sort(([a], [b]) => compareText(a, b))
     .map(([key, object]) => ({
       object,
-      base: { Name: object.name || scopedName(stack, key), Labels: stackLabels(stack, object.labels) },
+      base: { Name: objectName(stack, key, object), Labels: stackLabels(stack, object.labels) },
     }))
 }
 

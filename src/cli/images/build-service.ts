@@ -77,7 +77,7 @@ export async function buildService(
   service: string,
   signal?: AbortSignal,
 ): Promise<BuiltService> {
-  const { call, platforms } = recipeOf(model, service)
+  const { call, platforms } = recipeOf(site.stack, model, service)
   const repository = builtRepository(site.stack, service)
   const variants: BuiltVariant[] = []
   // One build for each platform, because the classic image store cannot hold an image with several.
@@ -91,6 +91,7 @@ export async function buildService(
 
 /** @throws {ComposeError} for any mistake in the service's `build` */
 export function recipeOf(
+  stack: string,
   model: ComposeModel,
   service: string,
 ): { readonly call: BuildCall; readonly platforms: readonly string[] } {
@@ -102,7 +103,7 @@ export function recipeOf(
   }
   const invalid = platforms.find((one) => !/^[a-z0-9]+(?:\/[a-z0-9_.-]{1,20}){0,2}$/.test(one))
   if (invalid !== undefined) throw new ComposeError(build.at, `invalid platform ${invalid}: must be as linux/amd64`)
-  return { call: buildArguments(build, model), platforms }
+  return { call: buildArguments(stack, build, model), platforms }
 }
 
 /** The spec with the built image. Its tasks run only on nodes of the image's platforms. */
@@ -142,7 +143,12 @@ async function runBuild(
   ]
   const environment = { ...builder.environment, ...call.environment, DOCKER_DEFAULT_PLATFORM: undefined }
   const shown = isQuiet ? undefined : context.stderr
-  const { isOk, output } = await runDocker(environment, words, { input: call.dockerfile, shown, signal })
+  const { isOk, output } = await runDocker(environment, words, {
+    input: call.dockerfile,
+    files: call.files,
+    shown,
+    signal,
+  })
   if (!isOk) throw new CliError(`${output}the build of service ${service} failed, so nothing was changed`)
   const [inspected] = JSON.parse(await dockerOutput(builder, ['image', 'inspect', own])) as [{ readonly Id: string }]
   await dockerOutput(builder, ['image', 'rm', own])

@@ -48,7 +48,7 @@ export async function buildStack(
     build && names.has(scopedName(stack, key)) ? [key] : [],
   )
   if (keys.length === 0) return { services: wanted, send: async () => {} }
-  for (const key of keys) recipeOf(model, key)
+  for (const key of keys) recipeOf(stack, model, key)
   const site = await openBuildSite(context, client, stack, isQuiet)
   const built = new Map<string | undefined, BuiltService>()
   for (const key of keys) built.set(scopedName(stack, key), await buildService(site, model, key))

@@ -1,9 +1,11 @@
 // Runs the docker CLI, which knows BuildKit, .dockerignore and the user's logins. No shell is involved.
 
-import { spawn } from 'node:child_process'
+import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process'
 import { once } from 'node:events'
+import { closeSync } from 'node:fs'
 import type { Writable } from 'node:stream'
 import { errorMessage } from '../../lib/errors.ts'
+import { openUnnamedFile } from '../../lib/files/unnamed-file.ts'
 import { CliError } from '../line/cli-error.ts'
 import type { Environment } from '../line/flags.ts'
 
@@ -16,6 +18,8 @@ export interface Builder {
 
 export interface DockerRun {
   readonly input?: string | undefined
+  /** docker can read each at its `inheritedPath` */
+  readonly files?: readonly Buffer[]
   /** receives all output as it arrives */
   readonly shown?: Writable | undefined
   readonly signal?: AbortSignal | undefined
@@ -43,8 +47,11 @@ interface Answer extends Version {
 }
 
 const KEPT_CHARACTERS = 4 * 1024 * 1024
+const STANDARD_STREAMS = ['pipe', 'pipe', 'pipe'] as const
 /** From this major version on, the docker CLI can use BuildKit only through buildx. */
 const FIRST_WITHOUT_BUILDKIT = 23
+const BUILD_ON_MANAGER =
+  'An admin can build on a manager: point docker at the cluster, with DOCKER_CONTEXT or DOCKER_HOST.'
 const UNSELECTED: Environment = {
   DOCKER_HOST: undefined,
   DOCKER_TLS: undefined,
@@ -62,7 +69,10 @@ export async function findBuilder(given: Environment, mayUseCluster: () => Promi
   const selected = await askVersion(given)
   const local = isCluster(selected) ? await localEngine({ ...given, ...UNSELECTED }) : undefined
   const { Client, Server, environment, output } = local && (local.Server || !(await mayUseCluster())) ? local : selected
-  if (!Server) throw new CliError(`--build needs a Docker Engine to build on, and docker reaches none: ${output}`)
+  if (!Server) {
+    const advice = isCluster(selected) ? '' : `\n${BUILD_ON_MANAGER}`
+    throw new CliError(`--build needs a Docker Engine to build on, and docker reaches none: ${output}${advice}`)
+  }
   const hasBuildx = given.DOCKER_BUILDKIT !== '0' && (await runDocker(environment, ['buildx', 'version'])).isOk
   const hasOwnBuildKit = Number.parseInt(Client?.Version ?? '', 10) < FIRST_WITHOUT_BUILDKIT
   return {
@@ -110,15 +120,22 @@ async function askVersion(environment: Environment): Promise<Answer> {
   return { ...version, environment, output: output.replace(stdout, '').trim() }
 }
 
+/** @param index the position in `files` of a run */
+export function inheritedPath(index: number): string {
+  return `/dev/fd/${STANDARD_STREAMS.length + index}`
+}
+
 /** @throws {CliError} if docker cannot be started */
 export async function runDocker(
   environment: Environment,
   words: readonly string[],
-  { input = '', shown, signal }: DockerRun = {},
+  { input = '', files = [], shown, signal }: DockerRun = {},
 ): Promise<DockerResult> {
   let [stdout, output] = ['', '']
+  const descriptors = files.map(openUnnamedFile)
   try {
-    const child = spawn('docker', words, { env: environment, ...(signal && { signal }) })
+    const options = { env: environment, stdio: [...STANDARD_STREAMS, ...descriptors], ...(signal && { signal }) }
+    const child = spawn('docker', words, options) as ChildProcessWithoutNullStreams
     // docker may end before it has read its input; its exit code then says why.
     child.stdin.on('error', () => {}).end(input)
     for (const stream of [child.stdout, child.stderr]) {
@@ -137,6 +154,8 @@ export async function runDocker(
     throw new CliError(
       `--build needs the docker CLI: ${isMissing ? 'there is no docker in PATH' : errorMessage(error)}`,
     )
+  } finally {
+    for (const descriptor of descriptors) closeSync(descriptor)
   }
 }
 

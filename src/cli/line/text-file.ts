@@ -1,7 +1,7 @@
 // Reads text files as editors save them: UTF-8, or UTF-16 with a byte-order mark. Files in other encodings are refused,
 // because the cluster would receive other characters than the user sees in the editor. Comments may have any encoding.
 
-import { statSync } from 'node:fs'
+import { existsSync, statSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { LIMITS } from '../../api/limits.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
@@ -37,8 +37,13 @@ export function readText(path: string, isHarmless?: IsHarmless): string {
 export function readRepeatably(path: string, reader: string, maxBytes?: number): Buffer {
   const key = `${resolve(path)}\0${reader}`
   const bytes = PIPED.get(key) ?? readBytes(path, maxBytes)
-  if (DESCRIPTOR.test(path) || statSync(path, { throwIfNoEntry: false })?.isFIFO()) PIPED.set(key, bytes)
+  if (isPipe(path)) PIPED.set(key, bytes)
   return bytes
+}
+
+/** Whether a second read of the path may give other bytes than the first. */
+export function isPipe(path: string): boolean {
+  return DESCRIPTOR.test(path) || (existsSync(path) && statSync(path).isFIFO())
 }
 
 /** For a command that deploys again and again: a password manager serves its named pipe anew to each reader. */
