@@ -1,6 +1,6 @@
 // A file without a name gives a secret to a child process. Nothing is left of it when the processes end, even if they are killed.
 
-import { closeSync, existsSync, mkdtempSync, openSync, rmSync, writeSync } from 'node:fs'
+import { closeSync, mkdtempSync, openSync, rmSync, writeSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 
@@ -11,7 +11,7 @@ const IN_MEMORY = '/dev/shm'
  * @throws Node's errors
  */
 export function openUnnamedFile(bytes: Buffer): number {
-  const folder = mkdtempSync(join(existsSync(IN_MEMORY) ? IN_MEMORY : tmpdir(), 'swarmctl-'))
+  const folder = privateFolder()
   const file = openSync(join(folder, 'file'), 'wx+', 0o600)
   try {
     rmSync(folder, { recursive: true })
@@ -21,5 +21,14 @@ export function openUnnamedFile(bytes: Buffer): number {
   } catch (error) {
     closeSync(file)
     throw error
+  }
+}
+
+/** In memory if possible. macOS has no such folder, and a pipeline's container may not be allowed to write there. */
+function privateFolder(): string {
+  try {
+    return mkdtempSync(join(IN_MEMORY, 'swarmctl-'))
+  } catch {
+    return mkdtempSync(join(tmpdir(), 'swarmctl-'))
   }
 }
