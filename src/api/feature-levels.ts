@@ -6,7 +6,7 @@ import { FINISH_COMMAND, holdsLevel } from './rollout.ts'
 import type { SwarmSpec } from './spec.ts'
 import { managerRefusal } from './validation/refusal.ts'
 
-/** The level from which each feature exists. Released versions have the levels 4, 5 and 11 to 14, so levels 6 to 10 never occur. */
+/** The level from which each feature exists. Released versions have the levels 4, 5 and 11 to 15, so levels 6 to 10 never occur. */
 export const LEVELS = {
   /** the features that every version has */
   basics: 1,
