@@ -28,6 +28,8 @@ export interface DrainJson {
   readonly Holds: readonly HoldJson[]
   /** The holds of volumes that a drain does not end; they are known before it begins. Released managers leave them out. */
   readonly Obstacles?: readonly HoldJson[]
+  /** The folders of removed databases and removed replicas, which stay on the node but do not hold it. Managers up to 0.7.0 leave them out. */
+  readonly Folders?: readonly { readonly Path: string; readonly Replicas: readonly string[] }[]
 }
 
 const MAX_LISTED = 10

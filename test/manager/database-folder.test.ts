@@ -3,7 +3,9 @@
 import t from 'tap'
 import { atOnce } from '../../src/lib/async/slices.ts'
 import { formatTime } from '../../src/lib/time/clock.ts'
+import { drainOf } from '../../src/manager/control/cluster/drain.ts'
 import { removeNode } from '../../src/manager/control/cluster/nodes.ts'
+import { freshStartWarnings } from '../../src/manager/control/services/fresh-start-warnings.ts'
 import { removeService } from '../../src/manager/control/services/services.ts'
 import { stateOf } from '../../src/manager/control/volumes/volumes.ts'
 import { WatchedSources } from '../../src/manager/dispatcher/watched-sources.ts'
@@ -21,6 +23,7 @@ import {
   holds,
   startDatabase,
 } from './support/database-cluster.ts'
+import type { SmallCluster } from './support/small-cluster.ts'
 import { DATA, keep, places, record, report, waitText } from './support/volume-cluster.ts'
 
 t.test('other programs, replicas of a cluster and `binds=anywhere` leave a drained node', async (t) => {
@@ -230,7 +233,8 @@ t.test('nodes watch a folder whose path is a template, and a worker knows it wit
 t.test('a new server waits for the folder of a removed one only if that can be its data', async (t) => {
   for (const [stack, found, Constraints, place] of [
     ['blog', 'original', ['node.id==n2'], 'n2'],
-    ['blog', 'original', [], ''],
+    ['blog', 'original', [], 'n2'],
+    ['shop', 'original', [], ''],
     ['blog', 'missing', [], 'n2'],
     ['shop', 'original', ['node.id==n2'], ''],
     ['shop', 'empty', ['node.id==n2'], 'n2'],
@@ -271,3 +275,146 @@ t.test('only a copy of the data directory counts, whether the spec or only the n
     t.equal(await places(c), 'n3')
   }
 })
+
+async function remove(c: SmallCluster): Promise<void> {
+  await places(c)
+  await c.clock.wait(removeService(controlOf(c), 'db'), 10_000, 'a request')
+  await places(c)
+}
+
+function drain(c: SmallCluster, nodeId: string): Promise<void> {
+  const drainedAt = formatTime(c.clock.wallMs())
+  return c.changeNode(nodeId, ({ spec }) => ({ spec: { ...spec, Availability: 'drain' }, drainedAt }))
+}
+
+async function retire(c: SmallCluster, nodeId: string): Promise<void> {
+  await c.takeDown(nodeId)
+  await c.clock.wait(removeNode(controlOf(c), nodeId, false), 10_000, 'a request')
+  await keep(c)
+}
+
+/** Returns the deployment's warnings, and the node of the server. */
+async function deploy(c: SmallCluster, Name: string, stack: string, ...Constraints: string[]): Promise<string[]> {
+  const given = database({ stack })
+  const spec = { ...given, Name, TaskTemplate: { ...given.TaskTemplate, Placement: { Constraints } } }
+  const warnings = freshStartWarnings(c.store, spec)
+  await c.create(`new-${Name}`, spec)
+  await keep(c)
+  return [...warnings, await places(c, `new-${Name}`)]
+}
+
+t.test('a replica that was scaled away holds no node, unless it was the last; a drain names its folder', async (t) => {
+  const c = await startDatabase(database({ replicas: 2 }), 'copy')
+  await places(c)
+  await c.scale('db', 1)
+  t.equal(await places(c), 'n1')
+  await c.setAvailability('n2', 'drain')
+  const { Holds, Folders } = drainOf(c.store, c.store.get('node', 'n2')!, c.clock.wallMs())
+  t.strictSame([Holds, Folders], [[], [{ Path: '/srv/pg', Replicas: ['db.2'] }]])
+  await c.scale('db', 0)
+  await places(c)
+  t.match(holds(c), 'directory /srv/pg')
+})
+
+t.test('a server starts on the copy if its folder is gone from its drained node', async (t) => {
+  for (const isRetired of [false, true]) {
+    const c = await startDatabase()
+    await c.scale('db', 0)
+    await places(c)
+    await finds(c, 'n3', 'copy')
+    await finds(c, 'n1', 'missing')
+    t.match(holds(c), '/srv/pg', 'its disk may only be unmounted')
+    await drain(c, 'n1')
+    await places(c)
+    t.equal(holds(c), '')
+    if (isRetired) await retire(c, 'n1')
+    await c.scale('db', 1)
+    t.equal(await places(c), 'n3')
+  }
+})
+
+t.test('a server whose folder is gone takes no database that may be another', async (t) => {
+  const cases: Readonly<Record<string, (c: SmallCluster) => Promise<unknown>>> = {
+    'two copies': (c) => finds(c, 'n2', 'copy'),
+    'its node was down before the drain': (c) => c.takeDown('n1'),
+    'of another service': (c) => deploy(c, 'blog', 'blog', 'node.id==n3'),
+    'of a removed service': async (c) => {
+      await deploy(c, 'blog', 'blog', 'node.id==n3')
+      await c.clock.wait(removeService(controlOf(c), 'new-blog'), 10_000, 'a request')
+    },
+    'left earlier': async (c) => {
+      for (const id of ['n3', 'n1']) {
+        await constrain(c, `node.id==${id}`)
+        await places(c)
+      }
+      await constrain(c)
+    },
+  }
+  for (const [name, before] of Object.entries(cases)) {
+    const c = await startDatabase()
+    await finds(c, 'n3', 'copy')
+    await before(c)
+    await places(c)
+    await finds(c, 'n1', 'missing')
+    await drain(c, 'n1')
+    t.equal(await places(c), '', name)
+    t.match(waitText(c), 'That node finds no database there now')
+  }
+})
+
+t.test('a sidecar that has left the drained node first does not make the copy its own', async (t) => {
+  const c = await startDatabase()
+  await c.create('dump', database({ container: { Command: ['pg_dump'] } }))
+  t.equal(await places(c, 'dump'), 'n1')
+  await c.setAvailability('n3', 'pause')
+  await c.setAvailability('n1', 'drain')
+  t.equal(await places(c, 'dump'), 'n2')
+  await finds(c, 'n2', 'copy')
+  await finds(c, 'n1', 'missing')
+  t.equal(await places(c), 'n2')
+})
+
+t.test('a new deployment starts afresh and says so, if `node rm` has let its folder go', async (t) => {
+  for (const name of ['db', 'renamed']) {
+    const c = await startDatabase()
+    await remove(c)
+    await retire(c, 'n1')
+    const warning = `db had its database in /srv/pg on node n1, which was removed. ${name} starts afresh, on what its new node has in that folder`
+    t.strictSame(await deploy(c, name, 'shop'), [warning, 'n2'])
+  }
+})
+
+t.test(
+  'a service that is deployed again starts afresh only if its folder is gone and its node ruled out',
+  async (t) => {
+    for (const [found, Constraints, isDown, place] of [
+      ['missing', ['node.id==n2'], false, 'n2'],
+      ['missing', ['node.id==n2'], true, ''],
+      ['original', ['node.id==n2'], false, ''],
+      ['missing', [], false, ''],
+    ] as const) {
+      const c = await startDatabase()
+      await remove(c)
+      await finds(c, 'n1', found)
+      if (isDown) await c.takeDown('n1')
+      const said = await deploy(c, 'db', 'shop', ...Constraints)
+      t.equal(said.pop(), place, `${found}, ${Constraints.join()}`)
+      t.equal(/If that folder was deleted, db starts afresh/.test(said.join()), Constraints.length > 0)
+    }
+  },
+)
+
+t.test(
+  'another stack passes over the folder of a drained node and names it, but waits for one that is down',
+  async (t) => {
+    for (const isDown of [false, true]) {
+      const c = await startDatabase()
+      await remove(c)
+      await c.setAvailability('n1', 'drain')
+      if (isDown) await c.takeDown('n1')
+      const warning =
+        'db had its database in /srv/pg on node n1, which is drained. blog starts afresh, on what its new node has in that folder'
+      t.strictSame(await deploy(c, 'blog', 'blog'), isDown ? [''] : [warning, 'n2'])
+    }
+  },
+)

@@ -21,6 +21,14 @@ export async function warnAboutDatabases(context: Context, nodeId: string, name:
   const folders = drain?.Obstacles?.filter(({ IsDatabase }) => IsDatabase) ?? []
   if (folders.length > 0)
     context.stderr.write(`WARNING: a database is down while node ${name} is drained:\n${holdsText(folders)}\n`)
+  nameFolders(context, drain, name)
+}
+
+function nameFolders(context: Context, drain: DrainJson | undefined, name: string): void {
+  for (const { Path, Replicas } of drain?.Folders ?? [])
+    context.stderr.write(
+      `The folder ${Path} stays on node ${name}. The removed replica ${Replicas.join(', ')} had its database there.\n`,
+    )
 }
 
 /**
@@ -42,7 +50,7 @@ export async function followDrain(context: Context, nodeId: string, name: string
   const noProgress = new NoProgressTimer()
   let first: readonly HoldJson[] | undefined
   let shown: readonly HoldJson[] = []
-  const isEmpty = await poll(context.clock, { everyMs: POLL_MS, signal: interrupted }, async () => {
+  const drained = await poll(context.clock, { everyMs: POLL_MS, signal: interrupted }, async () => {
     const drain = await reader.read(read)
     if (!drain) return false
     const { Availability, Holds } = drain
@@ -59,9 +67,10 @@ export async function followDrain(context: Context, nodeId: string, name: string
     for (const { Subject, State, Transfer } of Holds)
       display.update({ id: Subject, action: `${State}${Transfer ? `: ${transferText(Transfer)}` : ''}` })
     shown = Holds
-    return Holds.length === 0
+    return Holds.length === 0 && drain
   })
   display.message(
-    isEmpty ? `Node ${name} is drained: no task or volume needs it any more.` : 'Operation continuing in background.',
+    drained ? `Node ${name} is drained: no task or volume needs it any more.` : 'Operation continuing in background.',
   )
+  nameFolders(context, drained, name)
 }

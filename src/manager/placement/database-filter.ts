@@ -3,8 +3,8 @@
 import type { Task } from '../../api/objects.ts'
 import { countText } from '../../lib/text/count-text.ts'
 import type { StoreView } from '../store/types.ts'
-import { nodeMeetsExpressions } from '../tasks/constraint.ts'
 import { type DatabaseFolder, databaseAdvice, databaseFolder, mayStartOn } from '../tasks/database-folder.ts'
+import { admits, lacksDatabase } from '../tasks/former-folders.ts'
 import { closedText } from './bind-home-filter.ts'
 import type { Filter } from './filter.ts'
 
@@ -15,13 +15,18 @@ export function databaseFilter(view: StoreView, task: Task): Filter | undefined 
     check: ({ node }) => mayStartOn(view, folder, node),
     what: 'data of the database not available',
     explain: (nodes) => `data of the database not available on ${countText(nodes, 'node')}`,
-    reason: () => [`it is in ${folder.path} on ${homeText(folder)}`, ...databaseAdvice(folder)].join('. '),
+    reason: () =>
+      [`it is in ${folder.path} on ${homeText(folder)}`, ...goneText(folder), ...databaseAdvice(folder)].join('. '),
     dependsOnTasks: false,
   }
 }
 
 function homeText({ home, slot }: DatabaseFolder): string {
   if (!home) return 'a node that was removed: let that machine join again'
-  const isExcluded = !nodeMeetsExpressions(home, slot.spec.Placement?.Constraints)
-  return `node ${home.description.Hostname || home.id}${isExcluded ? ', which the constraints exclude' : closedText(home)}`
+  return `node ${home.description.Hostname || home.id}${admits(home, slot) ? closedText(home) : ', which the constraints exclude'}`
+}
+
+function goneText({ home, directory, record }: DatabaseFolder): readonly string[] {
+  const isGone = home && record.hasDatabase && lacksDatabase(home, directory)
+  return isGone ? ['That node finds no database there now: mount its disk, if the folder was not moved'] : []
 }

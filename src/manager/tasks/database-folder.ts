@@ -13,14 +13,13 @@ import { isFolder } from '../../api/stored-folders.ts'
 import { repositoryOfImage } from '../../api/validation/image-reference.ts'
 import { BINDS_LABEL } from '../../api/volumes/labels.ts'
 import type { VolumeSlot } from '../../api/volumes/record.ts'
-import { compareText } from '../../lib/text/compare-text.ts'
 import { shellText } from '../../lib/text/shell-text.ts'
 import type { StoreView } from '../store/types.ts'
-import { claimedDirectories, commonContents, followsBindData, leftDirectories, writtenPaths } from './bind-data.ts'
-import { nodeMeetsExpressions } from './constraint.ts'
+import { commonContents, followsBindData, leftDirectories, writtenPaths } from './bind-data.ts'
+import { admits, claimsOf, formerFolders, isGivenUp, lacksDatabase } from './former-folders.ts'
 import { slotOf } from './mount-settings.ts'
 import { isGlobal, isJob, replicas } from './service-settings.ts'
-import { isDown } from './slots.ts'
+import { isDown, isLive } from './slots.ts'
 import { storedFolders } from './stored-folders.ts'
 
 export interface DatabaseFolder {
@@ -36,13 +35,18 @@ export interface DatabaseFolder {
 
 type Source = Pick<DatabaseSource, 'path' | 'directory'>
 
-/** undefined if the slot is no database server, has no data in a folder yet, or need not wait for it. */
+/**
+ * The folder that the replica still needs. The scheduler, a drain, `swarm leave` and `node rm` all go by this answer.
+ * @returns undefined if the slot is no database server, has no data in a folder yet, or need not wait for it
+ */
 export function databaseFolder(view: StoreView, slot: SlotSpec): DatabaseFolder | undefined {
-  const source = claimedSource(view, slot) ?? databaseSource(slot)
+  const source = dataSource(view, slot)
   const service = view.get('service', slot.serviceId)
-  if (!source || slot.standsFor || !followsBindData(view, service)) return undefined
+  if (!source || slot.standsFor || !followsBindData(view, service) || isScaledAway(view, service, slot.slot))
+    return undefined
   const { path, directory } = source
-  const record = recordOf(view, slot, source)
+  const needed = formerFolders(view, slot, path).filter((one) => !isGivenUp(view, slot, one, directory))
+  const record = needed.find(({ nodeId }) => admits(view.get('node', nodeId), slot)) ?? needed[0]
   // A folder that is backed up has the rules of a volume.
   if (!record || storedFolders(service, slot.slot).includes(record.spec.Name)) return undefined
   const home = view.get('node', record.nodeId)
@@ -54,23 +58,34 @@ export function databaseFolder(view: StoreView, slot: SlotSpec): DatabaseFolder 
 /** The servers that have their data in this folder, and find it on no other node. */
 export function serversNeeding(view: StoreView, record: Volume): readonly DatabaseFolder[] {
   if (!isFolder(record.spec.Name)) return []
-  return [...record.slots, ...(record.leftBy ?? [])].flatMap((claim) => {
+  return claimsOf(record).flatMap((claim) => {
     const service = view.byName('service', claim.service)
     const folder = service && databaseFolder(view, slotOf(service, claim.slot))
-    if (folder?.record.id !== record.id) return []
+    if (folder?.record.id !== record.id || movedTo(view, folder)) return []
     return view.list('node').some((node) => node.id !== record.nodeId && sharesFolder(folder, node)) ? [] : folder
   })
 }
 
+/** The database folders of the node that only removed services and removed replicas claim. */
+export function unneededFolders(view: StoreView, nodeId: string): readonly Volume[] {
+  const isRemoved = (claim: VolumeSlot): boolean => {
+    const service = view.byName('service', claim.service)
+    return !service || isScaledAway(view, service, claim.slot)
+  }
+  return view
+    .volumesOfNode(nodeId)
+    .filter(({ hasDatabase, slots }) => hasDatabase && slots.length > 0 && slots.every(isRemoved))
+}
+
 /**
- * Another database at the same path may be outdated, or half copied. So the server takes it only if the operator has ruled out the node
- * with its own data.
+ * Another database at the same path may be outdated, or half copied. So the server takes it only if the operator has moved the folder, or
+ * has ruled out the node with its own data.
  */
 export function mayStartOn(view: StoreView, folder: DatabaseFolder, node: Node): boolean {
   const { slot, directory, home } = folder
   if (node.id === home?.id || sharesFolder(folder, node)) return true
   if (!mayHaveDatabase(node, directory)) return false
-  if (home) return !nodeMeetsExpressions(home, slot.spec.Placement?.Constraints)
+  if (home) return !admits(home, slot) || movedTo(view, folder)?.id === node.id
   return !leftDirectories(view, slot).some(({ nodeId }) => nodeId === node.id)
 }
 
@@ -96,6 +111,35 @@ export function databaseAdvice({ slot: { serviceName }, path, record, home }: Da
   ]
 }
 
+/** Where the slot has its data directory; undefined unless it is a database server in a bind mount. */
+export function dataSource(view: StoreView, slot: SlotSpec): Source | undefined {
+  return claimedSource(view, slot) ?? databaseSource(slot)
+}
+
+/** Whether other replicas fill the service. A service at 0 replicas keeps all of its data. */
+function isScaledAway(view: StoreView, { id, spec }: Service, slot: number): boolean {
+  if (replicas(spec) === 0 || view.tasksOfSlot(id, slot).some(isLive)) return false
+  return new Set(view.tasksOfService(id).flatMap((task) => (isLive(task) ? task.slot : []))).size >= replicas(spec)
+}
+
+/**
+ * The node to which the operator has moved the folder: its own node is drained and lacks it, and exactly one other has a database there
+ * that is nobody's. The report of a node that was down before its drain shows no such intent.
+ */
+function movedTo(view: StoreView, { slot, path, directory, record, home }: DatabaseFolder): Node | undefined {
+  if (home?.spec.Availability !== 'drain' || !lacksDatabase(home, directory)) return undefined
+  if (isDown(home) && (home.drainedAt ?? home.downSince) >= home.downSince) return undefined
+  // A sidecar that shared the folder has left the drained node before the server.
+  const sidecars = claimsOf(record).flatMap(({ service }) => (service === slot.serviceName ? [] : service))
+  const isClaimed = (other: Volume): boolean =>
+    overlaps(other.spec.Name, path) && claimsOf(other).some(({ service }) => !sidecars.includes(service))
+  const copies = view
+    .list('node')
+    .filter((node) => mayHaveDatabase(node, directory) && admits(node, slot))
+    .filter(({ id }) => !view.volumesOfNode(id).some(isClaimed))
+  return copies.length === 1 ? copies[0] : undefined
+}
+
 /** What a node has found out about the slot's image. The claim keeps that through a scale to 0, `stack rm` and a new name. */
 function claimedSource(view: StoreView, slot: SlotSpec): Source | undefined {
   const { Image = '', Command = [], Args = [] } = slot.spec.ContainerSpec ?? {}
@@ -114,33 +158,6 @@ function claimedSource(view: StoreView, slot: SlotSpec): Source | undefined {
     ({ length }) => length > 0,
   )
   return claims?.flatMap(({ path, database }) => (database ? { path, directory: database } : []))[0]
-}
-
-/**
- * A renamed service finds its data under the claim of its former name, unless that folder was deleted. A server of another stack whose
- * constraints exclude that node is a new database.
- */
-function recordOf(view: StoreView, slot: SlotSpec, { path, directory }: Source): Volume | undefined {
-  const isAtPath = ({ spec }: Volume): boolean => overlaps(spec.Name, path)
-  const own = claimedDirectories(view, slot).find(isAtPath) ?? leftDirectories(view, slot).find(isAtPath)
-  if (own) return own
-  const isOfRemoved = (claim: VolumeSlot): boolean => claim.slot === slot.slot && !view.byName('service', claim.service)
-  const isAdmitted = ({ nodeId }: Volume): boolean => {
-    const node = view.get('node', nodeId)
-    return node !== undefined && nodeMeetsExpressions(node, slot.spec.Placement?.Constraints)
-  }
-  const isOfStack = ({ slots }: Volume): boolean =>
-    slots.some(({ stack = '' }) => stack === (slot.serviceLabels[STACK_LABEL] ?? ''))
-  const isDeleted = ({ nodeId }: Volume): boolean => {
-    const { BindSources, BindContents } = view.get('node', nodeId)?.description ?? {}
-    return BindSources?.[directory] === 'missing' || Boolean(BindContents?.[directory])
-  }
-  const former = view
-    .volumesNamed(path)
-    .filter(({ hasDatabase, slots }) => hasDatabase && slots.length > 0 && slots.every(isOfRemoved))
-    .filter((record) => !isDeleted(record))
-    .sort((a, b) => compareText(b.usedAt, a.usedAt))
-  return former.find(isAdmitted) ?? former.find(isOfStack)
 }
 
 /** A network file system with files counts, because the node with the data may serve it. An older worker does not look into it. */

@@ -15,7 +15,7 @@ export function labelsOf(mount: DataMount, volume: Volume | undefined): Labels {
 }
 
 /** The spec and labels that the slot's next task will have. */
-export function slotOf({ id, spec }: Service, slot: number): SlotSpec {
+export function slotOf({ id, spec }: Pick<Service, 'id' | 'spec'>, slot: number): SlotSpec {
   return {
     spec: spec.TaskTemplate ?? {},
     serviceId: id,

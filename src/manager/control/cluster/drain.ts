@@ -3,6 +3,7 @@
 import type { Node, Task } from '../../../api/objects.ts'
 import type { DrainJson, HoldJson } from '../../../api/retirement.ts'
 import type { StoreView } from '../../store/types.ts'
+import { unneededFolders } from '../../tasks/database-folder.ts'
 import { leavingText } from '../../tasks/leaving.ts'
 import { isDown, isLive, mayRun, newest } from '../../tasks/slots.ts'
 import { drainObstacles, volumeHolds } from '../../volumes/removal/retirement.ts'
@@ -19,6 +20,10 @@ export function drainOf(view: StoreView, node: Node, nowMs: number): DrainJson {
     Availability: node.spec.Availability ?? 'active',
     Holds: [...volumeHolds(view, node.id, nowMs), ...staying.map((task) => taskHold(view, task))],
     Obstacles: drainObstacles(view, node, nowMs),
+    Folders: unneededFolders(view, node.id).map(({ spec, slots }) => ({
+      Path: spec.Name,
+      Replicas: slots.map(({ service, slot }) => `${service}.${slot}`),
+    })),
   }
 }
 

@@ -10,7 +10,8 @@ import { formatTime } from '../../../lib/time/clock.ts'
 import type { ManagerObservation } from '../../render/render.ts'
 import { find } from '../../store/lookup.ts'
 import { outOfSequence, proposeCurrent } from '../../store/propose-current.ts'
-import { type Change, MAX_CHANGES_PER_ENTRY, type StoreView } from '../../store/types.ts'
+import { type Change, MAX_CHANGES_PER_ENTRY, type StoreView, updateTo } from '../../store/types.ts'
+import { unneededFolders } from '../../tasks/database-folder.ts'
 import { hasEnded } from '../../tasks/slots.ts'
 import { nodeName } from '../../volumes/records/volume-texts.ts'
 import { volumeHolds } from '../../volumes/removal/retirement.ts'
@@ -77,19 +78,30 @@ export async function removeNode(context: ControlContext, input: string, force: 
   // If the node has more tasks than fit into one transaction, orphan them in batches until the rest fits in with the removal.
   const { removal, view: current } = context
   const isGone = () => removal?.id !== undefined && current.get('node', removal.id) === undefined
+  const consequences = (view: StoreView, id: string): readonly Change[] => [
+    ...orphanings(context, view, id),
+    ...(force ? [] : retirements(view, id)),
+  ]
   while (!isGone()) {
     const { id } = requireRemovable(context, find(current, 'node', removal?.id ?? input), force)
-    const orphans = orphanings(context, current, id)
-    if (orphans.length < MAX_CHANGES_PER_ENTRY) break
-    await context.proposer.propose(orphans.slice(0, MAX_CHANGES_PER_ENTRY))
+    const changes = consequences(current, id)
+    if (changes.length < MAX_CHANGES_PER_ENTRY) break
+    await context.proposer.propose(changes.slice(0, MAX_CHANGES_PER_ENTRY))
   }
   await proposeRemoval(context, 'node', input, (node, view) => {
     requireRemovable(context, node, force)
     return [
-      ...orphanings(context, view, node.id).slice(0, MAX_CHANGES_PER_ENTRY - 1),
+      ...consequences(view, node.id).slice(0, MAX_CHANGES_PER_ENTRY - 1),
       { kind: 'remove', objectKind: 'node', id: node.id, expectedVersion: node.meta.version },
     ]
   })
+}
+
+/** Notes that the operator has let these folders go, so that no later deployment waits for them. */
+function retirements(view: StoreView, nodeId: string): readonly Change[] {
+  return unneededFolders(view, nodeId)
+    .filter(({ retiredNode }) => !retiredNode)
+    .map((record) => updateTo({ ...record, retiredNode: nodeName(view, nodeId) }))
 }
 
 function requireRemovable({ view, clock }: ControlContext, node: Node, force: boolean): Node {

@@ -39,6 +39,7 @@ import { loginAfterRollback } from '../../tasks/next-login.ts'
 import { isDown } from '../../tasks/slots.ts'
 import { type ControlContext, proposeRemoval } from '../context.ts'
 import { beginsWithOne, equalsOne, type Filters, hasLabels } from '../filters.ts'
+import { freshStartWarnings } from './fresh-start-warnings.ts'
 import { leftVolumeWarnings } from './left-volume-warnings.ts'
 import { randomName } from './random-name.ts'
 import { scaleDownWarnings } from './scale-down-warnings.ts'
@@ -55,6 +56,7 @@ export async function createService(
   registryAuth: string,
 ): Promise<{ readonly id: string; readonly warnings: readonly string[] }> {
   const { random, clock, objectId: id, rights = ADMIN } = context
+  const ofFolders = freshStartWarnings(context.view, spec)
   await proposeCurrent(context, (view) => {
     if (view.get('service', id) !== undefined) return undefined
     const name = spec.Name ?? randomName(random, (one) => view.byName('service', one) !== undefined)
@@ -66,7 +68,13 @@ export async function createService(
   const old = oldValuesOf(view, view.get('service', id)?.spec ?? {})
   return {
     id,
-    warnings: [...specWarnings(view, spec), ...old, ...skippedStepsWarning(spec), ...certificateWarnings(view, id)],
+    warnings: [
+      ...specWarnings(view, spec),
+      ...old,
+      ...ofFolders,
+      ...skippedStepsWarning(spec),
+      ...certificateWarnings(view, id),
+    ],
   }
 }
 

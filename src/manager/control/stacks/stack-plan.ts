@@ -33,6 +33,7 @@ import { baseName } from '../../specs/payload-versions.ts'
 import { requireServiceLabelLevels } from '../../specs/required-level.ts'
 import type { StoreView } from '../../store/types.ts'
 import { isSoleServer } from '../../tasks/sole-server.ts'
+import { freshStartWarnings } from '../services/fresh-start-warnings.ts'
 import { tasksReplaced } from '../services/tasks-replaced.ts'
 import { checkClaims } from './claim-checks.ts'
 import { dependencyWarnings } from './dependency-warnings.ts'
@@ -105,6 +106,9 @@ export function planStackDeployment(view: StoreView, stack: string, wanted: Want
     ...labelMistakes(wanted),
     ...oldValueWarnings(view, wanted, plan),
     ...dependencyWarnings(view, wanted, plan),
+    ...wanted.Services.flatMap(({ Spec }) =>
+      freshStartWarnings(view, Spec).map((text) => `service ${Spec.Name}: ${text}`),
+    ),
   ]
   return {
     ...plan,
