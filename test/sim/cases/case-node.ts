@@ -1,5 +1,6 @@
 // A node of a case: the production agent on a simulated engine, data plane and volumes.
 
+import { EMPTY_FOLDER } from '../../../src/api/bind-sources.ts'
 import type { Log } from '../../../src/lib/log.ts'
 import type { SeededRandom } from '../../../src/lib/random.ts'
 import type { Clock } from '../../../src/lib/time/clock.ts'
@@ -31,6 +32,8 @@ export class CaseNode {
   readonly engine: SimulatedEngine
   readonly volumes: SimulatedVolumes
   readonly kernel: CaseKernel
+  /** by path: the database in that folder, or '' if it is empty. Any other folder has a few files of this node's own. */
+  readonly databases = new Map<string, string>()
   readonly #options: CaseNodeOptions
   readonly #storage = new MemoryWorkerStorage()
   #isOn = false
@@ -89,7 +92,8 @@ export class CaseNode {
       volumes: this.volumes,
       peerSockets: sockets.of(name, identity),
       lookAtSources: async (paths) => Object.fromEntries(paths.map((path) => [path, 'local'])),
-      digestSources: async (paths) => Object.fromEntries(paths.map((path) => [path, name])),
+      digestSources: async (paths) => Object.fromEntries(paths.map((path) => [path, this.#digestOf(path)])),
+      largeFolders: () => Object.fromEntries([...this.databases].flatMap(([path, id]) => (id ? [[path, name]] : []))),
       storage: this.#storage,
       clock,
       random: random.fork(),
@@ -103,5 +107,10 @@ export class CaseNode {
     })
     this.#swarmd = new AbortController()
     agent.run({ signal: this.#swarmd.signal }).catch(fail)
+  }
+
+  /** A database is too large for a digest. */
+  #digestOf(path: string): string {
+    return this.databases.has(path) ? (this.databases.get(path) ? '' : EMPTY_FOLDER) : this.name
   }
 }

@@ -99,7 +99,7 @@ function serviceOf({ store }: CaseCluster, taskId: string): string | undefined {
   return store.get('task', taskId)?.serviceName
 }
 
-async function changeService(
+export async function changeService(
   cluster: CaseCluster,
   name: string,
   change: (spec: ServiceSpec) => ServiceSpec,
@@ -110,7 +110,7 @@ async function changeService(
   await updateService(cluster.request(), { ...update, registryAuth: '', registryAuthFrom: '' })
 }
 
-async function changeNode(cluster: CaseCluster, id: string, change: Partial<Node['spec']>): Promise<void> {
+export async function changeNode(cluster: CaseCluster, id: string, change: Partial<Node['spec']>): Promise<void> {
   const { meta, spec } = cluster.store.get('node', id)!
   const observation = { leaderId: undefined, reachability: () => 'reachable' as const }
   await updateNode(cluster.request(), observation, id, meta.version, { ...spec, ...change })

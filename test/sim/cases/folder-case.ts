@@ -1,0 +1,237 @@
+// Cases in which an operator moves, resets and retires the bind-mounted folder of a database. They have steps and checks of their own,
+// because their services and nodes come and go. Each step waits for the consequences of the one before.
+
+import fc from 'fast-check'
+import type { Node, Service, Task } from '../../../src/api/objects.ts'
+import type { ServiceSpec } from '../../../src/api/spec.ts'
+import { STACK_LABEL } from '../../../src/api/stack-plan.ts'
+import { errorMessage } from '../../../src/lib/errors.ts'
+import { silentLog } from '../../../src/lib/log.ts'
+import { removeNode } from '../../../src/manager/control/cluster/nodes.ts'
+import { createService, removeService } from '../../../src/manager/control/services/services.ts'
+import { volumeHolds } from '../../../src/manager/volumes/removal/retirement.ts'
+import { VirtualClock } from '../world/virtual-clock.ts'
+import { wrapped } from './case.ts'
+import { CaseCluster } from './case-cluster.ts'
+import type { CaseNode } from './case-node.ts'
+import { changeNode, changeService } from './perform.ts'
+
+const STEPS = [
+  'scale to 1',
+  'scale to 2',
+  'scale to 0',
+  'drain',
+  'activate',
+  'power off',
+  'power on',
+  'move the folder',
+  'retire',
+  'remove the service and retire',
+  'remove by force',
+  'reset on another node',
+  'deploy again',
+  'deploy another stack',
+] as const
+
+export interface FolderStep {
+  readonly kind: (typeof STEPS)[number]
+  /** counts the nodes that have a database first */
+  readonly node: number
+}
+
+export const ANY_FOLDER_CASE: fc.Arbitrary<readonly FolderStep[]> = fc.array(
+  fc.record({ kind: fc.constantFrom(...STEPS), node: fc.constantFrom(0, 0, 0, 1, 2) }),
+  { minLength: 2, maxLength: 6 },
+)
+
+const PATH = '/srv/pg'
+/** A node reports its folders and is found to be down within this time. */
+const SETTLE_MS = 40_000
+
+/** Resolves with the broken checks. */
+export function runFolderCase(steps: readonly FolderStep[]): Promise<readonly string[]> {
+  return new FolderRun().play(steps)
+}
+
+class FolderRun {
+  readonly #clock = new VirtualClock()
+  readonly #breaches: string[] = []
+  readonly #cluster = new CaseCluster({
+    given: { seed: 1, nodes: 3, hasLeftovers: false, services: [], steps: [] },
+    clock: this.#clock,
+    log: () => silentLog,
+    fail: (error) => this.#breaches.push(errorMessage(error)),
+  })
+  /** by `service.slot`: the database that the replica has written, unless the operator has given it up */
+  readonly #owned = new Map<string, string>()
+  readonly #used = new Set<CaseNode>()
+  readonly #forced = new Set<CaseNode>()
+  #stack = 'app1'
+
+  async play(steps: readonly FolderStep[]): Promise<readonly string[]> {
+    for (const node of this.#cluster.nodes) {
+      node.databases.set(PATH, '')
+      node.engine.onProgram = (task, { kind }) => kind === 'start' && this.#started(node, task)
+    }
+    this.#cluster.start()
+    await this.#settle()
+    await this.#deploy()
+    for (const step of steps) {
+      await this.#perform(step)
+      this.#checkWaits()
+    }
+    return this.#breaches
+  }
+
+  /** A server starts on its own database. */
+  #started(node: CaseNode, { id, serviceName, slot }: Task): void {
+    const replica = `${serviceName}.${slot}`
+    const found = node.databases.get(PATH) || id
+    if (found !== (this.#owned.get(replica) ?? found))
+      this.#breaches.push(`${replica} starts on ${node.name} without its data`)
+    node.databases.set(PATH, found)
+    this.#owned.set(replica, found)
+    this.#used.add(node)
+  }
+
+  /** Whatever a task waits for still exists, or is on a node that is away. */
+  #checkWaits(): void {
+    const { store, nodes } = this.#cluster
+    for (const { serviceName, slot, status, desiredState } of store.list('task')) {
+      const [waits, name] = /it is in \S+ on (?:node (\w+)|a node)/.exec(status.error) ?? []
+      if (!waits || status.state !== 'pending' || desiredState !== 'running') continue
+      const node = nodes.find((one) => one.name === name)
+      const own = this.#owned.get(`${serviceName}.${slot}`)
+      const isAway = node ? !node.isOn : this.#forced.size > 0
+      const found = node?.databases.get(PATH)
+      if (!isAway && !(found && found === own))
+        this.#breaches.push(`${serviceName}.${slot} waits for nothing: ${status.error}`)
+    }
+  }
+
+  /** Only the data of a present replica holds a node, or any data of a service at 0 replicas. */
+  #checkHold({ name, databases }: CaseNode): void {
+    const wanted = this.#cluster.store.list('task').filter(({ desiredState }) => desiredState === 'running')
+    const isNeeded = ({ serviceName, slot }: Task): boolean =>
+      this.#owned.get(`${serviceName}.${slot}`) === databases.get(PATH)
+    if (wanted.length > 0 && !wanted.some(isNeeded)) this.#breaches.push(`${name} is held for nothing`)
+  }
+
+  async #perform({ kind, node: number }: FolderStep): Promise<void> {
+    const { store, nodes } = this.#cluster
+    const members = nodes.filter(({ name }) => store.get('node', name))
+    const byData = members.toSorted((a, b) => Number(!a.databases.get(PATH)) - Number(!b.databases.get(PATH)))
+    const node = wrapped(byData, number)
+    const fresh = members.find((one) => one !== node && one.isOn && !this.#used.has(one))
+    const [replica] = [...this.#owned].find(([, id]) => id === node.databases.get(PATH)) ?? []
+    const canMove = fresh && node.isOn && replica?.startsWith(`${this.#stack}_`)
+    switch (kind) {
+      case 'scale to 0':
+      case 'scale to 1':
+      case 'scale to 2':
+        return this.#scale(Number(kind.at(-1)))
+      case 'drain':
+      case 'activate':
+        return this.#set(node, kind === 'drain' ? 'drain' : 'active')
+      case 'power off':
+        if (node.isOn) node.powerOff()
+        return this.#settle()
+      case 'power on':
+        if (!node.isOn) node.powerOn()
+        return this.#settle()
+      case 'move the folder':
+        return canMove ? this.#move(node, fresh) : undefined
+      case 'retire':
+        return members.length > 1 ? this.#retire(node) : undefined
+      case 'remove the service and retire':
+        await this.#remove()
+        if (members.length > 1) await this.#retire(node)
+        return this.#deploy()
+      case 'remove by force':
+        if (members.length === 1) return
+        this.#forced.add(node)
+        node.powerOff()
+        return this.#do(removeNode(this.#cluster.request(), node.name, true))
+      case 'reset on another node':
+        if (!canMove) return
+        await this.#remove()
+        this.#giveUp(node)
+        node.databases.set(PATH, '')
+        return this.#deploy([`node.hostname!=${node.name}`])
+      case 'deploy again':
+        await this.#remove()
+        return this.#deploy()
+      case 'deploy another stack':
+        await this.#remove()
+        this.#stack = `${this.#stack}1`
+        return this.#deploy()
+    }
+  }
+
+  async #move(from: CaseNode, to: CaseNode): Promise<void> {
+    const replicas = this.#service().spec.Mode?.Replicated?.Replicas ?? 0
+    await this.#scale(0)
+    to.databases.set(PATH, from.databases.get(PATH) ?? '')
+    from.databases.set(PATH, '')
+    this.#used.add(to)
+    await this.#set(to, 'active')
+    await this.#set(from, 'drain')
+    await this.#scale(replicas || 1)
+  }
+
+  /** The guide's steps, which end at the first refusal. */
+  async #retire(node: CaseNode): Promise<void> {
+    const isHeld = (): boolean => volumeHolds(this.#cluster.store, node.name, this.#clock.wallMs()).length > 0
+    await this.#set(node, 'drain')
+    if (isHeld()) return this.#checkHold(node)
+    if (node.isOn) node.powerOff()
+    await this.#settle()
+    this.#giveUp(node)
+    await this.#do(removeNode(this.#cluster.request(), node.name, false))
+  }
+
+  #giveUp({ databases }: CaseNode): void {
+    for (const [replica, id] of this.#owned) if (id === databases.get(PATH)) this.#owned.delete(replica)
+  }
+
+  #deploy(Constraints: readonly string[] = []): Promise<void> {
+    const Mounts = [
+      { Type: 'bind', Source: PATH, Target: '/var/lib/postgresql/data', BindOptions: { CreateMountpoint: true } },
+    ] as const
+    const spec: ServiceSpec = {
+      Name: `${this.#stack}_db`,
+      Labels: { [STACK_LABEL]: this.#stack },
+      TaskTemplate: {
+        ContainerSpec: { Image: 'good:v0', Args: ['postgres'], Mounts },
+        Placement: { Constraints, MaxReplicas: 1 },
+      },
+    }
+    return this.#do(createService(this.#cluster.request(), spec, ''))
+  }
+
+  #remove(): Promise<void> {
+    return this.#do(removeService(this.#cluster.request(), this.#service().id))
+  }
+
+  #scale(Replicas: number): Promise<void> {
+    const scaled = (spec: ServiceSpec): ServiceSpec => ({ ...spec, Mode: { Replicated: { Replicas } } })
+    return this.#do(changeService(this.#cluster, `${this.#stack}_db`, scaled))
+  }
+
+  #set({ name }: CaseNode, Availability: NonNullable<Node['spec']['Availability']>): Promise<void> {
+    return this.#do(changeNode(this.#cluster, name, { Availability }))
+  }
+
+  #service(): Service {
+    return this.#cluster.store.byName('service', `${this.#stack}_db`)!
+  }
+
+  async #do(request: Promise<unknown>): Promise<void> {
+    await this.#clock.wait(request, SETTLE_MS)
+    await this.#settle()
+  }
+
+  #settle(): Promise<void> {
+    return this.#clock.advance(SETTLE_MS)
+  }
+}

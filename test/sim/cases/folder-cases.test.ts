@@ -1,0 +1,36 @@
+// Generated cases with a database's folder (docs/design/simulator.md#small-cases). SEED and ROUNDS choose others.
+
+import fc from 'fast-check'
+import t from 'tap'
+import { soakTest } from '../../support/soak.ts'
+import { ANY_FOLDER_CASE, type FolderStep, runFolderCase } from './folder-case.ts'
+
+t.setTimeout(900_000)
+
+const MOVES: readonly (readonly FolderStep[])[] = [
+  [
+    { kind: 'scale to 2', node: 0 },
+    { kind: 'scale to 1', node: 0 },
+    { kind: 'retire', node: 1 },
+    { kind: 'scale to 2', node: 0 },
+  ],
+  [{ kind: 'move the folder', node: 0 }],
+  [{ kind: 'remove the service and retire', node: 0 }],
+  [{ kind: 'reset on another node', node: 0 }],
+  [
+    { kind: 'drain', node: 0 },
+    { kind: 'deploy another stack', node: 0 },
+  ],
+]
+
+for (const steps of MOVES)
+  t.test(`${steps.map(({ kind }) => kind).join(', ')}: no check breaks`, async (t) => {
+    t.strictSame(await runFolderCase(steps), [])
+  })
+
+soakTest('generated moves break no check', async (t) => {
+  const passes = async (steps: readonly FolderStep[]): Promise<boolean> => (await runFolderCase(steps)).length === 0
+  const options = { seed: Number(process.env.SEED ?? 1), numRuns: Number(process.env.ROUNDS ?? 200), unbiased: true }
+  const [steps] = (await fc.check(fc.asyncProperty(ANY_FOLDER_CASE, passes), options)).counterexample ?? []
+  t.equal(steps && [JSON.stringify(steps), ...(await runFolderCase(steps))].join('\n'), undefined)
+})
