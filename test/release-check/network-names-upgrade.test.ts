@@ -19,8 +19,14 @@ const cluster = await Cluster.form(lab)
 const user = new ComposeInstallation(t, 'shop', n2, n1)
 
 const CONTAINERS = "docker inspect -f '{{.Id}} {{.State.StartedAt}}' $(docker ps -q) | sort"
+const OWN_ADDRESS = "swarmctl exec shop_web -- hostname -i | cut -d ' ' -f 1"
+const ETH0 = 'swarmctl exec shop_web -- ip -o -4 address show eth0'
 
 t.test('tasks run on in the networks of 0.6.0, and new ones join them', { timeout: 900_000 }, async (t) => {
+  const checkHostName = async (when: string) => {
+    const [own, ofLink] = [await user.type(OWN_ADDRESS), await user.type(ETH0)]
+    t.ok(ofLink.includes(` inet ${own}/`), `the host name has the address of eth0: ${when}`, { own, ofLink })
+  }
   user.write(twoNetworks('n2'))
   // On a busy machine, a restart of swarmd can take so long that its node counts as down.
   await user.type(`swarmctl swarm update --dispatcher-heartbeat 2m; ${UP}`)
@@ -43,11 +49,17 @@ t.test('tasks run on in the networks of 0.6.0, and new ones join them', { timeou
 
   await user.type('swarmctl service update -q --force shop_web')
   t.equal(await user.type(NAMES), names)
-  t.equal(await user.type(ASK_WEB), 'ok', 'an old task reaches the new one at the address of its host name')
-  t.comment(await user.type("swarmctl exec shop_web -- sh -c 'hostname -i; ip -o -4 address'"))
+  await checkHostName('both networks are from 0.6.0')
+  await user.type('swarmctl network create -d overlay shop_app-cache')
+  await user.type('swarmctl service update -q --network-add shop_app-cache shop_web')
+  await checkHostName('a network with a plain name was added')
+  await user.type('swarmctl service update -q --network-rm shop_app-cache shop_web; swarmctl network rm shop_app-cache')
+  await cluster.waitFor('the sweep', async () => (await user.type(NAMES)) === names, 300_000)
 
   t.comment(await user.type('time swarmctl down'))
   t.equal(await user.type(NAMES), '', '`down` works beside an old worker')
   await user.type(UP)
   t.equal(await user.type(NAMES), 'shop_app shop_app-db')
+  await checkHostName('both networks have plain names')
+  t.equal(await user.type(ASK_WEB), 'ok')
 })

@@ -16,7 +16,13 @@ import { numbered } from '../../src/worker/docker/free-port.ts'
 import { LocalNetworks } from '../../src/worker/docker/local-networks.ts'
 import { asksForGateway, gatewayIn, withGateway } from '../../src/worker/docker/network-files.ts'
 import { observed } from '../../src/worker/docker/observed.ts'
-import { containerNetworks, hostsFile, withSiblings } from '../../src/worker/docker/task-networks.ts'
+import {
+  containerNetworks,
+  hostsFile,
+  ownAddresses,
+  withPartNames,
+  withSiblings,
+} from '../../src/worker/docker/task-networks.ts'
 import { VirtualClock } from '../sim/world/virtual-clock.ts'
 import { META, makeResolvedTask, makeTask } from './task-factory.ts'
 
@@ -103,7 +109,7 @@ t.test(
         ['swarmctl_egress', { DriverOpts: { [IFNAME]: 'ethgw0' } }],
       ],
       nameServer: '169.254.77.53',
-      addresses: ['10.0.1.9'],
+      addresses: [['front-net', ['10.0.1.9']]],
       ports: [],
     })
     t.strictSame(plan(['dual'])?.endpoints[0]?.[1], {
@@ -126,8 +132,8 @@ t.test(
       subnets: [{ subnet: '100.64.4.0/23', gateway: '100.64.4.1' }],
       options: { 'io.swarmctl.network.gateway': 'true' },
     })
-    t.strictSame(given?.addresses, ['10.0.1.9'], 'its name is not that of its gateway address')
-    t.strictSame(plan(['ingress'])?.addresses, ['100.64.4.9'], 'unless it has no other')
+    t.strictSame(ownAddresses(given!), ['10.0.1.9'], 'its name is not that of its gateway address')
+    t.strictSame(ownAddresses(plan(['ingress'])!), ['100.64.4.9'], 'unless it has no other')
   },
 )
 
@@ -477,9 +483,17 @@ function ofProject() {
 
 t.test("a project's networks have their own names, and the first gives the host name its address", async (t) => {
   const { parts } = await networksOn(t, '1.44')
-  const { networks, addresses } = ofProject()
+  const { networks } = ofProject()
   t.strictSame([...(await parts.hold('task', networks)).values()], ['app-db', 'app', 'swarmctl_egress'])
-  t.equal(addresses[0], '10.0.1.9')
+  t.equal(ownAddresses(ofProject())[0], '10.0.1.9')
+})
+
+t.test("the host name's addresses follow the engine's names of the networks, as the links do", async (t) => {
+  const named = (app: string, db: string) =>
+    ownAddresses(withPartNames(ofProject(), new Map(Object.entries({ app, 'app-db': db }))))
+  t.strictSame(named('app.front', 'app-db.inner'), ['10.0.3.9', '10.0.1.9'], 'both from 0.6.0')
+  t.strictSame(named('app.front', 'app-db'), ['10.0.3.9', '10.0.1.9'], 'app-db was added later')
+  t.strictSame(named('app', 'app-db.inner'), ['10.0.1.9', '10.0.3.9'], 'app was added later')
 })
 
 t.test('a network that is named NAME.ID serves new tasks too, and gets its name after the last', async (t) => {

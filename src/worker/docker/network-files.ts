@@ -6,13 +6,14 @@ import { isDeepStrictEqual } from 'node:util'
 import { packedTargetOf } from '../../api/project-files.ts'
 import type { ContainerSpec } from '../../api/spec.ts'
 import { formatAddress, parseCidr } from '../../lib/ip/cidr.ts'
+import { compareText } from '../../lib/text/compare-text.ts'
 import { extraHosts, type FileMount } from './container-body.ts'
 import type { EngineSecurity } from './describe-engine.ts'
 import { unlessGone } from './docker-over.ts'
 import type { EngineClient } from './engine-client.ts'
 import type { RoutedEndpoint } from './ingress-replies.ts'
 import type { TaskFiles } from './task-files.ts'
-import { type ContainerNetworks, hostsFile, ownNameLines } from './task-networks.ts'
+import { type ContainerNetworks, hostsFile, ownAddresses, ownNameLines } from './task-networks.ts'
 
 const HOSTS = '/etc/hosts'
 
@@ -58,7 +59,7 @@ export class NetworkFiles {
   /** Writes the hosts file with the container's host name. @returns the file's path */
   async name(taskId: string, spec: ContainerSpec, networks: ContainerNetworks, hostname: string): Promise<string> {
     const extra = extraHosts(spec.Hosts ?? []) ?? []
-    const addresses = hostname === '' ? [] : networks.addresses
+    const addresses = hostname === '' ? [] : ownAddresses(networks)
     if (networks.lateNetworks) this.#late.set(taskId, { networks: networks.lateNetworks, hostname })
     const write = (gateway: readonly string[]) =>
       this.#files.put(taskId, 'hosts', hostsFile(withGateway(extra, gateway), addresses, hostname))
@@ -86,7 +87,9 @@ export class NetworkFiles {
     const late = this.#late.get(taskId)
     if (!late) return
     this.#late.delete(taskId)
-    const addresses = late.networks.flatMap((name) => [endpoints[name]?.IPAddress, endpoints[name]?.GlobalIPv6Address])
+    const addresses = late.networks
+      .toSorted(compareText)
+      .flatMap((name) => [endpoints[name]?.IPAddress, endpoints[name]?.GlobalIPv6Address])
     const lines = ownNameLines(
       addresses.flatMap((address) => address || []),
       late.hostname,

@@ -63,8 +63,8 @@ export interface ContainerNetworks {
    * over 127.0.0.11; the engine's resolver then forwards to this address. undefined: the container is on node-local networks only.
    */
   readonly nameServer: string | undefined
-  /** addresses that /etc/hosts gives for the container's own host name */
-  readonly addresses: readonly string[]
+  /** addresses that /etc/hosts gives for the container's own host name, by the network's name; `ownAddresses` orders them */
+  readonly addresses: readonly (readonly [name: string, addresses: readonly string[]])[]
   /** networks on which the engine chooses addresses at the container's start; these are then added to /etc/hosts too */
   readonly lateNetworks?: readonly string[]
   /** host-mode ports that the data plane publishes, not the engine */
@@ -191,9 +191,7 @@ function overlaysFor(needs: NetworkNeeds, nodeLocal: readonly string[], facts: D
   const own = [...(egress ? [egressNetwork(facts)] : []), ...(publishes && !hasOther ? [PORTS_NETWORK] : [])]
   const overlays = places.filter(({ network }) => !network.spec.Ingress)
   const hasOwnLink = overlays.length > 0 || nodeLocal.length > 0
-  // Older engines number the container's interfaces by network name. Sort the addresses by network name too, so that the host name resolves
-  // to `eth0`'s address.
-  const shown = hasOwnLink ? overlays.toSorted((a, b) => compareText(a.local.name, b.local.name)) : places
+  const shown = hasOwnLink ? overlays : places
   const isBesideOthers = needs.isTask && (hasOther || nodeLocal.length > 0)
   const common = {
     ...(needs.nameServers.length > 0 && { [ENDPOINT_DNS_KEY]: upstreamsOption(needs.nameServers) }),
@@ -217,8 +215,8 @@ function overlaysFor(needs: NetworkNeeds, nodeLocal: readonly string[], facts: D
       ...others.map((name) => [name, {}] as const),
     ],
     nameServer: onIngress || egress ? facts.dnsAddress : (places[0]?.local.subnets[0]?.gateway ?? facts.dnsAddress),
-    addresses: shown.flatMap(({ addresses }) => addresses),
-    ...(shown.length === 0 && nodeLocal.length > 0 && { lateNetworks: nodeLocal.toSorted(compareText) }),
+    addresses: shown.map(({ local, addresses }) => [local.name, addresses]),
+    ...(shown.length === 0 && nodeLocal.length > 0 && { lateNetworks: nodeLocal }),
     ports,
   }
 }
@@ -233,8 +231,17 @@ export function withPartNames(networks: ContainerNetworks, partNames: ReadonlyMa
     ...networks,
     networks: networks.networks.map((network) => ({ ...network, name: partName(network.name) })),
     endpoints: networks.endpoints.map(([name, settings]) => [partName(name), settings]),
+    addresses: networks.addresses.map(([name, addresses]) => [partName(name), addresses]),
     ...(networks.lateNetworks && { lateNetworks: networks.lateNetworks.map(partName) }),
   }
+}
+
+/**
+ * The addresses of the container's host name, beginning with that of `eth0`. Older engines number the links by their own names of the
+ * networks, so call this after `withPartNames`: `app` sorts before `app-db`, but `app.ID` after it.
+ */
+export function ownAddresses({ addresses }: ContainerNetworks): readonly string[] {
+  return addresses.toSorted(([a], [b]) => compareText(a, b)).flatMap(([, ofNetwork]) => ofNetwork)
 }
 
 /**
