@@ -170,3 +170,73 @@ t.test('a release updates a service whose plain dependency has no node', async (
   ])
   t.same(stack.images, { agent: 'ok', web: 'ok:2', strict: 'ok' })
 })
+
+const sized = (Replicas: number): ServiceSpec => ({ Mode: { Replicated: { Replicas } } })
+const shop = (app: number, db: number, image = 'ok'): readonly ServiceSpec[] => [
+  shopService('app', image, { ...after('db:started'), ...sized(app) }),
+  shopService('db', 'ok', sized(db)),
+]
+
+/** Scales as in "app=0 db=0", and lets the cluster settle after each. */
+async function scale(stack: ReleasedStack, scales: string): Promise<void> {
+  for (const [name = '', count] of scales.split(' ').map((one) => one.split('='))) {
+    await stack.update(name, (one) => ({ ...one, ...sized(Number(count)) }))
+    await stack.pass(20_000)
+  }
+}
+
+function statesOfApp(stack: ReleasedStack): readonly string[] {
+  return stack.cluster.tasks(stack.service('app').id).map(({ status }) => status.error || status.state)
+}
+
+const WAITS = 'waiting for service db to start'
+
+for (const [app, db, scales, expected] of [
+  [1, 1, 'app=0 db=0 app=1', [WAITS]],
+  [1, 1, 'db=0 app=0 db=0 app=1 app=2', [WAITS, WAITS]],
+  [1, 1, 'app=0 db=0 app=1 db=1', ['running']],
+  [1, 1, 'db=0 app=2', ['running', 'running']],
+  [0, 1, 'db=0 app=1', [WAITS]],
+  [0, 0, 'app=1', ['running']],
+  [1, 0, 'app=0 db=0 app=1', ['running']],
+  [1, 0, 'db=1 db=0 app=0 app=1', [WAITS]],
+] as const) {
+  t.test(`deployed with app=${app} db=${db} and scaled ${scales}, app is ${expected[0]}`, async (t) => {
+    const stack = await ReleasedStack.start(t)
+    await stack.deploy(shop(app, db))
+    await scale(stack, scales)
+    t.same(statesOfApp(stack), expected)
+  })
+}
+
+for (const [what, scales, specs] of [
+  ['starts app', 'app=0 db=0', shop(1, 0)],
+  ['changes nothing', 'app=0 db=0 app=1', shop(1, 0)],
+  ['updates the waiting app', 'app=0 db=0 app=1', shop(1, 0, 'ok:2')],
+  ['scales db to 0 itself', 'app=0 app=1', shop(1, 0)],
+] as const) {
+  t.test(`a deployment that ${what} skips db at 0 replicas, and so does the next scale`, async (t) => {
+    const stack = await ReleasedStack.start(t)
+    await stack.deploy(shop(1, 1))
+    await scale(stack, scales)
+    t.equal((await stack.deploy(specs)).state, 'live')
+    t.ok(statesOfApp(stack).includes('running'))
+    await scale(stack, 'app=0 app=1')
+    t.same(statesOfApp(stack), ['running'])
+  })
+}
+
+t.test('a deployment of the waiting service alone skips a dependency that was scaled to 0', async (t) => {
+  const stack = await ReleasedStack.start(t)
+  await stack.deploy(shop(1, 1))
+  await scale(stack, 'app=0 db=0 app=1')
+  t.equal((await stack.deploy(shop(1, 0, 'ok:2').slice(0, 1))).state, 'live')
+})
+
+t.test('a new service skips a dependency that was scaled to 0', async (t) => {
+  const stack = await ReleasedStack.start(t)
+  await stack.deploy(shop(0, 1))
+  await scale(stack, 'db=0')
+  await stack.cluster.create('web', spec('ok', 'db:started'))
+  await stack.cluster.untilRunning('web', 2)
+})

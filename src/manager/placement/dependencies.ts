@@ -11,7 +11,7 @@ import { compareTaskStates, type Labels, type ServiceSpec } from '../../api/spec
 import type { StoreView } from '../store/types.ts'
 import { nodeMeetsExpressions } from '../tasks/constraint.ts'
 import { isJoinable, ownerOf } from '../tasks/pods.ts'
-import { isGlobal, isJob, jobSize, replicas } from '../tasks/service-settings.ts'
+import { hasZeroReplicas, isGlobal, jobSize } from '../tasks/service-settings.ts'
 import { isInvalidNode, isRunning } from '../tasks/slots.ts'
 
 export interface Waiting {
@@ -41,7 +41,7 @@ function unmetDependencies(view: StoreView, service: Service): readonly AwaitedS
   if (needed.length === 0 || view.tasksOfService(service.id).some(hasStarted)) return []
   return needed.flatMap((one) => {
     if (dependsOn(view, one.service, service.spec.Name ?? '')) return []
-    const what = missingOf(view, one)
+    const what = missingOf(view, service, one)
     return what === undefined ? [] : [{ Name: one.service, Until: what }]
   })
 }
@@ -70,14 +70,18 @@ function dependsOn(view: StoreView, name: string, other: string): boolean {
   return false
 }
 
-function missingOf(view: StoreView, { service: name, condition }: Dependency): AwaitedService['Until'] | undefined {
+function missingOf(
+  view: StoreView,
+  dependant: Service,
+  { service: name, condition }: Dependency,
+): AwaitedService['Until'] | undefined {
   const service = view.byName('service', name)
   if (!service) return 'created'
   if (service.jobStatus?.isIdle || service.schedule) return undefined
   const tasks = view.tasksOfService(service.id)
   switch (condition) {
     case 'started':
-      return tasks.some(hasStarted) || wantsNoTask(view, service.spec) ? undefined : condition
+      return tasks.some(hasStarted) || isSkipped(view, dependant, service) ? undefined : condition
     // a task with a health check becomes RUNNING only when it is healthy
     case 'healthy':
       return tasks.some(isRunning) ? undefined : condition
@@ -86,9 +90,15 @@ function missingOf(view: StoreView, { service: name, condition }: Dependency): A
   }
 }
 
-/** Whether the service has 0 replicas, or is global and has no node. Waiting for its start would never end. */
+/** A dependency without tasks is skipped, unless a user has scaled it to 0 and has scaled the dependant from 0: its turn is yet to come. */
+function isSkipped(view: StoreView, dependant: Service, dependency: Service): boolean {
+  const isWakingUp = dependant.scaled === 'from-zero' && dependency.scaled === 'to-zero'
+  return !isWakingUp && wantsNoTask(view, dependency.spec)
+}
+
+/** Whether the service has 0 replicas, or is global and has no node. */
 export function wantsNoTask(view: StoreView, spec: ServiceSpec): boolean {
-  if (!isGlobal(spec)) return (isJob(spec) ? jobSize(spec).totalCompletions : replicas(spec)) === 0
+  if (!isGlobal(spec)) return hasZeroReplicas(spec)
   const constraints = spec.TaskTemplate?.Placement?.Constraints
   return view
     .list('node')

@@ -67,6 +67,7 @@ export function stepWrite(
     transaction = replacementOf(seen, current, {
       ...keepingWayBack(view, current, next, context.nowMs),
       releaseId: release.id,
+      ...(current.scaled && { scaled: undefined }),
     })
   } else {
     const spec = acceptedSpec(view, revision.spec, step.service)

@@ -42,6 +42,11 @@ export function jobSize({ Mode }: ServiceSpec): JobSize {
   return { maxConcurrent: MaxConcurrent, totalCompletions: TotalCompletions ?? MaxConcurrent }
 }
 
+/** Whether the spec asks for 0 replicas, or for 0 completions of a job. */
+export function hasZeroReplicas(spec: ServiceSpec): boolean {
+  return !isGlobal(spec) && (isJob(spec) ? jobSize(spec).totalCompletions : replicas(spec)) === 0
+}
+
 /** The time a container has to stop after its stop signal. */
 export function stopGraceMs(spec: TaskSpec): number {
   return milliseconds(spec.ContainerSpec?.StopGracePeriod, DEFAULT_STOP_GRACE_NS / NANOS_PER_MS)

@@ -4,6 +4,7 @@
 import { type Dependency, dependenciesOf } from '../../../src/api/depends-on.ts'
 import type { Service, Task } from '../../../src/api/objects.ts'
 import { compareTaskStates } from '../../../src/api/spec.ts'
+import { STACK_LABEL } from '../../../src/api/stack-plan.ts'
 import type { Store } from '../../../src/manager/store/store.ts'
 import type { StoreEvent } from '../../../src/manager/store/types.ts'
 import { nodeMeetsExpressions } from '../../../src/manager/tasks/constraint.ts'
@@ -44,7 +45,14 @@ function holds(store: Store, { service: name, condition }: Dependency): boolean 
 /** Whether the service's tasks may wait in the current state. */
 export function mayWait(store: Store, service: Service): boolean {
   if (store.tasksOfService(service.id).some(hasStarted)) return false
-  return dependenciesOf(service.spec.Labels).some((one) => !holds(store, one) || lacksNodes(store, one))
+  return dependenciesOf(service.spec.Labels).some(
+    (one) => !holds(store, one) || lacksNodes(store, one) || isWokenFirst(store, service, one),
+  )
+}
+
+function isWokenFirst(store: Store, { scaled }: Service, { service: name }: Dependency): boolean {
+  const other = store.byName('service', name)
+  return scaled === 'from-zero' && other?.scaled === 'to-zero' && isSwitchedOff(store, other)
 }
 
 /** A part of a global service allows a start, but only the whole demands one. */
@@ -63,9 +71,14 @@ export class DependencyWatch {
   readonly #wanted = new Map<string, Map<string, readonly Dependency[]>>()
   /** by name, the names of all services on which each one has ever depended; services that depend on each other wait for none */
   readonly #edges = new Map<string, Set<string>>()
+  /** by service id, the version of the spec that has scaled it to 0 */
+  readonly #stopped = new Map<string, number>()
+  /** by the id of a service that was scaled from 0: itself and a dependency that was scaled to 0, as both were then */
+  readonly #wokenFirst = new Map<string, readonly [dependant: Service, dependency: Service]>()
 
   observe({ old, new: next }: StoreEvent, store: Store): void {
     if (next?.kind === 'service') {
+      if (old?.kind === 'service') this.#noteScale(old, next, store)
       const label = JSON.stringify(next.spec.Labels ?? {})
       const versions = this.#wanted.get(next.id) ?? new Map<string, readonly Dependency[]>()
       const dependencies = dependenciesOf(next.spec.Labels)
@@ -93,7 +106,31 @@ export class DependencyWatch {
     }
   }
 
+  /** Leaves out stacks, whose deployments end the wait, and services with old tasks, which may count as started. */
+  #noteScale(old: Service, next: Service, store: Store): void {
+    const [wasZero, isZero] = [old, next].map(({ spec }) => spec.Mode?.Replicated?.Replicas === 0)
+    if (wasZero === isZero || next.spec.Labels?.[STACK_LABEL] !== undefined) return
+    if (isZero) {
+      this.#stopped.set(next.id, next.specVersion)
+      return
+    }
+    const hasNoTask = ({ id }: Service): boolean => store.tasksOfService(id).length === 0
+    const other = dependenciesOf(next.spec.Labels)
+      .flatMap(({ service }) => store.byName('service', service) ?? [])
+      .find((one) => this.#stopped.get(one.id) === one.specVersion && hasNoTask(one) && !one.jobStatus)
+    if (other && hasNoTask(next)) this.#wokenFirst.set(next.id, [next, other])
+  }
+
+  #checkWakeUp(task: Task, store: Store): void {
+    const pair = this.#wokenFirst.get(task.serviceId)
+    if (!pair?.every(({ id, specVersion }) => store.get('service', id)?.specVersion === specVersion)) return
+    const name = pair[1].spec.Name ?? ''
+    if (this.#leadsTo(name, task.serviceName)) return
+    throw new ClusterViolation('depends_on', `${task.id} of ${task.serviceName} wakes up before ${name}`)
+  }
+
   #check(task: Task, store: Store): void {
+    this.#checkWakeUp(task, store)
     const versions = [...(this.#wanted.get(task.serviceId)?.values() ?? [])]
     if (versions.length === 0 || this.#started.has(task.serviceId)) return
     // A restore changes services without an event.

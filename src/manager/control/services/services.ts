@@ -36,6 +36,7 @@ import { outOfSequence, proposeCurrent } from '../../store/propose-current.ts'
 import { type StoreView, updateTo } from '../../store/types.ts'
 import { awaitsFirstRun, isMigration, keepingIdle, withoutRun } from '../../tasks/migrations.ts'
 import { loginAfterRollback } from '../../tasks/next-login.ts'
+import { hasZeroReplicas } from '../../tasks/service-settings.ts'
 import { isDown } from '../../tasks/slots.ts'
 import { type ControlContext, proposeRemoval } from '../context.ts'
 import { beginsWithOne, equalsOne, type Filters, hasLabels } from '../filters.ts'
@@ -114,7 +115,7 @@ export async function updateService(context: ControlContext, request: ServiceUpd
           writer.wallMs,
         )
     if (rollback) checkContainerOptions(view, next.spec)
-    const transaction = replacementOf(view, current, next)
+    const transaction = replacementOf(view, current, withScaleNoted(current, next))
     id = current.id
     warnings = [
       ...specWarnings(view, next.spec, current.spec),
@@ -126,6 +127,11 @@ export async function updateService(context: ControlContext, request: ServiceUpd
     return [...givingWay(wholeView(view), [next.spec]).map(updateTo), ...transaction]
   })
   return [...warnings, ...certificateWarnings(context.view, id)]
+}
+
+function withScaleNoted(current: Service, next: Service): Service {
+  const isZero = hasZeroReplicas(next.spec)
+  return isZero === hasZeroReplicas(current.spec) ? next : { ...next, scaled: isZero ? 'to-zero' : 'from-zero' }
 }
 
 export function specWarnings(view: StoreView, spec: ServiceSpec, before?: ServiceSpec): readonly string[] {

@@ -8,6 +8,7 @@ import type { Caller } from '../../../api/rbac/caller.ts'
 import { ADMIN } from '../../../api/rbac/rights.ts'
 import type { DeployRequest, ReleaseAnswer, ReleaseOptions, RollbackRequest } from '../../../api/releases/json.ts'
 import type { CleanedObject } from '../../../api/releases/records.ts'
+import type { ServiceSpec } from '../../../api/spec.ts'
 import { isSameSpec } from '../../../api/spec-equality.ts'
 import { checkCount } from '../../../api/validation/sizes.ts'
 import { CodedError } from '../../../lib/errors.ts'
@@ -23,7 +24,8 @@ import { isSteady } from '../../releases/step-watches.ts'
 import { redeployed, rightsFor } from '../../releases/step-writes.ts'
 import { isOfRemovedStack, removalOf } from '../../releases/trim-history.ts'
 import { proposeCurrent } from '../../store/propose-current.ts'
-import type { StoreView, Transaction } from '../../store/types.ts'
+import { type StoreView, type Transaction, updateTo } from '../../store/types.ts'
+import { hasZeroReplicas } from '../../tasks/service-settings.ts'
 import type { ControlContext } from '../context.ts'
 import { scaleDownWarnings } from '../services/scale-down-warnings.ts'
 import { loginWarnings, specWarnings } from '../services/services.ts'
@@ -79,7 +81,10 @@ export async function deployRelease(
     const options = { ...optionsOf(request), ...cleanUpOf(now, stack, request.CleanUp) }
     return { cause: request.Restore ? 'restore' : 'deploy', asker, steps, contents: [...named, ...others], ...options }
   })
-  if (stored.outcome !== 'busy') await renewLogins(context, stack, named)
+  if (stored.outcome !== 'busy') {
+    await renewLogins(context, stack, named)
+    await adoptZeroReplicas(context, specs)
+  }
   return { ...stored, warnings }
 }
 
@@ -212,6 +217,16 @@ async function renewLogins(context: ControlContext, stack: string, contents: rea
       return [{ kind: 'update', object: next, expectedVersion: current.meta.version }]
     })
   await Promise.all(contents.map(renew))
+}
+
+/** Ends the waits for services that a user has scaled to 0 and that the deployment leaves there. They may have no step that writes them. */
+async function adoptZeroReplicas(context: ControlContext, specs: readonly ServiceSpec[]): Promise<void> {
+  const adopt = ({ Name = '' }: ServiceSpec): Promise<number> =>
+    proposeCurrent(context, (view) => {
+      const current = view.byName('service', Name)
+      return current?.scaled === 'to-zero' ? [updateTo({ ...current, scaled: undefined })] : undefined
+    })
+  await Promise.all(specs.filter(hasZeroReplicas).map(adopt))
 }
 
 /** Removes unused objects at once, for a deployment that creates no release. */
