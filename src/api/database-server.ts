@@ -7,11 +7,18 @@ import { isWithin } from './bind-sources.ts'
 import type { ContainerSpec, MountSpec } from './spec.ts'
 import { repositoryOfImage } from './validation/image-reference.ts'
 
-export interface DatabaseServer {
+export interface DataPlace {
   /** the writable volume or bind mount with the data, as the container has it */
   readonly mount: MountSpec
   /** the data directory below the mount's source, with the mount's subpath; empty if it is the source itself */
   readonly path: string
+}
+
+export interface DatabaseServer extends DataPlace {
+  /** Its script starts the server only after `||` or inside `if`. One-shot work does that to prepare an empty directory. */
+  readonly isConditional: boolean
+  /** Its configuration file may name another directory. Such a server locks its directory itself. */
+  readonly mayBeElsewhere: boolean
 }
 
 type Container = Pick<ContainerSpec, 'Image' | 'Command' | 'Args' | 'Env' | 'Mounts'>
@@ -28,6 +35,8 @@ interface Database {
   readonly directories: (image: string) => readonly string[]
   /** an option with which only this server prints something and ends */
   readonly printingOption?: RegExp
+  /** the options that choose a configuration file, if the server's lock on its directory also holds against other containers */
+  readonly configOption?: RegExp
 }
 
 const DATABASES: readonly Database[] = [
@@ -54,6 +63,7 @@ const DATABASES: readonly Database[] = [
     option: /^--datadir=?(.*)$/,
     variables: [],
     directories: () => ['/var/lib/mysql', '/bitnami/mysql/data', '/bitnami/mariadb/data'],
+    configOption: /^--defaults[-_](file|extra[-_]file|group[-_]suffix)(=|$)/,
   },
   {
     program: /(^|\/s?bin\/|\/libexec\/)mongod$|^\/opt\/bitnami\/scripts\/mongodb\/run\.sh$/,
@@ -62,6 +72,7 @@ const DATABASES: readonly Database[] = [
     option: /^--dbpath=?(.*)$/,
     variables: [],
     directories: () => ['/data/db', '/bitnami/mongodb/data/db'],
+    configOption: /^(--config(=|$)|-f)/,
   },
 ]
 
@@ -82,35 +93,40 @@ const MAX_WRAPPERS = 32
 interface Start {
   readonly database: Database
   readonly args: readonly string[]
+  /** the variables at the time of the start */
+  readonly env: ReadonlyMap<string, string>
+  readonly isConditional?: boolean
 }
 
 /**
  * undefined if the container is no database server, or has its data on no writable mount with a source.
  * @param container a service's spec, or a container of an engine. Only the latter has the command and the variables of its image, so a node
  *   also recognizes an image that was built from a database's.
+ * @param isOneShot whether it is a job, a step, or a service whose completion another one awaits
  */
-export function databaseServer(container: Container | undefined): DatabaseServer | undefined {
+export function databaseServer(container: Container | undefined, isOneShot = false): DatabaseServer | undefined {
   const { Image = '', Mounts = [] } = container ?? {}
-  const env = new Map<string, string>()
-  const start = container && Mounts.length > 0 ? startOf(container, env) : undefined
-  return start && directoriesOf(start, env, Image).flatMap((directory) => placeOf(directory, Mounts) ?? [])[0]
+  const start = container && Mounts.length > 0 ? startOf(container) : undefined
+  if (!start || (isOneShot && start.isConditional)) return undefined
+  const { database, args, isConditional = false } = start
+  const [place] = directoriesOf(start, Image).flatMap((directory) => placeOf(directory, Mounts) ?? [])
+  const has = (option: RegExp | undefined): boolean => args.some((word) => option?.test(word))
+  return place && { ...place, isConditional, mayBeElsewhere: has(database.configOption) && !has(database.option) }
 }
 
 /** Whether the container starts a server, wherever its data is. */
-export function startsDatabase(container: Container | undefined): boolean {
-  return startOf(container ?? {}, new Map()) !== undefined
+export function startsDatabase(container: Container | undefined, isOneShot = false): boolean {
+  const start = startOf(container ?? {})
+  return start !== undefined && !(isOneShot && start.isConditional)
 }
 
-/** Fills `env` with the server's variables. */
-function startOf(
-  { Image = '', Command = [], Args = [], Env = [] }: Container,
-  env: Map<string, string>,
-): Start | undefined {
+function startOf({ Image = '', Command = [], Args = [], Env = [] }: Container): Start | undefined {
+  const env = new Map<string, string>()
   for (const entry of Env) assign(env, entry)
   const known = DATABASES.find(({ image }) => image.test(ownerAndName(Image)))
   const base = known ?? DATABASES.find(({ inherited }) => inherited.some((name) => env.has(name)))
   const isDefault = Command.length === 0 && (Args[0]?.startsWith('-') ?? true)
-  const start = isDefault ? known && { database: known, args: Args } : startIn([...Command, ...Args], env, base)
+  const start = isDefault ? known && { database: known, args: Args, env } : startIn([...Command, ...Args], env, base)
   return start && unlessPrinting(start)
 }
 
@@ -141,9 +157,10 @@ function startIn(
   const within = (rest: readonly string[]): Start | undefined => startIn(rest, env, base, depth + 1)
   if (assign(env, first) || WRAPPER_OPTION.test(first)) return within(args)
   const database = DATABASES.find(({ program }) => program.test(first))
-  if (database) return unlessPrinting({ database, args })
+  if (database) return unlessPrinting({ database, args, env: new Map(env) })
   const name = posix.basename(first)
-  if (name === OFFICIAL_ENTRYPOINT && args[0]?.startsWith('-')) return base && { database: base, args }
+  if (name === OFFICIAL_ENTRYPOINT && args[0]?.startsWith('-'))
+    return base && { database: base, args, env: new Map(env) }
   // For an unknown script, `postgres` is more likely a user or a host: after an option, or in an image without that server.
   const isName = args[0]?.startsWith('-') || (args[0] === 'postgres' && !base && name !== OFFICIAL_ENTRYPOINT)
   if (name.includes('entrypoint') && isName) return undefined
@@ -153,11 +170,11 @@ function startIn(
   const flag = args.findIndex((word) => /^-[a-z]{0,8}c[a-z]{0,8}$/.test(word))
   const runsFile = name !== 'su' && !args[0]?.startsWith('-')
   if (flag < 0 || runsFile) return name === 'su' ? undefined : within(args)
-  for (const command of scriptCommands(args[flag + 1] ?? '')) {
+  const starts = scriptCommands(args[flag + 1] ?? '').flatMap(({ words: command, isConditional }) => {
     const start = within(command)
-    if (start) return start
-  }
-  return undefined
+    return start ? { ...start, isConditional: isConditional || start.isConditional === true } : []
+  })
+  return starts.find(({ isConditional }) => !isConditional) ?? starts[0]
 }
 
 function unlessPrinting(start: Start): Start | undefined {
@@ -173,7 +190,7 @@ function assign(env: Map<string, string>, word: string): boolean {
 }
 
 /** Where the data may be in the container. */
-function directoriesOf({ database, args }: Start, env: ReadonlyMap<string, string>, image: string): readonly string[] {
+function directoriesOf({ database, args, env }: Start, image: string): readonly string[] {
   const { option, variables, directories } = database
   const at = args.findLastIndex((word) => option.test(word))
   const named =
@@ -183,7 +200,7 @@ function directoriesOf({ database, args }: Start, env: ReadonlyMap<string, strin
   return /^\/[^$`]*$/.test(directory) ? [posix.resolve(directory)] : []
 }
 
-function placeOf(directory: string, mounts: readonly MountSpec[]): DatabaseServer | undefined {
+function placeOf(directory: string, mounts: readonly MountSpec[]): DataPlace | undefined {
   const targetOf = ({ Target = '' }: MountSpec): string => posix.resolve('/', Target)
   const [mount] = mounts
     .filter((one) => isWithin(directory, targetOf(one)))

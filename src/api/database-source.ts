@@ -3,7 +3,7 @@
 import { posix } from 'node:path'
 import { type BindSource, bindSources, MAX_BIND_SOURCE_LENGTH } from './bind-sources.ts'
 import { mountAt, type SlotSpec } from './data-mounts.ts'
-import { type DatabaseServer, databaseServer } from './database-server.ts'
+import { type DataPlace, databaseServer } from './database-server.ts'
 import type { Task } from './objects.ts'
 
 export interface DatabaseSource extends BindSource {
@@ -24,7 +24,7 @@ export function reportedSource(task: Task): DatabaseSource | undefined {
   return mount && sourceOf(task, { mount, path })
 }
 
-function sourceOf(slot: SlotSpec, { mount, path }: DatabaseServer): DatabaseSource | undefined {
+function sourceOf(slot: SlotSpec, { mount, path }: DataPlace): DatabaseSource | undefined {
   const [source] = bindSources({ ...slot, spec: { ContainerSpec: { Mounts: [mount] } } })
   if (!source?.holdsData) return undefined
   const directory = posix.join(source.path, posix.resolve('/', path), '.')

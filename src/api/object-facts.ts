@@ -122,3 +122,8 @@ export function isEncrypted(network: Network | undefined): boolean {
 export function subnetsOf(network: Network): readonly Cidr[] {
   return (network.allocated?.subnets ?? []).flatMap(({ subnet }) => parseCidr(subnet) ?? [])
 }
+
+/** Whether a worker's task is a job, a step, a one-off command, or a service whose completion another one awaits. */
+export function isOneShotAssignment(task: Task): boolean {
+  return task.jobIteration !== undefined || task.isAwaitedToComplete === true
+}

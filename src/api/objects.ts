@@ -457,6 +457,8 @@ export interface Task extends Base {
   readonly hasRoleSocket?: true
   /** only on the task of a `pre_start` step or a one-off command: the replica whose volumes and template values the task uses */
   readonly standsFor?: StandsFor
+  /** Another service waits for the task's completion. The store lacks this: the leader adds it to the assignment of a task that writes to a mount. */
+  readonly isAwaitedToComplete?: true
   /** only on the task of a one-off command */
   readonly oneOff?: OneOffTask
   /** The task on the same node in whose network namespace this task runs (manager/tasks/pods.ts). It never changes. */

@@ -2,6 +2,7 @@
 // pass test/worker/executor-conformance.ts. An executor decides nothing: it runs single steps of a task and reports what it
 // observes.
 
+import type { DatabaseServer } from '../api/database-server.ts'
 import type { HookPhase } from '../api/hooks/task-hooks.ts'
 import type { NextImage } from '../api/images/next-image.ts'
 import type { LogOptions } from '../api/logs/log-options.ts'
@@ -53,7 +54,7 @@ export interface ComposeContainer {
 }
 
 /** Where a database server has its data. */
-export interface DataDirectory {
+export interface DataDirectory extends Pick<DatabaseServer, 'isConditional' | 'mayBeElsewhere'> {
   /** the same for all containers that have this directory, however they mount it */
   readonly path: string
   /** the mount's volume or folder, and its place in the container */
@@ -62,10 +63,13 @@ export interface DataDirectory {
   /** the directory below `source`; empty if it is the source itself */
   readonly subpath: string
   readonly volumeLabels: Labels
+  /** the service whose task the container is */
+  readonly serviceName: string | undefined
 }
 
 export interface ServerContainer {
   readonly containerId: string
+  readonly directory: DataDirectory
   readonly name: string
   readonly taskId: string | undefined
 }

@@ -2,7 +2,9 @@
 
 import t from 'tap'
 import { databaseServer } from '../../src/api/database-server.ts'
-import type { ContainerSpec, MountSpec } from '../../src/api/spec.ts'
+import { DEPENDS_ON_LABEL } from '../../src/api/depends-on.ts'
+import type { ContainerSpec, MountSpec, ServiceSpec } from '../../src/api/spec.ts'
+import { secondWriters } from '../../src/cli/commands/stack/renamed-services.ts'
 
 const PG = '/var/lib/postgresql/data'
 const at = (Target: string, more: MountSpec = {}): MountSpec => ({ Type: 'volume', Source: 'data', Target, ...more })
@@ -89,4 +91,83 @@ t.test('the directory follows from the mount, its subpath, PGDATA and the option
     [{ Mounts: [at('/var/lib'), { Type: 'tmpfs', Target: PG }] }, undefined],
   ]
   for (const [one, data] of cases) t.equal(dataOf(one), data, JSON.stringify(one))
+})
+
+t.test('one-shot work is no server if it starts one only after || or inside if', async (t) => {
+  const verdicts = (script: string): readonly boolean[] =>
+    [false, true].map((isOneShot) => !!databaseServer({ ...sh(script), Mounts: [at(PG)] }, isOneShot))
+  for (const script of [
+    'test -e $PGDATA/PG_VERSION || postgres --single',
+    'a||postgres',
+    'a || # empty\n\n postgres',
+    '[[ -e a ]] || echo sql | gosu postgres postgres --single',
+    'a || initdb &&\n postgres',
+    'a || { initdb; postgres; }',
+    'a || (initdb\npostgres)',
+    'a || for b in c d; do b; postgres; done',
+    'a || while b; c; do postgres; done',
+    'a || case $1 in b) c;; *) postgres;; esac',
+    'if a; then postgres; fi',
+    'if [[ a ]]\nthen\n b\nelse\n postgres\nfi',
+    'if a; then b; elif c; then d; postgres; fi',
+    'if a; then if b; then c; fi; echo fi; "fi"; postgres; fi',
+    'for a in b; do if c; then d; postgres; fi; done',
+    'a || postgres --single; if b; then postgres; fi',
+    'a || sh -c "initdb; postgres"',
+    'su postgres -c "a || postgres"',
+  ])
+    t.same(verdicts(script), [true, false], script)
+  for (const script of [
+    'postgres --single || true',
+    'initdb && postgres',
+    'a || b; postgres',
+    'a || [[ b ]]\npostgres',
+    'a || b & postgres',
+    'a || { b; }; postgres',
+    '(a || b) && postgres',
+    'a || for b in c; do d; done; postgres',
+    'a || case $1 in b) c;; esac; postgres',
+    'case $1 in a) b || c;; *) postgres;; esac',
+    '[[ a || b ]] && postgres',
+    'echo if "||"; echo do if; postgres',
+    'if a; then b; fi\npostgres',
+    'if a; then postgres --single; fi; exec postgres',
+    'sh -c "a || postgres"; postgres',
+  ])
+    t.same(verdicts(script), [true, true], script)
+})
+
+t.test(
+  'a configuration file leaves the directory of MongoDB and MySQL in doubt, unless an option names it',
+  async (t) => {
+    const Mounts = [at(PG), at('/data/db'), at('/var/lib/mysql')]
+    const doubt = (line: string) => databaseServer({ ...sh(line), Mounts })?.mayBeElsewhere
+    for (const line of [
+      'mongod --config /c',
+      'mongod --config=/c',
+      'mongod -f /c',
+      'mysqld --defaults-file=/c',
+      'mariadbd --defaults-extra-file=/c',
+      'mysqld_safe --defaults-group-suffix=2',
+    ])
+      t.equal(doubt(line), true, line)
+    for (const line of [
+      'mongod --configsvr --fork',
+      'mongod -f /c --dbpath /data/db',
+      'mysqld --defaults-file=/c --datadir=/var/lib/mysql',
+      'mysqld --default-time-zone=UTC',
+      'postgres --config-file=/c',
+    ])
+      t.equal(doubt(line), false, line)
+  },
+)
+
+t.test('one-shot work that prepares the data is no second database when it gets another name', async (t) => {
+  const TaskTemplate = { ContainerSpec: { ...sh('a || postgres --single'), Mounts: [at(PG)] } }
+  const isDatabase = (more: ServiceSpec, ...others: readonly ServiceSpec[]) =>
+    secondWriters([{ Name: 'new', TaskTemplate, ...more }, ...others], ['new'], [{ Name: 'old', TaskTemplate }])[0]
+      ?.isDatabase
+  t.ok(isDatabase({}))
+  t.notOk(isDatabase({ Mode: { ReplicatedJob: {} } }))
+  t.notOk(isDatabase({}, { Name: 'db', Labels: { [DEPENDS_ON_LABEL]: 'new:completed' } }))
 })

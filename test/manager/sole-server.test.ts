@@ -1,10 +1,12 @@
 // A database updates stop-first, and each change that puts two other programs on one mount warns.
 
 import t from 'tap'
+import { DEPENDS_ON_LABEL } from '../../src/api/depends-on.ts'
 import type { ContainerSpec, Labels, MountSpec, ServiceSpec } from '../../src/api/spec.ts'
 import { planText } from '../../src/cli/commands/stack/plan-text.ts'
 import { writerWarnings } from '../../src/manager/control/services/writer-warnings.ts'
 import { planStackDeployment } from '../../src/manager/control/stacks/stack-plan.ts'
+import { AssignmentSet } from '../../src/manager/dispatcher/assignment-set.ts'
 import { isSoleServer } from '../../src/manager/tasks/sole-server.ts'
 import { DirtyTasks } from '../../src/manager/tasks/task-dirty.ts'
 import { replicatedSpec, SmallCluster } from './support/small-cluster.ts'
@@ -106,3 +108,33 @@ t.test('a scale up from one replica warns that replicas may share the volume', a
   t.same(writerWarnings(store, scaled(3), scaled(2)), [])
   t.same(writerWarnings(store, scaled(2, labelled('1')), scaled(1)), [])
 })
+
+t.test('a server with a configuration file stops first too', async (t) => {
+  const { store } = await running(spec(VOLUME))
+  t.ok(isSoleServer(store, spec({ ...VOLUME, Target: '/data/db' }, { Args: ['mongod', '--config', '/c'] })))
+})
+
+t.test(
+  'a script that may start a server is none in a job, or once its completion is awaited, which its node hears',
+  async (t) => {
+    const prepares = spec(VOLUME, { Args: ['sh', '-c', 'test -e PG_VERSION || postgres --single'] })
+    const cluster = await running(prepares)
+    const { store } = cluster
+    const task = cluster.running('db')[0]!
+    const status = { ...task.status, timestamp: '2030-01-01T00:00:00Z', databaseTarget: Target }
+    await cluster.write([{ kind: 'task-status', taskId: task.id, status }])
+    const assignments = new AssignmentSet(task.nodeId, { get: () => undefined })
+    const marks = () =>
+      assignments.difference(store, [task.id]).set.map((one) => one.kind === 'task' && one.task.isAwaitedToComplete)
+    t.ok(isSoleServer(store, prepares))
+    t.notOk(isSoleServer(store, { ...prepares, Mode: { ReplicatedJob: {} } }))
+    t.strictSame(marks(), [undefined])
+    const digest = assignments.digest(store)
+
+    await cluster.create('app', replicatedSpec(1, { Name: 'app', Labels: { [DEPENDS_ON_LABEL]: 'db:completed' } }))
+    t.notOk(isSoleServer(store, prepares))
+    t.ok(isSoleServer(store, spec(VOLUME, SERVER)))
+    t.strictSame(marks(), [true])
+    t.not(assignments.digest(store), digest, 'a worker that has the task without the mark gets it again')
+  },
+)

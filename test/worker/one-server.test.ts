@@ -125,3 +125,61 @@ t.test('a worker that finds both running kills the old one too', async (t) => {
     t.equal(await restartWorker(startOld), 'old start, old kill, old exit')
   }
 })
+
+const PREPARES: ContainerSpec = { ...SERVER, Args: ['sh', '-c', 'test -e PG_VERSION || postgres --single'] }
+const of = (serviceName: string, one: Task, more: Partial<Task> = {}): Task => ({
+  ...one,
+  serviceName,
+  serviceId: serviceName,
+  ...more,
+})
+
+t.test('one-shot work that starts a server on a condition neither waits nor holds up a server', async (t) => {
+  for (const [spec, more, runs] of [
+    [PREPARES, { jobIteration: 0 }, true],
+    [PREPARES, { isAwaitedToComplete: true }, true],
+    [PREPARES, {}, false],
+    [SERVER, { jobIteration: 0 }, false],
+  ] as const) {
+    const both = [of('db', task('db', SERVER)), of('init', task('init', spec), more)]
+    for (const [first, second] of [both, both.toReversed()]) {
+      const { assign, manager } = await node()
+      await assign(first!)
+      t.equal(await assign(second!), runs ? `${second!.id} start` : '')
+      if (runs)
+        t.same(
+          [manager.statuses.get('db')?.cause, manager.statuses.get('init')?.databaseTarget],
+          [undefined, undefined],
+        )
+    }
+  }
+})
+
+t.test('a task that waits starts when a leader says that its completion is awaited', async (t) => {
+  const { assign } = await node()
+  const init = of('init', task('init', PREPARES))
+  await assign(task('db', SERVER))
+  t.equal(await assign(init), '')
+  t.equal(await assign({ ...init, isAwaitedToComplete: true }), 'init start')
+})
+
+t.test('with a configuration file, a server waits only for its own service', async (t) => {
+  const mongo = (...Args: readonly string[]): ContainerSpec => ({
+    Image: 'mongo',
+    Args,
+    Mounts: [{ Type: 'bind', Source: '/srv/mongo', Target: '/data/db' }],
+  })
+  const [plain, configured, named] = [mongo(), mongo('-f', '/c'), mongo('-f', '/c', '--dbpath', '/data/db')]
+  for (const [first, second, service, expected] of [
+    [configured, configured, 'other', 'b start'],
+    [plain, configured, 'other', 'b start'],
+    [configured, plain, 'other', 'b start'],
+    [plain, named, 'other', ''],
+    [configured, configured, 'db', ''],
+    [plain, configured, 'db', ''],
+  ] as const) {
+    const { assign } = await node()
+    await assign(of('db', task('a', first)))
+    t.equal(await assign(of(service, task('b', second))), expected)
+  }
+})

@@ -1,7 +1,14 @@
 // Splits a shell script into its commands, to tell which programs it starts. It expands nothing.
 
+export interface ScriptCommand {
+  /** without their quotes; a substitution stays part of its word */
+  readonly words: readonly string[]
+  /** Whether the command stands after `||` or inside `if`, also as part of a group or loop that does. */
+  readonly isConditional: boolean
+}
+
 /** What can stand between two words: blanks, a comment, or a separator. */
-const GAP = /^(?:[^\S\n]+|#.*|(;[;&]|[;&|()\n]))/
+const GAP = /^(?:[^\S\n]+|#.*|(;[;&]|\|\||&&|[;&|()\n]))/
 const QUOTED = /\\([\s\S])|'([^']*)'|"((?:[^"\\]|\\[\s\S])*)"/g
 const HERE_DOCUMENT = /<<-? *['"]?(\w+)\b.*[\s\S]*?(?:\n\t*\1(?=\n)|$)/g
 /** These three match a character together with the one before it. */
@@ -9,26 +16,71 @@ const OPENER = /(['"`(]|\$\{)$/
 const OPENER_IN_QUOTES = /(`|\$[({])$/
 const WORD_END = /([\s;|)]|[^<>]&)$/
 const CLOSERS: Readonly<Record<string, string>> = { '(': ')', '{': '}' }
+/** The token that ends each kind of block, by the one that begins it. */
+const BLOCK_ENDS: ReadonlyMap<string, string> = new Map([
+  ['if', 'fi'],
+  ['case', 'esac'],
+  ['do', 'done'],
+  ['for', 'do'],
+  ['while', 'do'],
+  ['until', 'do'],
+  ['{', '}'],
+  ['(', ')'],
+])
+/** A command follows these words. After any other word, `if` and `{` are only arguments. */
+const BEFORE_COMMAND = /^(if|then|elif|else|while|until|do|!|\{|\w+\(\))$/
+/** After these, a list of commands continues on the next line. */
+const JOINER = /^(\|\|?|&&)$/
+const LIST_END = /^(;[;&]?|&|\n)$/
 const MAX_SCRIPT_LENGTH = 16_384
 
-/** The words of each command, without their quotes. A substitution stays part of its word. A very long script has no commands. */
-export function scriptCommands(script: string): readonly (readonly string[])[] {
+/** A very long script has no commands. */
+export function scriptCommands(script: string): readonly ScriptCommand[] {
   if (script.length > MAX_SCRIPT_LENGTH) return []
-  const commands: string[][] = [[]]
+  const commands: ScriptCommand[] = []
+  const blocks = new Blocks()
+  let words: string[] = []
+  const endCommand = (): void => {
+    if (words.length > 0) commands.push({ words, isConditional: blocks.isConditional })
+    words = []
+  }
   /** the tokens that end the present pattern or condition, whose words are no commands */
   let skipsUntil: readonly string[] = []
   for (const token of tokensOf(script.replaceAll('\\\n', '').replace(HERE_DOCUMENT, ''))) {
-    const words = commands.at(-1) ?? []
-    if (skipsUntil.includes(token)) {
-      skipsUntil = []
-      commands.push([])
-    } else if (skipsUntil.length > 0) continue
-    else if (token === ';;' || token === ';&' || (token === 'in' && words.at(-2) === 'case')) skipsUntil = [')', 'esac']
-    else if (token === '[[') skipsUntil = [']]']
-    else if (GAP.test(token)) commands.push([])
-    else words.push(token.replace(QUOTED, '$1$2$3'))
+    if (skipsUntil.length > 0 && !skipsUntil.includes(token)) continue
+    const isSeparator = skipsUntil.length > 0 || GAP.test(token)
+    if (token === ';;' || token === ';&' || (token === 'in' && words.at(-2) === 'case')) skipsUntil = [')', 'esac']
+    else skipsUntil = token === '[[' ? [']]'] : []
+    if (isSeparator) endCommand()
+    blocks.read(token, words.length === 0 || (BEFORE_COMMAND.test(words[0]!) && BEFORE_COMMAND.test(words.at(-1)!)))
+    if (!isSeparator && skipsUntil.length === 0) words.push(token.replace(QUOTED, '$1$2$3'))
   }
-  return commands.filter((words) => words.length > 0)
+  endCommand()
+  return commands
+}
+
+/** The blocks around the present place in a script. */
+class Blocks {
+  /** the script itself comes first */
+  readonly #open = [{ end: '', isConditional: false, isAfterOr: false }]
+  #isJoined = false
+
+  get isConditional(): boolean {
+    const { isConditional, isAfterOr } = this.#open.at(-1)!
+    return isConditional || isAfterOr
+  }
+
+  read(token: string, beginsCommand: boolean): void {
+    if (token === '\n' && this.#isJoined) return
+    this.#isJoined = JOINER.test(token)
+    const block = this.#open.at(-1)!
+    if (token === '||') block.isAfterOr = true
+    if (LIST_END.test(token)) block.isAfterOr = false
+    if (!beginsCommand) return
+    if (token === block.end) this.#open.pop()
+    const end = BLOCK_ENDS.get(token)
+    if (end) this.#open.push({ end, isConditional: this.isConditional || token === 'if', isAfterOr: false })
+  }
 }
 
 /** The separators, and the words with their quotes. */

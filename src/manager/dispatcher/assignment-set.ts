@@ -3,7 +3,7 @@
 
 import type { Assigned, AssignedKey } from '../../api/dispatcher.ts'
 import { LEVELS } from '../../api/feature-levels.ts'
-import { awaitsAddresses, isUnknown } from '../../api/object-facts.ts'
+import { awaitsAddresses, isUnknown, writesToMount } from '../../api/object-facts.ts'
 import type { StoreObject, Task } from '../../api/objects.ts'
 import { addressesOfPort } from '../../api/publish-addresses.ts'
 import { paddedLogin } from '../../api/registry-login.ts'
@@ -12,6 +12,7 @@ import { compareTaskStates, isTerminal, isToRun, type PortConfig, type TaskState
 import { workerNeed } from '../../api/worker-needs.ts'
 import type { StoreView } from '../store/types.ts'
 import { loginOfTasks } from '../tasks/job-runs.ts'
+import { isAwaitedToComplete } from '../tasks/migrations.ts'
 import { awaitsSecrets, type DriverSecrets, driverSecretId } from './driver-secrets.ts'
 
 export interface AssignmentDifference {
@@ -36,6 +37,7 @@ interface Dependency {
 interface SentTask {
   readonly version: number
   readonly desiredState: TaskState
+  readonly isAwaited: boolean
   readonly digest: number
   needs: readonly Dependency[]
 }
@@ -110,6 +112,12 @@ function refusingIfTooOld(task: Task, featureLevel: number): Task {
 function keptIfUnknown(task: Task, featureLevel: number): Task {
   if (!isUnknown(task) || featureLevel < LEVELS.unknownTasks) return task
   return { ...task, desiredState: task.jobIteration === undefined ? 'running' : 'complete' }
+}
+
+/** A worker sees no services, but must tell one-shot work from a database server. An older worker ignores the mark. */
+function isAwaitedWriter(view: StoreView, task: Task): boolean {
+  const service = writesToMount(task) && view.get('service', task.serviceId)
+  return !!service && isAwaitedToComplete(view, service.spec, task.specVersion)
 }
 
 /** A text that identifies this version of the object. It includes the time, because after a restore the store reuses version numbers. */
@@ -217,14 +225,16 @@ export class AssignmentSet {
     const { id, desiredState, meta } = task
     const level = this.#featureLevel
     const needs = dependencies(view, task, level).map((key) => this.#use(view, key, set))
-    if (sent?.version === meta.version && sent.desiredState === desiredState) {
+    const isAwaited = isAwaitedWriter(view, task)
+    if (sent?.version === meta.version && sent.desiredState === desiredState && sent.isAwaited === isAwaited) {
       sent.needs = needs
       return
     }
-    const digest = digestOf(`task/${id} ${meta.version} ${desiredState}`)
+    const digest = digestOf(`task/${id} ${meta.version} ${desiredState}${isAwaited ? ' awaited' : ''}`)
     this.#sum = withMember(this.#sum, digest, sent?.digest)
-    this.#tasks.set(id, { version: meta.version, desiredState, digest, needs })
-    set.push({ kind: 'task', task: refusingIfTooOld(withoutUnsupportedPorts(task, level), level) })
+    this.#tasks.set(id, { version: meta.version, desiredState, isAwaited, digest, needs })
+    const given = refusingIfTooOld(withoutUnsupportedPorts(task, level), level)
+    set.push({ kind: 'task', task: isAwaited ? { ...given, isAwaitedToComplete: true } : given })
   }
 
   #use(view: StoreView, key: DependencyKey, set: Assigned[]): Dependency {

@@ -3,6 +3,7 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import { sendsEncrypted } from '../../api/cluster-encryption.ts'
+import { DEPENDS_ON_LABEL, dependenciesOf } from '../../api/depends-on.ts'
 import {
   DISPATCHER_PROTOCOL_VERSION,
   SESSION_CLOSE,
@@ -580,7 +581,10 @@ export class Dispatcher {
       if (event.objectKind === 'task') this.#secrets.taskChanged(event.id)
       if (event.objectKind === 'node') clusterChanged = this.#nodeChanged(event) || clusterChanged
       if (event.objectKind === 'cluster') clusterChanged = concernsWorkers(event) || clusterChanged
-      if (event.objectKind === 'service') this.#serviceChanged(event)
+      if (event.objectKind === 'service') {
+        this.#serviceChanged(event)
+        this.#dependenciesChanged(event)
+      }
     }
     // A new ingress network may no longer overlap with a route of a node. Nodes do not report their routes again for that, so check the
     // stored reports again.
@@ -623,6 +627,17 @@ export class Dispatcher {
     const after = event.new?.kind === 'service' ? loginOfTasks(event.new) : ''
     if (before === after) return
     for (const task of this.#view.tasksOfService(event.id)) this.#tell(task.nodeId, task.id)
+  }
+
+  /** An assignment says whether another service awaits the task's completion, and that service may come later than the task. */
+  #dependenciesChanged({ old, new: next }: StoreEvent): void {
+    const [before, after] = [old, next].map((one) => (one?.kind === 'service' ? one.spec.Labels : undefined))
+    if (before?.[DEPENDS_ON_LABEL] === after?.[DEPENDS_ON_LABEL]) return
+    for (const { service, condition } of [before, after].flatMap(dependenciesOf)) {
+      const awaited = condition === 'completed' && this.#view.byName('service', service)
+      for (const { nodeId, id } of awaited ? this.#view.tasksOfService(awaited.id) : [])
+        if (!this.#dataPlane.holdsBack(nodeId, id)) this.#tell(nodeId, id)
+    }
   }
 
   #sendCluster(session: Session, node: Node): void {

@@ -36,12 +36,25 @@ export function isMigration(
   return [origin, isJob(spec) && history.at(-1)].some((release) => release && isMigrationIn(view, release, spec))
 }
 
+/**
+ * Whether another service waits for the completion of this one, whatever its restart policy. The release that has brought the spec counts
+ * too, because its other services get their specs later.
+ * @param specVersion that of a task; by default, the spec is the newest
+ */
+export function isAwaitedToComplete(
+  view: StoreView,
+  { Name = '', Labels }: ServiceSpec,
+  specVersion = Infinity,
+): boolean {
+  const services = view.list('service')
+  if (awaitedBy(services, () => services).has(Name)) return true
+  const origin = view.releasesOf(Labels?.[STACK_LABEL] ?? '').findLast(({ baseIndex }) => baseIndex < specVersion)
+  return origin !== undefined && awaitedIn(view, origin).has(Name)
+}
+
 /** Whether the spec is a migration in this release: its tasks run to completion, and another service of the release waits for that. */
 export function isMigrationIn(view: StoreView, release: Release, spec: ServiceSpec): boolean {
-  const awaited = awaitedBy(release.revisionIds, () =>
-    release.revisionIds.flatMap((id) => view.get('revision', id) ?? []),
-  )
-  return awaited.has(spec.Name ?? '') && endsWithExit(spec.TaskTemplate, isJob(spec))
+  return awaitedIn(view, release).has(spec.Name ?? '') && endsWithExit(spec.TaskTemplate, isJob(spec))
 }
 
 /**
@@ -92,6 +105,10 @@ export function withoutRun(service: Service): Service {
 export function keepingIdle(current: Service, next: Service): Service {
   const isSame = specsEqual(current.spec.TaskTemplate, next.spec.TaskTemplate)
   return current.jobStatus?.isIdle && !next.jobStatus && isSame ? { ...next, jobStatus: current.jobStatus } : next
+}
+
+function awaitedIn(view: StoreView, { revisionIds }: Release): ReadonlySet<string> {
+  return awaitedBy(revisionIds, () => revisionIds.flatMap((id) => view.get('revision', id) ?? []))
 }
 
 function awaitedBy(key: object, waiters: () => readonly { readonly spec: ServiceSpec }[]): ReadonlySet<string> {

@@ -7,12 +7,24 @@ import { settingValue } from '../../api/settings/setting.ts'
 import type { MountSpec, ServiceSpec } from '../../api/spec.ts'
 import { allowsAnyWriters } from '../../api/volumes/labels.ts'
 import type { StoreView } from '../store/types.ts'
+import { isAwaitedToComplete } from './migrations.ts'
+import { isJob } from './service-settings.ts'
 
 /** @param spec the service's present spec, or its next one */
 export function isSoleServer(view: StoreView, spec: ServiceSpec): boolean {
+  if (onlyPreparesData(view, spec)) return false
   const { mount = reportedMount(view, spec), path = '' } = databaseServer(spec.TaskTemplate?.ContainerSpec) ?? {}
   if (!mount) return keepsImageData(spec)
   return !!mount.Source && !isPerTask(`${mount.Source}/${path}`) && !mayShare(view, spec, mount)
+}
+
+/** Whether the service is one-shot work that starts a server only on a condition. It is no server then, even if an older node reports one. */
+function onlyPreparesData(view: StoreView, spec: ServiceSpec): boolean {
+  const container = spec.TaskTemplate?.ContainerSpec
+  if (!startsDatabase(container) || startsDatabase(container, true)) return false
+  return (
+    isJob(spec) || view.byName('service', spec.Name ?? '')?.schedule !== undefined || isAwaitedToComplete(view, spec)
+  )
 }
 
 /** Whether the user has allowed several writers. If only some nodes' volumes say so, the other nodes would refuse a second server. */

@@ -26,6 +26,7 @@ import { hostPorts, predefinedNetworks } from './task-networks.ts'
 
 export const TASK_ID_LABEL = 'com.docker.swarm.task.id'
 export const NODE_ID_LABEL = 'com.docker.swarm.node.id'
+export const SERVICE_NAME_LABEL = 'com.docker.swarm.service.name'
 /** A label on containers that have `pre_stop` hooks. With it, a worker runs the hooks even if it has lost the task's assignment. */
 export const PRE_STOP_MARK = 'io.swarmctl.has-pre-stop'
 /** For how many milliseconds after the container's start the worker runs its health check too (early-checks.ts). */
@@ -184,7 +185,7 @@ export function taskLabels(task: Task): Labels {
     'com.docker.swarm.task.name': taskName(task),
     [NODE_ID_LABEL]: task.nodeId,
     'com.docker.swarm.service.id': task.serviceId,
-    'com.docker.swarm.service.name': task.serviceName,
+    [SERVICE_NAME_LABEL]: task.serviceName,
   }
 }
 

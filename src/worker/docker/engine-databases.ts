@@ -7,9 +7,10 @@ import { databaseServer } from '../../api/database-server.ts'
 import type { MountSpec } from '../../api/spec.ts'
 import { type Clock, sleep } from '../../lib/time/clock.ts'
 import type { Databases, DataDirectory, ServerContainer } from '../executor.ts'
-import { NODE_ID_LABEL, TASK_ID_LABEL } from './container-body.ts'
+import { NODE_ID_LABEL, SERVICE_NAME_LABEL, TASK_ID_LABEL } from './container-body.ts'
 import { unlessGone, unlessRefused } from './docker-over.ts'
 import type { EngineClient } from './engine-client.ts'
+import { STEP_NODE_LABEL } from './hook-plan.ts'
 
 /** No network has this name. The engine connects a stopped container to it anyway, and names it when it refuses the next start. */
 const MISSING_NETWORK = 'swarmd-has-replaced-this-database-server'
@@ -53,7 +54,7 @@ export class EngineDatabases implements Databases {
       if (directory?.path !== path) return []
       // The other names are links: /other/alias.
       const name = Names?.find((one) => one.lastIndexOf('/') === 0)?.slice(1) ?? Id
-      return [{ containerId: Id, name, taskId: Labels?.[TASK_ID_LABEL] }]
+      return [{ containerId: Id, directory, name, taskId: Labels?.[TASK_ID_LABEL] }]
     })
     return (await Promise.all(servers).finally(() => done.abort())).flat()
   }
@@ -72,13 +73,12 @@ async function findDirectory(docker: Docker, containerId: string): Promise<DataD
   const inspected = await docker.getContainer(containerId).inspect().catch(unlessGone)
   if (!inspected) return undefined
   const { Path, Args, Config } = inspected
-  const server = databaseServer({
-    Image: Config.Image,
-    Command: [Path],
-    Args: Args ?? [],
-    Env: Config.Env ?? [],
-    Mounts: mountsOf(inspected),
-  })
+  const labels = Config.Labels ?? {}
+  const isStep = STEP_NODE_LABEL in labels && labels[NODE_ID_LABEL] === ''
+  const server = databaseServer(
+    { Image: Config.Image, Command: [Path], Args: Args ?? [], Env: Config.Env ?? [], Mounts: mountsOf(inspected) },
+    isStep,
+  )
   if (!server) return undefined
   const { Type, Source: source = '', Target: target = '' } = server.mount
   const volume =
@@ -92,6 +92,9 @@ async function findDirectory(docker: Docker, containerId: string): Promise<DataD
     target,
     subpath: server.path,
     volumeLabels: volume?.Labels ?? {},
+    serviceName: labels[SERVICE_NAME_LABEL],
+    isConditional: server.isConditional,
+    mayBeElsewhere: server.mayBeElsewhere,
   }
 }
 

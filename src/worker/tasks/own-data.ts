@@ -3,6 +3,7 @@
 
 import { dataMounts } from '../../api/data-mounts.ts'
 import { databaseServer } from '../../api/database-server.ts'
+import { isOneShotAssignment } from '../../api/object-facts.ts'
 import type { Task } from '../../api/objects.ts'
 import { isFolder } from '../../api/stored-folders.ts'
 import type { FoundVolume } from '../../api/volumes/commands.ts'
@@ -36,7 +37,7 @@ export function ownData(
   const found = new Map<string, OwnData>()
   for (const task of lastOfSlot.values()) {
     const { serviceName, serviceLabels } = task
-    const database = databaseServer(task.spec.ContainerSpec)?.mount.Source
+    const database = databaseServer(task.spec.ContainerSpec, isOneShotAssignment(task))?.mount.Source
     for (const { name, source, writes, isBind, labels } of dataMounts(task)) {
       const stays = labelledToStay(isBind, labels, serviceLabels) ?? (!isBind || source === database)
       if (writes && stays && isHere(name)) found.set(name, { name, serviceName })

@@ -2,7 +2,7 @@
 // The lock file of a server does not help, because it names a process that no other container can see.
 
 import { mountAt } from '../../api/data-mounts.ts'
-import { writesToMount } from '../../api/object-facts.ts'
+import { isOneShotAssignment, writesToMount } from '../../api/object-facts.ts'
 import type { Task } from '../../api/objects.ts'
 import type { OtherServer } from '../../api/observe/task-cause.ts'
 import { SERVICE } from '../../api/settings/services.ts'
@@ -14,12 +14,18 @@ import type { Clock, Timer } from '../../lib/time/clock.ts'
 import type { Databases, DataDirectory, ObservedContainer, ServerContainer } from '../executor.ts'
 import type { KeyedMutex } from '../volumes/keyed-mutex.ts'
 
-export interface ServerWatchOptions {
+/** What a node knows about its containers. */
+export interface NodeServers {
+  readonly databases: Databases
+  /** the task as it is assigned now; undefined if the node no longer knows it */
+  readonly taskOf: (taskId: string) => Task | undefined
+}
+
+export interface ServerWatchOptions extends NodeServers {
   readonly task: Task
   readonly container: ObservedContainer
   /** what an earlier worker has found */
   readonly reported: OtherServer | undefined
-  readonly databases: Databases
   /** shared by the node's tasks, so that no two of them find a directory free at the same time */
   readonly starts: KeyedMutex
   readonly mayRestart: (taskId: string) => boolean
@@ -92,8 +98,13 @@ export class ServerWatch {
     const directory = await this.#guarded()
     if (!directory) return start()
     return starts.run(directory.path, async () => {
-      for (const { containerId, taskId = '' } of await databases.serversOn(directory, 'exited'))
-        if (containerId !== this.#container.containerId && !mayRestart(taskId)) await databases.disable(containerId)
+      for (const { containerId, taskId = '' } of await otherServers(
+        this.#options,
+        directory,
+        this.#container,
+        'exited',
+      ))
+        if (!mayRestart(taskId)) await databases.disable(containerId)
       if (await this.findsOther())
         throw new CodedError('OTHER_SERVER', `container ${this.#otherName} runs a database server on the same data`)
       return start()
@@ -102,18 +113,20 @@ export class ServerWatch {
 
   /** Looks now. Throws as an executor does. */
   async findsOther(): Promise<boolean> {
-    const { databases, onLook } = this.#options
     const directory = await this.#guarded()
-    const others = directory ? await otherServers(databases, directory, this.#container) : []
+    const others = directory ? await otherServers(this.#options, directory, this.#container, 'running') : []
+    // A task that waits may turn out to be no server, when a leader tells that it is one-shot work.
+    const hasNews = this.#directory !== undefined || this.#otherName !== undefined
     this.#otherName = others.map(({ name }) => name).sort()[0]
-    if (this.#directory && !this.#isOver) onLook(others)
+    if (hasNews && !this.#isOver) this.#options.onLook(others)
     if (!directory) this.close()
     return others.length > 0
   }
 
   async #guarded(): Promise<DataDirectory | undefined> {
-    const { databases, task } = this.#options
-    this.#directory = await databases.directoryOf(this.#container.containerId)
+    const { databases, task, taskOf } = this.#options
+    const directory = await databases.directoryOf(this.#container.containerId)
+    this.#directory = directory && isServer(directory, taskOf(task.id)) ? directory : undefined
     return this.#directory && isGuarded(task, this.#directory) ? this.#directory : undefined
   }
 }
@@ -123,18 +136,21 @@ export function mayKeepData(task: Task): boolean {
   return writesToMount(task) || settingValue(SERVICE.imageVolumes, task.serviceLabels) === 'keep'
 }
 
-/**
- * Whether the container is a server, and another one runs on its directory.
- * @param task undefined if the node no longer knows it
- */
+/** Whether the container is a server, and another one runs on its directory. */
 export async function isSecondServer(
-  databases: Databases,
+  node: NodeServers,
   container: ObservedContainer,
-  task: Task | undefined,
+  taskId: string,
 ): Promise<boolean> {
-  const directory = await databases.directoryOf(container.containerId)
-  if (!directory || !isGuarded(task, directory)) return false
-  return (await otherServers(databases, directory, container)).length > 0
+  const directory = await node.databases.directoryOf(container.containerId)
+  const task = node.taskOf(taskId)
+  if (!directory || !isServer(directory, task) || !isGuarded(task, directory)) return false
+  return (await otherServers(node, directory, container, 'running')).length > 0
+}
+
+/** The container alone does not show whether it is one-shot work. */
+function isServer({ isConditional }: DataDirectory, task: Task | undefined): boolean {
+  return !(isConditional && task && isOneShotAssignment(task))
 }
 
 function isGuarded(task: Task | undefined, { target, volumeLabels }: DataDirectory): boolean {
@@ -142,9 +158,18 @@ function isGuarded(task: Task | undefined, { target, volumeLabels }: DataDirecto
 }
 
 async function otherServers(
-  databases: Databases,
+  { databases, taskOf }: NodeServers,
   directory: DataDirectory,
   own: ObservedContainer,
+  state: 'running' | 'exited',
 ): Promise<readonly ServerContainer[]> {
-  return (await databases.serversOn(directory, 'running')).filter(({ containerId }) => containerId !== own.containerId)
+  return (await databases.serversOn(directory, state)).filter(
+    ({ containerId, taskId = '', directory: other }) =>
+      containerId !== own.containerId && isServer(other, taskOf(taskId)) && isSameData(directory, other),
+  )
+}
+
+/** A configuration file may give each service its own directory, but the tasks of one service have the same file. */
+function isSameData(own: DataDirectory, other: DataDirectory): boolean {
+  return own.serviceName === other.serviceName || !(own.mayBeElsewhere || other.mayBeElsewhere)
 }

@@ -7,7 +7,7 @@ import type { Clock } from '../../lib/time/clock.ts'
 import type { Executor, ObservedContainer } from '../executor.ts'
 import { hasConflictingWriter, type RunningTask, takesOver } from '../volumes/conflicting-writer.ts'
 import { KeyedMutex } from '../volumes/keyed-mutex.ts'
-import { isSecondServer, mayKeepData, ServerWatch } from './server-watch.ts'
+import { isSecondServer, mayKeepData, type NodeServers, ServerWatch } from './server-watch.ts'
 import type { StatusReporter } from './status-reporter.ts'
 import { containerRuns, desiredOf, type TaskEntry } from './task-entry.ts'
 
@@ -58,7 +58,7 @@ export class WriterGuard {
 
   /** A program that shuts down cleanly writes its own state over that of the one which has taken its data. */
   async mustKill(entry: TaskEntry, container: ObservedContainer): Promise<boolean> {
-    return this.#hasRunningSuccessor(entry) || isSecondServer(this.#options.executor.databases, container, entry.task)
+    return this.#hasRunningSuccessor(entry) || isSecondServer(this.#servers(), container, entry.taskId)
   }
 
   /** Keeps the entry's `server` in step with its task and container. */
@@ -72,10 +72,10 @@ export class WriterGuard {
     }
     entry.server ??= new ServerWatch({
       ...this.#options,
+      ...this.#servers(),
       task,
       container,
       reported: status.cause?.OtherServer,
-      databases: this.#options.executor.databases,
       starts: this.#serverStarts,
       onLook: (others) => {
         this.#giveWay((ended) => others.some(({ taskId }) => taskId === ended.taskId))
@@ -84,6 +84,11 @@ export class WriterGuard {
       },
     })
     entry.server.follow(container)
+  }
+
+  #servers(): NodeServers {
+    const { executor, entries } = this.#options
+    return { databases: executor.databases, taskOf: (taskId) => entries.get(taskId)?.task }
   }
 
   /** Lets ended tasks see that their container runs again, so that they end it. */

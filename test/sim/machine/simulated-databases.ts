@@ -8,23 +8,29 @@ import { engineDown, type SimulatedEngine } from './simulated-engine.ts'
 
 export function simulatedDatabases(engine: SimulatedEngine): Databases {
   return {
-    directoryOf: async (containerId) => directoryOf(engine.taskAt(containerId)?.spec.ContainerSpec),
+    async directoryOf(containerId) {
+      const task = engine.taskAt(containerId)
+      return directoryOf(task?.spec.ContainerSpec, task?.serviceName)
+    },
 
     async serversOn({ path }, wanted) {
       await engine.thawed()
       if (!engine.up) throw engineDown()
       const ofTasks = engine.containers().map(({ containerId, taskId, state }) => {
         const task = engine.taskAt(containerId)!
-        return { containerId, taskId, state, name: taskName(task), spec: task.spec.ContainerSpec }
+        const directory = directoryOf(task.spec.ContainerSpec, task.serviceName)
+        return { containerId, taskId, state, name: taskName(task), directory }
       })
       const plain = [...engine.runByHand].map(([name, spec]) => ({
         containerId: name,
         taskId: undefined,
         state: 'running',
         name,
-        spec,
+        directory: directoryOf(spec, undefined),
       }))
-      return [...ofTasks, ...plain].filter(({ state, spec }) => state === wanted && directoryOf(spec)?.path === path)
+      return [...ofTasks, ...plain].flatMap(({ state, directory, ...container }) =>
+        state === wanted && directory?.path === path ? { ...container, directory } : [],
+      )
     },
 
     async disable(containerId) {
@@ -33,9 +39,10 @@ export function simulatedDatabases(engine: SimulatedEngine): Databases {
   }
 }
 
-function directoryOf(spec: ContainerSpec | undefined): DataDirectory | undefined {
+function directoryOf(spec: ContainerSpec | undefined, serviceName: string | undefined): DataDirectory | undefined {
   const server = databaseServer(spec)
   if (!server) return undefined
-  const { Source: source = '', Target: target = '' } = server.mount
-  return { path: `${source}/${server.path}`, source, target, subpath: server.path, volumeLabels: {} }
+  const { mount, path: subpath, ...doubts } = server
+  const { Source: source = '', Target: target = '' } = mount
+  return { path: `${source}/${subpath}`, source, target, subpath, volumeLabels: {}, serviceName, ...doubts }
 }

@@ -1,5 +1,6 @@
 // A scenario in which everyday commands would give a database a second server.
 
+import { DEPENDS_ON_LABEL } from '../../../src/api/depends-on.ts'
 import type { ContainerSpec } from '../../../src/api/spec.ts'
 import { atOnce } from '../../../src/lib/async/slices.ts'
 import { findProblems } from '../../../src/manager/problems/find-problems.ts'
@@ -35,5 +36,18 @@ export const SERVER_SCENARIOS = {
       engine.runByHand.delete('rescue')
       await stage.expect(ONE, 'db answers again', TIMEOUT_MS, () => stage.isWhole('db'))
     })
+    await runsBesideServer(stage)
   },
+}
+
+/** A script that may start a server waits for `db` only until another service awaits its completion. */
+async function runsBesideServer(stage: Stage): Promise<void> {
+  const ContainerSpec = { ...SERVER, Args: ['sh', '-c', 'test -e PG_VERSION || postgres --single'] }
+  const Placement = { Constraints: [`node.id==${stage.client.answering('db')[0]!.task.nodeId}`] }
+  await stage.create(stage.spec('init', 'good', 1, { ContainerSpec, Placement }))
+  await stage.expect(ONE, 'init waits for db', 60_000, () =>
+    stage.view.tasksOfService(stage.service('init').id).some(({ status }) => status.cause?.OtherServer?.IsAwaited),
+  )
+  await stage.create({ ...stage.spec('app', 'good', 0), Labels: { [DEPENDS_ON_LABEL]: 'init:completed' } })
+  await stage.expect('a good change succeeds', 'init runs beside db', 60_000, () => stage.isWhole('init'))
 }

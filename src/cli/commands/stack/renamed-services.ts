@@ -3,6 +3,7 @@
 import { commonBindSources } from '../../../api/bind-sources.ts'
 import { writtenVolumes } from '../../../api/data-mounts.ts'
 import { databaseServer } from '../../../api/database-server.ts'
+import { dependenciesOf } from '../../../api/depends-on.ts'
 import { isStandInName } from '../../../api/hooks/step-job.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import { repositoryOfImage } from '../../../api/validation/image-reference.ts'
@@ -35,7 +36,7 @@ export function secondWriters(
       if (shared === undefined) return []
       return {
         text: `${old.Name} is no longer in the file but stays, so it shares the ${shared} with ${next.Name}. Two writers damage most databases. Keep the old name, or remove that service first, which keeps its data: ${PROGRAM} service rm ${old.Name}`,
-        isDatabase: isSameDatabase(old, next),
+        isDatabase: isSameDatabase([old, next], [...wanted, ...current]),
       }
     }),
   )
@@ -47,11 +48,17 @@ function writtenData(spec: ServiceSpec): readonly string[] {
 }
 
 /** An unknown image that both services have may be built from a database's, so it is judged as one of those. */
-function isSameDatabase(...specs: readonly [ServiceSpec, ServiceSpec]): boolean {
+function isSameDatabase(specs: readonly [ServiceSpec, ServiceSpec], stack: readonly ServiceSpec[]): boolean {
   const containers = specs.map(({ TaskTemplate }) => TaskTemplate?.ContainerSpec ?? {})
   const hasOneImage = new Set(containers.map(({ Image = '' }) => repositoryOfImage(Image))).size === 1
   return [{}, ...(hasOneImage ? BASE_IMAGES.map((Image) => ({ Image })) : [])].some((guess) => {
-    const [old, next] = containers.map((container) => databaseServer({ ...container, ...guess }))
+    const [old, next] = specs.map((spec, at) => databaseServer({ ...containers[at], ...guess }, isOneShot(spec, stack)))
     return old && next && old.mount.Source === next.mount.Source && old.path === next.path
   })
+}
+
+function isOneShot({ Name, Mode }: ServiceSpec, stack: readonly ServiceSpec[]): boolean {
+  if (Mode?.ReplicatedJob || Mode?.GlobalJob) return true
+  const needs = stack.flatMap(({ Labels }) => dependenciesOf(Labels))
+  return needs.some(({ service, condition }) => service === Name && condition === 'completed')
 }
