@@ -48,6 +48,8 @@ export interface ReleaseStep {
   readonly mayBeMigrating?: true
   /** When the step was opened again, because its service had crashed while the others converged (RFC 3339). */
   readonly recheckedAt?: string
+  /** When those crashes began (RFC 3339). The task history soon forgets that. */
+  readonly crashingSince?: string
   /** for users: what the step waits for, why it has failed, or a warning once it is done */
   readonly reason?: string
   /** The step has failed after it had created its service. If the service is missing, somebody has removed it. */

@@ -12,7 +12,7 @@ import { gatedStep } from './gated-step.ts'
 import { handOverIn } from './hand-over.ts'
 import { changeSince, differenceOf, hasRolledBackItself, revisionsIn } from './history.ts'
 import { hasCompletedLate } from './pre-start.ts'
-import { RECHECK_TEXT, recheck } from './recheck.ts'
+import { recheck } from './recheck.ts'
 import { migrationStage } from './running-migration.ts'
 import { holdersIn } from './step-order.ts'
 import { POLL_MS, type StepWatches } from './step-watches.ts'
@@ -118,24 +118,27 @@ function recheckedStep(
   nowMs: number,
 ): ReleaseStep {
   const { recheckedAt = formatTime(nowMs) } = step
-  const stage = recheck(view, service, parseTime(recheckedAt), nowMs)
+  const { crashingSince, ...recovered } = step
+  const stage = recheck(view, service, { sinceMs: parseTime(recheckedAt), crashingSince, release, nowMs })
   if (stage.kind === 'converged') {
     if (step.state === 'done') return step
     // The step has passed its gates before, and only needs their warnings again.
-    const done = inState(step, 'done')
+    const done = inState(recovered, 'done')
     const gated = gatedStep(done, { view, release, service, hasConverged: true, nowMs })
     return gated?.state === 'done' ? gated : done
   }
   if (step.state === 'failed') return step
-  if (stage.kind !== 'failed') return { ...inState(step, 'applied', RECHECK_TEXT), recheckedAt }
+  if (stage.kind === 'open')
+    return { ...inState(step, 'applied', stage.reason), recheckedAt, crashingSince: stage.crashingSince }
   const task = newest(view.tasksOfService(service.id).filter(hasEnded))
   return { ...inState(step, 'failed', stage.reason), recheckedAt, ...(task && { taskId: task.id }) }
 }
 
-/** Marks a step as failed by the time limit. It names a task whose health check still fails, so that swarmctl can show its output. */
+/** Marks a step as failed by the time limit. It names a task that has crashed or fails its health check, so that swarmctl can show why. */
 export function lateStep({ view, services }: Observation, step: ReleaseStep, reason: string): ReleaseStep {
   const service = step.state === 'applied' ? services.get(step.service) : undefined
-  const task = service && newest(view.tasksOfService(service.id).filter(failsItsFirstCheck))
+  const task =
+    service && newest(view.tasksOfService(service.id).filter(step.recheckedAt ? isInTrouble : failsItsFirstCheck))
   return { ...inState(step, 'failed', reason), timedOut: true, ...(task && { taskId: task.id }) }
 }
 

@@ -1,6 +1,6 @@
 // An update waits for a new task to listen (orchestrator/update-outcome.ts), and a job for its silent node. These waits are only guesses,
 // so they do not count against the time limit of a release. Nor does a ready task's wait for the engine's health check, or the
-// trial of a service that has crashed meanwhile (recheck.ts).
+// trial of a service that has crashed meanwhile (recheck.ts), unless the crashes go on.
 
 import { RECOVERY_MS } from '../../api/convergence/failure-series.ts'
 import { placedStartMs } from '../../api/convergence/slot-task.ts'
@@ -11,6 +11,7 @@ import { parseTime } from '../../lib/time/clock.ts'
 import type { StoreView } from '../store/types.ts'
 import { silentJobExtraMs } from '../tasks/silent-job.ts'
 import { isRunning, newest, slotKey } from '../tasks/slots.ts'
+import { keepsCrashing } from './recheck.ts'
 
 /** Waits for a listener end at half of the limit. */
 export function extraTimeMs(view: StoreView, { stack, baseIndex, timeoutMs, meta, steps }: Release): number {
@@ -20,9 +21,9 @@ export function extraTimeMs(view: StoreView, { stack, baseIndex, timeoutMs, meta
     .filter((task) => task.followsListener && isRunning(task))
     .map(({ settledAt, status }) => (settledAt ? Math.max(0, parseTime(settledAt) - parseTime(status.timestamp)) : 0))
     .reduce((sum, one) => sum + one, 0)
-  const recheckMs = steps.some(({ recheckedAt }) => recheckedAt) ? RECOVERY_MS : 0
+  const isOnTrial = steps.some(({ recheckedAt }) => recheckedAt) && !steps.some((step) => keepsCrashing(view, step))
   return (
-    recheckMs +
+    (isOnTrial ? RECOVERY_MS : 0) +
     Math.min(timeoutMs / 2, untilListeningMs) +
     silentJobExtraMs(tasks) +
     checkWaitsMs(all, parseTime(meta.createdAt))

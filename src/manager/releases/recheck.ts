@@ -1,14 +1,15 @@
 // Looks again at a service that has converged before the others of its release, because it may have crashed since. Those crashes do not
-// fail the release: the service may only have lacked one of the others. But it has to show that it now stays up.
+// fail the release: the service may only have lacked one of the others. But it has to show that it now stays up. A database without a
+// health check converges before it listens, so the crashes may go on for a while if the release has started another service.
 
 import { failureSeries, RECOVERY_MS } from '../../api/convergence/failure-series.ts'
-import type { Stage } from '../../api/convergence/service-watch.ts'
 import { slotCondition } from '../../api/convergence/slot-condition.ts'
 import { isDone, reasonOf } from '../../api/convergence/slot-state.ts'
 import { oldestFirst, placedStartMs } from '../../api/convergence/slot-task.ts'
-import type { Service, Task } from '../../api/objects.ts'
+import type { Release, Service, Task } from '../../api/objects.ts'
+import type { ReleaseStep } from '../../api/releases/records.ts'
 import { restartSettings } from '../../api/restart-settings.ts'
-import { parseTime } from '../../lib/time/clock.ts'
+import { formatTime, parseTime } from '../../lib/time/clock.ts'
 import { NO_PROGRESS_MS, noProgressText } from '../../lib/time/no-progress.ts'
 import { endOfWait } from '../loop/waits.ts'
 import type { StoreView } from '../store/types.ts'
@@ -17,20 +18,59 @@ import { isGlobal, replicas } from '../tasks/service-settings.ts'
 import { isDown, isInvalidNode, isLive, type Slot, slotsOf } from '../tasks/slots.ts'
 import { unquoted } from './step-watches.ts'
 
-export const RECHECK_TEXT = 'a task has crashed meanwhile, verifying that tasks are stable'
+export type Recheck =
+  | { readonly kind: 'converged' }
+  | { readonly kind: 'open'; readonly reason: string; readonly crashingSince: string }
+  | { readonly kind: 'failed'; readonly reason: string }
+
+interface Trial {
+  /** when all services of the release had converged */
+  readonly sinceMs: number
+  /** undefined at the first look */
+  readonly crashingSince: string | undefined
+  readonly release: Release
+  readonly nowMs: number
+}
 
 /** One crash may still be that of a task which started before the others were up. */
 const CRASHES_TO_FAIL = 2
-const CONVERGED: Stage = { kind: 'converged' }
+/** How long the crashes may go on if the release has started another service. */
+const CRASHING_MAX_MS = 120_000
+const CONVERGED: Recheck = { kind: 'converged' }
+const TRIAL_TEXT = 'a task has crashed meanwhile, verifying that tasks are stable'
+const CRASHING_TEXT = `a task keeps crashing, waiting up to ${CRASHING_MAX_MS / 60_000} minutes because another service of the release may still be starting`
 
-/** @param sinceMs when all services of the release had converged */
-export function recheck(view: StoreView, service: Service, sinceMs: number, nowMs: number): Stage {
+export function recheck(view: StoreView, service: Service, trial: Trial): Recheck {
   // A service with a long restart delay, such as a backup loop, could not show anything in time.
   if (service.jobStatus || restartSettings(service.spec.TaskTemplate ?? {}).delayMs >= RECOVERY_MS) return CONVERGED
   const open = wantedSlots(view, service)
-    .map(({ tasks }) => slotStage(view, service, tasks.toSorted(oldestFirst), { sinceMs, nowMs }))
+    .map(({ tasks }) => slotStage(view, service, tasks.toSorted(oldestFirst), trial))
     .filter(({ kind }) => kind !== 'converged')
   return open.find(({ kind }) => kind === 'failed') ?? open[0] ?? CONVERGED
+}
+
+/** Whether a task has crashed that started when all services had converged. If it is deleted, its start is taken to be that late. */
+export function keepsCrashing(view: StoreView, { service, state, recheckedAt }: ReleaseStep): boolean {
+  if (!recheckedAt || state === 'done') return false
+  const sinceMs = parseTime(recheckedAt)
+  return tasksOfStep(view, service).some(({ failures, origin, meta }) => {
+    const crashed = view.get('task', origin?.predecessorId ?? '')
+    return Boolean(failures) && (crashed ? placedStartMs(crashed) : parseTime(meta.createdAt)) > sinceMs
+  })
+}
+
+function hasStartedOther(view: StoreView, { steps, meta }: Release, { spec }: Service): boolean {
+  const isNew = (task: Task): boolean => parseTime(task.meta.createdAt) >= parseTime(meta.createdAt)
+  return steps.some(
+    ({ service, action, startsAgain }) =>
+      service !== spec.Name &&
+      (action === 'create' || action === 'update' || startsAgain) &&
+      tasksOfStep(view, service).some(isNew),
+  )
+}
+
+function tasksOfStep(view: StoreView, name: string): readonly Task[] {
+  return view.tasksOfService(view.byName('service', name)?.id ?? '')
 }
 
 /** A slot that a scale or a drain has removed may still have failed tasks in its history. */
@@ -46,12 +86,8 @@ function wantedSlots(view: StoreView, { id, spec }: Service): readonly Slot[] {
   return filled.length >= replicas(spec) ? filled : slots
 }
 
-function slotStage(
-  view: StoreView,
-  service: Service,
-  tasks: readonly Task[],
-  { sinceMs, nowMs }: { readonly sinceMs: number; readonly nowMs: number },
-): Stage {
+function slotStage(view: StoreView, service: Service, tasks: readonly Task[], trial: Trial): Recheck {
+  const { sinceMs, release, nowMs } = trial
   const series = failureSeries(tasks, nowMs)
   if (!series || series.timesWithSpec === 0 || series.how === 'rejected') return CONVERGED
   const slot = slotCondition(tasks, { nowMs, isNodeDown: (id) => isDown(view.get('node', id)) })
@@ -63,14 +99,17 @@ function slotStage(
     return shouldRestart(service, task, tasks) ? CONVERGED : { kind: 'failed', reason: `a task failed${cause}` }
   // The lifetime is 0 if it is unknown or very long.
   const trialMs = Math.min(2 * series.longestLifeMs || RECOVERY_MS, RECOVERY_MS)
-  const leftMs = serving ? endOfWait(placedStartMs(serving), trialMs, nowMs) - nowMs : Infinity
-  if (leftMs <= 0) return CONVERGED
+  if (serving && endOfWait(placedStartMs(serving), trialMs, nowMs) <= nowMs) return CONVERGED
   const later = tasks.filter(({ meta }) => parseTime(meta.createdAt) > sinceMs).length
   // If the task history does not reach back far enough, all failures count.
   const times = later === tasks.length ? series.times : Math.min(later, series.times)
-  if (times >= CRASHES_TO_FAIL)
+  const { crashingSince = formatTime(Math.max(parseTime(series.since), parseTime(release.meta.createdAt))) } = trial
+  const isCrashing = times >= CRASHES_TO_FAIL
+  // The task was created at the last crash.
+  const crashingMs = parseTime(task.meta.createdAt) - parseTime(crashingSince)
+  if (isCrashing && (crashingMs >= CRASHING_MAX_MS || !hasStartedOther(view, release, service)))
     return { kind: 'failed', reason: `a task failed ${series.times} times in a row${cause}` }
-  if (serving) return { kind: 'verifying', leftMs }
-  if (nowMs - sinceMs < NO_PROGRESS_MS) return { kind: 'coming', why: RECHECK_TEXT }
+  if (serving || nowMs - sinceMs < NO_PROGRESS_MS)
+    return { kind: 'open', reason: isCrashing ? `${CRASHING_TEXT}${cause}` : TRIAL_TEXT, crashingSince }
   return { kind: 'failed', reason: `${noProgressText(NO_PROGRESS_MS)} after a task failed${cause}` }
 }
