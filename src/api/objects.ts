@@ -365,6 +365,8 @@ export interface TaskStatus {
   readonly checkWaitMs?: number
   /** the start period of the image's health check, if the spec sets none */
   readonly imageStartPeriodMs?: number
+  /** the interval of the image's health check, if the spec sets none. An older leader drops it. */
+  readonly imageIntervalMs?: number
   /**
    * The TCP ports on which the program accepts connections from outside its container. They are reported from the state `running` on, or
    * earlier if the task waits only for its ports, and stay in the status when the task ends. undefined for jobs, and from older workers.
@@ -593,6 +595,8 @@ export interface TaskOrigin {
   readonly rebalanceId?: string
   /** The predecessor's node is down, drained or removed. */
   readonly isAfterLostNode?: true
+  /** The task may be one-shot work, and the slot's previous version had ended by itself or was failing. */
+  readonly followsEndedVersion?: true
   /** why the task was created, as a text for users of at most 200 characters */
   readonly detail?: string
 }

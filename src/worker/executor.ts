@@ -30,6 +30,8 @@ export interface ObservedContainer {
   readonly checkWaitMs?: number
   /** the start period of its health check, until that has passed */
   readonly startPeriodMs?: number
+  /** the interval of the health check, until that has passed or failed */
+  readonly intervalMs?: number
   /** the last health check, if it has failed; its output may contain secrets */
   readonly failedCheck?: FailedCheck
   /** set if the kernel's OOM killer has killed one of the container's processes */

@@ -49,6 +49,40 @@ t.test('a service that is down is named at once, and is critical after a minute 
   }
 })
 
+t.test("the interval of the image's health check is added like that of the service's", async (t) => {
+  for (const more of [{}, { Healthcheck: { Retries: 2 } }]) {
+    const c = await serving(t, 'ok:listens=80', more)
+    await c.setImage('web', 'ok:listens=80:interval=120000:start=250000')
+    t.same(await after(c, 180), ['down web'])
+    t.same(await after(c, 10), CRITICAL)
+  }
+})
+
+t.test("an earlier task tells the image's interval until the next one has a container", async (t) => {
+  const c = await serving(t, 'ok:listens=80:interval=120000:start=110000')
+  await crash(c)
+  await c.clock.advance(90_000)
+  await c.kill(c.tasks('web').find(({ status }) => status.state === 'starting')!)
+  t.same(await after(c, 1), ['down web'])
+})
+
+t.test('work with a long restart delay is not down between its runs, with any port and task history', async (t) => {
+  for (const port of [0, 80])
+    for (const limit of [0, 1, 5]) {
+      const c = await serving(t, `exit=500:listens=${port}:start=5000`, {}, 3_600_000)
+      await c.keepHistory(limit)
+      for (const seconds of [10, 600, 2_993, 10]) t.same(await after(c, seconds), [], `port ${port}, history ${limit}`)
+    }
+})
+
+t.test('a long restart delay excuses neither a crash nor a server that does not return', async (t) => {
+  const crashed = await serving(t, 'ok:listens=80', {}, 3_600_000)
+  await crashed.keepHistory(1)
+  await crash(crashed)
+  t.same(await after(crashed, 10), ['down web'])
+  t.same(await after(await serving(t, `${SLOW}:exit=500`, {}, 10_000), 75), CRITICAL)
+})
+
 t.test('a second update does not begin the minute again', async (t) => {
   const c = await serving(t, 'ok:listens=80')
   await c.clock.advance(600_000)

@@ -219,6 +219,21 @@ t.test('a task reports an early check, but runs only when the engine confirms it
   await stop()
 })
 
+t.test("a starting task reports the interval of its health check, unless that is the spec's", async (t) => {
+  for (const [Healthcheck, reported] of [
+    [{ Retries: 2 }, 120_000],
+    [{ Interval: 120e9 }, undefined],
+  ] as const) {
+    const { clock, status, stop } = worker(makeTask({ id: 'a', spec: { ContainerSpec: { Healthcheck } } }), {
+      intervalMs: 120_000,
+      health: [{ afterMs: 120_000, verdict: 'healthy' }],
+    })
+    await clock.advance(5_000)
+    t.same([status().state, status().imageIntervalMs], ['starting', reported])
+    await stop()
+  }
+})
+
 t.test('with a readiness check, a task leaves traffic and returns in the same container', async (t) => {
   const task = makeTask({ id: 'a', serviceLabels: READINESS })
   const { clock, status, reports, stop, startAgent, m1, engine } = worker(task, {

@@ -5,9 +5,10 @@ import type { TaskJson } from '../docker-json.ts'
 import { hasJobMode } from '../object-facts.ts'
 import { withCause } from '../observe/task-cause.ts'
 import type { ServiceSpec } from '../spec.ts'
-import { exitMeaning } from './exit-meaning.ts'
+import { type ExitMeaning, exitMeaning } from './exit-meaning.ts'
+import { RECOVERY_MS } from './failure-series.ts'
 import type { SlotCondition } from './slot-condition.ts'
-import { errorLine, type SlotTask } from './slot-task.ts'
+import { errorLine, followsExit0, type SlotTask } from './slot-task.ts'
 
 const DEFAULT_MONITOR_NS = 5e9
 
@@ -18,12 +19,23 @@ export function monitorNs({ UpdateConfig: config }: ServiceSpec): number {
 }
 
 /** Whether the slot's work is done, because its last task has exited with 0, as its restart policy expects. */
-export function isDone(spec: ServiceSpec, { serving, ended }: Slot): boolean {
-  return !serving && ended?.status.state === 'complete' && !ended.status.cause?.EndedByNode && mayExit(spec)
+export function isDone(spec: ServiceSpec, { task, serving, ended }: Slot): boolean {
+  if (serving) return false
+  if (!ended) return followsExit0(task) && isPeriodic(spec)
+  return ended.status.state === 'complete' && !ended.status.cause?.EndedByNode && mayExit(spec)
 }
 
 export function mayExit(spec: ServiceSpec): boolean {
-  return exitMeaning(spec.TaskTemplate, hasJobMode(spec), monitorNs(spec) / 1e6) !== 'unexpected'
+  return meaningOf(spec) !== 'unexpected'
+}
+
+export function isPeriodic(spec: ServiceSpec): boolean {
+  return meaningOf(spec) === 'periodic'
+}
+
+/** A delay of a minute or more is long with any monitor period. */
+function meaningOf(spec: ServiceSpec): ExitMeaning {
+  return exitMeaning(spec.TaskTemplate, hasJobMode(spec), Math.min(monitorNs(spec) / 1e6, RECOVERY_MS - 1))
 }
 
 export const isServingOrDone = (spec: ServiceSpec, slot: Slot): boolean =>

@@ -67,6 +67,11 @@ export function hasExited({ status: { state } }: SlotTask): boolean {
   return state === 'complete' || state === 'failed' || state === 'rejected'
 }
 
+/** Whether the task restarts one that has exited with 0. The task history may lack that one, but any other delay comes with a failure. */
+export function followsExit0({ startAfter, failures }: SlotTask): boolean {
+  return startAfter !== '' && !failures
+}
+
 /**
  * Whether the task is healthy and gets new connections. A running task with an error is about to be stopped as unhealthy. The caller must
  * check that the task's node is not down.

@@ -128,6 +128,9 @@ function parseStatus(value: unknown): TaskStatus {
     ...(status.imageStartPeriodMs !== undefined && {
       imageStartPeriodMs: within(status.imageStartPeriodMs, 0, Number.MAX_SAFE_INTEGER, 'imageStartPeriodMs'),
     }),
+    ...(status.imageIntervalMs !== undefined && {
+      imageIntervalMs: within(status.imageIntervalMs, 0, Number.MAX_SAFE_INTEGER, 'imageIntervalMs'),
+    }),
     ...(status.isNotReady === true && { isNotReady: true }),
     ...(status.isUnconfirmed === true && { isUnconfirmed: true }),
     ...(status.checkWaitMs !== undefined && {

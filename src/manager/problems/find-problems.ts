@@ -103,7 +103,7 @@ function* evaluate(view: StoreView, services: readonly Service[], facts: Problem
       evaluated.counts.push(count)
       const problem = hasLeader && serviceProblem(view, count, facts)
       if (problem) evaluated.ofReplicas.push(problem)
-      else if (hasLeader && isServiceDown(view, count)) evaluated.down.push(service.spec.Name ?? '')
+      else if (hasLeader && isServiceDown(view, count, nowMs)) evaluated.down.push(service.spec.Name ?? '')
       note(evaluated.ofUpdates, () => updateProblem(view, service, nowMs))
     }
   }

@@ -2,6 +2,7 @@
 
 import { wasDown } from '../../api/convergence/failure-series.ts'
 import { taskWait } from '../../api/convergence/slot-condition.ts'
+import { followsExit0 } from '../../api/convergence/slot-task.ts'
 import { hookTimeMs } from '../../api/hooks/task-hooks.ts'
 import type { Service, Task, Volume } from '../../api/objects.ts'
 import { withCause } from '../../api/observe/task-cause.ts'
@@ -48,7 +49,7 @@ export function lateSlot(
   // If the previous task completed successfully, the wait begins only after the restart delay, which the user has asked for.
   const since = isUnready
     ? task.meta.updatedAt
-    : (before?.status.state === 'complete' && task.startAfter) || (first.turnAt ?? first.meta.createdAt)
+    : (followsExit0(task) && task.startAfter) || (first.turnAt ?? first.meta.createdAt)
   if (isStillListed || isStrandedDatabase(view, task) || hadGivenUp(service, slot, predecessorOf(view, first)))
     return { since, cause }
   // Count from the task's placement, because a task that has waited long for its node or its volume still needs time to start.

@@ -2,12 +2,13 @@
 
 import { isEndedByNode, wasDown } from '../../api/convergence/failure-series.ts'
 import { wasNeverHealthy } from '../../api/convergence/older-texts.ts'
-import { isDone } from '../../api/convergence/slot-state.ts'
-import { hasExited, oldestFirst } from '../../api/convergence/slot-task.ts'
+import { isDone, isPeriodic } from '../../api/convergence/slot-state.ts'
+import { hasExited, oldestFirst, startMs } from '../../api/convergence/slot-task.ts'
 import { checkIntervalMs } from '../../api/early-health.ts'
 import { hookTimeMs } from '../../api/hooks/task-hooks.ts'
 import type { Service, Task } from '../../api/objects.ts'
 import { restartSettings } from '../../api/restart-settings.ts'
+import { specsEqual } from '../../api/spec-equality.ts'
 import { formatTime, parseTime } from '../../lib/time/clock.ts'
 import type { StoreView } from '../store/types.ts'
 import { stopGraceMs } from '../tasks/service-settings.ts'
@@ -19,26 +20,32 @@ import type { EvaluatedSlot } from './slot-conditions.ts'
 const OUTAGE_MS = 60_000
 
 /** Whether the service wants replicas, and clients reach none. */
-export function isServiceDown(view: StoreView, { service, running, desired, lacking }: ReplicaCount): boolean {
+export function isServiceDown(
+  view: StoreView,
+  { service, running, desired, lacking }: ReplicaCount,
+  nowMs: number,
+): boolean {
   if (running > 0 || desired === 0) return false
-  if (lacking.length > 0 && lacking.every((slot) => hasDoneWork(service, slot))) return false
+  if (lacking.length > 0 && lacking.every((slot) => hasDoneWork(service, slot, nowMs))) return false
   return !view.tasksOfService(service.id).some((task) => getsTraffic(task) && !isDown(view.get('node', task.nodeId)))
 }
 
 /** When the service stopped serving (RFC 3339), if that is too long ago. undefined for a first start and for a planned interruption. */
 export function longOutageSince(view: StoreView, count: ReplicaCount, nowMs: number): string | undefined {
-  if (!isServiceDown(view, count)) return undefined
+  if (!isServiceDown(view, count, nowMs)) return undefined
   const { service, lacking } = count
   const [last] = lacking.flatMap((slot) => interruptionOf(view, slot) ?? []).sort((a, b) => b.sinceMs - a.sinceMs)
   if (!last || last.isPlanned) return undefined
   if (view.volumesOfService(service.spec.Name ?? '').some(({ move, restore }) => move ?? restore)) return undefined
-  const allowedMs = lacking.reduce((most, { task }) => Math.max(most, ownDelaysMs(task)), 0)
+  const allowedMs = lacking.reduce((most, slot) => Math.max(most, ownDelaysMs(slot)), 0)
   return nowMs - last.sinceMs >= OUTAGE_MS + allowedMs + last.stopMs ? formatTime(last.sinceMs) : undefined
 }
 
-/** A server exits with 0 too when somebody stops it, but it has a port. */
-function hasDoneWork({ spec }: Service, slot: EvaluatedSlot): boolean {
-  return isDone(spec, slot) && !spec.EndpointSpec?.Ports?.length && !slot.ended?.status.listeningPorts?.length
+/** A server exits with 0 too when somebody stops it, but it has a port. Periodic work may have one too, and rests until a run is overdue. */
+function hasDoneWork({ spec }: Service, slot: EvaluatedSlot, nowMs: number): boolean {
+  if (!isDone(spec, slot)) return false
+  if (isPeriodic(spec) && slot.kind !== 'complete' && nowMs < startMs(slot.task) + OUTAGE_MS) return true
+  return !spec.EndpointSpec?.Ports?.length && !slot.ended?.status.listeningPorts?.length
 }
 
 interface Interruption {
@@ -80,11 +87,16 @@ function hasServed(task: Task): boolean {
 }
 
 /** The time that the user's own settings add to a restart. */
-function ownDelaysMs({ spec, serviceLabels, status }: Task): number {
+function ownDelaysMs({ task, tasks }: EvaluatedSlot): number {
+  const { spec, serviceLabels, status } = task
   const check = spec.ContainerSpec?.Healthcheck
+  // Only a container tells the image's interval, so an earlier one stands in until the task has its own.
+  const imageIntervalMs =
+    status.imageIntervalMs ??
+    tasks.find((one) => one.status.imageIntervalMs && specsEqual(one.spec, spec))?.status.imageIntervalMs
   const checkMs =
     check && check.Test?.[0] !== 'NONE'
-      ? (check.StartPeriod ?? 0) / 1e6 + checkIntervalMs(check)
-      : (status.checkWaitMs ?? 0)
+      ? (check.StartPeriod ?? 0) / 1e6 + (imageIntervalMs ?? checkIntervalMs(check))
+      : (imageIntervalMs ?? status.checkWaitMs ?? 0)
   return checkMs + (status.imageStartPeriodMs ?? 0) + hookTimeMs(serviceLabels) + restartSettings(spec).delayMs
 }

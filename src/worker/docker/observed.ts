@@ -1,5 +1,6 @@
 // Turns the engine's JSON of a container into an ObservedContainer.
 
+import { checkIntervalMs } from '../../api/early-health.ts'
 import type { FailedCheck } from '../../api/observe/task-cause.ts'
 import type { PortConfig } from '../../api/spec.ts'
 import { durationMs } from '../../lib/go-text/units.ts'
@@ -84,6 +85,7 @@ export function observed(container: InspectedContainer, memory?: Pick<MemoryWatc
     health: healthOf(container),
     ...(failedCheck && { failedCheck }),
     ...(startPeriodMs > 0 && healthOf(container) === 'starting' && { startPeriodMs }),
+    ...(healthOf(container) === 'starting' && { intervalMs: Math.ceil(checkIntervalMs(container.Config.Healthcheck)) }),
     ...((kill ?? state.OOMKilled) && { outOfMemory: kill ?? { LimitBytes } }),
     ...(tcp.length > 0 && { exposedPorts: tcp.map((key) => Number.parseInt(key, 10)) }),
     ...(container.Config.Labels?.[PRE_STOP_MARK] === 'true' && { hasPreStop: true }),

@@ -30,6 +30,7 @@ type Facts = Pick<
   | 'isNotReady'
   | 'checkWaitMs'
   | 'imageStartPeriodMs'
+  | 'imageIntervalMs'
   | 'listeningPorts'
   | 'quickPorts'
   | 'missedPorts'
@@ -117,6 +118,7 @@ export class StatusReporter {
       status.state !== 'running' &&
       !container.checkWaitMs &&
       !container.startPeriodMs &&
+      !container.intervalMs &&
       !entry.server?.target &&
       !container.failedCheck &&
       !container.outOfMemory &&
@@ -174,6 +176,9 @@ export class StatusReporter {
     const imageStartPeriodMs = entry.task?.spec.ContainerSpec?.Healthcheck?.StartPeriod
       ? 0
       : view.container?.startPeriodMs
+    const imageIntervalMs = entry.task?.spec.ContainerSpec?.Healthcheck?.Interval
+      ? 0
+      : (view.container?.intervalMs ?? entry.status.imageIntervalMs)
     const checkWaitMs = view.container?.checkWaitMs ?? entry.status.checkWaitMs
     const databaseTarget = (this.#leaderKeepsServers && entry.server?.target) || entry.status.databaseTarget
     const databasePath = (this.#leaderKeepsServers && entry.server?.subpath) || entry.status.databasePath
@@ -183,6 +188,7 @@ export class StatusReporter {
       ...(databasePath && { databasePath }),
       ...(isNotReady && { isNotReady }),
       ...(imageStartPeriodMs && { imageStartPeriodMs }),
+      ...(imageIntervalMs && { imageIntervalMs }),
       ...(checkWaitMs && { checkWaitMs }),
       ...(listeningPorts && { listeningPorts }),
       ...(quickPorts && !isTerminal(state) && { quickPorts }),

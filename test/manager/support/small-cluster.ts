@@ -14,7 +14,7 @@ import { formatTime } from '../../../src/lib/time/clock.ts'
 import { createControlLoops } from '../../../src/manager/control-loops.ts'
 import type { KeyedLoop } from '../../../src/manager/loop/keyed-loop.ts'
 import { OWN_FEATURE_LEVEL } from '../../../src/manager/store/own-level.ts'
-import type { StoreEvent, Transaction } from '../../../src/manager/store/types.ts'
+import { type StoreEvent, type Transaction, updateTo } from '../../../src/manager/store/types.ts'
 import { withLiveSpecs } from '../../../src/manager/tasks/live-specs.ts'
 import type { ObservedContainer } from '../../../src/worker/executor.ts'
 import { listenWait } from '../../../src/worker/tasks/listen-wait.ts'
@@ -26,7 +26,8 @@ import { SmallLeader } from './small-leader.ts'
  * The behaviour of containers, by image: `ok`, `ok:start=300` (ms until RUNNING), `crash=500` (fails this long after RUNNING), `exit=500`
  * (completes), `broken` (fails before RUNNING), `missing` (rejected), `missing:locked` (the registry refuses the login), `stop=3000` (ms to
  * stop), `oom=500` (as `crash`, for memory), `sick=900` (its check fails, and it is stopped after this time),
- * `early=9000` (its node's check passes at once, and the engine's this much later). Where the API checks the name, `-` stands for `=`.
+ * `early=9000` (its node's check passes at once, and the engine's this much later), `interval=9000` (of the image's check).
+ * Where the API checks the name, `-` stands for `=`.
  */
 function behaviourOf(image: string): Readonly<Record<string, number>> {
   const parts = image.split(':').map((part) => part.split(/[=-]/))
@@ -173,6 +174,13 @@ export class SmallCluster extends SmallLeader {
     }))
   }
 
+  keepHistory(TaskHistoryRetentionLimit: number): Promise<void> {
+    return this.#rewrite(() => {
+      const cluster = this.store.cluster()!
+      return [updateTo({ ...cluster, spec: { ...cluster.spec, Orchestration: { TaskHistoryRetentionLimit } } })]
+    })
+  }
+
   async setImage(id: string, image: string): Promise<void> {
     await this.update(id, (spec) => ({ ...spec, TaskTemplate: withImage(spec.TaskTemplate, image) }))
   }
@@ -291,8 +299,10 @@ export class SmallCluster extends SmallLeader {
   async #report(task: Task, step: Step): Promise<void> {
     const { state, error = '', cause } = step
     const { isUnconfirmed: _unconfirmed, ...kept } = task.status
+    const { interval } = behaviourOf(imageOf(task))
     const status: TaskStatus = {
       ...kept,
+      ...(interval && state === 'starting' && { imageIntervalMs: interval }),
       ...(step.name === 'pass' && { isUnconfirmed: true, checkWaitMs: behaviourOf(imageOf(task)).early ?? 0 }),
       ...(cause && { cause }),
       ...((state === 'running' || (state === 'starting' && lacksPublicPort(task))) && portsOf(task)),

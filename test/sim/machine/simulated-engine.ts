@@ -30,6 +30,8 @@ export interface Behaviour {
   /** when the program begins to accept connections; at its start by default */
   readonly listensAfterMs?: number
   readonly exit?: { readonly afterMs: number; readonly code: number; readonly outOfMemory?: true }
+  /** the interval of the health check, which the engine tells from the start on */
+  readonly intervalMs?: number
   /** results of the container's health check, in order; undefined: it has no health check */
   readonly health?:
     | readonly {
@@ -310,7 +312,7 @@ export class SimulatedEngine {
     container.startedMs = this.#clock.nowMs()
     this.onMoment(container.task.id, 'start')
     this.onState(container.task, 'running')
-    const { health, exit, output, listensAfterMs, ports } = container.behaviour
+    const { health, intervalMs, exit, output, listensAfterMs, ports } = container.behaviour
     this.onProgram(container.task, { kind: 'start', hasHealthCheck: health !== undefined })
     const listen = (): void => this.onProgram(container.task, { kind: 'listen' })
     if (listensAfterMs) this.#later(container, listensAfterMs, listen)
@@ -320,6 +322,7 @@ export class SimulatedEngine {
       startedAt: `${++this.#starts}`,
       pid: 1_000 + this.#starts,
       health: health ? 'starting' : 'none',
+      ...(intervalMs && { intervalMs }),
     })
     const time = formatTime(this.#clock.wallMs())
     container.log.push(...(output ?? []).map((line) => ({ line, time })))
