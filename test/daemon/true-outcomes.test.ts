@@ -2,7 +2,9 @@
 
 import { writeFileSync } from 'node:fs'
 import t, { type Test } from 'tap'
+import type { Release } from '../../src/api/objects.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
+import { parseTime } from '../../src/lib/time/clock.ts'
 import type { Ran } from '../cli/compose-run.ts'
 import { ReleasedStack, shopService } from '../manager/support/released-stack.ts'
 import { type RunOptions, ServedCluster } from '../support/served-cluster.ts'
@@ -36,10 +38,81 @@ t.test('a release fails if a service keeps crashing after it has converged', asy
   t.same(stack.summary, ['1 deploy failed'])
 })
 
+/** The API crashes 8 s after each start until `listensMs`. The database has converged long before. */
+async function withLateDatabase(t: Test, listensMs: number, TimeoutMs = 0, history = 5): Promise<ReleasedStack> {
+  const stack = await ReleasedStack.start(t)
+  const { cluster } = stack
+  await cluster.keepHistory(history)
+  const services = [shopService('api', 'ok:1', ONE), shopService('db', 'ok:start-12000', ONE)]
+  await stack.submit(services, { TimeoutMs })
+  await stack.pass(1_000)
+  const endMs = cluster.clock.nowMs() + listensMs
+  while (cluster.clock.nowMs() < endMs && stack.history[0]?.state === 'running') {
+    await cluster.untilRunning(stack.service('api').id, 1)
+    await stack.pass(8_000)
+    await cluster.kill(cluster.running(stack.service('api').id)[0]!)
+  }
+  return stack
+}
+
+const secondsOf = ({ endedAt, meta }: Release): number => (parseTime(endedAt) - parseTime(meta.createdAt)) / 1_000
+
+t.test('a release waits for a service that restarts until its database listens, and says why', async (t) => {
+  for (const history of [1, 5]) {
+    const stack = await withLateDatabase(t, 90_000, 0, history)
+    const release = stack.history[0]!
+    t.equal(release.state, 'running')
+    t.match(release.steps.find(({ service }) => service === 'api')?.reason, /keeps crashing, .* another service/)
+    t.equal((await stack.endOf(release)).state, 'live')
+  }
+})
+
+t.test('that wait ends with the first crash after two minutes, or at the timeout', async (t) => {
+  for (const history of [1, 5]) {
+    const [unlimited] = (await withLateDatabase(t, 400_000, 0, history)).history
+    t.equal(unlimited?.state, 'failed')
+    t.ok(secondsOf(unlimited!) > 128 && secondsOf(unlimited!) < 170, `after ${secondsOf(unlimited!)} s`)
+    const [limited] = (await withLateDatabase(t, 400_000, 45_000, history)).history
+    t.same([limited?.state, Math.round(secondsOf(limited!))], ['failed', 45])
+  }
+})
+
+t.test('a release that has started no other service fails at the second crash', async (t) => {
+  const stack = await ReleasedStack.start(t)
+  await stack.deploy([shopService('api', 'ok:1', ONE), SLOW_DATABASE])
+  await stack.cluster.kill(stack.cluster.running(stack.service('db').id)[0]!)
+  const release = await stack.deploy([shopService('api', 'ok:crash-10000', ONE), SLOW_DATABASE])
+  t.equal(release.state, 'failed')
+  t.ok(secondsOf(release) < 120, `after ${secondsOf(release)} s`)
+})
+
+t.test('a forced run of one-shot or periodic work with a port succeeds with any task history', async (t) => {
+  for (const [policy, limit] of [
+    ['--restart-condition none', 0],
+    ['--restart-condition on-failure', 1],
+    ['--restart-delay 12h', 1],
+    ['--restart-delay 12h', 5],
+  ] as const) {
+    const served = await ServedCluster.start(t)
+    const run = (line: string): Promise<Ran> => served.swarmctl(line.split(' '))
+    await served.cluster.keepHistory(limit)
+    await run(
+      `service create -d --no-resolve-image --name certbot -p published=80,target=80,mode=host ${policy} exit-500`,
+    )
+    for (let times = 0; times < 2; times++) {
+      await served.pass(10_000)
+      t.match(await run(`${UPDATE} --force certbot`), { exitCode: 0 }, `${policy}, history ${limit}`)
+    }
+  }
+})
+
 t.test('an update fails if a server with a published port now exits with 0, and is not restarted', async (t) => {
-  const { run } = await withWeb(t)
-  const flags = '--restart-condition on-failure --publish-add published=80,target=80,mode=host'
-  t.match(await run(`${UPDATE} ${flags} --image exit-500 web`), { exitCode: 1, stderr: 'paused' })
+  for (const limit of [1, 5]) {
+    const { served, run } = await withWeb(t)
+    await served.cluster.keepHistory(limit)
+    const flags = '--restart-condition on-failure --publish-add published=80,target=80,mode=host'
+    t.match(await run(`${UPDATE} ${flags} --image exit-500 web`), { exitCode: 1, stderr: 'paused' })
+  }
 })
 
 t.test('a service that only lacked its database succeeds after its trial, which extends the timeout', async (t) => {

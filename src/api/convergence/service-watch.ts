@@ -13,7 +13,8 @@ import { type AwaitedService, awaitedText } from '../observe/task-wait.ts'
 import { drainTimeMs } from '../service-labels.ts'
 import type { ServiceSpec } from '../spec.ts'
 import { TIMES } from '../times.ts'
-import { FAILURES_IN_A_LOOP } from './failure-series.ts'
+import { exitMeaning } from './exit-meaning.ts'
+import { FAILURES_IN_A_LOOP, RECOVERY_MS } from './failure-series.ts'
 import { keepsChange } from './keeps-change.ts'
 import { updateWait } from './older-texts.ts'
 import { type ProgressLine, type ProgressTracker, progressTracker, type Step } from './progress.ts'
@@ -189,10 +190,9 @@ export class ServiceWatch {
       wallMs,
     })
     // The managers pause an update if a task ends early. The pause is no failure if every slot has completed its work. But a
-    // program with a published port is a server, which has probably put itself into the background.
+    // server that exits has probably put itself into the background.
     const isWorkDone = step.converged && step.slots.length > 0 && step.slots.every((slot) => isDone(service.Spec, slot))
-    if (state === 'paused' && (!isWorkDone || service.Spec.EndpointSpec?.Ports?.length))
-      return end(`service update paused: ${message}`)
+    if (state === 'paused' && (!isWorkDone || isServer(service.Spec))) return end(`service update paused: ${message}`)
     if (service.UpdateOverdue && !this.#options.hasDeadline) {
       const reason = `after ${CLOSED_MAX_MS / 1000}s, the ${message}`
       return {
@@ -422,6 +422,11 @@ function failure(reason: string, hint: string | undefined, next?: string): Stage
 
 function isLooping(spec: ServiceSpec, slot: Slot): slot is Extract<Slot, { readonly kind: 'failing' }> {
   return slot.kind === 'failing' && !(slot.series.last?.status.state === 'complete' && mayExit(spec))
+}
+
+/** Many servers have a restart delay of some seconds, so only one of a minute or more outweighs a published port. */
+function isServer({ EndpointSpec, TaskTemplate }: ServiceSpec): boolean {
+  return Boolean(EndpointSpec?.Ports?.length) && exitMeaning(TaskTemplate, false, RECOVERY_MS - 1) !== 'periodic'
 }
 
 function isUpdating({ UpdateStatus: status }: ServiceJson): boolean {

@@ -14,6 +14,7 @@ import { failsWithOldVersion, versionBeforeTry } from './other-version.ts'
 import type { ServicePlan } from './service-plan.ts'
 import { isStopping } from './start.ts'
 import { inherited, obeysRestartPolicy, originOf } from './successor.ts'
+import { oneShotNote } from './update-failures.ts'
 
 type Cause =
   /** Its node is down or removed, or the task whose network it shared has stopped. */
@@ -94,6 +95,7 @@ function originAfter(plan: ServicePlan, task: Task, cause: Cause): TaskOrigin {
     kind: 'restart',
     predecessorId: task.id,
     ...inherited(plan, task, cause !== 'end'),
+    ...oneShotNote(plan, task),
     ...((cause === 'lost' || cause === 'reboot') && { isAfterLostNode: true }),
     detail: detailOf(plan, task, cause),
   }

@@ -16,6 +16,7 @@ import { moveOrder } from './rebalance-run.ts'
 import type { ServicePlan } from './service-plan.ts'
 import { isUpdate, mayRunOn, type SlotRecord } from './slot-record.ts'
 import { runs } from './task-state.ts'
+import { oneShotNote } from './update-failures.ts'
 
 /** With `prepare-first`, the successor's node creates the container while the old task runs. Users know it as stop-first. */
 export type Order = 'start-first' | 'prepare-first' | 'stop-first'
@@ -116,11 +117,12 @@ function successorOf(plan: ServicePlan, { slot, nodeId, task, reason: given }: S
 
 export function originOf(plan: ServicePlan, old: Task, reason: Reason): TaskOrigin {
   const predecessorId = old.id
-  if (reason.kind === 'update') return { kind: 'update', updateId: plan.updateId, predecessorId }
+  if (reason.kind === 'update')
+    return { kind: 'update', updateId: plan.updateId, predecessorId, ...oneShotNote(plan, old) }
   const { kind, detail } = reason
   if (kind === 'rebalance') return { kind: 'move', predecessorId, rebalanceId: reason.rebalanceId, detail }
   if (kind === 'release') return { kind: 'restart', predecessorId, detail }
-  const origin = { predecessorId, ...inherited(plan, old, true), detail }
+  const origin = { predecessorId, ...inherited(plan, old, true), ...oneShotNote(plan, old), detail }
   return kind === 'volume' ? { kind, ...origin } : { kind: 'restart', ...origin, isAfterLostNode: true }
 }
 

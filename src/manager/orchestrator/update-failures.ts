@@ -6,7 +6,7 @@ import { endsWithExit, exitMeaning, exitsOnPurpose } from '../../api/convergence
 import { isBeforeTurn, serves } from '../../api/convergence/slot-task.ts'
 import { checkWaitMs } from '../../api/early-health.ts'
 import { closedText, isClosed } from '../../api/listening.ts'
-import type { Service, Task, UpdateProgress } from '../../api/objects.ts'
+import type { Service, Task, TaskOrigin, UpdateProgress } from '../../api/objects.ts'
 import { withCause } from '../../api/observe/task-cause.ts'
 import { progressDeadlineMs } from '../../api/service-labels.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
@@ -109,7 +109,17 @@ function isOneShot(plan: ServicePlan, task: Task): boolean {
   if (!endsWithExit(task.spec)) return false
   const old = plan.storedTasks().filter((one) => one.specVersion !== task.specVersion)
   const last = newest(old.filter((one) => slotKey(one) === slotKey(task)))
-  return last !== undefined && (hasFailed(last) || Boolean(last.failures)) && !old.some(serves)
+  return (last ? hasEndedItself(last) : task.origin?.followsEndedVersion === true) && !old.some(serves)
+}
+
+function hasEndedItself(task: Task): boolean {
+  return hasFailed(task) || Boolean(task.failures)
+}
+
+/** What the successor of `old` must store for `isOneShot`, because a short task history deletes `old` as soon as it has a successor. */
+export function oneShotNote({ service }: ServicePlan, old: Task): Pick<TaskOrigin, 'followsEndedVersion'> {
+  const isNoted = old.specVersion === service.specVersion ? old.origin?.followsEndedVersion : hasEndedItself(old)
+  return isNoted && endsWithExit(service.spec.TaskTemplate) ? { followsEndedVersion: true } : {}
 }
 
 /** Whether exiting with code 0 is normal for the service: its restart policy implies it, or the previous version did the same. */
