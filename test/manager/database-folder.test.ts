@@ -11,6 +11,7 @@ import { stateOf } from '../../src/manager/control/volumes/volumes.ts'
 import { WatchedSources } from '../../src/manager/dispatcher/watched-sources.ts'
 import { bindDataProblems } from '../../src/manager/problems/bind-data.ts'
 import { findProblems } from '../../src/manager/problems/find-problems.ts'
+import { serversNeeding } from '../../src/manager/tasks/database-folder.ts'
 import { updated } from '../../src/manager/volumes/claims/binding.ts'
 import { ownData } from '../../src/worker/tasks/own-data.ts'
 import {
@@ -119,7 +120,7 @@ t.test('the label `anywhere` ends the wait', async (t) => {
   const c = await startDatabase()
   await c.setAvailability('n1', 'drain')
   t.equal(await places(c), '')
-  await c.update('db', () => database({ labels: { 'io.swarmctl.binds': 'anywhere' } }))
+  await c.update('db', (old) => ({ ...old, Labels: { ...old.Labels, 'io.swarmctl.binds': 'anywhere' } }))
   t.same([await places(c), holds(c)], ['n2', ''])
 })
 
@@ -197,6 +198,19 @@ t.test('only a running server of the same repository, stack and network makes a 
     await c.setAvailability('n1', 'drain')
     t.equal(await places(c), '', name)
   }
+})
+
+t.test('a one-shot service that only prepares the folder makes no cluster of its server', async (t) => {
+  const c = await startDatabase()
+  await c.create('init', database({ container: { Command: ['sh', '-c', 'test -e PG_VERSION || postgres --single'] } }))
+  await c.update('db', (old) => ({ ...old, Labels: { ...old.Labels, 'io.swarmctl.depends-on': 'init:completed' } }))
+  await places(c)
+  await c.setAvailability('n1', 'drain')
+  await places(c)
+  t.strictSame(
+    serversNeeding(c.store, record(c, 'n1', '/srv/pg')).map(({ slot }) => slot.serviceName),
+    ['db'],
+  )
 })
 
 t.test('a drain leaves the volumes of a server beside its folder', async (t) => {

@@ -20,6 +20,7 @@ import { admits, claimsOf, formerFolders, isGivenUp, lacksDatabase } from './for
 import { slotOf } from './mount-settings.ts'
 import { isGlobal, isJob, replicas } from './service-settings.ts'
 import { isDown, isLive } from './slots.ts'
+import { onlyPreparesData } from './sole-server.ts'
 import { storedFolders } from './stored-folders.ts'
 
 export interface DatabaseFolder {
@@ -52,7 +53,8 @@ export function databaseFolder(view: StoreView, slot: SlotSpec): DatabaseFolder 
   const home = view.get('node', record.nodeId)
   // A folder that has had a database and is empty now may lack only its disk.
   const isUnused = home?.description.BindContents?.[path] === EMPTY_FOLDER && !record.hasDatabase
-  return isUnused || isClusterMember(view, service) ? undefined : { slot, path, directory, record, home }
+  if (isUnused || onlyPreparesData(view, service.spec) || isClusterMember(view, service)) return undefined
+  return { slot, path, directory, record, home }
 }
 
 /** The servers that have their data in this folder, and find it on no other node. */
@@ -176,6 +178,7 @@ function isClusterMember(view: StoreView, { id, spec }: Service): boolean {
     other.id !== id &&
     networksOf(other.spec).some((network) => networks.includes(network)) &&
     keepsRunning(other) &&
+    !onlyPreparesData(view, other.spec) &&
     repositoryOf(other.spec) === repositoryOf(spec) &&
     (databaseServer(other.spec.TaskTemplate?.ContainerSpec) !== undefined ||
       view.tasksOfService(other.id).some(({ status }) => status.databaseTarget))

@@ -19,7 +19,7 @@ export function isSoleServer(view: StoreView, spec: ServiceSpec): boolean {
 }
 
 /** Whether the service is one-shot work that starts a server only on a condition. It is no server then, even if an older node reports one. */
-function onlyPreparesData(view: StoreView, spec: ServiceSpec): boolean {
+export function onlyPreparesData(view: StoreView, spec: ServiceSpec): boolean {
   const container = spec.TaskTemplate?.ContainerSpec
   if (!startsDatabase(container) || startsDatabase(container, true)) return false
   return (
