@@ -316,7 +316,7 @@ export class NodeDataPlane {
     this.#names.attachmentsChanged()
   }
 
-  /** Resolves when the task's connections are idle and no request waits for an answer, or after the time limit. */
+  /** Resolves when the task's connections are idle, with all requests answered and all data delivered, or after the time limit. */
   async drained({ taskId, quietMs, maxMs }: DrainOptions, signal: AbortSignal): Promise<void> {
     const { clock } = this.#options
     const startMs = clock.nowMs()
@@ -326,8 +326,9 @@ export class NodeDataPlane {
     while (!signal.aborted && this.#kernel) {
       const traffic = await this.#kernel.traffic(taskId)
       const nowMs = clock.nowMs()
-      if (traffic.connections === 0) return
-      if (traffic.packets !== lastPackets || traffic.unanswered > 0) quietSinceMs = nowMs
+      if (traffic.connections === 0 && traffic.undelivered === 0) return
+      // A client that reads slowly closes its window, and then no packet flows for seconds.
+      if (traffic.packets !== lastPackets || traffic.unanswered > 0 || traffic.undelivered > 0) quietSinceMs = nowMs
       if (traffic.unserved > 0) servedSinceMs = nowMs
       lastPackets = traffic.packets
       const isServed = nowMs - servedSinceMs >= quietMs

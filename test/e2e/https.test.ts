@@ -1,6 +1,8 @@
 // Routes on real hosts with a real Caddy: one label gives HTTPS on every node, each option does what it says, and a
 // second Caddy issues a certificate as an ACME server. test/soak/https.test.ts has faults, load and a browser.
 
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
 import { join } from 'node:path'
 import t from 'tap'
 import { projectRoot } from '../../lab/layout.ts'
@@ -140,6 +142,61 @@ soakTest('the PROXY protocol works, or the route says that this Caddy lacks it',
     t.match(await web.waitFor('a problem', async () => (await web.route('h.test'))?.Problems[0]), 'needs Caddy 2.7')
   } else t.match((await web.until(200, 'https://h.test')).body, `PROXY TCP4 ${lab.clientAddress} `)
 })
+
+soakTest(
+  'a download outlives an update while its client does not read, and an idle connection delays none',
+  async (t) => {
+    const size = 64 << 20
+    const flags = ['--update-order=start-first', '--constraint=node.hostname==n2', '--label=io.swarmctl.drain=1h']
+    await web.create(
+      'routed',
+      ...flags,
+      '-l',
+      'io.swarmctl.http=files.test:8080',
+      '-l',
+      'io.swarmctl.http.compress=off',
+    )
+    await web.create('published', ...flags, '-p', '8090:8080')
+    await web.create('idle', ...flags, '-p', '8091:8081')
+    await web.echo('https://files.test/')
+    await web.echo('http://files.test:8090/')
+    await web.until(200, 'http://files.test:8091/', ['--http2-prior-knowledge'])
+    /** Resolves when the client has its first data. It stops reading once the pipe to this process is full. */
+    const begin = async (...argv: readonly string[]) => {
+      const [command = '', ...args] = lab.clientArgv(argv)
+      const child = spawn(command, args, { stdio: ['ignore', 'pipe', 'inherit'] })
+      t.teardown(() => void child.kill())
+      await once(
+        child.stdout.on('readable', () => {}),
+        'readable',
+      )
+      return child.stdout
+    }
+    const curl = ['curl', '-sS', '--noproxy', '*', '--connect-to', `::${one.address}:`, '--cacert', web.caFile]
+    const downloads = {
+      routed: await begin(...curl, `https://files.test/?size=${size}`),
+      published: await begin(...curl, `http://files.test:8090/?size=${size}`),
+    }
+    await begin(process.execPath, '-e', `require('net').connect(8091, '${one.address}').pipe(process.stdout)`)
+
+    const replace = (name: string) => web.swarmctl('service', 'update', '-d', '--force', '--no-resolve-image', name)
+    const [idle = ''] = await web.tasks('idle', 1)
+    for (const name of Object.keys(downloads)) {
+      await replace(name)
+      await web.tasks(name, 2)
+    }
+    // The idle task begins its drain last, so its end shows that the others have been quiet for long enough.
+    await replace('idle')
+    await web.waitFor('the idle task has stopped', async () => !(await web.tasks('idle', 1)).includes(idle))
+    for (const [name, download] of Object.entries(downloads)) {
+      let bytes = 0
+      for await (const chunk of download) bytes += (chunk as Buffer).length
+      t.equal(bytes, size, name)
+      await web.tasks(name, 1)
+    }
+    await web.swarmctl('service', 'rm', 'routed', 'published', 'idle')
+  },
+)
 
 soakTest('Traefik labels become routes, also after a restart of swarmd', async (t) => {
   await label({

@@ -706,6 +706,9 @@ quickTest('reads the connections of a task that is about to stop, and whether th
   const commands = new Commands({ dataPlane: two.dataPlane.namespace, host: `/run/netns/${two.host.namespace}` })
   const inside = async () =>
     inboundOf((await socketListing(commands, `/run/netns/${web2.place.namespace}`)) ?? '', bridged)
+  const undelivered = async () =>
+    inboundOf((await socketListing(commands, `/run/netns/${web2.place.namespace}`)) ?? '', [...routed, ...bridged])
+      .undelivered
   const connected = async () => {
     const listings = routed.map((address) => two.dataPlane.attempt('conntrack', ...connectionListing(address)).output)
     return listings.filter(hasConnections).length + (await inside()).connections
@@ -738,6 +741,12 @@ quickTest('reads the connections of a task that is about to stop, and whether th
     t.equal(await moved(), before, 'at rest')
     await who.request({ op: 'again', key: `drain${at}` })
     t.ok((await moved()) > before)
+  }
+  for (const [at, who] of [asker.place, asker.place, asker.place, client, client].entries()) {
+    await waitFor('all data is delivered', async () => (await undelivered()) === 0, 60_000)
+    await who.request({ op: 'stall', key: `drain${at}` })
+    await waitFor(`client ${at} has not got its data`, async () => (await undelivered()) === 1, 60_000)
+    t.equal(await who.request({ op: 'read', key: `drain${at}` }), 'read')
   }
   world.change(webs.flatMap((web) => placesOf(web, 'web')))
   two.run(two.rules.undrain(two.store.state, 'web2'))

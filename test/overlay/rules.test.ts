@@ -636,10 +636,10 @@ t.test("reads a container's connections from its sockets", async (t) => {
     `LAST-ACK 0 0 10.0.1.12:80 10.0.1.21:4007 ${info(100)}`,
     '',
   ].join('\n')
-  const answered = { unanswered: 0, unserved: 0 }
+  const answered = { unanswered: 0, unserved: 0, undelivered: 1 }
   t.same(inboundOf(listing, ['10.0.1.12', 'fd00:1:0::c']), { connections: 4, segments: 18, ...answered })
   t.same(inboundOf(listing, ['fd00:1::c']), { connections: 1, segments: 2, ...answered })
-  t.same(inboundOf('', ['10.0.1.12']), { connections: 0, segments: 0, ...answered })
+  t.same(inboundOf('', ['10.0.1.12']), { connections: 0, segments: 0, ...answered, undelivered: 0 })
   for (const [fact, queued, details, unanswered, unserved] of [
     ['a request that is not read', 74, 'data_segs_in:1 lastsnd:900 lastrcv:900', 1, 1],
     ['a first request in the tick of the handshake', 0, 'data_segs_in:1 lastsnd:824 lastrcv:824', 1, 1],
@@ -651,6 +651,25 @@ t.test("reads a container's connections from its sockets", async (t) => {
   ] as const) {
     const line = `ESTAB ${queued} 0 10.0.1.12:80 10.0.1.21:4001 cubic segs_in:2 ${details}`
     t.match(inboundOf(line, ['10.0.1.12']), { connections: 1, unanswered, unserved }, fact)
+  }
+})
+
+t.test('a connection has undelivered data until its client has acknowledged the last byte', async (t) => {
+  for (const [fact, socket, undelivered] of [
+    ['a client that does not read', 'ESTAB 0 2500000 10.0.1.12:80', 1],
+    ['one byte over IPv6', 'ESTAB 0 1 [fd00:1::c]:80', 1],
+    ['a client that has closed its side', 'CLOSE-WAIT 1 900 [::ffff:10.0.1.12]:80', 1],
+    ['a program that has closed its socket', 'FIN-WAIT-1 0 2 10.0.1.12:80', 1],
+    ['the client has closed first', 'LAST-ACK 0 900 10.0.1.12:80', 1],
+    ['the program has closed first', 'CLOSING 0 900 10.0.1.12:80', 1],
+    ['an idle connection', 'ESTAB 0 0 10.0.1.12:80', 0],
+    ['only the FIN is left', 'FIN-WAIT-1 0 1 10.0.1.12:80', 0],
+    ['only the last FIN is left', 'LAST-ACK 0 1 10.0.1.12:80', 0],
+    ['the backlog of a listener', 'LISTEN 0 511 10.0.1.12:80', 0],
+    ['a connection that the task has opened', 'ESTAB 0 900 10.0.1.12:50000', 0],
+  ] as const) {
+    const line = `${socket} 10.0.1.21:4001 cubic data_segs_out:9 data_segs_in:1 lastsnd:900 lastrcv:2000`
+    t.equal(inboundOf(line, ['10.0.1.12', 'fd00:1::c']).undelivered, undelivered, fact)
   }
 })
 

@@ -77,9 +77,9 @@ export interface DataPlane {
   watch(listener: (report: DataPlaneReport) => void, signal: AbortSignal): Promise<void>
 
   /**
-   * Waits until a task's connections are idle: the task has no connections, or it has answered all requests and no packet has come for
-   * `quietMs`. The wait ends after `maxMs` at the latest, but that limit is raised to 10 s while the task has a request that it has not
-   * begun to answer. Never throws.
+   * Waits until a task's connections are idle: the task has no connections, or it has answered all requests, its clients have
+   * acknowledged all data, and no packet has come for `quietMs`. The wait ends after `maxMs` at the latest, but that limit is raised to
+   * 10 s while the task has a request that it has not begun to answer. Never throws.
    */
   drained(options: DrainOptions, signal: AbortSignal): Promise<void>
 

@@ -1,4 +1,4 @@
-// Reads a container's connections and unanswered requests from its own sockets. Conntrack does not know them,
+// Reads a container's connections, unanswered requests and undelivered data from its own sockets. Conntrack does not know them,
 // since traffic within an overlay is bridged and not tracked.
 
 import { shortAddress } from '../../lib/ip/cidr.ts'
@@ -14,6 +14,8 @@ export interface InboundSockets {
   readonly unanswered: number
   /** Connections with data that the container has not read yet, or whose first request is still to come or has no answer yet. */
   readonly unserved: number
+  /** Connections with data that the client has not acknowledged yet, also if the program has closed its socket. */
+  readonly undelivered: number
 }
 
 /** Local ports from this number on may belong to connections that the container opened itself (net.ipv4.ip_local_port_range). */
@@ -21,7 +23,9 @@ const CHOSEN_PORTS_FROM = 32_768
 /** A connection that has carried no data for this long is idle, like those that browsers open in advance. */
 const NEW_MS = 10_000
 const OPEN_STATES: ReadonlySet<string> = new Set(['ESTAB', 'CLOSE-WAIT', 'SYN-RECV', 'FIN-WAIT-1'])
-const SOCKET = /^(\S+)\s+(\d+)\s+\d+\s+(\S+):(\d+|\*)\s+\S+/
+/** The states in which the container has closed its side, and the client has not acknowledged that. The FIN counts as one byte to send. */
+const CLOSING_STATES: ReadonlySet<string> = new Set(['FIN-WAIT-1', 'CLOSING', 'LAST-ACK'])
+const SOCKET = /^(\S+)\s+(\d+)\s+(\d+)\s+(\S+):(\d+|\*)\s+\S+/
 
 /**
  * Returns the output of `ss` that `inboundOf` reads; `undefined`: the command failed.
@@ -36,16 +40,19 @@ export async function socketListing(commands: Commands, sandbox: string): Promis
 /** @param listing output of `ss -HOntai` */
 export function inboundOf(listing: string, addresses: readonly string[]): InboundSockets {
   const sockets = listing.split('\n').flatMap((line) => {
-    const [, state = '', queued = '', host = '', port = ''] = SOCKET.exec(line) ?? []
+    const [, state = '', queued = '', sending = '', host = '', port = ''] = SOCKET.exec(line) ?? []
+    const undeliveredBytes = Number(sending) - Number(CLOSING_STATES.has(state))
     return state === ''
       ? []
-      : [{ line, state, queued: Number(queued), address: plainAddress(host), port: Number(port) }]
+      : [{ line, state, queued: Number(queued), undeliveredBytes, address: plainAddress(host), port: Number(port) }]
   })
   const listened = new Set(sockets.flatMap(({ state, port }) => (state === 'LISTEN' ? [port] : [])))
   const wanted = new Set(addresses.map(shortAddress))
   const inbound = sockets.filter(
-    ({ state, address, port }) =>
-      OPEN_STATES.has(state) && wanted.has(address) && (listened.has(port) || port < CHOSEN_PORTS_FROM),
+    ({ state, undeliveredBytes, address, port }) =>
+      (OPEN_STATES.has(state) || (CLOSING_STATES.has(state) && undeliveredBytes > 0)) &&
+      wanted.has(address) &&
+      (listened.has(port) || port < CHOSEN_PORTS_FROM),
   )
   const open = inbound.filter(({ state }) => state === 'ESTAB')
   return {
@@ -53,6 +60,7 @@ export function inboundOf(listing: string, addresses: readonly string[]): Inboun
     segments: inbound.reduce((sum, { line }) => sum + segmentsOf(line), 0),
     unanswered: open.filter(({ line, queued }) => queued > 0 || awaitsAnswer(line) || isNew(line)).length,
     unserved: open.filter(({ line, queued }) => queued > 0 || isFirstRequest(line) || isNew(line)).length,
+    undelivered: inbound.filter(({ undeliveredBytes }) => undeliveredBytes > 0).length,
   }
 }
 

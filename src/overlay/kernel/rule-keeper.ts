@@ -37,6 +37,8 @@ export interface Traffic {
   readonly unanswered: number
   /** Connections with a request that the task has not begun to answer; 0 if the container's sockets cannot be read. */
   readonly unserved: number
+  /** Connections, closing ones too, with data that has not reached the client; 0 if the container's sockets cannot be read. */
+  readonly undelivered: number
 }
 
 export interface RuleKeeperOptions {
@@ -185,13 +187,14 @@ export class RuleKeeper {
       sandbox === '' ? undefined : socketListing(this.#commands, sandbox),
     ])
     const inbound = bridged.length === 0 || sockets !== undefined ? inboundOf(sockets ?? '', bridged) : undefined
-    const { unanswered, unserved } = inboundOf(sockets ?? '', [...routed, ...bridged])
+    const { unanswered, unserved, undelivered } = inboundOf(sockets ?? '', [...routed, ...bridged])
     const tracked = listings.filter((listing) => listing === undefined || hasConnections(listing)).length
     return {
       connections: tracked + (inbound?.connections ?? 1),
       packets: moved + (inbound?.segments ?? 0),
       unanswered,
       unserved,
+      undelivered,
     }
   }
 

@@ -38,6 +38,10 @@ export type AgentRequest =
   | { readonly op: 'again'; readonly key: string }
   /** Like `again`, but the server keeps the answer until it gets the request `answer`. */
   | { readonly op: 'later'; readonly key: string }
+  /** Asks for more data than the buffers take, and reads none of it. */
+  | { readonly op: 'stall'; readonly key: string }
+  /** Reads the data that `stall` has asked for. */
+  | { readonly op: 'read'; readonly key: string }
   /** How many answers the server keeps. */
   | { readonly op: 'kept' }
   | { readonly op: 'answer' }
@@ -48,6 +52,9 @@ const STORM_PAUSE_MS = 3
 const NEWLINE = 10
 /** Length of a question whose answer is kept until `answer`. */
 const LATER_BYTES = 5
+/** Length of a question whose answer has `DOWNLOAD_BYTES`. */
+const STALL_BYTES = 6
+const DOWNLOAD_BYTES = 8 << 20
 /**
  * Each question gets a source port of its own, between those that tests name and those that the kernel draws. The kernel draws at random,
  * so a port can repeat while conntrack or a task still knows its flow. The tasks would then not answer in turn.
@@ -82,6 +89,13 @@ function perform(request: AgentRequest): Promise<string> {
       const socket = held.get(request.key)
       return socket ? roundTrip(socket, LATER_BYTES) : Promise.reject(new Error('NOT_HELD'))
     }
+    case 'stall':
+      held.get(request.key)?.pause().write(question(STALL_BYTES))
+      return Promise.resolve('stalled')
+    case 'read': {
+      const socket = held.get(request.key)
+      return socket ? download(socket) : Promise.reject(new Error('NOT_HELD'))
+    }
     case 'kept':
       return Promise.resolve(String(kept.length))
     case 'answer':
@@ -104,7 +118,7 @@ function serve(name: string, port: number, host = '::'): Promise<string> {
       if (data.at(-1) !== NEWLINE) return
       const answer = `${name} ${plain(socket.remoteAddress)} ${socket.remotePort}${bytes > 2 ? ` ${bytes}` : ''}\n`
       if (bytes === LATER_BYTES) kept.push(() => socket.write(answer))
-      else socket.write(answer)
+      else socket.write(bytes === STALL_BYTES ? Buffer.alloc(DOWNLOAD_BYTES) : answer)
       bytes = 0
     })
   })
@@ -134,6 +148,17 @@ function roundTrip(socket: Socket, bytes?: number, timeoutMs = TIMEOUT_MS): Prom
       reject(error)
     })
     socket.write(question(bytes))
+  })
+}
+
+function download(socket: Socket): Promise<string> {
+  return new Promise((resolve, reject) => {
+    let bytes = 0
+    socket.once('error', reject).resume()
+    socket.on('data', (data) => {
+      bytes += data.length
+      if (bytes === DOWNLOAD_BYTES) resolve('read')
+    })
   })
 }
 
