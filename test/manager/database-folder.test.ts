@@ -219,6 +219,7 @@ t.test('a drain leaves the volumes of a server beside its folder', async (t) => 
   await c.setAvailability('n1', 'drain')
   await keep(c)
   t.equal(record(c).move, undefined)
+  t.match(record(c).problem?.message, /n2, n3: the database db does not start there without its directory \/srv\/pg/)
 })
 
 t.test('the records and reports of 0.6.0 protect a server, and it does not restart', async (t) => {

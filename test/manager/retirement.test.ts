@@ -16,6 +16,7 @@ import { SmallCluster } from './support/small-cluster.ts'
 const DATA: MountSpec = { Type: 'volume', Source: 'data', Target: '/data' }
 const BIND: MountSpec = { Type: 'bind', Source: '/srv/db', Target: '/data' }
 const MOVE: VolumeMove = { id: 'm', toNodeId: 'n2', cause: 'drain', phase: 'copying' }
+const NO_TARGET = 'it cannot move: no other node can take it with its tasks'
 const copyOn = (nodeId: string, generation: number): Volume['copies'][number] => ({
   nodeId,
   generation,
@@ -118,6 +119,38 @@ t.test('a drained node is refused with the cause if its data cannot move', async
     t.equal(verdicts(c), 'refuse go go')
     t.match(holdsText(holds(c)), text)
   }
+})
+
+t.test('a drain that finds no node for a volume gives the reason of each node', async (t) => {
+  const c = await start(spec([DATA], {}, ['node.hostname!=n2']))
+  await c.setAvailability('n3', 'pause')
+  await c.setAvailability('n1', 'drain')
+  const reasons = [
+    'n2: db cannot run there: scheduling constraints not satisfied (node.hostname!=n2: the node has n2)',
+    'n3: db cannot run there: not available for new tasks (its availability is pause)',
+  ]
+  t.equal(holds(c)[0]?.State, `${NO_TARGET} (${reasons.join('; ')})`)
+})
+
+t.test('the reasons of many nodes stay short, and the rare ones come first', async (t) => {
+  const c = await start(spec([DATA], {}, ['node.hostname==n1']))
+  const setProblem = (id: string, VolumeProblem: string) =>
+    c.changeNode(id, ({ description }) => ({ description: { ...description, VolumeProblem } }))
+  const ids = Array.from({ length: 20 }, (_, at) => `w${at + 10}`)
+  for (const id of ids) {
+    await c.addNode(id)
+    await setProblem(id, id === 'w29' ? 'its disk is read-only' : '')
+  }
+  await c.setAvailability('n1', 'drain')
+  const excluded = 'db cannot run there: scheduling constraints not satisfied'
+  const reasons = [
+    'w29: its disk is read-only',
+    ...['n2', 'n3', 'w10'].map((id) => `${id}: ${excluded} (node.hostname==n1: the node has ${id})`),
+    `w11, w12, w13 and 15 more: ${excluded}`,
+  ]
+  t.equal(holds(c)[0]?.State, `${NO_TARGET} (${reasons.join('; ')})`)
+  for (const id of ids) await setProblem(id, `the disk of ${id} is read-only`)
+  t.match(holds(c)[0]?.State, /; w17: the disk of w17 is read-only; and 14 more nodes\)$/)
 })
 
 t.test('a replica that borrows the volume of another one holds its node until its own data is given up', async (t) => {

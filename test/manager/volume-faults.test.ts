@@ -104,6 +104,12 @@ t.test('a drained volume that no node can take looks for room every few seconds'
   for (const id of ['n3', 'n2', 'n1']) await c.setAvailability(id, 'drain')
   await keep(c)
   t.same(step(c, record(c)), { kind: 'rest', untilMs: c.clock.wallMs() + 5_000 })
+  const { message, at } = record(c).problem!
+  t.match(message, /^it stays on its drained node: .* \(n2, n3: db cannot run there: .*drain.*\)$/)
+  await c.clock.advance(5_000)
+  await c.setAvailability('n3', 'pause')
+  await keep(c)
+  t.match(record(c).problem, { message: /; n3: .*pause/, at }, 'a new reason does not make the problem new')
 })
 
 t.test('a replica that has stopped for a move keeps its room on the target, until the move fails', async (t) => {

@@ -15,6 +15,7 @@ import { isOfGlobalService } from '../tasks/service-settings.ts'
 import { hasClients } from '../tasks/serving.ts'
 import { isDown, isLive } from '../tasks/slots.ts'
 import { isStoredFolder } from '../tasks/stored-folders.ts'
+import { noTargetText, refusalsText } from './advice/no-target-text.ts'
 import { removed, updated } from './claims/binding.ts'
 import { hasReaders, misplacedTask } from './claims/misplaced-tasks.ts'
 import { type Gathering, nextGathering } from './moves/gathering.ts'
@@ -70,7 +71,6 @@ const RETRY_MS = 30_000
 const ROOM_POLL_MS = 5_000
 const OVERRUN_RETRY_MS = { first: 600_000, max: 6 * 3_600_000 }
 const RESTORE_RETRY_MS = { first: 5_000, max: 1_800_000 }
-const MAX_REFUSALS = 3
 
 export function nextVolumeStep(view: StoreView, group: VolumeGroup, context: KeeperContext): VolumeStep {
   const [{ move, nodeId }] = group
@@ -211,7 +211,7 @@ function whileDrained(view: StoreView, group: VolumeGroup, context: ReconcileCon
   const obstacle = sourceObstacle(view, group)
   const next = obstacle ? undefined : drainMove(view, group)
   if (!next) {
-    const message = `it stays on its drained node: ${obstacle || 'no other node can take it with its tasks'}`
+    const message = `it stays on its drained node: ${obstacle || noTargetText(view, group)}`
     return showing(group, 'move', message, nowMs) ?? { kind: 'rest', untilMs: nowMs + ROOM_POLL_MS }
   }
   const untilMs = retryAtMs(group[0], 'move', RETRY_MS, nowMs)
@@ -261,7 +261,7 @@ function whileAtHome(view: StoreView, group: VolumeGroup, { nowMs }: ReconcileCo
   const [next] = targets.toSorted((a, b) => dueMs(a) - dueMs(b))
   const lack =
     targets.length < wanted
-      ? `${targets.length} of ${wanted} copies are possible: no further node can take it with its tasks${refusals(view, group, targets)}`
+      ? `${targets.length} of ${wanted} copies are possible: no further node can take it with its tasks${refusalsText(view, group, targets)}`
       : ''
   // The error of a failed copy stays on the volume until a copy succeeds, so do not replace it with the text about too few target nodes.
   const shown =
@@ -269,15 +269,6 @@ function whileAtHome(view: StoreView, group: VolumeGroup, { nowMs }: ReconcileCo
   if (shown) return shown
   if (next !== undefined && dueMs(next) <= nowMs) return { kind: 'copy', nodeId: next }
   return { kind: 'rest', untilMs: next === undefined ? nowMs + RETRY_MS : dueMs(next) }
-}
-
-/** A text that says for the first few other nodes why they cannot take the volumes. */
-function refusals(view: StoreView, group: VolumeGroup, targets: readonly string[]): string {
-  const others = view.list('node').filter(({ id }) => id !== group[0].nodeId && !targets.includes(id))
-  const reasons = others
-    .slice(0, MAX_REFUSALS)
-    .map(({ id }) => `${nodeName(view, id)}: ${targetObstacle(view, group, id)}`)
-  return reasons.length > 0 ? ` (${reasons.sort().join('; ')})` : ''
 }
 
 /**
@@ -359,7 +350,9 @@ function showing(
   message: string,
   nowMs: number,
 ): VolumeStep | undefined {
-  const problem = message ? { action, nodeId: '', message, at: formatTime(nowMs) } : undefined
+  // The reasons of the nodes change with their load, but the problem is as old as before.
+  const standing = group.find((volume) => volume.problem?.action === action && !volume.problem.nodeId)?.problem
+  const problem = message ? { action, nodeId: '', message, at: standing?.at ?? formatTime(nowMs) } : undefined
   const differs = ({ problem: shown }: Volume): boolean => {
     if (!shown?.nodeId) return (shown?.message ?? '') !== message
     // Do not overwrite a recent failure of another action: the next attempt is timed from it, and a command may be waiting for its text.

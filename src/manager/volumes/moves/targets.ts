@@ -37,6 +37,16 @@ import {
 const MAX_GROUP_SIZE = 32
 const UNHEARD = 'has not reported its volumes since the restore'
 
+/** Why a node cannot take volumes. Nodes that fail alike have the same `reason`; `detail` is about the one node. */
+export interface TargetRefusal {
+  readonly reason: string
+  readonly detail?: string
+}
+
+export function refusalText(refusal: TargetRefusal | undefined): string {
+  return refusal?.detail ? `${refusal.reason} (${refusal.detail})` : (refusal?.reason ?? '')
+}
+
 /** Why the node cannot send or receive volumes; empty if it can. A node whose state is unknown passes, because it is about to connect. */
 export function nodeObstacle(node: Node | undefined): string {
   if (!node) return 'it was removed from the cluster'
@@ -82,9 +92,18 @@ export function receiverObstacle(view: StoreView, nodeId: string): string {
  * @param hasData true for a recovery, in which the node's existing copy becomes the volume
  */
 export function targetObstacle(view: StoreView, group: VolumeGroup, nodeId: string, hasData = false): string {
+  return refusalText(targetRefusal(view, group, nodeId, hasData))
+}
+
+function targetRefusal(
+  view: StoreView,
+  group: VolumeGroup,
+  nodeId: string,
+  hasData: boolean,
+): TargetRefusal | undefined {
   const node = view.get('node', nodeId)
-  if (nodeId === group[0].nodeId) return 'it has the volume already'
-  if (!node || receiverObstacle(view, nodeId)) return receiverObstacle(view, nodeId)
+  if (nodeId === group[0].nodeId) return { reason: 'it has the volume already' }
+  if (!node || receiverObstacle(view, nodeId)) return { reason: receiverObstacle(view, nodeId) }
   for (const volume of group) {
     const { id, spec, leftBehind } = volume
     // Ignore a volume that is missing from the node, or it would block a recovery there forever.
@@ -94,15 +113,24 @@ export function targetObstacle(view: StoreView, group: VolumeGroup, nodeId: stri
       .volumesNamed(spec.Name)
       .some((other) => other.id !== id && !isGone(other) && closedNodes(other).includes(nodeId))
     if (isClosed || leftBehind.some((left) => left.nodeId === nodeId))
-      return `its volume ${spec.Name} is being replaced or renamed`
+      return { reason: `its volume ${spec.Name} is being replaced or renamed` }
     if (isTaken(view, volume, nodeId) || tasksMounting(view, nodeId, [spec.Name], 'writing').length > 0)
-      return `other tasks have their own volume ${spec.Name} there`
+      return { reason: `other tasks have their own volume ${spec.Name} there` }
   }
-  return tasksObstacle(view, group, node, hasData)
+  return tasksRefusal(view, group, node, hasData)
 }
 
 /** Why the tasks that use the volumes cannot all run on the node; empty if they can. */
 export function tasksObstacle(view: StoreView, volumes: readonly Volume[], node: Node, hasData: boolean): string {
+  return refusalText(tasksRefusal(view, volumes, node, hasData))
+}
+
+function tasksRefusal(
+  view: StoreView,
+  volumes: readonly Volume[],
+  node: Node,
+  hasData: boolean,
+): TargetRefusal | undefined {
   const nodeId = node.id
   const info = nodeInfoOf({ ...withFolders(node, volumes), status: { ...node.status, state: 'ready' } }, view)
   for (const task of arrivingTasks(view, volumes, nodeId)) info.put(asAssigned(task, nodeId))
@@ -112,11 +140,10 @@ export function tasksObstacle(view: StoreView, volumes: readonly Volume[], node:
       withHome(filters, () => hasData),
       info,
     )
-    if (refusal)
-      return `${task.serviceName} cannot run there: ${refusal.reason}${refusal.detail && ` (${refusal.detail})`}`
+    if (refusal) return { reason: `${task.serviceName} cannot run there: ${refusal.reason}`, detail: refusal.detail }
     info.put(asAssigned(task, nodeId))
   }
-  return ''
+  return undefined
 }
 
 /**
@@ -182,19 +209,27 @@ export function* targetsOf(
     amongEquals: purpose === 'copy' ? [hasNamesake, load] : [copyAge, hasSibling, hasNamesake],
   })
   for (const node of ranked)
-    if (!targetObstacle(view, group, node.id) && (purpose === 'copy' || serversFollow(view, group, node))) yield node.id
+    if (!(purpose === 'copy' ? targetRefusal(view, group, node.id, false) : moveRefusal(view, group, node)))
+      yield node.id
 }
 
 export function hasTarget(view: StoreView, group: VolumeGroup): boolean {
-  return view.list('node').some((node) => !targetObstacle(view, group, node.id) && serversFollow(view, group, node))
+  return view.list('node').some((node) => !moveRefusal(view, group, node))
+}
+
+/** Why a drain does not move the volumes to the node; undefined if it may. */
+export function moveRefusal(view: StoreView, group: VolumeGroup, node: Node): TargetRefusal | undefined {
+  return targetRefusal(view, group, node.id, false) ?? serverRefusal(view, group, node)
 }
 
 /** A database server could run on no node if its volumes moved away from the folder with its data. */
-function serversFollow(view: StoreView, group: VolumeGroup, node: Node): boolean {
-  return futureTasks(view, group).every((task) => {
+function serverRefusal(view: StoreView, group: VolumeGroup, node: Node): TargetRefusal | undefined {
+  for (const task of futureTasks(view, group)) {
     const folder = databaseFolder(view, task)
-    return !folder || mayStartOn(view, folder, node)
-  })
+    if (folder && !mayStartOn(view, folder, node))
+      return { reason: `the database ${task.serviceName} does not start there without its directory ${folder.path}` }
+  }
+  return undefined
 }
 
 /** The tasks that other volumes are about to bring to a node, each with that node. */

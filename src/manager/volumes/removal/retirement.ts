@@ -9,6 +9,7 @@ import type { StoreView } from '../../store/types.ts'
 import { type DatabaseFolder, databaseAdvice, serversNeeding } from '../../tasks/database-folder.ts'
 import { isDown, isRunning } from '../../tasks/slots.ts'
 import { divergenceText } from '../advice/choice-texts.ts'
+import { noTargetText } from '../advice/no-target-text.ts'
 import { hasReaders } from '../claims/misplaced-tasks.ts'
 import { isFromCopy } from '../moves/moves.ts'
 import { hasTarget, sourceObstacle } from '../moves/targets.ts'
@@ -158,7 +159,7 @@ function stuck(view: StoreView, group: VolumeGroup, obstacle: string): Finding {
       : `\`swarmctl volume move ${volumeReference(view, first)} NODE\` says why a node cannot take it`
   return {
     Passes: false,
-    State: `it cannot move: ${obstacle || 'no other node can take it with its tasks'}`,
+    State: `it cannot move: ${obstacle || noTargetText(view, group)}`,
     Loss: lossOf(view, group, first.nodeId),
     Advice: [remedy, ...giveUpAdvice(view, group)],
   }
