@@ -1,9 +1,11 @@
 // Waits until the tasks of a removed stack, or of a service without replicas, have stopped. The user's next command can then use their
 // volumes, ports and networks.
 
+import { DEFAULT_STOP_GRACE_NS } from '../../api/defaults.ts'
 import type { NodeJson, ServiceJson, TaskJson } from '../../api/docker-json.ts'
 import { hookTimeMs } from '../../api/hooks/task-hooks.ts'
 import { drainTimeMs } from '../../api/service-labels.ts'
+import type { Labels, TaskSpec } from '../../api/spec.ts'
 import { poll } from '../../lib/async/poll.ts'
 import { NoProgressTimer, noProgressText } from '../../lib/time/no-progress.ts'
 import type { Context } from '../command.ts'
@@ -32,7 +34,7 @@ export async function waitForStop(
   progress: ProgressDisplay | undefined,
 ): Promise<StopEnd> {
   const client = await context.client()
-  const limitMs = STOP_TIMEOUT_MS + Math.max(0, ...services.map(stopMs))
+  const limitMs = STOP_TIMEOUT_MS + Math.max(0, ...services.map(({ Spec }) => stopMs(Spec.TaskTemplate, Spec.Labels)))
   const noProgress = new NoProgressTimer()
   const reader = new RetryingReader(context.clock)
   // The number of remaining tasks is shown only on a terminal, so that scripts read the same lines as from docker.
@@ -41,8 +43,9 @@ export async function waitForStop(
   let isShown = false
   let awaited: ReadonlySet<string> | undefined
   const end = await poll<StopEnd>(context.clock, { everyMs: POLL_MS, signal: context.interrupted() }, async () => {
-    const ids = await reader.read(() => tasksLeft(client, filters, isAwaited))
-    if (ids === undefined) return undefined
+    const tasks = await reader.read(() => tasksLeft(client, filters, isAwaited))
+    if (tasks === undefined) return undefined
+    const ids = tasks.map(({ ID }) => ID)
     awaited ??= new Set(ids)
     const left = ids.filter((id) => awaited?.has(id)).length
     if (left === 0) {
@@ -57,24 +60,25 @@ export async function waitForStop(
   return end ?? { kind: 'interrupted' }
 }
 
-function stopMs({ Spec: { TaskTemplate, Labels } }: ServiceJson): number {
-  return (
-    (TaskTemplate?.ContainerSpec?.StopGracePeriod ?? 0) / 1e6 + drainTimeMs(Labels) + hookTimeMs(Labels, ['pre_stop'])
-  )
+/** The time that a task has for its drain, its hooks and its grace period. */
+export function stopMs(spec: TaskSpec | undefined, labels: Labels | undefined): number {
+  const graceMs = (spec?.ContainerSpec?.StopGracePeriod ?? DEFAULT_STOP_GRACE_NS) / 1e6
+  return graceMs + drainTimeMs(labels) + hookTimeMs(labels, ['pre_stop'])
 }
 
-async function tasksLeft(
+/** The tasks that have not ended, except those on nodes that are down. */
+export async function tasksLeft(
   client: ApiClient,
   filters: Filters,
   isAwaited: (task: TaskJson) => boolean,
-): Promise<readonly string[]> {
+): Promise<readonly TaskJson[]> {
   const tasks = (await client.json<TaskJson[]>('GET', '/tasks', { filters })).filter(
     (task) => isAwaited(task) && !hasEnded(task.Status.State),
   )
   if (tasks.length === 0) return []
   const nodes = await client.json<NodeJson[]>('GET', '/nodes')
   const down = new Set(nodes.filter(({ Status }) => Status?.State === 'down').map(({ ID }) => ID))
-  return tasks.filter(({ NodeID }) => !down.has(NodeID ?? '')).map(({ ID }) => ID)
+  return tasks.filter(({ NodeID }) => !down.has(NodeID ?? ''))
 }
 
 const hasEnded = (state: string) => ['complete', 'shutdown', 'failed', 'rejected', 'remove', 'orphaned'].includes(state)

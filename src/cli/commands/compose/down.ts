@@ -7,11 +7,12 @@ import type { Context } from '../../command.ts'
 import { scopedName } from '../../compose/names.ts'
 import { restrictedRole } from '../../docker/client.ts'
 import { CliError } from '../../line/cli-error.ts'
-import { Flags } from '../../line/flags.ts'
+import type { Flags } from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'
 import { ProgressDisplay } from '../../output/progress-display.ts'
-import { removeStacks } from '../stack/remove.ts'
-import { plannedFilters, removeEach } from '../stack/stack-objects.ts'
+import { removeProject } from '../stack/remove.ts'
+import { removeInOrder } from '../stack/remove-in-order.ts'
+import { plannedFilters } from '../stack/stack-objects.ts'
 import { clusterVolumes, deployedProject } from '../up/deployed-project.ts'
 import { findProject, projectName } from '../up/find-project.ts'
 import { loadProject } from '../up/load-project.ts'
@@ -27,7 +28,7 @@ export async function down(context: Context, flags: Flags, names: readonly strin
   noteTimeout(context, flags)
   if (names.length > 0) return await removeServices(context, flags, names)
   const isDoomed = flags.on('volumes') ? await doomedVolumes(context, flags) : undefined
-  await removeStacks(context, new Flags(new Map()), [await projectName(context, flags)])
+  await removeProject(context, await projectName(context, flags))
   if (isDoomed) await removeVolumes(context, isDoomed)
 }
 
@@ -36,9 +37,7 @@ async function removeServices(context: Context, flags: Flags, names: readonly st
     throw new CliError(`--volumes works only for the whole project: leave it out, and see \`${PROGRAM} volume ls\``)
   const { stack, services: found } = await deployedServices(context, flags, names)
   const services = found.map(({ service }) => service)
-  const removals = services.map(({ ID, Spec }) => ({ kind: 'service', id: ID, name: Spec.Name ?? '' }) as const)
-  if (!(await removeEach(context, await context.client(), removals)))
-    throw new CliError('failed to remove some services')
+  if (!(await removeInOrder(context, stack, services))) throw new CliError('failed to remove some services')
   const awaited = { of: 'service', services, filters: plannedFilters(stack) } as const
   const end = await waitForStop(context, awaited, new ProgressDisplay(context.stdout))
   if (end.kind === 'stuck') throw new CliError(end.message)

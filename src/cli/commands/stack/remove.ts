@@ -1,9 +1,8 @@
 // `stack rm` removes services, secrets, configs and networks. Without --detach it waits until all tasks have ended, so
 // that the same stack can be deployed again at once.
 
-import type { SecretJson, ServiceJson } from '../../../api/docker-json.ts'
+import type { SecretJson } from '../../../api/docker-json.ts'
 import { STACK_LABEL, sharersOf, withSharers } from '../../../api/stack-plan.ts'
-import { compareText } from '../../../lib/text/compare-text.ts'
 import { sleep } from '../../../lib/time/clock.ts'
 import type { Context } from '../../command.ts'
 import { type ApiClient, DaemonError, restrictedRole } from '../../docker/client.ts'
@@ -12,11 +11,13 @@ import type { Flags } from '../../line/flags.ts'
 import { ProgressDisplay } from '../../output/progress-display.ts'
 import { waitForStop } from '../wait-for-stop.ts'
 import { StackReleases } from './release/stack-releases.ts'
+import { removeInOrder } from './remove-in-order.ts'
 import {
   checkStackName,
   plannedFilters,
   type Removal,
   removeEach,
+  removeServices,
   report,
   stackConfigs,
   stackNetworks,
@@ -26,6 +27,8 @@ import {
 } from './stack-objects.ts'
 
 const POLL_MS = 200
+
+type Manner = 'detached' | 'at once' | 'in order'
 
 export async function removeStacks(context: Context, flags: Flags, stacks: readonly string[]): Promise<void> {
   for (const stack of stacks) checkStackName(stack)
@@ -37,19 +40,28 @@ export async function removeStacks(context: Context, flags: Flags, stacks: reado
     throw new CliError('only an admin may remove volumes, so nothing is removed: leave out --volumes')
   const errors: string[] = []
   for (const stack of stacks) {
-    const isComplete = await removeStack(context, client, stack, !flags.on('detach'))
+    const isComplete = await removeStack(context, client, stack, flags.on('detach') ? 'detached' : 'at once')
     const isEmpty = !flags.on('volumes') || (await removeVolumes(context, client, stack))
-    if (!isComplete || !isEmpty) {
-      errors.push(`failed to remove some resources from stack: ${stack}`)
-    }
+    if (!isComplete || !isEmpty) errors.push(failureText(stack))
   }
   if (errors.length > 0) throw new CliError(errors.join('\n'))
 }
 
+/** `down`: like `stack rm`, but a service stops before those that it depends on. */
+export async function removeProject(context: Context, stack: string): Promise<void> {
+  checkStackName(stack)
+  if (!(await removeStack(context, await context.client(), stack, 'in order'))) throw new CliError(failureText(stack))
+}
+
+function failureText(stack: string): string {
+  return `failed to remove some resources from stack: ${stack}`
+}
+
 /** Removes all objects of the stack and prints errors. @returns false if an object could not be removed */
-async function removeStack(context: Context, client: ApiClient, stack: string, wait: boolean): Promise<boolean> {
+async function removeStack(context: Context, client: ApiClient, stack: string, manner: Manner): Promise<boolean> {
   // The releases are removed first, because a running release would create services again.
-  await new StackReleases(client, context.clock, stack).remove()
+  const releases = new StackReleases(client, context.clock, stack)
+  await releases.remove()
   const services = await stackServices(client, stack)
   const networks = (await stackNetworks(client, stack)).map(
     ({ Id, Name }): Removal => ({ kind: 'network', id: Id, name: Name }),
@@ -60,14 +72,18 @@ async function removeStack(context: Context, client: ApiClient, stack: string, w
     context.stderr.write(`Nothing found in stack: ${stack}\n`)
     return true
   }
-  const areServicesGone = await removeServices(context, client, services)
+  const areServicesGone = await (manner === 'in order'
+    ? removeInOrder(context, stack, services)
+    : removeServices(context, client, services))
+  // The leader has recorded the services that waited for their turn as a new release.
+  if (manner === 'in order') await releases.remove()
   const payloads = [
     ...(await unshared(context, client, 'secret', secrets)),
     ...(await unshared(context, client, 'config', configs)),
   ]
   const isComplete = (await removeEach(context, client, payloads)) && areServicesGone
   // The tasks of a service that stays would never end.
-  const waits = wait && areServicesGone
+  const waits = manner !== 'detached' && areServicesGone
   const held = await removeNetworks(context, client, networks, !waits)
   if (!waits) return held.length === 0 && isComplete
   const display = new ProgressDisplay(context.stdout)
@@ -152,14 +168,6 @@ async function removeVolumes(context: Context, client: ApiClient, stack: string)
     }
     return left.length === 0
   }
-}
-
-/** Removes the services in the order of their names. @returns false if a service could not be removed */
-async function removeServices(context: Context, client: ApiClient, services: readonly ServiceJson[]): Promise<boolean> {
-  const sorted = services
-    .map(({ ID, Spec }): Removal => ({ kind: 'service', id: ID, name: Spec.Name ?? '' }))
-    .sort((a, b) => compareText(a.name, b.name))
-  return await removeEach(context, client, sorted)
 }
 
 /**

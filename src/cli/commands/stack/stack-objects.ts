@@ -3,6 +3,7 @@
 import type { NetworkJson, SecretJson, ServiceJson } from '../../../api/docker-json.ts'
 import { ANY_STACK, STACK_LABEL } from '../../../api/stack-plan.ts'
 import { quote } from '../../../lib/go-text/fmt.ts'
+import { compareText } from '../../../lib/text/compare-text.ts'
 import type { Context } from '../../command.ts'
 import { type ApiClient, DaemonError } from '../../docker/client.ts'
 import { CliError } from '../../line/cli-error.ts'
@@ -47,6 +48,18 @@ export async function removeEach(context: Context, client: ApiClient, objects: r
     isComplete = false
   }
   return isComplete
+}
+
+/** Removes the services in the order of their names. @returns false if a service could not be removed */
+export async function removeServices(
+  context: Context,
+  client: ApiClient,
+  services: readonly ServiceJson[],
+): Promise<boolean> {
+  const sorted = services
+    .map(({ ID, Spec }): Removal => ({ kind: 'service', id: ID, name: Spec.Name ?? '' }))
+    .sort((a, b) => compareText(a.name, b.name))
+  return await removeEach(context, client, sorted)
 }
 
 export const report = (context: Context, { kind, id }: Removal, error: string) =>

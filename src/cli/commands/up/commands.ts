@@ -2,10 +2,10 @@
 
 import { compareText } from '../../../lib/text/compare-text.ts'
 import type { Command } from '../../command.ts'
-import { type Flag, Flags, listType, quietFlag, switchType, textType } from '../../line/flags.ts'
+import { type Flag, listType, quietFlag, switchType, textType } from '../../line/flags.ts'
 import { leaveVolumeFlag, pruneFlag, registryAuthFlag, resolveImageFlag, rollbackFlag } from '../stack/commands.ts'
 import { detachFlag, messageFlag, timeoutFlag } from '../stack/release/release-flags.ts'
-import { removeStacks } from '../stack/remove.ts'
+import { removeProject } from '../stack/remove.ts'
 import { projectName } from './find-project.ts'
 import { up } from './up.ts'
 
@@ -70,6 +70,6 @@ export const downCommand: Command = {
   flags: projectFlags,
   operands: { min: 0, max: 0 },
   run: async (context, flags) => {
-    await removeStacks(context, new Flags(new Map()), [await projectName(context, flags)])
+    await removeProject(context, await projectName(context, flags))
   },
 }
