@@ -81,6 +81,8 @@ export interface TaskJson extends ObjectJson {
     /** The task has passed its node's early check, and waits for the engine's. With `EarlyTraffic`, clients reach it meanwhile. */
     readonly AwaitsCheck?: true
     readonly EarlyTraffic?: true
+    /** the grace period, if the task has outlasted it and was killed; that is no failure */
+    readonly KilledAfterMs?: number
     readonly ContainerStatus?: { readonly ContainerID?: string; readonly ExitCode?: number }
     readonly PortStatus?: { readonly Ports?: readonly PortConfig[] | null }
   }

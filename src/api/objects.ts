@@ -393,6 +393,8 @@ export interface TaskStatus {
   readonly isStoppedByHand?: true
   /** The task has ended, and somebody has started its container again. An older leader drops this field. */
   readonly isStartedAgain?: true
+  /** The grace period, if the task has outlasted it and was killed. An older leader drops this field. */
+  readonly killedAfterMs?: number
 }
 
 /** The container's TCP ports that a spec publishes or routes. */

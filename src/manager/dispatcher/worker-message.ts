@@ -131,6 +131,9 @@ function parseStatus(value: unknown): TaskStatus {
     ...(status.imageIntervalMs !== undefined && {
       imageIntervalMs: within(status.imageIntervalMs, 0, Number.MAX_SAFE_INTEGER, 'imageIntervalMs'),
     }),
+    ...(status.killedAfterMs !== undefined && {
+      killedAfterMs: within(status.killedAfterMs, 0, Number.MAX_SAFE_INTEGER, 'killedAfterMs'),
+    }),
     ...(status.isNotReady === true && { isNotReady: true }),
     ...(status.isUnconfirmed === true && { isUnconfirmed: true }),
     ...(status.checkWaitMs !== undefined && {

@@ -11,6 +11,7 @@ import type { Clock, Timer } from '../../lib/time/clock.ts'
 import { type Executor, type ObservedContainer, type ResolvedTask, taskFailed } from '../executor.ts'
 import { type NodeVolumes, volumeGone } from '../volumes/node-volumes.ts'
 import type { Drains } from './drains.ts'
+import { killedAfterMs } from './killed-after.ts'
 import type { LeaderlessRestarts } from './leaderless-restarts.ts'
 import { failure } from './next-step.ts'
 import { enter } from './restart-step.ts'
@@ -105,7 +106,7 @@ export class StepRunner {
     step: Effect,
     signal: AbortSignal,
   ): Promise<ObservedContainer | 'absent' | 'unchanged'> {
-    const { entries, executor, volumes, restarts, drains, writers } = this.#options
+    const { entries, executor, volumes, restarts, drains, writers, clock } = this.#options
     switch (step.kind) {
       case 'prepare': {
         for (const volume of entry.task?.requiredVolumes ?? []) {
@@ -128,6 +129,7 @@ export class StepRunner {
         return 'unchanged'
       case 'start':
       case 'restart': {
+        entry.killedAfterMs = undefined
         const start = async (): Promise<ObservedContainer> => {
           if (entry.task && step.kind === 'start') await volumes?.beginWriting(entry.task)
           return executor[step.kind](step.container, signal)
@@ -154,7 +156,15 @@ export class StepRunner {
       case 'stop': {
         const hasEnded = !entry.task || isTerminal(entry.status.state)
         const end = hasEnded && (await writers.mustKill(entry, step.container)) ? 'kill' : 'stop'
-        return (await executor[end](step.container, signal)) ?? 'absent'
+        const beganMs = clock.nowMs()
+        const after = await executor[end](step.container, signal)
+        if (after && entry.task && end === 'stop')
+          entry.killedAfterMs = killedAfterMs(entry.task, {
+            before: step.container,
+            after,
+            tookMs: clock.nowMs() - beganMs,
+          })
+        return after ?? 'absent'
       }
       case 'remove':
         await executor.remove(step.container, signal)

@@ -44,6 +44,8 @@ export interface TaskEntry {
   /** true if the container of a `pre_start` step may exist */
   hasStep: boolean
   readonly endedHooks: Set<HookPhase>
+  /** the grace period, if the container's last run has outlasted it and was killed */
+  killedAfterMs?: number | undefined
 
   /** watches the ports on which the container listens; set while the container runs and may get traffic */
   ports: PortWatch | undefined
