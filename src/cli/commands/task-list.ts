@@ -2,6 +2,7 @@
 
 import { isWanted, slotTask } from '../../api/convergence/slot-task.ts'
 import type { TaskJson } from '../../api/docker-json.ts'
+import { withForcedStop } from '../../api/observe/forced-stop.ts'
 import { causeLine, withCause } from '../../api/observe/task-cause.ts'
 import { publishedTexts } from '../../api/publish-addresses.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
@@ -123,7 +124,7 @@ function taskRow(task: TaskJson, { name, node, spec = {} }: TaskNames, nowMs: nu
   const error = task.Status.Err ?? ''
   const image = task.Spec?.ContainerSpec?.Image ?? ''
   const age = humanDuration(nowMs - parseTime(task.Status.Timestamp ?? '')).toLowerCase()
-  const { Cause: cause } = task.Status
+  const { Cause: cause, KilledAfterMs: killedAfterMs } = task.Status
   const quoted = (text: string, width: number) => (text === '' ? '' : `"${truncate ? ellipsis(text, width) : text}"`)
   return row(
     '*task.taskContext',
@@ -139,8 +140,11 @@ function taskRow(task: TaskJson, { name, node, spec = {} }: TaskNames, nowMs: nu
     },
     {
       // Extra fields that only templates can use, so that the field `Error` and the JSON of a row stay the same as in Docker.
-      Cause: causeLine(cause, 'with-output'),
-      Reason: quoted(withCause(error, cause, 'with-output'), cause ? MAX_CAUSE_WIDTH : MAX_ERROR_WIDTH),
+      Cause: withForcedStop(causeLine(cause, 'with-output'), killedAfterMs),
+      Reason: quoted(
+        withForcedStop(withCause(error, cause, 'with-output'), killedAfterMs),
+        cause || killedAfterMs ? MAX_CAUSE_WIDTH : MAX_ERROR_WIDTH,
+      ),
     },
   )
 }

@@ -22,6 +22,7 @@ import { isJob } from '../tasks/service-settings.ts'
 import { hasEnded, isDown, isLive, isRunning, mayRun } from '../tasks/slots.ts'
 import { volumeLines } from '../volumes/advice/problems.ts'
 import { nodeName } from '../volumes/records/volume-texts.ts'
+import { forcedStops } from './forced-stops.ts'
 import { limitKills } from './limit-kills.ts'
 import { isStopOverdue, overdueStopText } from './overdue-stop.ts'
 import {
@@ -52,6 +53,7 @@ export function whyTask(view: StoreView, task: Task, map: ClusterMap | undefined
     ...[failureHint(task) ?? []].flat(),
     ...(task.status.restarts ? [restartsText(task.status.restarts)] : []),
     ...limitKills(view, [task]),
+    ...forcedStops(view, hasEnded(task) ? [task] : slot),
     whyCreated(view, task),
     ...(task.placement ? [placementText(view, task)] : []),
     ...view.volumesOfSlot(task.serviceName, task.slot).flatMap((volume) => volumeLines(view, volume, options.nowMs)),

@@ -180,6 +180,7 @@ export function taskJson(stored: Task): TaskJson {
       ...listeningOf(stored),
       ...(status.state === 'starting' && status.isUnconfirmed && { AwaitsCheck: true as const }),
       ...(hasEarlyTraffic(stored) && { EarlyTraffic: true as const }),
+      ...(status.killedAfterMs && { KilledAfterMs: status.killedAfterMs }),
       ...(status.container && {
         ContainerStatus: {
           ContainerID: status.container.ContainerID ?? '',

@@ -78,6 +78,7 @@ export class StatusReporter {
       ports: known?.state === 'running' ? known.ports : [],
       ...(task.httpRole === 'backend' && known?.exposedPorts && { exposedPorts: known.exposedPorts }),
       ...(entry.status.restarts && { restarts: entry.status.restarts }),
+      ...(entry.killedAfterMs && isTerminal(step.state) && { killedAfterMs: entry.killedAfterMs }),
       ...(step.restartPhase && { restartPhase: step.restartPhase }),
       ...(step.isUnconfirmed && { isUnconfirmed: true }),
       ...this.#facts(entry, step),

@@ -14,6 +14,7 @@ import { PROGRAM } from '../../line/program.ts'
 import { ProgressDisplay } from '../../output/progress-display.ts'
 import { FailureReport } from '../failure/failure-report.ts'
 import { checkWaitText, WaitNotice } from '../failure/wait-notice.ts'
+import { noteKills } from '../kill-notice.ts'
 import { waitForStop } from '../wait-for-stop.ts'
 
 const POLL_MS = 200
@@ -73,6 +74,8 @@ export async function waitForService(context: Context, serviceId: string, option
           stage.kind === 'failed' || notice.explains(service.Spec.Name) ? line.taskState : undefined,
         )
       if (stage.kind === 'failed' || stage.kind === 'converged') display?.footer([])
+      if (stage.kind === 'failed' || stage.kind === 'converged')
+        await noteKills(context, { service: { [service.ID]: true } }, outdated, display)
       if (stage.kind === 'failed') {
         const said = [stage.reason, ...(stage.next ? [`${stage.next}.`] : [])]
         // The tasks are now those of another update, and a rollback would undo that one.

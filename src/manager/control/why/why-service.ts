@@ -11,6 +11,7 @@ import type { WhyJson, WhyWaitJson } from '../../../api/why.ts'
 import { formatTime } from '../../../lib/time/clock.ts'
 import { scheduleProblem, scheduleWarnings } from '../../cron/schedule-checks.ts'
 import { closedPortLines } from '../../diagnosis/closed-ports.ts'
+import { forcedStops } from '../../diagnosis/forced-stops.ts'
 import { limitKills } from '../../diagnosis/limit-kills.ts'
 import { isStopOverdue, overdueStopText } from '../../diagnosis/overdue-stop.ts'
 import {
@@ -92,6 +93,7 @@ export function whyService(
     ...resting(view, asJob(service), slots),
     ...whyRoutes(view, service, nowMs),
     ...volumes(view, service, nowMs),
+    ...forcedStops(view, tasks),
   ]
   const waits = [
     ...job.waits,

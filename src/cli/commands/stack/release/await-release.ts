@@ -14,6 +14,7 @@ import { PROGRAM } from '../../../line/program.ts'
 import { columnsOf } from '../../../output/progress-display.ts'
 import { blockLines } from '../../failure/failure-block.ts'
 import { type FailedService, FailureReport, isOnTerminal } from '../../failure/failure-report.ts'
+import { withKillNotice } from '../../kill-notice.ts'
 import { plannedFilters, stackServices } from '../stack-objects.ts'
 import { backgroundText, lateLines, timeoutText, waitForServices } from '../wait.ts'
 import type { ReleaseFlags } from './release-flags.ts'
@@ -45,7 +46,9 @@ export async function awaitRelease(
 
 async function awaitStored(context: Context, stored: ReleaseJson, options: Awaiting): Promise<boolean> {
   const { watch, detach } = options
-  const watched = detach ? { release: await watch.untilApplied(stored), open: [] } : await watch.follow(stored)
+  const watched = detach
+    ? { release: await watch.untilApplied(stored), open: [] }
+    : await withKillNotice(context, plannedFilters(stored.Stack), () => watch.follow(stored))
   const { release } = watched
   if (isLive(release)) {
     for (const { Service, Reason } of release.Steps)
