@@ -8,6 +8,7 @@ import { Client } from './checks/cluster-client.ts'
 import { complaints } from './checks/cluster-convergence.ts'
 import { HoldWatch } from './checks/cluster-holds.ts'
 import { HookWatch } from './checks/cluster-hooks.ts'
+import { KillWatch } from './checks/cluster-kills.ts'
 import { StartingTasksWatch } from './checks/cluster-names.ts'
 import { checkProblems, ProblemWatch } from './checks/cluster-problems.ts'
 import { Waits } from './checks/cluster-waits.ts'
@@ -142,6 +143,7 @@ class ClusterSimulation {
     this.#starting = new StartingTasksWatch(cluster)
     if (profile.hasHooks) new HookWatch(cluster).begin()
     if (profile.hasCauses) new CauseWatch(cluster).begin()
+    new KillWatch(cluster).begin(profile.hasCauses === true)
     this.#rbacRandom = random.fork()
     if (Number.isFinite(profile.rbacEveryMs)) this.#rbacUsers = new RbacUsers(cluster, requests, random.fork())
     if (profile.releaseEveryMs) this.#pipelines = new Pipelines(cluster, requests, this.#client, random.fork())

@@ -152,6 +152,11 @@ const OF_THE_SOAK: Readonly<Record<string, Case>> = {
     furtherSeeds: from(3),
     reaches: ['a task is killed for memory'],
   },
+  'a kill after the grace period is told only if it has happened': {
+    simulate: short({ workers: 1, hasCauses: true }),
+    furtherSeeds: from(1),
+    reaches: ['a task is killed after its grace period'],
+  },
   'pre_stop runs in its order': { simulate: hooks, furtherSeeds: from(5), reaches: ['hooks: pre_stop 2'] },
   'releases are rolled back, wait for each other and follow their pre_start': {
     simulate: SIMULATORS.releases,

@@ -27,7 +27,7 @@ import { SmallLeader } from './small-leader.ts'
  * (completes), `broken` (fails before RUNNING), `missing` (rejected), `missing:locked` (the registry refuses the login), `stop=3000` (ms to
  * stop), `oom=500` (as `crash`, for memory), `sick=900` (its check fails, and it is stopped after this time),
  * `early=9000` (its node's check passes at once, and the engine's this much later), `interval=9000` (of the image's check).
- * Where the API checks the name, `-` stands for `=`.
+ * With `deaf=3000`, it is killed after a grace period of that length. Where the API checks the name, `-` stands for `=`.
  */
 function behaviourOf(image: string): Readonly<Record<string, number>> {
   const parts = image.split(':').map((part) => part.split(/[=-]/))
@@ -297,7 +297,7 @@ export class SmallCluster extends SmallLeader {
   }
 
   async #report(task: Task, step: Step): Promise<void> {
-    const { state, error = '', cause } = step
+    const { state, error = '', cause, killedAfterMs } = step
     const { isUnconfirmed: _unconfirmed, ...kept } = task.status
     const { interval } = behaviourOf(imageOf(task))
     const status: TaskStatus = {
@@ -305,6 +305,7 @@ export class SmallCluster extends SmallLeader {
       ...(interval && state === 'starting' && { imageIntervalMs: interval }),
       ...(step.name === 'pass' && { isUnconfirmed: true, checkWaitMs: behaviourOf(imageOf(task)).early ?? 0 }),
       ...(cause && { cause }),
+      ...(killedAfterMs && { killedAfterMs }),
       ...((state === 'running' || (state === 'starting' && lacksPublicPort(task))) && portsOf(task)),
       state,
       error,
@@ -355,6 +356,7 @@ interface Step {
   readonly state: TaskState
   readonly error?: string
   readonly cause?: TaskCause
+  readonly killedAfterMs?: number
 }
 
 const REJECTION: Step = { name: 'reject', afterMs: 50, state: 'rejected', error: 'bind source path does not exist' }
@@ -363,6 +365,7 @@ function nextStep(task: Task, fails: boolean, pushed: ReadonlySet<string>): Step
   const does = behaviourOf(fails ? `${imageOf(task)}:broken` : imageOf(task))
   if (compareTaskStates(task.desiredState, 'complete') > 0) {
     const runs = compareTaskStates(task.status.state, 'starting') >= 0
+    if (runs && does.deaf) return { name: 'stop', afterMs: does.deaf, state: 'shutdown', killedAfterMs: does.deaf }
     return { name: 'stop', afterMs: runs ? (does.stop ?? 100) : 1, state: 'shutdown' }
   }
   const error = 'task: non-zero exit (1)'

@@ -101,6 +101,8 @@ export class SimulatedEngine {
   #made = 0
   #starts = 0
   /** called when a running container gets its stop signal */
+  /** by task id: the grace period after which the engine has killed its program */
+  readonly outlastedGraceMs = new Map<string, number>()
   onStopSignal: (taskId: string) => void = () => {}
   /** called when a container is created, starts or ends */
   onState: (task: Task, state: ObservedContainer['state']) => void = () => {}
@@ -382,7 +384,11 @@ export class SimulatedEngine {
       this.onProgram(container.task, { kind: 'signal' })
       const { afterMs, code } = container.behaviour.stop ?? { afterMs: 0, code: 0 }
       if (afterMs <= container.graceMs) this.#later(container, afterMs, () => this.#end(container, code))
-      else this.#later(container, container.graceMs, () => this.#end(container, 137))
+      else
+        this.#later(container, container.graceMs, () => {
+          this.outlastedGraceMs.set(container.task.id, container.graceMs)
+          this.#end(container, 137)
+        })
       await new Promise<void>((resolve) => container.whenEnded.push(resolve))
     }
     return this.#containers.get(containerId)?.view

@@ -13,6 +13,7 @@ export type ClusterProperty =
   | 'a login changes only with an update'
   | 'a rollback takes the login that works'
   | 'a cause is true'
+  | 'a kill after the grace period is true'
   | 'a failure has its cause'
   | 'a cause reveals no secret'
   | 'placement'
