@@ -77,6 +77,18 @@ t.test('that wait ends with the first crash after two minutes, or at the timeout
   }
 })
 
+t.test('one crash after the others have converged leaves a service the time for its trial', async (t) => {
+  const stack = await ReleasedStack.start(t)
+  const { cluster } = stack
+  const services = [shopService('api', 'ok:1', ONE), shopService('db', 'ok:start-12000', ONE)]
+  const { release } = await stack.submit(services, { TimeoutMs: 35_000 })
+  for (const afterMs of [15_000, 15_000]) {
+    await stack.pass(afterMs)
+    await cluster.kill(cluster.running(stack.service('api').id)[0]!)
+  }
+  t.equal((await stack.endOf(release)).state, 'live')
+})
+
 t.test('a release that has started no other service fails at the second crash', async (t) => {
   const stack = await ReleasedStack.start(t)
   await stack.deploy([shopService('api', 'ok:1', ONE), SLOW_DATABASE])

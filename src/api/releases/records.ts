@@ -50,6 +50,8 @@ export interface ReleaseStep {
   readonly recheckedAt?: string
   /** When those crashes began (RFC 3339). The task history soon forgets that. */
   readonly crashingSince?: string
+  /** The crashes have gone on after `recheckedAt`, so the release's time limit no longer grows for a trial. */
+  readonly keepsCrashing?: true
   /** for users: what the step waits for, why it has failed, or a warning once it is done */
   readonly reason?: string
   /** The step has failed after it had created its service. If the service is missing, somebody has removed it. */

@@ -118,7 +118,7 @@ function recheckedStep(
   nowMs: number,
 ): ReleaseStep {
   const { recheckedAt = formatTime(nowMs) } = step
-  const { crashingSince, ...recovered } = step
+  const { crashingSince, keepsCrashing: _crashing, ...recovered } = step
   const stage = recheck(view, service, { sinceMs: parseTime(recheckedAt), crashingSince, release, nowMs })
   if (stage.kind === 'converged') {
     if (step.state === 'done') return step
@@ -129,7 +129,12 @@ function recheckedStep(
   }
   if (step.state === 'failed') return step
   if (stage.kind === 'open')
-    return { ...inState(step, 'applied', stage.reason), recheckedAt, crashingSince: stage.crashingSince }
+    return {
+      ...inState(step, 'applied', stage.reason),
+      recheckedAt,
+      crashingSince: stage.crashingSince,
+      ...(stage.isCrashing && { keepsCrashing: true }),
+    }
   const task = newest(view.tasksOfService(service.id).filter(hasEnded))
   return { ...inState(step, 'failed', stage.reason), recheckedAt, ...(task && { taskId: task.id }) }
 }

@@ -11,7 +11,6 @@ import { parseTime } from '../../lib/time/clock.ts'
 import type { StoreView } from '../store/types.ts'
 import { silentJobExtraMs } from '../tasks/silent-job.ts'
 import { isRunning, newest, slotKey } from '../tasks/slots.ts'
-import { keepsCrashing } from './recheck.ts'
 
 /** Waits for a listener end at half of the limit. */
 export function extraTimeMs(view: StoreView, { stack, baseIndex, timeoutMs, meta, steps }: Release): number {
@@ -21,7 +20,7 @@ export function extraTimeMs(view: StoreView, { stack, baseIndex, timeoutMs, meta
     .filter((task) => task.followsListener && isRunning(task))
     .map(({ settledAt, status }) => (settledAt ? Math.max(0, parseTime(settledAt) - parseTime(status.timestamp)) : 0))
     .reduce((sum, one) => sum + one, 0)
-  const isOnTrial = steps.some(({ recheckedAt }) => recheckedAt) && !steps.some((step) => keepsCrashing(view, step))
+  const isOnTrial = steps.some(({ recheckedAt }) => recheckedAt) && !steps.some(({ keepsCrashing }) => keepsCrashing)
   return (
     (isOnTrial ? RECOVERY_MS : 0) +
     Math.min(timeoutMs / 2, untilListeningMs) +

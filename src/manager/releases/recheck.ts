@@ -7,7 +7,6 @@ import { slotCondition } from '../../api/convergence/slot-condition.ts'
 import { isDone, reasonOf } from '../../api/convergence/slot-state.ts'
 import { oldestFirst, placedStartMs } from '../../api/convergence/slot-task.ts'
 import type { Release, Service, Task } from '../../api/objects.ts'
-import type { ReleaseStep } from '../../api/releases/records.ts'
 import { restartSettings } from '../../api/restart-settings.ts'
 import { formatTime, parseTime } from '../../lib/time/clock.ts'
 import { NO_PROGRESS_MS, noProgressText } from '../../lib/time/no-progress.ts'
@@ -20,7 +19,7 @@ import { unquoted } from './step-watches.ts'
 
 export type Recheck =
   | { readonly kind: 'converged' }
-  | { readonly kind: 'open'; readonly reason: string; readonly crashingSince: string }
+  | { readonly kind: 'open'; readonly reason: string; readonly crashingSince: string; readonly isCrashing: boolean }
   | { readonly kind: 'failed'; readonly reason: string }
 
 interface Trial {
@@ -47,16 +46,6 @@ export function recheck(view: StoreView, service: Service, trial: Trial): Rechec
     .map(({ tasks }) => slotStage(view, service, tasks.toSorted(oldestFirst), trial))
     .filter(({ kind }) => kind !== 'converged')
   return open.find(({ kind }) => kind === 'failed') ?? open[0] ?? CONVERGED
-}
-
-/** Whether a task has crashed that started when all services had converged. If it is deleted, its start is taken to be that late. */
-export function keepsCrashing(view: StoreView, { service, state, recheckedAt }: ReleaseStep): boolean {
-  if (!recheckedAt || state === 'done') return false
-  const sinceMs = parseTime(recheckedAt)
-  return tasksOfStep(view, service).some(({ failures, origin, meta }) => {
-    const crashed = view.get('task', origin?.predecessorId ?? '')
-    return Boolean(failures) && (crashed ? placedStartMs(crashed) : parseTime(meta.createdAt)) > sinceMs
-  })
 }
 
 function hasStartedOther(view: StoreView, { steps, meta }: Release, { spec }: Service): boolean {
@@ -110,6 +99,6 @@ function slotStage(view: StoreView, service: Service, tasks: readonly Task[], tr
   if (isCrashing && (crashingMs >= CRASHING_MAX_MS || !hasStartedOther(view, release, service)))
     return { kind: 'failed', reason: `a task failed ${series.times} times in a row${cause}` }
   if (serving || nowMs - sinceMs < NO_PROGRESS_MS)
-    return { kind: 'open', reason: isCrashing ? `${CRASHING_TEXT}${cause}` : TRIAL_TEXT, crashingSince }
+    return { kind: 'open', reason: isCrashing ? `${CRASHING_TEXT}${cause}` : TRIAL_TEXT, crashingSince, isCrashing }
   return { kind: 'failed', reason: `${noProgressText(NO_PROGRESS_MS)} after a task failed${cause}` }
 }
