@@ -7,6 +7,7 @@ import { drainOf } from '../../src/manager/control/cluster/drain.ts'
 import { removeNode } from '../../src/manager/control/cluster/nodes.ts'
 import { freshStartWarnings } from '../../src/manager/control/services/fresh-start-warnings.ts'
 import { removeService } from '../../src/manager/control/services/services.ts'
+import { removeVolume } from '../../src/manager/control/volumes/volume-maintenance.ts'
 import { stateOf } from '../../src/manager/control/volumes/volumes.ts'
 import { WatchedSources } from '../../src/manager/dispatcher/watched-sources.ts'
 import { bindDataProblems } from '../../src/manager/problems/bind-data.ts'
@@ -176,7 +177,8 @@ t.test('a server that is deployed again or renamed waits, also if its node was r
 })
 
 t.test('a server waits for a node whose disk is not mounted', async (t) => {
-  const c = await startDatabase()
+  const c = await startDatabase(database(), 'empty')
+  await finds(c, 'n3', 'copy')
   await c.setAvailability('n1', 'drain')
   await places(c)
   await finds(c, 'n1', 'empty')
@@ -302,6 +304,15 @@ function drain(c: SmallCluster, nodeId: string): Promise<void> {
   return c.changeNode(nodeId, ({ spec }) => ({ spec: { ...spec, Availability: 'drain' }, drainedAt }))
 }
 
+/** Takes the server to each of these nodes by a constraint, and removes that. */
+async function visit(c: SmallCluster, ...nodeIds: readonly string[]): Promise<void> {
+  for (const id of nodeIds) {
+    await constrain(c, `node.id==${id}`)
+    await places(c)
+  }
+  await constrain(c)
+}
+
 async function retire(c: SmallCluster, nodeId: string): Promise<void> {
   await c.takeDown(nodeId)
   await c.clock.wait(removeNode(controlOf(c), nodeId, false), 10_000, 'a request')
@@ -357,12 +368,13 @@ t.test('a server whose folder is gone takes no database that may be another', as
       await deploy(c, 'blog', 'blog', 'node.id==n3')
       await c.clock.wait(removeService(controlOf(c), 'new-blog'), 10_000, 'a request')
     },
-    'left earlier': async (c) => {
-      for (const id of ['n3', 'n1']) {
-        await constrain(c, `node.id==${id}`)
-        await places(c)
-      }
-      await constrain(c)
+    'left earlier': (c) => visit(c, 'n3', 'n1'),
+    'left earlier, and dismissed': async (c) => {
+      await visit(c, 'n3', 'n1')
+      // A dismissal asks no node.
+      const context = controlOf(c) as Parameters<typeof removeVolume>[0]
+      await c.clock.wait(removeVolume(context, record(c, 'n3', '/srv/pg').id, false), 10_000, 'a request')
+      await keep(c)
     },
   }
   for (const [name, before] of Object.entries(cases)) {
@@ -394,7 +406,7 @@ t.test('a new deployment starts afresh and says so, if `node rm` has let its fol
     const c = await startDatabase()
     await remove(c)
     await retire(c, 'n1')
-    const warning = `db had its database in /srv/pg on node n1, which was removed. ${name} starts afresh, on what its new node has in that folder`
+    const warning = `db had its database in /srv/pg on node n1, which was removed. ${name} starts afresh, unless another node has a database there`
     t.strictSame(await deploy(c, name, 'shop'), [warning, 'n2'])
   }
 })
@@ -428,8 +440,46 @@ t.test(
       await c.setAvailability('n1', 'drain')
       if (isDown) await c.takeDown('n1')
       const warning =
-        'db had its database in /srv/pg on node n1, which is drained. blog starts afresh, on what its new node has in that folder'
+        'db had its database in /srv/pg on node n1, which is drained. blog starts afresh, unless another node has a database there'
       t.strictSame(await deploy(c, 'blog', 'blog'), isDown ? [''] : [warning, 'n2'])
     }
   },
 )
+
+t.test('a new deployment takes a copy of the folder that was given up, but none that it has left', async (t) => {
+  const container = { Mounts: [{ ...FOLDER, BindOptions: { CreateMountpoint: true } }] }
+  for (const hasCopy of [true, false]) {
+    const c = await startDatabase(database({ container }))
+    await finds(c, 'n2', 'copy')
+    await visit(c, 'n2')
+    await remove(c)
+    if (hasCopy) await finds(c, 'n3', 'copy')
+    await retire(c, 'n2')
+    await c.setAvailability('n3', hasCopy ? 'active' : 'pause')
+    await c.create('again', { ...database({ container }), Name: 'db' })
+    await keep(c)
+    t.equal(await places(c, 'again'), hasCopy ? 'n3' : '')
+    if (!hasCopy) t.match(waitText(c, 'again'), '/srv/pg on node n1 has an outdated database, which db has left')
+  }
+})
+
+t.test('`node rm` refuses while a renamed server waits for the folder', async (t) => {
+  const c = await startDatabase()
+  await remove(c)
+  await c.takeDown('n1')
+  t.strictSame(await deploy(c, 'renamed', 'shop'), [''])
+  await t.rejects(retire(c, 'n1'), /the database renamed does not start without it/)
+})
+
+t.test('after `node rm --force`, a server takes its rejoined machine, and no other database', async (t) => {
+  const c = await startDatabase()
+  await finds(c, 'n2', 'copy')
+  await visit(c, 'n2')
+  await finds(c, 'n3', 'copy')
+  await deploy(c, 'blog', 'blog', 'node.id==n3')
+  await c.clock.wait(removeNode(controlOf(c), 'n2', true), 10_000, 'a request')
+  t.equal(await places(c), '')
+  await c.addNode('n4')
+  await finds(c, 'n4', 'copy')
+  t.equal(await places(c), 'n4')
+})

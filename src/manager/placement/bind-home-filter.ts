@@ -19,6 +19,7 @@ import {
   writtenPaths,
 } from '../tasks/bind-data.ts'
 import { nodeMeetsExpressions } from '../tasks/constraint.ts'
+import { databaseFolder } from '../tasks/database-folder.ts'
 import { isDown, isLive, mayRun } from '../tasks/slots.ts'
 import type { Filter } from './filter.ts'
 import type { NodeInfo } from './node-info.ts'
@@ -102,11 +103,13 @@ export function closedText(node: Node): string {
 function homeOf(view: StoreView, task: Task, serviceId: string): Home | undefined {
   const isOpen = ({ node }: Home): boolean => admits(view, task, node)
   const isUsable = (home: Home): boolean => isOpen(home) && !isDown(home.node)
+  // A folder that a database has left is outdated.
+  const left = (): readonly Volume[] => (databaseFolder(view, task) ? [] : leftDirectories(view, task))
   // The keeper may not have recorded a task that has ended right after its start.
   return (
     homesIn(view, claimedDirectories(view, task)).find(isOpen) ??
     homesOfTask(view, task, lastStarted(view, serviceId, task.slot)).find(isUsable) ??
-    homesIn(view, leftDirectories(view, task)).find(isUsable)
+    homesIn(view, left()).find(isUsable)
   )
 }
 

@@ -6,6 +6,7 @@ import { countText } from '../../lib/text/count-text.ts'
 import { parseTime } from '../../lib/time/clock.ts'
 import { ageMs } from '../loop/waits.ts'
 import type { StoreView } from '../store/types.ts'
+import { databaseFolder } from '../tasks/database-folder.ts'
 import { isReadyAndActive } from '../tasks/slots.ts'
 import type { SharedFilter } from './filter.ts'
 import type { NodeInfo } from './node-info.ts'
@@ -35,7 +36,9 @@ export function bindSourceFilter(task: Task): SharedFilter | undefined {
  * path only when its service is stored, or when they connect.
  */
 export function awaitsBindReports(view: StoreView, task: Task, nowMs: number): boolean {
-  const paths = requiredPaths(task)
+  const folder = databaseFolder(view, task)
+  // A server that has lost its folder must learn of a copy, even if the engine would create the path.
+  const paths = [...requiredPaths(task), ...(folder?.isGivenUp ? [folder.directory] : [])]
   if (paths.length === 0) return false
   const isRecent = (time = ''): boolean => ageMs(parseTime(time), nowMs) < REPORT_WITHIN_MS
   const isAboutToReport = (node: Node): boolean => {

@@ -1,8 +1,10 @@
 // Keeps a database server away from nodes whose folder lacks its data.
 
-import type { Task } from '../../api/objects.ts'
+import type { Node, Task } from '../../api/objects.ts'
 import { countText } from '../../lib/text/count-text.ts'
+import { shellText } from '../../lib/text/shell-text.ts'
 import type { StoreView } from '../store/types.ts'
+import { leftDirectories } from '../tasks/bind-data.ts'
 import { type DatabaseFolder, databaseAdvice, databaseFolder, mayStartOn } from '../tasks/database-folder.ts'
 import { admits, lacksDatabase } from '../tasks/former-folders.ts'
 import { closedText } from './bind-home-filter.ts'
@@ -15,10 +17,18 @@ export function databaseFilter(view: StoreView, task: Task): Filter | undefined 
     check: ({ node }) => mayStartOn(view, folder, node),
     what: 'data of the database not available',
     explain: (nodes) => `data of the database not available on ${countText(nodes, 'node')}`,
-    reason: () =>
-      [`it is in ${folder.path} on ${homeText(folder)}`, ...goneText(folder), ...databaseAdvice(folder)].join('. '),
+    reason: ({ node }) =>
+      folder.isGivenUp
+        ? copyText(view, folder, node)
+        : [`it is in ${folder.path} on ${homeText(folder)}`, ...goneText(folder), ...databaseAdvice(folder)].join('. '),
     dependsOnTasks: false,
   }
+}
+
+function copyText(view: StoreView, { slot, path }: DatabaseFolder, { id, description }: Node): string {
+  const name = description.Hostname || id
+  if (!leftDirectories(view, slot).some(({ nodeId }) => nodeId === id)) return `another node has a database in ${path}`
+  return `${path} on node ${name} has an outdated database, which ${slot.serviceName} has left. Empty that folder, or accept it with \`${shellText(['swarmctl', 'volume', 'rm', `${id}/${path}`])}\``
 }
 
 function homeText({ home, slot }: DatabaseFolder): string {

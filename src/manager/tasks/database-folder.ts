@@ -16,10 +16,10 @@ import type { VolumeSlot } from '../../api/volumes/record.ts'
 import { shellText } from '../../lib/text/shell-text.ts'
 import type { StoreView } from '../store/types.ts'
 import { commonContents, followsBindData, leftDirectories, writtenPaths } from './bind-data.ts'
-import { admits, claimsOf, formerFolders, isGivenUp, lacksDatabase } from './former-folders.ts'
+import { admits, claimsOf, formerFolders, isGivenUp, isOfStack } from './former-folders.ts'
 import { slotOf } from './mount-settings.ts'
 import { isGlobal, isJob, replicas } from './service-settings.ts'
-import { isDown, isLive } from './slots.ts'
+import { isDown, isLive, isReadyAndActive } from './slots.ts'
 import { onlyPreparesData } from './sole-server.ts'
 import { storedFolders } from './stored-folders.ts'
 
@@ -32,6 +32,8 @@ export interface DatabaseFolder {
   readonly record: Volume
   /** undefined if the node was removed */
   readonly home: Node | undefined
+  /** The operator has given the folder up. The server waits for nothing then, but still takes a copy, and no folder that it has left. */
+  readonly isGivenUp: boolean
 }
 
 type Source = Pick<DatabaseSource, 'path' | 'directory'>
@@ -46,29 +48,41 @@ export function databaseFolder(view: StoreView, slot: SlotSpec): DatabaseFolder 
   if (!source || slot.standsFor || !followsBindData(view, service) || isScaledAway(view, service, slot.slot))
     return undefined
   const { path, directory } = source
-  const needed = formerFolders(view, slot, path).filter((one) => !isGivenUp(view, slot, one, directory))
-  const record = needed.find(({ nodeId }) => admits(view.get('node', nodeId), slot)) ?? needed[0]
+  const former = formerFolders(view, slot, path)
+  const needed = former.filter((one) => !isGivenUp(view, slot, one, directory))
+  const record =
+    needed.find(({ nodeId }) => admits(view.get('node', nodeId), slot)) ??
+    needed[0] ??
+    former.find((one) => isOfStack(slot, one))
   // A folder that is backed up has the rules of a volume.
   if (!record || storedFolders(service, slot.slot).includes(record.spec.Name)) return undefined
   const home = view.get('node', record.nodeId)
   // A folder that has had a database and is empty now may lack only its disk.
   const isUnused = home?.description.BindContents?.[path] === EMPTY_FOLDER && !record.hasDatabase
   if (isUnused || onlyPreparesData(view, service.spec) || isClusterMember(view, service)) return undefined
-  return { slot, path, directory, record, home }
+  return { slot, path, directory, record, home, isGivenUp: needed.length === 0 }
+}
+
+/** The servers for which this is the folder of `databaseFolder`. A renamed one has no claim until it has run. */
+export function serversOf(view: StoreView, record: Volume): readonly DatabaseFolder[] {
+  if (!isFolder(record.spec.Name)) return []
+  return claimsOf(record).flatMap((claim) => {
+    const services = view.byName('service', claim.service) ?? (record.hasDatabase ? view.list('service') : [])
+    return [services].flat().flatMap((service) => {
+      const folder = databaseFolder(view, slotOf(service, claim.slot))
+      return folder?.record.id === record.id ? folder : []
+    })
+  })
 }
 
 /** The servers that have their data in this folder, and find it on no other node. */
 export function serversNeeding(view: StoreView, record: Volume): readonly DatabaseFolder[] {
-  if (!isFolder(record.spec.Name)) return []
-  return claimsOf(record).flatMap((claim) => {
-    const service = view.byName('service', claim.service)
-    const folder = service && databaseFolder(view, slotOf(service, claim.slot))
-    if (folder?.record.id !== record.id || movedTo(view, folder)) return []
-    return view.list('node').some((node) => node.id !== record.nodeId && sharesFolder(folder, node)) ? [] : folder
-  })
+  const isShared = (folder: DatabaseFolder): boolean =>
+    view.list('node').some((node) => node.id !== record.nodeId && sharesFolder(folder, node))
+  return serversOf(view, record).filter((folder) => !folder.isGivenUp && !movedTo(view, folder) && !isShared(folder))
 }
 
-/** The database folders of the node that only removed services and removed replicas claim. */
+/** The database folders of the node that only removed services and removed replicas claim, and that no other service has taken over. */
 export function unneededFolders(view: StoreView, nodeId: string): readonly Volume[] {
   const isRemoved = (claim: VolumeSlot): boolean => {
     const service = view.byName('service', claim.service)
@@ -77,6 +91,7 @@ export function unneededFolders(view: StoreView, nodeId: string): readonly Volum
   return view
     .volumesOfNode(nodeId)
     .filter(({ hasDatabase, slots }) => hasDatabase && slots.length > 0 && slots.every(isRemoved))
+    .filter((record) => serversNeeding(view, record).length === 0)
 }
 
 /**
@@ -85,10 +100,14 @@ export function unneededFolders(view: StoreView, nodeId: string): readonly Volum
  */
 export function mayStartOn(view: StoreView, folder: DatabaseFolder, node: Node): boolean {
   const { slot, directory, home } = folder
+  const isCopy = (): boolean => copiesOf(view, folder).some(({ id }) => id === node.id)
+  if (folder.isGivenUp) {
+    if (copiesOf(view, folder).some(isReadyAndActive)) return isCopy()
+    return !mayHaveDatabase(node, directory) || !leftDirectories(view, slot).some(({ nodeId }) => nodeId === node.id)
+  }
   if (node.id === home?.id || sharesFolder(folder, node)) return true
   if (!mayHaveDatabase(node, directory)) return false
-  if (home) return !admits(home, slot) || movedTo(view, folder)?.id === node.id
-  return !leftDirectories(view, slot).some(({ nodeId }) => nodeId === node.id)
+  return home ? !admits(home, slot) || movedTo(view, folder)?.id === node.id : isCopy()
 }
 
 /** Even a new database is too large for a digest. An older worker does not tell a large folder from one that has just changed. */
@@ -125,21 +144,29 @@ function isScaledAway(view: StoreView, { id, spec }: Service, slot: number): boo
 }
 
 /**
- * The node to which the operator has moved the folder: its own node is drained and lacks it, and exactly one other has a database there
- * that is nobody's. The report of a node that was down before its drain shows no such intent.
+ * The node to which the operator has moved the folder: its own node is drained and lacks it, and exactly one other has a copy. An empty
+ * folder may be the mount point of a disk in maintenance, and the report of a node that was down before its drain shows no intent.
  */
-function movedTo(view: StoreView, { slot, path, directory, record, home }: DatabaseFolder): Node | undefined {
-  if (home?.spec.Availability !== 'drain' || !lacksDatabase(home, directory)) return undefined
+function movedTo(view: StoreView, folder: DatabaseFolder): Node | undefined {
+  const { directory, home } = folder
+  if (home?.spec.Availability !== 'drain' || home.description.BindSources?.[directory] !== 'missing') return undefined
   if (isDown(home) && (home.drainedAt ?? home.downSince) >= home.downSince) return undefined
-  // A sidecar that shared the folder has left the drained node before the server.
+  const copies = copiesOf(view, folder)
+  return copies.length === 1 ? copies[0] : undefined
+}
+
+/** The nodes with a database in the server's directory that no other service claims, and that the server has not left earlier. */
+function copiesOf(view: StoreView, { slot, path, directory, record }: DatabaseFolder): readonly Node[] {
+  // A sidecar that shared the folder leaves a drained node before the server does.
   const sidecars = claimsOf(record).flatMap(({ service }) => (service === slot.serviceName ? [] : service))
   const isClaimed = (other: Volume): boolean =>
-    overlaps(other.spec.Name, path) && claimsOf(other).some(({ service }) => !sidecars.includes(service))
-  const copies = view
+    overlaps(other.spec.Name, path) &&
+    claimsOf(other).some(({ service }) => other.hasDatabase || !sidecars.includes(service))
+  const outdated = view.volumesNamed(record.spec.Name).flatMap(({ outdatedOn = [] }) => outdatedOn)
+  return view
     .list('node')
-    .filter((node) => mayHaveDatabase(node, directory) && admits(node, slot))
+    .filter((node) => mayHaveDatabase(node, directory) && admits(node, slot) && !outdated.includes(node.id))
     .filter(({ id }) => !view.volumesOfNode(id).some(isClaimed))
-  return copies.length === 1 ? copies[0] : undefined
 }
 
 /** What a node has found out about the slot's image. The claim keeps that through a scale to 0, `stack rm` and a new name. */

@@ -9,7 +9,7 @@ import { formatTime, parseTime } from '../../lib/time/clock.ts'
 import type { ReconcileContext } from '../loop/controller.ts'
 import { endOfWait } from '../loop/waits.ts'
 import type { StoreView, Transaction } from '../store/types.ts'
-import { serversNeeding } from '../tasks/database-folder.ts'
+import { serversOf } from '../tasks/database-folder.ts'
 import { isRunningMigration } from '../tasks/migrations.ts'
 import { isOfGlobalService } from '../tasks/service-settings.ts'
 import { hasClients } from '../tasks/serving.ts'
@@ -310,7 +310,7 @@ function withoutRemovedNodes(view: StoreView, volume: Volume, { random }: Reconc
     (isFolder(volume.spec.Name) && volume.slots.length === 0 && !volume.leftBy?.length && !isStoredFolder(view, volume))
   const isClaimed =
     usersOf(view, volume).length > 0 || isImported(volume) || isRestoring(volume) || awaitsService(view, volume)
-  if (hasNoData && copies.length + leftBehind.length === 0 && !isClaimed && serversNeeding(view, volume).length === 0)
+  if (hasNoData && copies.length + leftBehind.length === 0 && !isClaimed && serversOf(view, volume).length === 0)
     return [removed(volume), ...uncovered(view, volume, random)]
   const isSame = copies.length === volume.copies.length && leftBehind.length === volume.leftBehind.length
   return isSame ? [] : [updated(volume, { copies, leftBehind })]

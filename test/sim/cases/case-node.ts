@@ -32,8 +32,8 @@ export class CaseNode {
   readonly engine: SimulatedEngine
   readonly volumes: SimulatedVolumes
   readonly kernel: CaseKernel
-  /** by path: the database in that folder, or '' if it is empty. Any other folder has a few files of this node's own. */
-  readonly databases = new Map<string, string>()
+  /** by path: the database in that folder, '' if it is empty, undefined if it is missing. Any other folder has a few files of this node's own. */
+  readonly databases = new Map<string, string | undefined>()
   readonly #options: CaseNodeOptions
   readonly #storage = new MemoryWorkerStorage()
   #isOn = false
@@ -91,8 +91,10 @@ export class CaseNode {
       dataPlane: this.kernel,
       volumes: this.volumes,
       peerSockets: sockets.of(name, identity),
-      lookAtSources: async (paths) => Object.fromEntries(paths.map((path) => [path, 'local'])),
-      digestSources: async (paths) => Object.fromEntries(paths.map((path) => [path, this.#digestOf(path)])),
+      lookAtSources: async (paths) =>
+        Object.fromEntries(paths.map((path) => [path, this.#lacks(path) ? 'missing' : 'local'])),
+      digestSources: async (paths) =>
+        Object.fromEntries(paths.flatMap((path) => (this.#lacks(path) ? [] : [[path, this.#digestOf(path)]]))),
       largeFolders: () => Object.fromEntries([...this.databases].flatMap(([path, id]) => (id ? [[path, name]] : []))),
       storage: this.#storage,
       clock,
@@ -107,6 +109,10 @@ export class CaseNode {
     })
     this.#swarmd = new AbortController()
     agent.run({ signal: this.#swarmd.signal }).catch(fail)
+  }
+
+  #lacks(path: string): boolean {
+    return this.databases.has(path) && this.databases.get(path) === undefined
   }
 
   /** A database is too large for a digest. */

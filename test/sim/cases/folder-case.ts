@@ -172,7 +172,7 @@ class FolderRun {
     const replicas = this.#service().spec.Mode?.Replicated?.Replicas ?? 0
     await this.#scale(0)
     to.databases.set(PATH, from.databases.get(PATH) ?? '')
-    from.databases.set(PATH, '')
+    from.databases.set(PATH, undefined)
     this.#used.add(to)
     await this.#set(to, 'active')
     await this.#set(from, 'drain')

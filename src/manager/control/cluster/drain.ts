@@ -4,6 +4,7 @@ import type { Node, Task } from '../../../api/objects.ts'
 import type { DrainJson, HoldJson } from '../../../api/retirement.ts'
 import type { StoreView } from '../../store/types.ts'
 import { unneededFolders } from '../../tasks/database-folder.ts'
+import { lacksDatabase } from '../../tasks/former-folders.ts'
 import { leavingText } from '../../tasks/leaving.ts'
 import { isDown, isLive, mayRun, newest } from '../../tasks/slots.ts'
 import { drainObstacles, volumeHolds } from '../../volumes/removal/retirement.ts'
@@ -20,10 +21,12 @@ export function drainOf(view: StoreView, node: Node, nowMs: number): DrainJson {
     Availability: node.spec.Availability ?? 'active',
     Holds: [...volumeHolds(view, node.id, nowMs), ...staying.map((task) => taskHold(view, task))],
     Obstacles: drainObstacles(view, node, nowMs),
-    Folders: unneededFolders(view, node.id).map(({ spec, slots }) => ({
-      Path: spec.Name,
-      Replicas: slots.map(({ service, slot }) => `${service}.${slot}`),
-    })),
+    Folders: unneededFolders(view, node.id)
+      .filter(({ spec }) => !lacksDatabase(node, spec.Name))
+      .map(({ spec, slots }) => ({
+        Path: spec.Name,
+        Replicas: slots.map(({ service, slot }) => `${service}.${slot}`),
+      })),
   }
 }
 

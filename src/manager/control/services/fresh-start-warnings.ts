@@ -28,7 +28,7 @@ function warningOf(view: StoreView, slot: SlotSpec, record: Volume, isFresh: boo
   const { nodeId, spec, slots, retiredNode } = record
   const home = view.get('node', nodeId)
   const former = `${slots[0]?.service} had its database in ${spec.Name} on node ${retiredNode ?? nodeName(view, nodeId)}`
-  const afresh = `${slot.serviceName} starts afresh, on what its new node has in that folder`
+  const afresh = `${slot.serviceName} starts afresh, unless another node has a database there`
   if (admits(home, slot))
     return isFresh && home?.spec.Availability === 'drain' ? `${former}, which is drained. ${afresh}` : undefined
   if (!isOfStack(slot, record)) return undefined

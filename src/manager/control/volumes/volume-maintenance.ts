@@ -137,7 +137,9 @@ export async function removeVolume(context: MaintenanceContext, id: string, forc
     ...(!force && {
       diverged:
         'it has diverged, and may have writes that no other volume has: choose with `swarmctl volume use`, or use --force to delete them',
-      idle: `a service keeps its data there: ${SAVE}, then use --force to delete the data`,
+      idle: isFolder(volume.spec.Name)
+        ? 'a service keeps its data there: with --force, it may start without that data, and no file is deleted'
+        : `a service keeps its data there: ${SAVE}, then use --force to delete the data`,
       missing: `the volume is gone from its node: see \`swarmctl volume check\` for what is left, or ${giveUp}`,
       unreachable: `its node is down: start that node, or ${giveUp}`,
       ...(answers &&
@@ -157,7 +159,16 @@ export async function removeVolume(context: MaintenanceContext, id: string, forc
 
 /** Forgets that replicas have left their data in a directory. The claims of others stay, and the keeper removes a record without claims. */
 async function dismissLeftData(context: MaintenanceContext, { id }: Volume): Promise<void> {
-  await proposeCurrent(context, (view) => [updated(findVolume(view, id), { leftBy: undefined })])
+  await proposeCurrent(context, (view) => {
+    const old = findVolume(view, id)
+    const { hasDatabase, leftBy = [], nodeId, outdatedOn = [], spec } = old
+    // The files stay, and the database must not take them for a copy later.
+    const present = (hasDatabase ? leftBy : []).flatMap(({ service, slot }) => view.volumesOfSlot(service, slot))
+    const noted = [...new Set(present)]
+      .filter((one) => one.id !== id && one.spec.Name === spec.Name)
+      .map((one) => updated(one, { outdatedOn: [...new Set([...(one.outdatedOn ?? []), ...outdatedOn, nodeId])] }))
+    return [updated(old, { leftBy: undefined }), ...noted]
+  })
 }
 
 /**
