@@ -3,14 +3,33 @@
 import { isBeforeTurn } from '../../api/convergence/slot-task.ts'
 import { hookTimeMs } from '../../api/hooks/task-hooks.ts'
 import { writesToMount } from '../../api/object-facts.ts'
-import type { Task } from '../../api/objects.ts'
+import type { Node, Task } from '../../api/objects.ts'
 import { drainTimeMs } from '../../api/service-labels.ts'
+import type { ReconcileContext } from '../loop/controller.ts'
 import { endOfWatch } from '../loop/waits.ts'
 import { stopGraceMs } from '../tasks/service-settings.ts'
 import { awaitsNodeUntilMs } from '../tasks/silent-job.ts'
 import { dueMs, isDown, isLive, mayRun, type Slot } from '../tasks/slots.ts'
 import { handOver, isDelayed } from './handover.ts'
 import type { ServicePlan } from './service-plan.ts'
+
+/** What decides whether a task may start. A `ServicePlan` has it. */
+export interface StartFacts extends Pick<ReconcileContext, 'nowMs' | 'stalls' | 'steadySinceMs'> {
+  node(nodeId: string): Node | undefined
+}
+
+export interface PredecessorWait {
+  /**
+   * - `silent-node`: a job's task may still be at work on a node that is down
+   * - `no-engine`: it writes to a mount, and its node has no engine to stop it
+   * - `stopping`: it was told to stop, and has not ended yet
+   */
+  readonly kind: 'silent-node' | 'no-engine' | 'stopping'
+  /** at least one */
+  readonly tasks: readonly Task[]
+  /** when the wait ends at the latest; undefined if it has no limit */
+  readonly untilMs: number | undefined
+}
 
 /** Time for the engine to end a container that was killed after its grace period. After that, the successor starts anyway. */
 const KILL_TIMEOUT_MS = 60_000
@@ -29,18 +48,33 @@ export function startWhenDue(plan: ServicePlan, slot: Slot, task: Task): void {
 }
 
 function awaitsPredecessors(plan: ServicePlan, { tasks }: Slot, task: Task): boolean {
-  if (plan.isBefore(awaitsNodeUntilMs(tasks, (id) => plan.node(id), plan.nowMs) ?? 0)) return true
-  const unended = tasks.filter((one) => !isLive(one) && isStopping(plan, one))
+  const wait = predecessorWait(plan, tasks, task)
+  if (wait?.untilMs !== undefined) plan.requeueAt(wait.untilMs)
+  return wait !== undefined
+}
+
+/** The earlier tasks of its slot that hold the task back, if any do. */
+export function predecessorWait(
+  facts: StartFacts,
+  slotTasks: readonly Task[],
+  task: Task,
+): PredecessorWait | undefined {
+  const nodeOf = (nodeId: string): Node | undefined => facts.node(nodeId)
+  const silent = slotTasks.filter((one) => awaitsNodeUntilMs([one], nodeOf, facts.nowMs) !== undefined)
+  if (silent.length > 0)
+    return { kind: 'silent-node', tasks: silent, untilMs: awaitsNodeUntilMs(silent, nodeOf, facts.nowMs) }
+  const unended = slotTasks.filter((one) => !isLive(one) && isStopping(facts, one))
   // A node without its engine cannot stop the container. The container gets no traffic, so wait for it only if it writes to a mount.
-  if (unended.some((one) => writesToMount(one) && plan.node(one.nodeId)?.description.EngineOutage)) return true
-  const stopping = unended.filter((one) => writesToMount(one) || !plan.node(one.nodeId)?.description.EngineProblem)
-  const limitMs = startsAtLatestMs(task, stopping) - dueMs(task)
-  return stopping.length > 0 && plan.isBefore(endOfWatch(dueMs(task), limitMs, plan))
+  const stuck = unended.filter((one) => writesToMount(one) && nodeOf(one.nodeId)?.description.EngineOutage)
+  if (stuck.length > 0) return { kind: 'no-engine', tasks: stuck, untilMs: undefined }
+  const stopping = unended.filter((one) => writesToMount(one) || !nodeOf(one.nodeId)?.description.EngineProblem)
+  const untilMs = endOfWatch(dueMs(task), startsAtLatestMs(task, stopping) - dueMs(task), facts)
+  return stopping.length > 0 && untilMs > facts.nowMs ? { kind: 'stopping', tasks: stopping, untilMs } : undefined
 }
 
 /** Whether the task may still be running, and its end will be reported: by its worker or, while its machine shuts down, by swarmd-net. */
-export function isStopping(plan: ServicePlan, task: Task): boolean {
-  const node = plan.node(task.nodeId)
+export function isStopping(facts: Pick<StartFacts, 'node'>, task: Task): boolean {
+  const node = facts.node(task.nodeId)
   return mayRun(task) && (!isDown(node) || node?.stoppingTaskIds?.includes(task.id) === true)
 }
 

@@ -5,7 +5,7 @@ import { compareTaskStates, isTerminal } from '../../api/spec.ts'
 import type { Log } from '../../lib/log.ts'
 import type { Clock } from '../../lib/time/clock.ts'
 import type { Executor, ObservedContainer } from '../executor.ts'
-import { hasConflictingWriter, type RunningTask, takesOver } from '../volumes/conflicting-writer.ts'
+import { conflictingWriters, type RunningTask, takesOver } from '../volumes/conflicting-writer.ts'
 import { KeyedMutex } from '../volumes/keyed-mutex.ts'
 import { isSecondServer, mayKeepData, type NodeServers, ServerWatch } from './server-watch.ts'
 import type { StatusReporter } from './status-reporter.ts'
@@ -53,7 +53,7 @@ export class WriterGuard {
   awaitsWriter({ task, server }: TaskEntry): boolean {
     if (!task) return false
     this.#giveWay((ended) => ended.task !== undefined && takesOver(task, ended.task))
-    return server?.other !== undefined || hasConflictingWriter(task, () => this.#runningTasks())
+    return server?.other !== undefined || conflictingWriters(task, () => this.#runningTasks()).length > 0
   }
 
   /** A program that shuts down cleanly writes its own state over that of the one which has taken its data. */

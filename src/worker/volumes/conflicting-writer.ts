@@ -19,12 +19,15 @@ function writtenVolumes(task: Task): readonly string[] {
   return dataMounts(task).flatMap(({ name, writes, isBind }) => (writes && !isBind ? [name] : []))
 }
 
-/** @param others the node's other tasks whose containers run or are being started */
-export function hasConflictingWriter(task: Task, others: () => readonly RunningTask[]): boolean {
+/**
+ * The tasks beside which this one must not start.
+ * @param others the node's other tasks whose containers run or are being started
+ */
+export function conflictingWriters<T extends RunningTask>(task: Task, others: () => readonly T[]): readonly T[] {
   const names = writtenVolumes(task)
   const places = writtenPlaces(task)
-  if (names.length + places.length === 0) return false
-  return others().some((running) => {
+  if (names.length + places.length === 0) return []
+  return others().filter((running) => {
     const { task: other, isStopping, isAssigned } = running
     if (!other) return isStopping
     const sharesPlace = (): boolean => writtenPlaces(other).some((one) => places.some((own) => overlaps(one, own)))
