@@ -463,6 +463,11 @@ export interface Task extends Base {
   readonly standsFor?: StandsFor
   /** Another service waits for the task's completion. The store lacks this: the leader adds it to the assignment of a task that writes to a mount. */
   readonly isAwaitedToComplete?: true
+  /**
+   * Where tasks of other services may write while this one stops (manager/tasks/shared-places.ts). The store lacks this: the leader adds it
+   * to the assignment. With an older leader or worker, those tasks wait.
+   */
+  readonly sharedPlaces?: readonly string[]
   /** only on the task of a one-off command */
   readonly oneOff?: OneOffTask
   /** The task on the same node in whose network namespace this task runs (manager/tasks/pods.ts). It never changes. */
@@ -493,6 +498,8 @@ export interface Task extends Base {
   readonly createdIndex?: number
   /** The task was created while the old task of its slot still ran, and starts only after that one has ended. */
   readonly followsPredecessor?: true
+  /** The tasks beside which the slot had run before this one was created. It does not wait for them, except with an older leader or worker. */
+  readonly besideTaskIds?: readonly string[]
   /** The turn that the slot has got for this task. An older leader ignores it, and stores none. */
   readonly turn?: Turn
   /** When the old task was told to stop for this one (RFC 3339). This task's start-up timeouts count from then. */

@@ -13,6 +13,7 @@ import { workerNeed } from '../../api/worker-needs.ts'
 import type { StoreView } from '../store/types.ts'
 import { loginOfTasks } from '../tasks/job-runs.ts'
 import { isAwaitedToComplete } from '../tasks/migrations.ts'
+import { withSharedPlaces } from '../tasks/shared-places.ts'
 import { awaitsSecrets, type DriverSecrets, driverSecretId } from './driver-secrets.ts'
 
 export interface AssignmentDifference {
@@ -37,7 +38,8 @@ interface Dependency {
 interface SentTask {
   readonly version: number
   readonly desiredState: TaskState
-  readonly isAwaited: boolean
+  /** what the assignment says beyond the stored task, as text */
+  readonly marks: string
   readonly digest: number
   needs: readonly Dependency[]
 }
@@ -193,7 +195,8 @@ export class AssignmentSet {
       const task = view.get('task', id)
       const sent = this.#tasks.get(id)
       if (sent) released.push(...sent.needs)
-      if (task && isAssigned(task, this.#nodeId)) this.#give(view, keptIfUnknown(task, this.#featureLevel), sent, set)
+      if (task && isAssigned(task, this.#nodeId))
+        this.#give(view, withSharedPlaces(view, keptIfUnknown(task, this.#featureLevel)), sent, set)
       else if (sent) {
         this.#tasks.delete(id)
         this.#sum = withMember(this.#sum, 0, sent.digest)
@@ -226,13 +229,14 @@ export class AssignmentSet {
     const level = this.#featureLevel
     const needs = dependencies(view, task, level).map((key) => this.#use(view, key, set))
     const isAwaited = isAwaitedWriter(view, task)
-    if (sent?.version === meta.version && sent.desiredState === desiredState && sent.isAwaited === isAwaited) {
+    const marks = [...(isAwaited ? ['awaited'] : []), ...(task.sharedPlaces ?? [])].map((mark) => ` ${mark}`).join('')
+    if (sent?.version === meta.version && sent.desiredState === desiredState && sent.marks === marks) {
       sent.needs = needs
       return
     }
-    const digest = digestOf(`task/${id} ${meta.version} ${desiredState}${isAwaited ? ' awaited' : ''}`)
+    const digest = digestOf(`task/${id} ${meta.version} ${desiredState}${marks}`)
     this.#sum = withMember(this.#sum, digest, sent?.digest)
-    this.#tasks.set(id, { version: meta.version, desiredState, isAwaited, digest, needs })
+    this.#tasks.set(id, { version: meta.version, desiredState, marks, digest, needs })
     const given = refusingIfTooOld(withoutUnsupportedPorts(task, level), level)
     set.push({ kind: 'task', task: isAwaited ? { ...given, isAwaitedToComplete: true } : given })
   }

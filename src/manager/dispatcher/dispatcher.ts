@@ -26,8 +26,9 @@ import { AwakeClock } from '../../lib/time/awake-clock.ts'
 import { formatTime, type Timer, untilMultipleMs } from '../../lib/time/clock.ts'
 import type { LoopOptions } from '../loop/loop-options.ts'
 import { OWN_FEATURE_LEVEL } from '../store/own-level.ts'
-import type { Change, StoreEvent, StoreView } from '../store/types.ts'
+import { type Change, objectsOf, type StoreEvent, type StoreView } from '../store/types.ts'
 import { loginOfTasks } from '../tasks/job-runs.ts'
+import { isStoppingWriter } from '../tasks/shared-places.ts'
 import { Attachments } from './attachments.ts'
 import { ClockWatch } from './clock-watch.ts'
 import { CloneGuard } from './clone-guard.ts'
@@ -584,6 +585,7 @@ export class Dispatcher {
       if (event.objectKind === 'service') {
         this.#serviceChanged(event)
         this.#dependenciesChanged(event)
+        this.#specChanged(event)
       }
     }
     // A new ingress network may no longer overlap with a route of a node. Nodes do not report their routes again for that, so check the
@@ -638,6 +640,14 @@ export class Dispatcher {
       for (const { nodeId, id } of awaited ? this.#view.tasksOfService(awaited.id) : [])
         if (!this.#dataPlane.holdsBack(nodeId, id)) this.#tell(nodeId, id)
     }
+  }
+
+  /** The assignment of a stopping task says which data it shares, and that depends on its service's replicas and labels. */
+  #specChanged(event: StoreEvent): void {
+    const { old, next } = objectsOf(event, 'service')
+    if (old?.specVersion === next?.specVersion) return
+    for (const { nodeId, id } of this.#view.tasksOfService(event.id).filter(isStoppingWriter))
+      if (!this.#dataPlane.holdsBack(nodeId, id)) this.#tell(nodeId, id)
   }
 
   #sendCluster(session: Session, node: Node): void {

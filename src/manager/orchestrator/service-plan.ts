@@ -38,6 +38,7 @@ import { type NewTask, newTask } from './new-task.ts'
 import { MoveReasons, movingVolume, partnersOf } from './reasons.ts'
 import type { ServiceTies, VolumeTies } from './service-ties.ts'
 import { SuccessorRoom } from './successor-room.ts'
+import { withTasksBeside } from './tasks-beside.ts'
 
 /** Maximum number of changes in one pass, so that a pass stays short. The remaining changes follow in the next pass. */
 const MAX_CHANGES = 300
@@ -362,7 +363,8 @@ export class ServicePlan {
     const kept = before && this.keepsVersion(before) ? asOfTask(this.service, before) : undefined
     const service = kept ?? this.service
     this.#isIrreversible ||= this.isMigration
-    const task = newTask(service, this.#cluster, { id: this.newId(), index: this.#view.index, ...request }, this.nowMs)
+    const bare = newTask(service, this.#cluster, { id: this.newId(), index: this.#view.index, ...request }, this.nowMs)
+    const task = withTasksBeside(this.#view, service, bare)
     const object: Task = kept ? { ...task, endpoint: kept.endpoint, hasKeptVersion: true } : task
     return { kind: 'create', object: withRejections(this.#view, this.withPorts(object)) }
   }

@@ -5,6 +5,7 @@ import { hookTimeMs } from '../../api/hooks/task-hooks.ts'
 import { writesToMount } from '../../api/object-facts.ts'
 import type { Node, Task } from '../../api/objects.ts'
 import { drainTimeMs } from '../../api/service-labels.ts'
+import { hasRunBeside } from '../../api/write-beside.ts'
 import type { ReconcileContext } from '../loop/controller.ts'
 import { endOfWatch } from '../loop/waits.ts'
 import { stopGraceMs } from '../tasks/service-settings.ts'
@@ -63,7 +64,7 @@ export function predecessorWait(
   const silent = slotTasks.filter((one) => awaitsNodeUntilMs([one], nodeOf, facts.nowMs) !== undefined)
   if (silent.length > 0)
     return { kind: 'silent-node', tasks: silent, untilMs: awaitsNodeUntilMs(silent, nodeOf, facts.nowMs) }
-  const unended = slotTasks.filter((one) => !isLive(one) && isStopping(facts, one))
+  const unended = slotTasks.filter((one) => !isLive(one) && isStopping(facts, one) && !hasRunBeside(task, one))
   // A node without its engine cannot stop the container. The container gets no traffic, so wait for it only if it writes to a mount.
   const stuck = unended.filter((one) => writesToMount(one) && nodeOf(one.nodeId)?.description.EngineOutage)
   if (stuck.length > 0) return { kind: 'no-engine', tasks: stuck, untilMs: undefined }

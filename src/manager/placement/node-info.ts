@@ -2,6 +2,7 @@
 // never has to read all tasks of a node.
 
 import type { Node, Task } from '../../api/objects.ts'
+import { hasRunBeside } from '../../api/write-beside.ts'
 import { hasEnded, isLive } from '../tasks/slots.ts'
 import { FreeGenericResources, type GenericResources } from './generic-resources.ts'
 import { awaitsSharedResources, type SlotRoom, slotKey, slotRoom } from './slot-room.ts'
@@ -118,17 +119,22 @@ export class NodeInfo implements Room {
 
   /** Whether other tasks of the task's slot are here and have not ended. */
   hasSlotOf(task: Task): boolean {
-    return this.#slots.get(slotKey(task))?.some((other) => other.id !== task.id && !hasEnded(other)) ?? false
+    return (
+      this.#slots
+        .get(slotKey(task))
+        ?.some((other) => other.id !== task.id && !hasEnded(other) && !hasRunBeside(task, other)) ?? false
+    )
   }
 
   /**
    * What the node has free for this task, including the resources that the task's slot has kept.
-   * @param startsAfterOthers the task starts after the other tasks of its slot have ended, so their resources count as free too
+   * @param startsAfterOthers the task starts after the other tasks of its slot have ended, so their resources count as free too.
+   *   That leaves out those beside which the slot has run, because the task does not wait for them.
    */
   roomFor(task: Task, startsAfterOthers: boolean): Room {
     const key = slotKey(task)
     const slot = this.#slots.get(key)
-    const own = startsAfterOthers ? slot : slot?.filter(hasEnded)
+    const own = slot?.filter((other) => hasEnded(other) || (startsAfterOthers && !hasRunBeside(task, other)))
     if (!slot || !own?.length) return this
     const [all, rest] = [slotRoom(slot), slotRoom(slot.filter((other) => !own.includes(other)))]
     const ports = own.flatMap(hostPortsOf)

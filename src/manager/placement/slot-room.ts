@@ -5,6 +5,7 @@ import { hasFeature } from '../../api/feature-levels.ts'
 import { occupiesNode } from '../../api/object-facts.ts'
 import type { Task } from '../../api/objects.ts'
 import { compareTaskStates, isToRun } from '../../api/spec.ts'
+import { hasRunBeside } from '../../api/write-beside.ts'
 import type { StoreView } from '../store/types.ts'
 import { hasEnded, isLive, newest } from '../tasks/slots.ts'
 import { startsFirst } from '../tasks/update-run.ts'
@@ -34,7 +35,7 @@ export function slotRoom(given: readonly Task[]): SlotRoom {
   const tasks = given.filter((task) => !hasEnded(task) || task === newest(given))
   const turns = [
     tasks.filter((task) => !awaitsSharedResources(task)),
-    ...tasks.filter(awaitsSharedResources).map((task) => [task]),
+    ...tasks.filter(awaitsSharedResources).map((task) => [task, ...tasks.filter((other) => hasRunBeside(task, other))]),
   ]
   const most = (need: (task: Task) => number | undefined): number =>
     Math.max(...turns.map((turn) => turn.reduce((sum, task) => sum + (need(task) ?? 0), 0)))

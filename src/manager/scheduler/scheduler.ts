@@ -49,6 +49,8 @@ import { type Change, type StoreEvent, type StoreView, type Transaction, updateT
 import { unchanged } from '../store/unchanged.ts'
 import { writtenPaths } from '../tasks/bind-data.ts'
 import { joinersOf, taskToJoin } from '../tasks/pods.ts'
+import { hasZeroReplicas } from '../tasks/service-settings.ts'
+import { isStoppingWriter } from '../tasks/shared-places.ts'
 import { hasEnded, isLive, newest } from '../tasks/slots.ts'
 import { joinersFilter } from './joiner-needs.ts'
 import { readyToPlace } from './returning-nodes.ts'
@@ -122,6 +124,9 @@ export class Scheduler implements Controller {
       // After a change of its labels, the service may no longer wait for its volumes or for other services.
       if (this.#unplaced.has(event.id) || this.#dependent.has(event.id)) yield event.id
       if (service?.kind === 'service') yield* this.#awaited.of(service.spec.Name ?? '')
+      // Once it has replicas again, its stopping tasks share their volumes.
+      if (old?.kind === 'service' && hasZeroReplicas(old.spec) && view.tasksOfService(old.id).some(isStoppingWriter))
+        yield* emptied(this.#needRoom)
     } else if (event.objectKind === 'task') {
       if (next?.kind === 'task' && (old?.kind !== 'task' || hasOtherState(old, next))) {
         if (this.#dependent.size > 0) yield* this.#awaited.of(next.serviceName)

@@ -10,7 +10,7 @@ import type { StoreView } from '../store/types.ts'
  * The labels that apply to a mounted volume. The mount's labels override the volume's, so that a stack file can change the settings of an
  * existing volume. An engine never changes a volume's labels.
  */
-export function labelsOf(mount: DataMount, volume: Volume | undefined): Labels {
+export function labelsOf(mount: Pick<DataMount, 'labels'>, volume: Volume | undefined): Labels {
   return Object.keys(mount.labels).length > 0 ? mount.labels : (volume?.spec.Labels ?? {})
 }
 
@@ -28,7 +28,7 @@ export function slotOf({ id, spec }: Pick<Service, 'id' | 'spec'>, slot: number)
 export function mountSettings(
   view: StoreView,
   serviceId: string,
-  mount: DataMount,
+  mount: Pick<DataMount, 'labels'>,
   volume: Volume | undefined,
 ): CopySettings {
   const service = view.get('service', serviceId)

@@ -44,6 +44,11 @@ export function wordsOf(service: Service): typeof UPDATE | typeof ROLLBACK {
  */
 export function startsFirst(view: StoreView, service: Service): boolean {
   if (currentUpdateSettings(service).order !== 'start-first' || podOf(view, service).length > 1) return false
+  return allowsTwoWriters(view, service)
+}
+
+/** Whether two tasks of one slot may have its data at once. */
+export function allowsTwoWriters(view: StoreView, service: Service): boolean {
   if (isSoleServer(view, service.spec)) return false
   const written = dataMounts(slotOf(service, 1)).filter(({ writes }) => writes)
   if (written.length === 0) return true

@@ -1,10 +1,12 @@
 // One writer at a time: a container does not start while another one on this node is still stopping and writes to the same volume. Managers
 // cannot enforce this alone: they give up the tasks of a lost node, and the node may return with those tasks still running.
+// api/write-beside.ts has the exceptions.
 
 import { overlaps } from '../../api/bind-sources.ts'
 import { dataMounts } from '../../api/data-mounts.ts'
 import type { Task } from '../../api/objects.ts'
 import { allowsAnyWriters } from '../../api/volumes/labels.ts'
+import { mayWriteBeside } from '../../api/write-beside.ts'
 import { writtenData, writtenPlaces } from '../../api/written-places.ts'
 
 export interface RunningTask {
@@ -30,13 +32,16 @@ export function conflictingWriters<T extends RunningTask>(task: Task, others: ()
   return others().filter((running) => {
     const { task: other, isStopping, isAssigned } = running
     if (!other) return isStopping
-    const sharesPlace = (): boolean => writtenPlaces(other).some((one) => places.some((own) => overlaps(one, own)))
+    // Without an assignment, nobody would tell this node that the other task's service has lost its replicas.
+    const isClosed = (place: string): boolean => !isAssigned || !mayWriteBeside(task, other, place)
+    const sharesPlace = (): boolean =>
+      writtenPlaces(other).some((one) => places.some((own) => overlaps(one, own)) && isClosed(one))
     if (isStopping && mayReplace(task, other, isAssigned) && sharesPlace()) return true
     const shared = writtenVolumes(other).filter((name) => names.includes(name))
     if (shared.some((name) => task.soleWriterOf?.includes(name) || other.soleWriterOf?.includes(name))) return true
     const isReplica =
       other.serviceId === task.serviceId && other.slot !== task.slot && isAssigned && other.desiredState !== 'remove'
-    return shared.length > 0 && isStopping && !isReplica
+    return isStopping && !isReplica && shared.some(isClosed)
   })
 }
 

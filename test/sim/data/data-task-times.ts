@@ -1,7 +1,7 @@
 // When each task was given to its node, and when its slot ceased to exist. A node may start a task long after the cluster has moved on,
 // so the checker of data holds against the cluster only what it knew at those times.
 
-import type { Task } from '../../../src/api/objects.ts'
+import type { Service, Task } from '../../../src/api/objects.ts'
 import { compareTaskStates } from '../../../src/api/spec.ts'
 import type { StoreEvent, StoreView } from '../../../src/manager/store/types.ts'
 import type { SimulatedCluster } from '../cluster/simulated-cluster.ts'
@@ -16,6 +16,8 @@ export class TaskTimes {
   readonly #cluster: SimulatedCluster
   readonly #assigned = new Map<string, Assignment>()
   readonly #retiredMs = new Map<string, number>()
+  /** by service id */
+  readonly #emptiedMs = new Map<string, number>()
 
   constructor(cluster: SimulatedCluster) {
     this.#cluster = cluster
@@ -30,9 +32,16 @@ export class TaskTimes {
     return this.#retiredMs.get(id) ?? Infinity
   }
 
+  /** When the task's service was removed or scaled to 0; Infinity if it has replicas. */
+  emptiedMs({ serviceId }: Task, view: StoreView): number {
+    return hasReplicas(view.get('service', serviceId)) ? Infinity : (this.#emptiedMs.get(serviceId) ?? -Infinity)
+  }
+
   /** Returns the task if the event has assigned it. */
   observe({ id, old, new: next }: StoreEvent, view: StoreView): Task | undefined {
     if (old?.kind === 'service' && !next) for (const task of view.tasksOfService(id)) this.#retire(task.id)
+    if (old?.kind === 'service' && hasReplicas(old) && !hasReplicas(view.get('service', id)))
+      this.#emptiedMs.set(id, this.#cluster.clock.nowMs())
     if (next?.kind === 'task' ? next.desiredState === 'remove' : old?.kind === 'task') this.#retire(id)
     if (next?.kind !== 'task' || !isAssigned(next) || this.#assigned.has(id)) return undefined
     this.#assigned.set(id, this.#now())
@@ -60,6 +69,10 @@ export class TaskTimes {
   #now(): Assignment {
     return { atMs: this.#cluster.clock.nowMs(), rewinds: this.#cluster.rewinds }
   }
+}
+
+function hasReplicas(service: Service | undefined): boolean {
+  return service !== undefined && service.spec.Mode?.Replicated?.Replicas !== 0
 }
 
 function isAssigned({ nodeId, status }: Task): boolean {

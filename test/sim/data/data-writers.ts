@@ -23,13 +23,21 @@ export function checkWriters(start: Start, times: TaskTimes): boolean {
   )
 }
 
-function mayOverlap({ task, mount, assignment, view }: Start, other: Task, times: TaskTimes): boolean {
-  if (times.retiredMs(other) < assignment.atMs) return false
+function mayOverlap(start: Start, other: Task, times: TaskTimes): boolean {
+  const { task, mount, assignment, view } = start
+  if (times.retiredMs(other) < assignment.atMs) return onlyShares(start, other, times)
   if (other.serviceId !== task.serviceId || other.slot !== task.slot) return true
   const service = view.get('service', task.serviceId)
   const configs = [service?.spec, service?.previousSpec].flatMap((spec) => [spec?.UpdateConfig, spec?.RollbackConfig])
   const isStartFirst = !service || configs.some((config) => config?.Order === 'start-first')
   return isStartFirst && mount.labels[WRITERS_LABEL] !== '1'
+}
+
+/** Whether the task cannot be the successor of the retired one: that one's service goes on, or the task replaces another replica. */
+function onlyShares({ task, mount, assignment, view }: Start, retired: Task, times: TaskTimes): boolean {
+  if (mount.labels[WRITERS_LABEL] === '1' || !view.get('task', retired.id)) return false
+  if (retired.serviceId !== task.serviceId) return times.emptiedMs(retired, view) >= assignment.atMs
+  return retired.slot !== task.slot && task.origin?.predecessorId !== undefined
 }
 
 function nameOf({ serviceName, slot, id }: Task): string {

@@ -5,6 +5,7 @@ import { type DataMount, dataMounts } from '../../../api/data-mounts.ts'
 import { releaseSteps } from '../../../api/hooks/pre-start.ts'
 import { asItsReplica } from '../../../api/hooks/step-job.ts'
 import type { Task, Volume } from '../../../api/objects.ts'
+import { mayWriteBeside } from '../../../api/write-beside.ts'
 import type { Filter } from '../../placement/filter.ts'
 import { filtersOfSlot, passes } from '../../placement/filters.ts'
 import { NodeInfo } from '../../placement/node-info.ts'
@@ -13,6 +14,7 @@ import type { VolumeFilter } from '../../scheduler/volume-placement.ts'
 import type { StoreView } from '../../store/types.ts'
 import { mountSettings } from '../../tasks/mount-settings.ts'
 import { isOfGlobalService } from '../../tasks/service-settings.ts'
+import { withSharedPlaces } from '../../tasks/shared-places.ts'
 import { isLive, mayRun } from '../../tasks/slots.ts'
 import { usesFolder } from '../../tasks/stored-folders.ts'
 import { ambiguityText, restoreWaitText, unheardText } from '../advice/wait-texts.ts'
@@ -225,7 +227,8 @@ function rivalWriters(view: StoreView, task: Task, mounts: readonly DataMount[])
         return (
           isStopping &&
           (!isOwnService || other.slot === task.slot || other.desiredState === 'remove') &&
-          stays(view, task.serviceId, mount, volume)
+          stays(view, task.serviceId, mount, volume) &&
+          !mayWriteBeside(task, withSharedPlaces(view, other), mount.name)
         )
       }
       const writes = (other: Task): boolean => dataMounts(other).some((one) => one.writes && one.name === mount.name)

@@ -1,0 +1,33 @@
+// Says which data a stopping task leaves open to other services. A service that is removed or scaled to 0 may live on under another name,
+// so its tasks keep their data to themselves until they have ended. Any other service only shares it.
+
+import { writesToMount } from '../../api/object-facts.ts'
+import type { Service, Task } from '../../api/objects.ts'
+import { writtenData } from '../../api/written-places.ts'
+import type { StoreView } from '../store/types.ts'
+import { nodeMeetsExpressions } from './constraint.ts'
+import { mountSettings } from './mount-settings.ts'
+import { hasZeroReplicas, isGlobal } from './service-settings.ts'
+import { isLive, mayRun } from './slots.ts'
+
+export function isStoppingWriter(task: Task): boolean {
+  return !isLive(task) && mayRun(task) && writesToMount(task)
+}
+
+/** The task with its `sharedPlaces`, if it has any. */
+export function withSharedPlaces(view: StoreView, task: Task): Task {
+  // A `pre_start` step or a one-off command has a service of its own, but uses the data as the replica that it stands for.
+  const service = isStoppingWriter(task) && !task.standsFor && view.get('service', task.serviceId)
+  if (!service || !hasReplicas(view, service)) return task
+  const sharedPlaces = writtenData(task).flatMap(({ mount, place }) => {
+    const labels = mount.VolumeOptions?.Labels ?? {}
+    return mountSettings(view, service.id, { labels }, view.volumeAt(task.nodeId, place)).hasOneWriter ? [] : place
+  })
+  return sharedPlaces.length > 0 ? { ...task, sharedPlaces } : task
+}
+
+/** A constraint that no node meets is the only way to scale a global service to 0. */
+function hasReplicas(view: StoreView, { spec }: Service): boolean {
+  if (!isGlobal(spec)) return !hasZeroReplicas(spec)
+  return view.list('node').some((node) => nodeMeetsExpressions(node, spec.TaskTemplate?.Placement?.Constraints))
+}
