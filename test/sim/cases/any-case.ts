@@ -48,7 +48,7 @@ function shapeOf(program: fc.Arbitrary<Program>, rows: typeof TRAITS): fc.Arbitr
   })
 }
 
-const server = shapeOf(weighted([12, 'good'], [4, 'slow'], [3, 'peers'], [1, 'broken']), TRAITS)
+const server = shapeOf(weighted([12, 'good'], [4, 'slow'], [3, 'peers'], [2, 'finishing'], [1, 'broken']), TRAITS)
 /** the Redis or the database of a small site */
 const single = shapeOf(oneOf('good'), [
   [
@@ -56,6 +56,8 @@ const single = shapeOf(oneOf('good'), [
     [8, 'no port'],
   ],
 ]).map((shape): Shape => ({ ...shape, replicas: 1 }))
+/** a web server or a queue worker on a volume that they share */
+const uploader = shapeOf(oneOf('good', 'finishing'), [[[20, 'uploads']], [[8, 'health check']]])
 const job = shapeOf(oneOf('job'), [])
 const application = shapeOf(oneOf('good'), [[[20, 'database']], [[14, 'restart limit']]])
 
@@ -69,6 +71,7 @@ const program = weighted(
   [1, 'migrating'],
   [3, 'warming'],
   [2, 'unhealthy'],
+  [3, 'finishing'],
 )
 const ACTIONS: readonly (readonly [weight: number, fc.Arbitrary<Action>])[] = [
   [8, fc.record({ kind: oneOf('update'), service, program })],
@@ -98,6 +101,7 @@ export const ANY_CASE: fc.Arbitrary<Case> = fc
       fc.tuple(job),
       fc.tuple(server, server),
       fc.tuple(server, application),
+      fc.tuple(uploader, uploader),
     ),
     nodes: oneOf(1, 2, 2, 2, 3, 3, 3, 3, MOST.nodes),
     hasLeftovers: fc.boolean(),
@@ -113,5 +117,9 @@ function withEffect(given: Case): Case {
     if (action.kind === 'unlabel') traits.add('constraint')
     if (action.kind === 'move' && first.program !== 'job') traits.add('volume')
   }
-  return { ...given, services: [{ ...first, traits: [...traits] }, ...others] }
+  return {
+    ...given,
+    nodes: traits.has('uploads') ? 1 : given.nodes,
+    services: [{ ...first, traits: [...traits] }, ...others],
+  }
 }

@@ -12,11 +12,14 @@ export type Program =
   | 'job'
   | 'warming'
   | 'unhealthy'
+  | 'finishing'
 
 export type Trait =
   /** Each replica has its own. */
   | 'volume'
   | 'bind'
+  /** All services with this trait write to one volume. Such a case has one node. */
+  | 'uploads'
   /** A second service runs in this one's network. */
   | 'pod'
   | 'host port'

@@ -40,6 +40,8 @@ const CRASH = { kind: 'crash', service: 0, replica: 0 } as const
 const DRAINS = [0, 1].map((node) => ({ kind: 'drain', node }) as const)
 const cut = (seconds: number): Action => ({ kind: 'cut', node: 1, seconds })
 const MEMORY = { replicas: 1, traits: ['memory'] } as const
+const QUEUE = { replicas: 1, program: 'finishing', order: 'start-first' } as const
+const ROLLBACK = { kind: 'rollback', service: 0 } as const
 /** The steps of each follow each other after 8 s. */
 const NAMED: Readonly<Record<string, readonly [nodes: number, Partial<Shape>, ...Action[]]>> = {
   'a drain during a paused update': [2, { replicas: 3 }, { ...UPDATE, program: 'broken' }, DRAINS[0]!],
@@ -65,6 +67,9 @@ const NAMED: Readonly<Record<string, readonly [nodes: number, Partial<Shape>, ..
   'a check that passes too soon': [1, { replicas: 1 }, { ...UPDATE, program: 'warming' }],
   'a short cut of a job': [2, { program: 'job', parallelism: 2, traits: [] }, cut(8)],
   'an update during a cut': [2, { replicas: 'global' }, cut(40), UPDATE],
+  'a crash beside a task that finishes its job': [1, QUEUE, UPDATE, { ...CRASH, replica: 1 }],
+  'a rollback beside a task that finishes its job': [1, QUEUE, UPDATE, ROLLBACK],
+  'a stop-first update of a task that finishes its job': [1, { ...QUEUE, order: 'stop-first' }, UPDATE],
 }
 
 for (const [title, [nodes, shape, ...actions]] of Object.entries(NAMED)) {
@@ -72,6 +77,25 @@ for (const [title, [nodes, shape, ...actions]] of Object.entries(NAMED)) {
     const steps = actions.map((action) => ({ afterMs: 8_000, action }))
     const given = { seed: 1, nodes, hasLeftovers: true, services: [{ ...SERVICE, ...shape }], steps }
     t.same(await runCase(given), undefined)
+  })
+}
+
+const scale = (replicas: number): Action => ({ kind: 'scale', service: 0, replicas })
+const WEB_UPDATE = { ...UPDATE, service: 1 } as const
+/** The first service is a queue worker, and the second a web server on its volume. The steps follow each other after 2 s. */
+const SHARED: Readonly<Record<string, readonly Action[]>> = {
+  'an update of both': [UPDATE, WEB_UPDATE],
+  'an update beside a worker that is scaled down': [scale(1), WEB_UPDATE],
+  'an update beside a worker that is scaled to 0': [scale(0), WEB_UPDATE],
+  'a scale to 0 during the restart delay of the web server': [UPDATE, { ...CRASH, service: 1 }, scale(0)],
+}
+
+for (const [title, actions] of Object.entries(SHARED)) {
+  t.test(`on a shared volume, ${title} breaks no check`, async (t) => {
+    const web = { ...SERVICE, replicas: 1, program: 'good', traits: ['uploads'] } as const
+    const services = [{ ...web, replicas: 2, parallelism: 2, program: 'finishing' }, web] as const
+    const steps = actions.map((action) => ({ afterMs: 2_000, action }))
+    t.same(await runCase({ seed: 1, nodes: 1, hasLeftovers: false, services, steps }), undefined)
   })
 }
 

@@ -5,6 +5,7 @@ import { has, isBad, MAX_ATTEMPTS } from './case.ts'
 import {
   allows,
   answering,
+  awaitedJobs,
   awaitsCheck,
   beside,
   type Container,
@@ -12,6 +13,7 @@ import {
   earlier,
   fillsNode,
   isAlone,
+  isFinishing,
   isMigrating,
   isUpdating,
   nameOf,
@@ -20,6 +22,7 @@ import {
   type Scene,
   type Service,
   serving,
+  sharesUploads,
   wantedReplicas,
 } from './scene.ts'
 
@@ -69,15 +72,26 @@ const DATA = {
     },
   },
 
-  /** With stop-first, a container starts only when the one before it has ended, or has no volume and was cut off or scaled away. */
+  /** With stop-first, a container starts only when the one before it has ended, or has no volume and was cut off, scaled away or overtaken. */
   'one-writer': {
     at: 'start',
     marginMs: 0,
     breach: (one) => {
       const other = beside(one).find(
-        (old) => has(one.service, 'volume') || !(old.wasCutOff || old.askedBy.has('scale')),
+        (old) => has(one.service, 'volume') || !(old.wasCutOff || old.askedBy.has('scale') || old.isOvertaken),
       )
       return one.service.shape.order === 'stop-first' && other && `starts beside ${nameOf(other)}`
+    },
+  },
+
+  /** A service that was scaled to 0 may live on under another name, so no other one starts on its volume until it has ended. */
+  'last-writer-ends-first': {
+    at: 'start',
+    marginMs: 0,
+    breach: ({ service, wasCutOff }, { services, nowMs, stepMs }) => {
+      const emptied = services.filter((other) => sharesUploads(service, other) && other.replicas === 0)
+      const last = emptied.flatMap(running).find(isFinishing)
+      return last && !wasCutOff && nowMs - stepMs > REPORT_MS && `starts beside ${nameOf(last)}`
     },
   },
 
@@ -145,28 +159,29 @@ const REPORTS = {
       `gives up ${image}, which has not failed`,
   },
 
-  /** An update ends, unless its program migrates or a command says what it waits for. One whose version cannot start ends anyway. */
+  /** An update ends, unless its program migrates, an old one finishes its job, or a command says what it waits for. One whose version cannot start ends anyway. */
   'update-ends': {
     at: 'all times',
     marginMs: LONGEST_WAIT_MS,
-    breach: (service, { stepMs }) => {
+    breach: (service, scene) => {
       const failures = service.containers.filter(
-        (one) => one.image === service.image && one.hasFailed && one.startMs > stepMs,
+        (one) => one.image === service.image && one.hasFailed && one.startMs > scene.stepMs,
       )
       const hasReason = service.namesWait || service.containers.some(awaitsCheck)
-      const mayWait = isMigrating(service) || (hasReason && failures.length <= MAX_ATTEMPTS)
+      const mayWait =
+        isMigrating(service) || awaitedJobs(service, scene).length > 0 || (hasReason && failures.length <= MAX_ATTEMPTS)
       return isUpdating(service) && !mayWait && `is still updating, with ${list(serving(service))}`
     },
   },
 } as const satisfies Record<string, Check>
 
 const AVAILABILITY = {
-  /** A lost replica that can run answers again, also during a fault and in a paused update. */
+  /** A lost replica that can run answers again, also during a fault, in a paused update, and while another container finishes its job. */
   'replica-returns': {
     at: 'all times',
     marginMs: RECOVERY_MS,
     breach: (service, scene) => {
-      const due = ableReplicas(service, scene)
+      const due = ableReplicas(service, scene) - heldReplicas(service, scene)
       return (
         serving(service).length + service.containers.filter(awaitsCheck).length < due &&
         `could have ${due} replicas, but has ${list(serving(service))}`
@@ -303,7 +318,8 @@ const AVAILABILITY = {
     at: 'all times',
     marginMs: RETRY_MS,
     breach: (service, scene) => {
-      const all = running(service)
+      if (awaitedJobs(service, scene).length > 0) return false
+      const all = running(service).filter((one) => !isFinishing(one))
       const isDone =
         all.length <= wantedReplicas(service, scene) &&
         all.every(({ image, machine }) => image === service.image && allows(machine, service))
@@ -402,6 +418,12 @@ function ableReplicas(service: Service, scene: Scene): number {
   const unable = all.filter((one) => isSpent(one) || (isDoubtful && !works(one))).length + (isDoubtful ? untried : 0)
   const heard = fillsNode(service) ? running(service).filter(({ machine }) => machine.isConnected) : []
   return dueReplicas(service, scene) - unable - (heard.length - placeCount(heard))
+}
+
+/** How many replicas may wait for the end of a job. On a shared volume, one job may hold them all. */
+function heldReplicas(service: Service, scene: Scene): number {
+  const jobs = awaitedJobs(service, scene)
+  return jobs.length > 0 && has(service, 'uploads', 'pod') ? Infinity : jobs.length
 }
 
 function donePlaces({ containers, image }: Service): number {

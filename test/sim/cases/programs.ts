@@ -22,6 +22,8 @@ const SCRIPTS: Readonly<Record<Program, Behaviour>> = {
   warming: { health: [EARLY_PASS, { afterMs: 30_000, verdict: 'healthy' }] },
   /** It passes its first check, and then answers with errors, but never exits. */
   unhealthy: { health: [EARLY_PASS, { afterMs: 90_000, verdict: 'unhealthy' }] },
+  /** After its stop signal, it takes no more requests, but works on its last job for minutes. */
+  finishing: { stop: { afterMs: 150_000, code: 0 } },
   missing: { imageMissing: true },
   /** Its side effect, such as a mail, comes with its end. */
   job: { ports: [], exit: { afterMs: 12_000, code: 0 }, stop: { afterMs: 0, code: 143 } },

@@ -11,7 +11,7 @@ import type { CheckName } from './checks.ts'
 import { Judge } from './judge.ts'
 import { perform } from './perform.ts'
 import { Programs } from './programs.ts'
-import { awaitsCheck, isMigrating, type Service } from './scene.ts'
+import { awaitsCheck, isFinishing, isMigrating, type Service } from './scene.ts'
 import { NETWORK, serviceSpec } from './service-spec.ts'
 import { TICK_MS, Watch } from './watch.ts'
 
@@ -109,8 +109,7 @@ class Run {
     let busyMs = clock.nowMs()
     while (!this.#failure && clock.nowMs() - busyMs < QUIET_MS) {
       await clock.advance(TICK_MS)
-      if (this.#open > 0 || !this.#judge.isSatisfied || this.#watch.scene.services.some(isStartingSlowly))
-        busyMs = clock.nowMs()
+      if (this.#open > 0 || !this.#judge.isSatisfied || this.#watch.scene.services.some(isSlow)) busyMs = clock.nowMs()
     }
   }
 
@@ -177,10 +176,11 @@ class Run {
   }
 }
 
-function isStartingSlowly(service: Service): boolean {
+function isSlow(service: Service): boolean {
   const { containers, image } = service
   return (
     isMigrating(service) ||
+    containers.some(isFinishing) ||
     (containers.some(awaitsCheck) && !containers.some((one) => one.image === image && one.hasFailed))
   )
 }

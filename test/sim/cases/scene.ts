@@ -84,6 +84,8 @@ export interface Container {
   wasCutOff: boolean
   /** A cut has left its place with two containers, and it is one of them. */
   hasRival: boolean
+  /** After its stop signal, another container has answered in its place. */
+  isOvertaken: boolean
   /** It has served, and then crashed on a node that has had no leader since. */
   isDownAlone: boolean
   /** who has ended it, or has sent it the stop signal */
@@ -93,6 +95,9 @@ export interface Container {
   endMs?: number | undefined
 }
 
+/** These neither empty a place nor take it to another node. */
+const REPLACING_STEPS: readonly Action['kind'][] = ['update', 'rollback', 'crash', 'docker stop', 'election']
+
 export const UNSTARTED = {
   startMs: 0,
   answers: false,
@@ -101,6 +106,7 @@ export const UNSTARTED = {
   writtenForMs: 0,
   wasCutOff: false,
   hasRival: false,
+  isOvertaken: false,
   isDownAlone: false,
   hasFailed: false,
 } as const
@@ -154,6 +160,27 @@ export function isMigrating(service: Service): boolean {
   return running(service).some(({ program, answers }) => program === 'migrating' && !answers)
 }
 
+/** Whether it has got its stop signal, and works on its last job. */
+export function isFinishing({ program, endedBy, endMs }: Container): boolean {
+  return program === 'finishing' && endedBy === 'cluster' && endMs === undefined
+}
+
+/** The containers that finish a job, and for which a task of the service may have to wait. */
+export function awaitedJobs(service: Service, scene: Scene): readonly Container[] {
+  const movesData =
+    has(service, 'volume', 'bind', 'uploads') && [...scene.steps].some((kind) => !REPLACING_STEPS.includes(kind))
+  const mayHold = (one: Container): boolean => {
+    if (one.service === service) return !one.isOvertaken || movesData || fillsNode(service) || has(service, 'pod')
+    const isOfPod = one.service.name === service.owner || one.service.owner === service.name
+    return isOfPod || (sharesUploads(service, one.service) && one.service.replicas === 0)
+  }
+  return scene.services.flatMap(running).filter((one) => isFinishing(one) && mayHold(one))
+}
+
+export function sharesUploads(a: Service, b: Service): boolean {
+  return a !== b && has(a, 'uploads') && has(b, 'uploads')
+}
+
 /** Whether the engine has yet to say anything about a container that its node checks early. */
 export function awaitsCheck({ program, answers, endedBy }: Container): boolean {
   return isCheckedEarly(program) && !answers && !endedBy
@@ -164,7 +191,10 @@ export function fillsNode(service: Service): boolean {
 }
 
 /** Whether a command has nothing to wait for but quick starts: all nodes were always there and have room, and no update was given up. */
-export function isUndisturbed(service: Service, { machines }: Scene): boolean {
+export function isUndisturbed(service: Service, scene: Scene): boolean {
+  const { machines } = scene
+  // A task that waits for a shared volume has no node meanwhile.
+  if (has(service, 'uploads') && awaitedJobs(service, scene).length > 0) return false
   const hasRoom = !fillsNode(service) && !has(service, 'pod') && machines.every(({ wasAway }) => !wasAway)
   const isSound = service.containers.every(({ hasFailed, program }) => !hasFailed && program !== 'migrating')
   return hasRoom && isSound && service.failedPulls.size === 0

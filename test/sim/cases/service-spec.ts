@@ -13,6 +13,7 @@ export const NETWORK = 'net'
 /** All nodes meet all but the first for good. */
 const CONSTRAINTS = ['node.labels.fit==yes', 'node.role==worker', 'engine.labels.disk!=slow', 'node.ip!=192.0.2.0/24']
 const CHECK = { Healthcheck: { Test: ['CMD', 'check'] } } as const
+const LONG_GRACE = { StopGracePeriod: 600e9 } as const
 
 export function serviceSpec(service: NamedService, number: number): ServiceSpec {
   const { name, owner, shape } = service
@@ -21,6 +22,7 @@ export function serviceSpec(service: NamedService, number: number): ServiceSpec 
   const Mounts: MountSpec[] = []
   if (traits.includes('volume')) Mounts.push({ Type: 'volume', Source: volumeName(name, place), Target: '/data' })
   if (traits.includes('bind')) Mounts.push({ Type: 'bind', Source: `/srv/${name}`, Target: '/files' })
+  if (traits.includes('uploads')) Mounts.push({ Type: 'volume', Source: 'uploads', Target: '/uploads' })
   const PublishMode = traits.includes('host port') ? 'host' : 'ingress'
   const pace = { Order: order, Parallelism: parallelism }
   // Each service reserves something else, so that its room does not depend on the other one.
@@ -60,9 +62,14 @@ export function withProgram(
   program: Program,
   version: number,
 ): ServiceSpec {
-  const { Healthcheck: _, ...container } = spec.TaskTemplate?.ContainerSpec ?? {}
+  const { Healthcheck: _check, StopGracePeriod: _grace, ...container } = spec.TaskTemplate?.ContainerSpec ?? {}
   const isChecked = program === 'peers' || isCheckedEarly(program) || shape.traits.includes('health check')
-  const ContainerSpec = { ...container, Image: `${program}:v${version}`, ...(isChecked && CHECK) }
+  const ContainerSpec = {
+    ...container,
+    Image: `${program}:v${version}`,
+    ...(isChecked && CHECK),
+    ...(program === 'finishing' && LONG_GRACE),
+  }
   return { ...spec, TaskTemplate: { ...spec.TaskTemplate, ContainerSpec } }
 }
 

@@ -13,6 +13,7 @@ import {
   beside,
   type Client,
   type Container,
+  isAlone,
   isUndisturbed,
   isUpdating,
   type Machine,
@@ -91,6 +92,7 @@ export class Watch {
         for (const request of this.#requestsFor(one, stored)) one.askedBy.add(request)
         one.askedMs = one.askedBy.size > 0 ? (one.askedMs ?? scene.nowMs) : undefined
         one.wasCutOff ||= !one.machine.isConnected
+        one.isOvertaken ||= one.endedBy === 'cluster' && !isAlone(one)
         one.hasRival ||= beside(one).some((other) => other.wasCutOff || one.wasCutOff)
       }
     }
