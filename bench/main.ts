@@ -1,7 +1,7 @@
 /**
  * `make bench`: compares the cluster with the engine's own Swarm mode in one run on equal hosts: two labs of 3 managers and 2 workers
  * each on this machine, measured in turns. Options (make bench ARGS="…"):
- *   --only NAME   standing, idle, command, writes (cold: only its first part), secrets, deploy, update, image,
+ *   --only NAME   standing, idle, command, writes (cold: only its first part), secrets, deploy, update, stopping, image,
  *                 requests (single, label: only its row for one replica, or a moved label), failover,
  *                 loss, power, overlay, encryption, dump, start, spread, tables, dns, routes, sites, placement or scale; may be repeated;
  *                 endurance (ten minutes of full load), stack, project, up, cause, churn, backups and silence (dead: only its last row)
@@ -56,6 +56,7 @@ import { spreading } from './spread.ts'
 import { stack } from './stack.ts'
 import { standing } from './standing.ts'
 import { start } from './start.ts'
+import { stopping } from './stopping.ts'
 import { tables } from './tables.ts'
 import { up } from './up.ts'
 import { update } from './update.ts'
@@ -67,7 +68,7 @@ import { writes } from './writes.ts'
  */
 const MEASURES: readonly Measure[] = [
   ...[standing, idle, command, coldWrites, writes, secrets, deploy],
-  ...[update, newImage, lostRequests, oneReplica, movedLabel, failover, loss, power],
+  ...[update, stopping, newImage, lostRequests, oneReplica, movedLabel, failover, loss, power],
   ...[overlay, encryption, dump, start, spreading, tables, dns, routes, sites, placement, scale],
   ...[endurance, stack, project, up, cause, churn, backups, silence, dead],
 ]
