@@ -125,6 +125,8 @@ export const LEVELS = {
   earlyTraffic: 15,
   /** An older leader would forget that a task is a database server, and start its successor first. */
   soleServers: 15,
+  /** An older leader or worker would not protect a service that its label declares to be a database. */
+  databaseLabel: 16,
 } as const
 export type Feature = keyof typeof LEVELS
 
