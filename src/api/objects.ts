@@ -353,7 +353,10 @@ export interface TaskStatus {
   readonly exposedPorts?: readonly number[]
   /** Details of the task's failure, from its worker. An older follower stores this field without reading it; an older leader drops it. */
   readonly cause?: TaskCause
-  /** Why the task is pending, as a structured form of `error`. Older leaders write only `error`. */
+  /**
+   * Why the task is pending, as a structured form of `error`; or what holds it back on its node, unless `impliedWait` says so. Read it with
+   * `startWait`. Older leaders write only `error`, and drop a worker's wait.
+   */
   readonly wait?: TaskWait
   /** Set if an older leader has rejected the task because the task's node no longer satisfies its requirements. */
   readonly isMisplaced?: true

@@ -167,8 +167,15 @@ export interface Executor {
   composeContainers?(): Promise<readonly ComposeContainer[]>
   /** Watches the containers until `signal` aborts, also across restarts of the engine. Calls must not overlap. */
   watch(watcher: ContainerWatcher, signal: AbortSignal): Promise<void>
-  /** Creates the task's container with its image, files and mounts. If the container already exists, returns it. */
-  prepare(resolved: ResolvedTask, signal: AbortSignal): Promise<ObservedContainer>
+  /**
+   * Creates the task's container with its image, files and mounts. If the container already exists, returns it.
+   * @param onWait told `networks` when only those are missing, and `image` when that is over
+   */
+  prepare(
+    resolved: ResolvedTask,
+    signal: AbortSignal,
+    onWait?: (wait: 'networks' | 'image') => void,
+  ): Promise<ObservedContainer>
   /**
    * Gets only the task's images, if its container must not be created before its turn. That is so with a volume of a plugin: the engine
    * mounts a volume when it creates a container, and a plugin may then refuse, or take the disk from the task that still runs.

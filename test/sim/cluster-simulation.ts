@@ -11,6 +11,7 @@ import { HookWatch } from './checks/cluster-hooks.ts'
 import { KillWatch } from './checks/cluster-kills.ts'
 import { StartingTasksWatch } from './checks/cluster-names.ts'
 import { checkProblems, ProblemWatch } from './checks/cluster-problems.ts'
+import { WaitReasons } from './checks/cluster-wait-reasons.ts'
 import { Waits } from './checks/cluster-waits.ts'
 import { renumberMachine } from './cluster/cluster-addresses.ts'
 import { DataPlaneWatch } from './cluster/cluster-data-plane.ts'
@@ -92,6 +93,7 @@ class ClusterSimulation {
   readonly #clientRandom: SeededRandom
   readonly #availability: AvailabilityWatch
   readonly #waits: Waits
+  readonly #reasons: WaitReasons
   readonly #holds: HoldWatch
   readonly #problems: ProblemWatch
   readonly #operator: Operator
@@ -124,6 +126,7 @@ class ClusterSimulation {
     this.#client = new Client(cluster, () => this.#phase === 'calm')
     this.#availability = new AvailabilityWatch(cluster, this.#client)
     this.#waits = new Waits(cluster, this.#client)
+    this.#reasons = new WaitReasons(cluster)
     this.#holds = new HoldWatch(cluster, this.#client)
     this.#problems = new ProblemWatch(this.#client)
     this.#requests = requests
@@ -332,6 +335,7 @@ class ClusterSimulation {
     // Pipelines do not say which services they are about to change, so no number of replicas is known to be the lowest.
     if (!this.#pipelines) this.#availability.look(leader.store)
     if (!this.#pipelines) this.#starting.look(leader.store)
+    if (number % 10 === 0) this.#reasons.look(leader.store)
     if (!profile.hasClient) return
     this.#client.look()
     this.#holds.look(leader.store)

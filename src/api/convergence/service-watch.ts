@@ -32,6 +32,7 @@ import {
   type Slot,
 } from './slot-state.ts'
 import { errorLine, slotTask } from './slot-task.ts'
+import { waitingText } from './waiting-text.ts'
 
 /**
  * How long a command waits for a node, port or address for the tasks. The service's stop grace period is added to this time,
@@ -46,6 +47,8 @@ const FIRST_TASKS_MS = 2_000
  * when the managers consider a crash loop to be over.
  */
 const LEAST_TRIAL_MS = 250
+/** The short steps that follow a long wait are not worth a line each. */
+const LEAST_WAIT_MS = 1_500
 
 export interface Reading {
   readonly service: ServiceJson
@@ -79,6 +82,8 @@ export interface Look {
   readonly lines: readonly ProgressLine[]
   readonly stage: Stage
   readonly isRollingBack: boolean
+  /** What a task has been waiting for since some readings, unless its error says so. */
+  readonly waiting?: string
 }
 
 export interface WatchOptions {
@@ -135,6 +140,7 @@ export class ServiceWatch {
   /** When each node was seen to go down, by node id. A job's task still appears abandoned for a moment after its node returns. */
   readonly #downAtMs = new Map<string, number>()
   readonly #noProgress = new NoProgressTimer()
+  readonly #sameWait = new NoProgressTimer()
 
   constructor(options: WatchOptions) {
     this.#options = options
@@ -206,7 +212,14 @@ export class ServiceWatch {
     const stage =
       this.#failed(service, step) ??
       (isThere ? this.#there(service, step, nowMs, wallMs) : this.#coming(reading, step, nowMs, wallMs))
-    return { lines: step.lines, stage: this.#stalled(reading, stage, nowMs) ?? stage, isRollingBack }
+    const waiting = waitingText(tasks)
+    const isLasting = this.#sameWait.lastedMs(waiting, nowMs) >= LEAST_WAIT_MS && waiting !== ''
+    return {
+      lines: step.lines,
+      stage: this.#stalled(reading, stage, nowMs) ?? stage,
+      isRollingBack,
+      ...(isLasting && { waiting }),
+    }
   }
 
   #isOvertaken(service: ServiceJson): boolean {
@@ -257,7 +270,7 @@ export class ServiceWatch {
     if (lastedMs < limitMs) return undefined
     const unready = stage.kind === 'coming' && stage.wait?.For === 'readiness' ? stage.why : ''
     const why =
-      (held?.reason ?? (isStarting ? problemOf(live) : unready || idleReason(nodes))) ||
+      (held?.reason ?? (isStarting ? problemOf(live) || waitingText(live) : unready || idleReason(nodes))) ||
       (service.Problem?.Message ?? '')
     return {
       kind: 'failed',

@@ -8,7 +8,7 @@ import { FAILURES_IN_A_LOOP, type FailureSeries, failureSeries, RECOVERY_MS, rec
 import { schedulerWait, wasNeverHealthy } from './older-texts.ts'
 import { hasExited, isWanted, oldestFirst, placedStartMs, type SlotTask, serves, startMs } from './slot-task.ts'
 
-export type SlotWait = TaskWait | { readonly For: 'address' | 'restart-delay' | 'readiness' }
+export type SlotWait = TaskWait | { readonly For: 'readiness' }
 
 export type SlotCondition<T extends SlotTask> = SlotFacts<T> &
   (

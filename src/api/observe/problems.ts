@@ -1,6 +1,7 @@
 // The answer of `GET /swarmd/status`: what is wrong now. `swarmctl status`, the web UI, notifications and metrics all show this one list.
 
 import { someOf } from '../../lib/text/some-of.ts'
+import type { TaskWait } from './task-wait.ts'
 
 export type ProblemKind =
   | 'no-leader'
@@ -63,6 +64,16 @@ export interface ProblemJson {
 /** Advice about something that is not wrong. It changes no exit code, and is no notification or metric. */
 export type HintJson = Pick<ProblemJson, 'Summary' | 'Advice' | 'Command'>
 
+/** A task that takes longer than usual to start. This is no problem, and changes no exit code. */
+export interface ServiceWaitJson {
+  readonly Service: string
+  /** the task's slot, such as `web.1` */
+  readonly Task: string
+  readonly Wait: TaskWait
+  /** the scheduler's words, if the task has no node */
+  readonly Err?: string
+}
+
 export interface StatusJson {
   /** the problems that the caller may see: critical first, then oldest first */
   readonly Problems: readonly ProblemJson[]
@@ -70,6 +81,8 @@ export interface StatusJson {
   readonly Hints?: readonly HintJson[]
   /** the names of the services that want replicas and have none serving, but are not listed for that yet; absent if there is none */
   readonly Down?: readonly string[]
+  /** one for each service that has such a task, and no problem with its replicas; absent if there is none */
+  readonly Waits?: readonly ServiceWaitJson[]
   readonly Nodes: { readonly Ready: number; readonly Total: number }
   readonly Services: { readonly Whole: number; readonly Total: number }
   readonly Tasks: { readonly Running: number; readonly Desired: number }

@@ -1,14 +1,67 @@
-// Why the scheduler has not assigned a task. The API shows it as `Status.Wait`, and as text in `Status.Err`.
+// What a wanted task waits for before it runs, and the words for it. The API shows it as `Status.Wait`.
 
+import { humanDuration } from '../../lib/go-text/units.ts'
+import { printable } from '../../lib/text/escape-units.ts'
+import { parseTime } from '../../lib/time/clock.ts'
 import type { DependencyCondition } from '../depends-on.ts'
 
-export type TaskWait =
+export type TaskWait = (SchedulerWait | DerivedWait | WorkerWait) & {
+  /** when the wait ends at the latest (RFC 3339); absent if it has no limit */
+  readonly Until?: string
+}
+
+/** Stored with a pending task, whose `Status.Err` has the details. */
+export type SchedulerWait =
   | { readonly For: 'node' }
   /** the task's volume is unreachable, or it is unclear which copy of the data is current */
   | { readonly For: 'volume' }
   /** the task's volume is being moved to another node */
   | { readonly For: 'volume-move' }
   | { readonly For: 'services'; readonly Services: readonly AwaitedService[] }
+
+/** Never stored, because it follows from the tasks and nodes. */
+type DerivedWait =
+  | { readonly For: 'address' }
+  | { readonly For: 'scheduler' }
+  | { readonly For: 'restart-delay' }
+  /** the old task of its slot runs on until the update or move may stop it */
+  | { readonly For: 'turn' }
+  /** an earlier task of its slot was told to stop, and has not ended */
+  | { readonly For: 'stop'; readonly TaskID: string }
+  /** that task cannot be stopped, or a job's task may still be at work on a node that is down */
+  | { readonly For: 'stop-without-engine' | 'silent-node'; readonly TaskID: string; readonly Node: string }
+  /** its node has not taken the task up, or does not answer */
+  | { readonly For: 'worker'; readonly Node: string }
+  | { readonly For: 'database-server'; readonly Container: string }
+
+/** The kinds that a worker may report, apart from `hook` and `writer`, which have details. */
+export const PLAIN_WORKER_WAITS = [
+  'leader',
+  'engine',
+  'secrets',
+  'image',
+  'networks',
+  'volume-data',
+  'owner',
+  'container',
+  'health-check',
+  'listener',
+] as const
+
+/** A worker reports `For`, `Phase`, `TaskID` and `Data`. The manager that answers adds the rest. */
+export type WorkerWait = {
+  readonly For: (typeof PLAIN_WORKER_WAITS)[number] | 'hook' | 'writer'
+  readonly Phase?: 'pre_start' | 'post_start'
+  /** the other task, for `writer` and `owner`; absent if the caller may not see it */
+  readonly TaskID?: string
+  /** that task's slot, such as `web.1` */
+  readonly Task?: string
+  /** the volume or folder that both tasks write to */
+  readonly Data?: string
+  readonly Node?: string
+  readonly Image?: string
+  readonly Ports?: readonly number[]
+}
 
 export interface AwaitedService {
   readonly Name: string
@@ -23,7 +76,64 @@ export const UNTIL_WORDS: Readonly<Record<AwaitedService['Until'], string>> = {
   stopped: 'to stop',
 }
 
+const ID_WIDTH = 12
+
+/** What follows "waiting for". */
+const AWAITED: { readonly [For in TaskWait['For']]: (wait: TaskWait & { readonly For: For }) => string } = {
+  node: () => 'a suitable node',
+  volume: () => 'its volume',
+  'volume-move': () => 'its volume to move',
+  services: ({ Services }) => Services.map(({ Name, Until }) => `service ${Name} ${UNTIL_WORDS[Until]}`).join(', '),
+  address: () => 'addresses and ports',
+  scheduler: () => 'the leader to choose its node',
+  'restart-delay': () => 'the end of its restart delay',
+  turn: () => 'its turn, while the old task runs on',
+  stop: ({ TaskID }) => `the old task ${TaskID.slice(0, ID_WIDTH)} to finish and stop`,
+  'stop-without-engine': ({ TaskID, Node }) =>
+    `the Docker Engine of node ${Node} to return and stop the old task ${TaskID.slice(0, ID_WIDTH)}`,
+  'silent-node': ({ TaskID, Node }) =>
+    `the silent node ${Node}, where task ${TaskID.slice(0, ID_WIDTH)} may still be running`,
+  worker: ({ Node }) => `a report from node ${Node}`,
+  'database-server': ({ Container }) => `container ${Container}, a database server on the same data`,
+  leader: ({ Node }) => `node ${Node} to hear from the leader`,
+  engine: ({ Node }) => `the Docker Engine of node ${Node}`,
+  secrets: ({ Node }) => `its secrets, configs and networks to reach node ${Node}`,
+  image: ({ Node, Image }) => `node ${Node} to get the image ${Image} and create the container`,
+  networks: ({ Node }) => `node ${Node} to set up its networks`,
+  'volume-data': ({ Node }) => `node ${Node} to make its volumes ready`,
+  owner: ({ Task }) => `${otherTask(Task)}, whose network it shares, to be ready`,
+  writer: ({ Task, Data = 'its data' }) => `${otherTask(Task)} to stop writing to ${Data}`,
+  hook: ({ Phase }) => `its ${Phase} hook to end`,
+  container: ({ Node }) => `node ${Node} to start its container`,
+  'health-check': () => 'its health check to pass',
+  listener: ({ Ports = [] }) =>
+    `its program to listen${Ports.length > 0 ? ` on port${Ports.length > 1 ? 's' : ''} ${Ports.join(', ')}` : ''}`,
+}
+
+/** "waiting for its health check to pass", safe for terminals; '' for a kind that only a newer manager knows. */
+export function waitText(wait: TaskWait): string {
+  if (!Object.hasOwn(AWAITED, wait.For)) return ''
+  const awaited = AWAITED[wait.For] as (wait: TaskWait) => string
+  return printable(`waiting for ${awaited(wait)}`)
+}
+
+/**
+ * `waitText` with the latest end, if there is one.
+ * @param nowMs if given, the end is told as the time that is left. A line that is printed again whenever it changes must do without.
+ */
+export function waitLine(wait: TaskWait, nowMs?: number): string {
+  const text = waitText(wait)
+  if (text === '' || wait.Until === undefined) return text
+  if (nowMs === undefined) return `${text} (until ${printable(wait.Until).replace(/\.\d+Z$/, 'Z')} at the latest)`
+  const leftMs = parseTime(wait.Until) - nowMs
+  return leftMs > 0 ? `${text} (${humanDuration(leftMs).toLowerCase()} at most)` : text
+}
+
 /** The text for a task that waits for services: "waiting for service a to start, service b to be healthy". */
 export function awaitedText(services: readonly AwaitedService[]): string {
-  return `waiting for ${services.map(({ Name, Until }) => `service ${Name} ${UNTIL_WORDS[Until]}`).join(', ')}`
+  return waitText({ For: 'services', Services: services })
+}
+
+function otherTask(name: string | undefined): string {
+  return name === undefined ? 'another task' : `task ${name}`
 }

@@ -1,9 +1,11 @@
 // The table of tasks for `service ps`, `node ps` and `stack ps`.
 
 import { isWanted, slotTask } from '../../api/convergence/slot-task.ts'
+import { unsaidWait } from '../../api/convergence/waiting-text.ts'
 import type { TaskJson } from '../../api/docker-json.ts'
 import { withForcedStop } from '../../api/observe/forced-stop.ts'
 import { causeLine, withCause } from '../../api/observe/task-cause.ts'
+import { waitLine } from '../../api/observe/task-wait.ts'
 import { publishedTexts } from '../../api/publish-addresses.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import { groupBy } from '../../lib/collections/group-by.ts'
@@ -125,6 +127,7 @@ function taskRow(task: TaskJson, { name, node, spec = {} }: TaskNames, nowMs: nu
   const image = task.Spec?.ContainerSpec?.Image ?? ''
   const age = humanDuration(nowMs - parseTime(task.Status.Timestamp ?? '')).toLowerCase()
   const { Cause: cause, KilledAfterMs: killedAfterMs } = task.Status
+  const wait = unsaidWait(task)
   const quoted = (text: string, width: number) => (text === '' ? '' : `"${truncate ? ellipsis(text, width) : text}"`)
   return row(
     '*task.taskContext',
@@ -141,7 +144,7 @@ function taskRow(task: TaskJson, { name, node, spec = {} }: TaskNames, nowMs: nu
     {
       // Extra fields that only templates can use, so that the field `Error` and the JSON of a row stay the same as in Docker.
       Cause: withForcedStop(causeLine(cause, 'with-output'), killedAfterMs),
-      Reason: quoted(
+      Reason: wait ? quoted(waitLine(wait, nowMs), Infinity) : quoted(
         withForcedStop(withCause(error, cause, 'with-output'), killedAfterMs),
         cause || killedAfterMs ? MAX_CAUSE_WIDTH : MAX_ERROR_WIDTH,
       ),

@@ -24,8 +24,12 @@ export function isStopOverdue(view: StoreView, task: Task, nowMs: number): boole
   const node = view.get('node', task.nodeId)
   // A node that is away or has no engine is a problem of its own.
   if (isUnknown(task) || node?.status.state !== 'ready' || node.awayUntil || node.description.EngineOutage) return false
-  const stopMs = drainTimeMs(task.serviceLabels) + hookTimeMs(task.serviceLabels, ['pre_stop']) + stopGraceMs(task.spec)
-  return ageMs(parseTime(task.meta.updatedAt), nowMs) >= stopMs + OVERDUE_MS
+  return ageMs(parseTime(task.meta.updatedAt), nowMs) >= stopTimeMs(task) + OVERDUE_MS
+}
+
+/** How long the task may take to stop before it is killed. */
+export function stopTimeMs({ serviceLabels, spec }: Task): number {
+  return drainTimeMs(serviceLabels) + hookTimeMs(serviceLabels, ['pre_stop']) + stopGraceMs(spec)
 }
 
 export function overdueStopText(view: StoreView, task: Task): string {

@@ -5,13 +5,12 @@ import { closedText, isClosed } from '../../api/listening.ts'
 import { isUnknown } from '../../api/object-facts.ts'
 import type { Service, Task } from '../../api/objects.ts'
 import { restartsText } from '../../api/observe/own-restarts.ts'
-import { causeLine } from '../../api/observe/task-cause.ts'
+import { waitText } from '../../api/observe/task-wait.ts'
 import { restartSettings } from '../../api/restart-settings.ts'
 import { compareTaskStates } from '../../api/spec.ts'
 import type { WhyJson, WhyWaitJson } from '../../api/why.ts'
 import { countText } from '../../lib/text/count-text.ts'
 import { formatTime } from '../../lib/time/clock.ts'
-import { startsAtLatestMs } from '../orchestrator/start.ts'
 import type { ClusterMap } from '../placement/cluster-map.ts'
 import type { StoreView } from '../store/types.ts'
 import { asJob } from '../tasks/job-runs.ts'
@@ -19,12 +18,13 @@ import { leavingText } from '../tasks/leaving.ts'
 import { backoffText, isBackingOff, ordinal, startsAtMs } from '../tasks/restart-backoff.ts'
 import { shouldRestart } from '../tasks/restart-policy.ts'
 import { isJob } from '../tasks/service-settings.ts'
-import { hasEnded, isDown, isLive, isRunning, mayRun } from '../tasks/slots.ts'
+import { hasEnded, hasNoNode, isDown, isLive, isRunning } from '../tasks/slots.ts'
 import { volumeLines } from '../volumes/advice/problems.ts'
 import { nodeName } from '../volumes/records/volume-texts.ts'
 import { forcedStops } from './forced-stops.ts'
 import { limitKills } from './limit-kills.ts'
 import { isStopOverdue, overdueStopText } from './overdue-stop.ts'
+import { slotTasks, startWait } from './start-wait.ts'
 import {
   errorOf,
   lastFailure,
@@ -47,7 +47,7 @@ export function whyTask(view: StoreView, task: Task, map: ClusterMap | undefined
   const waits = taskWaits(view, task, options.nowMs)
   const because = [
     ...(placement ? [placementSummary(placement), ...roomHolders(view, task)] : []),
-    ...taskObstacles(view, task),
+    ...taskObstacles(view, task, options.nowMs),
     ...slot.filter((one) => isStopOverdue(view, one, options.nowMs)).map((one) => overdueStopText(view, one)),
     ...(hasEnded(task) ? [afterEnd(view, service, task, slot)] : []),
     ...[failureHint(task) ?? []].flat(),
@@ -75,12 +75,6 @@ export function whyTask(view: StoreView, task: Task, map: ClusterMap | undefined
   }
 }
 
-function slotTasks(view: StoreView, task: Task): readonly Task[] {
-  if (task.slot > 0) return view.tasksOfSlot(task.serviceId, task.slot)
-  if (!task.nodeId) return [task]
-  return view.tasksOfNode(task.nodeId).filter((one) => one.serviceId === task.serviceId)
-}
-
 function nowText(view: StoreView, task: Task): string {
   const { state, timestamp } = task.status
   const error = errorOf(task)
@@ -90,7 +84,7 @@ function nowText(view: StoreView, task: Task): string {
 }
 
 /** Why a task that has not ended makes no progress. */
-export function taskObstacles(view: StoreView, task: Task): readonly string[] {
+export function taskObstacles(view: StoreView, task: Task, nowMs: number): readonly string[] {
   if (hasEnded(task)) return []
   if (isUnknown(task))
     return [
@@ -100,7 +94,6 @@ export function taskObstacles(view: StoreView, task: Task): readonly string[] {
   if (!isLive(task)) return [`told to stop: ${whyStopped(view, task)}`]
   const node = view.get('node', task.nodeId)
   const { state, message } = task.status
-  if (state === 'new') return ['it waits for addresses and ports']
   if (task.nodeId && isDown(node))
     return [`node ${nodeName(view, task.nodeId)} is down, so its last report may be outdated`]
   if (task.status.restartPhase) return ['its node restarts it, and it gets no traffic until it is ready']
@@ -111,47 +104,30 @@ export function taskObstacles(view: StoreView, task: Task): readonly string[] {
   if (leaving) return [`${whyLeaving(view, task)}; the task ${leaving.state}. ${leaving.advice}`]
   if (state === 'running' && node?.spec.Availability === 'drain')
     return [`node ${nodeName(view, task.nodeId)} is drained; the task runs on until its data or its pod moves`]
-  const before = compareTaskStates(state, 'running') < 0 && compareTaskStates(state, 'assigned') >= 0
-  if (before && task.desiredState === 'ready') return [waitText(view, task)]
-  if (task.status.cause?.OtherServer?.IsAwaited) return [`it ${causeLine(task.status.cause, 'without-output')}`]
-  if (state === 'starting' && isClosed(task)) return [`it ${closedText(task)}, so it gets no traffic`]
-  if (state === 'starting' && task.status.isUnconfirmed && !task.status.cause)
-    return [
-      `it has passed an early health check${task.mayServeEarly ? ' and gets traffic' : ''}, but waits for a regular one`,
-    ]
-  if (state === 'starting' && (task.status.cause || task.spec.ContainerSpec?.Healthcheck?.Test?.length)) {
-    return ['it counts as running when its health check succeeds']
-  }
-  return before ? [`node ${nodeName(view, task.nodeId)} is working on it: ${message || state}`] : []
+  const wait = hasNoNode(task) ? undefined : startWait(view, task, nowMs)
+  if (wait) return [`it is ${waitText(wait)}`, ...waitDetails(service, task)]
+  const isWithNode = compareTaskStates(state, 'running') < 0 && compareTaskStates(state, 'assigned') >= 0
+  return isWithNode ? [`node ${nodeName(view, task.nodeId)} is working on it: ${message || state}`] : []
 }
 
-function waitText(view: StoreView, task: Task): string {
-  if (task.startAfter) {
-    const backoff = backoffText(view.get('service', task.serviceId), task)
-    return backoff || `it starts when the restart delay is over: ${task.startAfter}`
-  }
-  const old = view.get('task', task.origin?.predecessorId ?? '')
-  if (old && old.jobIteration !== undefined && isUnknown(old))
-    return `task ${old.id} may still be running on the silent node ${nodeName(view, old.nodeId)}, so the job waits up to a minute for that node`
-  if (old && isRunning(old)) {
-    const isPrepared = task.status.state === 'ready'
-    return `task ${old.id} runs on ${isPrepared ? 'until the update or move may stop it' : `while node ${nodeName(view, task.nodeId)} prepares this one`}`
-  }
-  const stopping = slotTasks(view, task).find((one) => one.id !== task.id && !isLive(one) && mayRun(one))
-  return stopping ? `it starts when task ${stopping.id} has stopped` : 'it starts when the previous task has stopped'
+function waitDetails(service: Service | undefined, task: Task): readonly string[] {
+  if (task.desiredState === 'ready') return [backoffText(service, task)].filter(Boolean)
+  if (isClosed(task)) return [`it ${closedText(task)}, so it gets no traffic`]
+  if (!task.status.isUnconfirmed || task.status.cause) return []
+  return [
+    `it has passed an early health check${task.mayServeEarly ? ' and gets traffic' : ''}, but waits for a regular one`,
+  ]
 }
 
+/** The latest end of the task's wait, if it has one. */
 export function taskWaits(view: StoreView, task: Task, nowMs: number): readonly WhyWaitJson[] {
-  if (task.desiredState !== 'ready') return []
   const For = `the start of ${slotName(view, task)}`
-  const delayMs = startsAtMs(view.get('service', task.serviceId), task)
+  // A task without a node has a restart delay too.
+  const delayMs = task.desiredState === 'ready' ? startsAtMs(view.get('service', task.serviceId), task) : 0
   const inRow = isBackingOff(task) ? `, ${ordinal(task.failures ?? 0)} failure in a row` : ''
   if (delayMs > nowMs) return [{ For: `${For} (restart delay${inRow})`, Until: formatTime(delayMs) }]
-  if (hasEnded(task) || slotTasks(view, task).some(isRunning)) return []
-  const stopping = slotTasks(view, task).filter((one) => !isLive(one) && mayRun(one))
-  const stopMs = startsAtLatestMs(task, stopping)
-  if (stopMs <= nowMs) return []
-  return [{ For: `${For} (the task before it stops, or this time passes)`, Until: formatTime(stopMs) }]
+  const Until = startWait(view, task, nowMs)?.Until
+  return Until ? [{ For: `${For} (the task before it stops, or this time passes)`, Until }] : []
 }
 
 /** Which task has replaced or will replace the ended task, or why none will. */

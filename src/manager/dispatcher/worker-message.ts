@@ -14,6 +14,7 @@ import { LIMITS } from '../../api/limits.ts'
 import type { NextImageReport, TaskStatus } from '../../api/objects.ts'
 import { type OwnRestarts, RESTART_PHASES } from '../../api/observe/own-restarts.ts'
 import type { FailedCheck, TaskCause } from '../../api/observe/task-cause.ts'
+import { PLAIN_WORKER_WAITS, type WorkerWait } from '../../api/observe/task-wait.ts'
 import { MAX_REMOVED_VOLUMES } from '../../api/removed-volume.ts'
 import type { Holdings } from '../../api/resumption.ts'
 import { TASK_STATES } from '../../api/spec.ts'
@@ -111,6 +112,7 @@ function parseStatus(value: unknown): TaskStatus {
   const state = text(status.state, 'state')
   if (!Object.hasOwn(TASK_STATES, state)) throw malformed(`state '${state}'`)
   const restartPhase = RESTART_PHASES.find((phase) => phase === status.restartPhase)
+  const wait = status.wait === undefined ? undefined : parseWait(status.wait)
   return {
     state: state as TaskStatus['state'],
     timestamp: text(status.timestamp, 'timestamp'),
@@ -124,6 +126,7 @@ function parseStatus(value: unknown): TaskStatus {
     ports: Array.isArray(status.ports) ? (status.ports as TaskStatus['ports']) : [],
     ...(Array.isArray(status.exposedPorts) && { exposedPorts: status.exposedPorts.filter(isPort).slice(0, MAX_NAMES) }),
     ...(status.cause !== undefined && { cause: parseCause(status.cause) }),
+    ...(wait && { wait }),
     ...(status.isStartedAgain === true && { isStartedAgain: true }),
     ...(status.imageStartPeriodMs !== undefined && {
       imageStartPeriodMs: within(status.imageStartPeriodMs, 0, Number.MAX_SAFE_INTEGER, 'imageStartPeriodMs'),
@@ -149,6 +152,20 @@ function parseStatus(value: unknown): TaskStatus {
     ...(status.restarts !== undefined && { restarts: parseRestarts(status.restarts) }),
     ...(restartPhase && { restartPhase }),
   }
+}
+
+/** undefined for a kind that only a newer worker knows. */
+function parseWait(value: unknown): WorkerWait | undefined {
+  const { For, Phase, TaskID, Data } = fields(value, 'wait')
+  if (For === 'hook') return Phase === 'pre_start' || Phase === 'post_start' ? { For, Phase } : undefined
+  if (For === 'writer')
+    return {
+      For,
+      TaskID: text(TaskID, 'taskId').slice(0, MAX_ID),
+      ...(Data !== undefined && { Data: text(Data, 'data') }),
+    }
+  const known = PLAIN_WORKER_WAITS.find((kind) => kind === For)
+  return known && { For: known }
 }
 
 function parseRestarts(value: unknown): OwnRestarts {

@@ -1,7 +1,7 @@
 // Builds the list of current problems for `swarmctl status`, the web UI, notifications and metrics.
 
 import type { Service } from '../../api/objects.ts'
-import type { ProblemJson, StatusJson } from '../../api/observe/problems.ts'
+import type { ProblemJson, ServiceWaitJson, StatusJson } from '../../api/observe/problems.ts'
 import type { Steps } from '../../lib/async/slices.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import type { StoreView } from '../store/types.ts'
@@ -23,6 +23,7 @@ import { oneLine, type ProblemFacts } from './problem.ts'
 import { proxyHints } from './proxy-hints.ts'
 import { type ReplicaCount, replicaCount } from './replica-count.ts'
 import { rolloutHints } from './rollout-hints.ts'
+import { onlyFinishes, serviceWait } from './service-waits.ts'
 import { routeProblems, serviceProblem } from './services.ts'
 import { spreadHints } from './spread-hints.ts'
 import { storeSizeProblems } from './store-size.ts'
@@ -63,10 +64,12 @@ export function* clusterStatus(view: StoreView, facts: ProblemFacts, stacks?: re
         ...(yield* spreadHints(view, whole, nowMs)),
       ]
     : []
+  const waits = facts.hasLeader ? yield* waitsOf(view, services, evaluated, nowMs) : []
   return {
     Problems: problems,
     ...(hints.length > 0 && { Hints: hints }),
     ...(down.length > 0 && { Down: down.toSorted(compareText) }),
+    ...(waits.length > 0 && { Waits: waits }),
     Nodes: { Ready: nodes.filter(({ status }) => status.state === 'ready').length, Total: nodes.length },
     Services: { Whole: whole.length, Total: counts.length },
     Tasks: {
@@ -103,11 +106,28 @@ function* evaluate(view: StoreView, services: readonly Service[], facts: Problem
       evaluated.counts.push(count)
       const problem = hasLeader && serviceProblem(view, count, facts)
       if (problem) evaluated.ofReplicas.push(problem)
-      else if (hasLeader && isServiceDown(view, count, nowMs)) evaluated.down.push(service.spec.Name ?? '')
+      else if (hasLeader && isServiceDown(view, count, nowMs) && !onlyFinishes(view, count, nowMs))
+        evaluated.down.push(service.spec.Name ?? '')
       note(evaluated.ofUpdates, () => updateProblem(view, service, nowMs))
     }
   }
   return evaluated
+}
+
+function* waitsOf(
+  view: StoreView,
+  services: readonly Service[],
+  { ofReplicas }: Evaluated,
+  nowMs: number,
+): Steps<readonly ServiceWaitJson[]> {
+  const explained = new Set(ofReplicas.map(({ Object: { ID } }) => ID))
+  const waits: ServiceWaitJson[] = []
+  for (const service of services) {
+    yield
+    const wait = explained.has(service.id) ? undefined : serviceWait(view, service, nowMs)
+    if (wait) waits.push(wait)
+  }
+  return waits.sort((a, b) => compareText(a.Service, b.Service))
 }
 
 function listed(

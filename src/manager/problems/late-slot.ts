@@ -6,8 +6,10 @@ import { followsExit0 } from '../../api/convergence/slot-task.ts'
 import { hookTimeMs } from '../../api/hooks/task-hooks.ts'
 import type { Service, Task, Volume } from '../../api/objects.ts'
 import { withCause } from '../../api/observe/task-cause.ts'
+import { waitLine } from '../../api/observe/task-wait.ts'
 import { parseTime } from '../../lib/time/clock.ts'
 import { isStopOverdue, overdueStopText } from '../diagnosis/overdue-stop.ts'
+import { startWait } from '../diagnosis/start-wait.ts'
 import { slotName } from '../diagnosis/why-history.ts'
 import { awaitsNode, roomHolders } from '../diagnosis/why-placement.ts'
 import { noRestartText, taskObstacles } from '../diagnosis/why-task.ts'
@@ -43,7 +45,8 @@ export function lateSlot(
   const stuck = slot.tasks.find((one) => mayHoldUp(one, task) && isStopOverdue(view, one, nowMs))
   if (stuck) return { since: stuck.meta.updatedAt, cause: () => overdueStopText(view, stuck) }
   const before = predecessorOf(view, task)
-  const cause = () => (isUnallocated(service, task) && service.problem?.message) || waitingText(view, task, before)
+  const cause = () =>
+    (isUnallocated(service, task) && service.problem?.message) || waitingText(view, task, before, nowMs)
   const first = firstAttempt(view, task)
   const isUnready = task.status.state === 'running'
   // If the previous task completed successfully, the wait begins only after the restart delay, which the user has asked for.
@@ -119,13 +122,18 @@ function notRestartedText(view: StoreView, task: Task): string {
   return `${slotName(view, task)} is not restarted, because ${noRestartText(task)}: ${failureText(task)}`
 }
 
-function waitingText(view: StoreView, task: Task, before: Task | undefined): string {
+function waitingText(view: StoreView, task: Task, before: Task | undefined, nowMs: number): string {
   if (task.status.isNotReady)
     return withCause(`${slotName(view, task)} runs, but is not ready`, task.status.cause, 'without-output')
   const failed = hasEnded(task) ? task : task.failures && before
-  if (failed && !awaitsNode(task)) return `${slotName(view, task)} has failed: ${failureText(failed)}`
-  const [obstacle = task.status.state] = taskObstacles(view, task)
+  const wait = startWait(view, task, nowMs)
+  const isHeldByTask = wait !== undefined && 'TaskID' in wait
+  if (failed && !awaitsNode(task) && !isHeldByTask) return `${slotName(view, task)} has failed: ${failureText(failed)}`
+  const [obstacle = task.status.state, ...details] = taskObstacles(view, task, nowMs)
   const text =
-    withCause(task.status.error, task.status.cause, 'without-output') || `${slotName(view, task)}: ${obstacle}`
+    withCause(task.status.error, task.status.cause, 'without-output') ||
+    (wait
+      ? [`${slotName(view, task)} is ${waitLine(wait)}`, ...details].join('; ')
+      : `${slotName(view, task)}: ${obstacle}`)
   return [text, ...roomHolders(view, task)].join('; ')
 }

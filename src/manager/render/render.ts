@@ -17,7 +17,9 @@ import { isNodeLocal } from '../../api/node-local-network.ts'
 import { heldVirtualIps } from '../../api/object-facts.ts'
 import type { Cluster, Config, Endpoint, Meta, Network, Node, Secret, Service, Task } from '../../api/objects.ts'
 import { restartsText } from '../../api/observe/own-restarts.ts'
+import type { TaskWait } from '../../api/observe/task-wait.ts'
 import type { Driver, ServiceSpec, TlsInfo } from '../../api/spec.ts'
+import { writeExactJson } from '../../lib/encoding/exact-json.ts'
 import { errorCode } from '../../lib/errors.ts'
 import { tlsInfo } from '../../lib/net/x509-node.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
@@ -157,9 +159,13 @@ function listeningOf({
   return mayLackPort && state === 'running' ? { Listening } : {}
 }
 
-/** A task in Docker's format, without its `NetworksAttachments`. */
-export function taskJson(stored: Task): TaskJson {
+/**
+ * A task in Docker's format, without its `NetworksAttachments`.
+ * @param wait from `lastingWait`. Released clients read a wait only together with the error of a pending task.
+ */
+export function taskJson(stored: Task, wait?: TaskWait): TaskJson {
   const { status } = stored
+  const Wait = (status.state === 'pending' && status.wait) || wait
   // Node.js 20 takes ten times as long for a literal that begins with a spread and adds fields.
   return Object.assign(head(stored, Math.max(stored.meta.version, stored.statusVersion)), {
     Labels: {},
@@ -173,7 +179,7 @@ export function taskJson(stored: Task): TaskJson {
       ...(status.message === '' ? {} : { Message: status.message }),
       ...withError(stored),
       ...(status.cause && { Cause: status.cause }),
-      ...(status.state === 'pending' && status.wait && { Wait: status.wait }),
+      ...(Wait && { Wait }),
       ...(status.state === 'running' && status.isNotReady && { NotReady: true as const }),
       ...(status.restarts && { Restarts: status.restarts.count }),
       ...(status.missedPorts && { Warning: listenWarning(status) }),
@@ -202,7 +208,19 @@ export function taskJson(stored: Task): TaskJson {
   })
 }
 
-const encodeBareTask = encodedOnce(taskJson)
+const encodeBareTask = encodedOnce((stored: Task) => taskJson(stored))
+
+/** Clients poll while thousands of tasks wait, and a wait changes seldom. */
+const WAITING_TASKS = new WeakMap<Task, { readonly wait: string; readonly text: string }>()
+
+function encodeWaitingTask(stored: Task, wait: TaskWait): string {
+  const known = WAITING_TASKS.get(stored)
+  const key = JSON.stringify(wait)
+  if (known?.wait === key) return known.text
+  const text = writeExactJson(taskJson(stored, wait))
+  WAITING_TASKS.set(stored, { wait: key, text })
+  return text
+}
 
 /**
  * IPAM settings in the format of Swarm's objects. Unlike in /networks, the range is called `Range`, and auxiliary
@@ -248,8 +266,8 @@ const encodeAttachedNetwork = encodedOnce((stored: Network) => ({
   }),
 }))
 
-export function encodeTask(view: StoreView, stored: Task): string {
-  const bare = encodeBareTask(stored)
+export function encodeTask(view: StoreView, stored: Task, wait?: TaskWait): string {
+  const bare = wait ? encodeWaitingTask(stored, wait) : encodeBareTask(stored)
   if (stored.attachments.length === 0) return bare
   const attachments = stored.attachments.map(({ networkId, addresses }) => {
     const network = view.get('network', networkId)

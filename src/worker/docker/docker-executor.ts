@@ -244,11 +244,17 @@ export class DockerExecutor implements Executor {
     }
   }
 
-  async prepare(resolved: ResolvedTask, signal: AbortSignal): Promise<ObservedContainer> {
+  async prepare(
+    resolved: ResolvedTask,
+    signal: AbortSignal,
+    onWait?: (wait: 'networks' | 'image') => void,
+  ): Promise<ObservedContainer> {
     const { task } = resolved
     const spec = await this.#checkedSpec(resolved)
     if (resolved.isFetched) this.#networks.forget() // whoever has removed the container may have removed its networks too
+    onWait?.('networks')
     const networks = await this.#networksOf(resolved)
+    onWait?.('image')
     if (usesVolumePlugin(spec)) this.#onPlugins.add(task.id)
     const hasOwn = predefinedNetworks(resolved).length > 0 || task.attachments.some(({ isNodeLocal }) => isNodeLocal)
     if (!hasOwn) this.#withOneGateway.add(task.id)
@@ -256,8 +262,9 @@ export class DockerExecutor implements Executor {
     try {
       const [held, image] = await Promise.all([
         networks && this.#hold(task.id, networks),
-        this.#fetchImages(resolved, signal),
+        this.#fetchImages(resolved, signal).finally(() => onWait?.('networks')),
       ])
+      onWait?.('image')
       // `#make` does not get `signal`: an aborted request could still create the container, and the worker would not know of it.
       return await this.#make(withImage(resolved, image), { ...spec, Image: image }, held)
     } catch (error) {

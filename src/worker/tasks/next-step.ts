@@ -5,6 +5,7 @@ import type { HookPhase } from '../../api/hooks/task-hooks.ts'
 import type { TaskStatus } from '../../api/objects.ts'
 import type { RestartPhase } from '../../api/observe/own-restarts.ts'
 import { exitText } from '../../api/observe/task-cause.ts'
+import type { WorkerWait } from '../../api/observe/task-wait.ts'
 import { compareTaskStates, isTerminal, type TaskState } from '../../api/spec.ts'
 import type { ObservedContainer } from '../executor.ts'
 import type { Contact } from '../session/leader-contact.ts'
@@ -100,6 +101,18 @@ export function nextStep(view: TaskView): Step {
     return isFenced ? alone(view.status) : { kind: 'remove-steps' }
   }
   return afterPreStop(view, containerStep(view))
+}
+
+/** Why a wanted task that does not run yet has no next step; undefined if it is the leader that holds it back. */
+export function restReason(view: TaskView): WorkerWait['For'] | undefined {
+  const { container, status, desired, owner = 'ready' } = view
+  if (status.state === 'ready' && desired === 'ready') return undefined
+  if (container === 'unknown') return 'engine'
+  if (container !== 'absent' && container.state === 'running')
+    return passesCheck(container) ? 'listener' : 'health-check'
+  if (!mayBegin(view)) return 'leader'
+  if (container === 'absent') return 'secrets'
+  return owner === 'ready' ? undefined : 'owner'
 }
 
 /** The next step towards the end of a running container. */

@@ -3,6 +3,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { LEVELS } from '../../api/feature-levels.ts'
 import type { Task, TaskStatus } from '../../api/objects.ts'
+import type { WorkerWait } from '../../api/observe/task-wait.ts'
 import { checksReadiness } from '../../api/service-labels.ts'
 import { isTerminal } from '../../api/spec.ts'
 import type { Log } from '../../lib/log.ts'
@@ -93,6 +94,13 @@ export class StatusReporter {
     if (!entry.task) return
     entry.status = later({ ...entry.status, ...change })
     this.#options.onStatus(entry.task, entry.status, entry.unhealthy)
+  }
+
+  reportWait(entry: TaskEntry, wait: WorkerWait | undefined): void {
+    if (!entry.assigned || this.#options.isHeld()) return
+    const { wait: _before, ...status } = entry.status
+    entry.status = status
+    this.amend(entry, wait ? { wait } : {})
   }
 
   /** Call this before the container is stopped for its failed health check. */

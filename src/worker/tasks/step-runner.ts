@@ -1,6 +1,7 @@
 // Carries out the steps that take time, and decides what follows from a failed one: another try, or the end of the task.
 
 import type { HookPhase } from '../../api/hooks/task-hooks.ts'
+import type { WorkerWait } from '../../api/observe/task-wait.ts'
 import { isTerminal } from '../../api/spec.ts'
 import { backoffMs, jitteredMs } from '../../lib/async/backoff.ts'
 import type { Scope } from '../../lib/async/scope.ts'
@@ -36,6 +37,8 @@ export interface StepRunnerOptions {
   readonly isListed: () => boolean
   /** decides the task's next step again */
   readonly poke: (entry: TaskEntry) => void
+  /** called when the entry's `stepWait` has changed */
+  readonly onWait: (entry: TaskEntry) => void
   readonly changes: Waiters
   readonly scope: Scope
   readonly clock: Clock
@@ -77,6 +80,7 @@ export class StepRunner {
     const { reporter, restarts, scope, observe, isListed, poke, changes } = this.#options
     const abort = new AbortController()
     entry.performing = { ...step, abort }
+    entry.stepWait = undefined
     const { hasTriedStart } = entry
     if (step.kind === 'start') entry.hasTriedStart = true
     if (step.kind === 'restart') restarts.beginPhase(entry, enter('starting', entry.status, entry.status.error))
@@ -106,9 +110,15 @@ export class StepRunner {
     step: Effect,
     signal: AbortSignal,
   ): Promise<ObservedContainer | 'absent' | 'unchanged'> {
-    const { entries, executor, volumes, restarts, drains, writers, clock } = this.#options
+    const { entries, executor, volumes, restarts, drains, writers, clock, onWait } = this.#options
+    const awaits = (wait: WorkerWait): void => {
+      if (entry.performing?.abort.signal !== signal) return
+      entry.stepWait = wait
+      onWait(entry)
+    }
     switch (step.kind) {
       case 'prepare': {
+        awaits({ For: 'volume-data' })
         for (const volume of entry.task?.requiredVolumes ?? []) {
           const absence = await volumes?.absence(volume)
           if (absence) throw taskFailed(volumeGone(volume.name, absence).message)
@@ -121,8 +131,9 @@ export class StepRunner {
         const resolved = { ...entry.resolved, joinedContainerId, isFetched }
         // A one-off command needs its container before its turn, because its client attaches to it.
         const isAhead = desiredOf(entry) === 'ready' && !resolved.task.oneOff
+        awaits({ For: 'image' })
         entry.isDeferred = isAhead && (await executor.prepareWithoutContainer(resolved, signal))
-        return entry.isDeferred ? 'unchanged' : executor.prepare(resolved, signal)
+        return entry.isDeferred ? 'unchanged' : executor.prepare(resolved, signal, (For) => awaits({ For }))
       }
       case 'check-restart':
         await restarts.check(entry, step.container)
@@ -131,16 +142,21 @@ export class StepRunner {
       case 'restart': {
         entry.killedAfterMs = undefined
         const start = async (): Promise<ObservedContainer> => {
+          awaits({ For: 'volume-data' })
           if (entry.task && step.kind === 'start') await volumes?.beginWriting(entry.task)
+          awaits({ For: 'container' })
           return executor[step.kind](step.container, signal)
         }
+        awaits({ For: 'container' })
         const started = await (entry.server?.startAlone(start) ?? start())
         if (entry.task?.httpRole !== 'proxy') return started
         this.#options.observe(started)
+        awaits({ For: 'listener' })
         await this.#options.proxyReady?.(entry.taskId, signal)
         return started
       }
       case 'hooks':
+        if (step.phase !== 'pre_stop') awaits({ For: 'hook', Phase: step.phase })
         if (step.phase === 'pre_start' && entry.task) await volumes?.beginWriting(entry.task)
         await executor.runHooks(step.container, step.phase, signal)
         entry.endedHooks.add(step.phase)

@@ -2,6 +2,7 @@
 
 import type { HookPhase } from '../../api/hooks/task-hooks.ts'
 import type { Task, TaskStatus } from '../../api/objects.ts'
+import type { WorkerWait } from '../../api/observe/task-wait.ts'
 import type { Timer } from '../../lib/time/clock.ts'
 import type { ObservedContainer, ResolvedTask } from '../executor.ts'
 import type { Step, TaskView } from './next-step.ts'
@@ -30,6 +31,8 @@ export interface TaskEntry {
   lastSeen: ObservedContainer | undefined
 
   performing: (Effect & { readonly abort: AbortController }) | undefined
+  /** what that step waits for now, if it is on the way to the task's start */
+  stepWait: WorkerWait | undefined
   /** ends a rest that lasts for a given time, such as a restart's delay */
   delay: Timer | undefined
 
@@ -72,6 +75,7 @@ export function newEntry(taskId: string, container: TaskEntry['container']): Tas
     container,
     lastSeen: undefined,
     performing: undefined,
+    stepWait: undefined,
     delay: undefined,
     resolved: undefined,
     isDeferred: false,

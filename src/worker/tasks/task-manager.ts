@@ -7,6 +7,7 @@ import { LEVELS } from '../../api/feature-levels.ts'
 import { type HookPhase, taskHooks } from '../../api/hooks/task-hooks.ts'
 import type { NextImageReport, Task, TaskStatus } from '../../api/objects.ts'
 import type { NodeStatusJson } from '../../api/observe/own-restarts.ts'
+import type { WorkerWait } from '../../api/observe/task-wait.ts'
 import { checksReadiness, firstStartMs } from '../../api/service-labels.ts'
 import { type BindSourceStates, compareTaskStates, isTerminal } from '../../api/spec.ts'
 import { Scope, untilAborted } from '../../lib/async/scope.ts'
@@ -23,12 +24,13 @@ import { ContactWatch } from './contact-watch.ts'
 import { Drains } from './drains.ts'
 import { Joiners } from './joiners.ts'
 import { LeaderlessRestarts } from './leaderless-restarts.ts'
-import { nextStep, type Step, type TaskView } from './next-step.ts'
+import { nextStep, restReason, type Step, type TaskView } from './next-step.ts'
 import { PortWatch } from './port-watch.ts'
 import { awaitsRestart } from './restart-step.ts'
 import { StatusReporter } from './status-reporter.ts'
 import { StepRunner } from './step-runner.ts'
 import { containerRuns, desiredOf, lastSeen, NO_STATUS, newEntry, type TaskEntry } from './task-entry.ts'
+import { WaitReporter } from './wait-reporter.ts'
 import { Waiters } from './waiters.ts'
 import { type LastKnown, mayComplete } from './without-engine.ts'
 import { WriterGuard } from './writer-guard.ts'
@@ -84,6 +86,7 @@ export class TaskManager implements ContainerWatcher {
   readonly #joiners: Joiners
   readonly #writers: WriterGuard
   readonly #runner: StepRunner
+  readonly #waits: WaitReporter
 
   constructor(options: TaskManagerOptions) {
     this.#options = options
@@ -100,8 +103,10 @@ export class TaskManager implements ContainerWatcher {
       mayRestart: (taskId) => this.mayRestart(taskId),
       step: (entry) => this.#step(entry),
     })
+    this.#waits = new WaitReporter(shared)
     this.#runner = new StepRunner({
       ...shared,
+      onWait: (entry) => this.#followWait(entry),
       scope: this.#scope,
       restarts: this.#restarts,
       drains: this.#drains,
@@ -120,6 +125,7 @@ export class TaskManager implements ContainerWatcher {
 
   async close(): Promise<void> {
     this.#contact.close()
+    this.#waits.close()
     for (const entry of this.#entries.values()) {
       this.#runner.cancelRetry(entry)
       entry.delay?.cancel()
@@ -314,6 +320,7 @@ export class TaskManager implements ContainerWatcher {
     for (const entry of this.#entries.values()) {
       entry.lastSeen = lastSeen(entry)
       entry.container = 'unknown'
+      this.#followWait(entry)
     }
   }
 
@@ -394,6 +401,25 @@ export class TaskManager implements ContainerWatcher {
   }
 
   #step(entry: TaskEntry): void {
+    this.#advance(entry)
+    this.#followWait(entry)
+  }
+
+  #followWait(entry: TaskEntry): void {
+    if (!this.#scope.signal.aborted) this.#waits.follow(entry, isOnItsWay(entry) ? this.#waitOf(entry) : undefined)
+  }
+
+  #waitOf(entry: TaskEntry): WorkerWait | undefined {
+    if (entry.performing) return entry.stepWait
+    // A step is tried again only if the engine has failed it.
+    if (this.#runner.isBusy(entry)) return { For: 'engine' }
+    if (this.#heldBack.has(entry) && entry.container !== 'unknown') return this.#writers.writerWait(entry)
+    const For = restReason(this.#view(entry, 0))
+    return For && { For }
+  }
+
+  /** Takes the task's next steps, until one of them takes time or the task must wait. */
+  #advance(entry: TaskEntry): void {
     this.#heldBack.delete(entry)
     this.#joiners.release(entry)
     entry.delay?.cancel()
@@ -441,9 +467,15 @@ export class TaskManager implements ContainerWatcher {
 
   #decide(entry: TaskEntry): Step {
     if (this.#isHeld || (!entry.task && !this.#confirmed)) return { kind: 'rest' }
-    const waits = entry.task !== undefined && entry.status.state === 'preparing'
     const graceMs = firstStartLeftMs(entry, this.#options.clock.wallMs())
-    const view: TaskView = {
+    const view = this.#view(entry, graceMs)
+    const step = this.#restarts.nextStep(entry, view) ?? nextStep(view)
+    return step.kind === 'rest' && graceMs > 0 ? { kind: 'rest', forMs: graceMs } : step
+  }
+
+  #view(entry: TaskEntry, graceMs: number): TaskView {
+    const waits = entry.task !== undefined && entry.status.state === 'preparing'
+    return {
       assigned: entry.assigned,
       desired: desiredOf(entry),
       status: entry.status,
@@ -465,8 +497,6 @@ export class TaskManager implements ContainerWatcher {
       hasEarlyTraffic: entry.task?.mayServeEarly === true && entry.status.isUnconfirmed === true,
       owner: this.#joiners.ownerOf(entry),
     }
-    const step = this.#restarts.nextStep(entry, view) ?? nextStep(view)
-    return step.kind === 'rest' && graceMs > 0 ? { kind: 'rest', forMs: graceMs } : step
   }
 
   /** The client of a one-off command is attached to the first container, so a second one would run unseen. */
@@ -516,6 +546,13 @@ function hasRestartBegun({ status }: TaskEntry): boolean {
 /** A restarted container must listen where it did before. */
 function asStarting({ publicPorts: _ports, ...task }: Task, status: TaskStatus): { task: Task; status: TaskStatus } {
   return { task: { ...task, awaitedPorts: status.listeningPorts ?? [] }, status: { ...status, state: 'starting' } }
+}
+
+/** Whether the task is wanted, and this node has begun with it, but it does not run yet. */
+function isOnItsWay(entry: TaskEntry): boolean {
+  const { state, error } = entry.status
+  const isWanted = entry.assigned && compareTaskStates(desiredOf(entry), 'complete') <= 0
+  return isWanted && error === '' && (state === 'preparing' || state === 'ready' || state === 'starting')
 }
 
 function beginsWriting({ hasStep }: TaskEntry, step: Step): boolean {

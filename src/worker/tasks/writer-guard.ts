@@ -1,7 +1,10 @@
 // Keeps two containers from writing to the same data: a task waits for the writer before it, and the container of an ended task gives way
 // if somebody has started it again.
 
+import { overlaps } from '../../api/bind-sources.ts'
+import type { WorkerWait } from '../../api/observe/task-wait.ts'
 import { compareTaskStates, isTerminal } from '../../api/spec.ts'
+import { writtenData } from '../../api/written-places.ts'
 import type { Log } from '../../lib/log.ts'
 import type { Clock } from '../../lib/time/clock.ts'
 import type { Executor, ObservedContainer } from '../executor.ts'
@@ -54,6 +57,15 @@ export class WriterGuard {
     if (!task) return false
     this.#giveWay((ended) => ended.task !== undefined && takesOver(task, ended.task))
     return server?.other !== undefined || conflictingWriters(task, () => this.#runningTasks()).length > 0
+  }
+
+  /** The task that `awaitsWriter` has found; undefined if it is a database server, which the status names in its cause. */
+  writerWait({ task }: TaskEntry): WorkerWait | undefined {
+    const [other] = task ? conflictingWriters(task, () => this.#runningTasks()) : []
+    if (!task || !other) return undefined
+    const written = other.task ? writtenData(other.task) : []
+    const shared = writtenData(task).find(({ place }) => written.some((one) => overlaps(one.place, place)))
+    return { For: 'writer', TaskID: other.taskId, ...(shared && { Data: shared.place }) }
   }
 
   /** A program that shuts down cleanly writes its own state over that of the one which has taken its data. */
@@ -113,12 +125,12 @@ export class WriterGuard {
     })
   }
 
-  #runningTasks(): readonly RunningTask[] {
+  #runningTasks(): readonly (RunningTask & { readonly taskId: string })[] {
     return [...this.#options.entries.values()].flatMap((entry) => {
       const { task, performing, assigned, status } = entry
       if (!containerRuns(entry) && performing?.kind !== 'start' && !entry.hasStep) return []
       const isOver = isTerminal(status.state) || compareTaskStates(desiredOf(entry), 'complete') > 0
-      return [{ task, isStopping: !assigned || isOver, isAssigned: assigned }]
+      return [{ taskId: entry.taskId, task, isStopping: !assigned || isOver, isAssigned: assigned }]
     })
   }
 }

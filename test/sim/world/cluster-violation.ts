@@ -16,6 +16,7 @@ export type ClusterProperty =
   | 'a kill after the grace period is true'
   | 'a failure has its cause'
   | 'a cause reveals no secret'
+  | 'every wait has a name'
   | 'placement'
   | 'a database runs only on its data'
   | 'one database server at a time'

@@ -10,7 +10,7 @@ import { countText } from '../../../lib/text/count-text.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import { rowsOf, wrapWords } from '../../output/wrap.ts'
 import { logExcerpt } from './log-excerpt.ts'
-import type { ServiceState } from './service-state.ts'
+import { onlyFinishes, type ServiceState } from './service-state.ts'
 
 export interface Finding {
   /** whole sentences, which begin with the service's name */
@@ -101,7 +101,11 @@ function elsewhereText({ Ports, OnLoopback }: TaskJson['Status']['Listening'] = 
     : ' yet. It may still be starting, or migrating data'
 }
 
-function availabilityText({ service: { Spec }, availability }: ServiceState): string {
+function availabilityText(state: ServiceState): string {
+  const {
+    service: { Spec },
+    availability,
+  } = state
   switch (availability.kind) {
     case 'up': {
       const { replicas } = availability
@@ -111,7 +115,7 @@ function availabilityText({ service: { Spec }, availability }: ServiceState): st
     case 'restarting':
       return `${Spec.Name} is down after each crash, and has just been restarted.`
     case 'down':
-      return `${Spec.Name} is down.`
+      return onlyFinishes(state) ? '' : `${Spec.Name} is down.`
     case 'no-server':
       return ''
   }

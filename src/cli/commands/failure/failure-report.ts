@@ -10,11 +10,12 @@ import { groupBy } from '../../../lib/collections/group-by.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import type { Context } from '../../command.ts'
 import { CliError, ignoreCliError } from '../../line/cli-error.ts'
+import { PROGRAM } from '../../line/program.ts'
 import { columnsOf } from '../../output/progress-display.ts'
 import { type Block, blockLines, causeText, constraintsText, type Finding, outcomeLines } from './failure-block.ts'
 import { lastLines, MOST_TASKS, taskLog } from './last-lines.ts'
 import { hasFailedToRollBack, nextStep } from './next-step.ts'
-import { hasLog, type ServiceState, serviceState } from './service-state.ts'
+import { awaitsOldTask, hasLog, type ServiceState, serviceState } from './service-state.ts'
 
 export interface FailedService {
   readonly name: string
@@ -103,6 +104,8 @@ export class FailureReport {
   }
 
   async #advise(states: readonly ServiceState[]): Promise<Block['next']> {
+    if (states.length > 0 && states.every(awaitsOldTask))
+      return { purpose: 'To see what it waits for', command: `${PROGRAM} why ${states[0]!.service.Spec.Name}` }
     const history = this.#releases && ((await this.#releases.list().catch(ignoreCliError)) ?? [])
     const sorted = states.toSorted((a, b) => Number(!!a.troubled) - Number(!!b.troubled))
     return nextStep(

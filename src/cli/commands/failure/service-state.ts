@@ -3,7 +3,9 @@
 import { slotCondition } from '../../../api/convergence/slot-condition.ts'
 import { hasEnded, isDone, isLive, mayExit, newestFirst, type Slot } from '../../../api/convergence/slot-state.ts'
 import { serves, slotTask } from '../../../api/convergence/slot-task.ts'
+import { unsaidWait } from '../../../api/convergence/waiting-text.ts'
 import type { NodeJson, ServiceJson, TaskJson } from '../../../api/docker-json.ts'
+import type { TaskWait } from '../../../api/observe/task-wait.ts'
 import { specsEqual } from '../../../api/spec-equality.ts'
 import { groupBy } from '../../../lib/collections/group-by.ts'
 
@@ -52,6 +54,24 @@ export function serviceState(
   const replicas = slots.filter(({ isReached, isUnproven }) => isReached && !isUnproven).length
   if (replicas > 0) return state({ kind: 'up', replicas })
   return state({ kind: slots.some(({ isReached }) => isReached) ? 'restarting' : 'down' })
+}
+
+/** What a new task of the service waits for, if no error says so. */
+export function waitOf({ tasks }: ServiceState): TaskWait | undefined {
+  return tasks.flatMap((task) => unsaidWait(task) ?? []).find(({ For }) => For !== 'turn')
+}
+
+/** Whether nothing has failed, and a new task only waits until an old one has finished. A rollback would wait for that one too. */
+export function awaitsOldTask(state: ServiceState): boolean {
+  const wait = state.troubled ? undefined : waitOf(state)
+  return wait?.For === 'stop' || (wait?.For === 'writer' && wait.Until !== undefined)
+}
+
+/** Whether the service is without a task only because its old one finishes its work, and no client is known to miss it. */
+export function onlyFinishes(state: ServiceState): boolean {
+  const { Spec } = state.service
+  const hasClients = Boolean(Spec.EndpointSpec?.Ports?.length) || state.tasks.some(({ Status }) => Status.Listening)
+  return !hasClients && awaitsOldTask(state) && waitOf(state)?.For === 'stop'
 }
 
 export function hasLog({ Status }: TaskJson): boolean {

@@ -5,13 +5,14 @@ import { updateWait } from '../../../api/convergence/older-texts.ts'
 import { isLive } from '../../../api/convergence/slot-state.ts'
 import type { NodeJson, ServiceJson, TaskJson } from '../../../api/docker-json.ts'
 import { lacksCommand } from '../../../api/observe/task-cause.ts'
+import { waitLine } from '../../../api/observe/task-wait.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import type { Context } from '../../command.ts'
 import { columnsOf, type ProgressDisplay } from '../../output/progress-display.ts'
 import { blockLines, causeText, type Finding, outcomeLines } from './failure-block.ts'
 import { type FailureReport, isOnTerminal } from './failure-report.ts'
 import { MOST_TASKS, taskLog } from './last-lines.ts'
-import { hasLog, type ServiceState } from './service-state.ts'
+import { awaitsOldTask, hasLog, type ServiceState, waitOf } from './service-state.ts'
 
 const LOOK_MS = 1_000
 /** An update in the order stop-first is down for a moment, and the services of a new stack may crash until their database is up. */
@@ -64,7 +65,7 @@ export class WaitNotice {
 
   async #print(states: readonly ServiceState[]): Promise<void> {
     for (const state of states) {
-      const key = `${state.service.ID} ${state.troubled !== undefined} ${this.#needsAdvice(state)}`
+      const key = `${state.service.ID} ${state.troubled !== undefined} ${awaitsOldTask(state)} ${this.#needsAdvice(state)}`
       if (this.#printed.has(key) || state.availability.kind !== 'down') continue
       this.#printed.add(key)
       const outcome = outcomeLines([state], await this.#report.nextStep(this.#needsAdvice(state) ? [state] : []))
@@ -87,7 +88,12 @@ export class WaitNotice {
   }
 
   /** A task in its start period may be migrating data, and a rollback would cut that short. */
-  #needsAdvice({ service: { ID, Spec }, tasks: [task] }: ServiceState): boolean {
+  #needsAdvice(state: ServiceState): boolean {
+    if (awaitsOldTask(state)) return false
+    const {
+      service: { ID, Spec },
+      tasks: [task],
+    } = state
     if (task?.Status.State !== 'starting' || task.Failures || lacksCommand(task.Status.Cause?.HealthCheck)) return true
     const downMs = this.#lookedAtMs - (this.#downSinceMs.get(ID) ?? -Infinity)
     return downMs >= (Spec.TaskTemplate?.ContainerSpec?.Healthcheck?.StartPeriod ?? 0) / 1e6
@@ -122,7 +128,10 @@ function knownCause({ service, troubled }: ServiceState): string | undefined {
 function causeOf(state: ServiceState): string {
   const { Name, TaskTemplate } = state.service.Spec
   const [kind = 'NONE'] = TaskTemplate?.ContainerSpec?.Healthcheck?.Test ?? []
-  const isChecked = kind !== 'NONE' && state.tasks[0]?.Status.State === 'starting'
+  const wait = waitOf(state)
+  const waiting = wait && wait.For !== 'health-check' ? waitLine(wait) : ''
+  if (waiting) return knownCause(state) ?? `${Name} is ${waiting}.`
+  const isChecked = wait?.For === 'health-check' || (kind !== 'NONE' && state.tasks[0]?.Status.State === 'starting')
   return (
     knownCause(state) ?? `${Name} ${isChecked ? 'has not passed its health check yet' : 'has no running task yet'}.`
   )

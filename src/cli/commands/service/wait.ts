@@ -47,6 +47,7 @@ export async function waitForService(context: Context, serviceId: string, option
   let outdated: readonly TaskJson[] | undefined
   let shownRollback = ''
   let isVerifying = false
+  let showsWait = false
   let awaitsStop = options.isScaledToZero === true
   for (;;) {
     const reading = await reader.read(async () => {
@@ -61,7 +62,7 @@ export async function waitForService(context: Context, serviceId: string, option
     if (reading) {
       const { service } = reading
       awaitsStop = isScaledToZero(service)
-      const { lines, stage, isRollingBack } = watch.look(reading, reader.nowMs())
+      const { lines, stage, isRollingBack, waiting } = watch.look(reading, reader.nowMs())
       const message = service.UpdateStatus?.Message ?? ''
       if (isRollingBack && message !== '' && message !== shownRollback) {
         display?.update({ id: 'rollback', action: withoutSubject(message) })
@@ -73,6 +74,15 @@ export async function waitForService(context: Context, serviceId: string, option
           line,
           stage.kind === 'failed' || notice.explains(service.Spec.Name) ? line.taskState : undefined,
         )
+      const isWaiting = stage.kind === 'coming' && waiting !== undefined && checkWaitText(reading.tasks) === ''
+      if (isWaiting)
+        display?.update(
+          { id: 'new task', action: waiting },
+          notice.explains(service.Spec.Name) ? 'see below' : undefined,
+        )
+      // A terminal keeps the line, so it must not go on naming a wait that is over.
+      else if (showsWait && context.stdout.isTTY) display?.update({ id: 'new task', action: 'the wait is over' })
+      showsWait = isWaiting
       if (stage.kind === 'failed' || stage.kind === 'converged') display?.footer([])
       if (stage.kind === 'failed' || stage.kind === 'converged')
         await noteKills(context, { service: { [service.ID]: true } }, outdated, display)

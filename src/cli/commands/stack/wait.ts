@@ -193,12 +193,12 @@ export class ServiceWait {
     this.line = this.#text(look, updateWait(service)?.reason, checkWaitText(rest.tasks))
   }
 
-  #text({ stage, isRollingBack }: Look, hold: string | undefined, check: string): string {
+  #text({ stage, isRollingBack, waiting }: Look, hold: string | undefined, check: string): string {
     switch (stage.kind) {
       case 'failed':
         return stage.reason
       case 'coming':
-        return `${this.#count}${stage.why && ` - ${stage.why}`}${check && ` - a new task ${check}`}`
+        return [this.#count, ...[stage.why, check ? `a new task ${check}` : waiting].filter(Boolean)].join(' - ')
       case 'verifying':
         if (stage.leftMs > 0) return `${this.#count}, verifying that tasks are stable`
         return `${this.#count}, ${hold ?? (isRollingBack ? 'rolling back' : 'updating')}`

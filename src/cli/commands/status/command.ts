@@ -2,6 +2,7 @@
 
 import type { NodeStatusJson } from '../../../api/observe/own-restarts.ts'
 import { downText, type HintJson, type ProblemJson, type StatusJson } from '../../../api/observe/problems.ts'
+import { waitLine } from '../../../api/observe/task-wait.ts'
 import { groupBy } from '../../../lib/collections/group-by.ts'
 import { humanDuration } from '../../../lib/go-text/units.ts'
 import { countText } from '../../../lib/text/count-text.ts'
@@ -105,7 +106,7 @@ function statusText(status: StatusJson, nowMs: number, extent: 'all' | 'folded',
   const paragraphs = [
     ...Problems.filter((problem) => shown.has(problem)).map((problem) => inFull(problem, nowMs)),
     ...(folds.length > 0 ? [[...folds, `${INDENT}"${PROGRAM} status --all" shows them all.`]] : []),
-    [verdict(status, isTerminal)],
+    [verdict(status, isTerminal), ...waitLines(status, nowMs, extent)],
     ...Hints.map((hint) => inFull({ ...hint, Severity: 'hint', Cause: '', Since: '' }, nowMs)),
   ]
   return `${paragraphs.map((lines) => lines.map(printable).join('\n')).join('\n\n')}\n`
@@ -132,6 +133,18 @@ function fold(problems: readonly ProblemJson[]): readonly string[] {
   const names = problems.slice(0, NAMES_IN_A_FOLD).map(({ Object: { Name } }) => Name)
   const rest = problems.length > names.length ? ', ...' : ''
   return [`${label(first.Severity)}${problems.length} more, ${first.Kind}: ${names.join(', ')}${rest}`]
+}
+
+function waitLines({ Waits = [] }: StatusJson, nowMs: number, extent: 'all' | 'folded'): readonly string[] {
+  const lines = Waits.flatMap(({ Task, Wait, Err }) => {
+    const text = Err ?? waitLine(Wait, nowMs)
+    return text === '' ? [] : `${Task}: ${text}`
+  })
+  if (extent === 'all' || lines.length <= IN_FULL + 1) return lines
+  return [
+    ...lines.slice(0, IN_FULL),
+    `${lines.length - IN_FULL} more services wait; "${PROGRAM} status --all" shows them.`,
+  ]
 }
 
 function label(severity: string): string {

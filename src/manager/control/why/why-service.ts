@@ -7,6 +7,7 @@ import { closedText, isClosed, listenWarning, portsText } from '../../../api/lis
 import type { Service, Task } from '../../../api/objects.ts'
 import { restartsText } from '../../../api/observe/own-restarts.ts'
 import { causeLine } from '../../../api/observe/task-cause.ts'
+import { waitText } from '../../../api/observe/task-wait.ts'
 import type { WhyJson, WhyWaitJson } from '../../../api/why.ts'
 import { formatTime } from '../../../lib/time/clock.ts'
 import { scheduleProblem, scheduleWarnings } from '../../cron/schedule-checks.ts'
@@ -14,6 +15,7 @@ import { closedPortLines } from '../../diagnosis/closed-ports.ts'
 import { forcedStops } from '../../diagnosis/forced-stops.ts'
 import { limitKills } from '../../diagnosis/limit-kills.ts'
 import { isStopOverdue, overdueStopText } from '../../diagnosis/overdue-stop.ts'
+import { startWait } from '../../diagnosis/start-wait.ts'
 import {
   errorOf,
   lastFailure,
@@ -31,7 +33,7 @@ import type { StoreView } from '../../store/types.ts'
 import { asJob } from '../../tasks/job-runs.ts'
 import { shouldRestart } from '../../tasks/restart-policy.ts'
 import { isGlobal, isJob, jobSize, replicas } from '../../tasks/service-settings.ts'
-import { hasEnded, isLive, isOlder, isRunning, newest } from '../../tasks/slots.ts'
+import { hasEnded, hasNoNode, isLive, isOlder, isRunning, newest } from '../../tasks/slots.ts'
 import { volumeLines } from '../../volumes/advice/problems.ts'
 import { whyRoutes } from '../routes/routes.ts'
 import { jobSummaryJson } from '../services/job-json.ts'
@@ -74,6 +76,7 @@ export function whyService(
       tasks.filter((task) => isStopOverdue(view, task, nowMs)),
       (task) => overdueStopText(view, task),
     ),
+    ...heldBack(view, tasks, nowMs),
     ...job.because,
     ...update.because,
     ...rebalancing(view, service, nowMs),
@@ -86,8 +89,8 @@ export function whyService(
     ...few(limitKills(view, tasks), (line) => line),
     ...closedPortLines(tasks, nowMs),
     ...hints(slots),
-    ...unready(view, slots),
-    ...draining(view, slots),
+    ...unready(view, slots, nowMs),
+    ...draining(view, slots, nowMs),
     ...(update.because.length > 0 ? [] : unchecked(view, tasks)),
     ...whyTraffic(view, tasks).slice(0, MAX_LINES),
     ...resting(view, asJob(service), slots),
@@ -154,6 +157,18 @@ function rebalancing(view: StoreView, service: Service, nowMs: number): readonly
   return [[`it is being rebalanced as ${Cause}: ${Done} of ${Planned} tasks moved`, ...moves, ...waits].join('; ')]
 }
 
+/** What the tasks wait for, apart from those without a node, which have lines of their own. A wait for a turn only follows another. */
+function heldBack(view: StoreView, tasks: readonly Task[], nowMs: number): readonly string[] {
+  const waits = tasks.flatMap((task) => {
+    const wait = hasNoNode(task) ? undefined : startWait(view, task, nowMs)
+    return wait ? [{ task, wait }] : []
+  })
+  return few(
+    waits.sort((a, b) => Number(a.wait.For === 'turn') - Number(b.wait.For === 'turn') || a.task.slot - b.task.slot),
+    ({ task, wait }) => `${slotName(view, task)} is ${waitText(wait)}`,
+  )
+}
+
 function loops(view: StoreView, slots: readonly EvaluatedSlot[]): readonly string[] {
   return few(slots.filter(isLoop), (loop) => {
     const now = loop.recoversAtMs === undefined ? '' : '; its new task has not run for long yet'
@@ -175,19 +190,20 @@ function hints(slots: readonly EvaluatedSlot[]): ReadonlySet<string> {
   return new Set(open.flatMap(({ ended }) => failureHint(ended) ?? []))
 }
 
-function unready(view: StoreView, slots: readonly EvaluatedSlot[]): readonly string[] {
+function unready(view: StoreView, slots: readonly EvaluatedSlot[], nowMs: number): readonly string[] {
   const tasks = slots.map(({ task }) => task).filter((task) => isRunning(task) && task.status.isNotReady)
   return few(
     tasks,
-    (task) => `${slotName(view, task)}: ${[...taskObstacles(view, task), errorOf(task)].filter(Boolean).join(': ')}`,
+    (task) =>
+      `${slotName(view, task)}: ${[...taskObstacles(view, task, nowMs), errorOf(task)].filter(Boolean).join(': ')}`,
   )
 }
 
-function draining(view: StoreView, slots: readonly EvaluatedSlot[]): readonly string[] {
+function draining(view: StoreView, slots: readonly EvaluatedSlot[], nowMs: number): readonly string[] {
   const tasks = slots
     .flatMap(({ serving }) => serving ?? [])
     .filter(({ nodeId, leaving }) => leaving?.waitsFor || view.get('node', nodeId)?.spec.Availability === 'drain')
-  return few(tasks, (task) => `${slotName(view, task)}: ${taskObstacles(view, task).join('; ')}`)
+  return few(tasks, (task) => `${slotName(view, task)}: ${taskObstacles(view, task, nowMs).join('; ')}`)
 }
 
 /** Lines about the tasks that do not count as running, because their health check has not succeeded yet. */

@@ -16,6 +16,7 @@ import {
   updateService,
 } from '../../../../manager/control/services/services.ts'
 import { listTasks, TASK_FILTERS } from '../../../../manager/control/services/tasks.ts'
+import { lastingWait } from '../../../../manager/diagnosis/start-wait.ts'
 import { withField } from '../../../../manager/render/encoding.ts'
 import {
   encodeLegacyService,
@@ -146,12 +147,14 @@ export function serviceRoutes(server: Server): readonly Route[] {
     deleteLogsRoute(server),
     managerRoute('GET', '/tasks', { action: 'read', object: 'task' }, async (call, state) => {
       const tasks = listTasks(state.view, parseFilters(parameter(call, 'filters'), TASK_FILTERS))
-      const encoded = encodeEach(tasks, (task) => encodeTask(state.view, task))
+      const nowMs = server.clock.wallMs()
+      const encoded = encodeEach(tasks, (task) => encodeTask(state.view, task, lastingWait(state.view, task, nowMs)))
       await sendList(call, server.clock, encoded)
     }),
-    managerRoute('GET', '/tasks/{id}', { action: 'read', object: 'task' }, async (call, state) =>
-      sendJsonText(call, 200, encodeTask(state.view, find(state.view, 'task', call.id))),
-    ),
+    managerRoute('GET', '/tasks/{id}', { action: 'read', object: 'task' }, async (call, { view }) => {
+      const task = find(view, 'task', call.id)
+      sendJsonText(call, 200, encodeTask(view, task, lastingWait(view, task, server.clock.wallMs())))
+    }),
     leaderRoute('GET', '/tasks/{id}/logs', { action: 'logs', object: 'task' }, (call, state) =>
       streamLogs(call, server, state, taskSource(call, state.view)),
     ),

@@ -1,0 +1,111 @@
+// Finds what a wanted task waits for before it runs. `service ps`, `why`, `status` and the commands that wait all show this answer.
+
+import { schedulerWait } from '../../api/convergence/older-texts.ts'
+import { isBeforeTurn } from '../../api/convergence/slot-task.ts'
+import { closedPorts } from '../../api/listening.ts'
+import type { Task } from '../../api/objects.ts'
+import { impliedWait } from '../../api/observe/implied-wait.ts'
+import type { TaskWait, WorkerWait } from '../../api/observe/task-wait.ts'
+import { formatTime, parseTime } from '../../lib/time/clock.ts'
+import { ageMs, isFromTheFuture } from '../loop/waits.ts'
+import { predecessorWait } from '../orchestrator/start.ts'
+import type { StoreView } from '../store/types.ts'
+import { startsAtMs } from '../tasks/restart-backoff.ts'
+import { hasNoNode, isLive, isStarting } from '../tasks/slots.ts'
+import { nodeName } from '../volumes/records/volume-texts.ts'
+import { stopTimeMs } from './overdue-stop.ts'
+import { slotName } from './why-history.ts'
+
+/** A task that starts within this time, as most do, is shown as in Docker. */
+const USUAL_START_MS = 5_000
+
+const PREDECESSOR_WAITS = { 'no-engine': 'stop-without-engine', 'silent-node': 'silent-node' } as const
+
+/**
+ * undefined if the task is not on its way to `running`, or if the leader is about to let it start.
+ * @param view a restricted caller's view leaves out the tasks of other stacks, and so does the answer
+ */
+export function startWait(view: StoreView, task: Task, nowMs: number): TaskWait | undefined {
+  if (!isStarting(task)) return undefined
+  if (hasNoNode(task)) return schedulerWait(task.status)
+  const held = task.desiredState === 'ready' ? leaderWait(view, task, nowMs) : undefined
+  if (held) return held
+  const { state } = task.status
+  if (state === 'new') return { For: 'address' }
+  if (state === 'pending') return { For: 'scheduler' }
+  return nodeWait(view, task, nowMs)
+}
+
+/** `startWait`, once the start takes longer than usual. */
+export function lastingWait(view: StoreView, task: Task, nowMs: number): TaskWait | undefined {
+  const isLasting = isStarting(task) && ageMs(parseTime(task.meta.createdAt), nowMs) > USUAL_START_MS
+  return isLasting ? startWait(view, task, nowMs) : undefined
+}
+
+/** The tasks of the task's slot, itself included. */
+export function slotTasks(view: StoreView, task: Task): readonly Task[] {
+  if (task.slot > 0) return view.tasksOfSlot(task.serviceId, task.slot)
+  if (!task.nodeId) return [task]
+  return view.tasksOfNode(task.nodeId).filter((one) => one.serviceId === task.serviceId)
+}
+
+function leaderWait(view: StoreView, task: Task, nowMs: number): TaskWait | undefined {
+  const delayEndMs = startsAtMs(view.get('service', task.serviceId), task)
+  if (delayEndMs > nowMs && !isFromTheFuture(parseTime(task.meta.createdAt), nowMs))
+    return { For: 'restart-delay', Until: formatTime(delayEndMs) }
+  // The turn comes only when the node has prepared the task.
+  if (isBeforeTurn(task)) return task.status.state === 'ready' || !task.nodeId ? { For: 'turn' } : undefined
+  const wait = predecessorWait({ nowMs, node: (id) => view.get('node', id) }, slotTasks(view, task), task)
+  if (!wait) return undefined
+  const { id: TaskID, nodeId } = wait.tasks[0]!
+  const end = wait.untilMs === undefined ? {} : { Until: formatTime(wait.untilMs) }
+  if (wait.kind === 'stopping') return { For: 'stop', TaskID, ...end }
+  return { For: PREDECESSOR_WAITS[wait.kind], TaskID, Node: nodeName(view, nodeId), ...end }
+}
+
+function nodeWait(view: StoreView, task: Task, nowMs: number): TaskWait | undefined {
+  const { state, cause, wait } = task.status
+  const node = view.get('node', task.nodeId)
+  const Node = nodeName(view, task.nodeId)
+  if (node?.status.state !== 'ready' || state === 'assigned' || state === 'accepted') return { For: 'worker', Node }
+  if (node.description.EngineOutage) return { For: 'engine', Node }
+  if (cause?.OtherServer?.IsAwaited) return { For: 'database-server', Container: cause.OtherServer.Container }
+  // From the state `accepted` on, only the worker writes the status.
+  if (wait) return withDetails(view, task, wait as WorkerWait, nowMs)
+  const For = impliedWait(task)
+  if (!For) return task.desiredState === 'ready' ? undefined : { For: 'worker', Node }
+  // An older worker does not say when something else holds the container back.
+  return For === 'container' && node.olderLevel !== undefined ? undefined : withDetails(view, task, { For }, nowMs)
+}
+
+function withDetails(view: StoreView, task: Task, { TaskID = '', ...wait }: WorkerWait, nowMs: number): TaskWait {
+  const Node = nodeName(view, task.nodeId)
+  const named = (other: Task | undefined): Pick<WorkerWait, 'TaskID' | 'Task'> =>
+    other ? { TaskID: other.id, Task: slotName(view, other) } : {}
+  switch (wait.For) {
+    case 'writer': {
+      const other = view.get('task', TaskID)
+      const endMs = other && !isLive(other) ? parseTime(other.meta.updatedAt) + stopTimeMs(other) : 0
+      return { ...wait, ...named(other), ...(endMs > nowMs && { Until: formatTime(endMs) }) }
+    }
+    case 'owner':
+      return { ...wait, ...named(view.get('task', task.joinedTaskId ?? '')) }
+    case 'image':
+      return { ...wait, Node, Image: (task.spec.ContainerSpec?.Image ?? '').replace(/(?<=.)@sha256:.*/, '') }
+    case 'listener': {
+      const closed = closedPorts(task.publicPorts, task.status)
+      const missing = (task.awaitedPorts ?? []).filter((port) => !task.status.listeningPorts?.includes(port))
+      return { ...wait, Ports: closed.length > 0 ? closed : missing }
+    }
+    case 'hook':
+    case 'health-check':
+      return wait
+    case 'leader':
+    case 'engine':
+    case 'secrets':
+    case 'networks':
+    case 'volume-data':
+    case 'container':
+      return { ...wait, Node }
+  }
+}
