@@ -117,7 +117,7 @@ t.test('a command that waits through an outage says so once, also in a pipe', as
   t.equal((await type(DEPLOY, 'ok:start-14000', false)).stderr, '', 'a slow first start is no outage')
   const { exitCode, block } = await type(`${DEPLOY} -q`, 'ok:start-15000', false)
   t.equal(exitCode, 0)
-  t.same(block, ['Still waiting: shop_web has no running task yet.', `shop_web is down. ${BACK}`])
+  t.same(block, ['Still waiting: shop_web is waiting for node n1 to start its container.', `shop_web is down. ${BACK}`])
 })
 
 t.test('an update that finds no node says why below its progress, while the old version serves', async (t) => {

@@ -115,7 +115,7 @@ t.test('a waiting move names its reason and the command that ends the wait', asy
   const [waiting] = serving(c)
   const text =
     'runs on until its turn: another replica does not serve. It stops after 300 s without progress. `swarmctl service update --update-parallelism 2 web` lets one more replica stop, also in later updates'
-  t.same(taskObstacles(c.store, waiting!), [`node n1 is drained; the task ${text}`])
+  t.same(taskObstacles(c.store, waiting!, c.clock.wallMs()), [`node n1 is drained; the task ${text}`])
   const { Holds } = drainOf(c.store, c.store.get('node', 'n1')!, c.clock.wallMs())
   t.equal(Holds.find(({ ID }) => ID === waiting!.id)?.State, `it ${text}`)
   const facts = { nowMs: c.clock.wallMs(), hasLeader: true, reachability: () => 'reachable' as const }

@@ -27,6 +27,8 @@ export class WaitNotice {
   #lookedAtMs: number
   /** by service id */
   #downSinceMs: ReadonlyMap<string, number> = new Map()
+  /** ids of the services that waited for an old task at the last look */
+  #held: ReadonlySet<string> = new Set()
   readonly #printed = new Set<string>()
   #shown = ''
   #undrawn: readonly string[] | undefined
@@ -51,7 +53,12 @@ export class WaitNotice {
     this.#lookedAtMs = nowMs
     const states = await this.#report.states(services, nodes)
     const down = states.filter(({ availability: { kind } }) => kind === 'down' || kind === 'restarting')
-    this.#downSinceMs = new Map(down.map(({ service: { ID } }) => [ID, this.#downSinceMs.get(ID) ?? nowMs]))
+    const held = new Set(down.filter(awaitsOldTask).map(({ service }) => service.ID))
+    // A new task gets its usual time when the old one has ended.
+    const sinceMs = (id: string): number =>
+      this.#held.has(id) && !held.has(id) ? nowMs : (this.#downSinceMs.get(id) ?? nowMs)
+    this.#downSinceMs = new Map(down.map(({ service: { ID } }) => [ID, sinceMs(ID)]))
+    this.#held = held
     const lasting = down.filter((state) => isUnusual(state, nowMs - this.#downSinceMs.get(state.service.ID)!))
     if (!this.#screen) return await this.#print(lasting)
     await this.#compose([...new Set([...lasting, ...states.filter(knownCause)])].slice(0, MOST_TASKS))
@@ -81,7 +88,7 @@ export class WaitNotice {
     ])
     if (shown === this.#shown) return
     this.#shown = shown
-    this.#explained = states.filter(knownCause)
+    this.#explained = states.filter((state) => knownCause(state) ?? waitCause(state))
     const findings = await Promise.all(states.map((state) => this.#finding(state)))
     const block = { findings, notes: [STILL_WAITING], states, next: await this.#report.nextStep(advised) }
     this.#undrawn = states.length > 0 ? ['', ...blockLines(block, columnsOf(this.#context.stdout))] : []
@@ -125,14 +132,21 @@ function knownCause({ service, troubled }: ServiceState): string | undefined {
   return wait?.waitsFor === 'node' || wait?.waitsFor === 'replica' ? `${Name}: ${printable(wait.reason)}.` : undefined
 }
 
+function waitCause(state: ServiceState): string | undefined {
+  const wait = waitOf(state)
+  const { Name } = state.service.Spec
+  if (wait?.For === 'health-check') return `${Name} has not passed its health check yet.`
+  const line = wait && waitLine(wait)
+  return line ? `${Name} is ${line}.` : undefined
+}
+
 function causeOf(state: ServiceState): string {
   const { Name, TaskTemplate } = state.service.Spec
   const [kind = 'NONE'] = TaskTemplate?.ContainerSpec?.Healthcheck?.Test ?? []
-  const wait = waitOf(state)
-  const waiting = wait && wait.For !== 'health-check' ? waitLine(wait) : ''
-  if (waiting) return knownCause(state) ?? `${Name} is ${waiting}.`
-  const isChecked = wait?.For === 'health-check' || (kind !== 'NONE' && state.tasks[0]?.Status.State === 'starting')
+  const isChecked = kind !== 'NONE' && state.tasks[0]?.Status.State === 'starting'
   return (
-    knownCause(state) ?? `${Name} ${isChecked ? 'has not passed its health check yet' : 'has no running task yet'}.`
+    knownCause(state) ??
+    waitCause(state) ??
+    `${Name} ${isChecked ? 'has not passed its health check yet' : 'has no running task yet'}.`
   )
 }

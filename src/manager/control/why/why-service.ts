@@ -76,11 +76,11 @@ export function whyService(
       tasks.filter((task) => isStopOverdue(view, task, nowMs)),
       (task) => overdueStopText(view, task),
     ),
-    ...heldBack(view, tasks, nowMs),
     ...job.because,
     ...update.because,
     ...rebalancing(view, service, nowMs),
     ...loops(view, slots),
+    ...heldBack(view, tasks, nowMs),
     ...restarting(view, slots),
     ...few(
       tasks.filter((task) => isLive(task) && task.status.restarts),

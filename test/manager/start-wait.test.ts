@@ -1,0 +1,71 @@
+// The reason that the managers give for a task that does not run yet.
+
+import t from 'tap'
+import { DISPATCHER_PROTOCOL_VERSION } from '../../src/api/dispatcher.ts'
+import type { Task, TaskStatus } from '../../src/api/objects.ts'
+import { waitText } from '../../src/api/observe/task-wait.ts'
+import { STACK_LABEL } from '../../src/api/stack-plan.ts'
+import { encode } from '../../src/lib/encoding/codec.ts'
+import { startWait } from '../../src/manager/diagnosis/start-wait.ts'
+import { parseWorkerMessage } from '../../src/manager/dispatcher/worker-message.ts'
+import { scopedView } from '../../src/manager/rbac/scoped-view.ts'
+import { statusOf } from '../support/objects.ts'
+import { replicatedSpec, SmallCluster } from './support/small-cluster.ts'
+
+async function twoStacks(): Promise<{ cluster: SmallCluster; own: Task; other: Task }> {
+  const cluster = await SmallCluster.start({ nodes: 1 })
+  for (const stack of ['shop', 'blog']) {
+    await cluster.create(`${stack}_web`, replicatedSpec(1, { Labels: { [STACK_LABEL]: stack } }))
+    await cluster.untilRunning(`${stack}_web`, 1)
+  }
+  return { cluster, own: cluster.running('shop_web')[0]!, other: cluster.running('blog_web')[0]! }
+}
+
+t.test('each step on the way to a start has its words', async (t) => {
+  const { cluster, own } = await twoStacks()
+  const said = (status: TaskStatus, more: Partial<Task> = {}): string | undefined => {
+    const wait = startWait(cluster.store, { ...own, status, ...more }, cluster.clock.wallMs())
+    return wait && waitText(wait).replace('waiting for ', '')
+  }
+  const [ready, starting] = [statusOf('ready'), statusOf('starting')]
+  t.equal(said(statusOf('new')), 'addresses and ports')
+  t.equal(said(statusOf('pending')), 'the leader to choose its node')
+  t.equal(said(statusOf('assigned')), 'a report from node n1')
+  t.equal(said(statusOf('preparing')), 'node n1 to get the image ok and create the container')
+  t.equal(said(ready, { desiredState: 'ready', followsPredecessor: true }), 'its turn, while the old task runs on')
+  t.equal(said(ready, { desiredState: 'ready', startAfter: '2030-01-01T00:00:00Z' }), 'the end of its restart delay')
+  t.equal(said(starting), 'node n1 to start its container')
+  t.equal(said({ ...starting, imageIntervalMs: 30_000 }), 'its health check to pass')
+  t.equal(said({ ...starting, listeningPorts: [80] }, { awaitedPorts: [80, 81] }), 'its program to listen on port 81')
+  t.equal(said({ ...starting, wait: { For: 'hook', Phase: 'pre_start' } }), 'its pre_start hook to end')
+  t.equal(
+    said({ ...starting, cause: { OtherServer: { Container: 'shop-db-1', IsAwaited: true } } }),
+    'container shop-db-1, a database server on the same data',
+  )
+  t.equal(said(starting, { desiredState: 'shutdown' }), undefined)
+  t.equal(said(statusOf('running')), undefined)
+  await cluster.stop()
+})
+
+t.test('a writer of another stack is named only to those who may see it', async (t) => {
+  const { cluster, own, other } = await twoStacks()
+  const task = { ...own, status: statusOf('starting', { wait: { For: 'writer', TaskID: other.id, Data: 'data' } }) }
+  const seenBy = (...stacks: string[]) =>
+    startWait(scopedView(cluster.store, { role: 'deployer', stacks }), task, cluster.clock.wallMs())
+  t.same(seenBy('shop', 'blog'), { For: 'writer', Data: 'data', TaskID: other.id, Task: 'blog_web.1' })
+  t.same(seenBy('shop'), { For: 'writer', Data: 'data' })
+  await cluster.stop()
+})
+
+t.test('the leader takes from a worker only the waits that a worker can know', async (t) => {
+  const stored = (wait: unknown): unknown => {
+    const updates = [{ taskId: 'a', status: { ...statusOf('starting'), wait } }]
+    const message = parseWorkerMessage(encode([DISPATCHER_PROTOCOL_VERSION, { kind: 'status', sequence: 1, updates }]))
+    return message.kind === 'status' && message.updates[0]?.status.wait
+  }
+  t.same(stored({ For: 'writer', TaskID: 'b', Data: 'data', Task: 'x' }), { For: 'writer', TaskID: 'b', Data: 'data' })
+  t.same(stored({ For: 'hook', Phase: 'post_start' }), { For: 'hook', Phase: 'post_start' })
+  t.same(stored({ For: 'secrets' }), { For: 'secrets' })
+  t.equal(stored({ For: 'volume-move' }), undefined)
+  t.equal(stored({ For: 'newer' }), undefined)
+})
