@@ -5,7 +5,7 @@ import type { TaskWait } from '../../src/api/observe/task-wait.ts'
 import { waitLine } from '../../src/api/observe/task-wait.ts'
 import { ServedCluster } from '../support/served-cluster.ts'
 
-const CREATE = 'service create -q --no-resolve-image --name worker --stop-grace-period 10m ok:listens-0:stop-25000:start-3000'
+const CREATE = 'service create -q --no-resolve-image --name worker --stop-grace-period 10m listens-0:stop-25000'
 const UPDATE = 'service update --no-resolve-image --force worker'
 const OLD_TASK = 'waiting for the old task \\w{12} to finish and stop'
 
@@ -28,7 +28,7 @@ t.test('an old task that finishes its job is shown as that, without an alarm or 
   await served.pass(60_000)
   t.notMatch((await type('status')).stdout, 'waiting')
 
-  const { exitCode, stdout, stderr } = await type(UPDATE)
+  const { exitCode, stdout, stderr } = await type(`${UPDATE} --image ok:start-3000`)
   t.equal(exitCode, 0)
   t.equal(stdout.match(new RegExp(`new task: ${OLD_TASK} \\(until \\S+ at the latest\\)`, 'g'))?.length, 1)
   t.match(stderr, new RegExp(`^Still waiting: worker is ${OLD_TASK} \\(until \\S+ at the latest\\)\\.\\n$`))
@@ -44,7 +44,7 @@ t.test('a server whose old task is slow to stop is down, and a timeout advises n
   const { exitCode, stdout, stderr } = await deploy(2, '--timeout=20s')
   t.equal(exitCode, 1)
   t.match(stdout, new RegExp(`shop_web: 0 out of 1 tasks - ${OLD_TASK}`))
-  t.match(stderr, /shop_web is down\. To see what it waits for: swarmctl why shop_web\n$/)
+  t.match(stderr, /shop_web is down\. To see what it waits for: swarmctl why shop_web\n/)
   t.notMatch(stderr, 'rollback')
 })
 

@@ -37,7 +37,10 @@ async function update(c: SmallCluster, image: string): Promise<{ readonly stage:
     const service = c.service('app')
     const tasks = c.tasks('app').filter(({ specVersion }) => specVersion === service.specVersion)
     const nodes = c.store.list('node').map(({ id, spec }) => ({ ID: id, Spec: spec }))
-    const { stage } = watch.look({ service: serviceJson(service), tasks: tasks.map((task) => taskJson(task)), nodes }, seconds * 1_000)
+    const { stage } = watch.look(
+      { service: serviceJson(service), tasks: tasks.map((task) => taskJson(task)), nodes },
+      seconds * 1_000,
+    )
     if (stage.kind === 'converged' || stage.kind === 'failed') return { stage, seconds }
     await c.clock.advance(1_000)
   }

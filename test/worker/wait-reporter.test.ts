@@ -41,17 +41,14 @@ t.test('a hook, a missing secret and a slow owner are named', async (t) => {
     makeTask({ id: 'secret', spec: { ContainerSpec: { Image: 'box', Secrets } } }),
     { ...makeTask({ id: 'joiner' }), joinedTaskId: 'pre' },
   ]
-  m1.assigned = tasks.map(assigned)
+  m1.assigned = tasks.slice(0, -1).map(assigned)
   const { stop } = startAgent([m1])
+  await clock.advance(3_000)
+  m1.assign(tasks.slice(-1).map(assigned))
   await clock.advance(10_000)
   t.same(
     tasks.map(({ id }) => m1.statuses.get(id)?.wait),
-    [
-      { For: 'hook', Phase: 'pre_start' },
-      { For: 'hook', Phase: 'post_start' },
-      { For: 'secrets' },
-      { For: 'owner' },
-    ],
+    [{ For: 'hook', Phase: 'pre_start' }, { For: 'hook', Phase: 'post_start' }, { For: 'secrets' }, { For: 'owner' }],
   )
   await clock.advance(40_000)
   await stop()

@@ -144,10 +144,12 @@ function taskRow(task: TaskJson, { name, node, spec = {} }: TaskNames, nowMs: nu
     {
       // Extra fields that only templates can use, so that the field `Error` and the JSON of a row stay the same as in Docker.
       Cause: withForcedStop(causeLine(cause, 'with-output'), killedAfterMs),
-      Reason: wait ? quoted(waitLine(wait, nowMs), Infinity) : quoted(
-        withForcedStop(withCause(error, cause, 'with-output'), killedAfterMs),
-        cause || killedAfterMs ? MAX_CAUSE_WIDTH : MAX_ERROR_WIDTH,
-      ),
+      Reason: wait
+        ? quoted(waitLine(wait, nowMs), Infinity)
+        : quoted(
+            withForcedStop(withCause(error, cause, 'with-output'), killedAfterMs),
+            cause || killedAfterMs ? MAX_CAUSE_WIDTH : MAX_ERROR_WIDTH,
+          ),
     },
   )
 }

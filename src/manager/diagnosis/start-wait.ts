@@ -2,9 +2,9 @@
 
 import { schedulerWait } from '../../api/convergence/older-texts.ts'
 import { isBeforeTurn } from '../../api/convergence/slot-task.ts'
+import { impliedWait } from '../../api/implied-wait.ts'
 import { closedPorts } from '../../api/listening.ts'
 import type { Task } from '../../api/objects.ts'
-import { impliedWait } from '../../api/observe/implied-wait.ts'
 import type { TaskWait, WorkerWait } from '../../api/observe/task-wait.ts'
 import { formatTime, parseTime } from '../../lib/time/clock.ts'
 import { ageMs, isFromTheFuture } from '../loop/waits.ts'

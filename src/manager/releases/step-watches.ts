@@ -6,7 +6,6 @@ import type { NodeJson, TaskJson } from '../../api/docker-json.ts'
 import type { Release, Service, Task } from '../../api/objects.ts'
 import { withoutOutput } from '../../api/observe/task-cause.ts'
 import type { ReleaseStep } from '../../api/releases/records.ts'
-import { lastingWait } from '../diagnosis/start-wait.ts'
 import { serviceJson, taskJson } from '../render/render.ts'
 import { isUpToDate } from '../specs/up-to-date.ts'
 import type { StoreView } from '../store/types.ts'
@@ -68,9 +67,9 @@ export class StepWatches {
       const watched: Watched = isCurrent ? known : this.#begin(view, release, step, service, nowMs)
       if (nowMs >= watched.lookedAtMs && nowMs < watched.nextLookMs) return watched
       nodes ??= nodesOf(view)
-      const all = tasksOf(view, service, nowMs)
+      const all = tasksOf(view, service)
       const tasks = step.startsAgain ? withoutEarlierRuns(view, service, all) : all
-      watched.outdated ??= tasksOf(view, service, nowMs, false)
+      watched.outdated ??= tasksOf(view, service, false)
       watched.elapsedMs += Math.min(MAX_GAP_MS, Math.max(0, nowMs - watched.lookedAtMs))
       const { stage } = watched.watch.look(
         {
@@ -120,7 +119,7 @@ export function isSteady(view: StoreView, service: Service, wallMs: number): boo
   const json = serviceJson(service)
   const watch = new ServiceWatch({ before: json.Spec, rollbackWanted: true, isGlance: true })
   return (
-    watch.look({ service: json, tasks: tasksOf(view, service, wallMs), nodes: nodesOf(view), wallMs }, 0).stage.kind ===
+    watch.look({ service: json, tasks: tasksOf(view, service), nodes: nodesOf(view), wallMs }, 0).stage.kind ===
     'converged'
   )
 }
@@ -129,7 +128,7 @@ export function isSteady(view: StoreView, service: Service, wallMs: number): boo
  * The service's up-to-date tasks or, if `upToDate` is false, its outdated ones. A job's task that was replaced on a lost node is left out,
  * because it keeps its last state, which would hide its successor's completion.
  */
-function tasksOf(view: StoreView, service: Service, nowMs: number, upToDate = true): readonly TaskJson[] {
+function tasksOf(view: StoreView, service: Service, upToDate = true): readonly TaskJson[] {
   const isGivenUp = (task: Task): boolean =>
     task.jobIteration !== undefined &&
     !isGlobal(service.spec) &&
@@ -139,7 +138,7 @@ function tasksOf(view: StoreView, service: Service, nowMs: number, upToDate = tr
   return view
     .tasksOfService(service.id)
     .filter((task) => isUpToDate(view, task) === upToDate && !isGivenUp(task) && !isToBeRepeated(view, service, task))
-    .map((task) => taskJson(unquoted(task), lastingWait(view, task, nowMs)))
+    .map((task) => taskJson(unquoted(task)))
 }
 
 /** Leaves out tasks that are about to get a successor, and completed ones that have one. Otherwise their slot would count as done. */

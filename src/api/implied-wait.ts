@@ -1,7 +1,7 @@
 // The wait that a task's status shows by itself. A worker reports only another one, so that an ordinary start costs no further write.
 
-import { isClosed } from '../listening.ts'
-import type { Task } from '../objects.ts'
+import { isClosed } from './listening.ts'
+import type { Task } from './objects.ts'
 
 /** undefined unless the task's node is preparing or starting it. */
 export function impliedWait(task: Task): 'image' | 'container' | 'health-check' | 'listener' | undefined {
