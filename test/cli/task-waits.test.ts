@@ -17,13 +17,13 @@ t.test('an old task that finishes its job is shown as that, without an alarm or 
   await served.pass(2_000)
   t.notMatch((await type('service ps worker')).stdout, 'waiting', 'an ordinary stop looks as in Docker')
   await served.pass(8_000)
-  t.match((await type('service ps worker')).stdout, new RegExp(`Ready .* "${OLD_TASK} \\(10 minutes at most\\)"`))
+  t.match((await type('service ps worker')).stdout, new RegExp(`Ready .* "${OLD_TASK} \\(11 minutes at most\\)"`))
   t.equal((await type('service ps worker --format {{.Error}}')).stdout.trim(), '', 'a wait is no error')
   for (const name of ['worker', 'worker.1'])
     t.match((await type(`why ${name}`)).stdout, new RegExp(`is ${OLD_TASK}\\n[^]*\\(10 minutes from now\\)`))
   t.match(await type('status'), {
     exitCode: 0,
-    stdout: new RegExp(`^No problems\\..* 0/1\\.\\nworker\\.1: ${OLD_TASK} \\(10 minutes at most\\)\\n`),
+    stdout: new RegExp(`^No problems\\..* 0/1\\.\\nworker\\.1: ${OLD_TASK} \\(11 minutes at most\\)\\n`),
   })
   await served.pass(60_000)
   t.notMatch((await type('status')).stdout, 'waiting')

@@ -3,14 +3,16 @@
 import t from 'tap'
 import { DISPATCHER_PROTOCOL_VERSION } from '../../src/api/dispatcher.ts'
 import type { Task, TaskStatus } from '../../src/api/objects.ts'
-import { waitText } from '../../src/api/observe/task-wait.ts'
+import { waitLine, waitText } from '../../src/api/observe/task-wait.ts'
 import { STACK_LABEL } from '../../src/api/stack-plan.ts'
 import { encode } from '../../src/lib/encoding/codec.ts'
 import { startWait } from '../../src/manager/diagnosis/start-wait.ts'
 import { parseWorkerMessage } from '../../src/manager/dispatcher/worker-message.ts'
 import { scopedView } from '../../src/manager/rbac/scoped-view.ts'
+import { taskJson } from '../../src/manager/render/render.ts'
 import { statusOf } from '../support/objects.ts'
 import { replicatedSpec, SmallCluster } from './support/small-cluster.ts'
+import { labelled, spec, start } from './support/volume-cluster.ts'
 
 async function twoStacks(): Promise<{ cluster: SmallCluster; own: Task; other: Task }> {
   const cluster = await SmallCluster.start({ nodes: 1 })
@@ -54,6 +56,23 @@ t.test('a writer of another stack is named only to those who may see it', async 
     startWait(scopedView(cluster.store, { role: 'deployer', stacks }), task, cluster.clock.wallMs())
   t.same(seenBy('shop', 'blog'), { For: 'writer', Data: 'data', TaskID: other.id, Task: 'blog_web.1' })
   t.same(seenBy('shop'), { For: 'writer', Data: 'data' })
+  await cluster.stop()
+})
+
+t.test('a task without a node names the writer of its volume, and the latest end once that one stops', async (t) => {
+  const mounts = [labelled({ writers: '1' })]
+  const TaskTemplate = { ContainerSpec: { Image: 'ok:stop=60000', StopGracePeriod: 200e9, Mounts: mounts } }
+  const cluster = await start({ ...spec(mounts), TaskTemplate })
+  await cluster.create('other', spec(mounts))
+  const said = async (): Promise<string> => {
+    await cluster.clock.advance(1_000)
+    const nowMs = cluster.clock.wallMs()
+    return waitLine(startWait(cluster.store, cluster.tasks('other')[0]!, nowMs)!, nowMs)
+  }
+  t.equal(await said(), 'waiting for task db.1 to stop writing to data')
+  t.same(taskJson(cluster.tasks('other')[0]!).Status.Wait, { For: 'volume' }, 'the stored id is not for every caller')
+  await cluster.scale('db', 0)
+  t.equal(await said(), 'waiting for task db.1 to stop writing to data (4 minutes at most)')
   await cluster.stop()
 })
 

@@ -1,6 +1,6 @@
 // What a wanted task waits for before it runs, and the words for it. The API shows it as `Status.Wait`.
 
-import { humanDuration } from '../../lib/go-text/units.ts'
+import { countText } from '../../lib/text/count-text.ts'
 import { printable } from '../../lib/text/escape-units.ts'
 import { parseTime } from '../../lib/time/clock.ts'
 import type { DependencyCondition } from '../depends-on.ts'
@@ -13,8 +13,11 @@ export type TaskWait = (SchedulerWait | DerivedWait | WorkerWait) & {
 /** Stored with a pending task, whose `Status.Err` has the details. */
 export type SchedulerWait =
   | { readonly For: 'node' }
-  /** the task's volume is unreachable, or it is unclear which copy of the data is current */
-  | { readonly For: 'volume' }
+  /**
+   * The task's volume is unreachable, it is unclear which copy of the data is current, or another task writes to it. That task has no kind
+   * of its own here, because the scheduler's rules and released clients know these four.
+   */
+  | ({ readonly For: 'volume' } & Pick<WorkerWait, 'TaskID' | 'Task' | 'Data'>)
   /** the task's volume is being moved to another node */
   | { readonly For: 'volume-move' }
   | { readonly For: 'services'; readonly Services: readonly AwaitedService[] }
@@ -81,7 +84,7 @@ const ID_WIDTH = 12
 /** What follows "waiting for". */
 const AWAITED: { readonly [For in TaskWait['For']]: (wait: TaskWait & { readonly For: For }) => string } = {
   node: () => 'a suitable node',
-  volume: () => 'its volume',
+  volume: (wait) => (wait.TaskID ? writerText(wait) : 'its volume'),
   'volume-move': () => 'its volume to move',
   services: ({ Services }) => Services.map(({ Name, Until }) => `service ${Name} ${UNTIL_WORDS[Until]}`).join(', '),
   address: () => 'addresses and ports',
@@ -102,7 +105,7 @@ const AWAITED: { readonly [For in TaskWait['For']]: (wait: TaskWait & { readonly
   networks: ({ Node }) => `node ${Node} to set up its networks`,
   'volume-data': ({ Node }) => `node ${Node} to make its volumes ready`,
   owner: ({ Task }) => `${otherTask(Task)}, whose network it shares, to be ready`,
-  writer: ({ Task, Data = 'its data' }) => `${otherTask(Task)} to stop writing to ${Data}`,
+  writer: writerText,
   hook: ({ Phase }) => `its ${Phase} hook to end`,
   container: ({ Node }) => `node ${Node} to start its container`,
   'health-check': () => 'its health check to pass',
@@ -126,12 +129,29 @@ export function waitLine(wait: TaskWait, nowMs?: number): string {
   if (text === '' || wait.Until === undefined) return text
   if (nowMs === undefined) return `${text} (until ${printable(wait.Until).replace(/\.\d+Z$/, 'Z')} at the latest)`
   const leftMs = parseTime(wait.Until) - nowMs
-  return leftMs > 0 ? `${text} (${humanDuration(leftMs).toLowerCase()} at most)` : text
+  return leftMs > 0 ? `${text} (${roundedUp(leftMs)} at most)` : text
 }
 
 /** The text for a task that waits for services: "waiting for service a to start, service b to be healthy". */
 export function awaitedText(services: readonly AwaitedService[]): string {
   return waitText({ For: 'services', Services: services })
+}
+
+/** Whether another task writes to the data that the waiting one needs. The words for that say more than the scheduler's error. */
+export function isForWriter(wait: TaskWait | undefined): boolean {
+  return wait?.For === 'writer' || (wait?.For === 'volume' && wait.TaskID !== undefined)
+}
+
+/** Docker's durations round down, which would make "at most" false. */
+function roundedUp(durationMs: number): string {
+  const seconds = Math.ceil(durationMs / 1_000)
+  if (seconds < 60) return countText(seconds, 'second')
+  const minutes = Math.ceil(seconds / 60)
+  return minutes < 120 ? countText(minutes, 'minute') : countText(Math.ceil(minutes / 60), 'hour')
+}
+
+function writerText({ Task, Data = 'its data' }: Pick<WorkerWait, 'Task' | 'Data'>): string {
+  return `${otherTask(Task)} to stop writing to ${Data}`
 }
 
 function otherTask(name: string | undefined): string {

@@ -11,7 +11,7 @@ import { ageMs, isFromTheFuture } from '../loop/waits.ts'
 import { predecessorWait } from '../orchestrator/start.ts'
 import type { StoreView } from '../store/types.ts'
 import { startsAtMs } from '../tasks/restart-backoff.ts'
-import { hasNoNode, isLive, isStarting } from '../tasks/slots.ts'
+import { hasNoNode, isLive, isStarting, mayRun } from '../tasks/slots.ts'
 import { nodeName } from '../volumes/records/volume-texts.ts'
 import { stopTimeMs } from './overdue-stop.ts'
 import { slotName } from './why-history.ts'
@@ -27,7 +27,7 @@ const PREDECESSOR_WAITS = { 'no-engine': 'stop-without-engine', 'silent-node': '
  */
 export function startWait(view: StoreView, task: Task, nowMs: number): TaskWait | undefined {
   if (!isStarting(task)) return undefined
-  if (hasNoNode(task)) return schedulerWait(task.status)
+  if (hasNoNode(task)) return unplacedWait(view, task, nowMs)
   const held = task.desiredState === 'ready' ? leaderWait(view, task, nowMs) : undefined
   if (held) return held
   const { state } = task.status
@@ -47,6 +47,13 @@ export function slotTasks(view: StoreView, task: Task): readonly Task[] {
   if (task.slot > 0) return view.tasksOfSlot(task.serviceId, task.slot)
   if (!task.nodeId) return [task]
   return view.tasksOfNode(task.nodeId).filter((one) => one.serviceId === task.serviceId)
+}
+
+function unplacedWait(view: StoreView, { status }: Task, nowMs: number): TaskWait {
+  const wait = schedulerWait(status)
+  if (wait.For !== 'volume') return wait
+  const writer = view.get('task', wait.TaskID ?? '')
+  return writer && mayRun(writer) ? { ...wait, ...writerDetails(view, writer, nowMs) } : { For: 'volume' }
 }
 
 function leaderWait(view: StoreView, task: Task, nowMs: number): TaskWait | undefined {
@@ -80,16 +87,11 @@ function nodeWait(view: StoreView, task: Task, nowMs: number): TaskWait | undefi
 
 function withDetails(view: StoreView, task: Task, { TaskID = '', ...wait }: WorkerWait, nowMs: number): TaskWait {
   const Node = nodeName(view, task.nodeId)
-  const named = (other: Task | undefined): Pick<WorkerWait, 'TaskID' | 'Task'> =>
-    other ? { TaskID: other.id, Task: slotName(view, other) } : {}
   switch (wait.For) {
-    case 'writer': {
-      const other = view.get('task', TaskID)
-      const endMs = other && !isLive(other) ? parseTime(other.meta.updatedAt) + stopTimeMs(other) : 0
-      return { ...wait, ...named(other), ...(endMs > nowMs && { Until: formatTime(endMs) }) }
-    }
+    case 'writer':
+      return { ...wait, ...writerDetails(view, view.get('task', TaskID), nowMs) }
     case 'owner':
-      return { ...wait, ...named(view.get('task', task.joinedTaskId ?? '')) }
+      return { ...wait, ...named(view, view.get('task', task.joinedTaskId ?? '')) }
     case 'image':
       return { ...wait, Node, Image: (task.spec.ContainerSpec?.Image ?? '').replace(/(?<=.)@sha256:.*/, '') }
     case 'listener': {
@@ -108,4 +110,15 @@ function withDetails(view: StoreView, task: Task, { TaskID = '', ...wait }: Work
     case 'container':
       return { ...wait, Node }
   }
+}
+
+type OtherTask = Pick<WorkerWait, 'TaskID' | 'Task'>
+
+function writerDetails(view: StoreView, writer: Task | undefined, nowMs: number): OtherTask & Pick<TaskWait, 'Until'> {
+  const endMs = writer && !isLive(writer) ? parseTime(writer.meta.updatedAt) + stopTimeMs(writer) : 0
+  return { ...named(view, writer), ...(endMs > nowMs && { Until: formatTime(endMs) }) }
+}
+
+function named(view: StoreView, other: Task | undefined): OtherTask {
+  return other ? { TaskID: other.id, Task: slotName(view, other) } : {}
 }

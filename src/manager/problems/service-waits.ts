@@ -2,6 +2,7 @@
 
 import type { Service, Task } from '../../api/objects.ts'
 import type { ServiceWaitJson } from '../../api/observe/problems.ts'
+import { isForWriter } from '../../api/observe/task-wait.ts'
 import { lastingWait, startWait } from '../diagnosis/start-wait.ts'
 import { slotName } from '../diagnosis/why-history.ts'
 import { storedObject } from '../rbac/scoped-view.ts'
@@ -17,7 +18,10 @@ export function serviceWait(view: StoreView, service: Service, nowMs: number): S
     const Wait = lastingWait(view, task, nowMs)
     // Periodic work rests in its restart delay, and a crash loop is a problem.
     if (!Wait || Wait.For === 'turn' || (Wait.For === 'restart-delay' && !task.failures)) continue
-    const error = hasNoNode(task) && withoutValues(task.status.error, storedObject(view, service).spec, VIEWER)
+    const error =
+      hasNoNode(task) &&
+      !isForWriter(Wait) &&
+      withoutValues(task.status.error, storedObject(view, service).spec, VIEWER)
     return { Service: service.spec.Name ?? '', Task: slotName(view, task), Wait, ...(error && { Err: oneLine(error) }) }
   }
   return undefined

@@ -165,7 +165,9 @@ function listeningOf({
  */
 export function taskJson(stored: Task, wait?: TaskWait): TaskJson {
   const { status } = stored
-  const Wait = (status.state === 'pending' && status.wait) || wait
+  // The stored wait for a volume may name a task that the caller must not see.
+  const scheduled = status.wait?.For === 'volume' ? { For: status.wait.For } : status.wait
+  const Wait = wait ?? (status.state === 'pending' && scheduled)
   // Node.js 20 takes ten times as long for a literal that begins with a spread and adds fields.
   return Object.assign(head(stored, Math.max(stored.meta.version, stored.statusVersion)), {
     Labels: {},

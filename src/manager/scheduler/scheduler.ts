@@ -423,7 +423,9 @@ class Pass {
     const obstacle = refusal ? `${refusal.reason}${refusal.detail && ` (${refusal.detail})`}` : ''
     const text =
       this.#volumes.apartText(this.#view, task) ?? this.#volumes.waitText(this.#view, volume, obstacle, this.#nowMs)
-    this.#leave(task, text, true, { For: volume.move ? 'volume-move' : 'volume' })
+    const rival = home && refusal && passes(others, home) ? filter?.rivalOn(volume.nodeId) : undefined
+    const writer = rival && { TaskID: rival.id, Data: volume.spec.Name }
+    this.#leave(task, text, true, volume.move ? { For: 'volume-move' } : { For: 'volume', ...writer })
     this.#requeueIn(WAIT_TEXT_MS)
   }
 

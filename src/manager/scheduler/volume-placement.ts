@@ -43,6 +43,8 @@ export interface VolumeFilter extends Filter {
   readonly waitText: string | undefined
   /** a node that already has data for a new slot; the task goes there if it fits */
   readonly preferredNodeId: string | undefined
+  /** a task on the node that must not write at the same time as this one */
+  readonly rivalOn: (nodeId: string) => Task | undefined
 }
 
 export interface Binding {

@@ -5,7 +5,7 @@ import { hasEnded, isDone, isLive, mayExit, newestFirst, type Slot } from '../..
 import { serves, slotTask } from '../../../api/convergence/slot-task.ts'
 import { unsaidWait } from '../../../api/convergence/waiting-text.ts'
 import type { NodeJson, ServiceJson, TaskJson } from '../../../api/docker-json.ts'
-import type { TaskWait } from '../../../api/observe/task-wait.ts'
+import { isForWriter, type TaskWait } from '../../../api/observe/task-wait.ts'
 import { specsEqual } from '../../../api/spec-equality.ts'
 import { groupBy } from '../../../lib/collections/group-by.ts'
 
@@ -64,7 +64,7 @@ export function waitOf({ tasks }: ServiceState): TaskWait | undefined {
 /** Whether nothing has failed, and a new task only waits until an old one has finished. A rollback would wait for that one too. */
 export function awaitsOldTask(state: ServiceState): boolean {
   const wait = state.troubled ? undefined : waitOf(state)
-  return wait?.For === 'stop' || (wait?.For === 'writer' && wait.Until !== undefined)
+  return wait?.For === 'stop' || (isForWriter(wait) && wait?.Until !== undefined)
 }
 
 /** Whether the service is without a task only because its old one finishes its work, and no client is known to miss it. */

@@ -7,7 +7,7 @@ import { closedText, isClosed, listenWarning, portsText } from '../../../api/lis
 import type { Service, Task } from '../../../api/objects.ts'
 import { restartsText } from '../../../api/observe/own-restarts.ts'
 import { causeLine } from '../../../api/observe/task-cause.ts'
-import { waitText } from '../../../api/observe/task-wait.ts'
+import { isForWriter, waitText } from '../../../api/observe/task-wait.ts'
 import type { WhyJson, WhyWaitJson } from '../../../api/why.ts'
 import { formatTime } from '../../../lib/time/clock.ts'
 import { scheduleProblem, scheduleWarnings } from '../../cron/schedule-checks.ts'
@@ -160,8 +160,8 @@ function rebalancing(view: StoreView, service: Service, nowMs: number): readonly
 /** What the tasks wait for, apart from those without a node, which have lines of their own. A wait for a turn only follows another. */
 function heldBack(view: StoreView, tasks: readonly Task[], nowMs: number): readonly string[] {
   const waits = tasks.flatMap((task) => {
-    const wait = hasNoNode(task) ? undefined : startWait(view, task, nowMs)
-    return wait ? [{ task, wait }] : []
+    const wait = startWait(view, task, nowMs)
+    return wait && (!hasNoNode(task) || isForWriter(wait)) ? [{ task, wait }] : []
   })
   return few(
     waits.sort((a, b) => Number(a.wait.For === 'turn') - Number(b.wait.For === 'turn') || a.task.slot - b.task.slot),

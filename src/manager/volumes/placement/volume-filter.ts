@@ -79,6 +79,7 @@ export function volumeFilter(view: StoreView, given: Task, others: readonly Filt
     needed: ties.map(({ volume }) => volume),
     waitText,
     preferredNodeId,
+    rivalOn,
     check: ({ node }) => waitText === undefined && !closed.has(node.id) && !broken(node.id) && !rivalOn(node.id),
     what: 'volume not available',
     explain: (nodes) => `volume not available on ${nodes} ${nodes === 1 ? 'node' : 'nodes'}`,
