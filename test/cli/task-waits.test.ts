@@ -48,6 +48,13 @@ t.test('a server whose old task is slow to stop is down, and a timeout advises n
   t.notMatch(stderr, 'rollback')
 })
 
+t.test('so is a server without a published port', async (t) => {
+  const served = await ServedCluster.start(t)
+  await served.swarmctl(CREATE.replace('listens-0', 'ok').split(' '))
+  const { stderr } = await served.swarmctl(`${UPDATE} --image ok:start-3000`.split(' '))
+  t.match(stderr, 'worker is down.')
+})
+
 t.test('a reason that only a newer manager knows is left out', async (t) => {
   t.equal(waitLine({ For: 'constructor', Until: '2026-01-01T00:00:00Z' } as unknown as TaskWait), '')
 })

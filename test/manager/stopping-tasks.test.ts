@@ -120,6 +120,9 @@ const nowhere = (cluster: SmallCluster): Promise<void> =>
     TaskTemplate: { ...old.TaskTemplate, Placement: { Constraints: ['node.id==none'] } },
   }))
 
+const unmounted = (cluster: SmallCluster): Promise<void> =>
+  cluster.update('worker', (old) => ({ ...old, TaskTemplate: { ContainerSpec: { Image: 'ok' } } }))
+
 t.test('a stopping task shares its volume while its service has replicas', async (t) => {
   const two = { Mode: { Replicated: { Replicas: 2 } } }
   for (const [title, mode, change, shares] of [
@@ -129,6 +132,7 @@ t.test('a stopping task shares its volume while its service has replicas', async
     ['a scale to 0', {}, (cluster: SmallCluster) => cluster.scale('worker', 0), false],
     ['a global service without a node', GLOBAL, nowhere, false],
     ['a removal', {}, removal, false],
+    ['a mount that it has lost', {}, unmounted, false],
     ['one writer', {}, labelled(ONE_WRITER), false],
   ] as const) {
     const cluster = await withWorker(spec('worker', BUSY, mode))

@@ -29,8 +29,8 @@ type DerivedWait =
   | { readonly For: 'restart-delay' }
   /** the old task of its slot runs on until the update or move may stop it */
   | { readonly For: 'turn' }
-  /** an earlier task of its slot was told to stop, and has not ended */
-  | { readonly For: 'stop'; readonly TaskID: string }
+  /** an earlier task of its slot was told to stop, and has not ended. With `IsWorker`, that task has listened on no port. */
+  | { readonly For: 'stop'; readonly TaskID: string; readonly IsWorker?: true }
   /** that task cannot be stopped, or a job's task may still be at work on a node that is down */
   | { readonly For: 'stop-without-engine' | 'silent-node'; readonly TaskID: string; readonly Node: string }
   /** its node has not taken the task up, or does not answer */

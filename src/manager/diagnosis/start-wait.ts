@@ -64,9 +64,10 @@ function leaderWait(view: StoreView, task: Task, nowMs: number): TaskWait | unde
   if (isBeforeTurn(task)) return task.status.state === 'ready' || !task.nodeId ? { For: 'turn' } : undefined
   const wait = predecessorWait({ nowMs, node: (id) => view.get('node', id) }, slotTasks(view, task), task)
   if (!wait) return undefined
-  const { id: TaskID, nodeId } = wait.tasks[0]!
+  const { id: TaskID, nodeId, status } = wait.tasks[0]!
+  const isWorker = status.state === 'running' && status.listeningPorts?.length === 0
   const end = wait.untilMs === undefined ? {} : { Until: formatTime(wait.untilMs) }
-  if (wait.kind === 'stopping') return { For: 'stop', TaskID, ...end }
+  if (wait.kind === 'stopping') return { For: 'stop', TaskID, ...(isWorker && { IsWorker: true }), ...end }
   return { For: PREDECESSOR_WAITS[wait.kind], TaskID, Node: nodeName(view, nodeId), ...end }
 }
 

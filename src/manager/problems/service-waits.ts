@@ -31,8 +31,7 @@ export function serviceWait(view: StoreView, service: Service, nowMs: number): S
 export function onlyFinishes(view: StoreView, { service, lacking }: ReplicaCount, nowMs: number): boolean {
   const followsWorker = (task: Task): boolean => {
     const wait = startWait(view, task, nowMs)
-    const old = wait?.For === 'stop' ? view.get('task', wait.TaskID) : undefined
-    return old?.status.state === 'running' && old.status.listeningPorts?.length === 0
+    return wait?.For === 'stop' && wait.IsWorker === true
   }
   const isServer = Boolean(service.spec.EndpointSpec?.Ports?.length) || service.httpRole !== undefined
   return !isServer && lacking.length > 0 && lacking.every(({ task }) => followsWorker(task))

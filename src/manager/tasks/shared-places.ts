@@ -1,12 +1,12 @@
 // Says which data a stopping task leaves open to other services. A service that is removed or scaled to 0 may live on under another name,
-// so its tasks keep their data to themselves until they have ended. Any other service only shares it.
+// and one that has lost a mount may have passed it on. So such tasks keep that data to themselves until they have ended.
 
 import { writesToMount } from '../../api/object-facts.ts'
 import type { Service, Task } from '../../api/objects.ts'
 import { writtenData } from '../../api/written-places.ts'
 import type { StoreView } from '../store/types.ts'
 import { nodeMeetsExpressions } from './constraint.ts'
-import { mountSettings } from './mount-settings.ts'
+import { mountSettings, slotOf } from './mount-settings.ts'
 import { hasZeroReplicas, isGlobal } from './service-settings.ts'
 import { isLive, mayRun } from './slots.ts'
 
@@ -19,7 +19,9 @@ export function withSharedPlaces(view: StoreView, task: Task): Task {
   // A `pre_start` step or a one-off command has a service of its own, but uses the data as the replica that it stands for.
   const service = isStoppingWriter(task) && !task.standsFor && view.get('service', task.serviceId)
   if (!service || !hasReplicas(view, service)) return task
+  const kept = writtenData({ ...task, ...slotOf(service, task.slot) }).map(({ place }) => place)
   const sharedPlaces = writtenData(task).flatMap(({ mount, place }) => {
+    if (!kept.includes(place)) return []
     const labels = mount.VolumeOptions?.Labels ?? {}
     return mountSettings(view, service.id, { labels }, view.volumeAt(task.nodeId, place)).hasOneWriter ? [] : place
   })

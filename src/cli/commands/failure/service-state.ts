@@ -71,7 +71,8 @@ export function awaitsOldTask(state: ServiceState): boolean {
 export function onlyFinishes(state: ServiceState): boolean {
   const { Spec } = state.service
   const hasClients = Boolean(Spec.EndpointSpec?.Ports?.length) || state.tasks.some(({ Status }) => Status.Listening)
-  return !hasClients && awaitsOldTask(state) && waitOf(state)?.For === 'stop'
+  const wait = waitOf(state)
+  return !hasClients && awaitsOldTask(state) && wait?.For === 'stop' && wait.IsWorker === true
 }
 
 export function hasLog({ Status }: TaskJson): boolean {
