@@ -16,6 +16,11 @@ export function isImageVolume({ VolumeOptions }: MountSpec): boolean {
   return VolumeOptions?.Labels?.[IMAGE_VOLUME_LABEL] !== undefined
 }
 
+/** The `VOLUME`s of its image that the container lists as mounts. */
+export function imageVolumePaths(container: ContainerSpec | undefined): readonly string[] {
+  return (container?.Mounts ?? []).filter(isImageVolume).map(({ Target = '' }) => Target)
+}
+
 /** @param service with the stack's prefix */
 export function imageVolumeMount(stack: string, service: string, path: string): MountSpec {
   return {

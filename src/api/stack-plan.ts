@@ -143,6 +143,8 @@ export interface StackPlan {
   readonly Warnings?: readonly string[]
   /** The unmounted `VOLUME`s of each service whose image a node has. undefined if the cluster cannot keep them (image-volumes.ts). */
   readonly ImageVolumes?: Readonly<Record<string, readonly string[]>>
+  /** The same for the image that a service leaves, if its spec does not list them, as after a first `up --detach`. */
+  readonly UnlistedVolumes?: Readonly<Record<string, readonly string[]>>
   /** The cluster's feature level, which determines the labels that it accepts. Leaders before level 14 omit it. */
   readonly FeatureLevel?: number
   /** All existing objects that the plan depends on. If one of them has changed, the plan must not be applied. */

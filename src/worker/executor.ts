@@ -104,7 +104,7 @@ export interface ResolvedTask {
 export interface MissingImage {
   readonly kind: 'missing'
   readonly problem: string
-  /** True if the registry has answered that it does not have the image, or has refused the login. */
+  /** True if the registry has answered that it does not have the image, or has refused the login; or if the image does not fit the data. */
   readonly isRefused: boolean
 }
 

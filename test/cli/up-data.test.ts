@@ -166,6 +166,19 @@ t.test('stack deploy keeps the volume that up has given a VOLUME of the image', 
   t.match(await deploy(db('named:/d')), { exitCode: 1, stderr: '--leave-volume myshop_anon-db.d.1' })
 })
 
+t.test('up lists the VOLUMEs in use for an image that no node has, but none that may be left', async (t) => {
+  const { used, up, upWith, container } = await deployed(t, db())
+  const listed = () => container('myshop_db').Mounts?.map(({ Target }) => Target)
+  const image = (name: string): string => db().replace('image: db', `image: ${name}`)
+  used('anon-db.d.1', undefined, { 'io.swarmctl.image-volume': '/d' })
+  await up()
+  used('anon-db.left.1', '2025-01-01T10:00:00Z', { 'io.swarmctl.image-volume': '/left' })
+  t.match(await upWith(image('db2')), { exitCode: 0 })
+  t.same(listed(), ['/d'])
+  t.match(await up('--leave-volume', 'myshop_anon-db.d.1', '--leave-volume', 'myshop_anon-db.left.1'), { exitCode: 0 })
+  t.equal(listed(), undefined)
+})
+
 t.test('an update as Docker sends it gets a warning, and a rollback none', async (t) => {
   const { run, source } = await deployed(t, db('./pg:/d'))
   t.match(await run('service', 'update', '-d', '--mount-add', 'type=bind,src=/srv/pg,dst=/d', 'myshop_db'), {

@@ -2,6 +2,7 @@
 
 import t from 'tap'
 import { LEVELS } from '../../src/api/feature-levels.ts'
+import { imageVolumeMount } from '../../src/api/image-volumes.ts'
 import { copyName } from '../../src/api/images/copy-name.ts'
 import { nextImageOn } from '../../src/api/images/next-image.ts'
 import type { Service, StoreObject, Task } from '../../src/api/objects.ts'
@@ -86,6 +87,32 @@ t.test('nodes with outdated tasks fetch the new image while the update runs, wit
   const again = await world.session('w1', LEVELS.safeUpdates)
   await setUpdate(world, 'rollback_completed')
   t.same(commandsOf(again), [[command], []], 'a new session gets the orders again')
+  await world.stopLeading()
+})
+
+t.test('a node learns for which replicas of a project it must judge the VOLUMEs of the new image', async (t) => {
+  const world = await Dispatched.start(...NODES)
+  const worker = await world.session('w1', LEVELS.safeUpdates)
+  const container = { Image: NEW, Mounts: [imageVolumeMount('shop', 'shop_web', '/data')] }
+  const Labels = { [STACK_LABEL]: 'shop', 'io.swarmctl.image-volumes': 'keep', 'io.swarmctl.first-start': '10m' }
+  await create(
+    world,
+    aService('web', { spec: { Name: 'shop_web', Labels, TaskTemplate: { ContainerSpec: container } } }),
+  )
+  const tasks = [
+    running('a', 'web', 'w1'),
+    running('b', 'web', 'w2'),
+    running('c', 'web', 'w1'),
+    running('d', 'web', 'w1', NEW),
+  ]
+  await create(world, ...tasks.map((task, at) => ({ ...task, slot: at + 1 })))
+  await setUpdate(world, 'updating')
+  t.same(commandsOf(worker)[0]?.[0]?.replicas, {
+    serviceName: 'shop_web',
+    serviceLabels: Labels,
+    container,
+    slots: [1, 3],
+  })
   await world.stopLeading()
 })
 

@@ -1,6 +1,7 @@
 // During an update, the nodes of a service's outdated tasks fetch the new image before those tasks are replaced.
 
 import { LEVELS } from '../feature-levels.ts'
+import type { ProjectService } from '../moved-image-volumes.ts'
 import type { Node, Service, Task } from '../objects.ts'
 import { paddedLogin } from '../registry-login.ts'
 import { type PullPolicy, pullPolicy } from '../service-labels.ts'
@@ -25,6 +26,8 @@ export interface NextImage extends WantedImage {
    * successor that reaches the state `ready` already shows that the image is there.
    */
   readonly reportIn: readonly string[]
+  /** If set, the node also reports an error if the image would leave the data of one of these replicas behind. Older workers ignore it. */
+  readonly replicas?: ProjectService & { readonly slots: readonly number[] }
 }
 
 /**

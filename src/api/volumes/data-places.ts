@@ -87,3 +87,11 @@ export function switchSentence(service: string, [old, next]: Switch, verb: 'woul
   const other = next.kind === 'other' ? from || 'an empty folder' : `${shown(next)}${from && ` (${from})`}`
   return `service ${service} has its data in ${shown(old)}, but ${verb} ${other} at ${printable(next.target)}.`
 }
+
+export function namingLine(volume: string): string {
+  return `To keep the data, mount a volume that is declared with "name: ${volume}".`
+}
+
+export function leavingLine(source: string): string {
+  return `To continue without that data (it is not deleted), run once: swarmctl up --leave-volume ${printable(source)}`
+}

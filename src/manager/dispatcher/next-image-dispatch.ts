@@ -10,8 +10,9 @@ import {
   successorImage,
 } from '../../api/images/next-image.ts'
 import { LIMITS } from '../../api/limits.ts'
+import { expectsImageVolumes } from '../../api/moved-image-volumes.ts'
 import { awaitsAddresses } from '../../api/object-facts.ts'
-import type { StoreObject, Task } from '../../api/objects.ts'
+import type { Service, StoreObject, Task } from '../../api/objects.ts'
 import { isToRun } from '../../api/spec.ts'
 import type { Clock, Timer } from '../../lib/time/clock.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
@@ -95,12 +96,26 @@ function nextImagesOf(view: StoreView, nodeId: string): readonly NextImage[] {
     const isAwaited = hasUnpreparedSuccessor(view, task) && nextImageOn(task, service, node) !== 'present'
     // A paused or drained node gets no new task.
     if (!isAwaited && (node?.spec.Availability ?? 'active') !== 'active') continue
-    const command = commands.get(service.id) ?? successorImage(service, task)
+    const command = commands.get(service.id) ?? {
+      ...successorImage(service, task),
+      ...replicasOn(view, service, nodeId),
+    }
     commands.set(service.id, isAwaited ? { ...command, reportIn: [...command.reportIn, task.id] } : command)
   }
   return [...commands.values()]
     .sort((one, other) => other.reportIn.length - one.reportIn.length)
     .slice(0, LIMITS.nextImages)
+}
+
+/** A successor that needs the end of the old task is prepared too late to judge the `VOLUME`s of its image. */
+function replicasOn(view: StoreView, service: Service, nodeId: string): Pick<NextImage, 'replicas'> {
+  const { Name: serviceName = '', Labels: serviceLabels = {}, TaskTemplate } = service.spec
+  const wanted = { serviceName, serviceLabels, container: TaskTemplate?.ContainerSpec ?? {} }
+  if (!expectsImageVolumes(wanted)) return {}
+  const outdated = view
+    .tasksOfService(service.id)
+    .filter((task) => task.nodeId === nodeId && nextImageOf(task, service) !== undefined)
+  return { replicas: { ...wanted, slots: outdated.map(({ slot }) => slot) } }
 }
 
 function hasUnpreparedSuccessor(view: StoreView, { id, serviceId, slot }: Task): boolean {

@@ -75,7 +75,7 @@ import { numbered } from './free-port.ts'
 import { hookPlan } from './hook-plan.ts'
 import { type AskPeers, ImageFetcher } from './image-fetcher.ts'
 import { ImagePuller } from './image-puller.ts'
-import { withKeptVolumes } from './image-volumes.ts'
+import { leftDataText, requireSameVolumes, withKeptVolumes } from './image-volumes.ts'
 import { routeIngressReplies } from './ingress-replies.ts'
 import { isPruned } from './is-pruned.ts'
 import { LocalNetworks } from './local-networks.ts'
@@ -282,7 +282,8 @@ export class DockerExecutor implements Executor {
     if (!(await mountsPluginVolume(this.#engine, spec, signal))) return false
     try {
       await requirePlainVolumes(this.#engine, resolved.task, spec)
-      await this.#fetchImages(resolved, signal)
+      const Image = await this.#fetchImages(resolved, signal)
+      await requireSameVolumes(this.#engine, resolved.task, { ...spec, Image })
       return true
     } catch (error) {
       throw errorCode(error) === 'ENGINE_ERROR' ? taskFailed(errorMessage(error), error) : error
@@ -347,6 +348,7 @@ export class DockerExecutor implements Executor {
   ): Promise<ObservedContainer> {
     const { task } = resolved
     await requirePlainVolumes(this.#engine, task, expanded)
+    await requireSameVolumes(this.#engine, task, expanded)
     const spec = await withKeptVolumes(this.#engine, task, expanded)
     const hasBegunSteps = resolved.isFetched && (await this.#hooks.hasBegunSteps(task.id))
     if (hasBegunSteps && (await hasAnonymousVolume(this.#engine, spec)))
@@ -771,7 +773,15 @@ export class DockerExecutor implements Executor {
       this.#peers({ taskId: command.taskId, isNext: true }, signal),
       signal,
     )
-    return image.kind === 'missing' ? { ...image, problem: missingImageText(command.image, image.problem) } : undefined
+    if (image.kind === 'missing') return { ...image, problem: missingImageText(command.image, image.problem) }
+    const { serviceId, replicas } = command
+    if (!replicas) return undefined
+    const container = { ...replicas.container, Image: image.name }
+    for (const slot of replicas.slots) {
+      const problem = await leftDataText(this.#engine, { ...replicas, serviceId, slot, container })
+      if (problem !== undefined) return { kind: 'missing', problem, isRefused: true }
+    }
+    return undefined
   }
 
   #peers(request: ImageRequest, signal: AbortSignal): AskPeers | undefined {

@@ -3,6 +3,7 @@
 import { mkdir, readdir, rename } from 'node:fs/promises'
 import type Docker from 'dockerode'
 import { imageVolumeMount, unmountedVolumes, withImageVolumes } from '../../api/image-volumes.ts'
+import { expectsImageVolumes, movedVolumesText, type ProjectService } from '../../api/moved-image-volumes.ts'
 import type { Task } from '../../api/objects.ts'
 import { IMAGE_VOLUME_LABEL } from '../../api/project-files.ts'
 import { SERVICE } from '../../api/settings/services.ts'
@@ -10,9 +11,51 @@ import { settingValue } from '../../api/settings/setting.ts'
 import type { ContainerSpec, MountSpec } from '../../api/spec.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { isAnonymousName, slotVolumeName } from '../../api/volumes/project-names.ts'
+import { taskFailed } from '../executor.ts'
 import { declaredVolumes } from './declared-volumes.ts'
 import { unlessGone } from './docker-over.ts'
 import type { EngineClient } from './engine-client.ts'
+
+type Replica = Pick<Task, 'serviceId' | 'serviceName' | 'serviceLabels' | 'slot'>
+
+/** @throws {CodedError} TASK_FAILED if the task would start without its data, because its image has moved a `VOLUME` */
+export async function requireSameVolumes(engine: EngineClient, task: Task, container: ContainerSpec): Promise<void> {
+  const text = await leftDataText(engine, { ...task, container })
+  if (text !== undefined) throw taskFailed(text)
+}
+
+/** Says which data of the replica the image would leave behind; undefined if none. The engine must have the image. */
+export async function leftDataText(
+  engine: EngineClient,
+  replica: Replica & ProjectService,
+): Promise<string | undefined> {
+  if (replica.slot === 0 || !expectsImageVolumes(replica)) return undefined
+  const docker = engine.docker()
+  const declared = await declaredVolumes(docker, replica.container.Image ?? '')
+  return movedVolumesText(replica, declared, (path) => holdsData(docker, replica, path))
+}
+
+/** The last container tells which volumes are in use, and which were left long ago. After `down` there is none. */
+async function holdsData(docker: Docker, replica: Replica, path: string): Promise<boolean> {
+  const { serviceName, serviceLabels, slot } = replica
+  const last = await lastContainer(docker, replica)
+  const name = last
+    ? last.Mounts.find(({ Destination }) => Destination === path)?.Name
+    : slotVolumeName(imageVolumeMount(serviceLabels[STACK_LABEL] ?? '', serviceName, path).Source ?? '', slot)
+  const volume = name && (await docker.getVolume(encodeURIComponent(name)).inspect().catch(unlessGone))
+  if (!volume) return false
+  // A folder that cannot be read may hold data.
+  return (await readdir(volume.Mountpoint).catch(() => undefined))?.length !== 0
+}
+
+/** The replica's newest container that has run on this node. */
+async function lastContainer(docker: Docker, replica: Replica): Promise<Docker.ContainerInfo | undefined> {
+  const { serviceId, serviceName, slot } = replica
+  const filters = { label: [`com.docker.swarm.service.id=${serviceId}`] }
+  return (await docker.listContainers({ all: true, filters }))
+    .filter(({ State, Names }) => State !== 'created' && Names[0]?.startsWith(`/${serviceName}.${slot}.`))
+    .sort((a, b) => b.Created - a.Created)[0]
+}
 
 /**
  * A spec that says nothing about these volumes, as after a rollback to an older release, gets those that exist, and creates none.
@@ -43,10 +86,7 @@ export async function withKeptVolumes(engine: EngineClient, task: Task, spec: Co
  * If the directory cannot be moved, the task mounts the anonymous volume itself, as Compose does.
  */
 async function withEarlierData(docker: Docker, task: Task, mount: MountSpec & { Source: string }): Promise<MountSpec> {
-  const filters = { label: [`com.docker.swarm.service.id=${task.serviceId}`] }
-  const [last] = (await docker.listContainers({ all: true, filters }))
-    .filter(({ State, Names }) => State !== 'created' && Names[0]?.startsWith(`/${task.serviceName}.${task.slot}.`))
-    .sort((a, b) => b.Created - a.Created)
+  const last = await lastContainer(docker, task)
   const { Name = '' } = last?.Mounts.find(({ Destination }) => Destination === mount.Target) ?? {}
   const earlier = isAnonymousName(Name) ? await docker.getVolume(Name).inspect().catch(unlessGone) : undefined
   if (!earlier) return mount

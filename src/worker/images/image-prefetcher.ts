@@ -1,5 +1,6 @@
 // Prefetches the images that the leader has named for running updates, a few at a time, and reports the results if asked to.
 
+import { imageVolumePaths } from '../../api/image-volumes.ts'
 import type { NextImage } from '../../api/images/next-image.ts'
 import type { NextImageReport } from '../../api/objects.ts'
 import { backoffMs } from '../../lib/async/backoff.ts'
@@ -97,6 +98,6 @@ export class ImagePrefetcher {
   }
 }
 
-function keyOf({ serviceId, image, registryAuth, policy }: NextImage): string {
-  return [serviceId, image, registryAuth, policy].join('\n')
+function keyOf({ serviceId, image, registryAuth, policy, replicas }: NextImage): string {
+  return [serviceId, image, registryAuth, policy, ...imageVolumePaths(replicas?.container)].join('\n')
 }

@@ -5,7 +5,7 @@
 import { startsDatabase } from '../../../api/database-server.ts'
 import { dependenciesOf } from '../../../api/depends-on.ts'
 import { releaseSteps } from '../../../api/hooks/pre-start.ts'
-import { imageVolumeMount, isImageVolume, unmountedVolumes, withImageVolumes } from '../../../api/image-volumes.ts'
+import { imageVolumeMount, imageVolumePaths, unmountedVolumes, withImageVolumes } from '../../../api/image-volumes.ts'
 import { hasJobMode } from '../../../api/object-facts.ts'
 import { IMAGE_VOLUME_LABEL } from '../../../api/project-files.ts'
 import { SERVICE } from '../../../api/settings/services.ts'
@@ -26,6 +26,8 @@ export interface Known {
   readonly stack: string
   readonly volumes: readonly VolumeJson[]
   readonly containers: readonly ComposeContainer[]
+  /** the volumes of --leave-volume */
+  readonly leaving: readonly string[]
 }
 
 const FIRST_START: Labels = { [SERVICE.firstStart.label]: '10m' }
@@ -52,18 +54,33 @@ export function withPlannedHabits(desired: DesiredStack, plan: StackPlan, known:
   const { ImageVolumes: ofImages, Actions } = plan
   if (!ofImages) return desired
   const next = withSpecs(desired, (spec) => {
-    const declared = Object.hasOwn(ofImages, spec.Name ?? '') ? ofImages[spec.Name ?? ''] : undefined
-    const complete = withHabits(known.stack, spec, declared ?? guessedPaths(spec, known), mayKeepData(desired, spec))
+    // A node rejects an image that lacks a listed `VOLUME` (api/moved-image-volumes.ts), so a volume that may be left must not be listed.
+    const isLeft = (path: string): boolean => known.leaving.includes(volumeAt(known.stack, spec, path))
+    const declared = hasUnclaimedData(spec, plan, known) ? undefined : pathsOf(ofImages, spec)
+    const paths = (declared ?? guessedPaths(spec, plan, known)).filter((path) => !isLeft(path))
+    const complete = withHabits(known.stack, spec, paths, mayKeepData(desired, spec))
     const isChanged = Actions.some(
       ({ Kind, Name, Action }) => Kind === 'service' && Name === spec.Name && Action !== 'none',
     )
     const isDue = !specsEqual(pathsIn(complete), pathsIn(spec)) && releaseSteps(spec.Labels).length === 0
-    return isChanged || isDue ? complete : spec
+    return isChanged || isDue || pathsIn(spec).some(isLeft) ? complete : spec
   })
   if (specsEqual(next.services, desired.services)) return desired
   return hasChanges(plan)
     ? next
     : { ...next, services: next.services.filter(({ Spec }) => !hasJobMode(Spec)), prune: false }
+}
+
+/** The deployed services with the mounts that their tasks have, although their specs do not list them. */
+export function withUnlistedVolumes(
+  stack: string,
+  current: readonly ServiceSpec[],
+  plan: StackPlan,
+): readonly ServiceSpec[] {
+  return current.map((spec) => {
+    const paths = pathsOf(plan.UnlistedVolumes, spec)
+    return paths ? withHabits(stack, spec, paths, true) : spec
+  })
 }
 
 /** A running task's anonymous volume becomes a named one only when the task is replaced on the same node. */
@@ -84,19 +101,42 @@ export function adoptionWarnings(
 }
 
 function pathsIn({ TaskTemplate }: ServiceSpec): readonly string[] {
-  return (TaskTemplate?.ContainerSpec?.Mounts ?? []).filter(isImageVolume).map(({ Target = '' }) => Target)
+  return imageVolumePaths(TaskTemplate?.ContainerSpec)
+}
+
+function pathsOf(byService: StackPlan['ImageVolumes'] = {}, { Name = '' }: ServiceSpec): readonly string[] | undefined {
+  return Object.hasOwn(byService, Name) ? byService[Name] : undefined
+}
+
+function volumeAt(stack: string, { Name = '' }: ServiceSpec, path: string): string {
+  return firstVolumeName(imageVolumeMount(stack, Name, path).Source ?? '')
 }
 
 /** Until a node has the image, assume that it has the same `VOLUME`s as its previous version. */
-function guessedPaths(spec: ServiceSpec, { stack, volumes, containers }: Known): readonly string[] {
-  const isOwn = (name: string, path: string): boolean =>
-    name === firstVolumeName(imageVolumeMount(stack, spec.Name ?? '', path).Source ?? '')
-  const { mounts = [] } = containers.find(({ service }) => service === spec.Name) ?? {}
+function guessedPaths(spec: ServiceSpec, plan: StackPlan, known: Known): readonly string[] {
+  const deployed = [...pathsIn(spec), ...(pathsOf(plan.UnlistedVolumes, spec) ?? [])]
+  // The cluster may also have volumes that the service has left.
+  if (deployed.length > 0) return deployed
+  const { mounts = [] } = known.containers.find(({ service }) => service === spec.Name) ?? {}
   return [
-    ...pathsIn(spec),
-    ...volumes.flatMap(({ Name, Labels: { [IMAGE_VOLUME_LABEL]: path } }) => (path && isOwn(Name, path) ? path : [])),
+    ...ownVolumes(spec, known).map(({ Labels }) => Labels[IMAGE_VOLUME_LABEL] ?? ''),
     ...mounts.flatMap(({ Name = '', Destination }) => (isAnonymousName(Name) ? Destination : [])),
   ]
+}
+
+/** After `up --detach` and `down`, no claim says which volumes the service has used. So its node must judge the image. */
+function hasUnclaimedData(spec: ServiceSpec, { Actions }: StackPlan, known: Known): boolean {
+  const isNew = Actions.some(
+    ({ Kind, Name, Action }) => Kind === 'service' && Name === spec.Name && Action === 'create',
+  )
+  const own = ownVolumes(spec, known)
+  return isNew && own.length > 0 && own.every(({ Slots }) => Slots.length === 0)
+}
+
+function ownVolumes(spec: ServiceSpec, { stack, volumes }: Known): readonly VolumeJson[] {
+  return volumes.filter(
+    ({ Name, Labels: { [IMAGE_VOLUME_LABEL]: path } }) => path && Name === volumeAt(stack, spec, path),
+  )
 }
 
 function withHabits(stack: string, spec: ServiceSpec, declared: readonly string[], mayKeep: boolean): ServiceSpec {

@@ -4,6 +4,8 @@
 import { join, resolve } from 'node:path/posix'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import {
+  leavingLine,
+  namingLine,
   type Place,
   placesOf,
   type Switch,
@@ -18,7 +20,6 @@ import { quote } from '../../../lib/go-text/fmt.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import { scopedName } from '../../compose/names.ts'
 import { CliError } from '../../line/cli-error.ts'
-import { PROGRAM } from '../../line/program.ts'
 import { isFile, type MountedPath } from './mounted-paths.ts'
 
 /** A project that is about to be deployed, and what the cluster has of it. */
@@ -80,8 +81,7 @@ function switchText(stack: string, service: string, old: Switch[0], next: Projec
 }
 
 function keepingLines(stack: string, volume: string, { path, kind }: ProjectPlace): readonly string[] {
-  if (!path)
-    return kind === 'volume' ? [`To keep the data, mount a volume that is declared with "name: ${volume}".`] : []
+  if (!path) return kind === 'volume' ? [namingLine(volume)] : []
   const prefix = scopedName(stack, '')
   // A single file lies in its volume under its old name.
   if (!volume.startsWith(prefix) || isFile(path)) return []
@@ -89,10 +89,6 @@ function keepingLines(stack: string, volume: string, { path, kind }: ProjectPlac
     'To keep the data under the new path, add to the Compose file:',
     `  x-swarmctl:\n    volumes:\n      ${quote(path.name)}: ${volume.slice(prefix.length)}`,
   ]
-}
-
-function leavingLine(source: string): string {
-  return `To continue without that data (it is not deleted), run once: ${PROGRAM} up --leave-volume ${printable(source)}`
 }
 
 /** A folder shows an old copy of the data inside it that has a volume of its own, unless the service mounts that volume over the copy. */

@@ -172,7 +172,7 @@ export async function planProject(
     ([name]) => choice.isOneOff || !prepared.desired.services.some(({ Spec }) => Spec.Name === name),
   )
   if (waiting.length > 0) pulled.write({ ...remembered, ...Object.fromEntries(waiting) })
-  const volumes = await withUnsurveyed(client, known, installation, prepared.desired)
+  const volumes = await withUnsurveyed(client, stack, known, installation, prepared.desired)
   const facts = { current, volumes, nodes, info, isAdmin: role === undefined, installation, exposed }
   return { ...facts, project, flags, paths: loaded.paths, prepared, pulled, skipped: builds.skipped }
 }
@@ -233,6 +233,7 @@ async function imageExists(context: Context, image: string, isAdmin: boolean): P
 /** The leader surveys a node every ten minutes, so it may not know a volume that Compose has just written. */
 async function withUnsurveyed(
   client: ApiClient,
+  stack: string,
   known: readonly VolumeJson[],
   { volumes }: Installation,
   { services }: DesiredStack,
@@ -240,7 +241,10 @@ async function withUnsurveyed(
   const names = new Set(
     services.flatMap(({ Spec }) => volumeMounts(Spec)).map(({ Source = '' }) => firstVolumeName(Source)),
   )
-  const isThere = volumes.some(({ name, node }) => node !== '' && names.has(name))
+  // After a first `up --detach`, no spec lists the volumes of the images.
+  const isUnlisted = (name: string): boolean =>
+    name.startsWith(scopedName(stack, 'anon-')) && !known.some(({ Name }) => Name === name)
+  const isThere = volumes.some(({ name, node }) => node !== '' && (names.has(name) || isUnlisted(name)))
   return isThere ? await clusterVolumes(client, true) : known
 }
 

@@ -17,7 +17,7 @@ import { planText } from '../stack/plan-text.ts'
 import { releaseFlags } from '../stack/release/release-flags.ts'
 import { plannedFilters, stackServices } from '../stack/stack-objects.ts'
 import { addressRows } from './addresses.ts'
-import { adoptionWarnings, type Known, withPlannedHabits } from './compose-habits.ts'
+import { adoptionWarnings, type Known, withPlannedHabits, withUnlistedVolumes } from './compose-habits.ts'
 import { type DataPlan, type DataSite, planData } from './data-plan.ts'
 import { refuseDataSwitch } from './data-switches.ts'
 import { deadAddressWarnings } from './dead-addresses.ts'
@@ -85,7 +85,10 @@ export async function deployProject(
   const wanted = complete.services.map(({ Spec }) => Spec)
   const site = dataSite(context, planned, wanted)
   const { change } = site
-  refuseDataSwitch(change, flags.list('leave-volume'))
+  refuseDataSwitch(
+    { ...change, current: withUnlistedVolumes(change.stack, current, first.plan) },
+    flags.list('leave-volume'),
+  )
   await requireSubpathEngines(client, change)
   const data = await planData(site)
   const images = await withKeptImages(context, planned, complete, data)
@@ -132,8 +135,8 @@ async function allSpecs(client: ApiClient): Promise<readonly ServiceSpec[]> {
   return (await client.json<readonly ServiceJson[]>('GET', '/services')).map(({ Spec }) => Spec)
 }
 
-function knownOf({ project, volumes, installation }: PlannedProject): Known {
-  return { stack: project.name, volumes, containers: installation.containers }
+function knownOf({ project, volumes, installation, flags }: PlannedProject): Known {
+  return { stack: project.name, volumes, containers: installation.containers, leaving: flags.list('leave-volume') }
 }
 
 function ownNode({ nodes, info }: PlannedProject): string {
@@ -191,7 +194,9 @@ async function followUp(context: Context, planned: PlannedProject, deployed: Pre
   const client = await context.client()
   const now = await replanned(client, deployed, { ...deployed.desired, startsEnded: false }).catch(ignoreCliError)
   if (!now) return
-  const desired = flags.on('detach') ? now.desired : withPlannedHabits(now.desired, now.plan, knownOf(planned))
+  const desired = flags.on('detach')
+    ? now.desired
+    : withPlannedHabits(now.desired, now.plan, { ...knownOf(planned), leaving: [] })
   for (const text of now.plan.Warnings ?? [])
     if (!deployed.plan.Warnings?.includes(text)) context.stderr.write(`${text}\n`)
   if (desired === now.desired) return

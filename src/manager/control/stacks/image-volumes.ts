@@ -1,6 +1,8 @@
 // Finds the nodes that can tell the `VOLUME`s of a service's image.
 
+import { imageVolumePaths } from '../../../api/image-volumes.ts'
 import type { Node } from '../../../api/objects.ts'
+import { SERVICE } from '../../../api/settings/services.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import { STACK_LABEL } from '../../../api/stack-plan.ts'
 import type { StoreView } from '../../store/types.ts'
@@ -9,6 +11,16 @@ import { isRunning } from '../../tasks/slots.ts'
 
 export function imageOf({ TaskTemplate }: ServiceSpec): string {
   return TaskTemplate?.ContainerSpec?.Image ?? ''
+}
+
+/** The deployed specs that get another image, and may keep data in `VOLUME`s that they do not list. */
+export function specsWithUnlistedVolumes(view: StoreView, wanted: readonly ServiceSpec[]): readonly ServiceSpec[] {
+  return wanted.flatMap((next) => {
+    const spec = view.byName('service', next.Name ?? '')?.spec
+    if (!spec || spec.Labels?.[STACK_LABEL] !== next.Labels?.[STACK_LABEL] || imageOf(spec) === imageOf(next)) return []
+    const keeps = spec.Labels?.[SERVICE.imageVolumes.label] === 'keep'
+    return keeps && imageVolumePaths(spec.TaskTemplate?.ContainerSpec).length === 0 ? [spec] : []
+  })
 }
 
 /**

@@ -13,6 +13,7 @@ import { ANY_STACK } from '../../../../api/stack-plan.ts'
 import { refusal } from '../../../../api/validation/refusal.ts'
 import { checkCount } from '../../../../api/validation/sizes.ts'
 import type { ControlContext } from '../../../../manager/control/context.ts'
+import { specsWithUnlistedVolumes } from '../../../../manager/control/stacks/image-volumes.ts'
 import {
   authorizedSpecs,
   imageVolumesOf,
@@ -226,10 +227,14 @@ async function sendPlan(
     await tryDeployment(controlOf(server, state, call), call.caller, stack, request)
   }
   const specs = stack === ANY_STACK ? [] : authorizedSpecs(wanted, plan)
-  const findings = await askNodes(engines, nodeQuestions(view, specs, call.rights.role === 'admin'))
+  const unlisted = specsWithUnlistedVolumes(view, specs)
+  const findings = await askNodes(engines, nodeQuestions(view, [...specs, ...unlisted], call.rights.role === 'admin'))
   const dropped = given.Services.flatMap(({ Spec }) => droppedKeyWarnings(Spec, call.version))
   const Warnings = [...(answer.Warnings ?? []), ...dropped, ...mountWarnings(view, specs, findings)]
-  const images = hasFeature(view.cluster(), 'projectHabits') && { ImageVolumes: imageVolumesOf(specs, findings) }
+  const images = hasFeature(view.cluster(), 'projectHabits') && {
+    ImageVolumes: imageVolumesOf(specs, findings),
+    ...(unlisted.length > 0 && { UnlistedVolumes: imageVolumesOf(unlisted, findings) }),
+  }
   const FeatureLevel = view.cluster()?.featureLevel
   sendJson(call, 200, { ...answer, ...images, FeatureLevel, ...(Warnings.length > 0 && { Warnings }) })
 }
