@@ -106,6 +106,18 @@ t.test('imports go only downward', async (t) => {
   t.same(upward, [])
 })
 
+t.test("only the folder of the database role knows a database's name", async (t) => {
+  // One has an example in its help, and the other a folder for configuration.
+  const unrelated = ['src/cli/commands/network-attach.ts', 'src/cli/commands/up/mount-kind.ts']
+  const outside = source.filter(({ path }) => !path.startsWith('src/api/database/'))
+  const pathsOf = (files: readonly SourceFile[]): readonly string[] => files.map(({ path }) => path)
+  t.same(pathsOf(outside.filter(({ code }) => /postgres|mysql|mariadb|mongo/i.test(code))), unrelated)
+  t.same(pathsOf(source.filter(({ code }) => /\bguessedServer\(/.test(code))), [
+    'src/api/database/guess.ts',
+    'src/api/database/role.ts',
+  ])
+})
+
 t.test('no file imports itself through others, not even for types', async (t) => {
   const byPath = new Map(source.map((file) => [file.path, file]))
   const done = new Set<string>()

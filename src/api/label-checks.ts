@@ -1,5 +1,6 @@
 // Checks the labels of the cluster and of services: each one against the table of settings, and then those that depend on each other.
 
+import { DATABASE_LABEL, unmountedDirectory } from './database/role.ts'
 import { labelRoutes } from './http/route-labels.ts'
 import { CLUSTER } from './settings/cluster.ts'
 import { labelsProblem, withoutStoredUnknown } from './settings/refusals.ts'
@@ -33,6 +34,13 @@ export function clusterSettingProblem(labels: Labels | undefined, stored?: Label
 export function serviceLabelProblem(labels: Labels | undefined, stored?: Labels): string | undefined {
   const checked = withoutStoredUnknown('service', labels, stored)
   return labelsProblem('service', checked) ?? labelRoutes(checked).problems[0]
+}
+
+/** @param before An older version may have stored the label, which must not block an unrelated change. */
+export function databaseLabelProblem(spec: ServiceSpec, before?: ServiceSpec): string | undefined {
+  const directory = unmountedDirectory(spec)
+  if (directory === undefined || (before && unmountedDirectory(before) === directory)) return undefined
+  return `label ${DATABASE_LABEL}: ${directory} is on no writable mount. Mount a named volume or a folder there`
 }
 
 /** The error in the first invalid label of a service's volumes; undefined if all are valid. */

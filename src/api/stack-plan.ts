@@ -96,6 +96,8 @@ export interface PlannedAction {
   readonly Changes: readonly FieldChange[]
   /** for services: how many running tasks are replaced or stopped */
   readonly Tasks?: number
+  /** for services: one line that says whether the service counts as a database, and what follows from that */
+  readonly Role?: string
   /** for services: set if the service asks for `start-first`, but is a database server */
   readonly StopsFirst?: true
   /**

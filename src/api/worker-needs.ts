@@ -1,5 +1,6 @@
 // The features that a task requires of its worker. An older worker would silently run the task without them.
 
+import { DATABASE_LABEL, databaseLabel } from './database/role.ts'
 import { LEVELS } from './feature-levels.ts'
 import { taskHookLabel } from './hooks/task-hooks.ts'
 import type { Task } from './objects.ts'
@@ -23,6 +24,7 @@ export function workerNeed({
   standsFor,
   oneOff,
 }: Pick<Task, 'spec' | 'serviceLabels' | 'standsFor' | 'oneOff'>): WorkerNeed | undefined {
+  if ((databaseLabel(serviceLabels) ?? 'none') !== 'none') return { level: LEVELS.databaseLabel, what: DATABASE_LABEL }
   if (networkOwnerName(serviceLabels)) return { level: LEVELS.pods, what: SERVICE.networkOf.label }
   if (oneOff) return { level: LEVELS.oneOffs, what: 'swarmctl run' }
   if (hasProjectFiles(spec.ContainerSpec)) return { level: LEVELS.projectFiles, what: 'project files' }

@@ -3,7 +3,7 @@
 
 import { posix } from 'node:path'
 import { overlaps } from './bind-sources.ts'
-import { databaseServer } from './database-server.ts'
+import { databaseRole } from './database/role.ts'
 import type { Task } from './objects.ts'
 import { copySettings } from './volumes/labels.ts'
 import { writtenData } from './written-places.ts'
@@ -37,7 +37,7 @@ function isSoleWriter(task: Task, place: string): boolean {
 
 /** The spec does not show every server. The worker finds the others by their containers (worker/tasks/server-watch.ts). */
 function serverDirectory(task: Task): string | undefined {
-  const server = databaseServer(task.spec.ContainerSpec)
+  const server = databaseRole(task.spec.ContainerSpec, task.serviceLabels)?.place
   const data = server && writtenData(task).find(({ mount }) => mount === server.mount)
   return data && posix.join(data.place, server.path)
 }

@@ -2,7 +2,8 @@
 // pass test/worker/executor-conformance.ts. An executor decides nothing: it runs single steps of a task and reports what it
 // observes.
 
-import type { DatabaseServer } from '../api/database-server.ts'
+import type { DatabaseRole } from '../api/database/role.ts'
+import type { Program } from '../api/database/twin.ts'
 import type { HookPhase } from '../api/hooks/task-hooks.ts'
 import type { NextImage } from '../api/images/next-image.ts'
 import type { LogOptions } from '../api/logs/log-options.ts'
@@ -56,7 +57,7 @@ export interface ComposeContainer {
 }
 
 /** Where a database server has its data. */
-export interface DataDirectory extends Pick<DatabaseServer, 'isConditional' | 'mayBeElsewhere'> {
+export interface DataDirectory extends Pick<DatabaseRole, 'saidBy' | 'isConditional' | 'mayBeElsewhere'> {
   /** the same for all containers that have this directory, however they mount it */
   readonly path: string
   /** the mount's volume or folder, and its place in the container */
@@ -67,6 +68,7 @@ export interface DataDirectory extends Pick<DatabaseServer, 'isConditional' | 'm
   readonly volumeLabels: Labels
   /** the service whose task the container is */
   readonly serviceName: string | undefined
+  readonly program: Program
 }
 
 export interface ServerContainer {
@@ -76,12 +78,19 @@ export interface ServerContainer {
   readonly taskId: string | undefined
 }
 
-/** The database servers of an engine (api/database-server.ts). */
+/** The service's labels for the container of a task; undefined for any other. */
+export type LabelsOf = (taskId: string | undefined) => Labels | undefined
+
+/** The database servers of an engine (api/database/role.ts). */
 export interface Databases {
   /** undefined if the container is no server, or is gone */
-  directoryOf(containerId: string): Promise<DataDirectory | undefined>
+  directoryOf(containerId: string, labels: Labels | undefined): Promise<DataDirectory | undefined>
   /** The running servers, whoever has started them; or the exited ones of this node's tasks. */
-  serversOn(directory: DataDirectory, state: 'running' | 'exited'): Promise<readonly ServerContainer[]>
+  serversOn(
+    directory: DataDirectory,
+    state: 'running' | 'exited',
+    labelsOf: LabelsOf,
+  ): Promise<readonly ServerContainer[]>
   /** Makes the engine refuse to start an exited container. Does nothing if it runs. */
   disable(containerId: string): Promise<void>
 }

@@ -1,7 +1,7 @@
 // Which containers are database servers, and where their data is.
 
 import t from 'tap'
-import { databaseServer } from '../../src/api/database-server.ts'
+import { databaseRole } from '../../src/api/database/role.ts'
 import { DEPENDS_ON_LABEL } from '../../src/api/depends-on.ts'
 import type { ContainerSpec, MountSpec, ServiceSpec } from '../../src/api/spec.ts'
 import { secondWriters } from '../../src/cli/commands/stack/renamed-services.ts'
@@ -11,7 +11,7 @@ const at = (Target: string, more: MountSpec = {}): MountSpec => ({ Type: 'volume
 const sh = (script: string): ContainerSpec => ({ Args: ['sh', '-ec', script] })
 
 function dataOf(container: ContainerSpec): string | undefined {
-  const server = databaseServer({ Image: 'postgres:17', Mounts: [at(PG)], ...container })
+  const server = databaseRole({ Image: 'postgres:17', Mounts: [at(PG)], ...container }, {})?.place
   return server && `${server.mount.Source}:${server.path}`
 }
 
@@ -32,6 +32,15 @@ t.test('the command, or the default of a known image, makes a server', async (t)
     sh('case $1 in a) echo;; *) postgres;; esac'),
     sh('case $1 in a) echo;; esac; [[ -d /a ]] && (postgres)'),
     { Image: 'mirror.test/postgres' },
+    { Image: 'supabase/postgres:15.8' },
+    { Image: 'own', Args: ['postgres', '-D', '/etc/postgresql'], Env: ['PGDATA=/pg'], Mounts: [at('/pg')] },
+    { Image: 'ghcr.io/immich-app/postgres:14', Args: ['-c', 'fsync=on'] },
+    {
+      Image: 'own',
+      Command: ['/usr/local/bin/immich-docker-entrypoint.sh'],
+      Args: ['-c', 'a=b'],
+      Env: ['PG_MAJOR=14'],
+    },
     { Image: 'own', Command: ['/entrypoint.sh', 'postgres'], Env: ['PG_MAJOR=17'] },
     { Image: 'mariadb', Mounts: [at('/var/lib/mysql/')] },
     { Image: 'own', Args: ['mysqld'], Mounts: [at('/var/lib/mysql')] },
@@ -95,7 +104,9 @@ t.test('the directory follows from the mount, its subpath, PGDATA and the option
 
 t.test('one-shot work is no server if it starts one only after || or inside if', async (t) => {
   const verdicts = (script: string): readonly boolean[] =>
-    [false, true].map((isOneShot) => !!databaseServer({ ...sh(script), Mounts: [at(PG)] }, isOneShot))
+    [false, true].map(
+      (isOneShot) => !!databaseRole({ ...sh(script), Mounts: [at(PG)] }, {}, { isOneShot: () => isOneShot }),
+    )
   for (const script of [
     'test -e $PGDATA/PG_VERSION || postgres --single',
     'a||postgres',
@@ -141,7 +152,7 @@ t.test(
   'a configuration file leaves the directory of MongoDB and MySQL in doubt, unless an option names it',
   async (t) => {
     const Mounts = [at(PG), at('/data/db'), at('/var/lib/mysql')]
-    const doubt = (line: string) => databaseServer({ ...sh(line), Mounts })?.mayBeElsewhere
+    const doubt = (line: string) => databaseRole({ ...sh(line), Mounts }, {})?.mayBeElsewhere
     for (const line of [
       'mongod --config /c',
       'mongod --config=/c',

@@ -119,6 +119,14 @@ export const SERVICE = {
     level: LEVELS.projectHabits,
     role: 'deployer',
   }),
+  database: row({
+    label: 'io.swarmctl.database',
+    help: 'the data directory of a database: one server runs on it at a time, and waits for its folder; none: the service is no database',
+    format: formatOf('an absolute path in the container, or none', ['none', '/data'], directoryOf),
+    unset: 'guessed from the image and the command',
+    level: LEVELS.databaseLabel,
+    role: 'deployer',
+  }),
   expose: row({
     label: 'io.swarmctl.expose',
     help: 'further ports that new containers list as exposed; routes ignore them; `up` sets it from `expose`',
@@ -256,6 +264,12 @@ function hookRow(phase: CommandPhase, help: string): Setting<readonly CommandHoo
     needsHostAccess: isPrivileged,
     holdsEnvironment: true,
   })
+}
+
+function directoryOf(text: string): string | undefined {
+  if (text === 'none') return text
+  const names = text.split('/').filter((name) => name !== '' && name !== '.')
+  return /^\/\P{Cc}*$/u.test(text) && !names.includes('..') ? `/${names.join('/')}` : undefined
 }
 
 function exposedOf(text: string): readonly string[] | undefined {

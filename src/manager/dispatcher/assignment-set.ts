@@ -1,6 +1,7 @@
 // The assignments that one node has received, and the difference to what it must receive next. Pure bookkeeping for the
 // node's session.
 
+import { DATABASE_LABEL } from '../../api/database/role.ts'
 import type { Assigned, AssignedKey } from '../../api/dispatcher.ts'
 import { LEVELS } from '../../api/feature-levels.ts'
 import { awaitsAddresses, isUnknown, writesToMount } from '../../api/object-facts.ts'
@@ -13,6 +14,7 @@ import { workerNeed } from '../../api/worker-needs.ts'
 import type { StoreView } from '../store/types.ts'
 import { loginOfTasks } from '../tasks/job-runs.ts'
 import { isAwaitedToComplete } from '../tasks/migrations.ts'
+import { withPresentRole } from '../tasks/service-role.ts'
 import { withSharedPlaces } from '../tasks/shared-places.ts'
 import { awaitsSecrets, type DriverSecrets, driverSecretId } from './driver-secrets.ts'
 
@@ -229,7 +231,11 @@ export class AssignmentSet {
     const level = this.#featureLevel
     const needs = dependencies(view, task, level).map((key) => this.#use(view, key, set))
     const isAwaited = isAwaitedWriter(view, task)
-    const marks = [...(isAwaited ? ['awaited'] : []), ...(task.sharedPlaces ?? [])].map((mark) => ` ${mark}`).join('')
+    const { serviceLabels } = withPresentRole(view, task)
+    const role = serviceLabels === task.serviceLabels ? [] : [`database=${serviceLabels[DATABASE_LABEL] ?? ''}`]
+    const marks = [...(isAwaited ? ['awaited'] : []), ...role, ...(task.sharedPlaces ?? [])]
+      .map((mark) => ` ${mark}`)
+      .join('')
     if (sent?.version === meta.version && sent.desiredState === desiredState && sent.marks === marks) {
       sent.needs = needs
       return
@@ -237,7 +243,7 @@ export class AssignmentSet {
     const digest = digestOf(`task/${id} ${meta.version} ${desiredState}${marks}`)
     this.#sum = withMember(this.#sum, digest, sent?.digest)
     this.#tasks.set(id, { version: meta.version, desiredState, marks, digest, needs })
-    const given = refusingIfTooOld(withoutUnsupportedPorts(task, level), level)
+    const given = { ...refusingIfTooOld(withoutUnsupportedPorts(task, level), level), serviceLabels }
     set.push({ kind: 'task', task: isAwaited ? { ...given, isAwaitedToComplete: true } : given })
   }
 

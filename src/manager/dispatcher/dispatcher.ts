@@ -3,6 +3,7 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import { sendsEncrypted } from '../../api/cluster-encryption.ts'
+import { DATABASE_LABEL } from '../../api/database/role.ts'
 import { DEPENDS_ON_LABEL, dependenciesOf } from '../../api/depends-on.ts'
 import {
   DISPATCHER_PROTOCOL_VERSION,
@@ -642,11 +643,13 @@ export class Dispatcher {
     }
   }
 
-  /** The assignment of a stopping task says which data it shares, and that depends on its service's replicas and labels. */
+  /** An assignment has the service's present database label. That of a stopping task also says which data it shares, which depends on the spec. */
   #specChanged(event: StoreEvent): void {
     const { old, next } = objectsOf(event, 'service')
     if (old?.specVersion === next?.specVersion) return
-    for (const { nodeId, id } of this.#view.tasksOfService(event.id).filter(isStoppingWriter))
+    const hasNewRole = old?.spec.Labels?.[DATABASE_LABEL] !== next?.spec.Labels?.[DATABASE_LABEL]
+    const tasks = this.#view.tasksOfService(event.id)
+    for (const { nodeId, id } of hasNewRole ? tasks : tasks.filter(isStoppingWriter))
       if (!this.#dataPlane.holdsBack(nodeId, id)) this.#tell(nodeId, id)
   }
 

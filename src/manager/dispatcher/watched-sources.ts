@@ -2,7 +2,7 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import { type BindSource, commonBindSources, MAX_BIND_SOURCES, MAX_COMPARED_SOURCES } from '../../api/bind-sources.ts'
-import { databaseSource } from '../../api/database-source.ts'
+import { databaseSource } from '../../api/database/source.ts'
 import type { Service, StoreObject, Volume } from '../../api/objects.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
 import { slotOf } from '../tasks/mount-settings.ts'

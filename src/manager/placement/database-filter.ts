@@ -36,7 +36,8 @@ function homeText({ home, slot }: DatabaseFolder): string {
   return `node ${home.description.Hostname || home.id}${admits(home, slot) ? closedText(home) : ', which the constraints exclude'}`
 }
 
-function goneText({ home, directory, record }: DatabaseFolder): readonly string[] {
-  const isGone = home && record.hasDatabase && lacksDatabase(home, directory)
+function goneText(folder: DatabaseFolder): readonly string[] {
+  const { home, record } = folder
+  const isGone = home && record.hasDatabase && lacksDatabase(home, folder)
   return isGone ? ['That node finds no database there now: mount its disk, if the folder was not moved'] : []
 }

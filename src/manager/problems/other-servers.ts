@@ -1,6 +1,7 @@
 // Tasks of a database that wait for another server on their data, or run beside one.
 
-import { mountAt } from '../../api/data-mounts.ts'
+import { databaseRole } from '../../api/database/role.ts'
+import { reportedPlace } from '../../api/database/source.ts'
 import { type Service, type Task, taskName } from '../../api/objects.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'
 import type { OtherServer } from '../../api/observe/task-cause.ts'
@@ -27,7 +28,8 @@ function problemOf(
 ): ProblemJson | undefined {
   const whole = wholeView(view)
   const node = whole.get('node', task.nodeId)
-  const mount = mountAt(task.spec, task.status.databaseTarget ?? '')
+  const role = databaseRole(task.spec.ContainerSpec, service.spec.Labels)
+  const mount = (role?.saidBy === 'label' ? role.place : reportedPlace(task))?.mount
   if (isDown(node) || (!IsAwaited && mount && mayShare(whole, service.spec, mount))) return undefined
   const { Name = '' } = service.spec
   const host = node?.description.Hostname || task.nodeId

@@ -1,7 +1,7 @@
 // Swarm's limits for a service's spec, with Swarm's error texts. Checks that need the store are elsewhere: names and
 // ports that are in use, and secrets that must exist.
 
-import { serviceLabelProblem, volumeLabelProblem } from '../../api/label-checks.ts'
+import { databaseLabelProblem, serviceLabelProblem, volumeLabelProblem } from '../../api/label-checks.ts'
 import { hasJobMode } from '../../api/object-facts.ts'
 import { socketRoleProblem } from '../../api/socket-checks.ts'
 import type { ContainerSpec, HealthConfig, Resources, ServiceSpec, TaskSpec, UpdateConfig } from '../../api/spec.ts'
@@ -72,6 +72,7 @@ export function validateServiceSpec(spec: ServiceSpec, trial: Trial = {}): void 
   const problem =
     serviceLabelProblem(spec.Labels, trial.before?.Labels) ??
     volumeLabelProblem(spec, trial.before) ??
+    databaseLabelProblem(spec, trial.before) ??
     socketRoleProblem(spec, trial.before)
   if (problem !== undefined) throw invalidArgument(problem)
   validateTask(spec, trial)

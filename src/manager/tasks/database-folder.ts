@@ -1,26 +1,25 @@
 // Where a database server has its data, if that is a folder of a node, and where else it may start. Other programs leave such a folder when
 // they must (bind-data.ts). A server waits instead, because it would create a new database on an empty folder and take writes.
 
+import { posix } from 'node:path'
 import { EMPTY_FOLDER, overlaps } from '../../api/bind-sources.ts'
 import type { SlotSpec } from '../../api/data-mounts.ts'
-import { databaseServer } from '../../api/database-server.ts'
-import { type DatabaseSource, databaseSource } from '../../api/database-source.ts'
-import { standInOf } from '../../api/hooks/step-job.ts'
+import { databaseLabel } from '../../api/database/role.ts'
+import { type DatabaseSource, databaseSource } from '../../api/database/source.ts'
 import type { Node, Service, Volume } from '../../api/objects.ts'
-import type { ServiceSpec } from '../../api/spec.ts'
-import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { isFolder } from '../../api/stored-folders.ts'
 import { repositoryOfImage } from '../../api/validation/image-reference.ts'
 import { BINDS_LABEL } from '../../api/volumes/labels.ts'
 import type { VolumeSlot } from '../../api/volumes/record.ts'
+import { writtenData } from '../../api/written-places.ts'
 import { shellText } from '../../lib/text/shell-text.ts'
 import type { StoreView } from '../store/types.ts'
 import { commonContents, followsBindData, leftDirectories, writtenPaths } from './bind-data.ts'
 import { admits, claimsOf, formerFolders, isGivenUp, isOfStack } from './former-folders.ts'
 import { slotOf } from './mount-settings.ts'
-import { isGlobal, isJob, replicas } from './service-settings.ts'
+import { serviceRole, withPresentRole } from './service-role.ts'
+import { replicas } from './service-settings.ts'
 import { isDown, isLive, isReadyAndActive } from './slots.ts'
-import { onlyPreparesData } from './sole-server.ts'
 import { storedFolders } from './stored-folders.ts'
 
 export interface DatabaseFolder {
@@ -29,6 +28,8 @@ export interface DatabaseFolder {
   readonly path: string
   /** the data directory: `path`, or a folder in it */
   readonly directory: string
+  /** as in the role */
+  readonly mayBeSmall: boolean
   readonly record: Volume
   /** undefined if the node was removed */
   readonly home: Node | undefined
@@ -36,7 +37,7 @@ export interface DatabaseFolder {
   readonly isGivenUp: boolean
 }
 
-type Source = Pick<DatabaseSource, 'path' | 'directory'>
+type Source = Pick<DatabaseSource, 'path' | 'directory' | 'place' | 'mayBeSmall'>
 
 /**
  * The folder that the replica still needs. The scheduler, a drain, `swarm leave` and `node rm` all go by this answer.
@@ -47,9 +48,9 @@ export function databaseFolder(view: StoreView, slot: SlotSpec): DatabaseFolder 
   const service = view.get('service', slot.serviceId)
   if (!source || slot.standsFor || !followsBindData(view, service) || isScaledAway(view, service, slot.slot))
     return undefined
-  const { path, directory } = source
+  const { path, directory, mayBeSmall } = source
   const former = formerFolders(view, slot, path)
-  const needed = former.filter((one) => !isGivenUp(view, slot, one, directory))
+  const needed = former.filter((one) => !isGivenUp(view, slot, one, source))
   const record =
     needed.find(({ nodeId }) => admits(view.get('node', nodeId), slot)) ??
     needed[0] ??
@@ -59,8 +60,8 @@ export function databaseFolder(view: StoreView, slot: SlotSpec): DatabaseFolder 
   const home = view.get('node', record.nodeId)
   // A folder that has had a database and is empty now may lack only its disk.
   const isUnused = home?.description.BindContents?.[path] === EMPTY_FOLDER && !record.hasDatabase
-  if (isUnused || onlyPreparesData(view, service.spec) || isClusterMember(view, service)) return undefined
-  return { slot, path, directory, record, home, isGivenUp: needed.length === 0 }
+  if (isUnused || !serviceRole(view, service.spec, { claimed: source.place })?.waitsForFolder) return undefined
+  return { slot, path, directory, mayBeSmall, record, home, isGivenUp: needed.length === 0 }
 }
 
 /** The servers for which this is the folder of `databaseFolder`. A renamed one has no claim until it has run. */
@@ -99,20 +100,25 @@ export function unneededFolders(view: StoreView, nodeId: string): readonly Volum
  * has ruled out the node with its own data.
  */
 export function mayStartOn(view: StoreView, folder: DatabaseFolder, node: Node): boolean {
-  const { slot, directory, home } = folder
+  const { slot, home } = folder
   const isCopy = (): boolean => copiesOf(view, folder).some(({ id }) => id === node.id)
   if (folder.isGivenUp) {
     if (copiesOf(view, folder).some(isReadyAndActive)) return isCopy()
-    return !mayHaveDatabase(node, directory) || !leftDirectories(view, slot).some(({ nodeId }) => nodeId === node.id)
+    return !mayHaveDatabase(node, folder) || !leftDirectories(view, slot).some(({ nodeId }) => nodeId === node.id)
   }
   if (node.id === home?.id || sharesFolder(folder, node)) return true
-  if (!mayHaveDatabase(node, directory)) return false
+  if (!mayHaveDatabase(node, folder)) return false
   return home ? !admits(home, slot) || movedTo(view, folder)?.id === node.id : isCopy()
 }
 
-/** Even a new database is too large for a digest. An older worker does not tell a large folder from one that has just changed. */
-export function mayHaveDatabase({ description: { LargeFolders, BindContents } }: Node, path: string): boolean {
-  return LargeFolders ? path in LargeFolders : BindContents?.[path] === ''
+/** Even a new database is too large for a digest, unless it `mayBeSmall`. An older worker does not tell a large folder from one that has just changed. */
+export function mayHaveDatabase(
+  { description: { LargeFolders, BindContents } }: Node,
+  { directory, mayBeSmall }: Pick<Source, 'directory' | 'mayBeSmall'>,
+): boolean {
+  const digest = BindContents?.[directory]
+  if (mayBeSmall && digest && digest !== EMPTY_FOLDER) return true
+  return LargeFolders ? directory in LargeFolders : digest === ''
 }
 
 /** Whether both nodes report the same large folder. A network file system passes on the inode number, but not the creation time. */
@@ -133,8 +139,10 @@ export function databaseAdvice({ slot: { serviceName }, path, record, home }: Da
 }
 
 /** Where the slot has its data directory; undefined unless it is a database server in a bind mount. */
-export function dataSource(view: StoreView, slot: SlotSpec): Source | undefined {
-  return claimedSource(view, slot) ?? databaseSource(slot)
+export function dataSource(view: StoreView, given: SlotSpec): Source | undefined {
+  const slot = withPresentRole(view, given)
+  const isGuessed = databaseLabel(slot.serviceLabels) === undefined
+  return (isGuessed ? claimedSource(view, slot) : undefined) ?? databaseSource(slot)
 }
 
 /** Whether other replicas fill the service. A service at 0 replicas keeps all of its data. */
@@ -156,7 +164,8 @@ function movedTo(view: StoreView, folder: DatabaseFolder): Node | undefined {
 }
 
 /** The nodes with a database in the server's directory that no other service claims, and that the server has not left earlier. */
-function copiesOf(view: StoreView, { slot, path, directory, record }: DatabaseFolder): readonly Node[] {
+function copiesOf(view: StoreView, folder: DatabaseFolder): readonly Node[] {
+  const { slot, path, record } = folder
   // A sidecar that shared the folder leaves a drained node before the server does.
   const sidecars = claimsOf(record).flatMap(({ service }) => (service === slot.serviceName ? [] : service))
   const isClaimed = (other: Volume): boolean =>
@@ -165,7 +174,7 @@ function copiesOf(view: StoreView, { slot, path, directory, record }: DatabaseFo
   const outdated = view.volumesNamed(record.spec.Name).flatMap(({ outdatedOn = [] }) => outdatedOn)
   return view
     .list('node')
-    .filter((node) => mayHaveDatabase(node, directory) && admits(node, slot) && !outdated.includes(node.id))
+    .filter((node) => mayHaveDatabase(node, folder) && admits(node, slot) && !outdated.includes(node.id))
     .filter(({ id }) => !view.volumesOfNode(id).some(isClaimed))
 }
 
@@ -186,7 +195,10 @@ function claimedSource(view: StoreView, slot: SlotSpec): Source | undefined {
   const claims = [held.filter(isOwn), claimsIn('leftBy').filter(isOwn), held.filter(isFormer)].find(
     ({ length }) => length > 0,
   )
-  return claims?.flatMap(({ path, database }) => (database ? { path, directory: database } : []))[0]
+  const { path = '', database: directory } = claims?.find(({ database }) => database) ?? {}
+  const mount = directory && writtenData(slot).find(({ place }) => place === path)?.mount
+  if (!directory || !mount) return undefined
+  return { path, directory, place: { mount, path: posix.relative(path, directory) }, mayBeSmall: false }
 }
 
 /** A network file system with files counts, because the node with the data may serve it. An older worker does not look into it. */
@@ -195,32 +207,4 @@ function sharesFolder({ home, path, directory, record }: DatabaseFolder, node: N
   if (BindSources?.[directory] === 'network') return !LargeFolders || directory in LargeFolders
   if (home && isSameFolder(home, node, directory)) return true
   return !record.hasDatabase && Boolean(home && commonContents(home, node, { path, isCreated: false }))
-}
-
-/** Whether another server of the same image repository, stack and network could refill an empty folder. Replicas count too. */
-function isClusterMember(view: StoreView, { id, spec }: Service): boolean {
-  const networks = networksOf(spec)
-  if (networks.length > 0 && replicas(spec) > 1) return true
-  const isPeer = (other: Service): boolean =>
-    other.id !== id &&
-    networksOf(other.spec).some((network) => networks.includes(network)) &&
-    keepsRunning(other) &&
-    !onlyPreparesData(view, other.spec) &&
-    repositoryOf(other.spec) === repositoryOf(spec) &&
-    (databaseServer(other.spec.TaskTemplate?.ContainerSpec) !== undefined ||
-      view.tasksOfService(other.id).some(({ status }) => status.databaseTarget))
-  return view.servicesOfStack(spec.Labels?.[STACK_LABEL] ?? '').some(isPeer)
-}
-
-function keepsRunning(service: Service): boolean {
-  const { spec, schedule } = service
-  return !isJob(spec) && !schedule && !standInOf(service) && (isGlobal(spec) || replicas(spec) > 0)
-}
-
-function networksOf({ TaskTemplate }: ServiceSpec): readonly string[] {
-  return TaskTemplate?.Networks?.flatMap(({ Target }) => Target ?? []) ?? []
-}
-
-function repositoryOf({ TaskTemplate }: ServiceSpec): string {
-  return repositoryOfImage(TaskTemplate?.ContainerSpec?.Image ?? '')
 }

@@ -1,8 +1,9 @@
 // The folders in which a database server may find its data, and which of them the operator has given up. Only the folder of a removed
 // service can be given up.
 
-import { overlaps } from '../../api/bind-sources.ts'
+import { EMPTY_FOLDER, overlaps } from '../../api/bind-sources.ts'
 import type { SlotSpec } from '../../api/data-mounts.ts'
+import type { DatabaseSource } from '../../api/database/source.ts'
 import type { Node, Volume } from '../../api/objects.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
 import type { VolumeSlot } from '../../api/volumes/record.ts'
@@ -11,6 +12,8 @@ import type { StoreView } from '../store/types.ts'
 import { claimedDirectories, leftDirectories } from './bind-data.ts'
 import { nodeMeetsExpressions } from './constraint.ts'
 import { isDown } from './slots.ts'
+
+type Data = Pick<DatabaseSource, 'directory' | 'mayBeSmall'>
 
 /** The slot's own folder. Without one, those of removed services, because it may have been renamed: the last used first. */
 export function formerFolders(view: StoreView, slot: SlotSpec, path: string): readonly Volume[] {
@@ -27,19 +30,23 @@ export function formerFolders(view: StoreView, slot: SlotSpec, path: string): re
 }
 
 /** Whether the slot is a new database, which starts without this one of its `formerFolders`. */
-export function isGivenUp(view: StoreView, slot: SlotSpec, record: Volume, directory: string): boolean {
+export function isGivenUp(view: StoreView, slot: SlotSpec, record: Volume, data: Data): boolean {
   if (isOfPresentService(slot, record)) return false
   if (record.retiredNode) return true
   const home = view.get('node', record.nodeId)
-  const isGone = home !== undefined && lacksDatabase(home, directory)
+  const isGone = home !== undefined && lacksDatabase(home, data)
   const isExcluded = !admits(home, slot)
   if (record.slots.some(({ service }) => service === slot.serviceName)) return isGone && isExcluded && !isDown(home)
   return isGone || (!isOfStack(slot, record) && (isExcluded || (home?.spec.Availability === 'drain' && !isDown(home))))
 }
 
 /** Whether the node reports the directory as missing, or as too small for a database. Its disk may only be unmounted. */
-export function lacksDatabase({ description: { BindSources, BindContents } }: Node, directory: string): boolean {
-  return BindSources?.[directory] === 'missing' || Boolean(BindContents?.[directory])
+export function lacksDatabase(
+  { description: { BindSources, BindContents } }: Node,
+  { directory, mayBeSmall }: Data,
+): boolean {
+  const digest = BindContents?.[directory]
+  return BindSources?.[directory] === 'missing' || (mayBeSmall ? digest === EMPTY_FOLDER : Boolean(digest))
 }
 
 export function admits(node: Node | undefined, slot: SlotSpec): boolean {

@@ -4,6 +4,7 @@
 import { endsWithExit } from '../../api/convergence/exit-meaning.ts'
 import { SHORT_LIFE_MS } from '../../api/convergence/failure-series.ts'
 import { hasExited, placedStartMs } from '../../api/convergence/slot-task.ts'
+import { databaseLabel } from '../../api/database/role.ts'
 import { writesToMount } from '../../api/object-facts.ts'
 import type { Service, Task } from '../../api/objects.ts'
 import { restartSettings } from '../../api/restart-settings.ts'
@@ -21,7 +22,7 @@ const RESTARTS_IN_A_RUN = 2
 
 export function shouldRestart(service: Service, task: Task, slotTasks: readonly Task[]): boolean {
   const { condition, maxAttempts, windowMs } = restartSettings(task.spec)
-  if ((hasLostNetwork(task) || isWantedBack(task)) && !isJob(service.spec)) return true
+  if ((hasLostNetwork(task) || isWantedBack(service, task)) && !isJob(service.spec)) return true
   if (condition === 'none') return false
   const succeeded = task.status.state === 'complete'
   // A completed task of a job must not run again, so for jobs the condition `any` acts like `on-failure`.
@@ -44,9 +45,12 @@ export function shouldRestart(service: Service, task: Task, slotTasks: readonly 
 }
 
 /** A server exits with 0 on `docker restart`. Its container then holds the data but gets no clients, so only a new task brings it back. */
-function isWantedBack(task: Task): boolean {
+function isWantedBack({ spec }: Service, task: Task): boolean {
   const { isStartedAgain = false, listeningPorts = [], databaseTarget } = task.status
-  return isStartedAgain && (databaseTarget !== undefined || (listeningPorts.length > 0 && writesToMount(task)))
+  if (!isStartedAgain) return false
+  const label = databaseLabel(spec.Labels)
+  const isServer = label === undefined ? databaseTarget !== undefined : label !== 'none'
+  return isServer || (listeningPorts.length > 0 && writesToMount(task))
 }
 
 /**

@@ -3,10 +3,13 @@
 import { realpath } from 'node:fs/promises'
 import { posix } from 'node:path'
 import type Docker from 'dockerode'
-import { databaseServer } from '../../api/database-server.ts'
-import type { MountSpec } from '../../api/spec.ts'
+import type { Container } from '../../api/database/guess.ts'
+import { databaseLabel, databaseRole } from '../../api/database/role.ts'
+import { type Program, programOf } from '../../api/database/twin.ts'
+import type { Labels, MountSpec } from '../../api/spec.ts'
 import { type Clock, sleep } from '../../lib/time/clock.ts'
-import type { Databases, DataDirectory, ServerContainer } from '../executor.ts'
+import type { Databases, DataDirectory, LabelsOf, ServerContainer } from '../executor.ts'
+import { serverOn, type Writer } from '../server-on.ts'
 import { NODE_ID_LABEL, SERVICE_NAME_LABEL, TASK_ID_LABEL } from './container-body.ts'
 import { unlessGone, unlessRefused } from './docker-over.ts'
 import type { EngineClient } from './engine-client.ts'
@@ -22,8 +25,10 @@ export class EngineDatabases implements Databases {
   readonly #engine: EngineClient
   readonly #nodeId: string
   readonly #clock: Clock
-  /** by container id; a container's command and mounts never change */
-  readonly #known = new Map<string, Promise<DataDirectory | undefined>>()
+  /** by container id and database label; a container's command and mounts never change */
+  readonly #directories = new Map<string, Promise<DataDirectory | undefined>>()
+  /** by container id */
+  readonly #writers = new Map<string, Promise<Writer | undefined>>()
 
   constructor(engine: EngineClient, { nodeId, clock }: { readonly nodeId: string; readonly clock: Clock }) {
     this.#engine = engine
@@ -31,17 +36,17 @@ export class EngineDatabases implements Databases {
     this.#clock = clock
   }
 
-  directoryOf(containerId: string): Promise<DataDirectory | undefined> {
-    const known = this.#known.get(containerId)
-    if (known) return known
-    if (this.#known.size >= MAX_KNOWN) this.#known.clear()
-    const found = findDirectory(this.#engine.docker(), containerId)
-    this.#known.set(containerId, found)
-    found.catch(() => this.#known.delete(containerId))
-    return found
+  directoryOf(containerId: string, labels: Labels | undefined): Promise<DataDirectory | undefined> {
+    return remembered(this.#directories, `${containerId} ${databaseLabel(labels) ?? ''}`, () =>
+      findDirectory(this.#engine.docker(), containerId, labels),
+    )
   }
 
-  async serversOn({ path, source }: DataDirectory, state: 'running' | 'exited'): Promise<readonly ServerContainer[]> {
+  async serversOn(
+    own: DataDirectory,
+    state: 'running' | 'exited',
+    labelsOf: LabelsOf,
+  ): Promise<readonly ServerContainer[]> {
     const ended = { all: true, filters: { status: ['exited'], label: [`${NODE_ID_LABEL}=${this.#nodeId}`] } }
     const listed = await this.#engine.docker().listContainers(state === 'exited' ? ended : {})
     const done = new AbortController()
@@ -49,9 +54,14 @@ export class EngineDatabases implements Databases {
     const servers = listed.map(async ({ Id, Names, Labels, Mounts }): Promise<readonly ServerContainer[]> => {
       const written = (Mounts ?? []).flatMap(({ Name, Source, RW }) => (RW ? Name || Source : []))
       if (written.length === 0) return []
-      const asked = this.directoryOf(Id)
-      const directory = await (written.includes(source) ? asked : Promise.race([asked.catch(unlessRefused), late]))
-      if (directory?.path !== path) return []
+      const labels = labelsOf(Labels?.[TASK_ID_LABEL])
+      const asked = serverOn(own, {
+        labels,
+        directory: () => this.directoryOf(Id, labels),
+        writer: () => remembered(this.#writers, Id, () => findWriter(this.#engine.docker(), Id)),
+      })
+      const directory = await (written.includes(own.source) ? asked : Promise.race([asked.catch(unlessRefused), late]))
+      if (!directory) return []
       // The other names are links: /other/alias.
       const name = Names?.find((one) => one.lastIndexOf('/') === 0)?.slice(1) ?? Id
       return [{ containerId: Id, directory, name, taskId: Labels?.[TASK_ID_LABEL] }]
@@ -69,33 +79,75 @@ export class EngineDatabases implements Databases {
   }
 }
 
-async function findDirectory(docker: Docker, containerId: string): Promise<DataDirectory | undefined> {
+function remembered<T>(known: Map<string, Promise<T>>, key: string, find: () => Promise<T>): Promise<T> {
+  const earlier = known.get(key)
+  if (earlier) return earlier
+  if (known.size >= MAX_KNOWN) known.clear()
+  const found = find()
+  known.set(key, found)
+  found.catch(() => known.delete(key))
+  return found
+}
+
+async function findDirectory(
+  docker: Docker,
+  containerId: string,
+  serviceLabels: Labels | undefined,
+): Promise<DataDirectory | undefined> {
   const inspected = await docker.getContainer(containerId).inspect().catch(unlessGone)
   if (!inspected) return undefined
+  const labels = inspected.Config.Labels ?? {}
+  const container = containerOf(inspected)
+  const role = databaseRole(container, serviceLabels, {
+    isOneShot: () => STEP_NODE_LABEL in labels && labels[NODE_ID_LABEL] === '',
+  })
+  if (!role?.place) return undefined
+  const { mount, path: subpath } = role.place
+  const { root, volumeLabels } = await sourceOf(docker, mount)
+  return {
+    path: posix.join(root, subpath, '.'),
+    source: mount.Source ?? '',
+    target: mount.Target ?? '',
+    subpath,
+    volumeLabels,
+    serviceName: labels[SERVICE_NAME_LABEL],
+    program: programOf(container),
+    saidBy: role.saidBy,
+    isConditional: role.isConditional,
+    mayBeElsewhere: role.mayBeElsewhere,
+  }
+}
+
+async function findWriter(docker: Docker, containerId: string): Promise<Writer | undefined> {
+  const inspected = await docker.getContainer(containerId).inspect().catch(unlessGone)
+  if (!inspected) return undefined
+  const paths = mountsOf(inspected)
+    .filter(({ ReadOnly }) => !ReadOnly)
+    .map(async (mount) => posix.join((await sourceOf(docker, mount)).root, mount.VolumeOptions?.Subpath ?? '', '.'))
+  return { paths: await Promise.all(paths), program: await programIn(docker, inspected) }
+}
+
+async function programIn(docker: Docker, inspected: Docker.ContainerInspectInfo): Promise<Program> {
+  const { Config } = (await docker.getImage(inspected.Image).inspect().catch(unlessRefused)) ?? {}
+  return programOf(containerOf(inspected), [Config?.Entrypoint ?? [], Config?.Cmd ?? []].flat())
+}
+
+function containerOf(inspected: Docker.ContainerInspectInfo): Container {
   const { Path, Args, Config } = inspected
-  const labels = Config.Labels ?? {}
-  const isStep = STEP_NODE_LABEL in labels && labels[NODE_ID_LABEL] === ''
-  const server = databaseServer(
-    { Image: Config.Image, Command: [Path], Args: Args ?? [], Env: Config.Env ?? [], Mounts: mountsOf(inspected) },
-    isStep,
-  )
-  if (!server) return undefined
-  const { Type, Source: source = '', Target: target = '' } = server.mount
+  return { Image: Config.Image, Command: [Path], Args: Args ?? [], Env: Config.Env ?? [], Mounts: mountsOf(inspected) }
+}
+
+/** `root` is the same for all containers that have the mount's volume or folder. */
+async function sourceOf(
+  docker: Docker,
+  { Type, Source = '' }: MountSpec,
+): Promise<{ readonly root: string; readonly volumeLabels: Labels }> {
   const volume =
-    Type === 'volume' ? await docker.getVolume(encodeURIComponent(source)).inspect().catch(unlessRefused) : undefined
-  const folder = (volume && folderOf(volume)) || source
+    Type === 'volume' ? await docker.getVolume(encodeURIComponent(Source)).inspect().catch(unlessRefused) : undefined
+  const folder = (volume && folderOf(volume)) || Source
   // The folder may be missing until the container's first start.
   const root = folder.startsWith('/') ? await realpath(folder).catch(() => folder) : folder
-  return {
-    path: posix.join(root, server.path, '.'),
-    source,
-    target,
-    subpath: server.path,
-    volumeLabels: volume?.Labels ?? {},
-    serviceName: labels[SERVICE_NAME_LABEL],
-    isConditional: server.isConditional,
-    mayBeElsewhere: server.mayBeElsewhere,
-  }
+  return { root, volumeLabels: volume?.Labels ?? {} }
 }
 
 /** Only `Mounts` has all mounts, and only `HostConfig` has their subpaths. */

@@ -2,7 +2,7 @@
 // labels nor services without a task here, so this is only a fallback for when no manager can be asked. Pure.
 
 import { dataMounts } from '../../api/data-mounts.ts'
-import { databaseServer } from '../../api/database-server.ts'
+import { databaseRole } from '../../api/database/role.ts'
 import { isOneShotAssignment } from '../../api/object-facts.ts'
 import type { Task } from '../../api/objects.ts'
 import { isFolder } from '../../api/stored-folders.ts'
@@ -37,7 +37,8 @@ export function ownData(
   const found = new Map<string, OwnData>()
   for (const task of lastOfSlot.values()) {
     const { serviceName, serviceLabels } = task
-    const database = databaseServer(task.spec.ContainerSpec, isOneShotAssignment(task))?.mount.Source
+    const role = databaseRole(task.spec.ContainerSpec, serviceLabels, { isOneShot: () => isOneShotAssignment(task) })
+    const database = role?.place?.mount.Source
     for (const { name, source, writes, isBind, labels } of dataMounts(task)) {
       const stays = labelledToStay(isBind, labels, serviceLabels) ?? (!isBind || source === database)
       if (writes && stays && isHere(name)) found.set(name, { name, serviceName })

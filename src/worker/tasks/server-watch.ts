@@ -2,6 +2,7 @@
 // The lock file of a server does not help, because it names a process that no other container can see.
 
 import { mountAt } from '../../api/data-mounts.ts'
+import { databaseLabel } from '../../api/database/role.ts'
 import { isOneShotAssignment, writesToMount } from '../../api/object-facts.ts'
 import type { Task } from '../../api/objects.ts'
 import type { OtherServer } from '../../api/observe/task-cause.ts'
@@ -52,13 +53,22 @@ export class ServerWatch {
     this.#otherName = options.reported?.Container
   }
 
-  /** The target of the mount with the data; undefined unless the container is known to be a server. */
+  get isServer(): boolean {
+    return this.#directory !== undefined
+  }
+
+  /** The target of the mount with the data; undefined unless this node has guessed a server. Managers read a label themselves. */
   get target(): string | undefined {
-    return this.#directory?.target
+    return this.#directory?.saidBy === 'guess' ? this.#directory.target : undefined
   }
 
   get subpath(): string | undefined {
-    return this.#directory?.subpath
+    return this.target && this.#directory?.subpath
+  }
+
+  /** Whether the task still has the database label with which this watch has begun. */
+  isFor({ serviceLabels }: Task): boolean {
+    return databaseLabel(serviceLabels) === databaseLabel(this.#options.task.serviceLabels)
   }
 
   get other(): OtherServer | undefined {
@@ -125,7 +135,7 @@ export class ServerWatch {
 
   async #guarded(): Promise<DataDirectory | undefined> {
     const { databases, task, taskOf } = this.#options
-    const directory = await databases.directoryOf(this.#container.containerId)
+    const directory = await databases.directoryOf(this.#container.containerId, task.serviceLabels)
     this.#directory = directory && isServer(directory, taskOf(task.id)) ? directory : undefined
     return this.#directory && isGuarded(task, this.#directory) ? this.#directory : undefined
   }
@@ -142,8 +152,8 @@ export async function isSecondServer(
   container: ObservedContainer,
   taskId: string,
 ): Promise<boolean> {
-  const directory = await node.databases.directoryOf(container.containerId)
   const task = node.taskOf(taskId)
+  const directory = await node.databases.directoryOf(container.containerId, task?.serviceLabels)
   if (!directory || !isServer(directory, task) || !isGuarded(task, directory)) return false
   return (await otherServers(node, directory, container, 'running')).length > 0
 }
@@ -163,7 +173,7 @@ async function otherServers(
   own: ObservedContainer,
   state: 'running' | 'exited',
 ): Promise<readonly ServerContainer[]> {
-  return (await databases.serversOn(directory, state)).filter(
+  return (await databases.serversOn(directory, state, (taskId = '') => taskOf(taskId)?.serviceLabels)).filter(
     ({ containerId, taskId = '', directory: other }) =>
       containerId !== own.containerId && isServer(other, taskOf(taskId)) && isSameData(directory, other),
   )

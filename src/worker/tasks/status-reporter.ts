@@ -128,7 +128,7 @@ export class StatusReporter {
       !container.checkWaitMs &&
       !container.startPeriodMs &&
       !container.intervalMs &&
-      !entry.server?.target &&
+      !entry.server?.isServer &&
       !container.failedCheck &&
       !container.outOfMemory &&
       !entry.ports?.waitsOnlyForPorts

@@ -82,6 +82,10 @@ export class WriterGuard {
       entry.server = undefined
       return
     }
+    if (entry.server && !entry.server.isFor(task)) {
+      entry.server.close()
+      entry.server = undefined
+    }
     entry.server ??= new ServerWatch({
       ...this.#options,
       ...this.#servers(),

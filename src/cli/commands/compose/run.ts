@@ -25,8 +25,8 @@ import { deployedServices } from './services.ts'
 import { hasMounts, silentPlan, warnOfEdits, withSmallFolders } from './unsent-edits.ts'
 import { upFlags } from './up.ts'
 
-/** The settings that make a service get traffic, or run something by itself. */
-const ACTIVE = /^(http|publish|network\.|schedule|pre-start|depends-on)/
+/** The settings that make a service get traffic, run something by itself, or count as a server. */
+const ACTIVE = /^(http|publish|network\.|schedule|pre-start|depends-on|database)/
 const ID_CHARACTERS = 5
 const ROOM_FOR_NAME = 53
 

@@ -38,6 +38,7 @@ export function planText(plan: ShownPlan, subject: string = `Stack ${plan.Stack}
   const width = Math.max(0, ...shown.map(({ Kind, Name }) => Kind.length + 1 + Name.length))
   const lines = shown.flatMap((action) => [
     `${SIGNS[action.Action]} ${`${action.Kind} ${action.Name}`.padEnd(width)}  ${remarks(action)}`.trimEnd(),
+    ...(action.Role ? [`    ${action.Role}`] : []),
     ...changeLines(action.Changes),
     ...(action.PreStart ?? []).map(
       (step) => `    > pre_start: ${step === '' ? 'the command of the image' : value(step)}`,

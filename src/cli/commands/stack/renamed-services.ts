@@ -2,14 +2,13 @@
 
 import { commonBindSources } from '../../../api/bind-sources.ts'
 import { writtenVolumes } from '../../../api/data-mounts.ts'
-import { databaseServer } from '../../../api/database-server.ts'
+import { BASE_IMAGES } from '../../../api/database/guess.ts'
+import { databaseRole } from '../../../api/database/role.ts'
 import { dependenciesOf } from '../../../api/depends-on.ts'
 import { isStandInName } from '../../../api/hooks/step-job.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import { repositoryOfImage } from '../../../api/validation/image-reference.ts'
 import { PROGRAM } from '../../line/program.ts'
-
-const BASE_IMAGES = ['postgres', 'mysql', 'mongo']
 
 export interface SecondWriter {
   readonly text: string
@@ -52,7 +51,10 @@ function isSameDatabase(specs: readonly [ServiceSpec, ServiceSpec], stack: reado
   const containers = specs.map(({ TaskTemplate }) => TaskTemplate?.ContainerSpec ?? {})
   const hasOneImage = new Set(containers.map(({ Image = '' }) => repositoryOfImage(Image))).size === 1
   return [{}, ...(hasOneImage ? BASE_IMAGES.map((Image) => ({ Image })) : [])].some((guess) => {
-    const [old, next] = specs.map((spec, at) => databaseServer({ ...containers[at], ...guess }, isOneShot(spec, stack)))
+    const [old, next] = specs.map(
+      (spec, at) =>
+        databaseRole({ ...containers[at], ...guess }, spec.Labels, { isOneShot: () => isOneShot(spec, stack) })?.place,
+    )
     return old && next && old.mount.Source === next.mount.Source && old.path === next.path
   })
 }

@@ -2,7 +2,7 @@
 // replaces a task. But every new release runs jobs again, so a deployed service gets them only with its next change, or if it has such
 // data. Pure.
 
-import { startsDatabase } from '../../../api/database-server.ts'
+import { databaseRole, unmountedDirectory } from '../../../api/database/role.ts'
 import { dependenciesOf } from '../../../api/depends-on.ts'
 import { releaseSteps } from '../../../api/hooks/pre-start.ts'
 import { imageVolumeMount, imageVolumePaths, unmountedVolumes, withImageVolumes } from '../../../api/image-volumes.ts'
@@ -39,13 +39,18 @@ export function withDeployedHabits(
   desired: DesiredStack,
   current: readonly ServiceSpec[],
 ): DesiredStack {
-  return withSpecs(desired, (spec) => {
+  const habitual = withSpecs(desired, (spec) => {
     const before = current.find(({ Name }) => Name === spec.Name)
     const has = before?.Labels?.[SERVICE.firstStart.label] !== undefined
     if (!before || !(has || pathsIn(before).length > 0)) return spec
     // Before 0.7.0, a start-first database did not get the label.
     const isNew = spec.UpdateConfig?.Order === 'start-first' && before.Labels?.[SERVICE.imageVolumes.label] !== 'keep'
     return withHabits(stack, spec, pathsIn(before), !isNew && mayKeepData(desired, spec))
+  })
+  // A database's directory without a mount may be a `VOLUME` of its image. The plan tells, and the next plan refuses it if it is none.
+  return withSpecs(habitual, (spec) => {
+    const directory = unmountedDirectory(spec)
+    return directory ? withHabits(stack, spec, [...pathsIn(spec), directory], mayKeepData(desired, spec)) : spec
   })
 }
 
@@ -159,7 +164,8 @@ function withHabits(stack: string, spec: ServiceSpec, declared: readonly string[
  */
 function mayKeepData({ services }: DesiredStack, spec: ServiceSpec): boolean {
   const { Name, Mode, UpdateConfig, TaskTemplate } = spec
-  const isSoleServer = startsDatabase(TaskTemplate?.ContainerSpec) && !allowsAnyWriters(spec.Labels, undefined)
+  const isSoleServer =
+    !!databaseRole(TaskTemplate?.ContainerSpec, spec.Labels) && !allowsAnyWriters(spec.Labels, undefined)
   const needs = services.flatMap(({ Spec }) => dependenciesOf(Spec.Labels))
   const isMigration = needs.some(({ service, condition }) => service === Name && condition === 'completed')
   return Mode?.Replicated !== undefined && (UpdateConfig?.Order !== 'start-first' || isSoleServer) && !isMigration

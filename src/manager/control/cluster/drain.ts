@@ -22,7 +22,7 @@ export function drainOf(view: StoreView, node: Node, nowMs: number): DrainJson {
     Holds: [...volumeHolds(view, node.id, nowMs), ...staying.map((task) => taskHold(view, task))],
     Obstacles: drainObstacles(view, node, nowMs),
     Folders: unneededFolders(view, node.id)
-      .filter(({ spec }) => !lacksDatabase(node, spec.Name))
+      .filter(({ spec }) => !lacksDatabase(node, { directory: spec.Name, mayBeSmall: false }))
       .map(({ spec, slots }) => ({
         Path: spec.Name,
         Replicas: slots.map(({ service, slot }) => `${service}.${slot}`),

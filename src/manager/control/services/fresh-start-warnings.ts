@@ -19,7 +19,7 @@ export function freshStartWarnings(view: StoreView, spec: ServiceSpec): readonly
   const source = dataSource(view, slot)
   if (!source) return []
   const records = formerFolders(view, slot, source.path)
-  const isFresh = (record: Volume): boolean => isGivenUp(view, slot, record, source.directory)
+  const isFresh = (record: Volume): boolean => isGivenUp(view, slot, record, source)
   if (records.some((record) => !isFresh(record) && admits(view.get('node', record.nodeId), slot))) return []
   return records.flatMap((record) => warningOf(view, slot, record, isFresh(record)) ?? []).slice(0, 1)
 }

@@ -43,6 +43,7 @@ import { beginsWithOne, equalsOne, type Filters, hasLabels } from '../filters.ts
 import { freshStartWarnings } from './fresh-start-warnings.ts'
 import { leftVolumeWarnings } from './left-volume-warnings.ts'
 import { randomName } from './random-name.ts'
+import { roleLine } from './role-line.ts'
 import { scaleDownWarnings } from './scale-down-warnings.ts'
 import { engineWarnings, serviceWarnings } from './service-warnings.ts'
 import { writerWarnings } from './writer-warnings.ts'
@@ -134,12 +135,20 @@ function withScaleNoted(current: Service, next: Service): Service {
   return isZero === hasZeroReplicas(current.spec) ? next : { ...next, scaled: isZero ? 'to-zero' : 'from-zero' }
 }
 
-export function specWarnings(view: StoreView, spec: ServiceSpec, before?: ServiceSpec): readonly string[] {
+/** @param deployed the services that are deployed with this one */
+export function specWarnings(
+  view: StoreView,
+  spec: ServiceSpec,
+  before?: ServiceSpec,
+  deployed?: readonly ServiceSpec[],
+): readonly string[] {
+  const role = before ? undefined : roleLine(view, spec, deployed)
   // Check against the whole store, because a route may use the middleware of a service that the caller cannot see.
   const ofRoutes = routeWarnings(wholeView(view), spec).map((text) => redactedText(view, text))
   return [
     ...new Set([
       ...serviceWarnings(spec, before),
+      ...(role ? [role] : []),
       ...writerWarnings(view, spec, before),
       ...scheduleWarnings(view, spec, before),
       ...engineWarnings(view, spec),

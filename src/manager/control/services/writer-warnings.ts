@@ -13,17 +13,24 @@ import { tasksReplaced } from './tasks-replaced.ts'
 /** Compose files often bind such files without `ro`, though no program writes to them. */
 const CONFIGURATION_FILE = /^\/.*\.(conf|cnf|cfg|ini|toml|ya?ml|env|pem|crt|key|sh|sock)$/
 
-export function writerWarnings(view: StoreView, spec: ServiceSpec, before: ServiceSpec | undefined): readonly string[] {
+/** @param replacedTasks how many tasks the spec replaces, if a plan has counted them */
+export function writerWarnings(
+  view: StoreView,
+  spec: ServiceSpec,
+  before: ServiceSpec | undefined,
+  replacedTasks?: number,
+): readonly string[] {
   const overlap = overlapWarning(view, spec)
-  const isDue = overlap && (!before || overlap !== overlapWarning(view, before) || overlapsNow(view, spec))
+  const isDue =
+    overlap && (!before || overlap !== overlapWarning(view, before) || overlapsNow(view, spec, replacedTasks))
   return [...(isDue ? [overlap] : []), ...sharingWarning(view, spec, before)]
 }
 
 /** Whether the spec replaces tasks, and either starts the new ones first, or would if it were no database. */
-function overlapsNow(view: StoreView, spec: ServiceSpec): boolean {
+function overlapsNow(view: StoreView, spec: ServiceSpec, replacedTasks: number | undefined): boolean {
   const service = view.byName('service', spec.Name ?? '')
-  if (!service || spec.UpdateConfig?.Order !== 'start-first' || tasksReplaced(view, service, spec).length === 0)
-    return false
+  if (!service || spec.UpdateConfig?.Order !== 'start-first') return false
+  if ((replacedTasks ?? tasksReplaced(view, service, spec).length) === 0) return false
   return isSoleServer(view, spec) || startsFirst(view, { ...service, spec, updateStatus: undefined })
 }
 

@@ -3,7 +3,7 @@
 import { createHash } from 'node:crypto'
 import { sameContainerOptions } from '../../../api/container-labels.ts'
 import { standInOf } from '../../../api/hooks/step-job.ts'
-import { serviceLabelProblem, volumeLabelProblem } from '../../../api/label-checks.ts'
+import { databaseLabelProblem, serviceLabelProblem, volumeLabelProblem } from '../../../api/label-checks.ts'
 import type { Config, Network, Secret, Service } from '../../../api/objects.ts'
 import { labelWarnings, serviceLabelWarnings } from '../../../api/settings/warnings.ts'
 import { socketRoleProblem } from '../../../api/socket-checks.ts'
@@ -34,7 +34,9 @@ import { requireServiceLabelLevels } from '../../specs/required-level.ts'
 import type { StoreView } from '../../store/types.ts'
 import { isSoleServer } from '../../tasks/sole-server.ts'
 import { freshStartWarnings } from '../services/fresh-start-warnings.ts'
+import { roleLine } from '../services/role-line.ts'
 import { tasksReplaced } from '../services/tasks-replaced.ts'
+import { writerWarnings } from '../services/writer-warnings.ts'
 import { checkClaims } from './claim-checks.ts'
 import { dependencyWarnings } from './dependency-warnings.ts'
 import { externalVersions, isOnlyForOthers, oldValueWarnings } from './shared-payloads.ts'
@@ -106,19 +108,24 @@ export function planStackDeployment(view: StoreView, stack: string, wanted: Want
     ...labelMistakes(wanted),
     ...oldValueWarnings(view, wanted, plan),
     ...dependencyWarnings(view, wanted, plan),
-    ...wanted.Services.flatMap(({ Spec }) =>
-      freshStartWarnings(view, Spec).map((text) => `service ${Spec.Name}: ${text}`),
-    ),
+    ...wanted.Services.flatMap(({ Spec }) => dataWarnings(view, Spec, plan)),
   ]
   return {
     ...plan,
     Actions: shownActions(
       view,
-      plan.Actions.map((action) => withOrder(view, withJoinedTasks(view, action, replaced), wanted)),
+      plan.Actions.map((action) => withRole(view, withJoinedTasks(view, action, replaced), wanted)),
     ),
     StoreVersion: view.index,
     ...(Warnings.length > 0 && { Warnings }),
   }
+}
+
+function dataWarnings(view: StoreView, spec: ServiceSpec, { Actions }: StackPlan): readonly string[] {
+  const { Tasks = 0 } = Actions.find(({ Kind, Name }) => Kind === 'service' && Name === spec.Name) ?? {}
+  const before = view.byName('service', spec.Name ?? '')?.spec
+  const texts = [...freshStartWarnings(view, spec), ...writerWarnings(view, spec, before, Tasks)]
+  return texts.map((text) => `service ${spec.Name}: ${text}`)
 }
 
 /** Warnings about mistakes in labels. Labels that are already stored are included, because the user's Compose files still contain them. */
@@ -169,6 +176,7 @@ function requireAllowed(view: StoreView, spec: ServiceSpec): void {
     serviceLabelProblem(spec.Labels, current?.spec.Labels) ??
     (isKnown ? undefined : containerOptionsProblem(view, spec)) ??
     volumeLabelProblem(spec, current?.spec) ??
+    databaseLabelProblem(spec, current?.spec) ??
     socketRoleProblem(spec, current?.spec)
   if (problem) throw invalidArgument(`service ${spec.Name}: ${problem}`)
   requireServiceLabelLevels(view, spec, current?.spec)
@@ -242,11 +250,12 @@ function withJoinedTasks(view: StoreView, action: PlannedAction, replaced: Reado
   }
 }
 
-/** Notes that a database does not get the order `start-first`. */
-function withOrder(view: StoreView, action: PlannedAction, { Services }: WantedStack): PlannedAction {
-  const spec =
-    action.Kind === 'service' && action.Tasks ? Services.find(({ Spec }) => Spec.Name === action.Name)?.Spec : undefined
-  return spec?.UpdateConfig?.Order === 'start-first' && isSoleServer(view, spec)
-    ? { ...action, StopsFirst: true }
-    : action
+/** Notes that a service is a database, and that it does not get the order `start-first`. */
+function withRole(view: StoreView, action: PlannedAction, { Services }: WantedStack): PlannedAction {
+  const specs = Services.map(({ Spec }) => Spec)
+  const spec = action.Kind === 'service' && specs.find(({ Name }) => Name === action.Name)
+  if (!spec) return action
+  const Role = roleLine(view, spec, specs)
+  const stopsFirst = !!action.Tasks && spec.UpdateConfig?.Order === 'start-first' && isSoleServer(view, spec)
+  return { ...action, ...(Role && { Role }), ...(stopsFirst && { StopsFirst: true }) }
 }

@@ -38,6 +38,7 @@ import { volumeLines } from '../../volumes/advice/problems.ts'
 import { whyRoutes } from '../routes/routes.ts'
 import { jobSummaryJson } from '../services/job-json.ts'
 import { rebalanceStatus } from '../services/rebalance.ts'
+import { roleLine } from '../services/role-line.ts'
 import { updateAccount, updateEvents } from './why-update.ts'
 
 const MAX_WAITS = 4
@@ -97,6 +98,7 @@ export function whyService(
     ...whyRoutes(view, service, nowMs),
     ...volumes(view, service, nowMs),
     ...forcedStops(view, tasks),
+    ...[roleLine(view, service.spec) ?? []].flat(),
   ]
   const waits = [
     ...job.waits,

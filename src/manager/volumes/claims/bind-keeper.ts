@@ -4,7 +4,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { bindSources } from '../../../api/bind-sources.ts'
 import { dataMounts } from '../../../api/data-mounts.ts'
-import { databaseSource, reportedSource } from '../../../api/database-source.ts'
+import { databaseSource, reportedSource } from '../../../api/database/source.ts'
 import { standInOf } from '../../../api/hooks/step-job.ts'
 import type { Node, Service, Task, Volume } from '../../../api/objects.ts'
 import { BACKUPS } from '../../../api/settings/backups.ts'
@@ -28,6 +28,7 @@ import {
 } from '../../tasks/bind-data.ts'
 import { nodeMeetsExpressions } from '../../tasks/constraint.ts'
 import { mayHaveDatabase, serversNeeding } from '../../tasks/database-folder.ts'
+import { withPresentRole } from '../../tasks/service-role.ts'
 import { isGlobal } from '../../tasks/service-settings.ts'
 import { isDown, isRunning } from '../../tasks/slots.ts'
 import { isForeignFolder, isStoredFolder, storedFolders } from '../../tasks/stored-folders.ts'
@@ -84,7 +85,8 @@ export class BindKeeper implements Controller {
     const writers = view.tasksOfService(serviceId).filter((task) => writtenPaths(task).length > 0)
     for (const slot of new Set(writers.map((task) => task.slot))) {
       const task = lastStarted(view, serviceId, slot)
-      if (task && !isDown(view.get('node', task.nodeId)) && !mayRollBack(view, service, task)) follow(view, edits, task)
+      if (task && !isDown(view.get('node', task.nodeId)) && !mayRollBack(view, service, task))
+        follow(view, edits, withPresentRole(view, task))
     }
     return { transactions: edits.transactions(), ...(requeueAtMs < Infinity && { requeueAtMs }) }
   }
@@ -111,7 +113,7 @@ function follow(view: StoreView, edits: Edits, task: Task): void {
   const stored = storedFolders(view.get('service', task.serviceId), task.slot)
   for (const path of localPaths(view, task)) if (!stored.includes(path)) edits.claim(task, path)
   const [node, source] = [view.get('node', task.nodeId), reportedSource(task) ?? databaseSource(task)]
-  if (node && source && mayHaveDatabase(node, source.directory)) edits.noteDatabase(node.id, source.path)
+  if (node && source && mayHaveDatabase(node, source)) edits.noteDatabase(node.id, source.path)
 }
 
 /** A database server waits for its folder, however long the node is down. */

@@ -1,27 +1,28 @@
-// Says whether a container is a database server, and where its data is. A backup program may have the server's image and its folder, so the
-// command decides. In doubt, a container is no server.
+// Guesses whether a container is a database server, and where its data is. A backup program may have the server's image and its folder, so
+// the command decides. In doubt, a container is no server. The list of programs is closed: any other one gets the label (role.ts).
 
 import { posix } from 'node:path'
-import { scriptCommands } from '../lib/text/script-commands.ts'
-import { isWithin } from './bind-sources.ts'
-import type { ContainerSpec, MountSpec } from './spec.ts'
-import { repositoryOfImage } from './validation/image-reference.ts'
+import { scriptCommands } from '../../lib/text/script-commands.ts'
+import type { ContainerSpec, MountSpec } from '../spec.ts'
+import { repositoryOfImage } from '../validation/image-reference.ts'
+import { type DataPlace, mountOf, placeOf } from './place.ts'
 
-export interface DataPlace {
-  /** the writable volume or bind mount with the data, as the container has it */
-  readonly mount: MountSpec
-  /** the data directory below the mount's source, with the mount's subpath; empty if it is the source itself */
-  readonly path: string
-}
-
-export interface DatabaseServer extends DataPlace {
+export interface Doubts {
   /** Its script starts the server only after `||` or inside `if`. One-shot work does that to prepare an empty directory. */
   readonly isConditional: boolean
   /** Its configuration file may name another directory. Such a server locks its directory itself. */
   readonly mayBeElsewhere: boolean
 }
 
-type Container = Pick<ContainerSpec, 'Image' | 'Command' | 'Args' | 'Env' | 'Mounts'>
+interface GuessedServer extends Doubts {
+  /** undefined if its data is on no writable mount with a source */
+  readonly place: DataPlace | undefined
+}
+
+export type Container = Pick<ContainerSpec, 'Image' | 'Command' | 'Args' | 'Env' | 'Mounts'>
+
+/** The official images, from which an unknown one may be built. */
+export const BASE_IMAGES: readonly string[] = ['postgres', 'mysql', 'mongo']
 
 interface Database {
   readonly program: RegExp
@@ -33,6 +34,8 @@ interface Database {
   readonly option: RegExp
   readonly variables: readonly string[]
   readonly directories: (image: string) => readonly string[]
+  /** the form of `option` that may name a folder with only the configuration, as in `supabase/postgres` */
+  readonly configFolderOption?: RegExp
   /** an option with which only this server prints something and ends */
   readonly printingOption?: RegExp
   /** the options that choose a configuration file, if the server's lock on its directory also holds against other containers */
@@ -43,7 +46,7 @@ const DATABASES: readonly Database[] = [
   {
     program: /(^|\/s?bin\/|\/libexec\/)(postgres|postmaster)$|^\/opt\/bitnami\/scripts\/postgresql\/run\.sh$/,
     image:
-      /^(library\/postgres|bitnami(legacy)?\/postgresql)$|\/(postgis|pgvector|pgvecto-rs|pgautoupgrade|timescaledb(-ha)?)$/,
+      /^((library|supabase|immich-app)\/postgres|bitnami(legacy)?\/postgresql)$|\/(postgis|pgvector|pgvecto-rs|pgautoupgrade|timescaledb(-ha)?)$/,
     inherited: ['PG_MAJOR', 'PGDATA'],
     option: /^(?:-D|(?:--)?data[_-]directory=)(.*)$/,
     variables: ['PGDATA', 'POSTGRESQL_DATA_DIR'],
@@ -53,6 +56,7 @@ const DATABASES: readonly Database[] = [
       '/bitnami/postgresql/data',
       '/home/postgres/pgdata/data',
     ],
+    configFolderOption: /^-D/,
     printingOption: /^-C/,
   },
   {
@@ -84,8 +88,8 @@ const WRAPPER_OPTION = /^-|^\d+$/
 /** These run it too, after the name of a user. */
 const USER_SWITCH = /^(gosu|su-exec)$/
 const SHELL = /^(sh|ash|bash|dash|su)$/
-/** The entry point of the official images, which passes options on to the server. */
-const OFFICIAL_ENTRYPOINT = 'docker-entrypoint.sh'
+/** The entry point of the official images, which passes options on to the server. Immich's calls it with all its arguments. */
+const OFFICIAL_ENTRYPOINT = /^(immich-)?docker-entrypoint\.sh$/
 /** With these options, a server only prints something. */
 const PRINTING_OPTION = /^(--help|-\?|--version|-V|--describe-config|--print-defaults|--validate-config)$/
 const MAX_WRAPPERS = 32
@@ -98,26 +102,15 @@ interface Start {
   readonly isConditional?: boolean
 }
 
-/**
- * undefined if the container is no database server, or has its data on no writable mount with a source.
- * @param container a service's spec, or a container of an engine. Only the latter has the command and the variables of its image, so a node
- *   also recognizes an image that was built from a database's.
- * @param isOneShot whether it is a job, a step, or a service whose completion another one awaits
- */
-export function databaseServer(container: Container | undefined, isOneShot = false): DatabaseServer | undefined {
-  const { Image = '', Mounts = [] } = container ?? {}
-  const start = container && Mounts.length > 0 ? startOf(container) : undefined
-  if (!start || (isOneShot && start.isConditional)) return undefined
+/** undefined if the container starts no server that the guess knows. */
+export function guessedServer(container: Container): GuessedServer | undefined {
+  const start = startOf(container)
+  if (!start) return undefined
+  const { Image = '', Mounts = [] } = container
   const { database, args, isConditional = false } = start
-  const [place] = directoriesOf(start, Image).flatMap((directory) => placeOf(directory, Mounts) ?? [])
+  const [place] = directoriesOf(start, Image, Mounts).flatMap((directory) => placeOf(directory, Mounts) ?? [])
   const has = (option: RegExp | undefined): boolean => args.some((word) => option?.test(word))
-  return place && { ...place, isConditional, mayBeElsewhere: has(database.configOption) && !has(database.option) }
-}
-
-/** Whether the container starts a server, wherever its data is. */
-export function startsDatabase(container: Container | undefined, isOneShot = false): boolean {
-  const start = startOf(container ?? {})
-  return start !== undefined && !(isOneShot && start.isConditional)
+  return { place, isConditional, mayBeElsewhere: has(database.configOption) && !has(database.option) }
 }
 
 function startOf({ Image = '', Command = [], Args = [], Env = [] }: Container): Start | undefined {
@@ -159,10 +152,10 @@ function startIn(
   const database = DATABASES.find(({ program }) => program.test(first))
   if (database) return unlessPrinting({ database, args, env: new Map(env) })
   const name = posix.basename(first)
-  if (name === OFFICIAL_ENTRYPOINT && args[0]?.startsWith('-'))
+  if (OFFICIAL_ENTRYPOINT.test(name) && args[0]?.startsWith('-'))
     return base && { database: base, args, env: new Map(env) }
   // For an unknown script, `postgres` is more likely a user or a host: after an option, or in an image without that server.
-  const isName = args[0]?.startsWith('-') || (args[0] === 'postgres' && !base && name !== OFFICIAL_ENTRYPOINT)
+  const isName = args[0]?.startsWith('-') || (args[0] === 'postgres' && !base && !OFFICIAL_ENTRYPOINT.test(name))
   if (name.includes('entrypoint') && isName) return undefined
   if (WRAPPER.test(name)) return within(args)
   if (USER_SWITCH.test(name)) return within(args.slice(1))
@@ -190,22 +183,23 @@ function assign(env: Map<string, string>, word: string): boolean {
 }
 
 /** Where the data may be in the container. */
-function directoriesOf({ database, args, env }: Start, image: string): readonly string[] {
-  const { option, variables, directories } = database
+function directoriesOf({ database, args, env }: Start, image: string, mounts: readonly MountSpec[]): readonly string[] {
+  const { option, configFolderOption, variables, directories } = database
+  const variable = variables.map((name) => env.get(name)).find(Boolean)
+  const byDefault = variable === undefined ? directories(image) : resolved(variable, env)
   const at = args.findLastIndex((word) => option.test(word))
-  const named =
-    at < 0 ? variables.map((name) => env.get(name)).find(Boolean) : args[at]?.replace(option, '$1') || args[at + 1]
-  if (named === undefined) return directories(image)
-  const directory = named.replace(/^\$\{?(\w+)\}?/, (text, name: string) => env.get(name) ?? text)
-  return /^\/[^$`]*$/.test(directory) ? [posix.resolve(directory)] : []
+  const named = at < 0 ? undefined : args[at]?.replace(option, '$1') || args[at + 1]
+  if (named === undefined) return at < 0 ? byDefault : directories(image)
+  const given = resolved(named, env)
+  const holdsNoData = (directory: string): boolean => {
+    const mount = mountOf(directory, mounts)
+    return !mount || mount.ReadOnly === true
+  }
+  return configFolderOption?.test(args[at] ?? '') && given.some(holdsNoData) ? byDefault : given
 }
 
-function placeOf(directory: string, mounts: readonly MountSpec[]): DataPlace | undefined {
-  const targetOf = ({ Target = '' }: MountSpec): string => posix.resolve('/', Target)
-  const [mount] = mounts
-    .filter((one) => isWithin(directory, targetOf(one)))
-    .sort((a, b) => targetOf(b).length - targetOf(a).length)
-  if (!mount?.Source || mount.ReadOnly || !['volume', 'bind'].includes(mount.Type ?? 'volume')) return undefined
-  const below = posix.relative(targetOf(mount), directory)
-  return { mount, path: posix.resolve('/', mount.VolumeOptions?.Subpath ?? '', below).slice(1) }
+/** Empty if only a shell could tell the path. */
+function resolved(path: string, env: ReadonlyMap<string, string>): readonly string[] {
+  const directory = path.replace(/^\$\{?(\w+)\}?/, (text, name: string) => env.get(name) ?? text)
+  return /^\/[^$`]*$/.test(directory) ? [posix.resolve(directory)] : []
 }

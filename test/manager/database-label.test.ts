@@ -1,0 +1,135 @@
+// The label `io.swarmctl.database` makes any program a database, and users can see each service's role.
+
+import t from 'tap'
+import { databaseRole } from '../../src/api/database/role.ts'
+import { databaseLabelProblem, serviceLabelProblem } from '../../src/api/label-checks.ts'
+import type { Labels, MountSpec, ServiceSpec } from '../../src/api/spec.ts'
+import type { StackPlan } from '../../src/api/stack-plan.ts'
+import { workerNeed } from '../../src/api/worker-needs.ts'
+import { planText } from '../../src/cli/commands/stack/plan-text.ts'
+import { roleLine } from '../../src/manager/control/services/role-line.ts'
+import { specWarnings } from '../../src/manager/control/services/services.ts'
+import { planStackDeployment } from '../../src/manager/control/stacks/stack-plan.ts'
+import { AssignmentSet } from '../../src/manager/dispatcher/assignment-set.ts'
+import { slotOf } from '../../src/manager/tasks/mount-settings.ts'
+import { withPresentRole } from '../../src/manager/tasks/service-role.ts'
+import { isSoleServer } from '../../src/manager/tasks/sole-server.ts'
+import { constrain, database, FOLDER, finds, holds, startDatabase } from './support/database-cluster.ts'
+import type { SmallCluster } from './support/small-cluster.ts'
+import { places } from './support/volume-cluster.ts'
+
+const PG = '/var/lib/postgresql/data'
+const LABEL = 'io.swarmctl.database'
+const DECLARED: Labels = { [LABEL]: PG }
+const REDIS = { Image: 'redis:7', Args: ['redis-server'] }
+
+function relabel(c: SmallCluster, labels: Labels): Promise<void> {
+  return c.update('db', (old) => ({ ...old, Labels: database({ labels }).Labels ?? {} }))
+}
+
+function plan(c: SmallCluster, ...specs: readonly ServiceSpec[]): StackPlan {
+  const Services = specs.map((Spec) => ({ Spec, Secrets: [], Configs: [], KeepImage: false }))
+  return planStackDeployment(c.store, '', { Networks: [], Secrets: [], Configs: [], Services, Prune: false })
+}
+
+t.test('the label decides, and leaves no doubt', async (t) => {
+  const doubtful = { Args: ['sh', '-c', 'true || mongod --config /a'], Mounts: [FOLDER] }
+  t.has(databaseRole(doubtful, { [LABEL]: `${PG}/a/` }, { isOneShot: () => true, isClusterMember: () => true }), {
+    saidBy: 'label',
+    directory: `${PG}/a`,
+    place: { path: 'a' },
+    waitsForFolder: true,
+    isConditional: false,
+    mayBeElsewhere: false,
+  })
+  const reported = () => ({ mount: FOLDER, path: '' })
+  t.equal(databaseRole({ Image: 'postgres', Mounts: [FOLDER] }, { [LABEL]: 'none' }, { reported }), undefined)
+  t.match(workerNeed({ spec: {}, serviceLabels: DECLARED }), { level: 16, what: LABEL })
+})
+
+t.test('a directory on no writable mount is refused', async (t) => {
+  const on = (...Mounts: readonly MountSpec[]): ServiceSpec => database({ labels: DECLARED, container: { Mounts } })
+  t.equal(databaseLabelProblem(on({ ...FOLDER, Target: '/var/lib/' })), undefined)
+  for (const spec of [
+    on(),
+    on({ ...FOLDER, ReadOnly: true }),
+    on({ ...FOLDER, Target: `${PG}/below` }),
+    on({ ...FOLDER, Target: '/var' }, { Type: 'tmpfs', Target: PG }),
+  ])
+    t.match(databaseLabelProblem(spec, on(FOLDER)), /is on no writable mount/)
+  t.equal(databaseLabelProblem(on(), on()), undefined, 'a stored label blocks no other change')
+  for (const text of ['', 'data', 'true', '/a/../b']) t.match(serviceLabelProblem({ [LABEL]: text }), LABEL)
+})
+
+t.test('a new label reaches the running task without a restart, and so does its removal', async (t) => {
+  const c = await startDatabase(database({ container: REDIS }))
+  const { id } = c.running('db')[0]!
+  const assignments = new AssignmentSet('n1', { get: () => undefined })
+  const sent = () =>
+    assignments
+      .difference(c.store, [id])
+      .set.flatMap((one) => (one.kind === 'task' ? [one.task.serviceLabels[LABEL]] : []))
+  const stopsFirst = (): boolean => isSoleServer(c.store, c.store.byName('service', 'db')!.spec)
+  t.strictSame([sent(), stopsFirst(), holds(c)], [[undefined], false, ''])
+  await relabel(c, DECLARED)
+  t.strictSame([await places(c), sent(), stopsFirst()], ['n1', [PG], true])
+  t.match(holds(c), '/srv/pg')
+  await relabel(c, {})
+  t.strictSame([await places(c), sent(), stopsFirst(), holds(c)], ['n1', [undefined], false, ''])
+  t.equal(c.running('db')[0]?.id, id)
+})
+
+t.test('a one-off command is a server only if it runs the same program', async (t) => {
+  const c = await startDatabase(database({ container: REDIS, labels: DECLARED }))
+  const standsFor = slotOf(c.store.byName('service', 'db')!, 1)
+  const labelOf = (Args: readonly string[]): string | undefined => {
+    const job = slotOf({ id: 'job', spec: database({ container: { ...REDIS, Args } }) }, 1)
+    return withPresentRole(c.store, { ...job, standsFor }).serviceLabels[LABEL]
+  }
+  t.strictSame([REDIS.Args, [], ['redis-cli']].map(labelOf), [PG, PG, undefined])
+})
+
+t.test('a member of a cluster waits with the label, and nothing waits with `none` or `binds=anywhere`', async (t) => {
+  const cases: readonly (readonly [Labels, number, boolean])[] = [
+    [DECLARED, 2, true],
+    [{ [LABEL]: 'none' }, 1, false],
+    [{ ...DECLARED, 'io.swarmctl.binds': 'anywhere' }, 1, false],
+  ]
+  for (const [labels, replicas, waits] of cases) {
+    const c = await startDatabase(database({ labels, replicas }))
+    await c.setAvailability('n1', 'drain')
+    await places(c)
+    t.same([holds(c) !== '', c.running('db').length], [waits, waits ? replicas - 1 : replicas], JSON.stringify(labels))
+  }
+})
+
+t.test('a small folder of a declared database counts as its data', async (t) => {
+  const c = await startDatabase(database({ container: REDIS, labels: DECLARED }), 'empty', 'lost+found')
+  await constrain(c, 'node.id==n3')
+  t.not(await places(c), 'n3')
+  await finds(c, 'n3', 'lost+found')
+  t.equal(await places(c), 'n3')
+})
+
+t.test('the plan and the first deployment state the role, and name the label for a member of a cluster', async (t) => {
+  const c = await startDatabase()
+  const line = (labels: Labels): string | undefined => roleLine(c.store, { ...database({ labels }), Name: 'db' })
+  t.equal(
+    line({}),
+    `db is a database with its data in ${PG}, guessed from its image and command: one server at a time; updates are stop-first; it waits for its folder /srv/pg`,
+  )
+  t.match(line(DECLARED), `says its label ${LABEL}: one server`)
+  t.match(line({ [LABEL]: 'none' }), 'db is no database')
+  t.equal(roleLine(c.store, database({ container: REDIS })), undefined)
+  const pair = ['a', 'b'].map((Name) => ({ ...database({ stack: 'new' }), Name }))
+  const moves = `member of a cluster, .* moves without its data in /srv/pg. The label ${LABEL}=${PG} keeps`
+  t.equal(planText(plan(c, ...pair)).match(new RegExp(moves, 'g'))?.length, 2)
+  t.match(specWarnings(c.store, pair[0]!, undefined, pair).join('\n'), new RegExp(moves))
+  t.same(specWarnings(c.store, pair[0]!, pair[0], pair), [], 'a later deployment is silent')
+})
+
+t.test('the plan warns of two start-first writers', async (t) => {
+  const c = await startDatabase()
+  const spec: ServiceSpec = { ...database({ container: REDIS }), Name: 'queue', UpdateConfig: { Order: 'start-first' } }
+  t.match(plan(c, spec).Warnings?.join('\n'), /^service queue: with start-first, the old and the new task/)
+})
