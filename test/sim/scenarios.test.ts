@@ -61,6 +61,12 @@ const OF_SERVICES: Cases = {
   'a database has one server through an update, docker start and a rescue': {
     name: 'second database server',
     order: 'start-first',
+    replicas: 1,
+  },
+  'so has any program that gets the database label while it runs': {
+    name: 'second database server',
+    order: 'start-first',
+    replicas: 2,
   },
   'a slot keeps its reserved room through a restart': { name: 'crash beside a waiting neighbour' },
   'start-first keeps the spread': { name: 'updates in two zones', order: 'start-first' },

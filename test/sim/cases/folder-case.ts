@@ -48,9 +48,12 @@ const PATH = '/srv/pg'
 /** A node reports its folders and is found to be down within this time. */
 const SETTLE_MS = 40_000
 
-/** Resolves with the broken checks. */
-export function runFolderCase(steps: readonly FolderStep[]): Promise<readonly string[]> {
-  return new FolderRun().play(steps)
+/**
+ * Resolves with the broken checks.
+ * @param isDeclared whether the server is an unknown program with the database label
+ */
+export function runFolderCase(steps: readonly FolderStep[], isDeclared: boolean): Promise<readonly string[]> {
+  return new FolderRun(isDeclared).play(steps)
 }
 
 class FolderRun {
@@ -66,7 +69,12 @@ class FolderRun {
   readonly #owned = new Map<string, string>()
   readonly #used = new Set<CaseNode>()
   readonly #forced = new Set<CaseNode>()
+  readonly #isDeclared: boolean
   #stack = 'app1'
+
+  constructor(isDeclared: boolean) {
+    this.#isDeclared = isDeclared
+  }
 
   async play(steps: readonly FolderStep[]): Promise<readonly string[]> {
     for (const node of this.#cluster.nodes) {
@@ -200,9 +208,9 @@ class FolderRun {
     ] as const
     const spec: ServiceSpec = {
       Name: `${this.#stack}_db`,
-      Labels: { [STACK_LABEL]: this.#stack },
+      Labels: { [STACK_LABEL]: this.#stack, ...(this.#isDeclared && { 'io.swarmctl.database': Mounts[0].Target }) },
       TaskTemplate: {
-        ContainerSpec: { Image: 'good:v0', Args: ['postgres'], Mounts },
+        ContainerSpec: { Image: 'good:v0', Args: [this.#isDeclared ? 'keeper' : 'postgres'], Mounts },
         Placement: { Constraints, MaxReplicas: 1 },
       },
     }

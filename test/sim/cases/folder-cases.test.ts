@@ -25,12 +25,14 @@ const MOVES: readonly (readonly FolderStep[])[] = [
 
 for (const steps of MOVES)
   t.test(`${steps.map(({ kind }) => kind).join(', ')}: no check breaks`, async (t) => {
-    t.strictSame(await runFolderCase(steps), [])
+    t.strictSame(await runFolderCase(steps, false), [], 'guessed')
+    t.strictSame(await runFolderCase(steps, true), [], 'declared')
   })
 
 soakTest('generated moves break no check', async (t) => {
-  const passes = async (steps: readonly FolderStep[]): Promise<boolean> => (await runFolderCase(steps)).length === 0
+  const passes = async (steps: readonly FolderStep[], isDeclared: boolean): Promise<boolean> =>
+    (await runFolderCase(steps, isDeclared)).length === 0
   const options = { seed: Number(process.env.SEED ?? 1), numRuns: Number(process.env.ROUNDS ?? 200), unbiased: true }
-  const [steps] = (await fc.check(fc.asyncProperty(ANY_FOLDER_CASE, passes), options)).counterexample ?? []
-  t.equal(steps && [JSON.stringify(steps), ...(await runFolderCase(steps))].join('\n'), undefined)
+  const { counterexample: found } = await fc.check(fc.asyncProperty(ANY_FOLDER_CASE, fc.boolean(), passes), options)
+  t.equal(found && [JSON.stringify(found), ...(await runFolderCase(...found))].join('\n'), null)
 })

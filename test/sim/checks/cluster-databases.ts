@@ -21,7 +21,7 @@ export function checkOneServer(engine: SimulatedEngine, task: Task): void {
     )
 }
 
-/** undefined unless the container is a database server */
+/** undefined unless the container is a database server. The product does not know `keeper`, so its services have the label. */
 export function dataOf(spec: ContainerSpec | undefined): string | undefined {
-  return spec?.Args?.[0] === 'postgres' ? spec.Mounts?.[0]?.Source : undefined
+  return ['postgres', 'keeper'].includes(spec?.Args?.[0] ?? '') ? spec?.Mounts?.[0]?.Source : undefined
 }

@@ -1,5 +1,6 @@
 // A scenario in which everyday commands would give a database a second server.
 
+import { DATABASE_LABEL } from '../../../src/api/database/role.ts'
 import { DEPENDS_ON_LABEL } from '../../../src/api/depends-on.ts'
 import type { ContainerSpec } from '../../../src/api/spec.ts'
 import { atOnce } from '../../../src/lib/async/slices.ts'
@@ -7,9 +8,10 @@ import { findProblems } from '../../../src/manager/problems/find-problems.ts'
 import { type Stage, TIMEOUT_MS } from './scenario-stage.ts'
 
 const ONE = 'one database server at a time'
+const DIRECTORY = '/var/lib/postgresql/data'
 const SERVER: ContainerSpec = {
   Args: ['postgres'],
-  Mounts: [{ Type: 'bind', Source: '/srv/db', Target: '/var/lib/postgresql/data' }],
+  Mounts: [{ Type: 'bind', Source: '/srv/db', Target: DIRECTORY }],
 }
 
 export const SERVER_SCENARIOS = {
@@ -21,15 +23,19 @@ export const SERVER_SCENARIOS = {
         ({ Command, Severity }) => Command === command && Severity === 'critical',
       )
     }
-    await stage.establish(stage.spec('db', 'good', 1, { ContainerSpec: SERVER }))
+    // The scenario has one replica, so the drawn number decides whether a label or the guess makes the server.
+    const isDeclared = stage.settings.replicas % 2 === 0 && !stage.hasNodeWithout('databaseLabel')
+    const server = isDeclared ? { ...SERVER, Args: ['keeper'] } : SERVER
+    await stage.establish(stage.spec('db', 'good', 1, { ContainerSpec: server }))
     const { machine, task } = stage.client.answering('db')[0]!
     const { engine } = machine
     const { containerId } = engine.containers().find(({ taskId }) => taskId === task.id)!
+    if (isDeclared) await declare(stage, task.id)
     await stage.force('db')
     await stage.succeeds('db')
     await stage.withFault(machine, 'gets servers by hand', async () => {
       engine.restart(containerId)
-      engine.runByHand.set('rescue', SERVER)
+      engine.runByHand.set('rescue', { ...server, Image: 'good:rescue' })
       await stage.expect(ONE, 'the second server is listed', 30_000, advises('docker kill rescue'))
       await stage.crash('db')
       await stage.expect(ONE, 'the wait is listed', 60_000, advises('docker stop rescue'))
@@ -38,6 +44,19 @@ export const SERVER_SCENARIOS = {
     })
     await runsBesideServer(stage)
   },
+}
+
+/** The label protects the running task, without a restart. */
+async function declare(stage: Stage, taskId: string): Promise<void> {
+  await stage.update('db', { Labels: { ...stage.service('db').spec.Labels, [DATABASE_LABEL]: DIRECTORY } })
+  const { machine, task } = stage.client.answering('db')[0]!
+  const other = (): unknown => stage.view.get('task', taskId)?.status.cause?.OtherServer
+  await stage.withFault(machine, 'gets a twin by hand', async () => {
+    machine.engine.runByHand.set('twin', task.spec.ContainerSpec!)
+    await stage.expect(ONE, 'the running task finds its twin', 30_000, () => other() !== undefined)
+    machine.engine.runByHand.delete('twin')
+    await stage.expect(ONE, 'the twin is gone', 30_000, () => other() === undefined)
+  })
 }
 
 /** A script that may start a server waits for `db` only until another service awaits its completion. */
