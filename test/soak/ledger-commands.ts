@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import type { LabHost } from '../../lab/lab-host.ts'
-import { IMAGE, type LedgerDatabase, type LedgerSite, PGDATA, type Server, type Storage } from './ledger-database.ts'
+import type { LedgerDatabase, LedgerSite, Server, Storage } from './ledger-database.ts'
 
 export interface LedgerCommand {
   readonly name: string
@@ -297,8 +297,9 @@ function replaced(db: LedgerDatabase, old: Server): Promise<Server> {
     .then(() => db.server())
 }
 
-function rescue({ stack, source }: LedgerDatabase): string {
-  return `docker run -d --name ${stack}-rescue --network none -v ${source}:${PGDATA} ${IMAGE}`
+function rescue({ stack, source, site }: LedgerDatabase): string {
+  const { directory, image, command } = site.program
+  return `docker run -d --name ${stack}-rescue --network none -v ${source}:${directory} ${[image, ...command].join(' ')}`
 }
 
 /** A task does not start, and `status` names the cause. */

@@ -1,4 +1,4 @@
-// A Compose project with a real PostgreSQL, and a client that writes rows to it all the time and lists those that were committed.
+// A Compose project with a real database, and a client that writes rows to it all the time and lists those that were committed.
 
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
@@ -11,9 +11,8 @@ import type { Cluster } from '../e2e/support/cluster.ts'
 import { ComposeInstallation } from '../e2e/support/compose-installation.ts'
 import { mustDocker } from '../e2e/support/registry.ts'
 import { waitFor } from '../e2e/support/wait-for.ts'
+import type { LedgerProgram } from './ledger-programs.ts'
 
-export const IMAGE = 'postgres:15-alpine'
-export const PGDATA = '/var/lib/postgresql/data'
 const WAIT_MS = 180_000
 
 /** `up` turns a project's folder into a volume. */
@@ -21,6 +20,7 @@ export type Storage = 'volume' | 'bind' | 'folder'
 
 export interface LedgerSite {
   readonly t: { teardown(handler: () => void): void }
+  readonly program: LedgerProgram
   readonly cluster: Cluster
   readonly nodes: readonly [manager: LabHost, worker: LabHost]
   /** a host outside the cluster */
@@ -73,17 +73,19 @@ export class LedgerDatabase {
 
   /** Writes the file with a new variable, so that the next deployment replaces the task. */
   edit(order = 'start-first'): void {
+    const { image, command, environment, labels, directory, port, healthCheck } = this.site.program
     const db = {
-      image: IMAGE,
-      environment: { POSTGRES_HOST_AUTH_METHOD: 'trust', VERSION: String(++this.#version) },
-      volumes: [`${{ volume: 'data', bind: this.source, folder: './data' }[this.storage]}:${PGDATA}`],
+      image,
+      ...(command.length > 0 && { command }),
+      environment: { ...environment, VERSION: String(++this.#version) },
+      volumes: [`${{ volume: 'data', bind: this.source, folder: './data' }[this.storage]}:${directory}`],
       // With start-first, the old server would take rows until the new one is healthy.
       ...(this.storage === 'volume' && {
-        healthcheck: { test: ['CMD', 'pg_isready', '-h', '127.0.0.1'], interval: '3s', retries: 20 },
+        healthcheck: { test: ['CMD', ...healthCheck], interval: '3s', retries: 20 },
       }),
       deploy: {
         // The lab has no registry, and Docker's CLI does not know `pull_policy`.
-        labels: { 'io.swarmctl.pull-policy': 'never' },
+        labels: { ...labels, 'io.swarmctl.pull-policy': 'never' },
         update_config: { order, monitor: '1s' },
         rollback_config: { order, monitor: '1s' },
         restart_policy: { delay: '1s' },
@@ -94,7 +96,7 @@ export class LedgerDatabase {
     // The published port would keep a second service from starting, and the name of the project's network does that to Compose.
     for (const user of this.#users.values())
       user.write({
-        'compose.yaml': file({ ports: [`${this.#port}:5432`] }),
+        'compose.yaml': file({ ports: [`${this.#port}:${port}`] }),
         'no-port.yaml': file({}),
         'no-network.yaml': file({ network_mode: 'none' }),
       })
@@ -117,14 +119,14 @@ export class LedgerDatabase {
   }
 
   async create(host: LabHost): Promise<void> {
-    const { nodes, client } = this.site
+    const { nodes, client, program } = this.site
     this.edit()
     mkdirSync(join(this.user().folder, 'data'))
     if (this.storage === 'bind') for (const node of nodes) await this.user(node).type(`mkdir ${this.source}`)
     await this.onlyOn(host, () => this.up())
-    const variables = [`PGHOST=${nodes[0].address}`, `PGPORT=${this.#port}`, 'PGUSER=postgres', 'PGCONNECT_TIMEOUT=2']
-    const writer = `touch /ledger; until psql -c 'create table if not exists orders (n int)'; do usleep 500000; done
-      while :; do n=$((n + 1)); timeout 10 psql -qc "insert into orders values ($n)" && echo $n >>/ledger; usleep 500000; done`
+    const variables = [`HOST=${nodes[0].address}`, `PORT=${this.#port}`]
+    const writer = `touch /ledger; until ${program.client.prepare}; do usleep 500000; done
+      while :; do n=$((n + 1)); ${program.client.write} && echo $n >>/ledger; usleep 500000; done`
     await mustDocker(client, [
       'run',
       '-d',
@@ -132,7 +134,7 @@ export class LedgerDatabase {
       this.stack,
       '--network=host',
       ...variables.map((one) => `--env=${one}`),
-      IMAGE,
+      program.image,
       'sh',
       '-c',
       writer,
@@ -190,8 +192,8 @@ export class LedgerDatabase {
   /** Compares the ledger with the table, after a further commit. An empty database has lost every row. */
   async audit(): Promise<{ readonly committed: number; readonly lost: readonly string[] }> {
     await this.server()
-    const query = 'create table if not exists orders (n int); insert into orders values (0); select n from orders'
-    const script = `cat /ledger; echo table; timeout 20 psql -qAtc '${query}'`
+    const { prepare, write, list } = this.site.program.client
+    const script = `cat /ledger; echo table; n=0; ${prepare} && ${write} && ${list}`
     const text = await this.waitFor('an answer', () =>
       mustDocker(this.site.client, ['exec', this.stack, 'sh', '-c', script]),
     )
