@@ -18,7 +18,7 @@ export interface HoldJson {
   /** when the last attempt to end the hold has failed (RFC 3339) */
   readonly FailedAt?: string
   readonly Transfer?: TransferJson
-  /** set for the folder of a database server, which a drain stops */
+  /** set for the folder of a database server, which a drain stops, and for that server's task */
   readonly IsDatabase?: boolean
 }
 
@@ -36,12 +36,16 @@ const MAX_LISTED = 10
 
 /**
  * The holds that a command should stop waiting for. Managers retry a failed move forever, so a command waits for only one attempt. Failures
- * from before the command began are ignored.
+ * from before the command began are ignored. A database's folder counts once its server has stopped, so that the command
+ * does not end while that server still answers.
  * @param first the holds when the command began
  */
 export function blockingHolds(holds: readonly HoldJson[], first: readonly HoldJson[]): readonly HoldJson[] {
   const earlier = new Map(first.map(({ ID, FailedAt }) => [ID, FailedAt]))
-  return holds.filter(({ ID, Passes, FailedAt }) => !Passes || (FailedAt !== undefined && FailedAt !== earlier.get(ID)))
+  const serverStops = holds.some(({ IsDatabase, Passes }) => IsDatabase && Passes)
+  return holds
+    .filter(({ IsDatabase }) => !(IsDatabase && serverStops))
+    .filter(({ ID, Passes, FailedAt }) => !Passes || (FailedAt !== undefined && FailedAt !== earlier.get(ID)))
 }
 
 /** A text that changes whenever one of the holds makes progress. */

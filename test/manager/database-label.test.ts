@@ -3,10 +3,12 @@
 import t from 'tap'
 import { databaseRole } from '../../src/api/database/role.ts'
 import { databaseLabelProblem, serviceLabelProblem } from '../../src/api/label-checks.ts'
+import { blockingHolds } from '../../src/api/retirement.ts'
 import type { Labels, MountSpec, ServiceSpec } from '../../src/api/spec.ts'
 import type { StackPlan } from '../../src/api/stack-plan.ts'
 import { workerNeed } from '../../src/api/worker-needs.ts'
 import { planText } from '../../src/cli/commands/stack/plan-text.ts'
+import { drainOf } from '../../src/manager/control/cluster/drain.ts'
 import { roleLine } from '../../src/manager/control/services/role-line.ts'
 import { specWarnings } from '../../src/manager/control/services/services.ts'
 import { planStackDeployment } from '../../src/manager/control/stacks/stack-plan.ts'
@@ -101,6 +103,18 @@ t.test('a member of a cluster waits with the label, and nothing waits with `none
     await places(c)
     t.same([holds(c) !== '', c.running('db').length], [waits, waits ? replicas - 1 : replicas], JSON.stringify(labels))
   }
+})
+
+t.test('a drain fails for the folder only when the server has stopped', async (t) => {
+  const c = await startDatabase(database({ container: REDIS, labels: DECLARED }))
+  const blocking = (): readonly string[] => {
+    const { Holds } = drainOf(c.store, c.store.get('node', 'n1')!, c.clock.wallMs())
+    return blockingHolds(Holds, Holds).map(({ Subject }) => Subject)
+  }
+  t.same(blocking(), [])
+  await c.setAvailability('n1', 'drain')
+  await places(c)
+  t.same(blocking(), ['directory /srv/pg'])
 })
 
 t.test('a small folder of a declared database counts as its data', async (t) => {

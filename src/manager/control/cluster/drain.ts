@@ -3,7 +3,7 @@
 import type { Node, Task } from '../../../api/objects.ts'
 import type { DrainJson, HoldJson } from '../../../api/retirement.ts'
 import type { StoreView } from '../../store/types.ts'
-import { unneededFolders } from '../../tasks/database-folder.ts'
+import { databaseFolder, unneededFolders } from '../../tasks/database-folder.ts'
 import { lacksDatabase } from '../../tasks/former-folders.ts'
 import { leavingText } from '../../tasks/leaving.ts'
 import { isDown, isLive, mayRun, newest } from '../../tasks/slots.ts'
@@ -32,7 +32,8 @@ export function drainOf(view: StoreView, node: Node, nowMs: number): DrainJson {
 
 function taskHold(view: StoreView, task: Task): HoldJson {
   const { id, serviceId, serviceName, slot, nodeId } = task
-  const hold = { ID: id, Subject: `task ${serviceName}.${slot || nodeId}` }
+  const isServer = databaseFolder(view, task) !== undefined
+  const hold = { ID: id, Subject: `task ${serviceName}.${slot || nodeId}`, ...(isServer && { IsDatabase: true }) }
   if (!isLive(task)) return { ...hold, Passes: true, State: 'stopping' }
   // A task runs until its successor is prepared and it is this task's turn to stop. With start-first, it runs until its successor runs.
   const others = slot === 0 ? [] : view.tasksOfSlot(serviceId, slot).filter((other) => other.nodeId !== nodeId)
