@@ -1,0 +1,36 @@
+// In a project, the database label may name a `VOLUME` of the image.
+
+import t from 'tap'
+import { databaseLabelProblem } from '../../src/api/label-checks.ts'
+import type { Labels, ServiceSpec } from '../../src/api/spec.ts'
+import type { StackPlan } from '../../src/api/stack-plan.ts'
+import type { DesiredStack } from '../../src/cli/commands/stack/desired-stack.ts'
+import { withDeployedHabits, withPlannedHabits } from '../../src/cli/commands/up/compose-habits.ts'
+
+/** Whether the cluster refuses the first plan and the deployment. `volumes` is undefined if no node has the image. */
+function refusals(volumes: readonly string[] | undefined, labels: Labels = {}): readonly boolean[] {
+  const Spec: ServiceSpec = {
+    Name: 'shop_queue',
+    Labels: { 'io.swarmctl.database': '/data', ...labels },
+    Mode: { Replicated: { Replicas: 1 } },
+    UpdateConfig: { Order: 'start-first' },
+    TaskTemplate: { ContainerSpec: { Image: 'redis' } },
+  }
+  const first = withDeployedHabits('shop', { services: [{ Spec }] } as unknown as DesiredStack, [])
+  const plan: StackPlan = {
+    Stack: 'shop',
+    Actions: [{ Kind: 'service', Name: 'shop_queue', Action: 'create', Changes: [] }],
+    ImageVolumes: volumes ? { shop_queue: volumes } : {},
+    Missing: [],
+    Base: [],
+  }
+  const deployed = withPlannedHabits(first, plan, { stack: 'shop', volumes: [], containers: [] })
+  return [first, deployed].map(({ services }) => databaseLabelProblem(services[0]!.Spec) !== undefined)
+}
+
+t.test('the directory is refused only if the image is known to have no kept volume there', async (t) => {
+  t.same(refusals(['/data']), [false, false])
+  t.same(refusals(undefined), [false, false])
+  t.same(refusals(['/other']), [false, true])
+  t.same(refusals(['/data'], { 'io.swarmctl.image-volumes': 'drop' }), [true, true])
+})
