@@ -47,7 +47,8 @@ const REDIS_CLI = 'timeout 10 redis-cli -h $HOST -p $PORT --raw'
 export const REDIS: LedgerProgram = {
   images: 'voting-app',
   image: 'redis:alpine',
-  command: ['redis-server', '--appendonly', 'yes', '--appendfsync', 'always'],
+  // With the bare name, the lab's entry point would pass the options to `su`.
+  command: ['/usr/local/bin/redis-server', '--protected-mode', 'no', '--appendonly', 'yes', '--appendfsync', 'always'],
   environment: {},
   labels: { 'io.swarmctl.database': '/data' },
   directory: '/data',
