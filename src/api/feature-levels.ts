@@ -127,6 +127,10 @@ export const LEVELS = {
   soleServers: 15,
   /** An older leader or worker would not protect a service that its label declares to be a database. */
   databaseLabel: 16,
+  /** An older leader would remove the record of a folder that `up` has left, and with it the hint. */
+  leftData: 16,
+  /** An older leader would refuse a deployer's label that allows empty replicas. */
+  emptyReplicas: 16,
 } as const
 export type Feature = keyof typeof LEVELS
 

@@ -242,6 +242,8 @@ export interface Service extends Base {
   readonly releaseId?: string
   /** Set if a user has scaled the service to or from 0 replicas since its last deployment. It decides whether `depends_on` waits. */
   readonly scaled?: 'to-zero' | 'from-zero' | undefined
+  /** Set once the service has gone from one replica to another number. */
+  readonly wasSingle?: true
   /** The `pre_start` step that this job runs; undefined for any other service. Such a job is not part of its stack's releases. */
   readonly preStartOf?: StepJob
   /** Set if the service is the job of a one-off command. Such a job is not part of its stack's releases either. */

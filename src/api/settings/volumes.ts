@@ -65,6 +65,15 @@ export const VOLUME = {
     level: LEVELS.lineages,
     role: 'deployer',
   }),
+  emptyReplicas: row({
+    label: 'io.swarmctl.empty-replicas',
+    scopes: ['service'],
+    help: 'whether a single database server that gets more replicas causes a warning and a hint',
+    format: oneOf('warn', 'allow'),
+    byDefault: 'warn',
+    level: LEVELS.emptyReplicas,
+    role: 'deployer',
+  }),
   fence: row({
     label: 'io.swarmctl.fence',
     help: 'whether a node that is cut off stops the task before a copy takes over',

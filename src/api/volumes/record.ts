@@ -73,6 +73,17 @@ export interface VolumeRecord {
   readonly problem?: VolumeProblem | undefined
   readonly backup?: VolumeBackup | undefined
   readonly source?: VolumeSource | undefined
+  /** the new volumes that `up` has made where the user may have expected this data, until the hint is dismissed */
+  readonly passedOverFor?: readonly PassedOver[] | undefined
+}
+
+export interface PassedOver {
+  readonly volume: string
+  /** the mounted path as the project names it */
+  readonly path: string
+  readonly isFile: boolean
+  /** the ids of the services that claimed the left data at that time */
+  readonly claimants: string
 }
 
 /** What `up` has last seen of the data that a volume was filled from. Only swarmctl reads it. */

@@ -4,6 +4,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { type BindSource, commonBindSources, MAX_BIND_SOURCES, MAX_COMPARED_SOURCES } from '../../api/bind-sources.ts'
 import { databaseSource } from '../../api/database/source.ts'
 import type { Service, StoreObject, Volume } from '../../api/objects.ts'
+import { isFolder } from '../../api/stored-folders.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
 import { slotOf } from '../tasks/mount-settings.ts'
 import { replicas } from '../tasks/service-settings.ts'
@@ -28,8 +29,10 @@ export class WatchedSources {
   lead(): void {
     const bound = this.#view.list('service').flatMap(sourcesOf)
     const paths = new Set(bound.map(({ path }) => path))
-    const isUsed = ({ spec, slots }: Volume): boolean =>
-      paths.has(spec.Name) || slots.some(({ service }) => this.#view.byName('service', service))
+    const isUsed = ({ spec, slots, passedOverFor }: Volume): boolean =>
+      paths.has(spec.Name) ||
+      passedOverFor !== undefined ||
+      slots.some(({ service }) => this.#view.byName('service', service))
     const sources = [...bound, ...this.#view.list('volume').filter(isUsed).flatMap(sourcesOf)]
     const bindSources = [...new Set(sources.map(({ path }) => path))].sort().slice(0, MAX_BIND_SOURCES)
     const written = new Set(sources.flatMap(({ path, holdsData }) => (holdsData ? path : [])))
@@ -52,13 +55,21 @@ export class WatchedSources {
 
 /** The previous spec counts too, because its tasks may still be restarted, and a rollback needs it. */
 function sourcesOf(object: StoreObject | undefined): readonly Source[] {
-  if (object?.kind === 'volume')
-    return [...object.slots, ...(object.leftBy ?? [])].flatMap(({ database }) =>
-      database ? dataSources(object.spec.Name, database) : [],
-    )
+  if (object?.kind === 'volume') return [...claimedSources(object), ...leftFolder(object)]
   if (object?.kind !== 'service') return []
   const specs = [object.spec, object.previousSpec ?? {}, object.schedule?.runTemplate?.spec ?? {}]
   return [...specs.flatMap(commonBindSources), ...databaseDirectories(object)]
+}
+
+function claimedSources(object: Volume): readonly Source[] {
+  return [...object.slots, ...(object.leftBy ?? [])].flatMap(({ database }) =>
+    database ? dataSources(object.spec.Name, database) : [],
+  )
+}
+
+/** The hint about a folder that `up` has left ends when the folder is gone or empty. */
+function leftFolder({ spec, passedOverFor }: Volume): readonly Source[] {
+  return passedOverFor && isFolder(spec.Name) ? dataSources(spec.Name) : []
 }
 
 /** A database server moves only to a node that has reported its directory, which may lie below the mount or come from a template. */

@@ -11,8 +11,10 @@ import { bindDataProblems } from './bind-data.ts'
 import { userCertificateProblems, webCertificateProblems } from './certificates.ts'
 import { channelProblems } from './channels.ts'
 import { composeWriterProblems } from './compose-writers.ts'
+import { emptyReplicaHints } from './empty-replica-hints.ts'
 import { encryptionHints, encryptionProblems } from './encryption.ts'
 import { jobProblem } from './jobs.ts'
+import { leftDataHints } from './left-data-hints.ts'
 import { moveHints } from './move-hints.ts'
 import { clockProblems, memoryProblems, nodeFaults } from './node-faults.ts'
 import { absentNodes, bypassedTasks, clonedNodes, noLeader, silentNodes } from './nodes.ts'
@@ -55,6 +57,8 @@ export function* clusterStatus(view: StoreView, facts: ProblemFacts, stacks?: re
   const problems = listed(view, facts, evaluated, stacks)
   const hints = facts.hasLeader
     ? [
+        ...leftDataHints(view, stacks),
+        ...emptyReplicaHints(view, counts),
         ...(stacks
           ? []
           : [...rolloutHints(view), ...encryptionHints(view), ...emptiedHints(view), ...proxyHints(view)]),

@@ -19,6 +19,7 @@ import { withSchedule } from '../cron/with-schedule.ts'
 import { plainVolumes } from '../rbac/plain-volumes.ts'
 import { wholeView } from '../rbac/scoped-view.ts'
 import type { StoreView, Transaction } from '../store/types.ts'
+import { hasBeenSingle } from '../tasks/empty-replicas.ts'
 import { withLiveSpecs } from '../tasks/live-specs.ts'
 import { nextLogin } from '../tasks/next-login.ts'
 import { checkAddressLabels } from './address-labels.ts'
@@ -96,8 +97,12 @@ export function replacementOf(view: StoreView, current: Service, next: Service):
     specsEqual(part(current.spec), part(next.spec)) ? wholeView(view) : view
   const checks = referenceChecks(viewOf(mountedFiles), next.spec)
   const routed = withRoutesChecked(viewOf(routeLabels), withSchedule(view, current, next), current.spec)
-  const object = withLiveSpecs(wholeView(view), current, routed)
+  const object = withLiveSpecs(wholeView(view), current, withSingleNoted(current, routed))
   return [...checks, { kind: 'update', object, expectedVersion: current.meta.version }]
+}
+
+function withSingleNoted(current: Service, next: Service): Service {
+  return hasBeenSingle(current) && !hasBeenSingle(next) ? { ...next, wasSingle: true } : next
 }
 
 /** @throws {CodedError} UNIMPLEMENTED */

@@ -307,7 +307,11 @@ function withoutRemovedNodes(view: StoreView, volume: Volume, { random }: Reconc
     (!exists(volume) && volume.awaits !== 'node') ||
     // A missing volume with a claim keeps its record while a node has not reported since a restore, because that node may have a copy.
     (volume.presence === 'missing' && (volume.slots.length === 0 || unheardNodes(view).length === 0)) ||
-    (isFolder(volume.spec.Name) && volume.slots.length === 0 && !volume.leftBy?.length && !isStoredFolder(view, volume))
+    (isFolder(volume.spec.Name) &&
+      volume.slots.length === 0 &&
+      !volume.leftBy?.length &&
+      !volume.passedOverFor &&
+      !isStoredFolder(view, volume))
   const isClaimed =
     usersOf(view, volume).length > 0 || isImported(volume) || isRestoring(volume) || awaitsService(view, volume)
   if (hasNoData && copies.length + leftBehind.length === 0 && !isClaimed && serversOf(view, volume).length === 0)

@@ -15,6 +15,7 @@ import { PROGRAM } from '../../line/program.ts'
 import { readBytes } from '../../line/text-file.ts'
 import { inspect } from '../../output/inspect.ts'
 import { serviceShape } from '../../output/shapes/swarm.ts'
+import { type LastWarnings, printOrHold, withLastWarnings } from '../last-warnings.ts'
 import { serviceRebalanceCommand } from '../rebalance.ts'
 import { removeAll } from '../shared.ts'
 import { bareTagStarts } from './bare-tag-starts.ts'
@@ -67,6 +68,7 @@ interface UpdateOptions {
   readonly auth?: string
   readonly registryAuthFrom?: 'spec'
   readonly rollback?: boolean
+  readonly last?: LastWarnings
 }
 
 async function postUpdate(
@@ -85,10 +87,10 @@ async function postUpdate(
     body: spec,
     headers: options.auth ? { 'X-Registry-Auth': options.auth } : {},
   })
-  printWarnings(context, answer?.Warnings ?? [])
+  printOrHold(context, service.Spec.Name ?? '', answer?.Warnings ?? [], options.last)
 }
 
-async function update(context: Context, flags: Flags, operands: readonly string[]): Promise<void> {
+async function update(context: Context, flags: Flags, operands: readonly string[], last: LastWarnings): Promise<void> {
   const ref = operands[0]!
   const client = await context.client()
   const service = await client.json<ServiceJson>('GET', servicePath(ref))
@@ -108,6 +110,7 @@ async function update(context: Context, flags: Flags, operands: readonly string[
     : { spec: changed, warning: hasCredentials(auth) && query ? await unpinnedWarning(client, changed) : undefined }
   await postUpdate(context, client, service, spec, {
     rollback,
+    last,
     ...(auth === '' ? { registryAuthFrom: 'spec' } : { auth }),
   })
   if (warning) printWarnings(context, [warning])
@@ -133,7 +136,7 @@ async function rollback(context: Context, flags: Flags, operands: readonly strin
     await waitForService(context, ref, { quiet: flags.on('quiet'), rollbackWanted: true, replaced: service.Spec })
 }
 
-async function scale(context: Context, flags: Flags, operands: readonly string[]): Promise<void> {
+async function scale(context: Context, flags: Flags, operands: readonly string[], last: LastWarnings): Promise<void> {
   const pairs = operands.map((operand) => {
     const { before: ref, after: count, found } = cut(operand, '=')
     if (found && ref !== '' && count !== '') return { ref, count }
@@ -149,7 +152,7 @@ async function scale(context: Context, flags: Flags, operands: readonly string[]
     try {
       const replicas = scaleCount(count)
       const service = await client.json<ServiceJson>('GET', servicePath(ref))
-      await postUpdate(context, client, service, scaledSpec(service.Spec, replicas), {})
+      await postUpdate(context, client, service, scaledSpec(service.Spec, replicas), { last })
       context.stdout.write(`${ref} scaled to ${replicas}\n`)
       scaled.push({ ref, isScaledToZero: replicas === 0 })
     } catch (error) {
@@ -322,7 +325,7 @@ export const serviceCommands: readonly Command[] = [
     flags: [detachFlag],
     operands: OPERANDS_SOME,
     completeOperand: 'service',
-    run: scale,
+    run: (context, flags, operands) => withLastWarnings(context, (last) => scale(context, flags, operands, last)),
   },
   {
     name: 'update',
@@ -332,6 +335,6 @@ export const serviceCommands: readonly Command[] = [
     flags: updateCommandFlags,
     operands: OPERANDS_ONE,
     completeOperand: 'service',
-    run: update,
+    run: (context, flags, operands) => withLastWarnings(context, (last) => update(context, flags, operands, last)),
   },
 ]

@@ -16,6 +16,7 @@ import { type ApiClient, orUndefined, restrictedRole } from '../../docker/client
 import { CliError } from '../../line/cli-error.ts'
 import type { Flags } from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'
+import { withLastWarnings } from '../last-warnings.ts'
 import { applyPlan, removeSurplus } from './apply-plan.ts'
 import { buildImages, buildPlannedImages, modelToDeploy } from './builds.ts'
 import { checkImages, readCompose } from './compose-input.ts'
@@ -77,14 +78,14 @@ export async function deployStack(context: Context, flags: Flags, operands: read
       : await asPlanned(context, client, flags, operands, file)
   const left = await leftVolumeTexts(client, prepared, flags.list('leave-volume'))
   if (left.length > 0) throw new CliError(`${left.join('\n\n')}\n\nNothing was changed.`)
-  await deployPrepared(context, flags, prepared, asked)
+  await withLastWarnings(context, (last) => deployPrepared(context, flags, prepared, { ...asked, last }))
 }
 
 export async function deployPrepared(
   context: Context,
   flags: Flags,
   prepared: Prepared,
-  asked: ReleaseFlags,
+  asked: ReleaseFlags & Pick<ReleaseChoice, 'last'>,
 ): Promise<void> {
   const client = await context.client()
   const { stack, desired, plan, warnings } = prepared

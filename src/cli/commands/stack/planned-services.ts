@@ -8,6 +8,7 @@ import type { Context } from '../../command.ts'
 import type { ApiClient } from '../../docker/client.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { anyOf } from '../../line/flags.ts'
+import { type LastWarnings, printOrHold } from '../last-warnings.ts'
 import { authOf, type DesiredStack } from './desired-stack.ts'
 import type { Removal } from './stack-objects.ts'
 
@@ -19,6 +20,7 @@ export interface PlannedService {
 }
 
 export interface ServiceOptions {
+  readonly last?: LastWarnings
   readonly sendAuth: boolean
   /** The warning for each service, by service name. It is printed after the service is created or updated. */
   readonly warnings: ReadonlyMap<string, string>
@@ -82,11 +84,11 @@ export function warnOfService(
   context: Context,
   name: string,
   texts: readonly string[] | null | undefined,
-  { warnings, told }: Omit<ServiceOptions, 'sendAuth'>,
+  { warnings, told, last }: Omit<ServiceOptions, 'sendAuth'>,
 ): void {
   const own = warnings.get(name)
   const news = (texts ?? []).filter((text) => !told?.has(`service ${name}: ${text}`))
-  for (const text of [...news, ...(own === undefined ? [] : [own])]) context.stderr.write(`${text}\n`)
+  printOrHold(context, name, [...news, ...(own === undefined ? [] : [own])], last)
 }
 
 interface Found {

@@ -49,6 +49,11 @@ export const upCommand: Command = {
     { name: 'no-build', type: switchType, help: 'Run the image that a service names, and not a build of the checkout' },
     { name: 'profile', type: listType, help: 'Run the services of this profile too ("*" for all)' },
     quietFlag('Suppress progress output'),
+    {
+      name: 'require-compose-data',
+      type: switchType,
+      help: 'Exit with 3, and change nothing, if Compose had the data of a new volume in another folder',
+    },
     { ...resolveImageFlag, shownDefault: '"changed"' },
     timeoutFlag,
     { name: 'build', type: switchType, help: 'Build the images, as is the default' },

@@ -4,6 +4,7 @@ import { mkdirSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { commonBindSources, isSystemPath } from '../../../api/bind-sources.ts'
 import { writtenVolumes } from '../../../api/data-mounts.ts'
+import type { LeftDataJson } from '../../../api/left-data.ts'
 import { FILLED_FROM_LABEL, PROJECT_NODE_LABEL } from '../../../api/project-files.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import type { ComparedFilesJson, PathContentsJson, VolumeJson } from '../../../api/volumes/json.ts'
@@ -23,6 +24,7 @@ import type { FoundProject } from './find-project.ts'
 import { changeText, type FilledFolder, folderChange } from './folder-changes.ts'
 import { type FolderState, readFolder, seenFolder } from './folder-state.ts'
 import { type Installation, runningText } from './installation.ts'
+import { findLeftData, requireComposeData } from './left-data.ts'
 import { hasContents, type MountedPath } from './mounted-paths.ts'
 import { frozenText, hasNewMounts, mountsText } from './mounts-text.ts'
 import { earlierFills } from './renamed-project.ts'
@@ -44,6 +46,8 @@ export interface DataSite {
 export interface DataPlan {
   readonly text: string
   readonly warnings: readonly string[]
+  /** the data that new volumes may have been meant to hold */
+  readonly left: readonly LeftDataJson[]
   /** Where a new service's data has been so far: host names, or '' for this machine. Empty if it has no data yet. */
   homesOf(spec: ServiceSpec): readonly string[]
   /** whether the service gets different data from what it last had in the cluster */
@@ -52,6 +56,8 @@ export interface DataPlan {
 }
 
 interface Draft {
+  /** the last lines of the command name these */
+  readonly left: readonly LeftDataJson[]
   readonly warnings: string[]
   readonly refusals: string[]
   /** data for volumes that the cluster lacks */
@@ -76,8 +82,12 @@ export async function planData(site: DataSite): Promise<DataPlan> {
     ...originals.flatMap((one) => takeOver.directoryOf(one) ?? []),
   ])
   const sizeOf = await takeOver.sizesOf(context, installation, originals, contents)
-  const draft = await planFolders(site)
-  draft.warnings.push(...paths.flatMap((path) => leftOnNodes(site, path)))
+  const left = await findLeftData({
+    ...{ client, change, containers: installation.containers, mayLeave: flags.list('leave-volume') },
+    contentsOf: site.mayLook ? (asked) => contentsOf(site, asked) : undefined,
+  })
+  if (flags.on('require-compose-data')) requireComposeData(left, change)
+  const draft = await planFolders(site, left)
   planCopies(site, origins, sizeOf, draft)
   refuse(draft)
   const onNodes = installation.containers.filter(({ node }) => node !== '').toReversed()
@@ -95,6 +105,7 @@ export async function planData(site: DataSite): Promise<DataPlan> {
       frozenText(change) +
       takeOver.originsText(origins, sizeOf),
     warnings: [...draft.warnings, ...takeOver.originWarnings(origins, sizeOf, site.nodeCount)],
+    left,
     homesOf: (spec) => [
       ...writtenVolumes(spec).flatMap((name) => draft.coming.get(name) ?? []),
       ...volumes
@@ -130,8 +141,16 @@ export async function planFolderEdits(site: DataSite): Promise<Pick<DataPlan, 'w
   }
 }
 
-async function planFolders(site: DataSite): Promise<Draft> {
-  const draft: Draft = { warnings: [], refusals: [], sources: [], steps: [], coming: new Map(), states: new Map() }
+async function planFolders(site: DataSite, left: readonly LeftDataJson[] = []): Promise<Draft> {
+  const draft: Draft = {
+    left,
+    warnings: [],
+    refusals: [],
+    sources: [],
+    steps: [],
+    coming: new Map(),
+    states: new Map(),
+  }
   requireDataPaths(site)
   for (const path of site.change.paths) await planFolder(site, path, draft)
   return draft
@@ -203,8 +222,11 @@ async function planFolder(site: DataSite, mounted: MountedPath, draft: Draft): P
     )
   }
   draft.coming.set(volume, '')
-  for (const { volume, isRenamed, text } of earlierFills(project, name, state, change.volumes))
-    if (!flags.list('leave-volume').includes(volume)) (isRenamed ? draft.refusals : draft.warnings).push(text)
+  for (const { volume, isRenamed, text } of earlierFills(project, name, state, change.volumes)) {
+    if (flags.list('leave-volume').includes(volume)) continue
+    if (isRenamed) draft.refusals.push(text)
+    else if (!draft.left.some(({ Name }) => Name === volume)) draft.warnings.push(text)
+  }
 }
 
 async function planEdits(
@@ -289,27 +311,6 @@ function isLocalCopy(origin: VolumeOrigin): boolean {
 /** Whether an earlier `up` has copied the original, and nothing shows that it has changed since. */
 function isCopied(origin: VolumeOrigin): boolean {
   return origin.kind === 'copy' && !origin.original.container && origin.replaces?.Source?.Path === origin.original.name
-}
-
-/** A checkout lacks the data folder that Compose has written on a node. */
-function leftOnNodes({ change, installation }: DataSite, mounted: MountedPath): readonly string[] {
-  const { name, uses, volume } = mounted
-  if (!volume?.isNew || hasContents(mounted)) return []
-  const places = uses.flatMap(({ service, mount: { target } }) =>
-    installation.containers
-      .filter((one) => one.node !== '' && one.service === scopedName(change.stack, service))
-      .flatMap(({ node, mounts }) =>
-        mounts.flatMap(({ Name, Source, Destination }) =>
-          !Name && Destination === target && Source !== mounted.path ? `${Source} on ${node}` : [],
-        ),
-      ),
-  )
-  return places
-    .slice(0, 1)
-    .map(
-      (place) =>
-        `${printable(name)} starts empty, although Compose had it at ${printable(place)}. To take that data, run the first up there`,
-    )
 }
 
 /** A task whose constraint excludes the node of an unclaimed volume would start on a new one. */

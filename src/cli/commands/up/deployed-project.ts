@@ -1,6 +1,7 @@
 // Reads what the cluster has of a project. Volumes outlive `down`, so they are asked for apart from the services.
 
 import { resolve } from 'node:path/posix'
+import type { ServiceJson } from '../../../api/docker-json.ts'
 import { packedMounts } from '../../../api/project-files.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import type { VolumeJson } from '../../../api/volumes/json.ts'
@@ -20,6 +21,11 @@ export async function clusterVolumes(client: ApiClient, refresh = false): Promis
   )
   if (!volumes) throw new CliError(`${PROGRAM} up needs a current swarmd: upgrade it, or use ${PROGRAM} stack deploy`)
   return volumes
+}
+
+/** The services of all stacks that the user may see. */
+export async function allSpecs(client: ApiClient): Promise<readonly ServiceSpec[]> {
+  return (await client.json<readonly ServiceJson[]>('GET', '/services')).map(({ Spec }) => Spec)
 }
 
 export function deployedProject(

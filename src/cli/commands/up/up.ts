@@ -1,16 +1,17 @@
 // `swarmctl up`: brings a planned project's data and images to the cluster, and hands it to the deployment of `stack deploy`.
 
 import { Writable } from 'node:stream'
-import type { ServiceJson, TaskJson } from '../../../api/docker-json.ts'
+import type { TaskJson } from '../../../api/docker-json.ts'
 import type { RouteJson } from '../../../api/http/route-json.ts'
 import { PROJECT_PATH_LABEL } from '../../../api/project-files.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import type { Context } from '../../command.ts'
-import { type ApiClient, orUndefined } from '../../docker/client.ts'
+import { orUndefined } from '../../docker/client.ts'
 import { CliError, ignoreCliError } from '../../line/cli-error.ts'
 import type { Flags } from '../../line/flags.ts'
 import { alignColumns, LISTING } from '../../output/table.ts'
+import { type LastWarnings, withLastWarnings } from '../last-warnings.ts'
 import { deployPrepared, PRUNE_WITH_NAMES, type Prepared, replanned, reviewPlan } from '../stack/deploy.ts'
 import { type DesiredStack, withImage, withSpecs } from '../stack/desired-stack.ts'
 import { planText } from '../stack/plan-text.ts'
@@ -21,10 +22,11 @@ import { adoptionWarnings, type Known, withPlannedHabits, withUnlistedVolumes } 
 import { type DataPlan, type DataSite, planData } from './data-plan.ts'
 import { refuseDataSwitch } from './data-switches.ts'
 import { deadAddressWarnings } from './dead-addresses.ts'
-import { clusterVolumes } from './deployed-project.ts'
+import { allSpecs, clusterVolumes } from './deployed-project.ts'
 import { endedWarnings } from './ended-services.ts'
 import { keepStopped, retirementText } from './installation.ts'
 import { imageFate } from './kept-images.ts'
+import { leftDataText, noteLeftData, plannedLeftDataText } from './left-data.ts'
 import { siblingWarnings } from './lost-neighbours.ts'
 import { movedWarnings, withMovedLabels } from './moved-labels.ts'
 import { hostnames, socketWarnings } from './one-node.ts'
@@ -53,8 +55,20 @@ export async function upPlanned(
   planned: PlannedProject,
   again: readonly string[] = [],
 ): Promise<boolean> {
-  const prepared = await deployProject(context, planned)
-  if (planned.flags.on('dry-run') || context.interrupted().aborted) return false
+  return await withLastWarnings(context, async (last) => {
+    const prepared = await deploy(context, planned, last)
+    if (planned.flags.on('dry-run') || context.interrupted().aborted) return false
+    await conclude(context, planned, prepared, again)
+    return true
+  })
+}
+
+async function conclude(
+  context: Context,
+  planned: PlannedProject,
+  prepared: Prepared,
+  again: readonly string[],
+): Promise<void> {
   const { stack, desired } = prepared
   const { pulled, nodes } = planned
   const left = Object.entries(pulled.read())
@@ -70,13 +84,21 @@ export async function upPlanned(
     context.stderr.write(`${text}\n`)
   const lines = (await addressRows(client, services, nodes, routes, planned.info)).map((row) => row.join('\t'))
   if (lines.length > 0) context.stdout.write(`\n${alignColumns(lines.join('\n'), LISTING).replace(/ +$/gm, '')}\n`)
-  return true
 }
 
 /** @param finish changes the services after their data and images are settled */
 export async function deployProject(
   context: Context,
   planned: PlannedProject,
+  finish?: (desired: DesiredStack) => DesiredStack,
+): Promise<Prepared> {
+  return await withLastWarnings(context, (last) => deploy(context, planned, last, finish))
+}
+
+async function deploy(
+  context: Context,
+  planned: PlannedProject,
+  last: LastWarnings,
   finish = (desired: DesiredStack): DesiredStack => desired,
 ): Promise<Prepared> {
   const { flags, current, nodes, installation, prepared: first } = planned
@@ -113,14 +135,17 @@ export async function deployProject(
     context.stdout.write(planText(prepared.plan))
     if (planned.skipped.length > 0)
       context.stdout.write(`A dry run builds nothing. The build may change: ${planned.skipped.join(', ')}\n`)
+    last.push(...data.left.map((left) => plannedLeftDataText(left, change)))
     return prepared
   }
   const sendImages = async (): Promise<void> => {
     await prepared.sendImages()
     await data.apply()
+    for (const left of data.left)
+      last.push(leftDataText(left, change, planned.isAdmin && (await noteLeftData(client, left))))
     await keepStopped(context, installation)
   }
-  await deployPrepared(context, flags, { ...prepared, sendImages }, releaseFlags(flags))
+  await deployPrepared(context, flags, { ...prepared, sendImages }, { ...releaseFlags(flags), last })
   return prepared
 }
 
@@ -129,10 +154,6 @@ export function dataSite(context: Context, planned: PlannedProject, wanted: read
   const change = { stack: project.name, paths, wanted, current, volumes }
   const mayLook = planned.isAdmin && prepared.plan.ImageVolumes !== undefined
   return { context, flags, project, change, installation, nodeCount: nodes.length, mayLook }
-}
-
-async function allSpecs(client: ApiClient): Promise<readonly ServiceSpec[]> {
-  return (await client.json<readonly ServiceJson[]>('GET', '/services')).map(({ Spec }) => Spec)
 }
 
 function knownOf({ project, volumes, installation, flags }: PlannedProject): Known {

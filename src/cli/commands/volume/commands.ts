@@ -171,6 +171,11 @@ async function use(context: Context, _flags: Flags, [volume = '']: readonly stri
   context.stdout.write(`Tasks now use ${Used.join(' and ')}.${kept}\n`)
 }
 
+async function dismiss(context: Context, _flags: Flags, [volume = '']: readonly string[]): Promise<void> {
+  await (await context.client()).text('POST', `${volumePath(volume)}/dismiss`)
+  context.stdout.write(`${volume}\n`)
+}
+
 const detachFlag: Flag = noWaitFlag('the end')
 
 export const volumeCommands: readonly Command[] = [
@@ -201,6 +206,15 @@ export const volumeCommands: readonly Command[] = [
     flags: [detachFlag],
     operands: { min: 1, max: 2 },
     run: copy,
+  },
+  {
+    name: 'dismiss',
+    usage: '[NODE/]VOLUME',
+    summary: 'End the hint that a project has started without this volume or folder, and keep its data',
+    examples: `  ${PROGRAM} volume dismiss n1/crm_dir-data\n  ${PROGRAM} volume dismiss n1//srv/shop/data`,
+    flags: [],
+    operands: { min: 1, max: 1 },
+    run: dismiss,
   },
   {
     name: 'inspect',

@@ -45,6 +45,7 @@ import { leftVolumeWarnings } from './left-volume-warnings.ts'
 import { randomName } from './random-name.ts'
 import { roleLine } from './role-line.ts'
 import { scaleDownWarnings } from './scale-down-warnings.ts'
+import { scaleUpWarnings } from './scale-up-warnings.ts'
 import { engineWarnings, serviceWarnings } from './service-warnings.ts'
 import { writerWarnings } from './writer-warnings.ts'
 
@@ -153,6 +154,7 @@ export function specWarnings(
       ...scheduleWarnings(view, spec, before),
       ...engineWarnings(view, spec),
       ...scaleDownWarnings(view, spec),
+      ...scaleUpWarnings(view, spec),
       ...ofRoutes,
     ]),
   ]

@@ -1,10 +1,12 @@
 // `/swarmd/volumes`: the volumes of all nodes. `{id}` is an id, a name, or `node/name`. docker-volume-routes.ts has Docker's `/volumes`.
 
+import type { LeftDataJson } from '../../../../api/left-data.ts'
 import { flag, labels, list as listOf, object, taskCount, text } from '../../../../api/validation/decode.ts'
 import { refusal } from '../../../../api/validation/refusal.ts'
 import { serviceSpecDecoder } from '../../../../api/validation/service-decoder.ts'
 import type { VolumeClaimJson, VolumeFillsRequest, VolumeSourceRequest } from '../../../../api/volumes/json.ts'
 import { beginsWithOne, equalsOne, hasLabels, parseFilters } from '../../../../manager/control/filters.ts'
+import { dismissLeftHint, noteLeftData } from '../../../../manager/control/volumes/left-data.ts'
 import { checkVolumes } from '../../../../manager/control/volumes/volume-check.ts'
 import { useVolume } from '../../../../manager/control/volumes/volume-choice.ts'
 import { claimVolume } from '../../../../manager/control/volumes/volume-claims.ts'
@@ -48,6 +50,7 @@ const fillsDecoder = object<VolumeFillsRequest>({
   Services: listOf(serviceSpecDecoder),
   Nodes: labels,
 })
+const leftDecoder = object<Partial<LeftDataJson>>({ Name: text, Node: text, Volume: text, Path: text, IsFile: flag })
 const sourceDecoder = object<VolumeSourceRequest>({
   Path: text,
   FolderID: text,
@@ -141,6 +144,28 @@ export function volumeRoutes(server: ServerContext<StreamAccess & VolumeAccess>)
       { action: 'administer', purpose: 'Ties slots of services to a volume on a node.', body: 'VolumeClaimJson' },
       async (call, context) => {
         await claimVolume(context, decodeJson(call, claimDecoder))
+        sendEmpty(call, 204)
+      },
+    ),
+    route(
+      'POST',
+      '/swarmd/left-data',
+      {
+        action: 'administer',
+        purpose: 'Adds the hint that a project has got a new volume in place of this volume or folder.',
+        body: 'LeftDataJson',
+      },
+      async (call, context) => {
+        await noteLeftData(context, decodeJson(call, leftDecoder))
+        sendEmpty(call, 204)
+      },
+    ),
+    route(
+      'POST',
+      '/swarmd/volumes/{id}/dismiss',
+      { action: 'administer', purpose: 'Ends the hint that a project has started without this volume or folder.' },
+      async (call, context) => {
+        await dismissLeftHint(context, call.id)
         sendEmpty(call, 204)
       },
     ),

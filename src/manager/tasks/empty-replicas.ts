@@ -1,0 +1,50 @@
+// Tells whether the replicas of a database server each have data of their own, and know nothing of each other.
+
+import { dataMounts } from '../../api/data-mounts.ts'
+import { databaseRole } from '../../api/database/role.ts'
+import type { Service } from '../../api/objects.ts'
+import { settingValue } from '../../api/settings/setting.ts'
+import { VOLUME } from '../../api/settings/volumes.ts'
+import type { ContainerSpec, ServiceSpec } from '../../api/spec.ts'
+import type { StoreView } from '../store/types.ts'
+import { admits } from './former-folders.ts'
+import { slotOf } from './mount-settings.ts'
+import { serviceRole } from './service-role.ts'
+import { replicas, serviceKind } from './service-settings.ts'
+import { isSoleServer } from './sole-server.ts'
+
+/** Some images set up replication from variables, and keep their default command. */
+const REPLICATION_VARIABLE = /^\w*(REPLICA|CLUSTER|(MASTER|PRIMARY)_HOST)\w*=./
+
+/** A service that has had several replicas from its start was meant that way. */
+export function hasBeenSingle({ spec, wasSingle }: Pick<Service, 'spec' | 'wasSingle'>): boolean {
+  return wasSingle === true || (serviceKind(spec) === 'replicated' && replicas(spec) === 1)
+}
+
+/** @param view the whole store */
+export function hasEmptyReplicas(view: StoreView, spec: ServiceSpec): boolean {
+  if (serviceKind(spec) !== 'replicated' || replicas(spec) < 2) return false
+  if (settingValue(VOLUME.emptyReplicas, spec.Labels) === 'allow') return false
+  const container = spec.TaskTemplate?.ContainerSpec ?? {}
+  return runsAlone(container) && isSoleServer(view, spec) && mayGetOtherData(view, spec)
+}
+
+function runsAlone(container: ContainerSpec): boolean {
+  const { Command = [], Args = [], Env = [] } = container
+  const words = Command.length + Args.length
+  // A file may spell out the default command, such as `postgres`.
+  const isServerItself = databaseRole(container, undefined) !== undefined
+  const isDefault = words === 0 || (words === 1 && !Args[0]?.startsWith('-') && isServerItself)
+  return isDefault && !Env.some((entry) => REPLICATION_VARIABLE.test(entry))
+}
+
+/** A second server on the same directory does not start: on a network file system, or if only one node may run the service. */
+function mayGetOtherData(view: StoreView, spec: ServiceSpec): boolean {
+  const slot = slotOf({ id: '', spec }, 1)
+  const mount = serviceRole(view, spec)?.place?.mount
+  const [data] = dataMounts({ ...slot, spec: { ContainerSpec: { Mounts: mount ? [mount] : [] } } })
+  // Without a mount, each replica has a volume of the image.
+  if (!mount || data?.isPerSlot) return true
+  const nodes = view.list('node')
+  return data !== undefined && nodes.filter((node) => admits(node, slot)).length > 1
+}
