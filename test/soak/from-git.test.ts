@@ -132,6 +132,25 @@ t.test('deploy from Git', OPTIONS, async (t) => {
   })
 })
 
+t.test('no first deployment goes live without the data of Compose, unless a setting allows it', OPTIONS, async (t) => {
+  const { root, push, tick, reports } = await setUpTimer(t, host, env)
+  const labels = ['project=shop', 'service=db', 'config-hash=1'].flatMap((one) => ['-l', `com.docker.compose.${one}`])
+  root.write({ 'srv/data/rows': 'rows' })
+  const folder = await root.type('realpath srv/data')
+  await mustDocker(host, ['create', '--name', 'shop-db-1', ...labels, '-v', `${folder}:/data`, 'busybox'])
+  t.teardown(() => mustDocker(host, ['rm', 'shop-db-1']))
+  await push('open', { 'compose.yaml': `services: {db: {image: "${image}", ${FAST}, volumes: ["./data:/data"]}}` })
+  for (let run = 0; run < 3; run++) t.match(await tick(), { code: 1 })
+  const [report, ...more] = reports()
+  t.match(report, new RegExp(`no first deployment .* ${folder} on n1.* DEPLOY_WITHOUT_COMPOSE_DATA=true`))
+  t.same([more, await root.type('swarmctl service ls -q')], [[], ''])
+  root.append(blocksOf('docs/guides/from-git.md')('## If Compose has run the project'))
+  t.match(await tick(), { code: 0, stdout: 'is live' })
+  t.match((await root.attempt('swarmctl status')).stdout, `Compose had in ${folder}`)
+  await root.type(`swarmctl volume dismiss n1/${folder}`)
+  t.notMatch((await root.attempt('swarmctl status')).stdout, 'Compose had in')
+})
+
 t.test('know of newer images', OPTIONS, async (t) => {
   const block = blocksOf('docs/guides/newer-images.md')
   const { developer, root, push, tick, reports, history, container, read } = await setUpTimer(t, host, env)

@@ -76,12 +76,26 @@ report_failed_commit() {
   report "commit-$commit" "commit ${commit:0:12} has failed, and the timer waits for the next one, which may be empty. See: journalctl -u swarmctl-deploy@$project"
 }
 
+# Nobody reads the last lines of `up` here, so a project must not go live beside the data that Compose has in another folder. The next run
+# looks again, because the remedy needs no commit.
+require_compose_data() {
+  local said code=0
+  said=$(up --dry-run --require-compose-data 2>&1 >/dev/null) || code=$?
+  [ $code = 3 ] || return 0
+  report "data-$commit" "no first deployment is made: $(tail -n 1 <<<"$said") To deploy without that data, add this line to /etc/swarmctl-deploy/$project.env: DEPLOY_WITHOUT_COMPOSE_DATA=true"
+  exit 1
+}
+
 # Runs `up`, and sets $state also if that makes no release.
 try_commit() {
-  local code=0
+  local code=0 guard=()
   check_out
   settings_hash >settings
-  up -m "${commit:0:12} $(git -C checkout log -1 --format='%<(100,trunc)%s')" || code=$?
+  if [ -z "$newest" ] && [ "${DEPLOY_WITHOUT_COMPOSE_DATA-}" != true ]; then
+    require_compose_data
+    guard=(--require-compose-data)
+  fi
+  up "${guard[@]}" -m "${commit:0:12} $(git -C checkout log -1 --format='%<(100,trunc)%s')" || code=$?
   read_history
   if [ $code = 0 ]; then
     state=live
