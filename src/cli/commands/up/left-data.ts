@@ -46,10 +46,15 @@ interface NewVolume extends Pick<LeftDataJson, 'Volume' | 'Path' | 'IsFile'> {
 /** Lets a script tell this refusal from a mistake in the files. */
 const LEFT_DATA_EXIT_CODE = 3
 
-/** For each new volume, at most one place of Compose and one other volume. */
+/** For each new volume, at most one place of Compose, or else one other volume. */
 export async function findLeftData(site: LeftDataSite): Promise<readonly LeftDataJson[]> {
   const fresh = newVolumes(site.change)
-  const found = [...(await leftByCompose(site, fresh)), ...(await leftUnderOtherNames(site, fresh))]
+  const ofCompose = await leftByCompose(site, fresh)
+  // A service that brings its data from Compose has had no other name in the cluster.
+  const unexplained = fresh.filter(
+    (one) => !ofCompose.some(({ Volume }) => Volume === one.Volume) && !isFilledFromCompose(site, one),
+  )
+  const found = [...ofCompose, ...(await leftUnderOtherNames(site, unexplained))]
   return found.filter(({ Name }) => !site.mayLeave.includes(Name))
 }
 
@@ -139,6 +144,11 @@ function composePlaces(
           .map(({ Source }) => ({ Node, Name: Source.slice(0, Source.length - inside.length) })),
       ),
   )
+}
+
+function isFilledFromCompose({ change, containers }: LeftDataSite, { paths }: NewVolume): boolean {
+  const services = paths.filter(hasContents).flatMap(({ uses }) => uses.map(({ service }) => service))
+  return containers.some((one) => services.some((service) => one.service === scopedName(change.stack, service)))
 }
 
 async function leftUnderOtherNames(site: LeftDataSite, fresh: readonly NewVolume[]): Promise<readonly LeftDataJson[]> {
