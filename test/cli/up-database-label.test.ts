@@ -24,7 +24,7 @@ function refusals(volumes: readonly string[] | undefined, labels: Labels = {}): 
     Missing: [],
     Base: [],
   }
-  const deployed = withPlannedHabits(first, plan, { stack: 'shop', volumes: [], containers: [] })
+  const deployed = withPlannedHabits(first, plan, { stack: 'shop', volumes: [], containers: [], leaving: [] })
   return [first, deployed].map(({ services }) => databaseLabelProblem(services[0]!.Spec) !== undefined)
 }
 
