@@ -293,6 +293,9 @@ t.test('only a copy of the data directory counts, whether the spec or only the n
   }
 })
 
+/** A dismissal asks no node, so it needs only a part of this. */
+type Maintenance = Parameters<typeof removeVolume>[0]
+
 async function remove(c: SmallCluster): Promise<void> {
   await places(c)
   await c.clock.wait(removeService(controlOf(c), 'db'), 10_000, 'a request')
@@ -371,8 +374,7 @@ t.test('a server whose folder is gone takes no database that may be another', as
     'left earlier': (c) => visit(c, 'n3', 'n1'),
     'left earlier, and dismissed': async (c) => {
       await visit(c, 'n3', 'n1')
-      // A dismissal asks no node.
-      const context = controlOf(c) as Parameters<typeof removeVolume>[0]
+      const context = controlOf(c) as Maintenance
       await c.clock.wait(removeVolume(context, record(c, 'n3', '/srv/pg').id, false), 10_000, 'a request')
       await keep(c)
     },
@@ -482,4 +484,33 @@ t.test('after `node rm --force`, a server takes its rejoined machine, and no oth
   await c.addNode('n4')
   await finds(c, 'n4', 'copy')
   t.equal(await places(c), 'n4')
+})
+
+t.test('after `node rm --force`, a server starts on a folder that the operator has restored', async (t) => {
+  const dismiss = (c: SmallCluster): Promise<void> =>
+    c.clock.wait(removeVolume(controlOf(c) as Maintenance, record(c, 'n1', '/srv/pg').id, false), 10_000, 'a request')
+  for (const isDeleted of [true, false]) {
+    const c = await startDatabase()
+    await finds(c, 'n2', 'copy')
+    await visit(c, 'n2')
+    if (isDeleted) await finds(c, 'n1', 'missing')
+    await dismiss(c)
+    await c.clock.wait(removeNode(controlOf(c), 'n2', true), 10_000, 'a request')
+    await finds(c, 'n1', 'original')
+    t.equal(await places(c), isDeleted ? 'n1' : '', 'a new folder is no outdated one')
+    await constrain(c, 'node.id==n1')
+    t.equal(await places(c), 'n1', 'a constraint chooses any')
+  }
+})
+
+t.test('a renamed server whose folder was emptied takes no old copy', async (t) => {
+  const c = await startDatabase()
+  await remove(c)
+  await finds(c, 'n1', 'empty')
+  await finds(c, 'n3', 'copy')
+  await c.create(
+    'renamed',
+    database({ container: { Mounts: [{ ...FOLDER, BindOptions: { CreateMountpoint: true } }] } }),
+  )
+  t.equal(await places(c, 'renamed'), 'n1')
 })

@@ -54,7 +54,7 @@ export function databaseFolder(view: StoreView, slot: SlotSpec): DatabaseFolder 
   const record =
     needed.find(({ nodeId }) => admits(view.get('node', nodeId), slot)) ??
     needed[0] ??
-    former.find((one) => isOfStack(slot, one))
+    former.find((one) => isOfStack(slot, one) && !admits(view.get('node', one.nodeId), slot))
   // A folder that is backed up has the rules of a volume.
   if (!record || storedFolders(service, slot.slot).includes(record.spec.Name)) return undefined
   const home = view.get('node', record.nodeId)
@@ -102,13 +102,18 @@ export function unneededFolders(view: StoreView, nodeId: string): readonly Volum
 export function mayStartOn(view: StoreView, folder: DatabaseFolder, node: Node): boolean {
   const { slot, home } = folder
   const isCopy = (): boolean => copiesOf(view, folder).some(({ id }) => id === node.id)
-  if (folder.isGivenUp) {
-    if (copiesOf(view, folder).some(isReadyAndActive)) return isCopy()
-    return !mayHaveDatabase(node, folder) || !leftDirectories(view, slot).some(({ nodeId }) => nodeId === node.id)
-  }
+  const hasLeft = (): boolean => leftDirectories(view, slot).some(({ nodeId }) => nodeId === node.id)
+  if (folder.isGivenUp)
+    return copiesOf(view, folder).some(isReadyAndActive) ? isCopy() : !(mayHaveDatabase(node, folder) && hasLeft())
   if (node.id === home?.id || sharesFolder(folder, node)) return true
   if (!mayHaveDatabase(node, folder)) return false
-  return home ? !admits(home, slot) || movedTo(view, folder)?.id === node.id : isCopy()
+  if (home) return !admits(home, slot) || movedTo(view, folder)?.id === node.id
+  return isCopy() || (isOnlyChoice(view, slot, node) && !hasLeft())
+}
+
+/** Tells the node's folder from one that is later created or restored in its place. */
+export function folderMark({ id, description }: Node, directory: string): string {
+  return `${id}/${description.LargeFolders?.[directory] ?? ''}`
 }
 
 /** Even a new database is too large for a digest, unless it `mayBeSmall`. An older worker does not tell a large folder from one that has just changed. */
@@ -168,14 +173,24 @@ function copiesOf(view: StoreView, folder: DatabaseFolder): readonly Node[] {
   const { slot, path, record } = folder
   // A sidecar that shared the folder leaves a drained node before the server does.
   const sidecars = claimsOf(record).flatMap(({ service }) => (service === slot.serviceName ? [] : service))
+  const isOfOther = ({ service }: VolumeSlot): boolean =>
+    !sidecars.includes(service) && view.byName('service', service) !== undefined
   const isClaimed = (other: Volume): boolean =>
-    overlaps(other.spec.Name, path) &&
-    claimsOf(other).some(({ service }) => other.hasDatabase || !sidecars.includes(service))
-  const outdated = view.volumesNamed(record.spec.Name).flatMap(({ outdatedOn = [] }) => outdatedOn)
+    other.hasDatabase
+      ? overlaps(other.spec.Name, path) && claimsOf(other).length > 0
+      : other.spec.Name === path && claimsOf(other).some(isOfOther)
+  const outdated = view.volumesNamed(record.spec.Name).flatMap(({ outdatedFolders = [] }) => outdatedFolders)
   return view
     .list('node')
-    .filter((node) => mayHaveDatabase(node, folder) && admits(node, slot) && !outdated.includes(node.id))
+    .filter((node) => mayHaveDatabase(node, folder) && admits(node, slot))
+    .filter((node) => !outdated.includes(folderMark(node, folder.directory)))
     .filter(({ id }) => !view.volumesOfNode(id).some(isClaimed))
+}
+
+/** Whether the operator has chosen this node by the server's constraints. */
+function isOnlyChoice(view: StoreView, slot: SlotSpec, { id }: Node): boolean {
+  const hasConstraints = Boolean(slot.spec.Placement?.Constraints?.length)
+  return hasConstraints && view.list('node').every((node) => node.id === id || !admits(node, slot))
 }
 
 /** What a node has found out about the slot's image. The claim keeps that through a scale to 0, `stack rm` and a new name. */

@@ -20,6 +20,7 @@ import type { Links } from '../../links/links.ts'
 import type { NodeCommands } from '../../links/node-commands.ts'
 import { proposeCurrent } from '../../store/propose-current.ts'
 import type { StoreView } from '../../store/types.ts'
+import { folderMark } from '../../tasks/database-folder.ts'
 import { isDown, isLive } from '../../tasks/slots.ts'
 import { removed, updated } from '../../volumes/claims/binding.ts'
 import { hasWriter } from '../../volumes/claims/slot-data.ts'
@@ -161,12 +162,16 @@ export async function removeVolume(context: MaintenanceContext, id: string, forc
 async function dismissLeftData(context: MaintenanceContext, { id }: Volume): Promise<void> {
   await proposeCurrent(context, (view) => {
     const old = findVolume(view, id)
-    const { hasDatabase, leftBy = [], nodeId, outdatedOn = [], spec } = old
+    const { hasDatabase, leftBy = [], nodeId, outdatedFolders = [], spec } = old
+    const node = view.get('node', nodeId)
     // The files stay, and the database must not take them for a copy later.
+    const marks = node ? leftBy.map(({ database = spec.Name }) => folderMark(node, database)) : []
     const present = (hasDatabase ? leftBy : []).flatMap(({ service, slot }) => view.volumesOfSlot(service, slot))
     const noted = [...new Set(present)]
       .filter((one) => one.id !== id && one.spec.Name === spec.Name)
-      .map((one) => updated(one, { outdatedOn: [...new Set([...(one.outdatedOn ?? []), ...outdatedOn, nodeId])] }))
+      .map((one) =>
+        updated(one, { outdatedFolders: [...new Set([...(one.outdatedFolders ?? []), ...outdatedFolders, ...marks])] }),
+      )
     return [updated(old, { leftBy: undefined }), ...noted]
   })
 }
