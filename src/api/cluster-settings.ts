@@ -23,6 +23,11 @@ export function allowsHostAccess(spec: SwarmSpec | undefined): boolean {
   return settingValue(CLUSTER.hostAccess, spec?.Labels) === 'allow'
 }
 
+/** Whether nodes resume their tasks after a boot without a leader. */
+export function resumesTasks(spec: SwarmSpec | undefined): boolean {
+  return settingValue(CLUSTER.resume, spec?.Labels)
+}
+
 /** The subnet that the user has chosen for the ingress network; undefined if the user has chosen none. */
 export function ingressSubnetOf(spec: SwarmSpec | undefined): string | undefined {
   return spec?.Labels?.[ADDRESS_RANGES.ingressSubnet.label]

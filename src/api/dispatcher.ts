@@ -301,6 +301,8 @@ export type ManagerMessage =
       readonly dataPathPort?: number
       /** the address ranges for the data plane's own use; older managers omit this, and the worker then uses the defaults */
       readonly nodeRanges?: NodeRanges
+      /** set while the cluster's label `io.swarmctl.resume` is on */
+      readonly resumes?: true
     }
 
 /** WebSocket close codes of a session, from the range for private use. */

@@ -131,6 +131,8 @@ export const LEVELS = {
   leftData: 16,
   /** An older leader would refuse a deployer's label that allows empty replicas. */
   emptyReplicas: 16,
+  /** An older leader would not tell workers to resume their tasks after a boot, and would allow autolock beside it. */
+  resume: 16,
 } as const
 export type Feature = keyof typeof LEVELS
 

@@ -40,6 +40,7 @@ import { NetworkKeeper } from '../worker/docker/network-keeper.ts'
 import { logFolder } from '../worker/logs/log-folder.ts'
 import { LogKeeper } from '../worker/logs/log-keeper.ts'
 import { LevelWorkerStorage } from '../worker/storage/level-worker-storage.ts'
+import { sealedFolder } from '../worker/storage/sealed-folder.ts'
 import { KernelMeter } from '../worker/usage/kernel-meter.ts'
 import { MemoryWatch } from '../worker/usage/memory-watch.ts'
 import { UsageMonitor } from '../worker/usage/usage-monitor.ts'
@@ -237,6 +238,7 @@ export class ClusterNode {
       usage: this.usage,
       logs: this.#logs,
       storage: this.#storage,
+      sealedFiles: sealedFolder(join(directory, 'resume')),
       clock,
       random,
       log,

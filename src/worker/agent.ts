@@ -46,6 +46,7 @@ import type { AgentMessage, SessionOptions, Welcome } from './session/session.ts
 import { type ManagerSession, SessionKeeper } from './session/session-keeper.ts'
 import { StatusSender } from './session/status-sender.ts'
 import { PlannedStop, type WitnessHost } from './shutdown/planned-stop.ts'
+import { type SealedFiles, SealedStore } from './storage/sealed-store.ts'
 import { StorageWriter } from './storage/storage-writer.ts'
 import type { WorkerState, WorkerStorage } from './storage/worker-storage.ts'
 import type { NodeImages } from './streams/serve-command.ts'
@@ -94,6 +95,8 @@ export interface AgentOptions {
   readonly witness?: WitnessHost
   /** The agent's `run` opens and closes this storage. */
   readonly storage: WorkerStorage
+  /** holds what the node needs to resume its tasks after a boot without a leader; undefined if the node never does */
+  readonly sealedFiles?: SealedFiles | undefined
   readonly clock: Clock
   readonly random: Random
   readonly log: Log
@@ -143,6 +146,7 @@ export class Agent {
   readonly #describer: NodeDescriber
   readonly #picker: ManagerPicker
   readonly #writer: StorageWriter
+  readonly #sealed: SealedStore
   readonly #contact: LeaderContact
   readonly #sessions: SessionKeeper
   readonly #attachments: Attachments
@@ -176,6 +180,7 @@ export class Agent {
     this.#picker = new ManagerPicker({ random: options.random, managers: options.managers })
     this.#contact = new LeaderContact(options.clock)
     this.#writer = new StorageWriter(options.storage)
+    this.#sealed = new SealedStore(options)
     this.#attachments = new Attachments(options)
     this.#statuses = new StatusSender(options.clock)
     this.#stop = new PlannedStop(options)
@@ -339,6 +344,7 @@ export class Agent {
   async run(options: AgentRun): Promise<void> {
     const { nodeId, storage, executor, dataPlane, volumes, usage, dialer, localApi, clock, random, log } = this.#options
     const known = await storage.open()
+    await this.#sealed.open()
     const scope = new Scope(options.signal)
     setMaxListeners(0, scope.signal) // 0 means no limit: every stream and every waiting step adds a listener
     const tasks: TaskManager = new TaskManager({
@@ -448,6 +454,7 @@ export class Agent {
       writing.abort()
       await scope.close('the agent stops')
       await written.catch(() => {}) // `scope.wait()` has already thrown this error
+      await this.#sealed.close()
       await storage.close()
     }
   }
@@ -456,8 +463,9 @@ export class Agent {
    * Stops and removes all containers of this node's tasks. Call it after `run` has ended, when the node leaves the cluster. Resolves when
    * no container is left, or when `signal` aborts.
    */
-  removeContainers(options: { readonly signal: AbortSignal }): Promise<void> {
-    return removeAllTasks(this.#options, options.signal)
+  async removeContainers(options: { readonly signal: AbortSignal }): Promise<void> {
+    await this.#sealed.wipe()
+    await removeAllTasks(this.#options, options.signal)
   }
 
   /** Reports to the managers that this machine is a clone. Call it after `run` has thrown NODE_CLONED. Runs until `signal` aborts. */
@@ -663,6 +671,7 @@ export class Agent {
         this.#stop.bypassed(message.taskIds)
         return
       case 'cluster':
+        this.#sealed.turn(message.resumes === true)
         this.#link?.setSettings(message.dataPathPort ?? DEFAULT_DATA_PATH_PORT, completeRanges(message.nodeRanges))
         this.#picker.update(message.managers)
         this.#writer.add([{ kind: 'managers', managers: this.#picker.managers }])

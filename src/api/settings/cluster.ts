@@ -73,6 +73,13 @@ export const CLUSTER = {
     byDefault: 'off',
     level: LEVELS.encryption,
   }),
+  resume: row({
+    label: 'io.swarmctl.resume',
+    help: 'whether a node that finds no leader after a boot starts the tasks that it ran; this puts their secrets on its disk',
+    format: flag('true', 'false'),
+    byDefault: 'false',
+    level: LEVELS.resume,
+  }),
   transferPort: row({
     label: 'io.swarmctl.transfer-port',
     help: 'the TCP port on which nodes send volumes and images to each other; with off, the leader passes them on',

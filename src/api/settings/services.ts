@@ -19,7 +19,7 @@ import { ROLES } from '../rbac/rights.ts'
 import { SOCKET_ROLE_LABEL, SOCKET_STACKS_LABEL, stackList } from '../rbac/socket-role.ts'
 import { stacksProblem } from '../rbac/user-json.ts'
 import { parseStaticAddresses, STATIC_ADDRESS_LABELS, staticAddressLabel } from '../static-addresses.ts'
-import { formatOf, numberFrom, oneOf } from './formats.ts'
+import { flag, formatOf, numberFrom, oneOf } from './formats.ts'
 import { type Format, rowMaker, type Setting } from './setting.ts'
 
 const MAX_DRAIN_MS = 3_600_000
@@ -148,6 +148,14 @@ export const SERVICE = {
     format: LONG_DURATION,
     // The default is short, because tasks often fail while another service is down, and nothing signals when that service is back.
     byDefault: '15s',
+    role: 'deployer',
+  }),
+  resume: row({
+    label: 'io.swarmctl.resume',
+    help: 'with false, no node resumes the tasks after a boot without a leader, although the cluster has this label',
+    format: flag('true', 'false'),
+    byDefault: 'true',
+    level: LEVELS.resume,
     role: 'deployer',
   }),
   pullPolicy: row({

@@ -18,17 +18,25 @@ const HEADER_BYTES = 1 + NONCE_BYTES + TAG_BYTES
  * @param context the purpose of the secret; `openSealed` must get the same text
  */
 export function seal(key: Uint8Array, context: string, plain: string, random: Random): string {
+  return sealBytes(key, context, Buffer.from(plain, 'utf8'), random).toString('base64')
+}
+
+/** As `seal`, without base64. */
+export function sealBytes(key: Uint8Array, context: string, bytes: Uint8Array, random: Random): Buffer {
   const nonce = random.bytes(NONCE_BYTES)
-  const bytes = Buffer.from(plain, 'utf8')
   const cipher = createCipheriv(ALGORITHM, key, nonce, { authTagLength: TAG_BYTES })
   cipher.setAAD(Buffer.from(context), { plaintextLength: bytes.length })
   const body = Buffer.concat([cipher.update(bytes), cipher.final()])
-  return Buffer.concat([Uint8Array.of(FORMAT), nonce, cipher.getAuthTag(), body]).toString('base64')
+  return Buffer.concat([Uint8Array.of(FORMAT), nonce, cipher.getAuthTag(), body])
 }
 
 /** Returns undefined if the key or the context is wrong, or if the text is damaged or has an unknown format. */
 export function openSealed(key: Uint8Array, context: string, sealed: string): string | undefined {
-  const bytes = Buffer.from(sealed, 'base64')
+  return openSealedBytes(key, context, Buffer.from(sealed, 'base64'))?.toString('utf8')
+}
+
+/** As `openSealed`, for the result of `sealBytes`. */
+export function openSealedBytes(key: Uint8Array, context: string, bytes: Uint8Array): Buffer | undefined {
   if (key.length !== SEAL_KEY_BYTES || bytes.length < HEADER_BYTES || bytes[0] !== FORMAT) return undefined
   const body = bytes.subarray(HEADER_BYTES)
   try {
@@ -36,7 +44,7 @@ export function openSealed(key: Uint8Array, context: string, sealed: string): st
     const decipher = createDecipheriv(ALGORITHM, key, nonce, { authTagLength: TAG_BYTES })
     decipher.setAAD(Buffer.from(context), { plaintextLength: body.length })
     decipher.setAuthTag(bytes.subarray(1 + NONCE_BYTES, HEADER_BYTES))
-    return Buffer.concat([decipher.update(body), decipher.final()]).toString('utf8')
+    return Buffer.concat([decipher.update(body), decipher.final()])
   } catch {
     return undefined
   }

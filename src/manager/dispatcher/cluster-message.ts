@@ -1,7 +1,7 @@
 // What the leader tells a worker about the cluster as a whole, and about the worker's own node.
 
 import { REPOSITORY_ID } from '../../api/backups/records.ts'
-import { cleanUpOf, keptLogSettings, taskSocketOf } from '../../api/cluster-settings.ts'
+import { cleanUpOf, keptLogSettings, resumesTasks, taskSocketOf } from '../../api/cluster-settings.ts'
 import { DEFAULT_DATA_PATH_PORT } from '../../api/defaults.ts'
 import type { ManagerMessage } from '../../api/dispatcher.ts'
 import { parseBuiltImage } from '../../api/images/built-image.ts'
@@ -44,6 +44,7 @@ export function clusterMessage(
     keptLogs: keptLogSettings(cluster?.spec),
     dataPathPort: cluster?.dataPathPort || DEFAULT_DATA_PATH_PORT,
     nodeRanges: nodeRangesOf(cluster?.spec),
+    ...(resumesTasks(cluster?.spec) && { resumes: true }),
   }
 }
 
@@ -52,7 +53,7 @@ export function concernsWorkers(event: StoreEvent): boolean {
   if (changesTrust(event)) return true
   const [before, after] = [event.old, event.new].map((one) => (one?.kind === 'cluster' ? one : undefined))
   const settings = (spec: SwarmSpec | undefined) =>
-    JSON.stringify([taskSocketOf(spec), cleanUpOf(spec), keptLogSettings(spec), nodeRangesOf(spec)])
+    JSON.stringify([taskSocketOf(spec), cleanUpOf(spec), keptLogSettings(spec), nodeRangesOf(spec), resumesTasks(spec)])
   return settings(before?.spec) !== settings(after?.spec)
 }
 

@@ -1,7 +1,9 @@
 // Checks the cluster's spec, with Swarm's error texts.
 
+import { resumesTasks } from '../../api/cluster-settings.ts'
 import { MINIMUM_CERTIFICATE_EXPIRY_NS } from '../../api/defaults.ts'
 import { clusterSettingProblem } from '../../api/label-checks.ts'
+import { CLUSTER } from '../../api/settings/cluster.ts'
 import type { SwarmSpec } from '../../api/spec.ts'
 import { invalidArgument, refusal } from '../../api/validation/refusal.ts'
 import { validateLabelSize } from '../../api/validation/sizes.ts'
@@ -20,4 +22,8 @@ export function validateSwarmSpec(spec: SwarmSpec, stored?: SwarmSpec): void {
   const setting =
     clusterSettingProblem(spec.Labels, stored && (stored.Labels ?? {})) ?? backupTimingProblem(spec.Labels)
   if (setting !== undefined) throw invalidArgument(setting)
+  if (resumesTasks(spec) && spec.EncryptionConfig?.AutoLockManagers)
+    throw invalidArgument(
+      `autolock and the label ${CLUSTER.resume.label}=true exclude each other: with the label, each node keeps its tasks' secrets on its disk, and reads them without an unlock key`,
+    )
 }

@@ -117,7 +117,9 @@ async function init(server: Server, call: Call): Promise<void> {
   const spec = swarmSpecWithDefaults(given)
   const view = state.kind === 'manager' ? state.view : undefined
   const stored = (fromSnapshot === undefined ? view : await server.cluster.snapshotState(fromSnapshot))?.cluster()?.spec
-  validateSwarmSpec({ ...spec, Labels: { ...stored?.Labels, ...spec.Labels } }, stored)
+  const AutoLockManagers = [spec, stored].some((one) => one?.EncryptionConfig?.AutoLockManagers)
+  const Labels = { ...stored?.Labels, ...spec.Labels }
+  validateSwarmSpec({ ...spec, Labels, EncryptionConfig: { AutoLockManagers } }, stored)
   const { ListenAddr } = body
   const pools = call.version >= 39 ? body.DefaultAddrPool : undefined
   const SubnetSize = call.version >= 39 ? body.SubnetSize : 0
