@@ -33,7 +33,7 @@ export interface HeartbeatPace {
   readonly quietMs?: number
 }
 
-/** An object that a manager sends to a worker. The worker keeps the contents of secrets in memory only. */
+/** An object that a manager sends to a worker. The worker keeps the contents of secrets in memory only, unless it `resumes`. */
 export type Assigned =
   | { readonly kind: 'task'; readonly task: Task }
   | { readonly kind: 'secret'; readonly secret: Secret }
@@ -303,6 +303,8 @@ export type ManagerMessage =
       readonly nodeRanges?: NodeRanges
       /** set while the cluster's label `io.swarmctl.resume` is on */
       readonly resumes?: true
+      /** only with `resumes`: ids of the services that have that label with `false` */
+      readonly unresumedServices?: readonly string[]
     }
 
 /** WebSocket close codes of a session, from the range for private use. */

@@ -396,6 +396,8 @@ export interface TaskStatus {
   readonly restartPhase?: RestartPhase
   /** Somebody has stopped the container, so the worker does not restart it. Only the worker stores this field. */
   readonly isStoppedByHand?: true
+  /** When the worker has last started the container after a boot, without a leader (RFC 3339). Only the worker stores this field. */
+  readonly resumedAt?: string
   /** The task has ended, and somebody has started its container again. An older leader drops this field. */
   readonly isStartedAgain?: true
   /** The grace period, if the task has outlasted it and was killed. An older leader drops this field. */

@@ -43,6 +43,8 @@ export const TIMES = {
   silentJobMs: 60_000,
   /** A worker restarts no task itself until it has had no session for this long, so that an election changes nothing. */
   restartAloneMs: 5_000,
+  /** The same for the tasks that a boot has ended. It is longer, because after a power cut the managers boot too. */
+  resumeAloneMs: 15_000,
 
   // Planned stops (witness.ts)
 

@@ -15,7 +15,7 @@ import { isAttachment, isStoppedAttachment } from '../api/object-facts.ts'
 import type { Network, Task, TaskStatus } from '../api/objects.ts'
 import type { NodeStatusJson } from '../api/observe/own-restarts.ts'
 import type { Holdings } from '../api/resumption.ts'
-import type { BindSourceStates, NodeDescription } from '../api/spec.ts'
+import { type BindSourceStates, compareTaskStates, type NodeDescription } from '../api/spec.ts'
 import { Scope, untilAborted } from '../lib/async/scope.ts'
 import { Histogram } from '../lib/collections/histogram.ts'
 import type { Log } from '../lib/log.ts'
@@ -46,6 +46,7 @@ import type { AgentMessage, SessionOptions, Welcome } from './session/session.ts
 import { type ManagerSession, SessionKeeper } from './session/session-keeper.ts'
 import { StatusSender } from './session/status-sender.ts'
 import { PlannedStop, type WitnessHost } from './shutdown/planned-stop.ts'
+import { ResumeRecords } from './storage/resume-records.ts'
 import { type SealedFiles, SealedStore } from './storage/sealed-store.ts'
 import { StorageWriter } from './storage/storage-writer.ts'
 import type { WorkerState, WorkerStorage } from './storage/worker-storage.ts'
@@ -147,6 +148,7 @@ export class Agent {
   readonly #picker: ManagerPicker
   readonly #writer: StorageWriter
   readonly #sealed: SealedStore
+  readonly #resumeRecords: ResumeRecords
   readonly #contact: LeaderContact
   readonly #sessions: SessionKeeper
   readonly #attachments: Attachments
@@ -181,6 +183,7 @@ export class Agent {
     this.#contact = new LeaderContact(options.clock)
     this.#writer = new StorageWriter(options.storage)
     this.#sealed = new SealedStore(options)
+    this.#resumeRecords = new ResumeRecords(this.#sealed, this.#assignments)
     this.#attachments = new Attachments(options)
     this.#statuses = new StatusSender(options.clock)
     this.#stop = new PlannedStop(options)
@@ -332,6 +335,8 @@ export class Agent {
    */
   depart(): Promise<void> {
     if (!this.#tasks) return Promise.resolve()
+    // Also without a session since the start: an exit that a shutdown causes must not end a task that is to be resumed.
+    if (this.#sealed.isOn) this.#tasks.hold()
     const { current } = this.#sessions
     return this.#stop.depart({ taskManager: this.#tasks, tasks: this.tasks(), managers: this.managers, current })
   }
@@ -358,6 +363,14 @@ export class Agent {
       bindSources: () => this.#describer.description?.BindSources,
       resolve: (task) => this.#resolve(task),
       onStatus: (task, status, unhealthy) => this.#onStatus(task, status, unhealthy),
+      resumes: {
+        records: this.#resumeRecords,
+        resolve: (task) => {
+          const { description } = this.#describer
+          return description && this.#assignments.resolveWithoutLogin(task, { id: nodeId, description })
+        },
+        refusal: () => this.#sessions.refusal,
+      },
       onEnded: () => this.#link?.released(),
       proxyReady: (taskId, signal) => proxies.configured(taskId, signal),
     })
@@ -393,6 +406,7 @@ export class Agent {
       link,
       statuses: this.#statuses,
       writer: this.#writer,
+      resumeRecords: this.#resumeRecords,
       contact: this.#contact,
       log,
       sendsRecords: () => this.#managerKnowsDataPlane,
@@ -480,7 +494,7 @@ export class Agent {
   }
 
   #restore(known: WorkerState, tasks: TaskManager): void {
-    this.#assignments.restore(known.assigned)
+    this.#assignments.restore(this.#resumeRecords.withPayloads(known.assigned))
     this.#previousSessionId = known.sessionId
     this.#engine.restore(known.engine)
     for (const task of this.#assignments.tasks())
@@ -537,7 +551,10 @@ export class Agent {
   }
 
   #onStatus(task: Task, status: TaskStatus, unhealthy: boolean): void {
-    this.#writer.add([{ kind: 'status', taskId: task.id, known: { status, unhealthy } }])
+    const changes = [{ kind: 'status', taskId: task.id, known: { status, unhealthy } }] as const
+    // After a power cut, only the stored status tells whether a task was running.
+    if (this.#sealed.isOn && compareTaskStates(status.state, 'running') >= 0) this.#writer.addDurable(changes, () => {})
+    else this.#writer.add(changes)
     if (task.httpRole === 'proxy') this.#proxies?.poke()
     if (status.state === 'starting' || status.restartPhase === 'starting') this.#options.usage?.poke()
     // The watcher gets no events for containers that this process creates and starts, so the log keeper is told here.
@@ -604,6 +621,7 @@ export class Agent {
       { manager: manager.address, ...(via && { via: via.address }), sessionId: welcome.sessionId },
       'session established',
     )
+    this.#resumeRecords.setSources(this.#describer.description?.BindSources)
     this.#reporter.flush()
     if (this.#hasUnsentDescription) this.#sendDescription(session)
     this.#statuses.sessionBegan((message) => session.send(message))
@@ -640,6 +658,7 @@ export class Agent {
 
   #sendDescription(session = this.#sessions.current?.session): void {
     this.#hasUnsentDescription = session === undefined
+    if (session) this.#resumeRecords.setSources(this.#describer.description?.BindSources)
     session?.send({ kind: 'describe', description: this.#describer.description ?? {} })
   }
 
@@ -671,7 +690,7 @@ export class Agent {
         this.#stop.bypassed(message.taskIds)
         return
       case 'cluster':
-        this.#sealed.turn(message.resumes === true)
+        this.#resumeRecords.setLabel(message.resumes === true, message.unresumedServices ?? [])
         this.#link?.setSettings(message.dataPathPort ?? DEFAULT_DATA_PATH_PORT, completeRanges(message.nodeRanges))
         this.#picker.update(message.managers)
         this.#writer.add([{ kind: 'managers', managers: this.#picker.managers }])

@@ -130,6 +130,8 @@ export interface RestartFacts {
   readonly soleWriterOf?: readonly string[] | undefined
   /** true if the worker stopped the container, possibly before the worker itself restarted */
   readonly isOwnStop?: boolean
+  /** true if the task is to be resumed, so that `reboot` is no obstacle */
+  readonly isAfterBoot?: boolean
 }
 
 export interface EngineLoss {
@@ -203,6 +205,8 @@ export interface Executor {
   start(container: ObservedContainer, signal: AbortSignal): Promise<ObservedContainer>
   /** Why an ended container must not start again; undefined if it may. */
   restartObstacle(container: ObservedContainer, facts: RestartFacts): Promise<RestartObstacle | undefined>
+  /** Restores the files and networks that an ended container has lost in a boot. Call this before `restart`; a second call does no harm. */
+  prepareResume(resolved: ResolvedTask, container: ObservedContainer, signal: AbortSignal): Promise<void>
   /** Starts an ended container again, as `start` does. Its `post_start` and `pre_stop` hooks then count as not run. */
   restart(container: ObservedContainer, signal: AbortSignal): Promise<ObservedContainer>
   /** Whether the process of a container that was last seen running still exists; undefined if unknown. Works while the engine is down. */

@@ -29,6 +29,8 @@ export interface NodeStatusJson {
   readonly WaitsFor?: string
   /** since when this node has no session (RFC 3339), at most since the start of its swarmd; absent while it has one */
   readonly NoLeaderSince?: string
+  /** whether this node resumes its tasks after a boot without a leader; absent from older nodes */
+  readonly Resumes?: boolean
   /** the tasks that the last leader wanted to run here */
   readonly Tasks: readonly NodeTaskJson[]
 }
@@ -44,6 +46,8 @@ export interface NodeTaskJson {
   readonly Error: string
   /** only for a task whose container has ended: why this node does not restart it */
   readonly NotRestarted?: string
+  /** when this node has last resumed the task after a boot (RFC 3339) */
+  readonly ResumedAt?: string
 }
 
 /** A notice for users; empty without restarts. `service ps` shows only its first 30 characters. */

@@ -24,6 +24,7 @@ export function clusterMessage(
   node: Node,
   keptImages: readonly string[],
   { bindSources, comparedSources }: SourceLists,
+  unresumedServices: readonly string[],
 ): ManagerMessage {
   const cluster = view.cluster()
   const recovery = view.get('repository', REPOSITORY_ID)?.recovery
@@ -44,7 +45,7 @@ export function clusterMessage(
     keptLogs: keptLogSettings(cluster?.spec),
     dataPathPort: cluster?.dataPathPort || DEFAULT_DATA_PATH_PORT,
     nodeRanges: nodeRangesOf(cluster?.spec),
-    ...(resumesTasks(cluster?.spec) && { resumes: true }),
+    ...(resumesTasks(cluster?.spec) && { resumes: true, unresumedServices }),
   }
 }
 

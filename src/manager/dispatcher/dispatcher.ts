@@ -52,6 +52,7 @@ import type { SecretDrivers } from './secret-request.ts'
 import { Session, type SessionStart } from './session.ts'
 import type { SiteFeed, SiteFeedOptions } from './site-feed.ts'
 import { StreamBroker } from './stream-broker.ts'
+import { UnresumedServices } from './unresumed-services.ts'
 import { WatchedSources } from './watched-sources.ts'
 import { parseWorkerMessage } from './worker-message.ts'
 
@@ -96,6 +97,7 @@ export class Dispatcher {
   readonly #images: ImageSupply
   readonly #keptImages: KeptImages
   readonly #bindSources: WatchedSources
+  readonly #unresumed: UnresumedServices
   readonly #nextImages: NextImageDispatch
   readonly #writes: NodeWrites
   readonly #watch: NodeWatch
@@ -163,6 +165,7 @@ export class Dispatcher {
     this.#images = new ImageSupply(options)
     this.#keptImages = new KeptImages(options.view, options.imagesOfReleases)
     this.#bindSources = new WatchedSources(options.view)
+    this.#unresumed = new UnresumedServices(options.view)
     this.#nextImages = new NextImageDispatch({ ...options, sessions: this.#sessions })
   }
 
@@ -214,6 +217,7 @@ export class Dispatcher {
       this.#dataPlane.lead()
       this.#keptImages.lead()
       this.#bindSources.lead()
+      this.#unresumed.lead()
       this.#clones.lead()
       if (this.#isLarge) this.#returning.expect(this.#view.count('node'))
       schedule()
@@ -572,6 +576,7 @@ export class Dispatcher {
   #changed(events: readonly StoreEvent[]): void {
     let clusterChanged = this.#keptImages.observe(events)
     clusterChanged = this.#bindSources.observe(events) || clusterChanged
+    clusterChanged = this.#unresumed.observe(events) || clusterChanged
     this.#dataPlane.observe(events)
     this.#sites.observe(events)
     this.#nextImages.observe(events)
@@ -654,7 +659,7 @@ export class Dispatcher {
   }
 
   #sendCluster(session: Session, node: Node): void {
-    session.send(clusterMessage(this.#view, node, this.#keptImages.names, this.#bindSources.lists))
+    session.send(clusterMessage(this.#view, node, this.#keptImages.names, this.#bindSources.lists, this.#unresumed.ids))
   }
 }
 

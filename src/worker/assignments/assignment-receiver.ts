@@ -11,6 +11,7 @@ import type { DataPlaneLink } from '../network/data-plane-link.ts'
 import type { LeaderContact } from '../session/leader-contact.ts'
 import type { Session } from '../session/session.ts'
 import type { StatusSender } from '../session/status-sender.ts'
+import type { ResumeRecords } from '../storage/resume-records.ts'
 import type { StorageWriter } from '../storage/storage-writer.ts'
 import type { WorkerChange } from '../storage/worker-storage.ts'
 import type { TaskManager } from '../tasks/task-manager.ts'
@@ -22,6 +23,7 @@ export interface AssignmentReceiverOptions {
   readonly link: DataPlaneLink
   readonly statuses: StatusSender
   readonly writer: StorageWriter
+  readonly resumeRecords: Pick<ResumeRecords, 'storeSecrets'>
   readonly contact: LeaderContact
   readonly log: Log
   /** Whether the session's manager sends data plane records. An older manager sends none. */
@@ -67,6 +69,7 @@ export class AssignmentReceiver {
     ]
     if (!message.quiet) writer.addDurable(changes, () => session.send({ kind: 'applied', sequence: message.sequence }))
     else if (changes.length > 0) writer.addDurable(changes, () => {})
+    if (changes.length > 0) this.#options.resumeRecords.storeSecrets()
     for (const key of change.removed)
       if (key.kind === 'task') {
         statuses.drop(key.id)

@@ -180,6 +180,17 @@ export class AssignmentSet {
    * Collects all objects that the task's container needs; undefined while a config, a secret's payload or the registry login is missing.
    */
   resolve(task: Task, node: { readonly id: string; readonly description: NodeDescription }): ResolvedTask | undefined {
+    const auth = this.get({ kind: 'registry-auth', id: task.serviceId })
+    const registryAuth = auth?.kind === 'registry-auth' ? auth.auth : undefined
+    const resolved = registryAuth === '' ? undefined : this.resolveWithoutLogin(task, node)
+    return resolved && { ...resolved, registryAuth: registryAuth ?? '' }
+  }
+
+  /** As `resolve`, for a container that exists already and so needs no registry. */
+  resolveWithoutLogin(
+    task: Task,
+    node: { readonly id: string; readonly description: NodeDescription },
+  ): ResolvedTask | undefined {
     const secrets = new Map<string, Secret>()
     const configs = new Map<string, Config>()
     const networks = new Map<string, Network>()
@@ -203,8 +214,6 @@ export class AssignmentSet {
       const found = this.get({ kind: 'network', id })
       if (found?.kind === 'network') networks.set(id, found.network)
     }
-    const auth = this.get({ kind: 'registry-auth', id: task.serviceId })
-    if (auth?.kind === 'registry-auth' && auth.auth === '') return undefined
     return {
       task,
       node: {
@@ -215,7 +224,7 @@ export class AssignmentSet {
       secrets,
       configs,
       networks,
-      registryAuth: auth?.kind === 'registry-auth' ? auth.auth : '',
+      registryAuth: '',
     }
   }
 }

@@ -254,8 +254,8 @@ export class ContainerTracker {
       return { ...container, state: 'exited', isEndedByNode: true, error: NOT_STARTED }
     if (state !== 'exited' || this.#stopping.has(containerId)) return container
     const before = this.#known.get(containerId)?.container
-    const wasEnded =
-      before?.state === 'exited' ? before.isEndedByNode : await this.#exits.wasEnded(container, State.FinishedAt ?? '')
+    const isSameEnd = before?.state === 'exited' && before.startedAt === container.startedAt
+    const wasEnded = isSameEnd ? before.isEndedByNode : await this.#exits.wasEnded(container, State.FinishedAt ?? '')
     if (!wasEnded) return container
     return { ...container, isEndedByNode: true, error: error || (exitCode === 0 ? ENDED_BY_ENGINE : '') }
   }

@@ -80,6 +80,7 @@ import { routeIngressReplies } from './ingress-replies.ts'
 import { isPruned } from './is-pruned.ts'
 import { LocalNetworks } from './local-networks.ts'
 import { engineLogOptions, type LogDriverOptions } from './log-rotation.ts'
+import { wasStoppedBeforeBoot } from './manual-stops.ts'
 import { HostGateway, NetworkFiles } from './network-files.ts'
 import { type InspectedContainer, isIncomplete } from './observed.ts'
 import { PausedContainers } from './paused-containers.ts'
@@ -353,10 +354,48 @@ export class DockerExecutor implements Executor {
     const hasBegunSteps = resolved.isFetched && (await this.#hooks.hasBegunSteps(task.id))
     if (hasBegunSteps && (await hasAnonymousVolume(this.#engine, spec)))
       throw taskFailed('the container was removed, and with it the anonymous volumes that pre_start has filled')
+    const { options: common, laterEndpoints } = await this.#writeFiles(resolved, spec, networks, true)
+    const options: ContainerBodyOptions = {
+      ...common,
+      triesLogOptions: await this.#triesLogOptions(task, spec),
+      engineLogOptions: await this.#jsonFileOptions(await this.#infoNow(), spec.Image ?? ''),
+    }
+    const body = await withExposedPorts(containerBody(resolved, options), resolved, async () => {
+      const image = await this.#engine
+        .docker()
+        .getImage(spec.Image ?? '')
+        .inspect()
+        .catch(unlessGone)
+      return image?.Config?.ExposedPorts
+    })
+    if (taskHookLabel(task.serviceLabels)) await this.#hooks.keep(task.id, hookPlan(resolved, options, laterEndpoints))
+    const containerId = await this.#create(task, body).catch((error: unknown) => {
+      if (!options.triesLogOptions || !isEngineError(error)) throw error
+      this.#dropLogOptions(task.id, error)
+      return this.#make(resolved, expanded, networks)
+    })
+    if (typeof containerId !== 'string') return containerId
+    await this.#connect(containerId, laterEndpoints)
+    await this.#nameHost(task.id, spec, networks, containerId)
+    return this.#tracker.created(task.id, containerId)
+  }
+
+  /**
+   * Writes the files that the task's container binds.
+   * @param isNew false if the task's folders exist already
+   * @returns the options for the container, and the networks that it must join after its creation
+   */
+  async #writeFiles(
+    resolved: ResolvedTask,
+    spec: ContainerSpec,
+    networks: ContainerNetworks | undefined,
+    isNew: boolean,
+  ): Promise<{ options: ContainerBodyOptions; laterEndpoints: ContainerNetworks['endpoints'] }> {
+    const { task } = resolved
     const info = await this.#infoNow()
     const security = engineSecurity(info)
     const files = [...(await this.#files.write(resolved, spec, security))]
-    if (task.httpRole === 'proxy')
+    if (task.httpRole === 'proxy' && isNew)
       files.push(await proxyFolder(this.#files, task.id, security), await tableMount(this.#files, task.id, security))
     const dockerSocket = await this.#dockerSocket(task, spec)
     const several = apiRank(await this.#engine.apiVersion()) >= apiRank(SEVERAL_NETWORKS_API)
@@ -369,8 +408,6 @@ export class DockerExecutor implements Executor {
       needsLabels: security.needsLabels,
       lacksCreateMountpoint: apiRank(await this.#engine.apiVersion()) < apiRank(CREATE_MOUNTPOINT_API),
       defaultLogDriver: info.LoggingDriver,
-      triesLogOptions: await this.#triesLogOptions(task, spec),
-      engineLogOptions: await this.#jsonFileOptions(info, spec.Image ?? ''),
       dockerSocket,
       hostAddresses,
       networks: networks && {
@@ -380,28 +417,18 @@ export class DockerExecutor implements Executor {
         nameServer: networks.nameServer,
       },
     }
-    const body = await withExposedPorts(containerBody(resolved, options), resolved, async () => {
-      const image = await this.#engine
-        .docker()
-        .getImage(spec.Image ?? '')
-        .inspect()
-        .catch(unlessGone)
-      return image?.Config?.ExposedPorts
-    })
-    if (taskHookLabel(task.serviceLabels))
-      await this.#hooks.keep(task.id, hookPlan(resolved, options, all.slice(atOnce.length)))
-    const containerId = await this.#create(task, body).catch((error: unknown) => {
-      if (!options.triesLogOptions || !isEngineError(error)) throw error
-      this.#dropLogOptions(task.id, error)
-      return this.#make(resolved, expanded, networks)
-    })
-    if (typeof containerId !== 'string') return containerId
-    if (networks) {
-      await this.#connect(containerId, all.slice(atOnce.length))
-      if (!spec.Hostname && networks.nameServer !== undefined)
-        await this.#networkFiles.name(task.id, spec, networks, containerId.slice(0, HOSTNAME_LENGTH))
-    }
-    return this.#tracker.created(task.id, containerId)
+    return { options, laterEndpoints: all.slice(atOnce.length) }
+  }
+
+  /** Without a host name in its spec, a container is named after its id. */
+  async #nameHost(
+    taskId: string,
+    spec: ContainerSpec,
+    networks: ContainerNetworks | undefined,
+    containerId: string,
+  ): Promise<void> {
+    if (!spec.Hostname && networks?.nameServer !== undefined)
+      await this.#networkFiles.name(taskId, spec, networks, containerId.slice(0, HOSTNAME_LENGTH))
   }
 
   async #triesLogOptions(task: Task, spec: ContainerSpec): Promise<boolean> {
@@ -526,13 +553,35 @@ export class DockerExecutor implements Executor {
 
   async restartObstacle(
     { containerId }: ObservedContainer,
-    { soleWriterOf = [], isOwnStop }: RestartFacts,
+    { soleWriterOf = [], isOwnStop, isAfterBoot }: RestartFacts,
   ): Promise<RestartObstacle | undefined> {
     const inspected = await this.#inspect(containerId)
-    if (await this.#exits.hasRestartedSince(inspected.State.FinishedAt ?? '')) return 'reboot'
+    if (!isAfterBoot && (await this.#hasRestartedSinceEnd(inspected))) return 'reboot'
     if (await writesSharedVolume(this.#engine, inspected)) return 'shared'
-    if (!isOwnStop && (await this.#tracker.stops.isStoppedByHand(inspected))) return 'stopped'
+    const { stops } = this.#tracker
+    if (!isOwnStop && (await (isAfterBoot ? wasStoppedBeforeBoot(inspected) : stops.isStoppedByHand(inspected))))
+      return 'stopped'
     return (await hasOtherWriter(this.#engine, inspected, soleWriterOf)) ? 'writer' : undefined
+  }
+
+  async #hasRestartedSinceEnd(inspected: InspectedContainer): Promise<boolean> {
+    return this.#hasLostFiles(inspected) || this.#exits.hasRestartedSince(inspected.State.FinishedAt ?? '')
+  }
+
+  #hasLostFiles({ Mounts }: InspectedContainer): boolean {
+    return (Mounts ?? []).some(({ Source }) => this.#files.isLost(Source))
+  }
+
+  async prepareResume(resolved: ResolvedTask, { containerId }: ObservedContainer): Promise<void> {
+    const { task } = resolved
+    const spec = await this.#checkedSpec(resolved)
+    const isNew = this.#hasLostFiles(await this.#inspect(containerId))
+    const wanted = await this.#networksOf(resolved)
+    // The hold need not last, because the networks of a container that may restart are kept.
+    const networks = wanted && (await this.#hold(task.id, wanted).finally(() => this.release(task.id)))
+    const { options, laterEndpoints } = await this.#writeFiles(resolved, spec, networks, isNew)
+    if (taskHookLabel(task.serviceLabels)) await this.#hooks.keep(task.id, hookPlan(resolved, options, laterEndpoints))
+    await this.#nameHost(task.id, spec, networks, containerId)
   }
 
   async restart(container: ObservedContainer, signal?: AbortSignal): Promise<ObservedContainer> {

@@ -17,6 +17,8 @@ const TIMED_OUT = /^Health check exceeded timeout \(([^)]+)\)(?:: )?/
 /** The fields that are read from GET /containers/{id}/json. */
 export interface InspectedContainer {
   readonly Id: string
+  /** in the engine's folder for the container, or for the one whose network it shares */
+  readonly HostnamePath?: string
   readonly State: {
     readonly Status: string
     readonly Pid: number

@@ -49,6 +49,8 @@ export class SessionKeeper {
   readonly #standbys: StandbyKeeper
   readonly #runId: string
   readonly #startMs: number
+  /** by address: why a manager has refused the last connection to it, or could not be trusted */
+  readonly #refusals = new Map<string, string>()
   #current: ManagerSession | undefined
   /** the connection for which the last session was dropped */
   #found: ManagerConnection | undefined
@@ -65,6 +67,11 @@ export class SessionKeeper {
   /** The session that a manager has accepted, until it ends. */
   get current(): ManagerSession | undefined {
     return this.#current
+  }
+
+  /** Why a manager and this node do not accept each other. It holds until that manager accepts a connection, or a session begins. */
+  get refusal(): string | undefined {
+    return this.#refusals.values().next().value
   }
 
   /** @throws {CodedError} NODE_REMOVED, NODE_CLONED */
@@ -98,6 +105,8 @@ export class SessionKeeper {
     if (!connection) return undefined
     const { manager, via } = attempt
     if (connection instanceof CodedError) {
+      if (connection.code === 'CONNECTION_FORBIDDEN' || connection.code === 'CONNECTION_UNTRUSTED')
+        this.#refusals.set(manager.address, connection.message)
       if (isUnreachable(connection))
         picker.unreachable(attempt, connection.code === 'CONNECTION_TIMEOUT', this.#standbys.managers)
       const kind = connection.code === 'NODE_REMOVED' ? 'removed' : 'lost'
@@ -148,6 +157,7 @@ export class SessionKeeper {
     // connection succeeds, the leader announces itself on it, and the relayed session ends.
     const isOther = ({ nodeId }: ManagerAddress): boolean => via !== undefined || nodeId !== connection.peer?.nodeId
     picker.reached(opened)
+    this.#refusals.delete(manager.address)
     let welcome: Welcome | undefined
     const keepStandbys = (managers: readonly ManagerAddress[]): void =>
       this.#standbys.keep(welcome?.takesStandbys ? managers.filter(isOther) : [], welcome?.nodes)
@@ -163,6 +173,7 @@ export class SessionKeeper {
       hasAllStandbys: () => this.#standbys.isComplete,
       onWelcome: (message) => {
         welcome = message
+        this.#refusals.clear()
         this.#current = { session, manager, via }
         keepStandbys(message.managers)
         listener.onWelcome(message, this.#current)

@@ -1,23 +1,46 @@
 // Starts a task's container again while the worker has no leader. restart-step.ts decides the steps; this remembers what they depend on:
 // since when the worker is alone, and the outage of each container that has ended.
 
+import { dependenciesOf } from '../../api/depends-on.ts'
 import type { Task, TaskStatus } from '../../api/objects.ts'
 import type { NodeStatusJson } from '../../api/observe/own-restarts.ts'
 import { type BindSourceStates, isToRun } from '../../api/spec.ts'
-import { assert } from '../../lib/errors.ts'
+import { TIMES } from '../../api/times.ts'
+import { AssertionError, assert, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import { type Clock, formatTime, parseTime } from '../../lib/time/clock.ts'
-import type { Executor, ObservedContainer } from '../executor.ts'
+import type { Executor, ObservedContainer, ResolvedTask } from '../executor.ts'
+import type { ResumeRecords } from '../storage/resume-records.ts'
 import type { NodeVolumes } from '../volumes/node-volumes.ts'
-import { type Exclusion, exclusionOf, failuresWith, policyAllows } from './may-restart.ts'
+import { awaitedDependency, type Neighbour } from './awaited-dependency.ts'
+import { type Exclusion, exclusionOf, failuresWith, policyAllows, resumeExclusionOf } from './may-restart.ts'
 import type { Step, TaskView } from './next-step.ts'
 import { nodeTaskJson } from './node-status.ts'
-import { awaitsRestart, type Outage, refusalOf, restartStep, withRestart } from './restart-step.ts'
+import {
+  awaitsRestart,
+  enter,
+  type Outage,
+  type ResumeWait,
+  refusalOf,
+  restartStep,
+  withRestart,
+} from './restart-step.ts'
 import type { StatusReporter } from './status-reporter.ts'
-import { desiredOf, type TaskEntry } from './task-entry.ts'
+import { containerRuns, desiredOf, type TaskEntry } from './task-entry.ts'
+
+/** What a worker needs to resume its tasks after a boot. */
+export interface ResumeSupport {
+  readonly records: Pick<ResumeRecords, 'isOn' | 'factsOf'>
+  /** the objects for the task's files; undefined until the engine has described the node */
+  readonly resolve: (task: Task) => ResolvedTask | undefined
+  /** why a manager has refused this node's last connection to it; undefined if none has */
+  readonly refusal: () => string | undefined
+}
 
 export interface LeaderlessRestartsOptions {
-  readonly executor: Pick<Executor, 'restartObstacle'>
+  readonly entries: ReadonlyMap<string, TaskEntry>
+  readonly executor: Pick<Executor, 'restartObstacle' | 'prepareResume'>
+  readonly resumes?: ResumeSupport | undefined
   readonly volumes?: Pick<NodeVolumes, 'hasCopies'> | undefined
   readonly bindSources?: () => BindSourceStates | undefined
   readonly reporter: Pick<StatusReporter, 'report' | 'amend'>
@@ -46,8 +69,19 @@ export class LeaderlessRestarts {
   }
 
   /** Continues the restart that an earlier worker has left in the task's status, if there is one. */
-  resume(entry: TaskEntry, task: Task): void {
-    if (awaitsRestart(entry.status)) this.#outages.set(entry, this.#newOutage(task, entry.status, entry.status))
+  takeOver(entry: TaskEntry, task: Task): void {
+    const { status } = entry
+    if (awaitsRestart(status)) this.#outages.set(entry, this.#newOutage(task, status, status.restartPhase === 'failed'))
+  }
+
+  /**
+   * Keeps a task whose process has ended while the engine is away, so that it can be resumed when the engine is back.
+   * @returns false if the task must end: the node may not resume it, or a leader has answered
+   */
+  keepForResume(entry: TaskEntry, error: string): boolean {
+    if (!this.#mayResume(entry) || this.#outages.get(entry)?.hasLeader) return false
+    if (!awaitsRestart(entry.status)) this.beginPhase(entry, enter('failed', entry.status, error))
+    return true
   }
 
   hasOutage(entry: TaskEntry): boolean {
@@ -58,6 +92,7 @@ export class LeaderlessRestarts {
   leaderAnswered(entry: TaskEntry): void {
     const outage = this.#outages.get(entry)
     if (outage) this.#outages.set(entry, { ...outage, hasLeader: true })
+    if (outage && entry.performing?.kind === 'check-restart') entry.performing.abort.abort()
   }
 
   /** Whether the task's container may start again if it has ended. */
@@ -72,30 +107,46 @@ export class LeaderlessRestarts {
     const { clock } = this.#options
     const isExcluded = (): boolean => this.#exclusion(entry) !== undefined
     const times = { aloneSinceMs: this.#alone?.sinceMs, nowMs: clock.nowMs(), wallMs: clock.wallMs() }
-    return task && restartStep(view, { task, isExcluded, outage: this.#outages.get(entry), ...times })
+    const isToResume = (): boolean => this.#isToResume(entry)
+    const isHeldBack = (): boolean => this.#holdOf(entry) !== undefined
+    return (
+      task &&
+      restartStep(view, { task, isExcluded, isToResume, isHeldBack, outage: this.#outages.get(entry), ...times })
+    )
   }
 
   /** Reports a status that begins a phase of a restart. */
   beginPhase(entry: TaskEntry, step: Step & { kind: 'report' }): void {
-    const { task } = entry
+    const { task, status, container } = entry
     if (!task) return
+    const isEndedByNode = container === 'unknown' || (container !== 'absent' && container.isEndedByNode)
+    const hasFailed = step.restartPhase === 'failed' && (!isEndedByNode || status.restartPhase === 'stopping')
     if (step.restartPhase === 'starting') this.#countRestart(entry)
-    else this.#outages.set(entry, this.#newOutage(task, entry.status, step))
+    else this.#outages.set(entry, this.#newOutage(task, status, hasFailed))
     this.#options.reporter.report(entry, step)
   }
 
-  /** Asks the engine and the volumes whether the container may start again, and keeps their verdict for `nextStep`. */
-  async check(entry: TaskEntry, container: ObservedContainer): Promise<void> {
+  /**
+   * Asks the engine and the volumes whether the container may start again, and keeps their verdict for `nextStep`. After a boot, it also
+   * restores what the container needs: that takes time, in which a leader may still return and prevent the start.
+   */
+  async check(entry: TaskEntry, container: ObservedContainer, signal: AbortSignal): Promise<void> {
     const { executor, volumes, reporter, clock } = this.#options
     const { task } = entry
     if (!task) return
+    const note = (news: Partial<Outage>): void => {
+      const { problem: _problem, ...before } = this.#outages.get(entry) ?? { sinceMs: clock.nowMs(), failures: 0 }
+      this.#outages.set(entry, { ...before, ...news })
+    }
     const isOwnStop = entry.unhealthy || entry.status.restartPhase === 'with-owner'
+    const isAfterBoot = this.#isToResume(entry)
     const obstacle = (await volumes?.hasCopies(task))
       ? 'copies'
-      : await executor.restartObstacle(container, { soleWriterOf: task.soleWriterOf, isOwnStop })
+      : await executor.restartObstacle(container, { soleWriterOf: task.soleWriterOf, isOwnStop, isAfterBoot })
+    if (obstacle === 'reboot' && this.#mayResume(entry)) return note({ isAfterBoot: true })
     const verdict = obstacle ?? ((await entry.server?.findsOther()) ? 'writer' : 'allowed')
-    const checkedMs = clock.nowMs()
-    this.#outages.set(entry, { sinceMs: checkedMs, failures: 0, ...this.#outages.get(entry), verdict, checkedMs })
+    const problem = verdict === 'allowed' && isAfterBoot ? await this.#prepare(task, container, signal) : undefined
+    note({ ...(problem === undefined ? { verdict } : { problem }), checkedMs: clock.nowMs() })
     // The status is stored, so the next worker knows of the stop even if the engine has forgotten it.
     if (obstacle === 'stopped') reporter.amend(entry, { isStoppedByHand: true })
   }
@@ -104,12 +155,77 @@ export class LeaderlessRestarts {
     const Tasks = entries.flatMap((entry) => {
       const { task, status, assigned } = entry
       if (!task || !assigned || !isToRun(task.desiredState)) return []
-      const isAllowed = policyAllows(task, status, status.state !== 'complete', parseTime(status.timestamp))
       const hasWriter = this.#outages.get(entry)?.verdict === 'writer'
       const hold = status.isStoppedByHand ? 'stopped' : hasWriter ? 'writer' : undefined
-      return nodeTaskJson(task, status, this.#exclusion(entry) ?? (isAllowed ? undefined : 'policy'), hold)
+      return nodeTaskJson(task, status, this.#whyDown(entry, task), hold, this.#resumeWait(entry))
     })
-    return { ...(this.#alone && { NoLeaderSince: this.#alone.since }), Tasks }
+    const Resumes = this.#options.resumes?.records.isOn === true
+    return { ...(this.#alone && { NoLeaderSince: this.#alone.since }), Resumes, Tasks }
+  }
+
+  #whyDown(entry: TaskEntry, task: Task): Exclusion | undefined {
+    const { status } = entry
+    const exclusion = this.#exclusion(entry)
+    if (exclusion === 'reboot' || (!exclusion && status.cause?.EndedByNode))
+      return this.#resumeExclusion(entry) ?? 'reboot'
+    const isAllowed = policyAllows(task, status, status.state !== 'complete', parseTime(status.timestamp))
+    return exclusion ?? (isAllowed ? undefined : 'policy')
+  }
+
+  #resumeWait(entry: TaskEntry): ResumeWait | undefined {
+    if (!this.#alone || !awaitsRestart(entry.status) || !this.#isToResume(entry)) return undefined
+    const hold = this.#holdOf(entry)
+    const isEarly = this.#options.clock.nowMs() < this.#alone.sinceMs + TIMES.resumeAloneMs
+    if (isEarly && hold?.kind !== 'refused') return { kind: 'leader' }
+    const reason = this.#outages.get(entry)?.problem
+    return hold ?? (reason === undefined ? undefined : { kind: 'preparation', reason })
+  }
+
+  /** @returns why the container cannot start yet */
+  async #prepare(task: Task, container: ObservedContainer, signal: AbortSignal): Promise<string | undefined> {
+    const { executor, resumes, log } = this.#options
+    const resolved = resumes?.resolve(task)
+    if (!resolved) return 'the Docker Engine has not described the node yet'
+    try {
+      await executor.prepareResume(resolved, container, signal)
+      return undefined
+    } catch (error) {
+      if (error instanceof AssertionError) throw error
+      log.debug({ taskId: task.id, err: errorMessage(error) }, 'could not prepare a task to resume it')
+      return errorMessage(error)
+    }
+  }
+
+  #holdOf({ task }: TaskEntry): ResumeWait | undefined {
+    const reason = this.#options.resumes?.refusal()
+    if (reason !== undefined) return { kind: 'refused', reason }
+    if (!task || dependenciesOf(task.serviceLabels).length === 0) return undefined
+    const service = awaitedDependency(task, this.#neighbours())
+    return service === undefined ? undefined : { kind: 'dependency', service }
+  }
+
+  #neighbours(): readonly Neighbour[] {
+    return [...this.#options.entries.values()].flatMap((entry): readonly Neighbour[] => {
+      const { task, status } = entry
+      if (!task || status.state !== 'running' || status.isStoppedByHand || desiredOf(entry) !== 'running') return []
+      if (!containerRuns(entry)) return [{ task, progress: this.#isToResume(entry) ? 'waiting' : 'started' }]
+      return [{ task, progress: status.restartPhase ? 'started' : 'healthy' }]
+    })
+  }
+
+  #isToResume(entry: TaskEntry): boolean {
+    const { container } = entry
+    const isEndedByNode = typeof container === 'object' && container.isEndedByNode === true
+    return (isEndedByNode || this.#outages.get(entry)?.isAfterBoot === true) && this.#mayResume(entry)
+  }
+
+  #mayResume(entry: TaskEntry): boolean {
+    return this.#options.resumes?.records.isOn === true && this.mayRestart(entry) && !this.#resumeExclusion(entry)
+  }
+
+  #resumeExclusion({ task, status }: TaskEntry): Exclusion | undefined {
+    const facts = task && this.#options.resumes?.records.factsOf(task)
+    return facts && resumeExclusionOf(task, status, facts)
   }
 
   #exclusion(entry: TaskEntry): Exclusion | undefined {
@@ -118,9 +234,9 @@ export class LeaderlessRestarts {
   }
 
   /** @param before the status while the container ran */
-  #newOutage(task: Task, before: TaskStatus, { restartPhase }: Pick<TaskStatus, 'restartPhase'>): Outage {
+  #newOutage(task: Task, before: TaskStatus, hasFailed: boolean): Outage {
     const { clock } = this.#options
-    const failures = restartPhase === 'failed' ? failuresWith(task, before, clock.wallMs()) : 0
+    const failures = hasFailed ? failuresWith(task, before, clock.wallMs()) : 0
     return { sinceMs: clock.nowMs(), failures }
   }
 
@@ -128,9 +244,17 @@ export class LeaderlessRestarts {
     const { taskId, status, container } = entry
     const { clock, log } = this.#options
     assert(typeof container === 'object', 'a restart needs a container')
-    const restarts = withRestart(status, container, this.#outages.get(entry)?.failures ?? 0, clock.wallMs())
-    log.info({ taskId, reason: restarts.reason }, 'restarting a task without a leader')
-    entry.status = { ...status, restarts }
+    const failures = this.#outages.get(entry)?.failures ?? 0
+    const isResume = this.#isToResume(entry)
+    // A boot is no failure of the task, so it does not count against the restart policy.
+    const restarts = isResume && failures === 0 ? undefined : withRestart(status, container, failures, clock.wallMs())
+    if (isResume) log.info({ taskId }, 'resuming a task without a leader')
+    else log.info({ taskId, reason: restarts?.reason }, 'restarting a task without a leader')
+    entry.status = {
+      ...status,
+      ...(restarts && { restarts }),
+      ...(isResume && { resumedAt: formatTime(clock.wallMs()) }),
+    }
     this.#outages.delete(entry)
     entry.unhealthy = false
     entry.endedHooks.clear()

@@ -7,9 +7,11 @@ import { mayBeRandom, targetPorts } from '../../api/listening.ts'
 import { isFenced } from '../../api/object-facts.ts'
 import type { Task, TaskStatus } from '../../api/objects.ts'
 import { RECOVERED_AFTER_MS, restartSettings } from '../../api/restart-settings.ts'
+import { CLUSTER } from '../../api/settings/cluster.ts'
 import type { BindSourceStates } from '../../api/spec.ts'
 import { copySettings } from '../../api/volumes/labels.ts'
 import { parseTime } from '../../lib/time/clock.ts'
+import type { ResumeFacts } from '../storage/resume-records.ts'
 
 export type Exclusion = keyof typeof EXCLUSIONS
 
@@ -18,8 +20,12 @@ export const EXCLUSIONS = {
   fenced: 'it is fenced',
   copies: 'a copy of its volume may have taken over',
   shared: 'it writes to storage that other nodes may share',
-  reboot: 'the machine or its engine has restarted',
   policy: 'its restart policy allows no restart',
+  off: `the machine or its engine has restarted, and the cluster lacks the label ${CLUSTER.resume.label}=true`,
+  'left-out': `its service has the label ${CLUSTER.resume.label}=false`,
+  'from-driver': 'it has a secret from a driver, whose value reaches no disk',
+  missing: 'this node has not stored its secrets',
+  reboot: 'it was not running when the machine or its engine restarted',
 } as const
 
 /** These keep a container down without ending its task, so that the user can still start it. */
@@ -41,6 +47,15 @@ export function exclusionOf(task: Task, status: TaskStatus, sources: BindSourceS
     return 'shared'
   const isRemote = (path: string): boolean => sources[path] === 'network' || sources[path] === 'unknown'
   return bindSources(task).some(({ path, holdsData }) => holdsData && isRemote(path)) ? 'shared' : undefined
+}
+
+/** The same for a task that a boot or a restart of the engine has ended. As with a leader, that uses up none of its attempts. */
+export function resumeExclusionOf(task: Task, status: TaskStatus, facts: ResumeFacts): Exclusion | undefined {
+  const exclusion = exclusionOf(task, status, facts.sources)
+  if (exclusion) return exclusion
+  if (restartSettings(task.spec).condition === 'none') return 'policy'
+  if (facts.label !== 'on') return facts.label
+  return facts.secrets === 'present' ? undefined : facts.secrets
 }
 
 /** Many servers have the restart condition `on-failure` too. A port or a health check identifies them. */

@@ -4,7 +4,9 @@ import type { Task, TaskStatus } from '../../api/objects.ts'
 import type { NodeTaskJson } from '../../api/observe/own-restarts.ts'
 import { withCause } from '../../api/observe/task-cause.ts'
 import { isTerminal } from '../../api/spec.ts'
+import { TIMES } from '../../api/times.ts'
 import { EXCLUSIONS, type Exclusion, HOLDS, type Hold } from './may-restart.ts'
+import type { ResumeWait } from './restart-step.ts'
 
 /** @param exclusion why the worker does not restart the task, if that is known */
 export function nodeTaskJson(
@@ -12,9 +14,9 @@ export function nodeTaskJson(
   status: TaskStatus,
   exclusion: Exclusion | undefined,
   hold: Hold | undefined,
+  wait: ResumeWait | undefined,
 ): NodeTaskJson {
-  const { state, timestamp, error, cause, restarts, restartPhase } = status
-  const why = exclusion ?? (cause?.EndedByNode && 'reboot')
+  const { state, timestamp, error, cause, restarts, restartPhase, resumedAt } = status
   return {
     ID: task.id,
     Name: task.slot > 0 ? `${task.serviceName}.${task.slot}` : task.serviceName,
@@ -22,7 +24,22 @@ export function nodeTaskJson(
     Since: timestamp,
     Restarts: restarts?.count ?? 0,
     Error: withCause(error, cause, 'without-output') || (restarts?.reason ?? ''),
-    ...(isTerminal(state) && why && { NotRestarted: EXCLUSIONS[why] }),
+    ...(isTerminal(state) && exclusion && { NotRestarted: EXCLUSIONS[exclusion] }),
+    ...(wait && { NotRestarted: waitText(wait) }),
     ...(hold && { NotRestarted: HOLDS[hold] }),
+    ...(resumedAt && { ResumedAt: resumedAt }),
+  }
+}
+
+function waitText(wait: ResumeWait): string {
+  switch (wait.kind) {
+    case 'leader':
+      return `the node first looks for a leader for ${TIMES.resumeAloneMs / 1000}s`
+    case 'refused':
+      return `a manager does not accept this node: ${wait.reason}`
+    case 'dependency':
+      return `it depends on ${wait.service}, which is not up yet`
+    case 'preparation':
+      return `its files or networks are not ready: ${wait.reason}`
   }
 }

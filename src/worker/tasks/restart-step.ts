@@ -1,6 +1,7 @@
 // Decides the steps by which a worker without a leader starts a task's container again. An observed state only rises, and a worker cannot
 // tell at once whether its leader is still there. So it first reports only an error, and the task stays `running`. If a leader answers, the
 // task ends, and the leader replaces it. If none does, the same container starts again, with its addresses, names and secrets.
+// A task that a boot has ended takes the same steps, if the node may resume it.
 
 import { LIMITS } from '../../api/limits.ts'
 import type { Task, TaskStatus } from '../../api/objects.ts'
@@ -25,12 +26,26 @@ export interface Outage {
   readonly verdict?: Exclusion | Hold | 'allowed'
   /** when they were asked */
   readonly checkedMs?: number
+  /** true if the engine has said that it, or the machine, has started since the container's end */
+  readonly isAfterBoot?: true
+  /** why the last attempt to restore the container's files and networks has failed */
+  readonly problem?: string
 }
+
+/** Why a task that the node is going to resume does not start yet. */
+export type ResumeWait =
+  | { readonly kind: 'leader' }
+  | { readonly kind: 'dependency'; readonly service: string }
+  | { readonly kind: 'refused' | 'preparation'; readonly reason: string }
 
 export interface RestartView {
   readonly task: Task
   /** called only if it matters, because it expands the task's mounts */
   readonly isExcluded: () => boolean
+  /** whether a boot or a restart of the engine has ended the container, and the node may resume it */
+  readonly isToResume: () => boolean
+  /** whether a refusal by a manager, or a dependency, keeps such a task down */
+  readonly isHeldBack: () => boolean
   readonly outage: Outage | undefined
   /** since when the worker has no session; undefined while it has one */
   readonly aloneSinceMs: number | undefined
@@ -41,6 +56,8 @@ export interface RestartView {
 const REST: Step = { kind: 'rest' }
 /** The poll interval, because no event reports that another container has released the task's volume. */
 const WRITER_POLL_MS = 2_000
+/** The poll interval for a task that others hold back. */
+const RESUME_POLL_MS = 250
 const EXITED = 'the program has exited with 0'
 const OWNER_RESTARTS = 'the task whose network it shares has ended'
 
@@ -50,8 +67,10 @@ export function restartStep(view: TaskView, own: RestartView): Step | undefined 
   if (!view.assigned || status.state !== 'running' || typeof container !== 'object') return undefined
   if (container.state === 'exited' && awaitsRestart(status)) return whileDown(view, own, container)
   const isCalm = container.state === 'running' && !status.restartPhase && owner !== 'restarting'
-  if (isCalm || container.state === 'created' || container.isEndedByNode) return undefined
+  if (isCalm || container.state === 'created' || (container.isEndedByNode && !own.isToResume())) return undefined
   if (view.desired !== 'running' || owner === 'ended' || owner === 'stopping') return undefined
+  if (container.isEndedByNode && status.restartPhase !== 'stopping')
+    return enter('failed', status, exitError(container, view.unhealthy))
   if (status.restartPhase === 'with-owner') return withOwner(view, own, container)
   if (owner === 'restarting') return own.isExcluded() ? undefined : enter('with-owner', status, OWNER_RESTARTS)
   return container.state === 'exited' ? afterExit(view, own, container) : whileUp(view, container)
@@ -97,9 +116,13 @@ function whileDown(view: TaskView, own: RestartView, container: ObservedContaine
       ? failure(status, status.error)
       : { kind: 'report', state: 'complete', message: 'finished', error: '' }
   if (!outage || aloneSinceMs === undefined || owner !== 'ready' || status.isStoppedByHand) return REST
-  const delayMs = delayAfterMs(task.spec, task.serviceLabels, outage.failures, 0)
-  const leftMs = Math.max(outage.sinceMs + delayMs, aloneSinceMs + TIMES.restartAloneMs) - nowMs
-  return leftMs > 0 ? { kind: 'rest', forMs: leftMs } : restart(own, container)
+  const isToResume = own.isToResume()
+  const delayMs =
+    isToResume && outage.failures === 0 ? 0 : delayAfterMs(task.spec, task.serviceLabels, outage.failures, 0)
+  const aloneMs = isToResume ? TIMES.resumeAloneMs : TIMES.restartAloneMs
+  const leftMs = Math.max(outage.sinceMs + delayMs, aloneSinceMs + aloneMs) - nowMs
+  if (leftMs > 0) return { kind: 'rest', forMs: leftMs }
+  return isToResume && own.isHeldBack() ? { kind: 'rest', forMs: RESUME_POLL_MS } : restart(own, container)
 }
 
 /** The owner's restart makes a new network namespace. As with a leader, the joiner follows whatever its own restart policy says. */

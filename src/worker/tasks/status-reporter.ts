@@ -79,6 +79,7 @@ export class StatusReporter {
       ports: known?.state === 'running' ? known.ports : [],
       ...(task.httpRole === 'backend' && known?.exposedPorts && { exposedPorts: known.exposedPorts }),
       ...(entry.status.restarts && { restarts: entry.status.restarts }),
+      ...(entry.status.resumedAt && { resumedAt: entry.status.resumedAt }),
       ...(entry.killedAfterMs && isTerminal(step.state) && { killedAfterMs: entry.killedAfterMs }),
       ...(step.restartPhase && { restartPhase: step.restartPhase }),
       ...(step.isUnconfirmed && { isUnconfirmed: true }),

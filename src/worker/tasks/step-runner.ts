@@ -136,7 +136,7 @@ export class StepRunner {
         return entry.isDeferred ? 'unchanged' : executor.prepare(resolved, signal, (For) => awaits({ For }))
       }
       case 'check-restart':
-        await restarts.check(entry, step.container)
+        await restarts.check(entry, step.container, signal)
         return 'unchanged'
       case 'start':
       case 'restart': {

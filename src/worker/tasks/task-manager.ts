@@ -23,7 +23,7 @@ import type { NodeVolumes } from '../volumes/node-volumes.ts'
 import { ContactWatch } from './contact-watch.ts'
 import { Drains } from './drains.ts'
 import { Joiners } from './joiners.ts'
-import { LeaderlessRestarts } from './leaderless-restarts.ts'
+import { LeaderlessRestarts, type ResumeSupport } from './leaderless-restarts.ts'
 import { nextStep, restReason, type Step, type TaskView } from './next-step.ts'
 import { PortWatch } from './port-watch.ts'
 import { awaitsRestart } from './restart-step.ts'
@@ -54,6 +54,8 @@ export interface TaskManagerOptions {
   readonly bindSources?: () => BindSourceStates | undefined
   /** tells how recently a leader has answered; undefined: all tasks may run without a leader */
   readonly contact?: Pick<LeaderContact, 'within'>
+  /** undefined: no task is resumed after a boot */
+  readonly resumes?: ResumeSupport
   /** Called when a container has ended or a task was removed. */
   readonly onEnded?: () => void
   /** Resolves when the started container of an HTTP proxy can take requests. Throws as an executor does. */
@@ -153,7 +155,7 @@ export class TaskManager implements ContainerWatcher {
     // The managers' status is newer if the worker has lost its stored state, or if the managers have declared the task ORPHANED.
     if (entry.status === NO_STATUS || compareTaskStates(task.status.state, entry.status.state) > 0)
       entry.status = task.status
-    if (returning) this.#restarts.resume(entry, task)
+    if (returning) this.#restarts.takeOver(entry, task)
     // An earlier worker may have asked for the start, and its request outlives it.
     if (returning && compareTaskStates(entry.status.state, 'starting') >= 0) entry.hasTriedStart = true
     if (returning && entry.status.state === 'ready') entry.isInDoubt = mayComplete(task)
@@ -340,7 +342,7 @@ export class TaskManager implements ContainerWatcher {
   /** Ends a task while the engine does not answer. If the engine shows its container later, the container is stopped. */
   giveUp(taskId: string, state: 'shutdown' | 'failed' | 'rejected', error: string): void {
     const entry = this.#entries.get(taskId)
-    if (!entry || this.#isHeld) return
+    if (!entry || this.#isHeld || (state === 'failed' && this.#restarts.keepForResume(entry, error))) return
     if (state !== 'shutdown') entry.status = { ...entry.status, cause: { ...entry.status.cause, EndedByNode: true } }
     const message = state === 'shutdown' ? state : entry.status.message
     this.#reporter.report(entry, { kind: 'report', state, message, error })

@@ -123,18 +123,22 @@ export class WriterGuard {
 
   #hasRunningSuccessor({ task: ended }: TaskEntry): boolean {
     return [...this.#options.entries.values()].some((entry) => {
-      const { task, status, performing } = entry
-      const runs = containerRuns(entry) || performing?.kind === 'start'
+      const { task, status } = entry
+      const runs = containerRuns(entry) || isStarting(entry)
       return runs && !isTerminal(status.state) && task && ended && takesOver(task, ended)
     })
   }
 
   #runningTasks(): readonly (RunningTask & { readonly taskId: string })[] {
     return [...this.#options.entries.values()].flatMap((entry) => {
-      const { task, performing, assigned, status } = entry
-      if (!containerRuns(entry) && performing?.kind !== 'start' && !entry.hasStep) return []
+      const { task, assigned, status } = entry
+      if (!containerRuns(entry) && !isStarting(entry) && !entry.hasStep) return []
       const isOver = isTerminal(status.state) || compareTaskStates(desiredOf(entry), 'complete') > 0
       return [{ taskId: entry.taskId, task, isStopping: !assigned || isOver, isAssigned: assigned }]
     })
   }
+}
+
+function isStarting({ performing }: TaskEntry): boolean {
+  return performing?.kind === 'start' || performing?.kind === 'restart'
 }

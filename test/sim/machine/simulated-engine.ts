@@ -303,6 +303,7 @@ export class SimulatedEngine {
     const { outOfMemory: _memory, failedCheck: _check, isEndedByNode: _ended, ...view } = container.view
     container.view = { ...view, state: 'created', exitCode: 0, error: '', ports: container.ports }
     container.wasStopped = false
+    container.isFromEarlierBoot = false
     container.hooks.reset()
     return this.start(containerId)
   }

@@ -127,14 +127,20 @@ export class SimulatedExecutor implements Executor {
 
   async restartObstacle(
     { containerId }: ObservedContainer,
-    { soleWriterOf = [], isOwnStop }: RestartFacts,
+    { soleWriterOf = [], isOwnStop, isAfterBoot }: RestartFacts,
   ): Promise<RestartObstacle | undefined> {
     await this.#engine.thawed()
     this.#check()
-    if (this.#engine.isFromEarlierBoot(containerId)) return 'reboot'
+    if (!isAfterBoot && this.#engine.isFromEarlierBoot(containerId)) return 'reboot'
     const isOwn = isOwnStop || this.#stopped.has(containerId)
     if (!isOwn && this.#engine.wasStopped(containerId)) return 'stopped'
     return soleWriterOf.some((name) => this.#engine.writtenByHand.has(name)) ? 'writer' : undefined
+  }
+
+  async prepareResume({ task, secrets }: ResolvedTask): Promise<void> {
+    await this.#engine.thawed()
+    this.#check()
+    if (secrets.size > 0) this.#files.add(task.id)
   }
 
   async restart({ containerId }: ObservedContainer): Promise<ObservedContainer> {
