@@ -198,6 +198,7 @@ function controlMethods({
       })
       return nothing
     },
+    Records: () => dataPlane.records(),
     Watch: async ({ serial }, signal) => {
       await dataPlane.reports.changedSince(serial, AbortSignal.any([signal, dataPlane.after(WATCH_MS)]))
       return dataPlane.reports.posted

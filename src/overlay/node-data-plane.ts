@@ -266,6 +266,11 @@ export class NodeDataPlane {
     if (!same) await this.refresh()
   }
 
+  /** What swarmd has sent, without the marks of this node's probes. */
+  records(): DesiredChange {
+    return this.#store.whole()
+  }
+
   #unusableError(): CodedError {
     const reason = this.#report.failure || 'it is still starting'
     return new CodedError('DATA_PLANE_FAILED', `the data plane of this node does not work: ${reason}`)

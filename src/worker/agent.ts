@@ -39,6 +39,7 @@ import { DataPlaneLink } from './network/data-plane-link.ts'
 import { DataPlaneReporter } from './network/data-plane-reporter.ts'
 import { ProxyKeeper } from './proxy/proxy-keeper.ts'
 import { RequestCounter } from './proxy/request-counter.ts'
+import { StoredSites } from './proxy/stored-sites.ts'
 import { reportClone, requireNotCloned } from './session/clone-checks.ts'
 import { LeaderContact } from './session/leader-contact.ts'
 import { ManagerPicker } from './session/manager-picker.ts'
@@ -379,6 +380,11 @@ export class Agent {
     const proxies: ProxyKeeper = new ProxyKeeper({
       running: () => this.#assignments.tasks().flatMap((task) => (runsProxy(task) ? [task.id] : [])),
       access: (taskId) => executor.proxyAccess?.(taskId),
+      stored: new StoredSites({
+        store: this.#sealed,
+        tasks: () => this.#assignments.tasks(),
+        hasLeader: () => this.#sessions.current !== undefined,
+      }),
       onReport: () => this.#describer.refresh(),
       clock,
       log,
@@ -386,7 +392,7 @@ export class Agent {
     this.#proxies = proxies
     const link = new DataPlaneLink({
       nodeId,
-      dataPlane: dataPlane ?? { apply: async () => {} },
+      dataPlane,
       clock,
       log,
       onProgrammed: (sequence) => this.#sessions.current?.session.send({ kind: 'programmed', sequence }),
@@ -456,6 +462,8 @@ export class Agent {
           this.#attachments.sweep({ held: () => this.attachments(), inUse: attachmentsInUse, signal }),
         )
       scope.spawn('data plane records', (signal) => link.run(signal))
+      const statuses = () => this.tasks().map((task) => [task, tasks.status(task.id) ?? task.status] as const)
+      if (this.#sealed.isOn) scope.spawn('saved data plane records', (signal) => link.takeOver(statuses, signal))
       if (dataPlane)
         scope.spawn('data plane', (signal) => dataPlane.watch((report) => this.#reporter.onReport(report), signal))
       await Promise.race([scope.wait(), untilAborted(options.signal)])
@@ -666,6 +674,7 @@ export class Agent {
     switch (message.kind) {
       case 'assignments':
         running.receiver.receive(message, session)
+        if (!message.quiet) this.#proxies?.poke()
         return
       case 'status-ack':
         for (const { taskId, status } of this.#statuses.acknowledged(message.sequence))
@@ -691,7 +700,11 @@ export class Agent {
         return
       case 'cluster':
         this.#resumeRecords.setLabel(message.resumes === true, message.unresumedServices ?? [])
-        this.#link?.setSettings(message.dataPathPort ?? DEFAULT_DATA_PATH_PORT, completeRanges(message.nodeRanges))
+        this.#link?.setSettings({
+          dataPathPort: message.dataPathPort ?? DEFAULT_DATA_PATH_PORT,
+          ranges: completeRanges(message.nodeRanges),
+          resumes: this.#sealed.isOn,
+        })
         this.#picker.update(message.managers)
         this.#writer.add([{ kind: 'managers', managers: this.#picker.managers }])
         this.#watchSources(message.bindSources, message.comparedSources)

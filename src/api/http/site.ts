@@ -1,4 +1,4 @@
-// What the leader tells the nodes that run the HTTP proxy. Sites contain private keys, so workers keep them in memory.
+// What the leader tells the nodes that run the HTTP proxy. Sites contain private keys, so workers keep them in memory or sealed.
 
 import type { Route, RouteOptions, Step, Trust } from '../routes/route.ts'
 import type { ProxySettings } from './proxy-settings.ts'

@@ -65,6 +65,12 @@ export interface DataPlane {
   apply(change: DesiredChange): Promise<void>
 
   /**
+   * The complete state that the data plane has got last, also from an earlier swarmd or before a boot. Starts swarmd-net if necessary.
+   * @throws {CodedError} DATA_PLANE_UNAVAILABLE, DATA_PLANE_DOWN
+   */
+  records(): Promise<DesiredChange>
+
+  /**
    * Waits while the data plane is still starting.
    * @throws {CodedError} DATA_PLANE_UNAVAILABLE with the reason
    */

@@ -31,6 +31,7 @@ export interface ControlCalls {
     readonly request: DesiredChange & { readonly engine?: EngineLocation | undefined }
     readonly answer: object
   }
+  readonly Records: { readonly request: object; readonly answer: DesiredChange }
   /** Answers as soon as the report's serial number differs from `serial`, or after WATCH_MS. */
   readonly Watch: { readonly request: { readonly serial: number }; readonly answer: ReportAnswer }
   readonly Report: { readonly request: object; readonly answer: ReportAnswer }

@@ -92,6 +92,11 @@ export class NetClient implements DataPlane, WitnessControl {
     })
   }
 
+  async records(): Promise<DesiredChange> {
+    await this.#connect()
+    return await callControl(this.#options.socketPath, 'Records', {}, this.#closed.signal)
+  }
+
   async facts(): Promise<DataPlaneFacts> {
     const { pid, facts } = await this.#connect()
     if (pid === this.#syncedPid || !this.#sending) return facts
@@ -247,7 +252,7 @@ export class NetClient implements DataPlane, WitnessControl {
       this.#waiters = []
       const gathered = this.#pending
       this.#pending = []
-      if (this.#syncedPid === 0) return completeChange(this.#wanted)
+      if (this.#syncedPid === 0) return this.#wanted.whole()
       return gathered.length === 0 ? undefined : merged(gathered)
     }
     for (;;) {
@@ -328,11 +333,6 @@ export class NetClient implements DataPlane, WitnessControl {
       () => false,
     )
   }
-}
-
-function completeChange(store: DesiredStore): DesiredChange {
-  const { self, revision } = store.state
-  return { self, revision, complete: true, set: store.records(), removed: [] }
 }
 
 /** Merges changes into one. If several changes concern the same record, the last one wins. */

@@ -23,6 +23,8 @@ export interface Self {
   readonly dataPathPort: number
   /** The address ranges that the data plane uses for itself. If absent, DEFAULT_NODE_RANGES applies. */
   readonly ranges?: NodeRanges
+  /** true: the node resumes its tasks after a boot without a leader, so the saved state must survive a power loss. */
+  readonly resumes?: true
 }
 
 export interface DesiredChange {
@@ -132,6 +134,11 @@ export class DesiredStore {
     for (const key of removed) this.#mapOf(key.kind).delete(key.id)
     for (const [at, record] of change.set.entries()) this.#put(named[at]!.id, record)
     return [...removed, ...named]
+  }
+
+  /** The change that gives an empty store this state. */
+  whole(): DesiredChange {
+    return { self: this.#self, revision: this.#revision, complete: true, set: this.records(), removed: [] }
   }
 
   records(): readonly DataPlaneRecord[] {

@@ -1,12 +1,13 @@
 // Saves the last DesiredState on disk, so that swarmd-net can start without swarmd. The file is a journal with one line for each change; it
 // is rewritten when its size has doubled. A process that is killed at any moment leaves a usable file. After a power loss, the file may
-// have an older state, until swarmd sends the current one.
+// have an older state, until swarmd sends the current one. A node that resumes its tasks cannot wait for that, so it syncs the file.
 
-import { type FileHandle, mkdir, open, readFile, rename } from 'node:fs/promises'
+import { type FileHandle, open, readFile, rename } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { Mutex } from '../../lib/async/mutex.ts'
 import { parseChecked, withChecksum } from '../../lib/encoding/checksum.ts'
 import { errorMessage, unlessMissing } from '../../lib/errors.ts'
+import { makeFolderDurably, syncFolder } from '../../lib/files/durable-file.ts'
 import type { Log } from '../../lib/log.ts'
 import { type DesiredChange, DesiredStore } from './desired-state.ts'
 
@@ -28,6 +29,8 @@ export class StateFile {
   /** Size of the file after the last rewrite. */
   #baseBytes = 0
   readonly #mutex = new Mutex()
+  readonly #syncs = new Mutex()
+  #isSyncQueued = false
 
   constructor(path: string, log: Log) {
     this.#path = path
@@ -57,7 +60,8 @@ export class StateFile {
   }
 
   /**
-   * Saves a change. Once this has resolved, the change survives the end of this process, but not necessarily a power loss.
+   * Saves a change. Once this has resolved, the change survives the end of this process, but not necessarily a power loss: with
+   * `Self.resumes`, a sync follows in the background, so that no task waits for the disk.
    * @param store the state that already includes the change
    * @throws system errors: the file then has an older state
    */
@@ -68,6 +72,7 @@ export class StateFile {
 
   async close(): Promise<void> {
     await this.#mutex.idle()
+    await this.#syncs.idle()
     await this.#file?.close()
     this.#file = undefined
   }
@@ -80,6 +85,7 @@ export class StateFile {
     try {
       await this.#file.appendFile(line)
       this.#sizeBytes += line.length
+      if (store.state.self?.resumes) this.#syncSoon()
     } catch (error) {
       // The file may now end with an incomplete line, which would make later lines unreadable. Close it, so that the
       // next change writes a new file.
@@ -89,10 +95,25 @@ export class StateFile {
     }
   }
 
+  #syncSoon(): void {
+    if (this.#isSyncQueued) return
+    this.#isSyncQueued = true
+    this.#syncs
+      .run(async () => {
+        this.#isSyncQueued = false
+        await this.#file?.datasync()
+      })
+      .catch((error: unknown) =>
+        this.#log.warn({ path: this.#path, reason: errorMessage(error) }, 'could not sync the saved data plane state'),
+      )
+  }
+
   async #rewrite(store: DesiredStore): Promise<void> {
+    const isDurable = store.state.self?.resumes === true
+    await this.#syncs.idle()
     await this.#file?.close()
     this.#file = undefined
-    await mkdir(dirname(this.#path), { recursive: true, mode: 0o700 })
+    await makeFolderDurably(dirname(this.#path), 0o700)
     const temporary = `${this.#path}.new`
     const file = await open(temporary, 'w', 0o600)
     try {
@@ -101,7 +122,9 @@ export class StateFile {
         await file.appendFile(line)
         sizeBytes += line.length
       }
+      if (isDurable) await file.sync()
       await rename(temporary, this.#path)
+      if (isDurable) await syncFolder(dirname(this.#path))
       this.#baseBytes = sizeBytes
       this.#sizeBytes = sizeBytes
       this.#file = file

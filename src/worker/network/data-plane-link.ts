@@ -1,6 +1,6 @@
 // Passes the managers' data plane records to this node's data plane, and tells the managers which records it has applied. The records are
 // kept only in memory: swarmd-net has its own copy on disk, and uses it until a manager has sent a complete set. So no record is removed
-// while no manager can be reached.
+// while no manager can be reached. A node that resumes its tasks reads that copy back, to tell the data plane which of them serve.
 
 import { isDeepStrictEqual } from 'node:util'
 import {
@@ -11,7 +11,7 @@ import {
   type OverlayEndpoint,
 } from '../../api/data-plane.ts'
 import { DEFAULT_DATA_PATH_PORT } from '../../api/defaults.ts'
-import { DEFAULT_NODE_RANGES, type NodeRanges } from '../../api/node-ranges.ts'
+import { completeRanges, DEFAULT_NODE_RANGES, type NodeRanges } from '../../api/node-ranges.ts'
 import type { Task, TaskStatus } from '../../api/objects.ts'
 import { sectionOf } from '../../api/resumption.ts'
 import { isTerminal } from '../../api/spec.ts'
@@ -33,7 +33,7 @@ export interface RecordChange {
 
 export interface DataPlaneLinkOptions {
   readonly nodeId: string
-  readonly dataPlane: Pick<DataPlane, 'apply'>
+  readonly dataPlane: Pick<DataPlane, 'apply' | 'records'> | undefined
   readonly clock: Clock
   readonly log: Log
   /**
@@ -48,6 +48,19 @@ export interface DataPlaneLinkOptions {
   readonly occupancy: () => (endpoint: OverlayEndpoint) => boolean
 }
 
+export interface LinkSettings {
+  /** the cluster's VXLAN port */
+  readonly dataPathPort: number
+  readonly ranges: NodeRanges
+  /** see `Self.resumes` */
+  readonly resumes: boolean
+}
+
+const DEFAULT_SETTINGS: LinkSettings = {
+  dataPathPort: DEFAULT_DATA_PATH_PORT,
+  ranges: DEFAULT_NODE_RANGES,
+  resumes: false,
+}
 const RETRY_MS = { first: 100, max: 5_000 }
 
 export class DataPlaneLink {
@@ -59,8 +72,8 @@ export class DataPlaneLink {
   readonly #held = new Map<string, DataPlaneKey>()
   /** end points that serve by their records, although their task on this node has failed */
   readonly #failed = new Set<string>()
-  #dataPathPort = DEFAULT_DATA_PATH_PORT
-  #ranges = DEFAULT_NODE_RANGES
+  /** undefined until a leader or the data plane has told them */
+  #settings: LinkSettings | undefined
   #everythingKnown = false
   #sendComplete = true
   #revision: number
@@ -82,13 +95,38 @@ export class DataPlaneLink {
     return this.#wanted.state
   }
 
-  /** Sets the cluster's VXLAN port and address ranges. After a change, the data plane gets the complete state again. */
-  setSettings(port: number, ranges: NodeRanges): void {
-    if (port === this.#dataPathPort && isDeepStrictEqual(ranges, this.#ranges)) return
-    this.#dataPathPort = port
-    this.#ranges = ranges
+  /** After a change, the data plane gets the complete state again. */
+  setSettings(settings: LinkSettings): void {
+    const before = this.#settings ?? DEFAULT_SETTINGS
+    this.#settings = settings
+    if (isDeepStrictEqual(settings, before)) return
     this.#sendComplete = true
     this.#wake()
+  }
+
+  /**
+   * Continues with the records that the data plane has saved, unless a leader sends its own first. Without records, `statusChanged` could
+   * neither keep traffic from a resumed task that is not ready, nor lift the doubt about one that had failed before the boot.
+   * @param statuses returns this node's tasks with their current statuses
+   */
+  async takeOver(statuses: () => Iterable<readonly [Task, TaskStatus]>, signal: AbortSignal): Promise<void> {
+    const { nodeId, dataPlane, clock, log } = this.#options
+    for (let failures = 0; dataPlane && !this.#everythingKnown && !signal.aborted; ) {
+      try {
+        const saved = await unlessAborted(dataPlane.records(), signal)
+        if (saved?.self?.nodeId !== nodeId || this.#everythingKnown) return
+        const { dataPathPort, ranges } = saved.self
+        this.#settings ??= { dataPathPort, ranges: completeRanges(ranges), resumes: true }
+        // The clock may have been set back by the boot.
+        this.#revision = Math.max(this.#revision, saved.revision)
+        this.accept({ ...saved, set: saved.set.map(withoutDoubt) }, this.#sequence)
+        for (const [task, status] of statuses()) this.statusChanged(task, status)
+      } catch (error) {
+        if (failures === 0 && !signal.aborted)
+          log.warn({ err: errorMessage(error) }, 'could not read the records of the data plane, will try again')
+        await sleep(clock, backoffMs(RETRY_MS, failures++), signal)
+      }
+    }
   }
 
   /** Starts a new session, in which sequence numbers begin again. */
@@ -157,7 +195,7 @@ export class DataPlaneLink {
       const change = this.#take(self)
       try {
         // `apply` waits until the data plane runs, which may take forever. So an abort must end the wait.
-        await unlessAborted(this.#options.dataPlane.apply(change), signal)
+        await unlessAborted(this.#options.dataPlane?.apply(change) ?? Promise.resolve(), signal)
         if (signal.aborted) return
         failures = 0
         this.#tell(session, sequence)
@@ -187,8 +225,9 @@ export class DataPlaneLink {
   #self(): Self | undefined {
     const { nodeId } = this.#options
     const peer = this.#wanted.state.peers.get(nodeId)
-    const ranges = isDeepStrictEqual(this.#ranges, DEFAULT_NODE_RANGES) ? {} : { ranges: this.#ranges }
-    return peer && { nodeId, number: peer.number, address: peer.address, dataPathPort: this.#dataPathPort, ...ranges }
+    const { dataPathPort, ranges, resumes } = this.#settings ?? DEFAULT_SETTINGS
+    const unusual = { ...(!isDeepStrictEqual(ranges, DEFAULT_NODE_RANGES) && { ranges }), ...(resumes && { resumes }) }
+    return peer && { nodeId, number: peer.number, address: peer.address, dataPathPort, ...unusual }
   }
 
   #take(self: Self): DesiredChange {
@@ -253,15 +292,21 @@ export class DataPlaneLink {
   }
 }
 
+function withoutDoubt(record: DataPlaneRecord): DataPlaneRecord {
+  if (record.kind !== 'end-point') return record
+  const { doubt: _doubt, ...endpoint } = record.endpoint
+  return { ...record, endpoint }
+}
+
 /** Waits for `work`, but only until `signal` aborts. */
-async function unlessAborted(work: Promise<void>, signal: AbortSignal): Promise<void> {
+async function unlessAborted<T>(work: Promise<T>, signal: AbortSignal): Promise<T | undefined> {
   let leave = (): void => {}
-  const left = new Promise<void>((resolve) => {
-    leave = resolve
+  const left = new Promise<undefined>((resolve) => {
+    leave = () => resolve(undefined)
     signal.addEventListener('abort', leave, { once: true })
   })
   try {
-    await Promise.race([work, left])
+    return await Promise.race([work, left])
   } finally {
     signal.removeEventListener('abort', leave)
   }

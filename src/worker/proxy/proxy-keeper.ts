@@ -12,12 +12,15 @@ import { type Clock, sleep } from '../../lib/time/clock.ts'
 import { type ProxyAccess, stepAborted, taskFailed } from '../executor.ts'
 import { probesFor } from './probe.ts'
 import { type Frame, ProxyLoader } from './proxy-loader.ts'
+import type { StoredSites } from './stored-sites.ts'
 
 export interface ProxyKeeperOptions {
   /** Returns the ids of the proxy's tasks whose containers run on this node and are not being stopped. */
   readonly running: () => readonly string[]
   /** Returns the access to a proxy's container; undefined if the executor runs no real containers. */
   readonly access: (taskId: string) => ProxyAccess | undefined
+  /** keeps the sites across a boot; undefined if the node does not */
+  readonly stored?: Pick<StoredSites, 'follow' | 'recall'>
   readonly onReport: () => void
   readonly clock: Clock
   readonly log: Log
@@ -47,6 +50,8 @@ export class ProxyKeeper {
   readonly #sites = new Map<string, Site>()
   /** a snapshot of `#sites` after the last complete change */
   #whole: readonly Site[] = []
+  /** `#whole` and its frame, as they are stored */
+  #message: SitesMessage | undefined
   #frame: Frame = { thumbprint: '', settings: DEFAULT_PROXY_SETTINGS }
   /** Whether `#sites` is complete. False until the first sites have arrived, and between the messages of one change. */
   #isWhole = false
@@ -76,13 +81,16 @@ export class ProxyKeeper {
     for (const host of removed) this.#sites.delete(host)
     for (const site of set) this.#sites.set(site.host, site)
     this.#frame = { thumbprint, settings }
-    if (!more) this.#whole = [...this.#sites.values()]
+    if (!more) {
+      this.#whole = [...this.#sites.values()]
+      this.#message = { kind: 'sites', complete: true, more, set: this.#whole, removed: [], thumbprint, settings }
+    }
     this.#isWhole = !more
     this.#revision++
     this.poke()
   }
 
-  /** Call this when a proxy's container may have started or ended. */
+  /** Call this when a proxy's container may have started or ended, or its task has changed. */
   poke(): void {
     this.#changed.abort()
   }
@@ -93,10 +101,12 @@ export class ProxyKeeper {
    * @throws {CodedError} TASK_FAILED, STEP_ABORTED
    */
   async configured(taskId: string, signal: AbortSignal): Promise<void> {
-    const { clock, running } = this.#options
+    const { clock, running, stored } = this.#options
     const deadlineMs = clock.nowMs() + START_TIMEOUT_MS
     const revision = Math.max(1, this.#revision)
     while (running().includes(taskId)) {
+      const recalled = this.#revision === 0 && stored?.recall()
+      if (recalled) this.accept(recalled)
       const state = this.#proxies.get(taskId)
       const hasAnswered = state !== undefined && state.revision >= revision
       if (hasAnswered && state.thumbprint !== undefined) return this.#probe(taskId, state, signal)
@@ -109,10 +119,11 @@ export class ProxyKeeper {
   }
 
   async run(signal: AbortSignal): Promise<void> {
-    const { clock, running } = this.#options
+    const { clock, running, stored } = this.#options
     signal.addEventListener('abort', () => this.poke(), { once: true })
     while (!signal.aborted) {
       this.#changed = new AbortController()
+      stored?.follow(this.#message)
       const ids = this.#revision > 0 ? running() : []
       for (const id of this.#proxies.keys()) if (!ids.includes(id)) this.#proxies.delete(id)
       await Promise.all(ids.map((id) => this.#configure(id, signal)))

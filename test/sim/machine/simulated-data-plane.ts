@@ -105,6 +105,12 @@ export class SimulatedDataPlane implements DataPlane {
     return mine
   }
 
+  async records(): Promise<DesiredChange> {
+    await sleep(this.#clock, APPLY_MS)
+    if (!this.#up) throw new CodedError('DATA_PLANE_DOWN', 'swarmd-net does not answer', { retryable: true })
+    return this.#kernel.whole()
+  }
+
   /** Handshakes succeed at once. */
   #reportStage(): void {
     const stage = settledStage(this.state)
