@@ -115,6 +115,10 @@ t.test('a worker, an older swarmd and a Docker Engine are named as such', async 
       /^This node has had no leader since 2026-01-01T00:00:00Z .*\n\nTASK .*\ndb.1 +Failed .* 0 +not restarted: it is fenced\nweb.1 +Running .* 2 +exit \\u001b\n$/,
   })
   t.match(await status('--format', 'json'), { exitCode: 1, stdout: /^$/ })
+  served.access.nodeStatus = () => ({ NoLeaderSince: Since, Resumes: false, Tasks: [ended] })
+  t.match(await status(), { stdout: /lacks the label io\.swarmctl\.resume=true/ })
+  served.access.nodeStatus = () => ({ NoLeaderSince: Since, Resumes: true, Tasks: [{ ...task, ResumedAt: Since }] })
+  t.match(await status(), { stdout: /it resumes the tasks.*web\.1 .*; resumed .* ago\n$/s })
   for (const [Server, stderr] of [
     ['swarmd/0.1.0 (linux)', /too old for status/],
     ['Docker/28.5.1 (linux)', /is a Docker Engine/],

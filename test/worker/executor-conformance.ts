@@ -147,6 +147,8 @@ export async function executorConformance(t: Test, bench: Workbench): Promise<vo
     const ended = (await bench.wait(executor.stop(first, never), 'stop'))!
     t.equal(await bench.wait(executor.restartObstacle(ended, {}), 'the check'), undefined)
     t.equal(await bench.wait(bench.former.restartObstacle(ended, {}), 'the check'), 'stopped', 'as others see the stop')
+    const afterBoot = bench.former.restartObstacle(ended, { isAfterBoot: true })
+    t.equal(await bench.wait(afterBoot, 'the check'), 'stopped', 'also when the events are gone')
     const second = await bench.wait(executor.restart(ended, never), 'restart')
     t.match(second, { containerId: first.containerId, state: 'running' })
     t.not(second.startedAt, first.startedAt)

@@ -1,5 +1,5 @@
 // Runs each of a task's hooks once. The plan of the hooks (hook-plan.ts) and their progress are saved among the task's files. These files
-// survive a restart of swarmd, but not a reboot, which ends the task's container too.
+// survive a restart of swarmd, but not a reboot, which ends the task's container too. A resume writes the plan again.
 
 import { BEFORE_HOOK_OUTPUT, type CommandHook, type HookPhase } from '../../api/hooks/task-hooks.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'

@@ -1,5 +1,5 @@
 // The state that the worker keeps across restarts: its assignments, the last reported statuses and the known managers. Secret payloads and
-// registry credentials are never written to the disk: `durable` removes them.
+// registry credentials are never written to it: `durable` removes them.
 
 import type { Assigned, AssignedKey } from '../../api/dispatcher.ts'
 import type { ManagerAddress } from '../../api/manager-address.ts'

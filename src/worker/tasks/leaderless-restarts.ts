@@ -107,11 +107,20 @@ export class LeaderlessRestarts {
     const { clock } = this.#options
     const isExcluded = (): boolean => this.#exclusion(entry) !== undefined
     const times = { aloneSinceMs: this.#alone?.sinceMs, nowMs: clock.nowMs(), wallMs: clock.wallMs() }
+    const mayResume = (): boolean => this.#mayResume(entry)
     const isToResume = (): boolean => this.#isToResume(entry)
     const isHeldBack = (): boolean => this.#holdOf(entry) !== undefined
     return (
       task &&
-      restartStep(view, { task, isExcluded, isToResume, isHeldBack, outage: this.#outages.get(entry), ...times })
+      restartStep(view, {
+        task,
+        isExcluded,
+        mayResume,
+        isToResume,
+        isHeldBack,
+        outage: this.#outages.get(entry),
+        ...times,
+      })
     )
   }
 
@@ -140,15 +149,18 @@ export class LeaderlessRestarts {
     }
     const isOwnStop = entry.unhealthy || entry.status.restartPhase === 'with-owner'
     const isAfterBoot = this.#isToResume(entry)
-    const obstacle = (await volumes?.hasCopies(task))
+    const { isStoppedByHand } = entry.status
+    const found = (await volumes?.hasCopies(task))
       ? 'copies'
       : await executor.restartObstacle(container, { soleWriterOf: task.soleWriterOf, isOwnStop, isAfterBoot })
+    const obstacle = found ?? (isStoppedByHand && 'stopped')
     if (obstacle === 'reboot' && this.#mayResume(entry)) return note({ isAfterBoot: true })
     const verdict = obstacle ?? ((await entry.server?.findsOther()) ? 'writer' : 'allowed')
-    const problem = verdict === 'allowed' && isAfterBoot ? await this.#prepare(task, container, signal) : undefined
+    const needsFiles = isAfterBoot && (verdict === 'allowed' || verdict === 'stopped')
+    const problem = needsFiles ? await this.#prepare(task, container, signal) : undefined
     note({ ...(problem === undefined ? { verdict } : { problem }), checkedMs: clock.nowMs() })
     // The status is stored, so the next worker knows of the stop even if the engine has forgotten it.
-    if (obstacle === 'stopped') reporter.amend(entry, { isStoppedByHand: true })
+    if (obstacle === 'stopped' && !isStoppedByHand) reporter.amend(entry, { isStoppedByHand: true })
   }
 
   nodeStatus(entries: readonly TaskEntry[]): NodeStatusJson {

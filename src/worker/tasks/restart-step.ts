@@ -42,7 +42,8 @@ export interface RestartView {
   readonly task: Task
   /** called only if it matters, because it expands the task's mounts */
   readonly isExcluded: () => boolean
-  /** whether a boot or a restart of the engine has ended the container, and the node may resume it */
+  readonly mayResume: () => boolean
+  /** whether it may, and a boot or a restart of the engine has ended the container */
   readonly isToResume: () => boolean
   /** whether a refusal by a manager, or a dependency, keeps such a task down */
   readonly isHeldBack: () => boolean
@@ -115,7 +116,9 @@ function whileDown(view: TaskView, own: RestartView, container: ObservedContaine
     return status.restartPhase === 'failed'
       ? failure(status, status.error)
       : { kind: 'report', state: 'complete', message: 'finished', error: '' }
-  if (!outage || aloneSinceMs === undefined || owner !== 'ready' || status.isStoppedByHand) return REST
+  if (!outage || aloneSinceMs === undefined || owner !== 'ready') return REST
+  // After a boot, a container that was stopped by hand gets its files back too, or `docker start` would fail.
+  if (status.isStoppedByHand && (outage.verdict === 'stopped' || !own.mayResume())) return REST
   const isToResume = own.isToResume()
   const delayMs =
     isToResume && outage.failures === 0 ? 0 : delayAfterMs(task.spec, task.serviceLabels, outage.failures, 0)
