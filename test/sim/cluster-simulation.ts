@@ -29,6 +29,7 @@ import { cutAllButOneManager, cutLeader, cutMostWorkers, cutWorkersInTurn } from
 import { WorkerDamage } from './faults/cluster-damage.ts'
 import { loseMajority, rejoinStranded, resetEstranged } from './faults/cluster-disaster.ts'
 import { ClusterFaults } from './faults/cluster-faults.ts'
+import { PowerCuts } from './faults/cluster-power-cuts.ts'
 import { rebootWorker } from './faults/cluster-reboot.ts'
 import { Rewinds } from './faults/cluster-rewinds.ts'
 import { stallLeader, stallWorker } from './faults/cluster-stall.ts'
@@ -111,6 +112,7 @@ class ClusterSimulation {
   readonly #pipelines: Pipelines | undefined
   readonly #backups: BackupOperator | undefined
   readonly #clocks: WrongClocks | undefined
+  readonly #powerCuts: PowerCuts | undefined
   #phase: 'forming' | 'calm' | 'stall' | 'storm' | 'healed' = 'forming'
   #lateMs = 0
   #changedMs = 0
@@ -153,6 +155,7 @@ class ClusterSimulation {
     this.#clientRandom = random.fork()
     if (profile.setsClocks) this.#clocks = new WrongClocks(cluster, random.fork())
     if (profile.damagesWorkers) this.#damage = new WorkerDamage(cluster, random.fork())
+    if (profile.resumes) this.#powerCuts = new PowerCuts({ ...this.#formation, random: random.fork() })
     const isCalm = (): boolean => this.#phase !== 'storm'
     if (profile.backupEveryMs)
       this.#backups = new BackupOperator({ ...this.#formation, commands, isCalm, random: random.fork() })
@@ -240,6 +243,7 @@ class ClusterSimulation {
     }
     if (rebootsWorker) await rebootWorker(cluster, this.#random)
     if (!isOnlyData && this.#machineRandom.float() < 0.5) await renumberMachine(cluster, this.#machineRandom)
+    await this.#powerCuts?.cutCalmly()
   }
 
   async #storm(): Promise<void> {
@@ -252,6 +256,7 @@ class ClusterSimulation {
     this.#faults.begin()
     this.#clocks?.begin()
     this.#damage?.begin(() => this.#phase === 'storm')
+    this.#powerCuts?.begin(() => this.#phase === 'storm')
     for (let left = rewinds; left >= 0; left--) {
       await cluster.advance(stormMs / (rewinds + 1))
       const backups = left > 0 && this.#backups && this.#rbacRandom.float() < 0.6 ? this.#backups : undefined
@@ -288,6 +293,7 @@ class ClusterSimulation {
         ...(this.#pipelines?.watch.complaints() ?? []),
         ...(this.#pipelines?.objects.complaints() ?? []),
         ...(this.#pipelines?.oneOffs.complaints() ?? []),
+        ...(this.#powerCuts?.complaints() ?? []),
         ...this.#requests.hanging(),
       ]
       open.push(...(this.#backups?.follow(open.length === 0) ?? []))

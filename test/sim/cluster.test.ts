@@ -98,6 +98,17 @@ const QUICK: Readonly<Record<string, Case>> = {
 }
 
 const OF_THE_SOAK: Readonly<Record<string, Case>> = {
+  'nodes resume their tasks without a majority, and all guarantees hold as in a cut': {
+    simulate: SIMULATORS.resume,
+    seeds: [1],
+    furtherSeeds: from(2),
+    reaches: [
+      'resume: all plain replicas return without a majority',
+      'resume: beside a working cluster',
+      'resume: after a restore',
+      'resume: the label is switched',
+    ],
+  },
   'a cluster whose clocks were wrong converges, and names a wrong clock': {
     simulate: short({ setsClocks: true, volumeOperationShare: 0 }),
     seeds: [1],

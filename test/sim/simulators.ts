@@ -1,6 +1,12 @@
 // The kinds of simulation, by the names that docs/design/simulator.md describes.
 
-import { drawBackupProfile, drawDataProfile, drawRbacProfile, drawReleaseProfile } from './cluster/cluster-profile.ts'
+import {
+  drawBackupProfile,
+  drawDataProfile,
+  drawRbacProfile,
+  drawReleaseProfile,
+  drawResumeProfile,
+} from './cluster/cluster-profile.ts'
 import type { Marks } from './cluster/simulated-cluster.ts'
 import { simulateCluster } from './cluster-simulation.ts'
 import { simulateNodes } from './raft/raft-node-simulation.ts'
@@ -41,6 +47,7 @@ const BY_KIND = {
   causes: (options) => simulateCluster({ ...options, profile: { hasCauses: true, badImageRate: 0.6 } }),
   clocks: (options) => simulateCluster({ ...options, profile: { setsClocks: true, volumeOperationShare: 0 } }),
   releases: (options) => simulateCluster({ ...options, drawProfile: drawReleaseProfile }),
+  resume: (options) => simulateCluster({ ...options, drawProfile: drawResumeProfile }),
   certificates: simulateCertificates,
   routes: simulateRoutes,
   paths: simulatePaths,

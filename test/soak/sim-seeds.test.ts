@@ -18,6 +18,7 @@ const RUNS: Readonly<Record<Kind, number>> = {
   hooks: 2,
   causes: 2,
   clocks: 2,
+  resume: 2,
   releases: 10,
   certificates: 2,
   routes: 2,
@@ -29,7 +30,17 @@ const RUNS: Readonly<Record<Kind, number>> = {
   usage: 3,
 }
 /** These share the simulator of `cluster`, which repeats its run for all of them. */
-const LIKE_CLUSTER: readonly Kind[] = ['data', 'backups', 'rbac', 'damage', 'hooks', 'causes', 'clocks', 'releases']
+const LIKE_CLUSTER: readonly Kind[] = [
+  'data',
+  'backups',
+  'rbac',
+  'damage',
+  'hooks',
+  'causes',
+  'clocks',
+  'releases',
+  'resume',
+]
 
 const first = Number(process.env.SEED ?? 1_000_000)
 if (!Number.isSafeInteger(first)) throw new Error(`SEED must be a whole number, not "${process.env.SEED}"`)

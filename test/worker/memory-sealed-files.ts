@@ -3,7 +3,14 @@
 import type { SealedFiles } from '../../src/worker/storage/sealed-store.ts'
 
 export class MemorySealedFiles implements SealedFiles {
-  readonly files = new Map<string, Uint8Array>()
+  files = new Map<string, Uint8Array>()
+
+  /** Call this when a process is killed, and give the result to the next one: the killed one's later writes then reach nobody. */
+  detach(): MemorySealedFiles {
+    const next = new MemorySealedFiles()
+    next.files = new Map(this.files)
+    return next
+  }
 
   async readAll(): Promise<ReadonlyMap<string, Uint8Array>> {
     return new Map(this.files)

@@ -16,6 +16,7 @@ import type { RaftConfig } from '../../../src/raft/raft-node-types.ts'
 import { Agent, type ClusterMessage } from '../../../src/worker/agent.ts'
 import type { NodeBackups } from '../../../src/worker/backups/node-backups.ts'
 import type { WitnessHost } from '../../../src/worker/shutdown/planned-stop.ts'
+import type { SealedFiles } from '../../../src/worker/storage/sealed-store.ts'
 import type { NodeVolumes } from '../../../src/worker/volumes/node-volumes.ts'
 import type { SimulatedDataPlane } from '../machine/simulated-data-plane.ts'
 import type { SimulatedEngine } from '../machine/simulated-engine.ts'
@@ -57,6 +58,8 @@ export interface DaemonOptions {
   readonly peerSockets: PeerSockets | undefined
   readonly raftDisk: SimulatedDisk
   readonly workerDisk: SimulatedDisk
+  /** undefined for a swarmd that is too old to resume tasks */
+  readonly sealedFiles: SealedFiles | undefined
   /** the managers to contact first */
   readonly managers: readonly ManagerAddress[]
   /** writes the membership file, which outlives the worker's storage */
@@ -105,6 +108,7 @@ export class Daemon {
         Object.fromEntries(paths.map((path) => [path, path === COMMON_PATH ? 'common' : options.host])),
       peerSockets: options.peerSockets,
       storage: new SimulatedWorkerStorage(workerDisk.attach()),
+      sealedFiles: options.sealedFiles,
       clock,
       random,
       log,

@@ -12,6 +12,7 @@ import type { Manager } from '../../../src/manager/manager.ts'
 import { OWN_FEATURE_LEVEL } from '../../../src/manager/store/own-level.ts'
 import type { RaftConfig } from '../../../src/raft/raft-node-types.ts'
 import { ENDED_BY_ENGINE } from '../../../src/worker/docker/engine-exits.ts'
+import { MemorySealedFiles } from '../../worker/memory-sealed-files.ts'
 import { SimulatedBackups } from '../machine/simulated-backups.ts'
 import { SimulatedDataPlane } from '../machine/simulated-data-plane.ts'
 import { SimulatedEngine } from '../machine/simulated-engine.ts'
@@ -70,6 +71,8 @@ export class SimMachine {
   readonly #backups: SimulatedBackups
   readonly #witness: SimulatedWitness
   files: NodeFiles | undefined
+  sealed = new MemorySealedFiles()
+  #startMs = 0
   #managers: readonly ManagerAddress[] = []
   #running: Running | undefined
   #isShortOfDisk = false
@@ -137,6 +140,11 @@ export class SimMachine {
     return this.#running?.alive === true
   }
 
+  /** time since its swarmd has started */
+  get runsMs(): number {
+    return this.#clock.nowMs() - this.#startMs
+  }
+
   setClock(aheadMs: number): void {
     this.#clock.aheadMs = aheadMs
   }
@@ -202,6 +210,7 @@ export class SimMachine {
     this.files = undefined
     this.raftDisk.erase()
     this.workerDisk.erase()
+    this.sealed = new MemorySealedFiles()
     for (const { taskId } of this.engine.containers()) this.engine.destroy(taskId)
   }
 
@@ -354,6 +363,7 @@ export class SimMachine {
       peerSockets: this.volumes.isOld ? undefined : this.sockets.of(this.ip, { ...this.files! }),
       raftDisk: this.raftDisk,
       workerDisk: this.workerDisk,
+      sealedFiles: this.volumes.isOld ? undefined : this.sealed,
       managers: this.#managers,
       saveManagers: (managers) => {
         this.#managers = managers
@@ -370,6 +380,7 @@ export class SimMachine {
   #run(daemon: Daemon): void {
     const abort = new AbortController()
     this.isRefusedClone = false
+    this.#startMs = this.#clock.nowMs()
     const run = async (): Promise<void> => {
       try {
         await daemon.run({ signal: abort.signal })
@@ -407,6 +418,7 @@ export class SimMachine {
     const running = this.#running
     this.#running = undefined
     if (!running) return
+    this.sealed = this.sealed.detach()
     running.alive = false
     running.abort.abort()
   }

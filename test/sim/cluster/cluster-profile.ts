@@ -6,6 +6,8 @@ import type { SeededRandom } from '../../../src/lib/random.ts'
 export interface ClusterProfile {
   /** services get hooks */
   readonly hasHooks?: true
+  /** the cluster begins with the label `io.swarmctl.resume`, and power cuts leave it without a majority */
+  readonly resumes?: true
   /** the storages of workers are damaged */
   readonly damagesWorkers?: true
   /** engines tell of kills for memory and of the output of health checks */
@@ -198,6 +200,13 @@ export function drawBackupProfile(random: SeededRandom): ClusterProfile {
     operationEveryMs: 3_000 + random.below(9_000),
     backupEveryMs: 1_000 + random.below(2_000),
   }
+}
+
+/** A cluster of either sort whose nodes resume their tasks. Its faults last long enough for that. */
+export function drawResumeProfile(random: SeededRandom): ClusterProfile {
+  const profile = random.float() < 0.5 ? drawDataProfile(random) : drawClusterProfile(random)
+  const stormMs = 60_000 + random.below(60_000)
+  return { ...profile, workers: Math.min(profile.workers, 4), resumes: true, stormMs, startsOld: false }
 }
 
 /** Three managers with frequent elections, whose operator of data also upgrades, backs up and restores them, while people deploy. */

@@ -109,6 +109,8 @@ export class SimulatedEngine {
   /** called at `start`, at `signal`, and before a hook such as `pre_stop 1` */
   onMoment: (taskId: string, moment: string) => void = () => {}
   onProgram: (task: Task, event: ProgramEvent) => void = () => {}
+  /** called when a container from before a boot starts again */
+  onResume: (task: Task) => void = () => {}
   /** changes the script of a task's container */
   amend: (task: Task, script: Behaviour) => Behaviour = (_task, script) => script
 
@@ -303,6 +305,7 @@ export class SimulatedEngine {
     const { outOfMemory: _memory, failedCheck: _check, isEndedByNode: _ended, ...view } = container.view
     container.view = { ...view, state: 'created', exitCode: 0, error: '', ports: container.ports }
     container.wasStopped = false
+    if (container.isFromEarlierBoot) this.onResume(container.task)
     container.isFromEarlierBoot = false
     container.hooks.reset()
     return this.start(containerId)

@@ -30,6 +30,7 @@ export async function formCluster(formation: Formation): Promise<void> {
   const Labels = {
     [CLUSTER.rebalanceAtOnce.label]: `${rebalanceAtOnce}`,
     ...(rebalanceOnJoin && { [CLUSTER.rebalance.label]: 'on-join' }),
+    ...(cluster.profile.resumes && { [CLUSTER.resume.label]: 'true' }),
     ...(Number.isFinite(cluster.profile.rbacEveryMs) && { 'io.swarmctl.audit.records': `${AUDIT_RECORDS}` }),
   }
   const record = aCluster({

@@ -89,6 +89,8 @@ export type ClusterProperty =
   | 'pre_start before the container'
   | 'a pre_start step runs once'
   | 'a damaged worker starts no forgotten task'
+  | 'a node resumes its tasks'
+  | 'a node resumes only what it may'
   | 'no traffic before post_start'
   | 'pre_stop before the signal'
   | 'one release runs at a time'
