@@ -2,10 +2,9 @@
 // a task out.
 
 import { isDeepStrictEqual } from 'node:util'
-import type { Assigned } from '../../api/dispatcher.ts'
+import type { Assigned, AssignedKey } from '../../api/dispatcher.ts'
 import type { Secret, Task } from '../../api/objects.ts'
 import { type BindSourceStates, isToRun } from '../../api/spec.ts'
-import type { AssignmentSet } from '../assignments/assignment-set.ts'
 import type { SealedStore } from './sealed-store.ts'
 
 /** What a node knows about resuming one of its tasks. */
@@ -17,15 +16,20 @@ export interface ResumeFacts {
   readonly sources: BindSourceStates
 }
 
+interface Assignments {
+  tasks(): readonly Task[]
+  get(key: AssignedKey): Assigned | undefined
+}
+
 const SECRET = 'secret/'
 const LEFT_OUT = 'left-out-services'
 const SOURCES = 'shared-sources'
 
 export class ResumeRecords {
   readonly #store: SealedStore
-  readonly #assignments: AssignmentSet
+  readonly #assignments: Assignments
 
-  constructor(store: SealedStore, assignments: AssignmentSet) {
+  constructor(store: SealedStore, assignments: Assignments) {
     this.#store = store
     this.#assignments = assignments
   }
