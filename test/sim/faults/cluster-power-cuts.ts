@@ -8,7 +8,7 @@ import type { Task } from '../../../src/api/objects.ts'
 import { CLUSTER } from '../../../src/api/settings/cluster.ts'
 import { TIMES } from '../../../src/api/times.ts'
 import type { SeededRandom } from '../../../src/lib/random.ts'
-import { updateTo } from '../../../src/manager/store/types.ts'
+import { type StoreView, updateTo } from '../../../src/manager/store/types.ts'
 import type { SimMachine } from '../cluster/cluster-machine.ts'
 import type { SimulatedCluster } from '../cluster/simulated-cluster.ts'
 import type { Formation } from '../users/cluster-formation.ts'
@@ -40,14 +40,14 @@ export class PowerCuts {
   async cutCalmly(): Promise<void> {
     const cluster = this.#cluster
     const view = cluster.leader()?.manager?.store
-    const before = view?.list('task').filter(isPlainReplica) ?? []
+    const before = view?.list('task').filter((task) => isPlainReplica(view, task)) ?? []
     await cluster.advance(3_000)
     if (!view || cluster.leader()?.manager?.store !== view) return
     const absent = this.#majority()
     const wanted = before.filter(({ id, nodeId }) => {
       const [task, machine] = [view.get('task', id), cluster.machineOf(nodeId)]
       const runs = machine?.engine.containers().some(({ taskId, state }) => taskId === id && state === 'running')
-      return task && isPlainReplica(task) && machine?.up && runs && !absent.includes(machine)
+      return task && isPlainReplica(view, task) && machine?.up && runs && !absent.includes(machine)
     })
     cluster.trace('', 'all machines lose their power, and most managers stay off')
     for (const machine of cluster.machines) machine.powerOff()
@@ -145,7 +145,7 @@ export class PowerCuts {
 }
 
 /** Whether the task runs, and none of the reasons for which a node holds a task back can apply. */
-function isPlainReplica(task: Task): boolean {
+function isPlainReplica(view: StoreView, task: Task): boolean {
   const { spec, status, desiredState, serviceLabels } = task
   const isPlain =
     task.jobIteration === undefined &&
@@ -154,6 +154,7 @@ function isPlainReplica(task: Task): boolean {
     !task.standsFor &&
     !isFenced(task) &&
     !spec.ContainerSpec?.Mounts?.length &&
+    !spec.ContainerSpec?.Secrets?.some(({ SecretID = '' }) => view.get('secret', SecretID)?.spec.Driver) &&
     (spec.RestartPolicy?.Condition ?? 'any') === 'any' &&
     serviceLabels[DEPENDS_ON_LABEL] === undefined
   return isPlain && desiredState === 'running' && status.state === 'running' && status.error === ''
