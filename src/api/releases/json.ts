@@ -88,6 +88,8 @@ export interface ReleaseStepJson {
   readonly State: ReleaseStep['state']
   readonly Reason?: string
   readonly TimedOut?: true
+  /** The service has crashed after it had converged, and the release waits to see whether it recovers. */
+  readonly OnTrial?: true
   /** the task whose output explains the failure */
   readonly TaskID?: string
 }

@@ -29,6 +29,7 @@ export class WaitNotice {
   #downSinceMs: ReadonlyMap<string, number> = new Map()
   /** ids of the services that waited for an old task at the last look */
   #held: ReadonlySet<string> = new Set()
+  #onTrial: readonly string[] = []
   readonly #printed = new Set<string>()
   #shown = ''
   #undrawn: readonly string[] | undefined
@@ -46,11 +47,19 @@ export class WaitNotice {
     return this.#explained.some(({ service }) => service.Spec.Name === name)
   }
 
-  /** @param services those that have not converged */
-  async look(services: readonly ServiceJson[], nodes: readonly NodeJson[]): Promise<void> {
+  /**
+   * @param services those that have not converged
+   * @param onTrial the names of those whose crashes may end by themselves, so that advice would come too soon
+   */
+  async look(
+    services: readonly ServiceJson[],
+    nodes: readonly NodeJson[],
+    onTrial: readonly string[] = [],
+  ): Promise<void> {
     const nowMs = this.#context.clock.nowMs()
     if (nowMs - this.#lookedAtMs < LOOK_MS) return
     this.#lookedAtMs = nowMs
+    this.#onTrial = onTrial
     const states = await this.#report.states(services, nodes)
     const down = states.filter(({ availability: { kind } }) => kind === 'down' || kind === 'restarting')
     const held = new Set(down.filter(awaitsOldTask).map(({ service }) => service.ID))
@@ -96,7 +105,7 @@ export class WaitNotice {
 
   /** A task in its start period may be migrating data, and a rollback would cut that short. */
   #needsAdvice(state: ServiceState): boolean {
-    if (awaitsOldTask(state)) return false
+    if (awaitsOldTask(state) || this.#onTrial.includes(state.service.Spec.Name ?? '')) return false
     const {
       service: { ID, Spec },
       tasks: [task],

@@ -90,6 +90,7 @@ function stepJson(view: StoreView, stack: string, step: ReleaseStep): ReleaseSte
     State: step.state,
     ...(step.reason && { Reason: step.reason }),
     ...(step.timedOut && { TimedOut: true }),
+    ...(step.state === 'applied' && step.crashingSince && { OnTrial: true }),
     ...(step.taskId && { TaskID: step.taskId }),
   }
 }
