@@ -94,6 +94,8 @@ export interface TaskJson extends ObjectJson {
   readonly TurnAt?: string
   readonly AfterLostNode?: true
   readonly RetriedElsewhere?: true
+  /** only while the task outlives its service; the labels are those from the task's creation */
+  readonly RemovedService?: { readonly Name: string; readonly Labels: Labels }
 }
 
 export interface NodeJson extends ObjectJson {

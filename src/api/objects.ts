@@ -511,6 +511,8 @@ export interface Task extends Base {
   readonly turn?: Turn
   /** When the old task was told to stop for this one (RFC 3339). This task's start-up timeouts count from then. */
   readonly turnAt?: string
+  /** When this task was first told to stop (RFC 3339), if it may have been running. An older leader stores none. */
+  readonly stopAt?: string
   /** Why the task should leave, unless it is only outdated. An older leader ignores this, and replaces the task by its own rules. */
   readonly leaving?: Leaving
   /**

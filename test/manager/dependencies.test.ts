@@ -189,7 +189,7 @@ function statesOfApp(stack: ReleasedStack): readonly string[] {
   return stack.cluster.tasks(stack.service('app').id).map(({ status }) => status.error || status.state)
 }
 
-const WAITS = 'waiting for service db to start'
+const WAITS = 'waiting for service db to start, but it has 0 replicas'
 
 for (const [app, db, scales, expected] of [
   [1, 1, 'app=0 db=0 app=1', [WAITS]],

@@ -6,13 +6,15 @@ import type { Task, TaskStatus } from '../../src/api/objects.ts'
 import { waitLine, waitText } from '../../src/api/observe/task-wait.ts'
 import { STACK_LABEL } from '../../src/api/stack-plan.ts'
 import { encode } from '../../src/lib/encoding/codec.ts'
+import { drainOf } from '../../src/manager/control/cluster/drain.ts'
 import { startWait } from '../../src/manager/diagnosis/start-wait.ts'
 import { parseWorkerMessage } from '../../src/manager/dispatcher/worker-message.ts'
 import { scopedView } from '../../src/manager/rbac/scoped-view.ts'
 import { taskJson } from '../../src/manager/render/render.ts'
+import { withMove } from '../../src/manager/volumes/moves/moves.ts'
 import { statusOf } from '../support/objects.ts'
 import { replicatedSpec, SmallCluster } from './support/small-cluster.ts'
-import { labelled, spec, start } from './support/volume-cluster.ts'
+import { DATA, waitText as errorOf, keep, labelled, record, report, spec, start } from './support/volume-cluster.ts'
 
 async function twoStacks(): Promise<{ cluster: SmallCluster; own: Task; other: Task }> {
   const cluster = await SmallCluster.start({ nodes: 1 })
@@ -69,10 +71,51 @@ t.test('a task without a node names the writer of its volume, and the latest end
     const nowMs = cluster.clock.wallMs()
     return waitLine(startWait(cluster.store, cluster.tasks('other')[0]!, nowMs)!, nowMs)
   }
-  t.equal(await said(), 'waiting for task db.1 to stop writing to data')
+  t.equal(
+    await said(),
+    'waiting for task db.1, which keeps running and writes to data: the label io.swarmctl.writers=1 allows no second writer',
+  )
   t.same(taskJson(cluster.tasks('other')[0]!).Status.Wait, { For: 'volume' }, 'the stored id is not for every caller')
   await cluster.scale('db', 0)
   t.equal(await said(), 'waiting for task db.1 to stop writing to data (4 minutes at most)')
+  await cluster.stop()
+})
+
+t.test('a task whose volume moves, and the drain, name the stopping task that holds the move up', async (t) => {
+  const TaskTemplate = { ContainerSpec: { Image: 'ok:stop=100000', StopGracePeriod: 200e9, Mounts: [DATA] } }
+  const cluster = await start({ ...spec([DATA]), TaskTemplate })
+  await cluster.create('web', spec([DATA]))
+  await cluster.clock.advance(10_000)
+  await cluster.write(withMove([record(cluster)], { id: 'm', toNodeId: 'n2', cause: 'user', phase: 'stopping' }))
+  await keep(cluster)
+  await cluster.clock.advance(30_000)
+  const nowMs = cluster.clock.wallMs()
+  const said = (id: string): string => {
+    const task = cluster.tasks(id).find(({ status }) => status.state === 'pending')!
+    return waitLine(startWait(cluster.store, task, nowMs)!, nowMs)
+  }
+  t.equal(said('web'), 'waiting for task db.1 to stop, so that its volume can move (3 minutes at most)')
+  t.match(said('db'), 'waiting for the old task db.1 to stop')
+  const { Holds } = drainOf(cluster.store, cluster.store.get('node', 'n1')!, nowMs)
+  t.match(
+    Holds.find(({ Subject }) => Subject === 'task db.1')?.State,
+    /^stopping \(until \S+ at the latest\); the move of data waits for it$/,
+  )
+  await cluster.stop()
+})
+
+t.test('a drain advises no move that every node would refuse', async (t) => {
+  const cluster = await start(spec([DATA]))
+  await report(cluster, 'n1', {})
+  const set = async (Availability: 'active' | 'drain', ...ids: string[]): Promise<string | undefined> => {
+    for (const id of ids) await cluster.changeNode(id, (node) => ({ spec: { ...node.spec, Availability } }))
+    await cluster.clock.advance(600_000)
+    return errorOf(cluster)
+  }
+  const stuck = await set('drain', 'n3', 'n2', 'n1')
+  t.match(stuck, 'no other node can take the volume')
+  t.notMatch(stuck, 'volume move')
+  t.match(await set('active', 'n2'), 'volume move n1/data NODE')
   await cluster.stop()
 })
 

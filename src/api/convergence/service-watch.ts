@@ -216,7 +216,7 @@ export class ServiceWatch {
     const isLasting = this.#sameWait.lastedMs(waiting, nowMs) >= LEAST_WAIT_MS && waiting !== ''
     return {
       lines: step.lines,
-      stage: this.#stalled(reading, stage, nowMs) ?? stage,
+      stage: this.#stalled(reading, stage, nowMs, wallMs) ?? stage,
       isRollingBack,
       ...(isLasting && { waiting }),
     }
@@ -248,11 +248,16 @@ export class ServiceWatch {
   }
 
   /** Fails the wait if nothing has changed for too long, even if no error was reported. undefined: keep waiting. */
-  #stalled({ service, tasks, nodes, isAwaited }: Reading, stage: Stage, nowMs: number): Stage | undefined {
+  #stalled(
+    { service, tasks, nodes, isAwaited }: Reading,
+    stage: Stage,
+    nowMs: number,
+    wallMs: number,
+  ): Stage | undefined {
     const states = tasks.map(({ ID, DesiredState, Status }) => `${ID} ${DesiredState} ${Status.State}`).sort()
-    const awaited = tasks
-      .flatMap((task) => servicesOf(taskWait(slotTask(task), nowMs)))
-      .some(({ Name }) => isAwaited?.get(Name))
+    const awaited =
+      awaitsStoppingTask(tasks, wallMs) ||
+      tasks.flatMap((task) => servicesOf(taskWait(slotTask(task), nowMs))).some(({ Name }) => isAwaited?.get(Name))
     const lastedMs = this.#noProgress.lastedMs(
       `${stage.kind} ${awaited} ${service.UpdateStatus?.State} ${states.join()}`,
       nowMs,
@@ -381,7 +386,7 @@ export class ServiceWatch {
       )
       return { kind: 'coming', ...waits[0], why: held?.reason ?? waits[0]?.why ?? problemOf(recent) }
     }
-    this.#unplacedSinceMs ??= nowMs
+    this.#unplacedSinceMs = awaitsStoppingTask(tasks, wallMs) ? nowMs : (this.#unplacedSinceMs ?? nowMs)
     if (this.#options.hasDeadline || nowMs - this.#unplacedSinceMs < PLACEMENT_TIMEOUT_MS + graceMs(service)) {
       return { kind: 'coming', ...lack }
     }
@@ -421,6 +426,14 @@ export class ServiceWatch {
 export function failedDependency(stage: Stage, failed: ReadonlySet<string>): string | undefined {
   const other = servicesOf(stage.kind === 'coming' ? stage.wait : undefined).find(({ Name }) => failed.has(Name))
   return other && `${awaitedText([other])}, which failed`
+}
+
+/** Whether a task waits for the data of a stopping one that still has time. That time is not in the service's own spec. */
+function awaitsStoppingTask(tasks: readonly TaskJson[], wallMs: number): boolean {
+  return tasks.filter(isLive).some(({ Status: { Wait } }) => {
+    const isForData = Wait?.For === 'volume' || Wait?.For === 'volume-move' || Wait?.For === 'writer'
+    return isForData && Wait.Until !== undefined && parseTime(Wait.Until) > wallMs
+  })
 }
 
 function servicesOf(wait: SlotWait | undefined): readonly AwaitedService[] {

@@ -1,11 +1,11 @@
 // The words for a task's wait in a client, which has only the API's answer.
 
 import type { TaskJson } from '../docker-json.ts'
-import { isForWriter, type TaskWait, waitLine } from '../observe/task-wait.ts'
+import { replacesError, type TaskWait, waitLine } from '../observe/task-wait.ts'
 
 /** The task's wait, unless its error or its cause says the same in more detail. */
 export function unsaidWait({ Status: { Wait, Err, Cause } }: TaskJson): TaskWait | undefined {
-  if (isForWriter(Wait)) return Wait
+  if (replacesError(Wait)) return Wait
   return Err || Cause?.HealthCheck || Cause?.OtherServer?.IsAwaited ? undefined : Wait
 }
 

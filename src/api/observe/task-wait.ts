@@ -17,9 +17,9 @@ export type SchedulerWait =
    * The task's volume is unreachable, it is unclear which copy of the data is current, or another task writes to it. That task has no kind
    * of its own here, because the scheduler's rules and released clients know these four.
    */
-  | ({ readonly For: 'volume' } & Pick<WorkerWait, 'TaskID' | 'Task' | 'Data'>)
-  /** the task's volume is being moved to another node */
-  | { readonly For: 'volume-move' }
+  | ({ readonly For: 'volume' } & OtherWriter)
+  /** The task's volume is being moved to another node. The manager that answers adds the stopping task that holds the move up. */
+  | ({ readonly For: 'volume-move' } & OtherTask)
   | { readonly For: 'services'; readonly Services: readonly AwaitedService[] }
 
 /** Never stored, because it follows from the tasks and nodes. */
@@ -59,6 +59,10 @@ export type WorkerWait = {
   readonly TaskID?: string
   /** that task's slot, such as `web.1` */
   readonly Task?: string
+  /** the waiting task has the same name */
+  readonly IsOld?: true
+  /** nobody has told that task to stop, and the data may have only one writer */
+  readonly IsSoleWriter?: true
   /** the volume or folder that both tasks write to */
   readonly Data?: string
   readonly Node?: string
@@ -66,9 +70,14 @@ export type WorkerWait = {
   readonly Ports?: readonly number[]
 }
 
+export type OtherTask = Pick<WorkerWait, 'TaskID' | 'Task' | 'IsOld'>
+export type OtherWriter = OtherTask & Pick<WorkerWait, 'Data' | 'IsSoleWriter'>
+
 export interface AwaitedService {
   readonly Name: string
   readonly Until: DependencyCondition | 'created' | 'stopped'
+  /** so the wait lasts until somebody scales the service */
+  readonly HasNoReplicas?: true
 }
 
 export const UNTIL_WORDS: Readonly<Record<AwaitedService['Until'], string>> = {
@@ -81,12 +90,15 @@ export const UNTIL_WORDS: Readonly<Record<AwaitedService['Until'], string>> = {
 
 const ID_WIDTH = 12
 
+export const SOLE_WRITER_LABEL = 'io.swarmctl.writers=1'
+
 /** What follows "waiting for". */
 const AWAITED: { readonly [For in TaskWait['For']]: (wait: TaskWait & { readonly For: For }) => string } = {
   node: () => 'a suitable node',
   volume: (wait) => (wait.TaskID ? writerText(wait) : 'its volume'),
-  'volume-move': () => 'its volume to move',
-  services: ({ Services }) => Services.map(({ Name, Until }) => `service ${Name} ${UNTIL_WORDS[Until]}`).join(', '),
+  'volume-move': (wait) =>
+    wait.TaskID ? `${otherTask(wait)} to stop, so that its volume can move` : 'its volume to move',
+  services: ({ Services }) => Services.map(serviceText).join(', '),
   address: () => 'addresses and ports',
   scheduler: () => 'the leader to choose its node',
   'restart-delay': () => 'the end of its restart delay',
@@ -104,7 +116,7 @@ const AWAITED: { readonly [For in TaskWait['For']]: (wait: TaskWait & { readonly
   image: ({ Node, Image }) => `node ${Node} to get the image ${Image} and create the container`,
   networks: ({ Node }) => `node ${Node} to set up its networks`,
   'volume-data': ({ Node }) => `node ${Node} to make its volumes ready`,
-  owner: ({ Task }) => `${otherTask(Task)}, whose network it shares, to be ready`,
+  owner: (wait) => `${otherTask(wait)}, whose network it shares, to be ready`,
   writer: writerText,
   hook: ({ Phase }) => `its ${Phase} hook to end`,
   container: ({ Node }) => `node ${Node} to start its container`,
@@ -137,9 +149,15 @@ export function awaitedText(services: readonly AwaitedService[]): string {
   return waitText({ For: 'services', Services: services })
 }
 
-/** Whether another task writes to the data that the waiting one needs. The words for that say more than the scheduler's error. */
+/** Whether another task writes to the data that the waiting one needs. */
 export function isForWriter(wait: TaskWait | undefined): boolean {
   return wait?.For === 'writer' || (wait?.For === 'volume' && wait.TaskID !== undefined)
+}
+
+/** Whether to show the wait in place of the scheduler's error, which has no latest end, and which a table cuts before the cause. */
+export function replacesError(wait: TaskWait | undefined): boolean {
+  if (wait?.For === 'services') return wait.Services.some(({ HasNoReplicas }) => HasNoReplicas)
+  return isForWriter(wait) || (wait?.For === 'volume-move' && wait.TaskID !== undefined)
 }
 
 /** Docker's durations round down, which would make "at most" false. */
@@ -150,10 +168,16 @@ function roundedUp(durationMs: number): string {
   return minutes < 120 ? countText(minutes, 'minute') : countText(Math.ceil(minutes / 60), 'hour')
 }
 
-function writerText({ Task, Data = 'its data' }: Pick<WorkerWait, 'Task' | 'Data'>): string {
-  return `${otherTask(Task)} to stop writing to ${Data}`
+function serviceText({ Name, Until, HasNoReplicas }: AwaitedService): string {
+  return `service ${Name} ${UNTIL_WORDS[Until]}${HasNoReplicas ? ', but it has 0 replicas' : ''}`
 }
 
-function otherTask(name: string | undefined): string {
-  return name === undefined ? 'another task' : `task ${name}`
+function writerText({ Data = 'its data', IsSoleWriter, ...other }: OtherWriter): string {
+  return IsSoleWriter
+    ? `${otherTask(other)}, which keeps running and writes to ${Data}: the label ${SOLE_WRITER_LABEL} allows no second writer`
+    : `${otherTask(other)} to stop writing to ${Data}`
+}
+
+function otherTask({ Task, IsOld }: OtherTask): string {
+  return Task === undefined ? 'another task' : `${IsOld ? 'the old ' : ''}task ${Task}`
 }

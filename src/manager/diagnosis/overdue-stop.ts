@@ -1,15 +1,13 @@
 // Reports a container that its engine has not ended in time. The engine waits until its log driver has taken the last line, so a log server
 // that reads nothing holds a killed container for ever. A successor that needs its volume or its port cannot start meanwhile.
 
-import { hookTimeMs } from '../../api/hooks/task-hooks.ts'
 import { isUnknown } from '../../api/object-facts.ts'
 import type { Task } from '../../api/objects.ts'
-import { drainTimeMs } from '../../api/service-labels.ts'
 import { parseTime } from '../../lib/time/clock.ts'
 import { ageMs } from '../loop/waits.ts'
 import type { StoreView } from '../store/types.ts'
-import { stopGraceMs } from '../tasks/service-settings.ts'
 import { isLive, mayRun } from '../tasks/slots.ts'
+import { stopTimeMs } from '../tasks/stop-time.ts'
 import { nodeName } from '../volumes/records/volume-texts.ts'
 import { slotName } from './why-history.ts'
 
@@ -25,11 +23,6 @@ export function isStopOverdue(view: StoreView, task: Task, nowMs: number): boole
   // A node that is away or has no engine is a problem of its own.
   if (isUnknown(task) || node?.status.state !== 'ready' || node.awayUntil || node.description.EngineOutage) return false
   return ageMs(parseTime(task.meta.updatedAt), nowMs) >= stopTimeMs(task) + OVERDUE_MS
-}
-
-/** How long the task may take to stop before it is killed. */
-export function stopTimeMs({ serviceLabels, spec }: Task): number {
-  return drainTimeMs(serviceLabels) + hookTimeMs(serviceLabels, ['pre_stop']) + stopGraceMs(spec)
 }
 
 export function overdueStopText(view: StoreView, task: Task): string {

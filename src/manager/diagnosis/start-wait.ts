@@ -2,6 +2,7 @@
 
 import { schedulerWait } from '../../api/convergence/older-texts.ts'
 import { isBeforeTurn } from '../../api/convergence/slot-task.ts'
+import { dataMounts } from '../../api/data-mounts.ts'
 import { impliedWait } from '../../api/implied-wait.ts'
 import { closedPorts } from '../../api/listening.ts'
 import type { Task } from '../../api/objects.ts'
@@ -10,11 +11,12 @@ import { formatTime, parseTime } from '../../lib/time/clock.ts'
 import { ageMs, isFromTheFuture } from '../loop/waits.ts'
 import { predecessorWait } from '../orchestrator/start.ts'
 import type { StoreView } from '../store/types.ts'
+import { latestEnd, otherTask, otherWriter } from '../tasks/other-task.ts'
 import { startsAtMs } from '../tasks/restart-backoff.ts'
-import { hasNoNode, isLive, isStarting, mayRun } from '../tasks/slots.ts'
+import { hasNoNode, isStarting, mayRun } from '../tasks/slots.ts'
+import { killAtMs } from '../tasks/stop-time.ts'
+import { moveHolders } from '../volumes/moves/move-holders.ts'
 import { nodeName } from '../volumes/records/volume-texts.ts'
-import { stopTimeMs } from './overdue-stop.ts'
-import { slotName } from './why-history.ts'
 
 /** A task that starts within this time, as most do, is shown as in Docker. */
 const USUAL_START_MS = 5_000
@@ -49,11 +51,24 @@ export function slotTasks(view: StoreView, task: Task): readonly Task[] {
   return view.tasksOfNode(task.nodeId).filter((one) => one.serviceId === task.serviceId)
 }
 
-function unplacedWait(view: StoreView, { status }: Task, nowMs: number): TaskWait {
-  const wait = schedulerWait(status)
+function unplacedWait(view: StoreView, task: Task, nowMs: number): TaskWait {
+  const wait = schedulerWait(task.status)
+  if (wait.For === 'volume-move') return moveWait(view, task, nowMs)
   if (wait.For !== 'volume') return wait
   const writer = view.get('task', wait.TaskID ?? '')
-  return writer && mayRun(writer) ? { ...wait, ...writerDetails(view, writer, nowMs) } : { For: 'volume' }
+  const { For, Data, Until } = wait
+  if (writer && mayRun(writer)) return { For, ...(Data && { Data }), ...otherWriter(view, task, writer, nowMs) }
+  // A command has to wait as long for a writer that its caller may not see.
+  return { For, ...(Until && parseTime(Until) > nowMs && { Until }) }
+}
+
+function moveWait(view: StoreView, task: Task, nowMs: number): TaskWait {
+  const names = dataMounts(task).map(({ name }) => name)
+  const own = view.volumesOfSlot(task.serviceName, task.slot).find(({ move }) => move)
+  // A slot that only reads the volume has no claim on it.
+  const volume = own ?? view.movingVolumes().find(({ move, spec }) => move && names.includes(spec.Name))
+  const [holder] = volume ? moveHolders(view, volume) : []
+  return { For: 'volume-move', ...otherTask(view, task, holder), ...(holder && latestEnd(holder, nowMs)) }
 }
 
 function leaderWait(view: StoreView, task: Task, nowMs: number): TaskWait | undefined {
@@ -64,9 +79,12 @@ function leaderWait(view: StoreView, task: Task, nowMs: number): TaskWait | unde
   if (isBeforeTurn(task)) return task.status.state === 'ready' || !task.nodeId ? { For: 'turn' } : undefined
   const wait = predecessorWait({ nowMs, node: (id) => view.get('node', id) }, slotTasks(view, task), task)
   if (!wait) return undefined
-  const { id: TaskID, nodeId, status } = wait.tasks[0]!
+  const last = wait.tasks.reduce((a, b) => (killAtMs(b) > killAtMs(a) ? b : a))
+  const { id: TaskID, nodeId, status } = last
   const isWorker = status.state === 'running' && status.listeningPorts?.length === 0
-  const end = wait.untilMs === undefined ? {} : { Until: formatTime(wait.untilMs) }
+  // The leader's own limit is later, and matters only if the kill does not end the task.
+  const killMs = wait.kind === 'stopping' && killAtMs(last) > nowMs ? killAtMs(last) : Infinity
+  const end = wait.untilMs === undefined ? {} : { Until: formatTime(Math.min(killMs, wait.untilMs)) }
   if (wait.kind === 'stopping') return { For: 'stop', TaskID, ...(isWorker && { IsWorker: true }), ...end }
   return { For: PREDECESSOR_WAITS[wait.kind], TaskID, Node: nodeName(view, nodeId), ...end }
 }
@@ -89,10 +107,12 @@ function nodeWait(view: StoreView, task: Task, nowMs: number): TaskWait | undefi
 function withDetails(view: StoreView, task: Task, { TaskID = '', ...wait }: WorkerWait, nowMs: number): TaskWait {
   const Node = nodeName(view, task.nodeId)
   switch (wait.For) {
-    case 'writer':
-      return { ...wait, ...writerDetails(view, view.get('task', TaskID), nowMs) }
+    case 'writer': {
+      const writer = view.get('task', TaskID)
+      return { ...wait, ...(writer && otherWriter(view, task, writer, nowMs)) }
+    }
     case 'owner':
-      return { ...wait, ...named(view, view.get('task', task.joinedTaskId ?? '')) }
+      return { ...wait, ...otherTask(view, task, view.get('task', task.joinedTaskId ?? '')) }
     case 'image':
       return { ...wait, Node, Image: (task.spec.ContainerSpec?.Image ?? '').replace(/(?<=.)@sha256:.*/, '') }
     case 'listener': {
@@ -111,15 +131,4 @@ function withDetails(view: StoreView, task: Task, { TaskID = '', ...wait }: Work
     case 'container':
       return { ...wait, Node }
   }
-}
-
-type OtherTask = Pick<WorkerWait, 'TaskID' | 'Task'>
-
-function writerDetails(view: StoreView, writer: Task | undefined, nowMs: number): OtherTask & Pick<TaskWait, 'Until'> {
-  const endMs = writer && !isLive(writer) ? parseTime(writer.meta.updatedAt) + stopTimeMs(writer) : 0
-  return { ...named(view, writer), ...(endMs > nowMs && { Until: formatTime(endMs) }) }
-}
-
-function named(view: StoreView, other: Task | undefined): OtherTask {
-  return other ? { TaskID: other.id, Task: slotName(view, other) } : {}
 }

@@ -5,7 +5,7 @@ import { closedText, isClosed } from '../../api/listening.ts'
 import { isUnknown } from '../../api/object-facts.ts'
 import type { Service, Task } from '../../api/objects.ts'
 import { restartsText } from '../../api/observe/own-restarts.ts'
-import { waitText } from '../../api/observe/task-wait.ts'
+import { replacesError, waitText } from '../../api/observe/task-wait.ts'
 import { restartSettings } from '../../api/restart-settings.ts'
 import { compareTaskStates } from '../../api/spec.ts'
 import type { WhyJson, WhyWaitJson } from '../../api/why.ts'
@@ -104,8 +104,9 @@ export function taskObstacles(view: StoreView, task: Task, nowMs: number): reado
   if (leaving) return [`${whyLeaving(view, task)}; the task ${leaving.state}. ${leaving.advice}`]
   if (state === 'running' && node?.spec.Availability === 'drain')
     return [`node ${nodeName(view, task.nodeId)} is drained; the task runs on until its data or its pod moves`]
-  const wait = hasNoNode(task) ? undefined : startWait(view, task, nowMs)
-  if (wait) return [`it is ${waitText(wait)}`, ...waitDetails(service, task)]
+  const wait = startWait(view, task, nowMs)
+  if (wait && (!hasNoNode(task) || replacesError(wait)))
+    return [`it is ${waitText(wait)}`, ...waitDetails(service, task)]
   const isWithNode = compareTaskStates(state, 'running') < 0 && compareTaskStates(state, 'assigned') >= 0
   return isWithNode ? [`node ${nodeName(view, task.nodeId)} is working on it: ${message || state}`] : []
 }

@@ -10,6 +10,7 @@ import type { Scheduler } from '../scheduler/scheduler.ts'
 import { type Change, objectsOf, type StoreEvent, type StoreView, type Transaction, updateTo } from '../store/types.ts'
 import { asJob } from '../tasks/job-runs.ts'
 import { isGlobal, isJob, type ServiceKind, serviceKind } from '../tasks/service-settings.ts'
+import { stopStamp } from '../tasks/stop-time.ts'
 import { concernedServices } from './concerned-services.ts'
 import { grantEarlyTraffic } from './early-traffic.ts'
 import { reconcileGlobal } from './global.ts'
@@ -115,13 +116,13 @@ export class ServiceController implements Controller {
 }
 
 /** Only for a task whose service or job is gone. */
-export function removal(task: Task): Change {
-  return updateTo({ ...task, desiredState: 'remove' })
+export function removal(task: Task, nowMs: number): Change {
+  return updateTo({ ...task, ...stopStamp(task, nowMs), desiredState: 'remove' })
 }
 
 function removeTasks(tasks: readonly Task[], nowMs: number): Decision {
   const left = tasks.filter((task) => task.desiredState !== 'remove')
-  const units = left.slice(0, MAX_REMOVALS_PER_PASS).map((task) => [removal(task)])
+  const units = left.slice(0, MAX_REMOVALS_PER_PASS).map((task) => [removal(task, nowMs)])
   const requeueAtMs = left.length > MAX_REMOVALS_PER_PASS ? nowMs : undefined
   return { transactions: packChanges(units), requeueAtMs }
 }

@@ -1,16 +1,14 @@
 // Says when a task that was created as `ready` may start.
 
 import { isBeforeTurn } from '../../api/convergence/slot-task.ts'
-import { hookTimeMs } from '../../api/hooks/task-hooks.ts'
 import { writesToMount } from '../../api/object-facts.ts'
 import type { Node, Task } from '../../api/objects.ts'
-import { drainTimeMs } from '../../api/service-labels.ts'
 import { hasRunBeside } from '../../api/write-beside.ts'
 import type { ReconcileContext } from '../loop/controller.ts'
 import { endOfWatch } from '../loop/waits.ts'
-import { stopGraceMs } from '../tasks/service-settings.ts'
 import { awaitsNodeUntilMs } from '../tasks/silent-job.ts'
 import { dueMs, isDown, isLive, mayRun, type Slot } from '../tasks/slots.ts'
+import { stopTimeMs } from '../tasks/stop-time.ts'
 import { handOver, isDelayed } from './handover.ts'
 import type { ServicePlan } from './service-plan.ts'
 
@@ -84,7 +82,5 @@ export function isStopping(facts: Pick<StartFacts, 'node'>, task: Task): boolean
  * `pre_stop` hook and grace period, and for some time to kill them.
  */
 export function startsAtLatestMs(successor: Task, predecessors: readonly Task[]): number {
-  const stopMs = (task: Task): number =>
-    drainTimeMs(task.serviceLabels) + hookTimeMs(task.serviceLabels, ['pre_stop']) + stopGraceMs(task.spec)
-  return dueMs(successor) + Math.max(0, ...predecessors.map(stopMs)) + KILL_TIMEOUT_MS
+  return dueMs(successor) + Math.max(0, ...predecessors.map(stopTimeMs)) + KILL_TIMEOUT_MS
 }

@@ -42,7 +42,7 @@ function unmetDependencies(view: StoreView, service: Service): readonly AwaitedS
   return needed.flatMap((one) => {
     if (dependsOn(view, one.service, service.spec.Name ?? '')) return []
     const what = missingOf(view, service, one)
-    return what === undefined ? [] : [{ Name: one.service, Until: what }]
+    return what === undefined ? [] : [awaited(view, one.service, what)]
   })
 }
 
@@ -51,7 +51,12 @@ function missingOwner(view: StoreView, { spec }: Service): readonly AwaitedServi
   if (Name === undefined) return []
   const owner = ownerOf(view, spec.Labels)
   if (!owner) return [{ Name, Until: 'created' }]
-  return view.tasksOfService(owner.id).some(isJoinable) ? [] : [{ Name, Until: 'started' }]
+  return view.tasksOfService(owner.id).some(isJoinable) ? [] : [awaited(view, Name, 'started')]
+}
+
+function awaited(view: StoreView, Name: string, Until: AwaitedService['Until']): AwaitedService {
+  const service = view.byName('service', Name)
+  return { Name, Until, ...(service && hasZeroReplicas(service.spec) && { HasNoReplicas: true }) }
 }
 
 /** The names of all services without which a service with these labels does not start. */

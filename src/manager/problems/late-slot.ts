@@ -6,7 +6,7 @@ import { followsExit0 } from '../../api/convergence/slot-task.ts'
 import { hookTimeMs } from '../../api/hooks/task-hooks.ts'
 import type { Service, Task, Volume } from '../../api/objects.ts'
 import { withCause } from '../../api/observe/task-cause.ts'
-import { waitLine } from '../../api/observe/task-wait.ts'
+import { replacesError, waitLine } from '../../api/observe/task-wait.ts'
 import { parseTime } from '../../lib/time/clock.ts'
 import { isStopOverdue, overdueStopText } from '../diagnosis/overdue-stop.ts'
 import { startWait } from '../diagnosis/start-wait.ts'
@@ -131,7 +131,7 @@ function waitingText(view: StoreView, task: Task, before: Task | undefined, nowM
   if (failed && !awaitsNode(task) && !isHeldByTask) return `${slotName(view, task)} has failed: ${failureText(failed)}`
   const [obstacle = task.status.state, ...details] = taskObstacles(view, task, nowMs)
   const text =
-    withCause(task.status.error, task.status.cause, 'without-output') ||
+    (!replacesError(wait) && withCause(task.status.error, task.status.cause, 'without-output')) ||
     (wait
       ? [`${slotName(view, task)} is ${waitLine(wait)}`, ...details].join('; ')
       : `${slotName(view, task)}: ${obstacle}`)

@@ -2,7 +2,7 @@
 
 import type { Service, Task } from '../../api/objects.ts'
 import type { ServiceWaitJson } from '../../api/observe/problems.ts'
-import { isForWriter } from '../../api/observe/task-wait.ts'
+import { replacesError } from '../../api/observe/task-wait.ts'
 import { lastingWait, startWait } from '../diagnosis/start-wait.ts'
 import { slotName } from '../diagnosis/why-history.ts'
 import { storedObject } from '../rbac/scoped-view.ts'
@@ -20,7 +20,7 @@ export function serviceWait(view: StoreView, service: Service, nowMs: number): S
     if (!Wait || Wait.For === 'turn' || (Wait.For === 'restart-delay' && !task.failures)) continue
     const error =
       hasNoNode(task) &&
-      !isForWriter(Wait) &&
+      !replacesError(Wait) &&
       withoutValues(task.status.error, storedObject(view, service).spec, VIEWER)
     return { Service: service.spec.Name ?? '', Task: slotName(view, task), Wait, ...(error && { Err: oneLine(error) }) }
   }

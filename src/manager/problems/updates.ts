@@ -6,9 +6,12 @@ import { failureHint } from '../../api/convergence/slot-condition.ts'
 import { LISTEN_MAX_MS } from '../../api/listening.ts'
 import type { Release, Service, Task } from '../../api/objects.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'
+import { isForWriter, SOLE_WRITER_LABEL, type TaskWait, waitLine } from '../../api/observe/task-wait.ts'
 import { PROXY } from '../../api/settings/proxy.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { parseTime } from '../../lib/time/clock.ts'
+import { startWait } from '../diagnosis/start-wait.ts'
+import { slotName } from '../diagnosis/why-history.ts'
 import { awaitsNode, roomHolders } from '../diagnosis/why-placement.ts'
 import { ageMs } from '../loop/waits.ts'
 import { wholeView } from '../rbac/scoped-view.ts'
@@ -103,6 +106,7 @@ function waiting(view: StoreView, service: Service, nowMs: number): Finding | un
   const { what, timeoutMs, remedy } = WAITS[updateProgress?.waitsFor ?? 'node']
   if (since === undefined || ageMs(parseTime(since), nowMs) < timeoutMs) return undefined
   const task = newest(view.tasksOfService(id).filter(awaitsNode))
+  const wait = task && what === WAITS.node.what ? startWait(view, task, nowMs) : undefined
   return {
     Kind: 'service-stuck',
     Severity: 'warning',
@@ -112,6 +116,19 @@ function waiting(view: StoreView, service: Service, nowMs: number): Finding | un
     Command: command('why', '--type', 'service', Name),
     Since: since,
     ...migrationAdvice(view, service),
+    ...(task && wait && isForWriter(wait) && forWriter(Name, slotName(view, task), wait)),
+  }
+}
+
+/** More room would not help, and a rollback would wait for the same task. */
+function forWriter(service: string, slot: string, wait: TaskWait): Pick<Finding, 'Summary' | 'Cause' | 'Advice'> {
+  return {
+    Summary: `the update of ${service} waits for another writer of its volume`,
+    Cause: `${slot} is ${waitLine(wait)}`,
+    Advice:
+      'IsSoleWriter' in wait
+        ? `Remove the label ${SOLE_WRITER_LABEL}, or let only one task write to the volume.`
+        : 'The update goes on when that task has ended.',
   }
 }
 

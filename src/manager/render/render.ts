@@ -25,6 +25,7 @@ import { tlsInfo } from '../../lib/net/x509-node.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import type { StoreView } from '../store/types.ts'
 import { backoffText } from '../tasks/restart-backoff.ts'
+import { mayRun } from '../tasks/slots.ts'
 import { isUnderWay } from '../tasks/update-run.ts'
 import { trustOf } from '../trust/trusted-roots.ts'
 import { encodedOnce, withField } from './encoding.ts'
@@ -166,7 +167,8 @@ function listeningOf({
 export function taskJson(stored: Task, wait?: TaskWait): TaskJson {
   const { status } = stored
   // The stored wait for a volume may name a task that the caller must not see.
-  const scheduled = status.wait?.For === 'volume' ? { For: status.wait.For } : status.wait
+  const { For, Until } = status.wait ?? {}
+  const scheduled = For === 'volume' ? { For, ...(Until && { Until }) } : status.wait
   const Wait = wait ?? (status.state === 'pending' && scheduled)
   // Node.js 20 takes ten times as long for a literal that begins with a spread and adds fields.
   return Object.assign(head(stored, Math.max(stored.meta.version, stored.statusVersion)), {
@@ -268,8 +270,15 @@ const encodeAttachedNetwork = encodedOnce((stored: Network) => ({
   }),
 }))
 
+/** A client can no longer ask the service, but has to know what the task needs until it has ended. */
+function withRemovedService(view: StoreView, stored: Task, json: string): string {
+  if (stored.serviceId === '' || !mayRun(stored) || view.get('service', stored.serviceId)) return json
+  const service: TaskJson['RemovedService'] = { Name: stored.serviceName, Labels: stored.serviceLabels }
+  return withField(json, 'RemovedService', JSON.stringify(service))
+}
+
 export function encodeTask(view: StoreView, stored: Task, wait?: TaskWait): string {
-  const bare = wait ? encodeWaitingTask(stored, wait) : encodeBareTask(stored)
+  const bare = withRemovedService(view, stored, wait ? encodeWaitingTask(stored, wait) : encodeBareTask(stored))
   if (stored.attachments.length === 0) return bare
   const attachments = stored.attachments.map(({ networkId, addresses }) => {
     const network = view.get('network', networkId)

@@ -8,7 +8,7 @@
 import { bindSources, overlaps } from '../../api/bind-sources.ts'
 import { occupiesNode } from '../../api/object-facts.ts'
 import type { Service, Task, TaskPlacement } from '../../api/objects.ts'
-import type { TaskWait } from '../../api/observe/task-wait.ts'
+import { type TaskWait, waitText } from '../../api/observe/task-wait.ts'
 import { networkOwnerName } from '../../api/service-labels.ts'
 import { isToRun } from '../../api/spec.ts'
 import { groupBy } from '../../lib/collections/group-by.ts'
@@ -48,6 +48,7 @@ import { startsAfterOthers, tasksInSlotOf } from '../placement/slot-room.ts'
 import { type Change, type StoreEvent, type StoreView, type Transaction, updateTo } from '../store/types.ts'
 import { unchanged } from '../store/unchanged.ts'
 import { writtenPaths } from '../tasks/bind-data.ts'
+import { otherWriter } from '../tasks/other-task.ts'
 import { joinersOf, taskToJoin } from '../tasks/pods.ts'
 import { hasZeroReplicas } from '../tasks/service-settings.ts'
 import { isStoppingWriter } from '../tasks/shared-places.ts'
@@ -421,11 +422,13 @@ class Pass {
     const home = this.#map.get(volume.nodeId)
     const refusal = home?.node.status.state === 'ready' ? refusalOf(filters, home) : undefined
     const obstacle = refusal ? `${refusal.reason}${refusal.detail && ` (${refusal.detail})`}` : ''
-    const text =
-      this.#volumes.apartText(this.#view, task) ?? this.#volumes.waitText(this.#view, volume, obstacle, this.#nowMs)
     const rival = home && refusal && passes(others, home) ? filter?.rivalOn(volume.nodeId) : undefined
-    const writer = rival && { TaskID: rival.id, Data: volume.spec.Name }
-    this.#leave(task, text, true, volume.move ? { For: 'volume-move' } : { For: 'volume', ...writer })
+    const writer = rival && { Data: volume.spec.Name, ...otherWriter(this.#view, task, rival, this.#nowMs) }
+    const wait: TaskWait = volume.move ? { For: 'volume-move' } : { For: 'volume', ...writer }
+    const text =
+      this.#volumes.apartText(this.#view, task) ??
+      this.#volumes.waitText(this.#view, volume, { obstacle, writer: writer && waitText(wait) }, this.#nowMs)
+    this.#leave(task, text, true, wait)
     this.#requeueIn(WAIT_TEXT_MS)
   }
 
@@ -552,11 +555,16 @@ function left(task: Task, error: string, nowMs: number, wait: TaskWait): readonl
     const attachments = task.attachments.map((attachment) => ({ ...attachment, addresses: [] }))
     changes.push(updateTo({ ...task, attachments }))
   }
-  if (task.status.error !== error) {
+  // Two writers can have the same name, and so the same text.
+  if (task.status.error !== error || writerId(task.status.wait) !== writerId(wait)) {
     const status = statusAfter(task, { state: 'pending', message: task.status.message, error, wait }, nowMs)
     changes.push({ kind: 'task-status', taskId: task.id, status })
   }
   return changes.length > 0 ? [changes] : []
+}
+
+function writerId(wait: TaskWait | undefined): string | undefined {
+  return wait?.For === 'volume' ? wait.TaskID : undefined
 }
 
 /** Joins two lists of preferences. The second decides only among the nodes that the first finds equally good. */

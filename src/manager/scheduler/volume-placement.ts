@@ -22,9 +22,17 @@ export interface VolumePlacement {
   /** The changes that give a waiting task's slot a claim on the existing data that it waits for. */
   readonly claimFoundData: (view: StoreView, task: Task) => Pick<Binding, 'changes' | 'places'>
   /** Tells the user why a task waits for the volume. */
-  readonly waitText: (view: StoreView, volume: Volume, obstacle: string, nowMs: number) => string
+  readonly waitText: (view: StoreView, volume: Volume, refusal: HomeRefusal, nowMs: number) => string
   /** Tells the user why the task's volumes, which are on different nodes, cannot come together; undefined if that is not so. */
   readonly apartText: (view: StoreView, task: Task) => string | undefined
+}
+
+/** Why the volume's node does not take the task. */
+export interface HomeRefusal {
+  /** empty if the node is not the cause */
+  readonly obstacle: string
+  /** the whole text of the wait, if the node would take the task but for another writer */
+  readonly writer?: string | undefined
 }
 
 export type NodeTest = (info: NodeInfo) => boolean

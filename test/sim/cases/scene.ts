@@ -191,10 +191,7 @@ export function fillsNode(service: Service): boolean {
 }
 
 /** Whether a command has nothing to wait for but quick starts: all nodes were always there and have room, and no update was given up. */
-export function isUndisturbed(service: Service, scene: Scene): boolean {
-  const { machines } = scene
-  // A task that waits for a shared volume has no node meanwhile.
-  if (has(service, 'uploads') && awaitedJobs(service, scene).length > 0) return false
+export function isUndisturbed(service: Service, { machines }: Scene): boolean {
   const hasRoom = !fillsNode(service) && !has(service, 'pod') && machines.every(({ wasAway }) => !wasAway)
   const isSound = service.containers.every(({ hasFailed, program }) => !hasFailed && program !== 'migrating')
   return hasRoom && isSound && service.failedPulls.size === 0

@@ -183,11 +183,12 @@ function constrainedIn(text: string): string | undefined {
 
 /** Whether the task waits because other replicas of its service take the nodes that it needs. */
 function isCrowded(view: StoreView, task: Task): boolean {
-  const { error } = task.status
+  const { error, wait } = task.status
   const hasOneWriter = dataMounts(task).some(({ labels }) => labels[WRITERS_LABEL] === '1')
   const isInTheWay =
     /have their own volume|constraints not satisfied \(/.test(error) ||
     (hasOneWriter && error.startsWith('no suitable node'))
+  if (hasOneWriter && wait?.For === 'volume' && wait.IsSoleWriter) return true
   if (hasOneWriter && error.includes(' writes to it') && !error.includes('still writes')) return true
   return isInTheWay && (view.get('service', task.serviceId)?.spec.Mode?.Replicated?.Replicas ?? 1) > 1
 }

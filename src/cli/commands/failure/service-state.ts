@@ -64,7 +64,7 @@ export function waitOf({ tasks }: ServiceState): TaskWait | undefined {
 /** Whether nothing has failed, and a new task only waits until an old one has finished. A rollback would wait for that one too. */
 export function awaitsOldTask(state: ServiceState): boolean {
   const wait = state.troubled ? undefined : waitOf(state)
-  return wait?.For === 'stop' || (isForWriter(wait) && wait?.Until !== undefined)
+  return wait?.For === 'stop' || ((isForWriter(wait) || wait?.For === 'volume-move') && wait?.Until !== undefined)
 }
 
 /** Whether the service is without a task only because its old one finishes its work, and no client is known to miss it. */

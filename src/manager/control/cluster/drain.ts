@@ -6,10 +6,15 @@ import type { StoreView } from '../../store/types.ts'
 import { databaseFolder, unneededFolders } from '../../tasks/database-folder.ts'
 import { lacksDatabase } from '../../tasks/former-folders.ts'
 import { leavingText } from '../../tasks/leaving.ts'
+import { latestEnd } from '../../tasks/other-task.ts'
 import { isDown, isLive, mayRun, newest } from '../../tasks/slots.ts'
+import { stopAtMs } from '../../tasks/stop-time.ts'
+import { moveHolders } from '../../volumes/moves/move-holders.ts'
+import { toSecond } from '../../volumes/records/volume-texts.ts'
 import { drainObstacles, volumeHolds } from '../../volumes/removal/retirement.ts'
 
 const MAX_FAILED_SUCCESSORS = 3
+const USUAL_STOP_MS = 5_000
 
 export function drainOf(view: StoreView, node: Node, nowMs: number): DrainJson {
   // Stopped tasks on a node that is down do not delay the drain, because the node never reports their end. Neither do the tasks of plain
@@ -19,7 +24,7 @@ export function drainOf(view: StoreView, node: Node, nowMs: number): DrainJson {
     .filter((task) => task.serviceId !== '' && mayRun(task) && (isLive(task) || !isDown(node)))
   return {
     Availability: node.spec.Availability ?? 'active',
-    Holds: [...volumeHolds(view, node.id, nowMs), ...staying.map((task) => taskHold(view, task))],
+    Holds: [...volumeHolds(view, node.id, nowMs), ...staying.map((task) => taskHold(view, task, nowMs))],
     Obstacles: drainObstacles(view, node, nowMs),
     Folders: unneededFolders(view, node.id)
       .filter(({ spec }) => !lacksDatabase(node, { directory: spec.Name, mayBeSmall: false }))
@@ -30,11 +35,20 @@ export function drainOf(view: StoreView, node: Node, nowMs: number): DrainJson {
   }
 }
 
-function taskHold(view: StoreView, task: Task): HoldJson {
+/** An ordinary stop needs no explanation. */
+function stoppingText(view: StoreView, task: Task, nowMs: number): string {
+  if (nowMs - stopAtMs(task) <= USUAL_STOP_MS) return 'stopping'
+  const held = view.movingVolumes().filter((one) => one.nodeId === task.nodeId && moveHolders(view, one).includes(task))
+  const names = held.map(({ spec }) => spec.Name).toSorted()
+  const { Until } = latestEnd(task, nowMs)
+  return `stopping${Until ? ` (until ${toSecond(Until)} at the latest)` : ''}${names.length > 0 ? `; the move of ${names.join(', ')} waits for it` : ''}`
+}
+
+function taskHold(view: StoreView, task: Task, nowMs: number): HoldJson {
   const { id, serviceId, serviceName, slot, nodeId } = task
   const isServer = databaseFolder(view, task) !== undefined
   const hold = { ID: id, Subject: `task ${serviceName}.${slot || nodeId}`, ...(isServer && { IsDatabase: true }) }
-  if (!isLive(task)) return { ...hold, Passes: true, State: 'stopping' }
+  if (!isLive(task)) return { ...hold, Passes: true, State: stoppingText(view, task, nowMs) }
   // A task runs until its successor is prepared and it is this task's turn to stop. With start-first, it runs until its successor runs.
   const others = slot === 0 ? [] : view.tasksOfSlot(serviceId, slot).filter((other) => other.nodeId !== nodeId)
   const successor = newest(others.filter(isLive))

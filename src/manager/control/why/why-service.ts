@@ -7,7 +7,7 @@ import { closedText, isClosed, listenWarning, portsText } from '../../../api/lis
 import type { Service, Task } from '../../../api/objects.ts'
 import { restartsText } from '../../../api/observe/own-restarts.ts'
 import { causeLine } from '../../../api/observe/task-cause.ts'
-import { isForWriter, waitText } from '../../../api/observe/task-wait.ts'
+import { replacesError, waitText } from '../../../api/observe/task-wait.ts'
 import type { WhyJson, WhyWaitJson } from '../../../api/why.ts'
 import { formatTime } from '../../../lib/time/clock.ts'
 import { scheduleProblem, scheduleWarnings } from '../../cron/schedule-checks.ts'
@@ -57,6 +57,7 @@ export function whyService(
   const job = jobAccount(view, service, nowMs)
   const waiting = tasks.filter(awaitsNode)
   const placement = map && placementOf(view, waiting, map)
+  const toldByError = waiting.filter((task) => !replacesError(startWait(view, task, nowMs)))
   const because = [
     ...(service.problem ? [service.problem.message] : []),
     ...(placement
@@ -65,11 +66,11 @@ export function whyService(
           ...roomHolders(view, newest(waiting)!),
         ]
       : []),
-    ...waiting
+    ...toldByError
       .filter((task) => ['volume', 'volume-move'].includes(taskWait(task, nowMs)?.For ?? ''))
       .map(({ status }) => status.error)
       .slice(0, MAX_LINES),
-    ...waiting
+    ...toldByError
       .filter((task) => taskWait(task, nowMs)?.For === 'services')
       .slice(0, 1)
       .map(({ status }) => status.error),
@@ -163,7 +164,7 @@ function rebalancing(view: StoreView, service: Service, nowMs: number): readonly
 function heldBack(view: StoreView, tasks: readonly Task[], nowMs: number): readonly string[] {
   const waits = tasks.flatMap((task) => {
     const wait = startWait(view, task, nowMs)
-    return wait && (!hasNoNode(task) || isForWriter(wait)) ? [{ task, wait }] : []
+    return wait && (!hasNoNode(task) || replacesError(wait)) ? [{ task, wait }] : []
   })
   return few(
     waits.sort((a, b) => Number(a.wait.For === 'turn') - Number(b.wait.For === 'turn') || a.task.slot - b.task.slot),

@@ -4,10 +4,11 @@ import type { Volume } from '../../../api/objects.ts'
 import { isFolder } from '../../../api/stored-folders.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
 import { formatTime } from '../../../lib/time/clock.ts'
+import type { HomeRefusal } from '../../scheduler/volume-placement.ts'
 import type { StoreView } from '../../store/types.ts'
 import { isDown, isReadyAndActive } from '../../tasks/slots.ts'
 import { newestUsableCopy, takeoverOf } from '../moves/recovery.ts'
-import { moveObstacle, targetObstacle } from '../moves/targets.ts'
+import { hasTarget, moveObstacle, targetObstacle } from '../moves/targets.ts'
 import { isUnheard, nodesInDoubt, unheardNodes } from '../records/history.ts'
 import { relativesOf, rivalsOf } from '../records/lines.ts'
 import {
@@ -37,8 +38,7 @@ import { isRestoring, type Restoring } from '../restores/restores.ts'
 import { stoppedRestoreAdvice } from '../restores/stopped-restore.ts'
 import { choiceText, divergenceText, RESTORE_ADVICE } from './choice-texts.ts'
 
-/** @param obstacle why the volume's node does not take the task; empty if the node is not the cause */
-export function waitText(view: StoreView, volume: Volume, obstacle: string, nowMs: number): string {
+export function waitText(view: StoreView, volume: Volume, { obstacle, writer }: HomeRefusal, nowMs: number): string {
   const { nodeId, spec, move, presence, awaits, isReplaced } = volume
   const node = nodeName(view, nodeId)
   const what = `the ${isFolder(spec.Name) ? 'directory' : 'volume'} ${spec.Name}`
@@ -51,6 +51,8 @@ export function waitText(view: StoreView, volume: Volume, obstacle: string, nowM
     const without = isLost(view, volume) ? remediesFor(view, volume, nowMs) : [own]
     return [unheardText(view, silent, spec.Name), ...without].join('; ')
   }
+  // The data is sound and within reach, so every remedy below would do harm.
+  if (writer && presence !== 'missing') return writer
   const usedAt = lastUsedAt(view, volume, tasksMounting(view, nodeId, [spec.Name]).length > 0, nowMs)
   const cause =
     awaits === 'copies'
@@ -107,13 +109,17 @@ export function remediesFor(view: StoreView, volume: Volume, nowMs: number): rea
       .flatMap(({ service, slot }) => view.volumesOfSlot(service.spec.Name ?? '', slot))
       .filter((other) => other.nodeId !== volume.nodeId && other.storage === 'plain' && usersOf(view, other).length > 0)
     const [stray] = apart.filter((other) => !isLost(view, other) && !moveObstacle(view, groupOf(view, other), node.id))
+    const isStuck = node.spec.Availability === 'drain' && !hasTarget(view, groupOf(view, volume))
+    const move = isStuck
+      ? 'no other node can take the volume with its tasks'
+      : `\`swarmctl volume move ${reference} NODE\` moves the volume`
     return [
       ...(stray
         ? [
             `\`swarmctl volume move ${volumeReference(view, stray)} ${nodeReference(view, node.id)}\` brings the slot's volumes together`,
           ]
         : []),
-      ...(volume.storage === 'plain' ? [`\`swarmctl volume move ${reference} NODE\` moves the volume`] : []),
+      ...(volume.storage === 'plain' ? [move] : []),
       `the service's label io.swarmctl.${label}=anywhere starts without the data`,
     ]
   }

@@ -1,0 +1,28 @@
+// How long a task may take to stop, and when it is killed at the latest.
+
+import { hookTimeMs } from '../../api/hooks/task-hooks.ts'
+import type { Task } from '../../api/objects.ts'
+import { drainTimeMs } from '../../api/service-labels.ts'
+import { formatTime, parseTime } from '../../lib/time/clock.ts'
+import { stopGraceMs } from './service-settings.ts'
+import { isLive, mayRun } from './slots.ts'
+
+/** How long the task may take to stop before it is killed. */
+export function stopTimeMs({ serviceLabels, spec }: Task): number {
+  return drainTimeMs(serviceLabels) + hookTimeMs(serviceLabels, ['pre_stop']) + stopGraceMs(spec)
+}
+
+/** What to store with a task that is told to stop now. A second order does not give it more time. */
+export function stopStamp(task: Task, nowMs: number): Pick<Task, 'stopAt'> {
+  return isLive(task) && mayRun(task) ? { stopAt: formatTime(nowMs) } : {}
+}
+
+/** When the task was told to stop. Without a stamp, its last change is the best guess. */
+export function stopAtMs({ stopAt, meta }: Task): number {
+  return parseTime(stopAt ?? meta.updatedAt)
+}
+
+/** For a task that was told to stop. */
+export function killAtMs(task: Task): number {
+  return stopAtMs(task) + stopTimeMs(task)
+}
