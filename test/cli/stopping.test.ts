@@ -91,9 +91,19 @@ t.test('after Ctrl-C, the rest is removed at once', async (t) => {
   const served = await shop(t)
   const others = process.listeners('SIGINT')
   const interrupt = () => process.listeners('SIGINT').find((one) => !others.includes(one))?.('SIGINT')
-  const { at, stderr } = await timed(served, DOWN, onWait(interrupt))
+  const { at, stdout, stderr } = await timed(served, DOWN, onWait(interrupt))
+  t.match(stdout, /\nTasks of .*shop_worker still run, and stop in the background\n$/)
   t.same({ at, stderr }, { at: { web: 0, worker: 0, cache: 1, db: 1, default: 1 }, stderr: '' })
 })
+
+for (const command of ['down -p shop', '--as dora down -p shop']) {
+  t.test(`\`${command}\` also waits for a dependant that an earlier command has removed`, async (t) => {
+    const served = await shop(t)
+    await served.swarmctl(['user', 'create', '--role', 'deployer', '--stack', 'shop', 'dora'])
+    await served.swarmctl(['service', 'rm', 'shop_worker'])
+    t.same((await timed(served, command.split(' '))).at, { web: 0, cache: 3, db: 20, default: 20 })
+  })
+}
 
 t.test('services that depend on each other stop together, before what they need', async (t) => {
   const served = await shop(t)

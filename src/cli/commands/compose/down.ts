@@ -11,7 +11,7 @@ import type { Flags } from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'
 import { ProgressDisplay } from '../../output/progress-display.ts'
 import { removeProject } from '../stack/remove.ts'
-import { removeInOrder } from '../stack/remove-in-order.ts'
+import { noteStillStopping, removeInOrder } from '../stack/remove-in-order.ts'
 import { plannedFilters } from '../stack/stack-objects.ts'
 import { clusterVolumes, deployedProject } from '../up/deployed-project.ts'
 import { findProject, projectName } from '../up/find-project.ts'
@@ -41,6 +41,7 @@ async function removeServices(context: Context, flags: Flags, names: readonly st
   const awaited = { of: 'service', services, filters: plannedFilters(stack) } as const
   const end = await waitForStop(context, awaited, new ProgressDisplay(context.stdout))
   if (end.kind === 'stuck') throw new CliError(end.message)
+  if (end.kind === 'interrupted') await noteStillStopping(context, stack)
 }
 
 /** Compose deletes named and anonymous volumes. It never deletes a mounted folder, whose data is in a volume here. */

@@ -9,6 +9,7 @@ import { formatDuration } from '../../../lib/go-text/fmt.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
 import { sleep } from '../../../lib/time/clock.ts'
 import type { Context } from '../../command.ts'
+import type { ApiClient } from '../../docker/client.ts'
 import { RetryingReader } from '../../docker/retrying-reader.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { stopMs, tasksLeft } from '../wait-for-stop.ts'
@@ -16,9 +17,11 @@ import { plannedFilters, removeServices, stackServices } from './stack-objects.t
 
 const POLL_MS = 200
 
+type Removable = Pick<ServiceJson, 'ID' | 'Spec'>
+
 /** A removed service whose tasks may still need other services. */
 interface Stopping {
-  readonly service: ServiceJson
+  readonly service: Removable
   readonly sinceMs: number
   isAnnounced: boolean
 }
@@ -28,17 +31,18 @@ interface Stopping {
  * @returns false if a service could not be removed
  * @throws {CliError} if somebody deploys a removed service again, which then needs the remaining ones
  */
-export async function removeInOrder(
-  context: Context,
-  stack: string,
-  services: readonly ServiceJson[],
-): Promise<boolean> {
+export async function removeInOrder(context: Context, stack: string, services: readonly Removable[]): Promise<boolean> {
   const client = await context.client()
   const interrupted = context.interrupted()
   const reader = new RetryingReader(context.clock)
   const needs = neededServices(services)
   let left = services.toSorted((a, b) => compareText(a.Spec.Name ?? '', b.Spec.Name ?? ''))
-  let stopping: readonly Stopping[] = []
+  const begin = (service: Removable): Stopping => ({ service, sinceMs: context.clock.nowMs(), isAnnounced: false })
+  // An earlier `down` may have been cut short.
+  const earlier = (await stoppingServices(client, stack)).filter((service) => needs(service).length > 0)
+  const current = earlier.length > 0 ? await stackServices(client, stack) : []
+  const watched = [...earlier.filter(({ Spec }) => !current.some((one) => one.Spec.Name === Spec.Name)), ...services]
+  let stopping: readonly Stopping[] = earlier.map(begin)
   let isComplete = true
   for (;;) {
     const users = interrupted.aborted ? [] : [...left, ...stopping.map(({ service }) => service)]
@@ -46,8 +50,7 @@ export async function removeInOrder(
     for (const service of left.filter((one) => !needed.has(one))) {
       // The tasks of a service that stays would never end.
       if (!(await removeServices(context, client, [service]))) isComplete = false
-      else if (needs(service).length > 0)
-        stopping = [...stopping, { service, sinceMs: context.clock.nowMs(), isAnnounced: false }]
+      else if (needs(service).length > 0) stopping = [...stopping, begin(service)]
     }
     left = left.filter((one) => needed.has(one))
     if (left.length === 0) return isComplete
@@ -59,17 +62,32 @@ export async function removeInOrder(
     }))
     const count = stopping.length
     if (reading) {
-      refuseIfDeployed(services, left, reading.current)
+      refuseIfDeployed(watched, left, reading.current)
       stopping = stopping.filter((one) => isAwaited(context, one, reading.tasks, needs(one.service)))
     }
     if (stopping.length === count) await sleep(context.clock, POLL_MS, interrupted)
   }
 }
 
+/** For a `down` that Ctrl-C has ended. */
+export async function noteStillStopping(context: Context, stack: string): Promise<void> {
+  const services = await stoppingServices(await context.client(), stack)
+  if (services.length > 0) context.stdout.write(`Tasks of ${namesOf(services)} still run, and stop in the background\n`)
+}
+
+/** The stack's removed services whose tasks have not ended, as far as those tasks know them. A manager of 0.7.0 names none. */
+async function stoppingServices(client: ApiClient, stack: string): Promise<readonly Removable[]> {
+  const tasks = await tasksLeft(client, plannedFilters(stack), ({ RemovedService }) => RemovedService !== undefined)
+  const byId = new Map(tasks.map(({ ServiceID = '', RemovedService }) => [ServiceID, RemovedService]))
+  return [...byId]
+    .map(([ID, Spec]) => ({ ID, Spec: { ...Spec } }))
+    .sort((a, b) => compareText(a.Spec.Name ?? '', b.Spec.Name ?? ''))
+}
+
 /** Services that depend on each other in a circle do not wait for each other. */
-function neededServices(services: readonly ServiceJson[]): (service: ServiceJson) => readonly ServiceJson[] {
+function neededServices(services: readonly Removable[]): (service: Removable) => readonly Removable[] {
   const byName = new Map(services.map((service) => [service.Spec.Name, service]))
-  const named = ({ Spec: { Labels } }: ServiceJson): readonly ServiceJson[] => {
+  const named = ({ Spec: { Labels } }: Removable): readonly Removable[] => {
     const names = new Set([...dependenciesOf(Labels).map(({ service }) => service), networkOwnerName(Labels)])
     return [...names].flatMap((name) => byName.get(name) ?? [])
   }
@@ -82,7 +100,7 @@ function isAwaited(
   { clock, stdout }: Context,
   stopping: Stopping,
   tasks: readonly TaskJson[],
-  needed: readonly ServiceJson[],
+  needed: readonly Removable[],
 ): boolean {
   const { ID, Spec } = stopping.service
   // During an update, a task may have another grace period than its service.
@@ -97,17 +115,13 @@ function isAwaited(
   return true
 }
 
-function refuseIfDeployed(
-  all: readonly ServiceJson[],
-  left: readonly ServiceJson[],
-  current: readonly ServiceJson[],
-): void {
+function refuseIfDeployed(all: readonly Removable[], left: readonly Removable[], current: readonly Removable[]): void {
   const ids = new Map(all.map(({ ID, Spec }) => [Spec.Name, ID]))
   const again = current.filter(({ ID, Spec }) => (ids.get(Spec.Name) ?? ID) !== ID)
   if (again.length > 0)
     throw new CliError(`somebody has deployed ${namesOf(again)} again, so the rest is not removed: ${namesOf(left)}`)
 }
 
-function namesOf(services: readonly ServiceJson[]): string {
+function namesOf(services: readonly Removable[]): string {
   return services.map(({ Spec }) => Spec.Name).join(', ')
 }

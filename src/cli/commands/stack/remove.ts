@@ -11,7 +11,7 @@ import type { Flags } from '../../line/flags.ts'
 import { ProgressDisplay } from '../../output/progress-display.ts'
 import { waitForStop } from '../wait-for-stop.ts'
 import { StackReleases } from './release/stack-releases.ts'
-import { removeInOrder } from './remove-in-order.ts'
+import { noteStillStopping, removeInOrder } from './remove-in-order.ts'
 import {
   checkStackName,
   plannedFilters,
@@ -91,6 +91,7 @@ async function removeStack(context: Context, client: ApiClient, stack: string, m
   if (end.kind === 'stuck') context.stderr.write(`${end.message}\n`)
   const left = await removeNetworks(context, client, held, true)
   if (end.kind !== 'interrupted') await freeNames(client, networks)
+  else if (manner === 'in order') await noteStillStopping(context, stack)
   return left.length === 0 && isComplete && end.kind !== 'stuck'
 }
 

@@ -54,7 +54,7 @@ export async function removeEach(context: Context, client: ApiClient, objects: r
 export async function removeServices(
   context: Context,
   client: ApiClient,
-  services: readonly ServiceJson[],
+  services: readonly Pick<ServiceJson, 'ID' | 'Spec'>[],
 ): Promise<boolean> {
   const sorted = services
     .map(({ ID, Spec }): Removal => ({ kind: 'service', id: ID, name: Spec.Name ?? '' }))
