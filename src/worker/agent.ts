@@ -383,6 +383,7 @@ export class Agent {
       stored: new StoredSites({
         store: this.#sealed,
         tasks: () => this.#assignments.tasks(),
+        isLeftOut: (task) => this.#resumeRecords.factsOf(task).label === 'left-out',
         hasLeader: () => this.#sessions.current !== undefined,
       }),
       onReport: () => this.#describer.refresh(),
@@ -700,6 +701,7 @@ export class Agent {
         return
       case 'cluster':
         this.#resumeRecords.setLabel(message.resumes === true, message.unresumedServices ?? [])
+        this.#proxies?.poke()
         this.#link?.setSettings({
           dataPathPort: message.dataPathPort ?? DEFAULT_DATA_PATH_PORT,
           ranges: completeRanges(message.nodeRanges),

@@ -3,8 +3,6 @@
 
 import type { SitesMessage } from '../../api/http/site.ts'
 import type { Task } from '../../api/objects.ts'
-import { SERVICE } from '../../api/settings/services.ts'
-import { settingValue } from '../../api/settings/setting.ts'
 import { isToRun } from '../../api/spec.ts'
 import type { SealedStore } from '../storage/sealed-store.ts'
 
@@ -12,6 +10,8 @@ export interface StoredSitesOptions {
   readonly store: Pick<SealedStore, 'get' | 'put' | 'delete'>
   /** Returns the node's assigned tasks. */
   readonly tasks: () => readonly Task[]
+  /** Whether the task's service is left out of the resume. */
+  readonly isLeftOut: (task: Task) => boolean
   readonly hasLeader: () => boolean
 }
 
@@ -30,9 +30,11 @@ export class StoredSites {
    * @param whole one complete message with all sites; undefined if this worker has got none, so the stored ones still apply
    */
   follow(whole: SitesMessage | undefined): void {
-    const { store, tasks } = this.#options
+    const { store, tasks, isLeftOut } = this.#options
     const stored = store.get(NAME)
     if (!whole && !stored) return
+    const needsSites = (task: Task): boolean =>
+      task.httpRole === 'proxy' && isToRun(task.desiredState) && !isLeftOut(task)
     if (!tasks().some(needsSites)) store.delete(NAME)
     else if (whole && whole !== stored) store.put(NAME, whole)
   }
@@ -42,8 +44,4 @@ export class StoredSites {
     const { store, hasLeader } = this.#options
     return hasLeader() ? undefined : (store.get(NAME) as SitesMessage | undefined)
   }
-}
-
-function needsSites({ httpRole, desiredState, serviceLabels }: Task): boolean {
-  return httpRole === 'proxy' && isToRun(desiredState) && settingValue(SERVICE.resume, serviceLabels)
 }
