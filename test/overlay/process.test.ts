@@ -2,7 +2,17 @@
 
 import { execFileSync, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { appendFileSync, mkdtempSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import {
+  appendFileSync,
+  existsSync,
+  mkdtempSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs'
+import { type FileHandle, open as openFile } from 'node:fs/promises'
 import { createServer, type Socket } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -22,7 +32,7 @@ import { stateLockPath } from '../../src/overlay/process/instance.ts'
 import { parseNetCommand } from '../../src/overlay/process/net-options.ts'
 import { inheritedSockets, type RawHandle } from '../../src/overlay/process/raw-socket.ts'
 import { removeDataPlane } from '../../src/overlay/process/remove.ts'
-import { type DesiredChange, DesiredStore } from '../../src/overlay/records/desired-state.ts'
+import { type DesiredChange, DesiredStore, type Self } from '../../src/overlay/records/desired-state.ts'
 import { StateFile } from '../../src/overlay/records/state-file.ts'
 import { VirtualClock } from '../sim/world/virtual-clock.ts'
 
@@ -87,6 +97,31 @@ t.test('the saved state', async (t) => {
     await second.change(set(4, endpoint('t4', '10.0.0.4')))
     t.same(addressesOf((await open(path)).store), ['10.0.0.2', '10.0.0.3', '10.0.0.4'])
     t.equal(statSync(path).mode & 0o777, 0o600)
+  })
+
+  t.test('is synced, before its rename and after an increment, only by a node that resumes its tasks', async (t) => {
+    const folder = t.testdir({})
+    const handle = await openFile(folder)
+    const files = Object.getPrototypeOf(handle) as FileHandle
+    await handle.close()
+    const syncsWith = async (own: Partial<Self>): Promise<readonly string[]> => {
+      const path = join(folder, `${Object.keys(own).length}.jsonl`)
+      const syncs: string[] = []
+      const spies = (['sync', 'datasync'] as const).map((name) => {
+        const real = Reflect.get(files, name)
+        return t.capture(files, name, function (this: FileHandle) {
+          syncs.push(`${name} ${existsSync(path) ? 'after' : 'before'}`)
+          return real.call(this)
+        })
+      })
+      const { file, change } = await open(path)
+      for (const one of [everything(1), set(2)]) await change({ ...one, self: { ...self, ...own } })
+      await file.close()
+      for (const spy of spies) spy.restore()
+      return syncs
+    }
+    t.same(await syncsWith({}), [])
+    t.same(await syncsWith({ resumes: true }), ['sync before', 'sync after', 'datasync after'])
   })
 
   t.test('is not read with a wrong byte, or without a part of its last rewrite', async (t) => {

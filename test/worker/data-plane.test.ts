@@ -15,6 +15,7 @@ import { SimulatedNetwork } from '../sim/world/network.ts'
 import { VirtualClock } from '../sim/world/virtual-clock.ts'
 import { aNetwork } from '../support/objects.ts'
 import { FakeManager } from './fake-manager.ts'
+import { MemorySealedFiles } from './memory-sealed-files.ts'
 import { MemoryWorkerStorage } from './memory-worker-storage.ts'
 import { makeTask, type TaskFacts } from './task-factory.ts'
 
@@ -198,6 +199,50 @@ t.test('the data plane hears of a task that has failed here, before any manager 
   await until(() => seen()?.serving === false, 'the withdrawal')
   t.equal(seen()?.doubt, undefined)
   await stop()
+})
+
+t.test('a worker that resumes its tasks marks them in the saved records, until a leader sends new ones', async (t) => {
+  for (const resumes of [true, false]) {
+    const { manager, startAgent, until, dataPlane, engine, clock } = world()
+    const m1 = manager('m1')
+    const sealedFiles = new MemorySealedFiles()
+    const doubts = () => ['a', 'b'].map((id) => dataPlane.state.endpoints.get(`${id}/net1`)?.doubt)
+    const own = (id: string, address: string) => [
+      endpoint(id, { nodeNumber: 1, addresses: [address] }),
+      attached({ id }, address),
+    ]
+    m1.assigned = [peer('node1', 1), endpoint('far'), ...own('a', '10.0.1.3'), ...own('b', '10.0.1.4')]
+    const first = startAgent([m1], { sealedFiles })
+    await until(() => m1.state('a') === 'running' && m1.state('b') === 'running', 'the tasks')
+    const node = { role: 'worker', availability: 'active', nodeLabels: {}, rootDigest: '' } as const
+    m1.send({ kind: 'cluster', managers: m1.managers, ...node, dataPathPort: 7789, ...(resumes && { resumes }) })
+    await until(() => dataPlane.state.self?.dataPathPort === 7789, 'the settings')
+    const { self } = dataPlane.state
+    t.equal(self?.resumes, resumes || undefined)
+    m1.mode = { kind: 'redirects', leader: undefined }
+    m1.close(1001)
+    await clock.advance(100)
+    engine.crash('a', 1)
+    await until(() => doubts()[0] === 'dead', 'the doubt')
+    await first.stop()
+
+    dataPlane.goDown()
+    const second = startAgent([m1], { sealedFiles })
+    engine.crash('b', 1)
+    await clock.advance(500)
+    dataPlane.goUp()
+    await clock.advance(2_000)
+    t.same(doubts(), ['dead', resumes ? 'dead' : undefined], 'while both are down')
+    await until(() => engine.containers().every(({ state }) => state === 'running'), 'the restarts')
+    await clock.advance(20_000)
+    t.same(doubts(), [resumes ? undefined : 'dead', undefined], 'when both run')
+    t.same([dataPlane.state.self, dataPlane.state.endpoints.size], [self, 3])
+
+    m1.assigned = m1.assigned.filter((one) => one.kind !== 'end-point' || one.endpoint.taskId !== 'far')
+    m1.lead()
+    await until(() => dataPlane.state.endpoints.size === 2, "the leader's records")
+    await second.stop()
+  }
 })
 
 t.test('a data plane that was away gets all changes afterwards', async (t) => {
