@@ -3,7 +3,7 @@
  * each on this machine, measured in turns. Options (make bench ARGS="…"):
  *   --only NAME   standing, idle, command, writes (cold: only its first part), secrets, deploy, update, stopping, image,
  *                 requests (single, label: only its row for one replica, or a moved label), failover,
- *                 loss, power, overlay, encryption, dump, start, spread, tables, dns, routes, sites, placement or scale; may be repeated;
+ *                 loss, power, overlay, encryption, dump, start, resume, spread, tables, dns, routes, sites, placement or scale; may be repeated;
  *                 endurance (ten minutes of full load), stack, project, up, cause, churn, backups and silence (dead: only its last row)
  *                 run only if they are named
  *   --runs N      number of runs of each measure (default 5)
@@ -48,6 +48,7 @@ import { power } from './power.ts'
 import { Profiler } from './profiler.ts'
 import { project } from './project.ts'
 import { lastResults, type Results, saveResults, table } from './results.ts'
+import { resume } from './resume.ts'
 import { routes, sites } from './routes.ts'
 import { scale } from './scale.ts'
 import { secrets } from './secrets.ts'
@@ -69,7 +70,7 @@ import { writes } from './writes.ts'
 const MEASURES: readonly Measure[] = [
   ...[standing, idle, command, coldWrites, writes, secrets, deploy],
   ...[update, stopping, newImage, lostRequests, oneReplica, movedLabel, failover, loss, power],
-  ...[overlay, encryption, dump, start, spreading, tables, dns, routes, sites, placement, scale],
+  ...[overlay, encryption, dump, start, resume, spreading, tables, dns, routes, sites, placement, scale],
   ...[endurance, stack, project, up, cause, churn, backups, silence, dead],
 ]
 
