@@ -130,7 +130,7 @@ t.test('a server runs on while its constraint leads to a folder without a databa
     const c = await startDatabase(database(), found)
     await constrain(c, 'node.id==n3')
     t.equal(await places(c), 'n1', found)
-    t.match(waitText(c), 'on node n1, which the constraints exclude')
+    t.match(waitText(c), 'on node n1, which the constraints exclude. No node that they allow has a database in /srv/pg')
   }
 })
 
@@ -398,6 +398,7 @@ t.test('a sidecar that has left the drained node first does not make the copy it
   await c.setAvailability('n3', 'pause')
   await c.setAvailability('n1', 'drain')
   t.equal(await places(c, 'dump'), 'n2')
+  t.match(bindDataProblems(c.store), [{ Command: /--constraint-add node.id==n1 dump$/ }], 'it is advised to go back')
   await finds(c, 'n2', 'copy')
   await finds(c, 'n1', 'missing')
   t.equal(await places(c), 'n2')

@@ -5,7 +5,13 @@ import { countText } from '../../lib/text/count-text.ts'
 import { shellText } from '../../lib/text/shell-text.ts'
 import type { StoreView } from '../store/types.ts'
 import { leftDirectories } from '../tasks/bind-data.ts'
-import { type DatabaseFolder, databaseAdvice, databaseFolder, mayStartOn } from '../tasks/database-folder.ts'
+import {
+  type DatabaseFolder,
+  databaseAdvice,
+  databaseFolder,
+  mayHaveDatabase,
+  mayStartOn,
+} from '../tasks/database-folder.ts'
 import { admits, lacksDatabase } from '../tasks/former-folders.ts'
 import { closedText } from './bind-home-filter.ts'
 import type { Filter } from './filter.ts'
@@ -20,7 +26,12 @@ export function databaseFilter(view: StoreView, task: Task): Filter | undefined 
     reason: ({ node }) =>
       folder.isGivenUp
         ? copyText(view, folder, node)
-        : [`it is in ${folder.path} on ${homeText(folder)}`, ...goneText(folder), ...databaseAdvice(folder)].join('. '),
+        : [
+            `it is in ${folder.path} on ${homeText(folder)}`,
+            ...goneText(folder),
+            ...lackText(view, folder),
+            ...databaseAdvice(folder),
+          ].join('. '),
     dependsOnTasks: false,
   }
 }
@@ -40,4 +51,12 @@ function goneText(folder: DatabaseFolder): readonly string[] {
   const { home, record } = folder
   const isGone = home && record.hasDatabase && lacksDatabase(home, folder)
   return isGone ? ['That node finds no database there now: mount its disk, if the folder was not moved'] : []
+}
+
+/** An operator who has copied the folder must learn which directory counts, because a label may name the wrong one. */
+function lackText(view: StoreView, folder: DatabaseFolder): readonly string[] {
+  const { home, slot, directory } = folder
+  if (!home || admits(home, slot)) return []
+  const hasCopy = view.list('node').some((node) => admits(node, slot) && mayHaveDatabase(node, folder))
+  return hasCopy ? [] : [`No node that they allow has a database in ${directory}`]
 }

@@ -7,7 +7,7 @@ import { wholeView } from '../rbac/scoped-view.ts'
 import type { StoreView } from '../store/types.ts'
 import { commonContents, followsBindData, writesTo } from '../tasks/bind-data.ts'
 import { nodeMeetsExpressions } from '../tasks/constraint.ts'
-import { isSameFolder } from '../tasks/database-folder.ts'
+import { dataSource, isSameFolder } from '../tasks/database-folder.ts'
 import { isDown, isLive, newest } from '../tasks/slots.ts'
 import { nodeName, volumeReference } from '../volumes/records/volume-texts.ts'
 import { command, ofService } from './problem.ts'
@@ -40,7 +40,8 @@ function leftBehind(view: StoreView, volume: Volume, claim: VolumeSlot): Problem
   const dismiss = command('volume', 'rm', volumeReference(view, volume))
   const goBack = `${reopening(view, nodeId)}run \`${back}\``
   // Two folders of a database cannot be merged, and it has usually left on a copy that the operator has made.
-  const advice = volume.hasDatabase
+  const isDatabase = dataSource(view, task)?.path === spec.Name
+  const advice = isDatabase
     ? `If the database has all its data on ${now}, \`${dismiss}\` dismisses this, and deletes no file. The folder on ${before} lacks all that was written since. To go back to it all the same, ${goBack}.`
     : `To go back, ${goBack}. To stay, copy what you need to ${now}; \`${dismiss}\` then dismisses this, and deletes no file.`
   const problem = ofService(view, service, {
@@ -49,7 +50,7 @@ function leftBehind(view: StoreView, volume: Volume, claim: VolumeSlot): Problem
     Summary: `${claim.service} has left its data in ${spec.Name} on node ${before}`,
     Cause: `replica ${claim.slot} now runs on node ${now}, and writes to the ${spec.Name} of that node`,
     Advice: advice,
-    Command: volume.hasDatabase ? dismiss : back,
+    Command: isDatabase ? dismiss : back,
     Since: claim.since ?? '',
   })
   return { ...problem, Key: `${problem.Key}/left/${nodeId}` }
