@@ -192,6 +192,7 @@ t.test('only a running server of the same repository, stack and network makes a 
     network: { network: 'front' },
     stopped: { replicas: 0 },
     repository: { container: { Mounts, Image: 'postgis/postgis' } },
+    spelling: { container: { Mounts, Image: 'docker.io/library/postgres:16' } },
     sidecar: { container: { Mounts, Command: ['pg_dump'] } },
   }
   for (const [name, options] of Object.entries(cases)) {
@@ -499,8 +500,10 @@ t.test('after `node rm --force`, a server starts on a folder that the operator h
     await c.clock.wait(removeNode(controlOf(c), 'n2', true), 10_000, 'a request')
     await finds(c, 'n1', 'original')
     t.equal(await places(c), isDeleted ? 'n1' : '', 'a new folder is no outdated one')
+    await constrain(c, 'node.id!=n3')
+    t.equal(await places(c), isDeleted ? 'n1' : '', 'a constraint that only leaves n1 chooses nothing')
     await constrain(c, 'node.id==n1')
-    t.equal(await places(c), 'n1', 'a constraint chooses any')
+    t.equal(await places(c), 'n1', 'a constraint that names the node chooses any')
   }
 })
 

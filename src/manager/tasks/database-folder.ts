@@ -15,6 +15,7 @@ import { writtenData } from '../../api/written-places.ts'
 import { shellText } from '../../lib/text/shell-text.ts'
 import type { StoreView } from '../store/types.ts'
 import { commonContents, followsBindData, leftDirectories, writtenPaths } from './bind-data.ts'
+import { constraintsOf } from './constraint.ts'
 import { admits, claimsOf, formerFolders, isGivenUp, isOfStack } from './former-folders.ts'
 import { slotOf } from './mount-settings.ts'
 import { serviceRole, withPresentRole } from './service-role.ts'
@@ -138,7 +139,7 @@ export function databaseAdvice({ slot: { serviceName }, path, record, home }: Da
     ? ['volume', 'rm', '--force', `${record.nodeId}/${record.spec.Name}`]
     : ['service', 'update', '--label-add', `${BINDS_LABEL}=anywhere`, serviceName]
   return [
-    `To move ${serviceName}, scale it to 0, copy ${path} to another node with its owners and modes, constrain it to that node and scale it up`,
+    `To move ${serviceName}, scale it to 0, copy ${path} to another node with its owners and modes, constrain it to that node with node.hostname==NAME and scale it up`,
     `\`${shellText(['swarmctl', ...giveUp])}\` starts it without this data`,
   ]
 }
@@ -187,10 +188,12 @@ function copiesOf(view: StoreView, folder: DatabaseFolder): readonly Node[] {
     .filter(({ id }) => !view.volumesOfNode(id).some(isClaimed))
 }
 
-/** Whether the operator has chosen this node by the server's constraints. */
+/** Whether a constraint names this node. A broader one shows no intent, because it may leave one node only since another was removed. */
 function isOnlyChoice(view: StoreView, slot: SlotSpec, { id }: Node): boolean {
-  const hasConstraints = Boolean(slot.spec.Placement?.Constraints?.length)
-  return hasConstraints && view.list('node').every((node) => node.id === id || !admits(node, slot))
+  const namesNode = constraintsOf(slot.spec.Placement?.Constraints).some(
+    ({ key, operator }) => operator === '==' && ['node.id', 'node.hostname'].includes(key.toLowerCase()),
+  )
+  return namesNode && view.list('node').every((node) => node.id === id || !admits(node, slot))
 }
 
 /** What a node has found out about the slot's image. The claim keeps that through a scale to 0, `stack rm` and a new name. */

@@ -15,6 +15,7 @@ import { isTwin, programOf } from '../../api/database/twin.ts'
 import { standInOf } from '../../api/hooks/step-job.ts'
 import type { Labels, ServiceSpec } from '../../api/spec.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
+import { repositoryOfImage } from '../../api/validation/image-reference.ts'
 import type { StoreView } from '../store/types.ts'
 import { isAwaitedToComplete } from './migrations.ts'
 import { isGlobal, isJob, replicas } from './service-settings.ts'
@@ -109,6 +110,7 @@ function networksOf(view: StoreView, { TaskTemplate }: ServiceSpec): readonly st
   return targets.map((target) => view.get('network', target)?.spec.Name ?? target)
 }
 
+/** As the user has spelled it. Two spellings suggest unrelated servers, and in doubt a server waits for its folder. */
 function repositoryOf({ TaskTemplate }: ServiceSpec): string {
-  return programOf(TaskTemplate?.ContainerSpec).repository
+  return repositoryOfImage(TaskTemplate?.ContainerSpec?.Image ?? '')
 }
