@@ -12,6 +12,7 @@ import { drainOf } from '../../src/manager/control/cluster/drain.ts'
 import { roleLine } from '../../src/manager/control/services/role-line.ts'
 import { specWarnings } from '../../src/manager/control/services/services.ts'
 import { planStackDeployment } from '../../src/manager/control/stacks/stack-plan.ts'
+import { whyService } from '../../src/manager/control/why/why-service.ts'
 import { AssignmentSet } from '../../src/manager/dispatcher/assignment-set.ts'
 import { slotOf } from '../../src/manager/tasks/mount-settings.ts'
 import { withPresentRole } from '../../src/manager/tasks/service-role.ts'
@@ -142,8 +143,32 @@ t.test('the plan and the first deployment state the role, and name the label for
   t.same(specWarnings(c.store, pair[0]!, pair[0], pair), [], 'a later deployment is silent')
 })
 
-t.test('the plan warns of two start-first writers', async (t) => {
+t.test(
+  'the plan warns of two start-first writers in its text, and a newer image adds nothing to standard error',
+  async (t) => {
+    const c = await startDatabase()
+    const spec: ServiceSpec = {
+      ...database({ container: REDIS }),
+      Name: 'queue',
+      UpdateConfig: { Order: 'start-first' },
+    }
+    const warning = /! with start-first, the old and the new task of queue/
+    t.match(planText(plan(c, spec)), warning)
+    await c.create('queue', spec)
+    await places(c, 'queue')
+    const newer = { ...spec, ...database({ container: { ...REDIS, Image: 'redis:8' } }) }
+    t.match(planText(plan(c, newer)), warning)
+    t.same(plan(c, newer).Warnings, plan(c, spec).Warnings)
+  },
+)
+
+t.test('`why` states the role', async (t) => {
   const c = await startDatabase()
-  const spec: ServiceSpec = { ...database({ container: REDIS }), Name: 'queue', UpdateConfig: { Order: 'start-first' } }
-  t.match(plan(c, spec).Warnings?.join('\n'), /^service queue: with start-first, the old and the new task/)
+  const roles = (): readonly string[] =>
+    whyService(c.store, c.service('db'), undefined, { nowMs: c.clock.wallMs(), limit: 9 }).Because.filter((line) =>
+      / is (a|no) database/.test(line),
+    )
+  t.match(roles().join('\n'), /^db is a database .* guessed from .* waits for its folder \/srv\/pg$/)
+  await relabel(c, { [LABEL]: 'none' })
+  t.same(roles(), [`db is no database, says its label ${LABEL}`])
 })

@@ -39,6 +39,7 @@ export function planText(plan: ShownPlan, subject: string = `Stack ${plan.Stack}
   const lines = shown.flatMap((action) => [
     `${SIGNS[action.Action]} ${`${action.Kind} ${action.Name}`.padEnd(width)}  ${remarks(action)}`.trimEnd(),
     ...(action.Role ? [`    ${action.Role}`] : []),
+    ...(action.Warnings ?? []).map((text) => `    ! ${text}`),
     ...changeLines(action.Changes),
     ...(action.PreStart ?? []).map(
       (step) => `    > pre_start: ${step === '' ? 'the command of the image' : value(step)}`,

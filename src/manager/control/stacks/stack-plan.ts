@@ -108,24 +108,19 @@ export function planStackDeployment(view: StoreView, stack: string, wanted: Want
     ...labelMistakes(wanted),
     ...oldValueWarnings(view, wanted, plan),
     ...dependencyWarnings(view, wanted, plan),
-    ...wanted.Services.flatMap(({ Spec }) => dataWarnings(view, Spec, plan)),
+    ...wanted.Services.flatMap(({ Spec }) =>
+      freshStartWarnings(view, Spec).map((text) => `service ${Spec.Name}: ${text}`),
+    ),
   ]
   return {
     ...plan,
     Actions: shownActions(
       view,
-      plan.Actions.map((action) => withRole(view, withJoinedTasks(view, action, replaced), wanted)),
+      plan.Actions.map((action) => withDataNotes(view, withJoinedTasks(view, action, replaced), wanted)),
     ),
     StoreVersion: view.index,
     ...(Warnings.length > 0 && { Warnings }),
   }
-}
-
-function dataWarnings(view: StoreView, spec: ServiceSpec, { Actions }: StackPlan): readonly string[] {
-  const { Tasks = 0 } = Actions.find(({ Kind, Name }) => Kind === 'service' && Name === spec.Name) ?? {}
-  const before = view.byName('service', spec.Name ?? '')?.spec
-  const texts = [...freshStartWarnings(view, spec), ...writerWarnings(view, spec, before, Tasks)]
-  return texts.map((text) => `service ${spec.Name}: ${text}`)
 }
 
 /** Warnings about mistakes in labels. Labels that are already stored are included, because the user's Compose files still contain them. */
@@ -250,12 +245,18 @@ function withJoinedTasks(view: StoreView, action: PlannedAction, replaced: Reado
   }
 }
 
-/** Notes that a service is a database, and that it does not get the order `start-first`. */
-function withRole(view: StoreView, action: PlannedAction, { Services }: WantedStack): PlannedAction {
+/** Notes that a service is a database, that it does not get the order `start-first`, or that two of its tasks would write to one mount. */
+function withDataNotes(view: StoreView, action: PlannedAction, { Services }: WantedStack): PlannedAction {
   const specs = Services.map(({ Spec }) => Spec)
   const spec = action.Kind === 'service' && specs.find(({ Name }) => Name === action.Name)
   if (!spec) return action
   const Role = roleLine(view, spec, specs)
   const stopsFirst = !!action.Tasks && spec.UpdateConfig?.Order === 'start-first' && isSoleServer(view, spec)
-  return { ...action, ...(Role && { Role }), ...(stopsFirst && { StopsFirst: true }) }
+  const Warnings = writerWarnings(view, spec, view.byName('service', action.Name)?.spec, action.Tasks ?? 0)
+  return {
+    ...action,
+    ...(Role && { Role }),
+    ...(stopsFirst && { StopsFirst: true }),
+    ...(Warnings.length > 0 && { Warnings }),
+  }
 }
