@@ -1,5 +1,6 @@
 // `up` names the data that a new volume may have been meant to hold. soak/move-in.test.ts types the advice on real nodes.
 
+import { rmSync } from 'node:fs'
 import t, { type Test } from 'tap'
 import { EMPTY_FOLDER } from '../../src/api/bind-sources.ts'
 import type { Volume } from '../../src/api/objects.ts'
@@ -12,6 +13,7 @@ import { WatchedSources } from '../../src/manager/dispatcher/watched-sources.ts'
 import { leftDataHints } from '../../src/manager/problems/left-data-hints.ts'
 import { updateTo } from '../../src/manager/store/types.ts'
 import { newVolume } from '../../src/manager/volumes/claims/binding.ts'
+import { DATA, spec as mounting, record, start } from '../manager/support/volume-cluster.ts'
 import { ask } from '../support/api-client.ts'
 import { aNode } from '../support/objects.ts'
 import { type Files, project } from './up-project.ts'
@@ -19,7 +21,7 @@ import { type Files, project } from './up-project.ts'
 const FILE = 'services: {db: {image: db, volumes: ["./data:/data"]}}'
 const LAST_LINES =
   /WARNING: myshop_db starts on the new volume myshop_dir-data for \.\/data, without .* crm_dir-data on n1.*\n.*: swarmctl service scale myshop_db=0 && swarmctl volume backup n1\/crm_dir-data \| swarmctl volume restore myshop_dir-data && swarmctl service scale myshop_db=1 .*\n.*: swarmctl volume dismiss n1\/crm_dir-data\n$/
-const claim = (service: string, serviceId = 'old') => [{ service, serviceId, slot: 1 }]
+const claim = (service: string, serviceId = 'old', target = '/data') => [{ service, serviceId, slot: 1, target }]
 
 /** The project myshop, on a cluster where the project crm has left a volume. */
 async function besideCrm(test: Test, over: Partial<Volume> = {}, files: Files = {}) {
@@ -72,6 +74,7 @@ for (const [what, over, flags] of [
   ['was never used', { usedAt: '' }, []],
   ['was made for another service', { slots: claim('crm_web') }, []],
   ['was made for another path', { spec: { Name: 'crm_dir-files', Labels: {} } }, []],
+  ['was mounted at another target', { slots: claim('crm_db', 'old', '/var/lib/crm') }, []],
   ['the user leaves', {}, ['--leave-volume', 'crm_dir-data']],
 ] as const) {
   t.test(`nothing is said about a volume that ${what}`, async (t) => {
@@ -80,6 +83,11 @@ for (const [what, over, flags] of [
     t.same([exitCode, stderr.includes('crm_'), hints()], [0, false, []])
   })
 }
+
+t.test('a volume is named if an older version has not recorded its target', async (t) => {
+  const { up } = await besideCrm(t, { slots: [{ service: 'crm_db', serviceId: 'old', slot: 1 }] })
+  t.match((await up()).stderr, LAST_LINES)
+})
 
 t.test('nothing is said about a project that runs beside this one', async (t) => {
   const { up, hints } = await besideCrm(t)
@@ -108,15 +116,15 @@ t.test('nodes watch a left folder, and its hint ends when it is gone or empty', 
   }
 })
 
-t.test('a folder of Compose is left unless it is empty, or fills the new volume', async (t) => {
+t.test('a folder of Compose is left unless it is empty, or its data fills the new volume', async (t) => {
   const { root, up, spec, write } = await project(t, { 'compose.yaml': FILE })
   await up()
-  const find = async (Source: string, SizeBytes: number) => {
+  const find = async (Source: string, SizeBytes: number, isRunning = false) => {
     const settings = { directory: root, environment: {}, envFiles: [], isProject: true }
     const files = [{ name: 'compose.yaml', text: FILE }]
     const { paths } = loadProject({ name: 'myshop', files, settings }, deployedProject('myshop', [], []))
     const change = { stack: 'myshop', paths, wanted: [spec('myshop_db')], current: [], volumes: [] }
-    const container = { service: 'myshop_db', node: 'n1', mounts: [{ Source, Destination: '/data' }] }
+    const container = { service: 'myshop_db', node: 'n1', isRunning, mounts: [{ Source, Destination: '/data' }] }
     const left = await findLeftData({
       ...{ client: {} as ApiClient, change, containers: [container as unknown as ComposeContainer], mayLeave: [] },
       contentsOf: async () => [{ NodeID: 'n1', Node: 'n1', Path: Source, SizeBytes }],
@@ -130,4 +138,20 @@ t.test('a folder of Compose is left unless it is empty, or fills the new volume'
   write({ 'data/seed': 'seed' })
   t.same(await find('/srv/shop/data', 5), ['/srv/shop/data'], 'also if the checkout has files there')
   t.same(await find(`${root}/data`, 5), [])
+  const old = `${root}/old`
+  write({ 'old/seed': 'seed', 'data/.gitkeep': '' })
+  t.same(await find(old, 4), [], 'an exact copy')
+  t.same(await find(old, 4, true), [old], 'Compose may still write')
+  write({ 'old/seed': 'sown' })
+  t.same(await find(old, 4), [old], 'an outdated copy of the same size')
+  rmSync(`${root}/data/seed`)
+  t.same(await find(old, 4), [old], 'a checkout with only .gitkeep')
+})
+
+t.test('a claim records where its service mounts the volume', async (t) => {
+  const c = await start(mounting([DATA]))
+  t.same(
+    record(c, 'n1').slots.map(({ target }) => target),
+    [DATA.Target],
+  )
 })

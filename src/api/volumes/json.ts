@@ -21,6 +21,8 @@ export interface VolumeJson {
     | 'diverged'
   /** the slots that claim the volume, each as `service.slot` */
   readonly Slots: readonly string[]
+  /** where each service has last mounted the volume, if that is known */
+  readonly Targets?: Readonly<Record<string, string>>
   /** the image with which each service has last used the volume; absent under an older leader, like the next two */
   readonly Images?: Readonly<Record<string, string>>
   readonly CreatedAt?: string

@@ -117,6 +117,8 @@ export interface VolumeSlot {
   readonly since?: string
   /** the image of the slot's last task; undefined in a claim that an older swarmd, an import or a fill created */
   readonly image?: string
+  /** Where the slot's last task has mounted the volume. undefined like `image`, and if the mount's source is a template or a folder. */
+  readonly target?: string
   /** Only for the source of a bind mount: the data directory, if the node has found the slot's last task to be a database server. */
   readonly database?: string
   /** Only for a volume with a name like those of `up`: set if the service has left it, or has it from another kind of deployment. */

@@ -126,24 +126,35 @@ async function leftByCompose(site: LeftDataSite, fresh: readonly NewVolume[]): P
   return fresh.flatMap(({ Volume }) => places.find((one) => one.Volume === Volume && hasData(one)) ?? [])
 }
 
-/** Where Compose had the folder that the path's volume stands for, unless the volume is filled from there. */
+/** Where Compose had the folder that the path's volume stands for, unless the volume is filled with that data. */
 function composePlaces(
   { change, containers }: LeftDataSite,
   mounted: MountedPath,
 ): readonly Pick<LeftDataJson, 'Name' | 'Node'>[] {
   const inside = mounted.volume?.folder === mounted.path ? '' : `/${subpathOf(mounted)}`
-  const isRead = (source: string): boolean =>
-    hasContents(mounted) && existsSync(source) && realpathSync(source) === realpathSync(mounted.path)
   return mounted.uses.flatMap(({ service, mount: { target = '' } }) =>
     containers
       .filter((one) => one.service === scopedName(change.stack, service))
-      .flatMap(({ node: Node, mounts }) =>
+      .flatMap(({ node: Node, mounts, isRunning }) =>
         mounts
           .filter(({ Name, Destination }) => !Name && resolve('/', Destination) === resolve('/', target))
-          .filter(({ Source }) => isFolder(Source) && Source.endsWith(inside) && !isRead(Source))
+          .filter(({ Source }) => isFolder(Source) && Source.endsWith(inside) && !hasDataOf(mounted, Source, isRunning))
           .map(({ Source }) => ({ Node, Name: Source.slice(0, Source.length - inside.length) })),
       ),
   )
+}
+
+/**
+ * Whether the path is Compose's folder, or an exact copy of it. A folder that this machine cannot read counts as different: a needless
+ * warning is dismissed with one command, but nobody notices a start on an outdated copy. Equal sizes prove nothing for a database.
+ * @param isInUse whether Compose may still write to `source`
+ */
+function hasDataOf(mounted: MountedPath, source: string, isInUse: boolean): boolean {
+  if (!hasContents(mounted) || !existsSync(source)) return false
+  if (realpathSync(source) === realpathSync(mounted.path)) return true
+  if (isInUse) return false
+  const original = readFolder(source, 0)
+  return original.isReadable && original.digest === readFolder(mounted.path, 0).digest
 }
 
 function isFilledFromCompose({ change, containers }: LeftDataSite, { paths }: NewVolume): boolean {
@@ -167,13 +178,17 @@ async function leftUnderOtherNames(site: LeftDataSite, fresh: readonly NewVolume
   })
 }
 
-/** The volumes that one of the same services has used for the same path in another project. */
+/** The volumes that one of the same services has used for the same path and target in another project. An unknown target may be the same. */
 function namesakes(stack: string, { Volume, paths }: NewVolume, volumes: readonly VolumeJson[]): readonly VolumeJson[] {
   const ending = Volume.slice(stack.length)
-  const services = paths.flatMap(({ uses }) => uses.map(({ service }) => service))
-  return volumes.filter(({ Name, Slots, State, UsedAt }) => {
+  const uses = paths.flatMap((path) => path.uses)
+  return volumes.filter(({ Name, Slots, State, UsedAt, Targets }) => {
     if (Name === Volume || !Name.endsWith(ending) || UsedAt === '' || State === 'missing') return false
     const other = Name.slice(0, -ending.length)
-    return Slots.some((slot) => services.some((service) => slot.replace(/\.\d+$/, '') === scopedName(other, service)))
+    return uses.some(({ service, mount: { target = '' } }) => {
+      const user = scopedName(other, service)
+      const isSameTarget = resolve('/', Targets?.[user] ?? target) === resolve('/', target)
+      return isSameTarget && Slots.some((slot) => slot.replace(/\.\d+$/, '') === user)
+    })
   })
 }

@@ -203,6 +203,7 @@ export function volumeRenderer(
       State: stateOf(view, volume, names.has(spec.Name)),
       Slots: shownSlots(view, volume).map(({ service, slot }) => `${service}.${slot}`),
       Images: Object.fromEntries(volume.slots.flatMap(({ service, image }) => (image ? [[service, image]] : []))),
+      Targets: Object.fromEntries(volume.slots.flatMap(({ service, target }) => (target ? [[service, target]] : []))),
       CreatedAt: volume.meta.createdAt,
       ...(volume.source && { Source: volume.source }),
       ...(volume.slots.length > 0 &&

@@ -101,14 +101,23 @@ export function claimFoundData(view: StoreView, given: Task): Pick<Binding, 'cha
 
 /** The record of found data, once the task's slot has claimed it. */
 export function claimedBy(view: StoreView, task: Task, volume: Volume): Volume {
-  const claim = newClaim(task, seniorityOfNew(view, task, inUseSince(volume)))
+  const claim = newClaim(task, volume.spec.Name, seniorityOfNew(view, task, inUseSince(volume)))
   return { ...volume, slots: [...volume.slots, claim], isUnexplained: undefined }
 }
 
-function newClaim(task: Task, since: string): VolumeSlot {
+function newClaim(task: Task, name: string, since: string): VolumeSlot {
   const { serviceId } = task.standsFor ?? task
   const image = task.spec.ContainerSpec?.Image ?? ''
-  return { service: task.serviceName, serviceId, slot: task.slot, stack: stackOf(task), since, image }
+  const target = task.spec.ContainerSpec?.Mounts?.find(({ Source }) => Source === name)?.Target
+  return {
+    service: task.serviceName,
+    serviceId,
+    slot: task.slot,
+    stack: stackOf(task),
+    since,
+    image,
+    ...(target && { target }),
+  }
 }
 
 /**
@@ -156,7 +165,7 @@ function bindMount(
     claimOf(view, task, name)?.since ??
     seniorityOfNew(view, task, data.kind === 'found' && here ? inUseSince(here) : usedAt)
   const { image } = claimOf(view, task, name) ?? {}
-  const own = { ...newClaim(task, since), ...(image && { image }) }
+  const own = { ...newClaim(task, name, since), ...(image && { image }) }
   const otherSlots = ({ slots }: Volume): Volume['slots'] => slots.filter((slot) => !isSlotOf(task, slot))
   const isRebalanced = task.origin?.kind === 'move' && !mayRun(task)
   if (before && before !== here && data.kind === 'own' && !isRebalanced) {
