@@ -77,6 +77,7 @@ t.test("other programs are no servers, even with a server's image and folder", a
     sh('[[ $db =~ app|postgres ]]'),
     sh('postgres -C data_directory; sleep 99'),
     sh('export PGDATA=/tmp/trial; postgres'),
+    sh(`cp -a ${PG} /tmp/copy && exec postgres -D /tmp/copy`),
     sh(`postgres -D ${PG}/$HOSTNAME`),
   ]
   for (const one of others) t.equal(dataOf(one), undefined, JSON.stringify(one))

@@ -92,6 +92,8 @@ const SHELL = /^(sh|ash|bash|dash|su)$/
 const OFFICIAL_ENTRYPOINT = /^(immich-)?docker-entrypoint\.sh$/
 /** With these options, a server only prints something. */
 const PRINTING_OPTION = /^(--help|-\?|--version|-V|--describe-config|--print-defaults|--validate-config)$/
+/** Any other folder without a mount may hold a private copy of the data. */
+const CONFIG_FOLDER = /\/(etc|conf|config)(\/|$)/
 const MAX_WRAPPERS = 32
 
 interface Start {
@@ -193,7 +195,7 @@ function directoriesOf({ database, args, env }: Start, image: string, mounts: re
   const given = resolved(named, env)
   const holdsNoData = (directory: string): boolean => {
     const mount = mountOf(directory, mounts)
-    return !mount || mount.ReadOnly === true
+    return mount ? mount.ReadOnly === true : CONFIG_FOLDER.test(directory)
   }
   return configFolderOption?.test(args[at] ?? '') && given.some(holdsNoData) ? byDefault : given
 }
