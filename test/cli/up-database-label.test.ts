@@ -8,7 +8,7 @@ import type { DesiredStack } from '../../src/cli/commands/stack/desired-stack.ts
 import { withDeployedHabits, withPlannedHabits } from '../../src/cli/commands/up/compose-habits.ts'
 
 /** Whether the cluster refuses the first plan and the deployment. `volumes` is undefined if no node has the image. */
-function refusals(volumes: readonly string[] | undefined, labels: Labels = {}): readonly boolean[] {
+function refusals(volumes: readonly string[] | undefined, labels: Labels = {}, isDeployed = false): readonly boolean[] {
   const Spec: ServiceSpec = {
     Name: 'shop_queue',
     Labels: { 'io.swarmctl.database': '/data', ...labels },
@@ -24,13 +24,21 @@ function refusals(volumes: readonly string[] | undefined, labels: Labels = {}): 
     Missing: [],
     Base: [],
   }
-  const deployed = withPlannedHabits(first, plan, { stack: 'shop', volumes: [], containers: [], leaving: [] })
+  const deployed = withPlannedHabits(first, plan, {
+    stack: 'shop',
+    current: isDeployed ? [first.services[0]!.Spec] : [],
+    volumes: [],
+    containers: [],
+    leaving: [],
+  })
   return [first, deployed].map(({ services }) => databaseLabelProblem(services[0]!.Spec) !== undefined)
 }
 
-t.test('the directory is refused only if the image is known to have no kept volume there', async (t) => {
+t.test('the directory is refused unless the image is known to have a kept volume there', async (t) => {
   t.same(refusals(['/data']), [false, false])
-  t.same(refusals(undefined), [false, false])
+  t.same(refusals(undefined), [false, true], 'it may be mistyped')
+  t.same(refusals(undefined, {}, true), [false, false], 'the deployed image has it')
+  t.same(refusals(['/data'], { 'io.swarmctl.database': '/' }), [true, true])
   t.same(refusals(['/other']), [false, true])
   t.same(refusals(['/data'], { 'io.swarmctl.image-volumes': 'drop' }), [true, true])
 })

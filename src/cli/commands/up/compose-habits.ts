@@ -2,7 +2,8 @@
 // replaces a task. But every new release runs jobs again, so a deployed service gets them only with its next change, or if it has such
 // data. Pure.
 
-import { databaseRole, unmountedDirectory } from '../../../api/database/role.ts'
+import { resolve } from 'node:path/posix'
+import { databaseLabel, databaseRole, unmountedDirectory } from '../../../api/database/role.ts'
 import { dependenciesOf } from '../../../api/depends-on.ts'
 import { releaseSteps } from '../../../api/hooks/pre-start.ts'
 import { imageVolumeMount, imageVolumePaths, unmountedVolumes, withImageVolumes } from '../../../api/image-volumes.ts'
@@ -24,6 +25,8 @@ import type { ComposeContainer } from './installation.ts'
 
 export interface Known {
   readonly stack: string
+  /** the deployed services */
+  readonly current: readonly ServiceSpec[]
   readonly volumes: readonly VolumeJson[]
   readonly containers: readonly ComposeContainer[]
   /** the volumes of --leave-volume */
@@ -47,10 +50,11 @@ export function withDeployedHabits(
     const isNew = spec.UpdateConfig?.Order === 'start-first' && before.Labels?.[SERVICE.imageVolumes.label] !== 'keep'
     return withHabits(stack, spec, pathsIn(before), !isNew && mayKeepData(desired, spec))
   })
-  // A database's directory without a mount may be a `VOLUME` of its image. The plan tells, and the next plan refuses it if it is none.
+  // A database's directory without a mount may be a `VOLUME` of its image. The next plan refuses it unless this one shows that it is.
   return withSpecs(habitual, (spec) => {
     const directory = unmountedDirectory(spec)
-    return directory ? withHabits(stack, spec, [...pathsIn(spec), directory], mayKeepData(desired, spec)) : spec
+    if (!directory || resolve(directory) === '/') return spec
+    return withHabits(stack, spec, [...pathsIn(spec), directory], mayKeepData(desired, spec))
   })
 }
 
@@ -119,7 +123,15 @@ function volumeAt(stack: string, { Name = '' }: ServiceSpec, path: string): stri
 
 /** Until a node has the image, assume that it has the same `VOLUME`s as its previous version. */
 function guessedPaths(spec: ServiceSpec, plan: StackPlan, known: Known): readonly string[] {
-  const deployed = [...pathsIn(spec), ...(pathsOf(plan.UnlistedVolumes, spec) ?? [])]
+  const before = pathsIn(known.current.find(({ Name }) => Name === spec.Name) ?? {})
+  const directory = databaseLabel(spec.Labels) ?? 'none'
+  // The database label alone is no sign of a `VOLUME`, because it may be mistyped.
+  const isOnlyLabelled = (path: string): boolean =>
+    directory !== 'none' && path === resolve('/', directory) && !before.includes(path)
+  const deployed = [
+    ...pathsIn(spec).filter((path) => !isOnlyLabelled(path)),
+    ...(pathsOf(plan.UnlistedVolumes, spec) ?? []),
+  ]
   // The cluster may also have volumes that the service has left.
   if (deployed.length > 0) return deployed
   const { mounts = [] } = known.containers.find(({ service }) => service === spec.Name) ?? {}

@@ -156,8 +156,14 @@ export function dataSite(context: Context, planned: PlannedProject, wanted: read
   return { context, flags, project, change, installation, nodeCount: nodes.length, mayLook }
 }
 
-function knownOf({ project, volumes, installation, flags }: PlannedProject): Known {
-  return { stack: project.name, volumes, containers: installation.containers, leaving: flags.list('leave-volume') }
+function knownOf({ project, current, volumes, installation, flags }: PlannedProject): Known {
+  return {
+    stack: project.name,
+    current,
+    volumes,
+    containers: installation.containers,
+    leaving: flags.list('leave-volume'),
+  }
 }
 
 function ownNode({ nodes, info }: PlannedProject): string {
@@ -217,7 +223,11 @@ async function followUp(context: Context, planned: PlannedProject, deployed: Pre
   if (!now) return
   const desired = flags.on('detach')
     ? now.desired
-    : withPlannedHabits(now.desired, now.plan, { ...knownOf(planned), leaving: [] })
+    : withPlannedHabits(now.desired, now.plan, {
+        ...knownOf(planned),
+        current: now.desired.services.map(({ Spec }) => Spec),
+        leaving: [],
+      })
   for (const text of now.plan.Warnings ?? [])
     if (!deployed.plan.Warnings?.includes(text)) context.stderr.write(`${text}\n`)
   if (desired === now.desired) return
