@@ -23,7 +23,8 @@ async function warnings(line: string, exitCode = 0): Promise<readonly string[]> 
 t.test('each command that writes labels warns once', async (t) => {
   for (const [line, expected] of Object.entries({
     [`${CREATE} a --label io.swarmctl.htp=a.test busybox`]: 'did you mean io.swarmctl.http?',
-    [`${CREATE} b --container-label io.swarmctl.drain=1s busybox`]: 'on a container: set it on a service',
+    [`${CREATE} b --container-label io.swarmctl.drain=1s busybox`]:
+      'on a container: set it on a service. In a Compose file, it goes into deploy.labels',
     [`${CREATE} c --mount src=v,dst=/v,volume-label=io.swarmclt.copies=1 busybox`]: 'did you mean io.swarmctl.copies?',
     [`${CREATE} d --label io.swarmctl.http=d.test --label io.swarmctl.basic-auth=u busybox`]: 'the routes are open',
     'service update -d --label-add io.swarmctl.drian=1s a': 'did you mean io.swarmctl.drain?',

@@ -106,5 +106,8 @@ function explanation(scope: Scope, label: string, meant: Meant | undefined): str
   if (scopes.includes(scope)) return `: did you mean ${meant.label}?`
   const places = scopes.map((one) => PLACES[one]).join(' or ')
   if (meant.label !== label) return `: did you mean ${meant.label}, on ${places}?`
-  return ` on ${PLACES[scope]}: ${meant.setting.writer ? `${meant.setting.writer} sets it` : 'set it'} on ${places}`
+  if (meant.setting.writer) return ` on ${PLACES[scope]}: ${meant.setting.writer} sets it on ${places}`
+  const inFile =
+    scope === 'container' && scopes.includes('service') ? '. In a Compose file, it goes into deploy.labels' : ''
+  return ` on ${PLACES[scope]}: set it on ${places}${inFile}`
 }
