@@ -2,9 +2,10 @@
 
 import { DATABASE_LABEL } from '../../../src/api/database/role.ts'
 import { DEPENDS_ON_LABEL } from '../../../src/api/depends-on.ts'
+import { scalingBack } from '../../../src/api/empty-replicas-text.ts'
 import type { ContainerSpec } from '../../../src/api/spec.ts'
 import { atOnce } from '../../../src/lib/async/slices.ts'
-import { findProblems } from '../../../src/manager/problems/find-problems.ts'
+import { clusterStatus, findProblems } from '../../../src/manager/problems/find-problems.ts'
 import { type Stage, TIMEOUT_MS } from './scenario-stage.ts'
 
 const ONE = 'one database server at a time'
@@ -17,12 +18,10 @@ const SERVER: ContainerSpec = {
 export const SERVER_SCENARIOS = {
   async 'second database server'(stage: Stage): Promise<void> {
     if (stage.hasNodeWithout('soleServers')) return
-    const advises = (command: string) => (): boolean => {
-      const facts = { nowMs: stage.cluster.clock.wallMs(), hasLeader: true, reachability: () => 'reachable' as const }
-      return atOnce(findProblems(stage.view, facts)).some(
+    const advises = (command: string) => (): boolean =>
+      atOnce(findProblems(stage.view, factsOf(stage))).some(
         ({ Command, Severity }) => Command === command && Severity === 'critical',
       )
-    }
     // The scenario has one replica, so the drawn number decides whether a label or the guess makes the server.
     const isDeclared = stage.settings.replicas % 2 === 0 && !stage.hasNodeWithout('databaseLabel')
     const server = isDeclared ? { ...SERVER, Args: ['keeper'] } : SERVER
@@ -43,6 +42,7 @@ export const SERVER_SCENARIOS = {
       await stage.expect(ONE, 'db answers again', TIMEOUT_MS, () => stage.isWhole('db'))
     })
     await runsBesideServer(stage)
+    if (!isDeclared) await hintsAtEmptyReplica(stage)
   },
 }
 
@@ -69,4 +69,19 @@ async function runsBesideServer(stage: Stage): Promise<void> {
   )
   await stage.create({ ...stage.spec('app', 'good', 0), Labels: { [DEPENDS_ON_LABEL]: 'init:completed' } })
   await stage.expect('a good change succeeds', 'init runs beside db', 60_000, () => stage.isWhole('init'))
+}
+
+/** `status` has a hint for as long as a single server with its default command has a second replica. */
+async function hintsAtEmptyReplica(stage: Stage): Promise<void> {
+  if (stage.hasNodeWithout('emptyReplicas') || stage.view.list('node').length < 2) return
+  const hasHint = (): boolean =>
+    (atOnce(clusterStatus(stage.view, factsOf(stage))).Hints ?? []).some(({ Command }) => Command === scalingBack('db'))
+  await stage.scale('db', 2)
+  await stage.expect(ONE, 'the second replica has a hint', 30_000, hasHint)
+  await stage.scale('db', 1)
+  await stage.expect(ONE, 'the hint ends, and db answers', TIMEOUT_MS, () => !hasHint() && stage.isWhole('db'))
+}
+
+function factsOf({ cluster }: Stage): Parameters<typeof findProblems>[1] {
+  return { nowMs: cluster.clock.wallMs(), hasLeader: true, reachability: () => 'reachable' }
 }
