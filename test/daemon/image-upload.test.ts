@@ -1,8 +1,6 @@
 // What of a built image's upload reaches the engine. test/soak/build.test.ts loads such archives into real engines.
 
 import { createHash } from 'node:crypto'
-import { writeFileSync } from 'node:fs'
-import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { buffer } from 'node:stream/consumers'
 import { gzipSync } from 'node:zlib'
@@ -43,9 +41,7 @@ t.test(
   async (t) => {
     const { archive, id } = indexedArchive('other:1', [{ architecture: 'amd64', layers: ['lower', 'upper', 'lower'] }])
     const [variant] = (await imageContents(Readable.from([archive]), id)).variants
-    const path = join(t.testdir(), 'image.tar')
-    writeFileSync(path, archive)
-    const saved = await readSavedImage(path, variant!.layers)
+    const saved = await readSavedImage(() => Readable.from([archive]), variant!.layers)
     const sent = async (common: number): Promise<Buffer> =>
       await checked(await buffer(uploadArchive(saved, common)), {
         fingerprint: fingerprint(variant!),

@@ -3,7 +3,7 @@
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { closeSync } from 'node:fs'
-import type { Writable } from 'node:stream'
+import type { Readable, Writable } from 'node:stream'
 import { errorMessage } from '../../lib/errors.ts'
 import { openUnnamedFile } from '../../lib/files/unnamed-file.ts'
 import { CliError } from '../line/cli-error.ts'
@@ -22,6 +22,8 @@ export interface DockerRun {
   readonly files?: readonly Buffer[]
   /** receives all output as it arrives */
   readonly shown?: Writable | undefined
+  /** reads stdout, which is then neither shown nor kept */
+  readonly consume?: (stdout: Readable) => Promise<void>
   readonly signal?: AbortSignal | undefined
 }
 
@@ -129,7 +131,7 @@ export function inheritedPath(index: number): string {
 export async function runDocker(
   environment: Environment,
   words: readonly string[],
-  { input = '', files = [], shown, signal }: DockerRun = {},
+  { input = '', files = [], shown, consume, signal }: DockerRun = {},
 ): Promise<DockerResult> {
   let [stdout, output] = ['', '']
   const descriptors = files.map(openUnnamedFile)
@@ -138,7 +140,7 @@ export async function runDocker(
     const child = spawn('docker', words, options) as ChildProcessWithoutNullStreams
     // docker may end before it has read its input; its exit code then says why.
     child.stdin.on('error', () => {}).end(input)
-    for (const stream of [child.stdout, child.stderr]) {
+    for (const stream of consume ? [child.stderr] : [child.stdout, child.stderr]) {
       stream.setEncoding('utf8').on('data', (text: string) => {
         shown?.write(text)
         if (shown) return
@@ -146,9 +148,10 @@ export async function runDocker(
         if (stream === child.stdout) stdout = (stdout + text).slice(-KEPT_CHARACTERS)
       })
     }
-    const [code] = (await once(child, 'close')) as [number | null]
+    const [[code]] = await Promise.all([once(child, 'close') as Promise<[number | null]>, consume?.(child.stdout)])
     return { isOk: code === 0, stdout, output }
   } catch (error) {
+    if (error instanceof CliError) throw error
     if (signal?.aborted) throw new CliError('the build was stopped')
     const isMissing = (error as NodeJS.ErrnoException).code === 'ENOENT'
     throw new CliError(

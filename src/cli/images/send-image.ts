@@ -1,10 +1,7 @@
 // Sends a built image to the cluster: to the manager that swarmctl talks to, and from there to the nodes. Each gets only the layers that it
 // lacks.
 
-import { createReadStream } from 'node:fs'
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
-import { join, posix } from 'node:path'
+import { posix } from 'node:path'
 import { createInterface } from 'node:readline'
 import type { Readable } from 'node:stream'
 import { buffer } from 'node:stream/consumers'
@@ -19,14 +16,13 @@ import {
   type UploadHead,
 } from '../../api/images/json.ts'
 import { LIMITS } from '../../api/limits.ts'
-import { type StreamedEntry, tarEntries } from '../../lib/encoding/read-tar.ts'
+import { tarEntries } from '../../lib/encoding/read-tar.ts'
 import { type StreamedFile, type TarFile, tarStream } from '../../lib/encoding/write-tar.ts'
-import { errorMessage } from '../../lib/errors.ts'
 import { bytesSize } from '../../lib/go-text/units.ts'
 import { DaemonError } from '../docker/client.ts'
 import { CliError } from '../line/cli-error.ts'
 import { type BuildSite, type BuiltService, type BuiltVariant, imagesPath } from './build-service.ts'
-import { dockerOutput } from './builder.ts'
+import { type ImageArchive, withImageArchive } from './image-archive.ts'
 
 /**
  * Uploads an image to the manager, and has it pushed to the nodes. A failed push to a node causes only a warning, because the node asks for
@@ -56,9 +52,7 @@ async function upload(
   const body: ImageOffer = { Layers: layers }
   const { Present, Common } = await client.json<OfferAnswer>('POST', `${imagesPath(stack)}/offer`, { query, body })
   if (Present) return
-  await inTemporaryFolder(async (folder) => {
-    const file = join(folder, 'image.tar')
-    await dockerOutput(builder, ['image', 'save', `--output=${file}`, id])
+  await withImageArchive(builder, id, async (file) => {
     const saved = await readSavedImage(file, layers)
     let Bytes = 0
     const send = async (common: number): Promise<void> => {
@@ -85,18 +79,6 @@ async function upload(
   })
 }
 
-/** A temporary folder that only this user can read. */
-async function inTemporaryFolder<T>(work: (folder: string) => Promise<T>): Promise<T> {
-  const folder = await mkdtemp(join(tmpdir(), 'swarmctl-build-')).catch((error: unknown) => {
-    throw new CliError(`--build needs a temporary folder (see TMPDIR): ${errorMessage(error)}`)
-  })
-  try {
-    return await work(folder)
-  } finally {
-    await rm(folder, { recursive: true, force: true })
-  }
-}
-
 export function pushText({ State, Layers = 0, Total = 0, Bytes = 0 }: PushLine): string {
   if (State === 'present') return 'already there'
   const layers = `${Layers} of ${Total} ${Total === 1 ? 'layer' : 'layers'}`
@@ -106,7 +88,7 @@ export function pushText({ State, Layers = 0, Total = 0, Bytes = 0 }: PushLine):
 // Converts the output of `docker save` into the upload format for a built image (see UPLOAD_HEAD).
 
 export interface SavedImage {
-  readonly file: string
+  readonly file: ImageArchive
   readonly head: UploadHead
   /** the path of each layer in the archive */
   readonly paths: readonly string[]
@@ -116,9 +98,9 @@ export interface SavedImage {
  * @param diffIds the DiffIDs of the image's layers
  * @throws {CliError} if the file lacks a part of the image, or the image is too large
  */
-export async function readSavedImage(file: string, diffIds: readonly string[]): Promise<SavedImage> {
+export async function readSavedImage(file: ImageArchive, diffIds: readonly string[]): Promise<SavedImage> {
   const [sizes, links, documents] = [new Map<string, number>(), new Map<string, string>(), new Map<string, Buffer>()]
-  for await (const { header, body } of entriesOf(file)) {
+  for await (const { header, body } of tarEntries(file())) {
     const { name, type, size = 0, linkname } = header
     if (type === 'symlink') links.set(name, posix.join(posix.dirname(name), linkname ?? ''))
     if (type === 'file') sizes.set(name, size)
@@ -150,7 +132,7 @@ export function uploadArchive({ file, head, paths }: SavedImage, common: number)
   async function* files(): AsyncIterable<StreamedFile | TarFile> {
     yield { name: UPLOAD_HEAD, data: Buffer.from(JSON.stringify(head)) }
     const needed = new Set(head.Layers.slice(common).map(({ Digest }) => Digest))
-    for await (const { header, body } of entriesOf(file)) {
+    for await (const { header, body } of tarEntries(file())) {
       const layer = head.Layers[paths.indexOf(header.name)]
       if (layer && needed.delete(layer.Digest)) yield { name: layer.Digest, sizeBytes: layer.Size, data: body }
     }
@@ -159,8 +141,4 @@ export function uploadArchive({ file, head, paths }: SavedImage, common: number)
   const zipped = createGzip({ level: 1 })
   pipeline(tarStream(files(), 0), zipped).catch(() => {}) // the reader of `zipped` gets the error
   return zipped
-}
-
-function entriesOf(file: string): AsyncIterable<StreamedEntry> {
-  return tarEntries(createReadStream(file))
 }
