@@ -316,6 +316,8 @@ export interface NodeDescription {
   readonly ClearKeys?: string
   /** The state of the engine's own Swarm mode, such as `active`; undefined if that is off. */
   readonly EngineSwarm?: string
+  /** set if the engine comes from a snap */
+  readonly HasSnapEngine?: true
   /** `ufw` if ufw is active on the machine */
   readonly Firewall?: string
   /** Why the Docker Engine does not answer; undefined if it does. */

@@ -42,6 +42,7 @@ function host(n: number, changes: Partial<HostFacts> = {}): HostFacts {
     missingPrograms: [],
     freeBytes: 1e10,
     engine: undefined,
+    hasSnapEngine: false,
     version: '',
     isSwarmdRunning: false,
     isInstalling: false,

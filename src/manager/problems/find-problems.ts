@@ -27,6 +27,7 @@ import { type ReplicaCount, replicaCount } from './replica-count.ts'
 import { rolloutHints } from './rollout-hints.ts'
 import { onlyFinishes, serviceWait } from './service-waits.ts'
 import { routeProblems, serviceProblem } from './services.ts'
+import { snapHints } from './snap-hints.ts'
 import { spreadHints } from './spread-hints.ts'
 import { storeSizeProblems } from './store-size.ts'
 import { taskHints } from './task-hints.ts'
@@ -61,7 +62,13 @@ export function* clusterStatus(view: StoreView, facts: ProblemFacts, stacks?: re
         ...emptyReplicaHints(view, counts),
         ...(stacks
           ? []
-          : [...rolloutHints(view), ...encryptionHints(view), ...emptiedHints(view), ...proxyHints(view)]),
+          : [
+              ...rolloutHints(view),
+              ...encryptionHints(view),
+              ...emptiedHints(view),
+              ...proxyHints(view),
+              ...snapHints(view),
+            ]),
         ...backupHints(view, stacks),
         ...taskHints(view, counts, nowMs),
         ...moveHints(view, counts, nowMs),

@@ -8,6 +8,7 @@ import { compareText } from '../../lib/text/compare-text.ts'
 export interface EngineInfo extends SecurityInfo {
   readonly Name: string
   readonly OSType: string
+  readonly OperatingSystem?: string
   readonly Architecture: string
   readonly NCPU: number
   readonly MemTotal: number
@@ -36,6 +37,7 @@ export function nodeDescription(info: EngineInfo, more: readonly EnginePlugin[] 
   return {
     Hostname: info.Name,
     ...(swarm !== 'inactive' && { EngineSwarm: swarm }),
+    ...(isSnap(info) && { HasSnapEngine: true }),
     Platform: { Architecture: info.Architecture, OS: info.OSType },
     Resources: { NanoCPUs: info.NCPU * 1e9, MemoryBytes: info.MemTotal },
     Engine: {
@@ -44,6 +46,11 @@ export function nodeDescription(info: EngineInfo, more: readonly EnginePlugin[] 
       Plugins: plugins.sort((a, b) => compareText(a.Type, b.Type) || compareText(a.Name, b.Name)),
     },
   }
+}
+
+/** A snap's data folder can be moved, but its engine still reports the snap's base as the system. */
+function isSnap({ DockerRootDir = '', OperatingSystem = '' }: EngineInfo): boolean {
+  return DockerRootDir.startsWith('/var/snap/') || OperatingSystem.startsWith('Ubuntu Core')
 }
 
 /** The fields that are read from GET /info. */

@@ -47,6 +47,7 @@ export interface HostFacts {
   readonly freeBytes: number
   /** undefined without a Docker Engine. The version is '' if the engine does not tell it. */
   readonly engine: { readonly version: string; readonly isInSwarm: boolean } | undefined
+  readonly hasSnapEngine: boolean
   /** the version of the installed swarmd; '' if there is none */
   readonly version: string
   readonly isSwarmdRunning: boolean
@@ -85,8 +86,9 @@ if has dockerd || [ -S /var/run/docker.sock ]; then
   echo engine yes
   dockerd --version | each dockerd
   [ ! -f /var/lib/docker/swarm/docker-state.json ] || echo engine-swarm active
+  ! systemctl is-active --quiet snap.docker.dockerd || echo engine-snap yes
   # A request to the socket would start a stopped engine.
-  ! systemctl is-active --quiet docker || timeout 20 docker -H unix:///var/run/docker.sock info --format '{{.Swarm.LocalNodeState}}' | each engine-swarm
+  ! systemctl is-active --quiet docker snap.docker.dockerd || timeout 20 docker -H unix:///var/run/docker.sock info --format '{{.Swarm.LocalNodeState}}' | each engine-swarm
 fi
 [ ! -f ${INSTALL_LOCK} ] || flock --nonblock ${INSTALL_LOCK} true || echo installing yes
 if has swarmd; then
@@ -144,6 +146,7 @@ export function parseFacts(login: string, output: string, askedMs: number, answe
             version: /\d+\.\d+/.exec(one('dockerd'))?.[0] ?? '',
             isInSwarm: all('engine-swarm').some((state) => state !== '' && state !== 'inactive'),
           },
+    hasSnapEngine: one('engine-snap') !== '',
     version: one('swarmd').split(' ').at(-1) ?? '',
     isSwarmdRunning: Boolean(swarm?.LocalNodeState),
     isInstalling: one('installing') !== '',

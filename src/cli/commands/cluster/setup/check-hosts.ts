@@ -1,5 +1,6 @@
 // Finds what would keep hosts from becoming nodes. Each finding says what to do. Pure.
 
+import { SNAP_ENGINE, SNAP_ENGINE_ADVICE } from '../../../../api/snap-engine.ts'
 import { IN_USER_NAMESPACE, USER_NAMESPACE_REFUSAL } from '../../../../api/user-namespace.ts'
 import { groupBy } from '../../../../lib/collections/group-by.ts'
 import { compareVersions } from '../../../docker/client.ts'
@@ -53,10 +54,14 @@ export function checkNewHost(host: HostFacts, files: readonly PackageFile[], dat
 }
 
 /** What does not keep a new host from joining, but will be in the way later. */
-export function hostWarnings({ login, usedPorts }: HostFacts): readonly string[] {
+export function hostWarnings({ login, usedPorts, hasSnapEngine }: HostFacts): readonly string[] {
   const ports = PROXY_PORTS.filter((port) => usedPorts.includes(port))
-  if (ports.length === 0) return []
-  return [`${login}: another program listens on ${ports.join(' and ')}, so this node cannot serve the cluster's sites`]
+  const warnings = [
+    ports.length > 0 &&
+      `another program listens on ${ports.join(' and ')}, so this node cannot serve the cluster's sites`,
+    hasSnapEngine && `it has ${SNAP_ENGINE}. ${SNAP_ENGINE_ADVICE}`,
+  ]
+  return warnings.flatMap((text) => (text ? [`${login}: ${text}`] : []))
 }
 
 /** Splits the hosts into those that differ, and findings about logins that lead to a host that is already listed. */
