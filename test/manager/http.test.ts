@@ -366,6 +366,22 @@ t.test('the next leader continues an order, and the certificate outlives its rou
   t.same([requests.length, leader.certificate()?.issuer], [2, 'https://acme.test/dir'])
 })
 
+t.test('a wildcard and its domain share a TXT record, so their orders take turns', async (t) => {
+  const open = new Map<string, () => void>()
+  const leader = await start(t, async (request, signal): Promise<string> => {
+    await Promise.race([new Promise<void>((end) => open.set(request.host, end)), untilAborted(signal)])
+    open.delete(request.host)
+    return issued(request, leader.clock.wallMs())
+  })
+  await leader.set(ACME)
+  await leader.create('a', { [HTTP]: 'a.test' })
+  await leader.create('others', { [HTTP]: '*.a.test,b.test' })
+  t.same([...open.keys()], ['a.test', 'b.test'])
+  open.get('a.test')?.()
+  await leader.clock.advance(1_000)
+  t.same([...open.keys()], ['b.test', '*.a.test'])
+})
+
 t.test('a failing renewal keeps the certificate, is shown, backs off and respects Retry-After', async (t) => {
   const times: number[] = []
   let failure: Error | undefined

@@ -7,7 +7,7 @@ import acme, { type Authorization, type Client, type Order } from 'acme-client'
 import { backoffMs } from '../../lib/async/backoff.ts'
 import { CodedError, errorMessage } from '../../lib/errors.ts'
 import { type Clock, sleep } from '../../lib/time/clock.ts'
-import type { OrderRequest } from '../../manager/http/acme-client.ts'
+import { challengedName, type OrderRequest } from '../../manager/http/acme-client.ts'
 import type { ExternalAccount } from '../../manager/http/route-objects.ts'
 import { type AcmeResponse, AcmeTransport } from './acme-transport.ts'
 import { certificateId } from './renewal-info.ts'
@@ -125,7 +125,7 @@ async function authorize({ client, request, signal, pause }: Ordering, order: Or
   const challenge = challengeOf(first)
   if (!challenge) throw new CodedError('ACME_REFUSED', `the ACME server offers no ${type} challenge`)
   const record = [
-    `_acme-challenge.${request.host.replace(/^\*\./, '')}.`,
+    `_acme-challenge.${challengedName(request.host)}.`,
     await client.getChallengeKeyAuthorization(challenge),
   ]
   try {

@@ -92,3 +92,8 @@ export function acmeLabelUsing(view: StoreView, { kind, id, spec }: Secret | Con
   const versions = eab ? versionsOf(view, {}, kind, eab) : []
   return versions.length === 1 && versions[0]!.id === id ? PROXY.acmeEab.label : undefined
 }
+
+/** The name whose control an order for `host` must prove. */
+export function challengedName(host: string): string {
+  return host.replace(/^\*\./, '')
+}

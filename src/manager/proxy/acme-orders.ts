@@ -10,7 +10,7 @@ import { createKey } from '../../lib/crypto/x509.ts'
 import { CodedError, errorMessage } from '../../lib/errors.ts'
 import { validityOf } from '../../lib/net/x509-node.ts'
 import { sleep } from '../../lib/time/clock.ts'
-import { type AcmeClient, externalAccountOf, type OrderRequest, trustOf } from '../http/acme-client.ts'
+import { type AcmeClient, challengedName, externalAccountOf, type OrderRequest, trustOf } from '../http/acme-client.ts'
 import { nextAttemptMs, nextFailure, type OrderPlan, orderPlan } from '../http/order-plan.ts'
 import { proxyNodes } from '../http/proxy-service.ts'
 import { covers } from '../http/route-objects.ts'
@@ -32,6 +32,7 @@ const STORE_RETRY_MS = 10_000
 
 export class AcmeOrders {
   readonly #options: AcmeOrdersOptions
+  /** by `challengedName`: `*.x` and `x` take turns, because they share a TXT record, and some providers keep only one value in it */
   readonly #ordering = new Set<string>()
   #changed = new AbortController()
   /** by the ACME server's directory URL: the monotonic time until which no order is sent to that server */
@@ -67,7 +68,7 @@ export class AcmeOrders {
     for (const [host, routes] of routeTable(view)) {
       const stored = view.get('certificate', `${HOST_PREFIX}${host}`)
       const plan = stored && orderPlan(view.cluster()?.spec, routes, stored)
-      if (!plan || this.#ordering.has(host)) continue
+      if (!plan || this.#ordering.has(challengedName(host))) continue
       isAnswered ??= plan.settings.dnsHook !== undefined || answersChallenges(view)
       if (!isAnswered) break
       const pausedMs = (this.#pausedUntilMs.get(plan.settings.directory) ?? -Infinity) - clock.nowMs()
@@ -81,7 +82,7 @@ export class AcmeOrders {
 
   async #attempt(host: string, stored: Certificate, plan: OrderPlan, signal: AbortSignal): Promise<void> {
     const { clock, log } = this.#options
-    this.#ordering.add(host)
+    this.#ordering.add(challengedName(host))
     try {
       const outcome = await this.#order(host, stored, plan.settings, signal).catch((error: unknown) =>
         this.#failure(stored, plan, error),
@@ -94,7 +95,7 @@ export class AcmeOrders {
       log.warn({ host, reason: errorMessage(error) }, 'could not store the result of an order')
       await sleep(clock, STORE_RETRY_MS, signal)
     } finally {
-      this.#ordering.delete(host)
+      this.#ordering.delete(challengedName(host))
       this.#changed.abort()
     }
   }
