@@ -138,6 +138,8 @@ t.test('a provider of acme.sh takes the place of nsupdate', OPTIONS, async (t) =
   await must(unpack, { timeoutMs: OPTIONS.timeout })
   const settings = block('## With a DNS provider').replace('/usr/', `${ACME_SH}/usr/`).replace('dns_cf', 'dns_nsupdate')
   reader.write({ settings: `${settings}NSUPDATE_SERVER=${primary}\nNSUPDATE_KEY=/etc/dns-hook/key\n` })
+  // The lab's hosts share /var/lib with this machine.
+  await reader.type('mount -t tmpfs tmpfs /var/lib')
   await reader.type('cp settings /etc/dns-hook/next; mv /etc/dns-hook/{next,settings}')
   await reader.type(block('Try it on each'))
   // The first order may have begun with the old settings.
