@@ -1,6 +1,9 @@
 // The nftables rules in a real kernel. Nodes, containers on overlays and an outside client are network namespaces.
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import t, { type Test } from 'tap'
+import { projectRoot } from '../../lab/layout.ts'
 import { dataPlaneKey, endpointMac } from '../../src/api/data-plane.ts'
 import { DEFAULT_NODE_RANGES } from '../../src/api/node-ranges.ts'
 import { Commands } from '../../src/overlay/kernel/commands.ts'
@@ -879,9 +882,8 @@ soakTest("the administrator's firewall rules close published ports, whichever we
   await isClosed('containers, by their private addresses')
   both('-F', 'DOCKER-USER')
   // an engine with nftables has no such chain, so administrators use tables of their own
-  host.nft(
-    'table inet mine {\n  chain forward {\n    type filter hook forward priority filter; policy accept;\n    iifname "eth0" tcp dport 8080 drop\n  }\n}\n',
-  )
+  const guide = readFileSync(join(projectRoot, 'docs/guides/networks.md'), 'utf8')
+  host.nft(/^table inet mine .*?^}\n/ms.exec(guide)![0])
   await isClosed('by a table of nftables')
   host.nft('delete table inet mine\n')
   both('-P', 'FORWARD', 'ACCEPT')
