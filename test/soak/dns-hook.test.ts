@@ -83,3 +83,13 @@ t.test("the key that OVH's script makes is there for the next run", { timeout: T
   )
   t.match(printed, /open this link.*login: app key1\n.*mode: 700/s)
 })
+
+t.test('the settings win over a login that acme.sh has saved', { timeout: TIMEOUT_MS }, async (t) => {
+  const printed = await onHost(
+    t,
+    `mkdir /var/lib/dns-hook; echo NSUPDATE_SERVER=127.0.0.3 >/var/lib/dns-hook/account.conf
+    settings ACME_SH=${ACME_SH}/usr/share/acme.sh PROVIDER=dns_nsupdate NSUPDATE_SERVER=127.0.0.2 NSUPDATE_KEY=$PWD/key
+    hook present`,
+  )
+  t.match(printed, 'present: ok')
+})
