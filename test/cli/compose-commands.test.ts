@@ -1,6 +1,8 @@
 // `swarmctl compose` against swarmd's API with a real store. soak/compose-twin.test.ts runs it beside Docker Compose.
 
+import { setTimeout as sleep } from 'node:timers/promises'
 import t from 'tap'
+import { isRunService } from '../../src/api/run-service.ts'
 import { aNode } from '../support/objects.ts'
 import { swarmctl } from './compose-run.ts'
 import { project } from './up-project.ts'
@@ -113,4 +115,22 @@ t.test('up --no-build runs the image that stands beside a build', async (t) => {
   t.match((await up('--dry-run')).stderr, /myshop_app runs a build of this checkout, not the image app:7.* --no-build/)
   t.match(await up('--no-build'), { exitCode: 0 })
   t.equal(container('myshop_app').Image, 'app:7')
+})
+
+t.test('run makes no release for its own service', async (t) => {
+  const { run, store, names } = await project(t, {
+    'compose.yaml': `services:
+  db: {image: db, pull_policy: never, deploy: {replicas: 0}}
+  job: {image: job, pull_policy: never, profiles: [tools], depends_on: [db]}`,
+  })
+  await run('compose', ...UP)
+  const running = run('compose', 'run', '--no-deps', '-T', 'job', 'true')
+  const job = () => store.list('service').find(({ oneOff }) => oneOff)
+  while (!job() && store.releasesOf('myshop').length === 1) await sleep(10)
+  t.equal(store.releasesOf('myshop').length, 1)
+  t.ok(isRunService(store.get('service', job()!.oneOff!.standsFor.serviceId)!.spec))
+  // No node can run the command.
+  await run('service', 'rm', job()!.id)
+  await running
+  t.strictSame(names(), ['myshop_db'])
 })

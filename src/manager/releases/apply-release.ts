@@ -12,7 +12,7 @@ import { type StoreView, updateTo } from '../store/types.ts'
 import { returnBase, startAutomaticRollback } from './automatic-rollback.ts'
 import { evaluateSteps, lateStep, notingCreation, type Observation, overtakingChange } from './evaluate-steps.ts'
 import { extraTimeMs } from './extra-time.ts'
-import { releasedServices } from './history.ts'
+import { releasedServices, withoutRunReleases } from './history.ts'
 import { overtaken } from './new-release.ts'
 import { nextSteps } from './next-steps.ts'
 import { partialRelease } from './partial-release.ts'
@@ -35,7 +35,9 @@ export function applyRelease(
 ): Decision {
   const { nowMs } = context
   const isRunning = release.state === 'running'
-  const target = release.rollsBackOnFailure ? returnBase(view.releasesOf(release.stack)) : undefined
+  const target = release.rollsBackOnFailure
+    ? returnBase(withoutRunReleases(view, view.releasesOf(release.stack)))
+    : undefined
   const observation: Observation = {
     view,
     release,

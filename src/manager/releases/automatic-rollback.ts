@@ -9,7 +9,7 @@ import { someOf } from '../../lib/text/some-of.ts'
 import type { Decision, ReconcileContext } from '../loop/controller.ts'
 import { isSameVersion } from '../rbac/update-of.ts'
 import type { StoreView } from '../store/types.ts'
-import { differenceOf, hasRolledBackItself, lastGood, releasedServices, revisionsIn } from './history.ts'
+import { differenceOf, hasRolledBackItself, lastGood, lastingRevisions, lastingServices } from './history.ts'
 import { type Draft, nextTransaction } from './new-release.ts'
 import { restoringSteps } from './release-steps.ts'
 
@@ -28,10 +28,10 @@ export function startAutomaticRollback(
   const { stack, number, user, asker, isDetached } = failed
   const named = new Set(failed.steps.flatMap((step) => (isHotfixed(view, failed, step) ? [] : step.service)))
   const revisions = new Map([...returnPoints(view, failed, base)].filter(([name]) => named.has(name)))
-  const others = [...releasedServices(view, stack)].flatMap(([name, service]) => (named.has(name) ? [] : [service]))
+  const others = [...lastingServices(view, stack)].flatMap(([name, service]) => (named.has(name) ? [] : [service]))
   const contents = [...revisions.values(), ...others]
   const newer = contents.filter(({ spec }) => {
-    const old = revisionsIn(view, base).get(spec.Name ?? '')
+    const old = lastingRevisions(view, base).get(spec.Name ?? '')
     return !old || !isSameVersion(old.spec, spec)
   })
   const kept = newer.map(({ spec }) => spec.Name ?? '')
@@ -55,13 +55,13 @@ export function startAutomaticRollback(
 
 /** Whether a service that the release does not change was updated from outside during the release. */
 function isHotfixed(view: StoreView, failed: Release, { action, service: name }: ReleaseStep): boolean {
-  const [service, revision] = [view.byName('service', name), revisionsIn(view, failed).get(name)]
+  const [service, revision] = [view.byName('service', name), lastingRevisions(view, failed).get(name)]
   if (action !== 'keep' || !service || !revision || hasRolledBackItself(service)) return false
   return differenceOf(service, revision) === 'other'
 }
 
 function returnPoints(view: StoreView, failed: Release, base: Release): ReadonlyMap<string, Revision> {
-  const [services, asked] = [releasedServices(view, failed.stack), revisionsIn(view, failed)]
+  const [services, asked] = [lastingServices(view, failed.stack), lastingRevisions(view, failed)]
   const since = view.releasesOf(failed.stack).filter(({ number }) => number > base.number && number < failed.number)
   return new Map(
     failed.steps.flatMap(({ service: name }) => {
@@ -95,7 +95,7 @@ function returnPoint(
   name: string,
   service: Service | undefined,
 ): Revision | undefined {
-  const revisionIn = (release: Release): Revision | undefined => revisionsIn(view, release).get(name)
+  const revisionIn = (release: Release): Revision | undefined => lastingRevisions(view, release).get(name)
   const stepIn = (release: Release) => release.steps.find((step) => step.service === name)
   let scale: ServiceMode | undefined
   for (const [at, release] of [...since.entries()].reverse()) {

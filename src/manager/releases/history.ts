@@ -3,8 +3,9 @@
 import { standInOf } from '../../api/hooks/step-job.ts'
 import type { Release, Revision, Service } from '../../api/objects.ts'
 import type { ReleaseStep } from '../../api/releases/records.ts'
+import { isRunService } from '../../api/run-service.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
-import { specsEqual } from '../../api/spec-equality.ts'
+import { isSameSpec, specsEqual } from '../../api/spec-equality.ts'
 import { isScoped } from '../rbac/scoped-view.ts'
 import { updateOf } from '../rbac/update-of.ts'
 import type { StoreView } from '../store/types.ts'
@@ -22,6 +23,42 @@ const DIFFERENCES = new WeakMap<Revision, { readonly specVersion: number; readon
 export function releasedServices(view: StoreView, stack: string): ReadonlyMap<string, Service> {
   const services = view.servicesOfStack(stack).filter((service) => !standInOf(service) && service.httpRole !== 'proxy')
   return new Map(services.map((service) => [service.spec.Name ?? '', service]))
+}
+
+/**
+ * The services that make up the stack's version. The service of a `compose run` is not among them. A release has a step for it only if an
+ * older client creates it, or if a deployment prunes it.
+ */
+export function lastingServices(view: StoreView, stack: string): ReadonlyMap<string, Service> {
+  return withoutRuns(releasedServices(view, stack))
+}
+
+/** The revisions that a rollback to the release restores. */
+export function lastingRevisions(view: StoreView, release: Release): ReadonlyMap<string, Revision> {
+  return withoutRuns(revisionsIn(view, release))
+}
+
+function withoutRuns<T extends Service | Revision>(all: ReadonlyMap<string, T>): ReadonlyMap<string, T> {
+  return new Map([...all].filter(([, { spec }]) => !isRunService(spec)))
+}
+
+/**
+ * The history without the releases that have only created or removed the service of a `compose run`. They are live even if the stack runs
+ * a failed version.
+ */
+export function withoutRunReleases(view: StoreView, history: readonly Release[]): readonly Release[] {
+  return history.filter((release, at) => !isRunRelease(view, release, history[at - 1]))
+}
+
+function isRunRelease(view: StoreView, release: Release, before: Release | undefined): boolean {
+  const [own, earlier] = [revisionsIn(view, release), before && revisionsIn(view, before)]
+  const changed = release.steps.filter(({ action }) => action !== 'keep')
+  const isOfRun = ({ service }: ReleaseStep): boolean =>
+    isRunService((own.get(service) ?? earlier?.get(service))?.spec ?? {})
+  if (changed.length === 0 || !changed.every(isOfRun)) return false
+  // If the release before it is gone or was overtaken, this one is the only record of the other services.
+  if (!earlier || before?.state === 'overtaken') return withoutRuns(own).size === 0
+  return [...withoutRuns(own)].every(([name, { spec }]) => isSameSpec(spec, earlier.get(name)?.spec ?? {}))
 }
 
 /** The release's revisions, by service name. */
@@ -70,7 +107,7 @@ export function lastGood(history: readonly Release[]): Release | undefined {
 
 /** Whether the stack's services are exactly those of the release. */
 export function isInPlace(view: StoreView, release: Release): boolean {
-  const [services, revisions] = [releasedServices(view, release.stack), revisionsIn(view, release)]
+  const [services, revisions] = [lastingServices(view, release.stack), lastingRevisions(view, release)]
   return (
     services.size === revisions.size &&
     [...revisions].every(([name, revision]) => {

@@ -11,8 +11,8 @@ import {
   differenceOf,
   hasRolledBackItself,
   hasYetToCreate,
-  releasedServices,
-  revisionsIn,
+  lastingRevisions,
+  lastingServices,
 } from './history.ts'
 import type { Draft } from './new-release.ts'
 
@@ -26,7 +26,7 @@ export type OutsideChanges = ReadonlyMap<string, Exclude<Difference, 'none'> | '
 export function outsideChanges(view: StoreView, stack: string): OutsideChanges | undefined {
   const newest = view.releasesOf(stack).at(-1)
   if (newest?.state === 'running') return undefined
-  const services = releasedServices(view, stack)
+  const services = lastingServices(view, stack)
   if (services.size === 0 || services.size > LIMITS.releaseServices) return undefined
   if (!newest) return new Map()
   const changes = changesSince(view, newest, services)
@@ -35,7 +35,7 @@ export function outsideChanges(view: StoreView, stack: string): OutsideChanges |
 
 /** Builds the release that records the outside changes. All its steps are already applied. */
 export function recordOf(view: StoreView, stack: string, changes: OutsideChanges, id: string): Draft {
-  const services = releasedServices(view, stack)
+  const services = lastingServices(view, stack)
   const names = [...new Set([...services.keys(), ...changes.keys()])].sort(compareText)
   const steps = names.map((service): ReleaseStep => {
     const change = changes.get(service)
@@ -48,7 +48,7 @@ export function recordOf(view: StoreView, stack: string, changes: OutsideChanges
 }
 
 function changesSince(view: StoreView, release: Release, services: ReadonlyMap<string, Service>): OutsideChanges {
-  const revisions = revisionsIn(view, release)
+  const revisions = lastingRevisions(view, release)
   const steps = new Map(release.steps.map((step) => [step.service, step]))
   const isOpen = (name: string): boolean => ['waiting', 'failed'].includes(steps.get(name)?.state ?? '')
   const changes = new Map<string, Exclude<Difference, 'none'> | 'create' | 'remove'>()

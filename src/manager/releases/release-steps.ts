@@ -14,7 +14,7 @@ import { isJob } from '../tasks/service-settings.ts'
 import { isLive, isRunning } from '../tasks/slots.ts'
 import { isPaused } from '../tasks/update-run.ts'
 import { endedTasks } from './ended-tasks.ts'
-import { differenceOf, hasRolledBackItself, releasedServices, revisionsIn } from './history.ts'
+import { differenceOf, hasRolledBackItself, lastingServices, releasedServices, revisionsIn } from './history.ts'
 
 const STAYS_ENDED = 'a task has ended, and neither its restart policy nor a rollback starts it again'
 
@@ -80,7 +80,7 @@ export function restoringSteps(
   stack: string,
   revisions: ReadonlyMap<string, Revision>,
 ): readonly ReleaseStep[] {
-  const services = releasedServices(view, stack)
+  const services = lastingServices(view, stack)
   const own = [...revisions].map(([name, revision]): ReleaseStep => {
     const service = services.get(name)
     if (!service) return step(name, 'create')

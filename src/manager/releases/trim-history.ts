@@ -6,7 +6,7 @@ import type { Decision } from '../loop/controller.ts'
 import { packChanges } from '../loop/pack-changes.ts'
 import { endOfWait } from '../loop/waits.ts'
 import type { Change, StoreView } from '../store/types.ts'
-import { lastGood } from './history.ts'
+import { lastGood, withoutRunReleases } from './history.ts'
 import { neededRevisions } from './new-release.ts'
 
 export const KEPT_RELEASES = 10
@@ -23,7 +23,7 @@ export function trimHistory(view: StoreView, stack: string, nowMs: number): Deci
     const dueMs = endOfWait(parseTime(history.at(-1)!.endedAt), LAST_READ_MS, nowMs)
     return dueMs > nowMs ? { transactions: [], requeueAtMs: dueMs } : { transactions: [history.map(removalOf)] }
   }
-  const surplus = surplusReleases(history)
+  const surplus = surplusReleases(view, history)
   if (surplus.length > 0) return { transactions: packChanges(surplus.map((release) => [removalOf(release)])) }
   const needed = neededRevisions(history)
   const removals: (readonly Change[])[] = []
@@ -47,10 +47,16 @@ export function removalOf({ id, meta }: Release): Change {
   return { kind: 'remove', objectKind: 'release', id, expectedVersion: meta.version }
 }
 
-/** The releases to remove from the history. The last good release always stays, however many have failed since. */
-export function surplusReleases(history: readonly Release[]): readonly Release[] {
-  const kept = history.filter((release, at) => !isMergedIntoNext(release, history[at + 1])).slice(-KEPT_RELEASES)
-  const good = lastGood(history)
+/**
+ * The releases to remove from the history. The last good release always stays, however many have failed since. The releases of
+ * `compose run` push out only each other.
+ */
+export function surplusReleases(view: StoreView, history: readonly Release[]): readonly Release[] {
+  const newest = (all: readonly Release[]): readonly Release[] =>
+    all.filter((release, at) => !isMergedIntoNext(release, all[at + 1])).slice(-KEPT_RELEASES)
+  const versions = withoutRunReleases(view, history)
+  const kept = [...newest(history), ...newest(versions)]
+  const good = lastGood(versions)
   return history.filter((release) => release !== good && !kept.includes(release))
 }
 

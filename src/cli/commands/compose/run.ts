@@ -2,6 +2,7 @@
 
 import type { TaskJson } from '../../../api/docker-json.ts'
 import { withoutImageVolumes } from '../../../api/image-volumes.ts'
+import { runServiceName } from '../../../api/run-service.ts'
 import { SERVICE } from '../../../api/settings/services.ts'
 import { SETTING_PREFIX } from '../../../api/settings/setting.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
@@ -27,8 +28,6 @@ import { upFlags } from './up.ts'
 
 /** The settings that make a service get traffic, run something by itself, or count as a server. */
 const ACTIVE = /^(http|publish|network\.|schedule|pre-start|depends-on|database)/
-const ID_CHARACTERS = 5
-const ROOM_FOR_NAME = 53
 
 /** As in Compose, input is passed on, and a terminal is used if there is one. */
 function streamsOf({ stdin, stdout }: Context, flags: Flags): Streams {
@@ -80,9 +79,7 @@ export async function run(context: Context, flags: Flags, [name = '', ...Cmd]: r
   if (!flags.on('no-deps')) await awaitCompletions(context, planned.prepared.desired.services[0]!.Spec)
   const { Name, Action, Changes } = Actions.find(({ Kind }) => Kind === 'service')!
   const isDeployed = Action !== 'create' && !Changes.some(({ Path }) => Path.startsWith('TaskTemplate'))
-  const service = isDeployed
-    ? Name
-    : `${Name.slice(0, ROOM_FOR_NAME)}-run-${new SystemRandom().id().slice(0, ID_CHARACTERS)}`
+  const service = isDeployed ? Name : runServiceName(Name, new SystemRandom().id())
   try {
     if (isDeployed) {
       const edits = await planFolderEdits(dataSite(aside, planned, [planned.prepared.desired.services[0]!.Spec]))
@@ -101,6 +98,7 @@ export async function run(context: Context, flags: Flags, [name = '', ...Cmd]: r
   }
 }
 
+/** The result must satisfy `isRunService`, or it would become a release. */
 function standIn({ Labels = {}, TaskTemplate: task = {} }: ServiceSpec, Name: string): ServiceSpec {
   const isKept = (label: string): boolean =>
     label.startsWith(SETTING_PREFIX)

@@ -4,6 +4,7 @@
 import type { InfoJson, NetworkJson } from '../../../api/docker-json.ts'
 import { withImageVolumesOf } from '../../../api/left-project-volumes.ts'
 import { NODE_LOCAL_DRIVERS } from '../../../api/node-local-network.ts'
+import { isRunService } from '../../../api/run-service.ts'
 import { CHANGES_EXIT_CODE, type StackPlan } from '../../../api/stack-plan.ts'
 import { quote } from '../../../lib/go-text/fmt.ts'
 import type { Context } from '../../command.ts'
@@ -97,11 +98,14 @@ export async function deployPrepared(
     told: new Set(plan.Warnings),
     warnings,
   }
-  const releases = await releasesFor(context, prepared, choice)
+  const isRun = desired.services.length === 1 && isRunService(desired.services[0]!.Spec)
+  const releases = isRun ? undefined : await releasesFor(context, prepared, choice)
   for (const warning of plan.Warnings ?? []) context.stderr.write(`${warning}\n`)
   await prepared.sendImages()
   if (releases) return await deployRelease(context, releases, prepared, choice)
   const deployed = await applyPlan(context, client, desired, plan, { ...choice, undoesOnRefusal: true })
+  // A run's service has no tasks to wait for. Its plan expects a release, and so would remove objects that the oldest one still needs.
+  if (isRun) return
   if (!choice.detach) await waitForServices(context, stack, deployed, choice)
   await removeSurplus(context, client, plan)
 }

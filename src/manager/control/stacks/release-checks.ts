@@ -16,7 +16,7 @@ import { CodedError } from '../../../lib/errors.ts'
 import { type Asker, authorizeRemoval, authorizeWanted } from '../../rbac/authorize-change.ts'
 import { withHiddenValues } from '../../rbac/hidden-values.ts'
 import { wholeView } from '../../rbac/scoped-view.ts'
-import { releasedServices, revisionsIn } from '../../releases/history.ts'
+import { lastingRevisions, releasedServices } from '../../releases/history.ts'
 import { plannedSteps } from '../../releases/release-steps.ts'
 import { checkRouteLabels } from '../../specs/route-checks.ts'
 import { acceptedSpec, requireSameMode } from '../../specs/service-changes.ts'
@@ -84,7 +84,7 @@ function acceptedSpecs(
 
 /** @throws {CodedError} FAILED_PRECONDITION if somebody has removed a network, secret or config of the release, or taken a port */
 export function requireRestorable(view: StoreView, release: Release): void {
-  for (const [name, { spec }] of revisionsIn(view, release)) {
+  for (const [name, { spec }] of lastingRevisions(view, release)) {
     const loss = lossOf(view, spec)
     const refusal = (need: string): CodedError =>
       new CodedError(

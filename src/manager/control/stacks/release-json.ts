@@ -11,6 +11,7 @@ import { groupBy } from '../../../lib/collections/group-by.ts'
 import { CodedError } from '../../../lib/errors.ts'
 import { redactedText, wholeView } from '../../rbac/scoped-view.ts'
 import { extraTimeMs } from '../../releases/extra-time.ts'
+import { withoutRunReleases } from '../../releases/history.ts'
 import type { StoreView } from '../../store/types.ts'
 import { earlierVersion, undoesOnlyScale } from './rollback-target.ts'
 
@@ -68,7 +69,7 @@ function outline(view: StoreView, release: Release, next: Release | undefined): 
 }
 
 function scaleNote(view: StoreView, { id, stack }: Release): Pick<ReleaseJson, 'UndoesOnlyScale'> {
-  const [history, release] = [view.releasesOf(stack), view.get('release', id)]
+  const [history, release] = [withoutRunReleases(view, view.releasesOf(stack)), view.get('release', id)]
   if (!release || !undoesOnlyScale(view, history, release)) return {}
   const earlier = earlierVersion(view, history, release)
   return { UndoesOnlyScale: earlier ? { EarlierVersion: earlier.number } : {} }

@@ -117,7 +117,7 @@ function withoutNeeded(
   const history = view.releasesOf(stack)
   const newest = history.at(-1)
   const next: readonly Release[] = makesRelease && newest ? [{ ...newest, cause: 'deploy', state: 'live' }] : []
-  const expiring = new Set(surplusReleases([...history, ...next]))
+  const expiring = new Set(surplusReleases(view, [...history, ...next]))
   const kept = wholeView(view)
     .list('release')
     .filter((release) => !expiring.has(release))

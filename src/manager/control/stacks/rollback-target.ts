@@ -4,7 +4,7 @@ import type { Release } from '../../../api/objects.ts'
 import { specsEqual } from '../../../api/spec-equality.ts'
 import { CodedError } from '../../../lib/errors.ts'
 import { isSameVersion } from '../../rbac/update-of.ts'
-import { isInPlace, revisionsIn } from '../../releases/history.ts'
+import { isInPlace, lastingRevisions, withoutRunReleases } from '../../releases/history.ts'
 import type { StoreView } from '../../store/types.ts'
 
 /** @throws {CodedError} NO_SUCH_OBJECT, FAILED_PRECONDITION */
@@ -15,11 +15,12 @@ export function rollbackTarget(view: StoreView, history: readonly Release[], num
     const kept = history.map((one) => one.number).join(', ')
     throw new CodedError('NO_SUCH_OBJECT', `the stack has no release ${number}. It has: ${kept}`)
   }
-  const target = defaultTarget(view, history)
+  const versions = withoutRunReleases(view, history)
+  const target = defaultTarget(view, versions)
   if (target) return target
   throw new CodedError(
     'FAILED_PRECONDITION',
-    `${whyNoTarget(view, history)}. "swarmctl stack history" lists all releases, and you can roll back to any of them by number`,
+    `${whyNoTarget(view, versions)}. "swarmctl stack history" lists all releases, and you can roll back to any of them by number`,
   )
 }
 
@@ -37,8 +38,10 @@ function whyNoTarget(view: StoreView, history: readonly Release[]): string {
 export function undoesOnlyScale(view: StoreView, history: readonly Release[], release: Release): boolean {
   const before = history.findLast(({ number }) => number < release.number)
   if (release.cause !== 'rollback' || !before || !hasSameVersions(view, before, release)) return false
-  const scaled = revisionsIn(view, before)
-  return [...revisionsIn(view, release)].some(([name, { spec }]) => !specsEqual(spec.Mode, scaled.get(name)?.spec.Mode))
+  const scaled = lastingRevisions(view, before)
+  return [...lastingRevisions(view, release)].some(
+    ([name, { spec }]) => !specsEqual(spec.Mode, scaled.get(name)?.spec.Mode),
+  )
 }
 
 /** The newest release before `release` that became live, and that differs from it by more than the number of replicas. */
@@ -62,13 +65,13 @@ function defaultTarget(view: StoreView, history: readonly Release[]): Release | 
 
 /** Whether the release is live only because a service whose version had never converged was scaled to 0. */
 function stopsFailedVersion(view: StoreView, history: readonly Release[], release: Release): boolean {
-  const stopped = [...revisionsIn(view, release)].filter(([, { spec }]) => spec.Mode?.Replicated?.Replicas === 0)
+  const stopped = [...lastingRevisions(view, release)].filter(([, { spec }]) => spec.Mode?.Replicated?.Replicas === 0)
   // A later deployment that leaves the service stopped is a good state of the others.
   return (
     !release.asker &&
     stopped.some(([name, { spec }]) => {
       const attempts = history.filter((one) => {
-        const tried = one.number < release.number ? revisionsIn(view, one).get(name)?.spec : undefined
+        const tried = one.number < release.number ? lastingRevisions(view, one).get(name)?.spec : undefined
         return tried?.Mode?.Replicated?.Replicas && isSameVersion(tried, spec)
       })
       const hasConverged = ({ state, steps }: Release): boolean =>
@@ -79,7 +82,7 @@ function stopsFailedVersion(view: StoreView, history: readonly Release[], releas
 }
 
 function hasSameVersions(view: StoreView, a: Release, b: Release): boolean {
-  const [ofA, ofB] = [revisionsIn(view, a), revisionsIn(view, b)]
+  const [ofA, ofB] = [lastingRevisions(view, a), lastingRevisions(view, b)]
   return (
     ofA.size === ofB.size &&
     [...ofA].every(([name, { spec }]) => {

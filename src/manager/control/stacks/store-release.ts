@@ -15,7 +15,7 @@ import { CodedError } from '../../../lib/errors.ts'
 import type { Asker } from '../../rbac/authorize-change.ts'
 import { wholeView } from '../../rbac/scoped-view.ts'
 import { cleanUpOf, isWaiting, nextRemovals } from '../../releases/clean-up.ts'
-import { releasedServices, revisionsIn } from '../../releases/history.ts'
+import { lastingRevisions, lastingServices, releasedServices } from '../../releases/history.ts'
 import { type Content, type Draft, nextTransaction } from '../../releases/new-release.ts'
 import { outsideChanges, recordOf } from '../../releases/outside-changes.ts'
 import { partialRelease } from '../../releases/partial-release.ts'
@@ -76,7 +76,7 @@ export async function deployRelease(
     const { outcome, steps } = deployOutcome(now, stack, specs, request)
     if (newest && outcome !== 'new') return { outcome, release: newest }
     const stepped = new Set(steps.map(({ service }) => service))
-    const others = [...releasedServices(now, stack)].flatMap(([name, service]) => (stepped.has(name) ? [] : [service]))
+    const others = [...lastingServices(now, stack)].flatMap(([name, service]) => (stepped.has(name) ? [] : [service]))
     checkCount('services in a release', LIMITS.releaseServices, steps.length + others.length)
     const options = { ...optionsOf(request), ...cleanUpOf(now, stack, request.CleanUp) }
     return { cause: request.Restore ? 'restore' : 'deploy', asker, steps, contents: [...named, ...others], ...options }
@@ -108,11 +108,11 @@ export async function rollBackRelease(
     const history = now.releasesOf(stack)
     const target = rollbackTarget(now, history, request.Number)
     requireRestorable(wholeView(now), target)
-    const steps = restoringSteps(now, stack, revisionsIn(now, target))
+    const steps = restoringSteps(now, stack, lastingRevisions(now, target))
     const newest = history.at(-1)!
     if (newest.state === 'live' && steps.every(({ action }) => action === 'keep'))
       return { outcome: 'unchanged', release: newest }
-    const contents = [...revisionsIn(now, target).values()]
+    const contents = [...lastingRevisions(now, target).values()]
     const specs = contents.map(({ spec }) => spec)
     checkSteps(now, asker, stack, steps, specs)
     ofScale = specs.flatMap((spec) => scaleDownWarnings(now, spec))
@@ -125,7 +125,7 @@ export async function rollBackRelease(
       ...optionsOf(request),
     }
   })
-  const specs = [...revisionsIn(view, stored.release).values()].map(({ spec }) => spec)
+  const specs = [...lastingRevisions(view, stored.release).values()].map(({ spec }) => spec)
   const warnings = [...rollbackWarnings(view, stack, specs), ...ofScale]
   return { ...stored, warnings: new Map([[specs[0]?.Name ?? '', warnings]]) }
 }
@@ -176,7 +176,7 @@ async function store(
 function evaluatedAtOnce(view: StoreView, draft: Draft, nowMs: number): Draft {
   const whole = wholeView(view)
   if (partialRelease(whole, draft.stack)) return draft
-  if (![...releasedServices(whole, draft.stack).values()].every((service) => isSteady(whole, service, nowMs)))
+  if (![...lastingServices(whole, draft.stack).values()].every((service) => isSteady(whole, service, nowMs)))
     return draft
   return { ...draft, state: 'live', steps: draft.steps.map((step) => ({ ...step, state: 'done' })) }
 }

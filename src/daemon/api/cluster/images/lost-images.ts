@@ -6,7 +6,7 @@ import type { ServiceSpec } from '../../../../api/spec.ts'
 import { CodedError } from '../../../../lib/errors.ts'
 import { sleep } from '../../../../lib/time/clock.ts'
 import { wholeView } from '../../../../manager/rbac/scoped-view.ts'
-import { revisionsIn } from '../../../../manager/releases/history.ts'
+import { lastingRevisions } from '../../../../manager/releases/history.ts'
 import type { Engine } from '../../../engine/engine.ts'
 import type { StreamAccess } from '../../cluster-access.ts'
 import { engineImage } from '../../engine/image-store.ts'
@@ -22,7 +22,7 @@ const TIMEOUT_MS = 5_000
 /** @throws {CodedError} FAILED_PRECONDITION */
 export async function requireBuiltImages(server: Server, state: ManagerState, target: Release): Promise<void> {
   const { view } = state
-  const wanted = [...revisionsIn(view, target)]
+  const wanted = [...lastingRevisions(view, target)]
     .map(([service, { spec }]) => ({ service, image: imageOf(spec) }))
     .filter(({ service, image }) => parseBuiltImage(image) && image !== imageOf(view.byName('service', service)?.spec))
   if (wanted.length === 0) return
