@@ -63,6 +63,21 @@ for (const isWarm of [false, true]) {
   }
 }
 
+quickTest('a POST never meets a server that closes its connection after a second without requests', async (t) => {
+  const used = new WeakSet<object>()
+  // The server's time for an idle connection ends at the worst moment: when the next request arrives on it.
+  await tasks.start('impatient', (request, response, received) => {
+    if (received.url === '/late' && used.has(request.socket)) request.socket.destroy()
+    else echo(request, response, received)
+    used.add(request.socket)
+  })
+  await serve({ impatient: routed('http://a.test') })
+  const post = async (path: string) => (await ask(`http://a.test${path}`, { method: 'POST', body: 'x=1' })).status
+  t.equal(await post('/first'), 200)
+  await sleep(1_000)
+  t.equal(await post('/late'), 200)
+})
+
 quickTest('a request that breaks every open connection of a task reaches no other task', async (t) => {
   await fragile('busy', true)
   await times(30, () => ask('http://a.test/'))

@@ -51,10 +51,10 @@ const COMPRESSION: readonly object[] = [
 const RETRY_MS = 5_000
 const PEER_TIMEOUT_MS = 30_000
 /**
- * Settings of the connection pool. The proxy closes idle connections after 4 s, before Node.js and Apache do so after 5 s. A request could
- * fail if the back end closed the connection first.
+ * Settings of the connection pool. A request fails if the task closes an idle connection just as the proxy reuses it, so the proxy must
+ * close it first. By default, Starman waits 1 s, gunicorn 2 s, and Node.js, Apache and uvicorn 5 s.
  */
-const POOLED = { idle_timeout: '4s', max_idle_conns_per_host: 64 } as const
+const POOLED = { idle_timeout: '750ms', max_idle_conns_per_host: 64 } as const
 /**
  * Disables connection pooling. This is needed for an upstream if the same request may go on to a second upstream, as it does from an auth
  * server to a task. Caddy 2.11 keeps the address to dial in a variable of the request. If a pooled connection becomes free while a dial is
