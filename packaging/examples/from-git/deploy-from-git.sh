@@ -4,6 +4,7 @@
 #   deploy-from-git PROJECT images    updates the images of the deployed commit instead: docs/guides/newer-images.md
 set -euo pipefail
 project=${1:?name the project}
+uncommitted=/etc/swarmctl-deploy/$project.files
 
 # Another mode of a mounted file would replace its tasks.
 umask 022
@@ -45,13 +46,27 @@ read_history() {
     END { print state }' <<<"$releases")
 }
 
+fetch_branch() {
+  [ -e checkout/.git ] &&
+    git -C checkout config remote.origin.url "$DEPLOY_REPOSITORY" &&
+    timeout 5m git -C checkout -c gc.autoDetach=false fetch -q --no-tags --no-recurse-submodules origin \
+      "+refs/heads/$DEPLOY_BRANCH:refs/remotes/origin/deployed"
+}
+
+# Git fetches only between repositories with the same hash function. Fails if the checkout has the right one already.
+new_checkout() {
+  local head hash=sha1
+  head=$(timeout 5m git ls-remote --exit-code "$DEPLOY_REPOSITORY" "refs/heads/$DEPLOY_BRANCH") || return
+  [[ ! $head =~ ^[0-9a-f]{64} ]] || hash=sha256
+  [ ! -e checkout/.git ] || [ "$(git -C checkout config --local --default sha1 extensions.objectFormat)" != $hash ] || return
+  rm -rf checkout git
+  # Git's own files change with each fetch, so they must not be part of a mounted folder or a build.
+  GIT_DEFAULT_HASH=$hash git init -q --separate-git-dir git checkout
+}
+
 # Sets $commit to the head of the branch.
 fetch() {
-  # Git's own files change with each fetch, so they must not be part of a mounted folder or a build.
-  [ -e checkout/.git ] || git init -q --separate-git-dir git checkout
-  git -C checkout config remote.origin.url "$DEPLOY_REPOSITORY"
-  timeout 5m git -C checkout -c gc.autoDetach=false fetch -q --no-tags --no-recurse-submodules origin \
-    "+refs/heads/$DEPLOY_BRANCH:refs/remotes/origin/deployed" || postpone "the branch $DEPLOY_BRANCH cannot be fetched"
+  fetch_branch || { new_checkout && fetch_branch; } || postpone "the branch $DEPLOY_BRANCH cannot be fetched"
   commit=$(git -C checkout rev-parse origin/deployed)
 }
 
@@ -59,8 +74,62 @@ check_out() {
   git -C checkout checkout -q --force --detach "$commit" &&
     git -C checkout clean -qffdx &&
     git -C checkout submodule -q sync --recursive &&
-    timeout 5m git -C checkout submodule -q update --init --recursive --force ||
+    timeout 5m git -C checkout submodule -q update --init --recursive --force &&
+    git -C checkout submodule -q foreach --recursive git clean -qffdx ||
     postpone "commit ${commit:0:12} cannot be checked out"
+  [ ! -d "$uncommitted" ] || cp -RL --remove-destination "$uncommitted/." checkout || postpone "$uncommitted cannot be copied"
+  (cd checkout && add_dot_env) || postpone "the files of COMPOSE_ENV_FILES cannot be copied to .env"
+}
+
+# Gives the project the files of COMPOSE_ENV_FILES as the .env that it names and lacks. Any other project must not get one, because the
+# secrets could end up in an image or a mounted folder.
+add_dot_env() {
+  local sources=() flags=() missing=() named=() folder root file source with without
+  IFS=, read -ra sources <<<"${COMPOSE_ENV_FILES-}"
+  [ ${#sources[@]} != 0 ] || return 0
+  read_flags
+  root=$(pwd -P)
+  for folder in "$root" "$(realpath -m "$folder")"; do
+    file=$folder/.env
+    [[ $file == "$root"/* && -d $folder && ! -e $file && ! -L $file ]] || continue
+    echo "DEPLOY_PROBE=$file" >"$file"
+    missing+=("$file")
+  done
+  [ ${#missing[@]} != 0 ] || return 0
+  # The project names a file if its path shows up, as a mount or as the probe's value, or if the project fails without it.
+  with=$(read_project 2>&1)
+  for file in "${missing[@]}"; do
+    rm "$file"
+    if [[ $with == *"\"$file\""* ]] || { ! without=$(read_project 2>&1 >/dev/null) && [ "$without" != "$with" ]; }; then
+      named+=("$file")
+    fi
+    echo "DEPLOY_PROBE=$file" >"$file"
+  done
+  rm "${missing[@]}"
+  for file in "${named[@]}"; do
+    for source in "${sources[@]}"; do [ -z "$source" ] || awk 1 <"$source" || return; done >"$file" || return
+  done
+}
+
+# Sets $flags to those of DEPLOY_FLAGS that choose the project's files and services, and $folder to the folder of the first file.
+read_flags() {
+  local word flag='' first=''
+  for word in ${DEPLOY_FLAGS-}; do
+    case $word in
+    --*=* | -f=*) flag=${word%%=*} word=${word#*=} ;;
+    -f?*) flag=-f word=${word#-f} ;;
+    esac
+    case $flag in -f | --file) first=${first:-$word} ;; esac
+    case $flag in -f | --file | --profile | --env-file) flags+=("$flag" "$word") ;; esac
+    flag=$word
+  done
+  first=${first:-${COMPOSE_FILE-}}
+  folder=$(dirname "${first%%:*}")
+}
+
+read_project() {
+  # shellcheck disable=SC2086 # several words
+  timeout 5m ${DEPLOY_PREFIX-} swarmctl compose -p "$project" "${flags[@]}" config --format json
 }
 
 up() {
@@ -69,7 +138,10 @@ up() {
 }
 
 settings_hash() {
-  cat "/etc/swarmctl-deploy/$project".* | sha256sum
+  local file
+  for file in "/etc/swarmctl-deploy/$project".*; do
+    if [ -d "$file" ]; then find -L "$file" -type f -exec sha256sum {} + | LC_ALL=C sort; else cat "$file"; fi
+  done | sha256sum
 }
 
 report_failed_commit() {
