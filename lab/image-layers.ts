@@ -88,12 +88,12 @@ export const layers: Readonly<Record<LayerName, () => Promise<readonly Entry[]>>
 
 async function busyboxLayer(): Promise<readonly Entry[]> {
   const busybox = await findBusybox()
-  const own = new Set(['busybox', 'sleep'])
+  const own = new Set(['busybox', 'printenv', 'sleep'])
   const applets = (await must([busybox, '--list'])).trim().split('\n')
   return [
     copy('bin/busybox', busybox),
     ...applets.filter((applet) => !own.has(applet)).map((applet) => link(`bin/${applet}`, 'busybox')),
-    ...['pause', 'sleep'].map((script) => copy(`bin/${script}`, ownFile(script))),
+    ...['pause', 'printenv', 'sleep'].map((script) => copy(`bin/${script}`, ownFile(script))),
     ...['sbin', 'usr/bin', 'usr/sbin'].map((alias) => link(alias, '/bin')),
     ...users(),
     folder('root', 0o700),
