@@ -4,7 +4,7 @@ import t from 'tap'
 import { swarmSpecWithDefaults } from '../../src/api/defaults.ts'
 import { validateSwarmSpec } from '../../src/manager/specs/swarm-spec.ts'
 import { updateTo } from '../../src/manager/store/types.ts'
-import { aService } from '../support/objects.ts'
+import { aService, aTask } from '../support/objects.ts'
 import { Dispatched, node } from './support/dispatched.ts'
 
 const labels = (value: string) => ({ 'io.swarmctl.resume': value })
@@ -44,4 +44,24 @@ t.test('workers hear of the label on the cluster and on services, also from the 
   t.strictSame(await told(), [true, ['mailer']])
   await labelCluster('false')
   t.strictSame(await told(), [undefined, undefined])
+})
+
+t.test('a removed service stays left out while it has tasks, also under the next leader', async (t) => {
+  const leader = await Dispatched.start(node('w1'))
+  const cluster = leader.store.cluster()!
+  const made = aService('mailer')
+  await leader.write([
+    updateTo({ ...cluster, spec: { ...cluster.spec, Labels: labels('true') } }),
+    { kind: 'create', object: { ...made, spec: { ...made.spec, Labels: labels('false') } } },
+    { kind: 'create', object: aTask('mailer1', 'mailer', { nodeId: 'w1' }) },
+  ])
+  let worker = await leader.session('w1')
+  await leader.write([{ kind: 'remove', objectKind: 'service', id: 'mailer' }])
+  await leader.clock.advance(100)
+  t.same(worker.heardOf('cluster').at(-1)?.unresumedServices, ['mailer'])
+  await leader.stopLeading()
+  leader.lead()
+  await leader.clock.advance(10)
+  worker = await leader.session('w1')
+  t.same(worker.heardOf('cluster').at(-1)?.unresumedServices, ['mailer'])
 })

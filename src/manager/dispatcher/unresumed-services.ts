@@ -22,11 +22,16 @@ export class UnresumedServices {
 
   /** Call this when this manager becomes the leader. */
   lead(): void {
-    const services = resumesTasks(this.#view.cluster()?.spec) ? this.#view.list('service') : []
-    this.#ids = services
-      .filter(isLeftOut)
-      .map(({ id }) => id)
-      .sort()
+    this.#ids = resumesTasks(this.#view.cluster()?.spec) ? this.#find() : []
+  }
+
+  /** A removed service counts while it has tasks: their nodes learn only later that they must stop, and would store their secrets. */
+  #find(): readonly string[] {
+    const view = this.#view
+    const leftOut = view.list('service').flatMap((service) => (isLeftOut(service) ? [service.id] : []))
+    const withTasks = new Set(view.list('task').map(({ serviceId }) => serviceId))
+    const removed = [...withTasks].filter((id) => id !== '' && !view.get('service', id))
+    return [...leftOut, ...removed].sort()
   }
 
   /** Updates the list, and returns whether it has changed. */
