@@ -75,3 +75,8 @@ function pathOf({ Type, VolumeOptions }: MountSpec, expandedSource: string): str
   const isDevice = (Name || 'local') === 'local' && !device.includes('{{')
   return posix.normalize(Type === 'bind' ? expandedSource : isDevice ? device : '').replace(/(?<=[^/])\/$/, '')
 }
+
+/** Whether other nodes may reach the same files. A file system that does not answer is most likely a share. */
+export function mayBeRemote(state: BindSourceState | undefined): boolean {
+  return state === 'network' || state === 'unknown'
+}

@@ -630,7 +630,7 @@ export class Agent {
       { manager: manager.address, ...(via && { via: via.address }), sessionId: welcome.sessionId },
       'session established',
     )
-    this.#resumeRecords.setSources(this.#describer.description?.BindSources)
+    this.#resumeRecords.sessionBegan(this.#describer.description?.BindSources)
     this.#reporter.flush()
     if (this.#hasUnsentDescription) this.#sendDescription(session)
     this.#statuses.sessionBegan((message) => session.send(message))

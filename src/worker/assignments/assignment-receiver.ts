@@ -23,7 +23,7 @@ export interface AssignmentReceiverOptions {
   readonly link: DataPlaneLink
   readonly statuses: StatusSender
   readonly writer: StorageWriter
-  readonly resumeRecords: Pick<ResumeRecords, 'storeSecrets'>
+  readonly resumeRecords: Pick<ResumeRecords, 'assignmentsReceived'>
   readonly contact: LeaderContact
   readonly log: Log
   /** Whether the session's manager sends data plane records. An older manager sends none. */
@@ -69,7 +69,7 @@ export class AssignmentReceiver {
     ]
     if (!message.quiet) writer.addDurable(changes, () => session.send({ kind: 'applied', sequence: message.sequence }))
     else if (changes.length > 0) writer.addDurable(changes, () => {})
-    if (changes.length > 0) this.#options.resumeRecords.storeSecrets()
+    this.#options.resumeRecords.assignmentsReceived(changes.length > 0)
     for (const key of change.removed)
       if (key.kind === 'task') {
         statuses.drop(key.id)

@@ -2,6 +2,7 @@
 // a task out.
 
 import { isDeepStrictEqual } from 'node:util'
+import { mayBeRemote } from '../../api/bind-sources.ts'
 import type { Assigned, AssignedKey } from '../../api/dispatcher.ts'
 import type { Secret, Task } from '../../api/objects.ts'
 import { type BindSourceStates, isToRun } from '../../api/spec.ts'
@@ -9,8 +10,8 @@ import type { SealedStore } from './sealed-store.ts'
 
 /** What a node knows about resuming one of its tasks. */
 export interface ResumeFacts {
-  /** `off`: the cluster lacks the label. `left-out`: the task's service has it with `false`. */
-  readonly label: 'on' | 'off' | 'left-out'
+  /** `off`: the cluster lacks the label. `left-out`: the task's service has it with `false`. `unstored`: the node cannot tell. */
+  readonly label: 'on' | 'off' | 'left-out' | 'unstored'
   readonly secrets: 'present' | 'missing' | 'from-driver'
   /** the bind sources as they were with a leader: after a boot, a share that is not mounted yet looks like a local folder */
   readonly sources: BindSourceStates
@@ -28,6 +29,10 @@ const SOURCES = 'shared-sources'
 export class ResumeRecords {
   readonly #store: SealedStore
   readonly #assignments: Assignments
+  /** the left-out services as this session's leader has listed them */
+  #listed: readonly string[] | undefined
+  /** whether the assignments come from this session */
+  #isCurrent = false
 
   constructor(store: SealedStore, assignments: Assignments) {
     this.#store = store
@@ -35,7 +40,7 @@ export class ResumeRecords {
   }
 
   get isOn(): boolean {
-    return this.#store.isOn && this.#leftOut !== undefined
+    return this.#store.isOn
   }
 
   /** Adds the payloads to the secrets from the worker's storage. */
@@ -47,24 +52,47 @@ export class ResumeRecords {
     })
   }
 
+  sessionBegan(sources: BindSourceStates | undefined): void {
+    this.#listed = undefined
+    this.#isCurrent = false
+    this.setSources(sources)
+  }
+
+  /** Call this for each complete message with assignments. */
+  assignmentsReceived(hasChanges: boolean): void {
+    if (this.#isCurrent && !hasChanges) return
+    this.#isCurrent = true
+    this.#storeLeftOut()
+    this.#storeSecrets()
+  }
+
   /** @param leftOut ids of the services that have the label with `false` */
   setLabel(isOn: boolean, leftOut: readonly string[]): void {
     this.#store.turn(isOn)
-    this.#store.put(LEFT_OUT, leftOut)
-    this.storeSecrets()
+    this.#listed = leftOut
+    this.#storeLeftOut()
+    this.#storeSecrets()
   }
 
   setSources(sources: BindSourceStates = {}): void {
-    const shared = Object.fromEntries(Object.entries(sources).filter(([, state]) => state === 'network'))
-    if (!isDeepStrictEqual(shared, this.#sources)) this.#store.put(SOURCES, shared)
+    const shared = Object.fromEntries(Object.entries(sources).filter(([, state]) => mayBeRemote(state)))
+    if (!isDeepStrictEqual(shared, this.#sources)) this.#store.putStrictly(SOURCES, shared)
   }
 
-  /** Call this when the assignments have changed. Stores the secrets of the tasks that may be resumed, and removes all others. */
-  storeSecrets(): void {
+  /** The tasks from an earlier session may belong to a service that has left the list because it was removed. */
+  #storeLeftOut(): void {
+    if (!this.#listed) return
+    const kept = this.#isCurrent ? [] : (this.#leftOut ?? [])
+    const leftOut = [...new Set([...this.#listed, ...kept])].sort()
+    if (!isDeepStrictEqual(leftOut, this.#leftOut)) this.#store.putStrictly(LEFT_OUT, leftOut)
+  }
+
+  /** Stores the secrets of the tasks that may be resumed, and removes all others. */
+  #storeSecrets(): void {
     const wanted = new Map<string, string>()
     for (const task of this.isOn ? this.#assignments.tasks() : []) {
       if (!isToRun(task.desiredState) || task.jobIteration !== undefined || task.oneOff) continue
-      if (this.#leftOut?.includes(task.serviceId)) continue
+      if (this.#labelOf(task) !== 'on') continue
       for (const secret of this.#secretsOf(task))
         if (secret?.spec.Data !== undefined && !secret.spec.Driver) wanted.set(SECRET + secret.id, secret.spec.Data)
     }
@@ -78,18 +106,24 @@ export class ResumeRecords {
     const hasDriver = secrets.some((secret) => secret === undefined || secret.spec.Driver)
     const isMissing = secrets.some((secret) => secret?.spec.Data === undefined)
     return {
-      label: !this.isOn ? 'off' : this.#leftOut?.includes(task.serviceId) ? 'left-out' : 'on',
+      label: this.#labelOf(task),
       secrets: hasDriver ? 'from-driver' : isMissing ? 'missing' : 'present',
-      sources: this.#sources,
+      sources: this.#sources ?? {},
     }
+  }
+
+  #labelOf({ serviceId }: Task): ResumeFacts['label'] {
+    if (!this.isOn) return 'off'
+    if (this.#leftOut?.includes(serviceId)) return 'left-out'
+    return this.#leftOut && this.#sources ? 'on' : 'unstored'
   }
 
   get #leftOut(): readonly string[] | undefined {
     return this.#store.get(LEFT_OUT) as readonly string[] | undefined
   }
 
-  get #sources(): BindSourceStates {
-    return (this.#store.get(SOURCES) as BindSourceStates | undefined) ?? {}
+  get #sources(): BindSourceStates | undefined {
+    return this.#store.get(SOURCES) as BindSourceStates | undefined
   }
 
   #secretsOf({ spec }: Task): readonly (Secret | undefined)[] {

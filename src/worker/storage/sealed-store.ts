@@ -39,6 +39,8 @@ export class SealedStore {
   /** by name: the digest of the value that is on the disk */
   readonly #written = new Map<string, string>()
   readonly #dirty = new Set<string>()
+  /** the names whose older value is worse than none */
+  readonly #strict = new Set<string>()
   #isOn = false
   /** the key that is on the disk */
   #key: Uint8Array | undefined
@@ -109,6 +111,12 @@ export class SealedStore {
     this.#changed(name)
   }
 
+  /** Like `put`, but if the write fails, the next worker finds no value instead of the older one. */
+  putStrictly(name: string, value: unknown): void {
+    this.#strict.add(name)
+    this.put(name, value)
+  }
+
   delete(name: string): void {
     if (this.#values.delete(name)) this.#changed(name)
   }
@@ -170,27 +178,43 @@ export class SealedStore {
     for (const name of names) {
       if (this.#mustClear) return
       this.#dirty.delete(name)
-      await this.#writeValue(files, key, name).catch((error: unknown) => {
+      await this.#writeValue(files, key, name).catch(async (error: unknown) => {
         this.#dirty.add(name)
+        await this.#removeOutdated(files)
         throw error
       })
     }
   }
 
+  /** Covers all strict values, because one failed write holds up those after it. */
+  async #removeOutdated(files: SealedFiles): Promise<void> {
+    for (const name of this.#strict)
+      if (this.#written.get(name) !== digestOf(this.#plain(name))) await this.#remove(files, name)
+  }
+
+  async #remove(files: SealedFiles, name: string): Promise<void> {
+    await files.remove(fileOf(name))
+    this.#written.delete(name)
+  }
+
+  #plain(name: string): Uint8Array {
+    return encode([SEALED_FORMAT, name, this.#values.get(name)])
+  }
+
   async #writeValue(files: SealedFiles, key: Uint8Array, name: string): Promise<void> {
     const { nodeId, random } = this.#options
-    const file = encodeURIComponent(`${name}.sealed`)
-    if (!this.#values.has(name)) {
-      if (this.#written.has(name)) await files.remove(file)
-      this.#written.delete(name)
-      return
-    }
-    const plain = encode([SEALED_FORMAT, name, this.#values.get(name)])
+    if (!this.#values.has(name)) return this.#written.has(name) ? this.#remove(files, name) : undefined
+    const file = fileOf(name)
+    const plain = this.#plain(name)
     const digest = digestOf(plain)
     if (this.#written.get(name) === digest) return
     await files.write(file, sealBytes(key, `${nodeId}/${file}`, plain, random))
     this.#written.set(name, digest)
   }
+}
+
+function fileOf(name: string): string {
+  return encodeURIComponent(`${name}.sealed`)
 }
 
 /** The fields after the format's number; none if the record is damaged or has another format. */

@@ -1,7 +1,7 @@
 // Decides which tasks a worker restarts without a leader. It cannot know whether a successor runs, so it leaves out all for which a second
 // container could do harm.
 
-import { bindSources } from '../../api/bind-sources.ts'
+import { bindSources, mayBeRemote } from '../../api/bind-sources.ts'
 import { dataMounts, mayBeShared } from '../../api/data-mounts.ts'
 import { mayBeRandom, targetPorts } from '../../api/listening.ts'
 import { isFenced } from '../../api/object-facts.ts'
@@ -24,6 +24,7 @@ export const EXCLUSIONS = {
   off: `the machine or its engine has restarted, and the cluster lacks the label ${CLUSTER.resume.label}=true`,
   'left-out': `its service has the label ${CLUSTER.resume.label}=false`,
   'from-driver': 'it has a secret from a driver, whose value reaches no disk',
+  unstored: 'this node could not store which tasks it may resume',
   missing: 'this node has not stored its secrets',
   reboot: 'it was not running when the machine or its engine restarted',
 } as const
@@ -45,8 +46,7 @@ export function exclusionOf(task: Task, status: TaskStatus, sources: BindSourceS
   const mounts = task.spec.ContainerSpec?.Mounts ?? []
   if (mounts.some(({ ReadOnly, VolumeOptions }) => !ReadOnly && mayBeShared(VolumeOptions?.DriverConfig)))
     return 'shared'
-  const isRemote = (path: string): boolean => sources[path] === 'network' || sources[path] === 'unknown'
-  return bindSources(task).some(({ path, holdsData }) => holdsData && isRemote(path)) ? 'shared' : undefined
+  return bindSources(task).some(({ path, holdsData }) => holdsData && mayBeRemote(sources[path])) ? 'shared' : undefined
 }
 
 /** The same for a task that a boot or a restart of the engine has ended. As with a leader, that uses up none of its attempts. */
