@@ -132,6 +132,8 @@ export interface RestartFacts {
   readonly isOwnStop?: boolean
   /** true if the task is to be resumed, so that `reboot` is no obstacle */
   readonly isAfterBoot?: boolean
+  /** true if the container ran until its engine or machine shut down, so nobody has stopped it by hand */
+  readonly ranUntilShutdown?: boolean
 }
 
 export interface EngineLoss {

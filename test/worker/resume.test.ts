@@ -16,6 +16,7 @@ import { makeTask } from './task-factory.ts'
 const WORD = 'c2VjcmV0'
 const SECRETS = { Secrets: [{ SecretID: 'word', File: { Name: 'word' } }] }
 const DATA: ContainerSpec = { Mounts: [{ Type: 'volume', Source: 'data', Target: '/d' }] }
+const SHARE: ContainerSpec = { Mounts: [{ Type: 'bind', Source: '/nfs', Target: '/d' }] }
 const SECRET: Assigned = { kind: 'secret', secret: aSecret('word') }
 
 function task(id: string, container: ContainerSpec = {}, over: Partial<Task> = {}, spec: TaskSpec = {}): Task {
@@ -71,6 +72,13 @@ async function node(
     own: (id: string) => worker.agent.nodeStatus().Tasks.find(({ ID }) => ID === id),
     secrets: () => [...sealedFiles.files.keys()].filter((name) => name.startsWith('secret')),
     silence: () => answer(false),
+    async restartWorker() {
+      const { sessions } = manager
+      await worker.stop()
+      worker = start()
+      await until(() => manager.sessions > sessions, 'a session')
+      await label(true)
+    },
     async boot({ hasLeader = false } = {}) {
       answer(hasLeader)
       await worker.stop()
@@ -145,7 +153,7 @@ t.test('the node says why a task stays down', async (t) => {
     [task('job', {}, { jobIteration: 0, desiredState: 'complete' }), /job/],
     [task('fenced', {}, { stopAloneAfterMs: 60_000 }), /fenced/],
     [task('copied', { Mounts: [copies] }), /copy/],
-    [task('shared', { Mounts: [{ Type: 'bind', Source: '/nfs', Target: '/d' }] }), /other nodes may share/],
+    [task('shared', SHARE), /other nodes may share/],
     [task('driven', { Secrets: [{ SecretID: 'vault', File: { Name: 'v' } }] }), /driver/],
     [task('once', {}, {}, { RestartPolicy: { Condition: 'none' } }), /restart policy/],
     [task('left'), /io\.swarmctl\.resume=false/],
@@ -214,6 +222,72 @@ t.test('a task whose sealed secret is damaged stays down, and the others start',
   await clock.advance(60_000)
   t.same(moments, ['web start'])
   t.match(own('db'), { NotRestarted: /has not stored its secrets/ })
+})
+
+t.test('a bind source that does not answer counts as a share, until it answers', async (t) => {
+  const cases = [
+    [['unknown'], []],
+    [['unknown', 'local'], ['db start']],
+  ] as const
+  for (const [states, expected] of cases) {
+    const { clock, machine, moments, own, restartWorker, boot } = await node([task('db', SHARE)])
+    for (const state of states) {
+      machine.sources = { '/nfs': state }
+      if (state === 'unknown') await restartWorker()
+      await clock.advance(60_000)
+    }
+    machine.sources = { '/nfs': 'local' }
+    await boot()
+    await clock.advance(60_000)
+    t.same(moments, expected, states.join())
+    if (expected.length === 0) t.match(own('db'), { NotRestarted: /other nodes may share/ })
+  }
+})
+
+t.test('a full disk keeps a node from resuming only if it could not store a change', async (t) => {
+  for (const change of ['none', 'left out', 'share'] as const) {
+    const bind: ContainerSpec = { Mounts: [{ Type: 'bind', Source: '/srv', Target: '/d' }] }
+    const { clock, manager, machine, moments, own, sealedFiles, label, boot } = await node([task('db', bind)])
+    sealedFiles.write = () => Promise.reject(new Error('ENOSPC'))
+    manager.assign([{ kind: 'task', task: task('web', SECRETS) }])
+    if (change === 'share') machine.sources = { '/srv': 'network' }
+    await label(true, change === 'left out' ? ['db'] : [])
+    await clock.advance(60_000)
+    machine.sources = { '/srv': 'local' }
+    moments.length = 0
+    await boot()
+    await clock.advance(60_000)
+    t.same(moments, change === 'none' ? ['db start'] : [], change)
+    if (change !== 'none') t.match(own('db'), { NotRestarted: /could not store/ })
+  }
+})
+
+t.test('a signal to a container that then runs until the shutdown is no stop by hand', async (t) => {
+  const { clock, engine, moments, own, silence, boot } = await node([task('web'), task('stopped')])
+  for (const { containerId } of engine.containers()) engine.signalled.add(containerId)
+  silence()
+  engine.stopByHand('stopped')
+  await clock.advance(1_000)
+  await boot()
+  await clock.advance(60_000)
+  t.same(moments, ['web start'])
+  t.match(own('stopped'), { NotRestarted: /stopped by hand/ })
+})
+
+t.test('the restart policy decides on a program that exits while an engine with live-restore is away', async (t) => {
+  for (const isOn of [true, false]) {
+    const spent = task('web', {}, { failures: 1 }, { RestartPolicy: { MaxAttempts: 1 } })
+    const { clock, engine, moments, own, label, silence } = await node([spent])
+    await label(isOn)
+    silence()
+    engine.goDown({ liveRestore: true })
+    engine.crash('web', 1)
+    await clock.advance(120_000)
+    engine.goUp()
+    await clock.advance(30_000)
+    t.same(moments, [])
+    t.match(own('web'), { State: 'failed', NotRestarted: /restart policy/ })
+  }
 })
 
 t.test('a node resumes nothing while a manager refuses it', async (t) => {

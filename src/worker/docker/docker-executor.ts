@@ -553,13 +553,14 @@ export class DockerExecutor implements Executor {
 
   async restartObstacle(
     { containerId }: ObservedContainer,
-    { soleWriterOf = [], isOwnStop, isAfterBoot }: RestartFacts,
+    { soleWriterOf = [], isOwnStop, isAfterBoot, ranUntilShutdown }: RestartFacts,
   ): Promise<RestartObstacle | undefined> {
     const inspected = await this.#inspect(containerId)
     if (!isAfterBoot && (await this.#hasRestartedSinceEnd(inspected))) return 'reboot'
     if (await writesSharedVolume(this.#engine, inspected)) return 'shared'
     const { stops } = this.#tracker
-    if (!isOwnStop && (await (isAfterBoot ? wasStoppedBeforeBoot(inspected) : stops.isStoppedByHand(inspected))))
+    const mayBeByHand = !isOwnStop && !ranUntilShutdown
+    if (mayBeByHand && (await (isAfterBoot ? wasStoppedBeforeBoot(inspected) : stops.isStoppedByHand(inspected))))
       return 'stopped'
     return (await hasOtherWriter(this.#engine, inspected, soleWriterOf)) ? 'writer' : undefined
   }

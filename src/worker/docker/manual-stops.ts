@@ -49,7 +49,7 @@ export class ManualStops {
 /**
  * Events do not outlive the engine, and one that shuts down sends `stop` for every container. Only its own file about the container, from
  * which it decides `unless-stopped`, tells a user's stop from that. Any signal sets the mark there, so it means nothing for a container that
- * ran until the power failed. False if the file cannot be read, as with an engine on another machine.
+ * ran until the shutdown, or until the power failed. False if the file cannot be read, as with an engine on another machine.
  */
 export async function wasStoppedBeforeBoot({ Id, State, HostnamePath }: InspectedContainer): Promise<boolean> {
   if (State.ExitCode === LOST_PROCESS || !HostnamePath) return false

@@ -131,7 +131,11 @@ export class LeaderlessRestarts {
     const isEndedByNode = container === 'unknown' || (container !== 'absent' && container.isEndedByNode)
     const hasFailed = step.restartPhase === 'failed' && (!isEndedByNode || status.restartPhase === 'stopping')
     if (step.restartPhase === 'starting') this.#countRestart(entry)
-    else this.#outages.set(entry, this.#newOutage(task, status, hasFailed))
+    else
+      this.#outages.set(entry, {
+        ...this.#newOutage(task, status, hasFailed),
+        ...(isEndedByNode && { isUnwitnessed: true }),
+      })
     this.#options.reporter.report(entry, step)
   }
 
@@ -149,10 +153,17 @@ export class LeaderlessRestarts {
     }
     const isOwnStop = entry.unhealthy || entry.status.restartPhase === 'with-owner'
     const isAfterBoot = this.#isToResume(entry)
+    // After a boot, every exited container seems ended by the node, also one whose exit an earlier worker has seen.
+    const ranUntilShutdown = container.isEndedByNode === true && this.#outages.get(entry)?.isUnwitnessed === true
     const { isStoppedByHand } = entry.status
     const found = (await volumes?.hasCopies(task))
       ? 'copies'
-      : await executor.restartObstacle(container, { soleWriterOf: task.soleWriterOf, isOwnStop, isAfterBoot })
+      : await executor.restartObstacle(container, {
+          soleWriterOf: task.soleWriterOf,
+          isOwnStop,
+          isAfterBoot,
+          ranUntilShutdown,
+        })
     const obstacle = found ?? (isStoppedByHand && 'stopped')
     if (obstacle === 'reboot' && this.#mayResume(entry)) return note({ isAfterBoot: true })
     const verdict = obstacle ?? ((await entry.server?.findsOther()) ? 'writer' : 'allowed')
@@ -176,10 +187,12 @@ export class LeaderlessRestarts {
   }
 
   #whyDown(entry: TaskEntry, task: Task): Exclusion | undefined {
-    const { status } = entry
+    const { status, container } = entry
     const exclusion = this.#exclusion(entry)
-    if (exclusion === 'reboot' || (!exclusion && status.cause?.EndedByNode))
-      return this.#resumeExclusion(entry) ?? 'reboot'
+    // A task that ends while the engine is away counts as ended by the node, even if the engine later shows an exit of its own.
+    const hasExitedItself = typeof container === 'object' && !container.isEndedByNode
+    if (exclusion === 'reboot' || (!exclusion && status.cause?.EndedByNode && !hasExitedItself))
+      return exclusionOf(task, status, this.#options.bindSources?.()) ?? this.#resumeExclusion(entry) ?? 'reboot'
     const isAllowed = policyAllows(task, status, status.state !== 'complete', parseTime(status.timestamp))
     return exclusion ?? (isAllowed ? undefined : 'policy')
   }

@@ -20,6 +20,8 @@ export interface Outage {
   readonly sinceMs: number
   /** the failures in a row, including this end */
   readonly failures: number
+  /** true if the end began with a shutdown or an absence of the engine, and not with an exit that the engine reported */
+  readonly isUnwitnessed?: true
   /** true once a leader has answered */
   readonly hasLeader?: true
   /** what the engine and the volumes have said; undefined until they were asked */
@@ -113,19 +115,26 @@ function whileDown(view: TaskView, own: RestartView, container: ObservedContaine
   const { status, owner = 'ready' } = view
   const { task, outage, aloneSinceMs, nowMs } = own
   if (view.desired !== 'running' || owner === 'ended' || outage?.hasLeader || refusalOf(outage))
-    return status.restartPhase === 'failed'
-      ? failure(status, status.error)
-      : { kind: 'report', state: 'complete', message: 'finished', error: '' }
+    return ending(status, status.restartPhase === 'failed' ? status.error : undefined)
   if (!outage || aloneSinceMs === undefined || owner !== 'ready') return REST
   // After a boot, a container that was stopped by hand gets its files back too, or `docker start` would fail.
   if (status.isStoppedByHand && (outage.verdict === 'stopped' || !own.mayResume())) return REST
   const isToResume = own.isToResume()
+  // A task that was kept while the engine was away may turn out to have exited by itself.
+  if (!isToResume && !policyAllows(task, status, status.restartPhase === 'failed', own.wallMs))
+    return ending(status, exitError(container, view.unhealthy) || undefined)
   const delayMs =
     isToResume && outage.failures === 0 ? 0 : delayAfterMs(task.spec, task.serviceLabels, outage.failures, 0)
   const aloneMs = isToResume ? TIMES.resumeAloneMs : TIMES.restartAloneMs
   const leftMs = Math.max(outage.sinceMs + delayMs, aloneSinceMs + aloneMs) - nowMs
   if (leftMs > 0) return { kind: 'rest', forMs: leftMs }
   return isToResume && own.isHeldBack() ? { kind: 'rest', forMs: RESUME_POLL_MS } : restart(own, container)
+}
+
+function ending(status: TaskStatus, error: string | undefined): Step {
+  return error === undefined
+    ? { kind: 'report', state: 'complete', message: 'finished', error: '' }
+    : failure(status, error)
 }
 
 /** The owner's restart makes a new network namespace. As with a leader, the joiner follows whatever its own restart policy says. */

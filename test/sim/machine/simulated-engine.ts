@@ -110,6 +110,8 @@ export class SimulatedEngine {
   onMoment: (taskId: string, moment: string) => void = () => {}
   onProgram: (task: Task, event: ProgramEvent) => void = () => {}
   /** called when a container from before a boot starts again */
+  /** ids of the containers that a user has sent a signal: after its restart, an engine shows them as stopped by hand */
+  readonly signalled = new Set<string>()
   onResume: (task: Task) => void = () => {}
   /** changes the script of a task's container */
   amend: (task: Task, script: Behaviour) => Behaviour = (_task, script) => script

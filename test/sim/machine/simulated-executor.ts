@@ -127,13 +127,14 @@ export class SimulatedExecutor implements Executor {
 
   async restartObstacle(
     { containerId }: ObservedContainer,
-    { soleWriterOf = [], isOwnStop, isAfterBoot }: RestartFacts,
+    { soleWriterOf = [], isOwnStop, isAfterBoot, ranUntilShutdown }: RestartFacts,
   ): Promise<RestartObstacle | undefined> {
     await this.#engine.thawed()
     this.#check()
     if (!isAfterBoot && this.#engine.isFromEarlierBoot(containerId)) return 'reboot'
     const isOwn = isOwnStop || this.#stopped.has(containerId)
     if (!isOwn && this.#engine.wasStopped(containerId)) return 'stopped'
+    if (!isOwn && isAfterBoot && !ranUntilShutdown && this.#engine.signalled.has(containerId)) return 'stopped'
     return soleWriterOf.some((name) => this.#engine.writtenByHand.has(name)) ? 'writer' : undefined
   }
 
