@@ -106,6 +106,7 @@ const OF_THE_SOAK: Readonly<Record<string, Case>> = {
       'resume: all plain replicas return without a majority',
       'resume: beside a working cluster',
       'resume: after a restore',
+      'resume: the node is removed by force',
       'resume: the label is switched',
     ],
   },

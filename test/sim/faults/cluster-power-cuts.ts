@@ -8,6 +8,7 @@ import type { Task } from '../../../src/api/objects.ts'
 import { CLUSTER } from '../../../src/api/settings/cluster.ts'
 import { TIMES } from '../../../src/api/times.ts'
 import type { SeededRandom } from '../../../src/lib/random.ts'
+import { removeNode } from '../../../src/manager/control/cluster/nodes.ts'
 import { type StoreView, updateTo } from '../../../src/manager/store/types.ts'
 import type { SimMachine } from '../cluster/cluster-machine.ts'
 import type { SimulatedCluster } from '../cluster/simulated-cluster.ts'
@@ -57,6 +58,9 @@ export class PowerCuts {
     if (down) throw new ClusterViolation('a node resumes its tasks', `${down.id} of ${down.serviceName} stays down`)
     if (wanted.length > 0) cluster.mark('resume: all plain replicas return without a majority')
     for (const machine of absent) machine.powerOn()
+    const workers = cluster.machines.filter(({ files }) => files?.role === 'worker')
+    const resumer = workers.find((machine) => this.#runsResumed(machine))
+    if (resumer && workers.length > 1) await this.#removeInCut(resumer)
   }
 
   begin(lasts: () => boolean): void {
@@ -99,6 +103,27 @@ export class PowerCuts {
     if (this.#cluster.leader()) this.#cluster.mark('resume: beside a working cluster')
     if (this.#cluster.rewinds > 0) this.#cluster.mark('resume: after a restore')
     if (task.spec.ContainerSpec?.Secrets?.length) this.#cluster.mark('resume: with a secret')
+  }
+
+  #runsResumed({ engine }: SimMachine): boolean {
+    return engine.containers().some(({ taskId, state }) => state === 'running' && this.#resumed.has(taskId))
+  }
+
+  /** The returning managers do not reach the node, their operator removes it, and only then it reaches them. */
+  async #removeInCut(machine: SimMachine): Promise<void> {
+    const cluster = this.#cluster
+    const { requests } = this.#formation
+    const others = cluster.machines.filter((other) => other !== machine)
+    for (const { host } of others) cluster.network.cut(machine.host, host)
+    await cluster.advance(TIMES.resumeAloneMs)
+    const [leader, nodeId] = [cluster.leader(), machine.files?.nodeId]
+    if (leader && nodeId)
+      void requests.track(leader, `remove node ${machine.host} by force`, async () => {
+        await removeNode(requests.contextOf(leader), nodeId, true)
+        if (this.#runsResumed(machine)) cluster.mark('resume: the node is removed by force')
+      })
+    await cluster.advance(1_000)
+    for (const { host } of others) cluster.network.heal(machine.host, host)
   }
 
   #majority(): readonly SimMachine[] {
