@@ -164,9 +164,9 @@ t.test('the checks import nothing of the product', async (t) => {
   t.strictSame(new Set(imports.map(([, path]) => path)), new Set(['scene.ts', 'case.ts', 'checks.ts', 'limits.ts']))
 })
 
-t.test('each limit has its row in the manual', async (t) => {
+t.test('each limit has its entry in the manual', async (t) => {
   const page = readFileSync(`${ROOT}docs/reference/known-limits.md`, 'utf8')
-  for (const { row } of LIMITS) t.ok(page.includes(`\n| ${row}`), row)
+  for (const { row } of LIMITS) t.ok(page.includes(`\n\n**${row}`), row)
 })
 
 t.test('a failure shrinks, and its command runs the smaller case', async (t) => {

@@ -5,7 +5,7 @@ import { type Action, type Case, has, isBad, type NamedService, type Program, se
 import type { CheckName } from './checks.ts'
 
 export interface Limit {
-  /** how its row in docs/reference/known-limits.md begins */
+  /** how its entry in docs/reference/known-limits.md begins */
   readonly row: string
   readonly exempts: readonly CheckName[]
   /** @param actions those of the case, without the ones for another service */

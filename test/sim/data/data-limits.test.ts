@@ -7,7 +7,7 @@ import { LIMIT_ROWS } from './data-limits.ts'
 
 const ROOT = fileURLToPath(new URL('../../../../', import.meta.url))
 
-t.test('each limit has its row in the manual', async (t) => {
+t.test('each limit has its entry in the manual', async (t) => {
   const page = readFileSync(`${ROOT}docs/reference/known-limits.md`, 'utf8')
-  for (const row of Object.values(LIMIT_ROWS)) t.ok(page.includes(`\n| ${row}`), row)
+  for (const row of Object.values(LIMIT_ROWS)) t.ok(page.includes(`\n\n**${row}`), row)
 })

@@ -4,7 +4,7 @@ import { dataMounts } from '../../../src/api/data-mounts.ts'
 import type { Task } from '../../../src/api/objects.ts'
 import type { SimulatedCluster } from '../cluster/simulated-cluster.ts'
 
-/** How the row of each limit in docs/reference/known-limits.md begins. */
+/** How the entry of each limit in docs/reference/known-limits.md begins. */
 export const LIMIT_ROWS = {
   noLineage: 'Data that was last written under 0.2.0',
   lateSharer: 'After a restore, a replica may not return to a volume that it has shared',
