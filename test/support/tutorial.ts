@@ -1,4 +1,4 @@
-// Reads the steps of docs/guides/tutorial.md, and compares its outputs with real ones.
+// Reads the steps of docs/guides/tutorial.md or of the README, and compares their outputs with real ones.
 
 export type TutorialStep =
   | { readonly kind: 'command'; readonly line: string; readonly output: string }

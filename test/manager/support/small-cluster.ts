@@ -42,6 +42,8 @@ export class SmallCluster extends SmallLeader {
   workersAheadMs = 0
   /** whether workers name the containers of tasks, which the API needs for their logs */
   namesContainers = false
+  /** what the check of a `sick` container reports */
+  sickCause: TaskCause = { HealthCheck: { ExitCode: 7, Output: 'db \x1b[2Jrefuses' } }
   readonly #random: SeededRandom
   readonly #loops = new LeaderLoops(() =>
     createControlLoops({ ...this.context(this.#random.fork()), clock: this.#awake ?? this.clock }),
@@ -279,7 +281,7 @@ export class SmallCluster extends SmallLeader {
       return
     }
     const isRejected = this.rejecting.has(task.nodeId) && task.status.state === 'preparing'
-    const next = isRejected ? REJECTION : nextStep(task, this.#failing.has(task.nodeId), this.#pushed)
+    const next = isRejected ? REJECTION : nextStep(task, this.#failing.has(task.nodeId), this.#pushed, this.sickCause)
     if (!next || this.#steps.get(task.id) === next.name) return
     this.#steps.set(task.id, next.name)
     this.clock.setTimer(next.afterMs, () => {
@@ -361,7 +363,7 @@ interface Step {
 
 const REJECTION: Step = { name: 'reject', afterMs: 50, state: 'rejected', error: 'bind source path does not exist' }
 
-function nextStep(task: Task, fails: boolean, pushed: ReadonlySet<string>): Step | undefined {
+function nextStep(task: Task, fails: boolean, pushed: ReadonlySet<string>, sickCause: TaskCause): Step | undefined {
   const does = behaviourOf(fails ? `${imageOf(task)}:broken` : imageOf(task))
   if (compareTaskStates(task.desiredState, 'complete') > 0) {
     const runs = compareTaskStates(task.status.state, 'starting') >= 0
@@ -371,10 +373,9 @@ function nextStep(task: Task, fails: boolean, pushed: ReadonlySet<string>): Step
   const error = 'task: non-zero exit (1)'
   const image = imageOf(task)
   if (does.sick && task.status.state === 'starting') {
-    const cause = { HealthCheck: { ExitCode: 7, Output: 'db \x1b[2Jrefuses' } }
     return task.status.cause
       ? { name: 'unhealthy', afterMs: does.sick, state: 'failed', error: 'dockerexec: unhealthy container' }
-      : { name: 'check', afterMs: 100, state: 'starting', cause }
+      : { name: 'check', afterMs: 100, state: 'starting', cause: sickCause }
   }
   if (does.oom && task.status.state === 'running') {
     const cause = { OutOfMemory: { LimitBytes: task.spec.Resources?.Limits?.MemoryBytes ?? 0 } }
