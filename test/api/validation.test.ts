@@ -369,7 +369,7 @@ t.test('inspect with defaults shows Swarm’s assumed values', async (t) => {
   const shown = serviceSpecWithDefaults(storedServiceSpec(decodeService(container({})), 'web'))
   t.match(shown, {
     TaskTemplate: {
-      ContainerSpec: { StopGracePeriod: 10_000_000_000, DNSConfig: {} },
+      ContainerSpec: { StopGracePeriod: 10_000_000_000 },
       RestartPolicy: { Condition: 'any', Delay: 5_000_000_000, MaxAttempts: 0 },
     },
     UpdateConfig: {
@@ -381,6 +381,7 @@ t.test('inspect with defaults shows Swarm’s assumed values', async (t) => {
     },
     RollbackConfig: { Parallelism: 1 },
   })
+  t.strictSame(shown.TaskTemplate?.ContainerSpec?.DNSConfig, {})
 })
 
 t.test('image references follow the grammar of distribution', async (t) => {

@@ -71,7 +71,9 @@ t.test('a service without replicas has the place that its history tells, with a 
   const { places, notes } = found(spec(0), [task(2, 'n2', 'shutdown')])
   t.strictSame(places, { 1: 'n2' })
   t.match(notes, 'service db: scaling to 0 has deleted its last task, and an earlier one ran on n2')
-  t.match(found(spec(0), []), { places: {}, notes: 'service db: no task tells which node has its data' })
+  const unknown = found(spec(0), [])
+  t.strictSame(unknown.places, {})
+  t.match(unknown.notes, 'service db: no task tells which node has its data')
   const alone = { nodes: [node('n1')] }
   t.strictSame(found(spec(0), [], { ...alone, ownVolumes: new Set(['data']) }).places, { 1: 'n1' })
   t.strictSame(found(spec(0), [], alone).places, {}, 'the only node has no such volume')

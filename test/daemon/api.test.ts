@@ -258,7 +258,8 @@ t.test('a service can be created, inspected, updated and removed', async (t) => 
   const id = idOf(created.json)
   t.equal(cluster.store.get('service', id)?.registryAuth, 'e30=')
   const inspected = await call('GET', `/services/${id.slice(0, 10)}?insertDefaults=true`)
-  t.match(inspected.json, { ID: id, Spec: { Name: 'web', UpdateConfig: { Parallelism: 1 } }, Endpoint: { Spec: {} } })
+  t.match(inspected.json, { ID: id, Spec: { Name: 'web', UpdateConfig: { Parallelism: 1 } } })
+  t.strictSame((inspected.json as { readonly Endpoint: { readonly Spec: unknown } }).Endpoint.Spec, {})
   t.notMatch((await call('GET', '/services/web')).text, /UpdateConfig/)
   const version = (inspected.json as { readonly Version: { readonly Index: number } }).Version.Index
   t.match(
@@ -281,7 +282,7 @@ t.test('a service can be created, inspected, updated and removed', async (t) => 
   })
   t.notMatch((await call('GET', '/v1.40/services?status=true')).text, /ServiceStatus/)
   t.match(await call('GET', '/services?status=perhaps'), { status: 400 })
-  t.match((await call('GET', `/services?filters=${encodeURIComponent('{"name":["x"]}')}`)).json, [])
+  t.strictSame((await call('GET', `/services?filters=${encodeURIComponent('{"name":["x"]}')}`)).json, [])
   t.match(await call('GET', `/services?filters=${encodeURIComponent('{"nope":["x"]}')}`), {
     status: 400,
     message: "invalid filter 'nope'",
@@ -845,7 +846,8 @@ t.test('the snapshots on this manager’s disk can be listed and read', async (t
   cluster.apply([{ kind: 'create', object: aSecret('word') }])
   t.same((await call('GET', '/swarmd/snapshots')).json, [{ Index: 7, Term: 1, SizeBytes: 10 }])
   const shown = await call('GET', '/swarmd/snapshots/7')
-  t.match(shown.json, { Nodes: [{ Hostname: 'manager-1', Role: 'manager' }], Services: [], Secrets: ['word'] })
+  t.match(shown.json, { Nodes: [{ Hostname: 'manager-1', Role: 'manager' }], Secrets: ['word'] })
+  t.strictSame((shown.json as { readonly Services: unknown }).Services, [])
   t.notMatch(shown.text, 'c2VjcmV0', 'of a secret nothing but its name')
   t.match(await call('GET', '/swarmd/snapshots/x'), { status: 400, message: 'invalid index of a snapshot: "x"' })
 })

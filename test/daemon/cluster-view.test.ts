@@ -181,13 +181,14 @@ t.test('images, volumes, disk use and counts include all nodes, and each object 
   }
   here.engine.answers.set('/system/df', use)
   there.engine.answers.set('/system/df', { ...use, LayersSize: 5 })
-  t.match((await seen('/system/df')).json, {
+  const total = (await seen('/system/df')).json as { readonly Volumes: unknown }
+  t.match(total, {
     LayersSize: 15,
     Images: [{ Labels: { 'io.swarmctl.node': 'manager-1' } }, { Labels: { 'io.swarmctl.node': 'other' } }],
     Containers: [{ Names: ['/x'] }, { Names: ['/other/x'] }],
-    Volumes: [],
     BuildCache: [{ Node: 'manager-1' }, { Node: 'other' }],
   })
+  t.strictSame(total.Volumes, [])
 
   here.engine.answers.set('/info', { Name: 'host', Containers: 2, Images: 1, NCPU: 2 })
   there.engine.answers.set('/info', { Name: 'there', Containers: 3, Images: 1, NCPU: 4 })

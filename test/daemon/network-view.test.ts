@@ -112,7 +112,7 @@ t.test("containers are shown with the cluster's networks and without internal on
   })
   const [task, plain] = (await call('GET', '/containers/json')).json as readonly unknown[]
   t.match(task, { NetworkSettings: { Networks: { front: { NetworkID: FRONT } } }, Mounts: [DATA] })
-  t.notMatch(task, { NetworkSettings: { Networks: { swarmctl_egress: {} } } })
+  t.notMatch(task, { NetworkSettings: { Networks: { swarmctl_egress: Object } } })
   t.same(plain, LISTED[1])
 })
 
@@ -131,7 +131,7 @@ t.test("host-mode ports of the data plane look like the engine's own", async (t)
       { PrivatePort: 80, PublicPort: 8081, Type: 'tcp' },
     ],
   })
-  t.match(shownContainer({ ...listed, Labels, Ports: [], State: 'exited' }, names), { Ports: [] })
+  t.strictSame(shownContainer({ ...listed, Labels, Ports: [], State: 'exited' }, names).Ports, [])
   const limited = { ...TASK_LABELS, 'io.swarmctl.ports': 'tcp/8080/80@127.0.0.2;127.0.0.0/8' }
   const { Ports } = shownContainer({ ...listed, Labels: limited, Ports: [], State: 'running' }, names)
   t.match(Ports, [{ IP: '127.0.0.2' }, { IP: '127.0.0.1' }], 'docker 29 takes addresses only')
@@ -151,8 +151,9 @@ t.test("a filter with a cluster network's id reaches the engine with the engine'
 
 t.test('a worker lists its parts of cluster networks as overlays and hides internal networks', async (t) => {
   const { call, seen } = await serve(t)
-  const shown = (await call('GET', '/networks')).json as readonly { Name: string }[]
-  t.match(shown, [{ Id: FRONT, Name: 'front', Driver: 'overlay', Scope: 'swarm', Labels: {} }, { Name: 'bridge' }])
+  const shown = (await call('GET', '/networks')).json as readonly { Name: string; Labels: unknown }[]
+  t.match(shown, [{ Id: FRONT, Name: 'front', Driver: 'overlay', Scope: 'swarm' }, { Name: 'bridge' }])
+  t.strictSame(shown[0]?.Labels, {})
   t.equal(shown.length, 2)
   t.match((await call('GET', `/networks/${FRONT.slice(0, 12)}`)).json, {
     Id: FRONT,

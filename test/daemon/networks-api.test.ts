@@ -32,7 +32,8 @@ function allocate(cluster: ApiCluster): void {
 t.test('an overlay network has Docker’s format', async (t) => {
   const { call, create } = await withIngress(t)
   t.equal((await create('plain')).status, 201)
-  t.match((await call('GET', '/networks/plain')).json, {
+  const shown = (await call('GET', '/networks/plain')).json as { readonly Labels: unknown }
+  t.match(shown, {
     Name: 'plain',
     Scope: 'swarm',
     Driver: 'overlay',
@@ -44,8 +45,8 @@ t.test('an overlay network has Docker’s format', async (t) => {
     Internal: false,
     Containers: null,
     Options: { 'com.docker.network.driver.overlay.vxlanid_list': /^\d+$/ },
-    Labels: {},
   })
+  t.strictSame(shown.Labels, {})
   const given = { Driver: 'default', Options: { zone: 'a' } }
   t.equal((await create('with-options', { IPAM: given })).status, 201)
   t.strictSame(
@@ -152,18 +153,17 @@ t.test('services, tasks and networks show their addresses', async (t) => {
       ],
     },
   })
-  t.match((await call('GET', '/tasks/t1')).json, {
+  const shown = (await call('GET', '/tasks/t1')).json as {
+    readonly NetworksAttachments: readonly {
+      Network: { Spec: { DriverConfiguration: unknown; IPAMOptions: { Driver: unknown } } }
+    }[]
+  }
+  t.match(shown, {
     NetworksAttachments: [
       {
         Network: {
           ID: 'ingress0',
-          Spec: {
-            Name: 'ingress',
-            DriverConfiguration: {},
-            Ingress: true,
-            IPAMOptions: { Driver: {} },
-            Scope: 'swarm',
-          },
+          Spec: { Name: 'ingress', Ingress: true, Scope: 'swarm' },
           DriverState: { Name: 'overlay' },
         },
       },
@@ -178,6 +178,8 @@ t.test('services, tasks and networks show their addresses', async (t) => {
       },
     ],
   })
+  const ingress = shown.NetworksAttachments[0]?.Network.Spec
+  t.strictSame([ingress?.DriverConfiguration, ingress?.IPAMOptions.Driver], [{}, {}])
   const plain = (await call('GET', '/networks/front')).json as object
   t.match(plain, { Peers: [{ Name: NODE_ID.slice(0, 12), IP: '127.0.0.1' }] })
   t.notOk('Services' in plain)

@@ -153,7 +153,11 @@ t.test('an operator rolls back, also over a change that is not recorded yet and 
     json: { Release: { Number: 3, Restores: 1 } },
   })
   t.equal(imageOf('shop_web'), 'app:1')
-  t.match((await operator.ask('GET', RELEASES)).json, [{}, { Cause: 'change', State: 'overtaken' }, { User: 'ops' }])
+  t.match((await operator.ask('GET', RELEASES)).json, [
+    { Number: 1 },
+    { Cause: 'change', State: 'overtaken' },
+    { User: 'ops' },
+  ])
   t.match((await operator.ask('GET', `${RELEASES}/2?specs=1`)).text, '"KEY=<hidden>"')
   t.match(await releases.rollBack(operator, { Number: 0 }), { status: 404 })
 })

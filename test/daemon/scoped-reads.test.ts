@@ -275,7 +275,7 @@ t.test(
       attachments: [{ networkId: 'idshopnetwork', addresses: ['10.0.1.9/24'], aliases: [] }],
     })
     const { json, text } = await get('viewer', '/networks/shop_default?verbose=true')
-    t.match(json, { Services: { shop_web: { Tasks: [{ EndpointIP: '10.0.1.3' }] } }, Status: { IPAM: {} } })
+    t.match(json, { Services: { shop_web: { Tasks: [{ EndpointIP: '10.0.1.3' }] } }, Status: { IPAM: Object } })
     t.notMatch(text, /10\.0\.1\.9|blog/)
     t.same(ids(await get('viewer', '/networks')), ['idshopnetwork', 'ingress0'])
     t.equal((await get('viewer', '/networks/bridge')).status, 404)

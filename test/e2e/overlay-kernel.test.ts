@@ -461,7 +461,7 @@ soakTest(
     await t.rejects(one.dataPlane.attach(place), { code: 'NETWORK_UNUSABLE' })
     t.same(await one.dataPlane.audit(), [], 'reported once')
     ip('-n', one.host.namespace, 'link', 'del', 'foreign')
-    t.match(await one.dataPlane.audit(), [{ what: /^link vx4098/, repaired: true }, {}, {}, {}, {}])
+    t.match(await one.dataPlane.audit(), [{ what: /^link vx4098/, repaired: true }, Object, Object, Object, Object])
     t.same(one.dataPlane.problems, [])
     await one.dataPlane.attach(place)
   },

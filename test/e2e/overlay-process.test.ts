@@ -144,7 +144,8 @@ t.test(
     const { stdout } = await host.exec(['ip', '-n', 'swarmctl', '-br', 'link', 'show', 'type', 'bridge'])
     t.match(stdout, /^brg .*^br4097 /ms)
     const { report } = await callControl(control, 'Report', {})
-    t.match(report, { port: 4789, mtu: 1500, problems: [] })
+    t.match(report, { port: 4789, mtu: 1500 })
+    t.strictSame(report.problems, [])
     t.match(report.routes, [/^10\.77\.\d+\.0\/24$/, '172.17.0.0/16'], "without the data plane's own routes")
   },
 )

@@ -231,9 +231,10 @@ t.test(
       endpoint: { virtualIps: [{ address: '10.0.0.2/24' }, { address: '10.0.1.2/24' }] },
       attachments: [
         { networkId: front.id, addresses: ['10.0.0.3/24'], aliases: ['web'] },
-        { networkId: back.id, addresses: ['10.0.1.3/24'], aliases: [] },
+        { networkId: back.id, addresses: ['10.0.1.3/24'] },
       ],
     })
+    t.strictSame(bench.store.get('task', task)?.attachments?.[1]?.aliases, [])
     const change = (spec: object) => {
       const now = bench.store.get('service', service.id)!
       bench.apply([

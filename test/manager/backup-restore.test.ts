@@ -454,7 +454,8 @@ t.test('--to restores beside the volume, touches no task, and overwrites nothing
   t.match(progress.join(), 'node n1 is about to switch to it')
   t.notMatch(progress.join(), 'tasks')
   t.same([r.marks('n1', 'shop_old'), c.running('shop_db')[0]?.id], ['a@n1 b@n1', before?.id])
-  t.match(record(c, 'n1', 'shop_old'), { slots: [], rivals: undefined, spec: { Labels: { [STACK_LABEL]: 'shop' } } })
+  t.match(record(c, 'n1', 'shop_old'), { rivals: undefined, spec: { Labels: { [STACK_LABEL]: 'shop' } } })
+  t.strictSame(record(c, 'n1', 'shop_old')?.slots, [])
   t.match(await r.begin({ Name: 'shop_data', To: 'shop_old' }), { State: 'done' })
 })
 

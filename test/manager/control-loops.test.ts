@@ -50,7 +50,8 @@ quickTest('a task is created with its node, also with addresses and ports', asyn
   }
   await cluster.create('plain', replicatedSpec(1))
   t.equal(await ways('plain'), 'assigned')
-  t.match(cluster.running('plain')[0], { attachments: [], endpoint: { ports: [] } })
+  const [plain] = cluster.running('plain')
+  t.strictSame([plain?.attachments, plain?.endpoint?.ports], [[], []])
   await cluster.create('attached', replicatedSpec(1, { TaskTemplate: networks }))
   t.equal(await ways('attached'), 'assigned')
   const [{ attachments = [], endpoint } = {}] = cluster.running('attached')

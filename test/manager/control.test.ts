@@ -687,11 +687,15 @@ t.test('an object is encoded once, and a task shows the higher of its two versio
   const index = cluster.apply([
     { kind: 'task-status', taskId: 't1', status: statusOf('running', { container: { ContainerID: 'c', PID: 7 } }) },
   ])
-  t.match(JSON.parse(encodeTask(cluster.store, find(cluster.store, 'task', 't1'))), {
+  const shown = JSON.parse(encodeTask(cluster.store, find(cluster.store, 'task', 't1'))) as {
+    readonly Status: { readonly PortStatus: unknown }
+  }
+  t.match(shown, {
     Version: { Index: index },
     Slot: 1,
-    Status: { State: 'running', ContainerStatus: { ContainerID: 'c', PID: 7, ExitCode: 0 }, PortStatus: {} },
+    Status: { State: 'running', ContainerStatus: { ContainerID: 'c', PID: 7, ExitCode: 0 } },
   })
+  t.strictSame(shown.Status.PortStatus, {})
 })
 
 t.test('changes of the store become Docker’s events', async (t) => {

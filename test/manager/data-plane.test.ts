@@ -298,9 +298,9 @@ t.test('a node gets all peers, the ingress network, and only the networks of its
     name: 'web',
     aliases: ['www'],
     virtualIps: ['10.0.1.2', 'fd00:1::2'],
-    ports: [],
     affinity: true,
   })
+  t.strictSame(state.services.get('s1/front')?.ports, [])
   t.same(state.services.get('s1/ingress')?.ports, [
     { protocol: 'tcp', published: 8080, target: 80, preferLocal: true },
     { protocol: 'udp', published: 5353, target: 53, preferLocal: false },

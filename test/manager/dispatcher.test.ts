@@ -550,7 +550,10 @@ t.test('a worker without support for secret drivers gets the plain secret and re
     { kind: 'create', object: assigned('t1', 'n1', { spec: needs('s') }) },
   ])
   const worker = await cluster.session('n1', LEVELS.driverSecrets - 1)
-  t.match(worker.heardOf('assignments')[0]?.set, [{ secret: { id: 's', spec: { Driver: { Name: 'vault' } } } }, {}])
+  t.match(worker.heardOf('assignments')[0]?.set, [
+    { secret: { id: 's', spec: { Driver: { Name: 'vault' } } } },
+    { task: { id: 't1' } },
+  ])
   t.equal(cluster.store.get('task', 't1')?.status.state, 'assigned', 'nobody has asked')
 })
 

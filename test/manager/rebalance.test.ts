@@ -132,7 +132,8 @@ t.test(
     const before = cluster.store.index
     const plan = await rebalance(cluster, { Services: ['web'], DryRun: true })
     t.equal(cluster.store.index, before)
-    t.match(plan, { Services: 1, AtOnce: 1, Excluded: [], Begun: [] })
+    t.match(plan, { Services: 1, AtOnce: 1 })
+    t.strictSame([plan.Excluded, plan.Begun], [[], []])
     t.equal(plan.Moves.length, 3)
     t.same(new Set(plan.Moves.map(({ To }) => To.ID)), new Set(['n3']))
     t.equal(new Set(plan.Moves.map(({ TaskID }) => TaskID)).size, 3)

@@ -93,7 +93,7 @@ t.test('a machine with the address of a lost manager takes its place', async (t)
 
 t.test('a worker that had the address of the new manager is not waited for', async (t) => {
   const { nodes } = restore('127.0.0.1:2377')
-  t.match(
+  t.strictSame(
     nodes.filter(({ awaitedUntil }) => awaitedUntil !== undefined),
     [],
     'in this backup all have it',
@@ -133,7 +133,8 @@ t.test('a backup of version 0.2.0 keeps its volume and its copy, and waits for t
   store.restore(state.index, state.objects)
   const [volume] = store.volumesNamed('keptdata')
   t.same([state.objects.length, volume], [objects.length, objects.find(({ kind }) => kind === 'volume')])
-  t.match(volume, { slots: [{ service: 'db', slot: 1 }], copies: [{}] })
+  t.match(volume, { slots: [{ service: 'db', slot: 1 }] })
+  t.equal(volume?.copies?.length, 1)
   t.same(
     nodesInDoubt(store, volume!).toSorted(compareText),
     nodes.map(({ id }) => id),

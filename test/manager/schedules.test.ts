@@ -257,7 +257,8 @@ t.test('a pause and another schedule catch nothing up; a user runs and stops a j
   await stack.request((context) => pauseJob(context, 'job', 'ann'))
   await update(scheduled('exit-40000', '*/5 * * * *'))
   await pass(12)
-  t.has(job(), { PausedBy: 'ann', Next: undefined, Runs: [] })
+  t.has(job(), { PausedBy: 'ann', Next: undefined })
+  t.strictSame(job()?.Runs, [])
   const repeated = () => stack.request((context) => runJob({ ...context, objectId: 'same' }, 'job', 'bob'))
   t.same([await repeated(), await repeated()], [1, 1], 'a repeated request starts one run')
   await t.rejects(

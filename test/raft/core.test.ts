@@ -286,7 +286,8 @@ t.test('a window that is full of lost appends opens with the next heartbeat', as
   member.messages.length = 0
   member.step({ kind: 'heartbeat-reply', term: 2, readContext: 0 })
   const [empty] = member.sent('append')
-  t.match(empty, { to: 'b', prevIndex: 3, entries: [] })
+  t.match(empty, { to: 'b', prevIndex: 3 })
+  t.strictSame(empty?.entries, [])
   member.step({ kind: 'append-reply', term: 2, index: 3, reject: true, hintIndex: 2, hintTerm: 2 })
   t.match(member.sent('append')[0], { to: 'b', prevIndex: 2, entries: [{ index: 3 }, { index: 4 }] })
 })

@@ -262,7 +262,11 @@ export function storageConformance(t: Test, makeDisk: (t: Test) => Promise<Disk>
       first.storage.keepSnapshots(2)
       for (const index of [3, 4, 5]) await take(first.storage, index)
       t.same(indexes(first.storage), [5, 4, 3])
-      t.match(first.storage.snapshots(), [{ replacedMs: undefined, sizeBytes: 10 }, { replacedMs: Number }, {}])
+      t.match(first.storage.snapshots(), [
+        { replacedMs: undefined, sizeBytes: 10 },
+        { replacedMs: Number },
+        { replacedMs: Number },
+      ])
       await first.storage.close()
 
       const next = { id: 'k2', key: new Uint8Array(32).fill(2) }

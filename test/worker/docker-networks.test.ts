@@ -216,8 +216,9 @@ t.test(
       dockerSocket: undefined,
       networks: { endpoints: {}, count: 0, ports, nameServer: FACTS.dnsAddress },
     })
-    t.match(body, { Labels: { 'io.swarmctl.ports': 'tcp/8080/80' }, ExposedPorts: { '80/tcp': {} } })
-    t.notHas(body.HostConfig, { PortBindings: Object }, 'the engine is not to hold the port')
+    t.match(body, { Labels: { 'io.swarmctl.ports': 'tcp/8080/80' } })
+    t.strictSame(body.ExposedPorts, { '80/tcp': {} })
+    t.notMatch(body.HostConfig, { PortBindings: Object }, 'the engine is not to hold the port')
     t.strictSame(observed(inspectedWith({ 'io.swarmctl.ports': 'tcp/8080/80,udp/53/53' })).ports, [
       HOST_PORT,
       { Protocol: 'udp', TargetPort: 53, PublishedPort: 53, PublishMode: 'host' },
@@ -276,9 +277,10 @@ t.test('a container whose networks are connected one by one has a label with the
       networks: { endpoints: { ...endpoints }, count: 2, nameServer: FACTS.dnsAddress },
     })
   const one = body({ 'front-net': {} })
-  t.match(one, { NetworkingConfig: { EndpointsConfig: { 'front-net': {} } }, HostConfig: { NetworkMode: 'front-net' } })
+  t.strictSame(one.NetworkingConfig, { EndpointsConfig: { 'front-net': {} } })
+  t.match(one, { HostConfig: { NetworkMode: 'front-net' } })
   t.match(one, { Labels: { [NETWORK_COUNT_LABEL]: '2' } })
-  t.notHas(body({ 'front-net': {}, other: {} }), { Labels: { [NETWORK_COUNT_LABEL]: String } })
+  t.notMatch(body({ 'front-net': {}, other: {} }), { Labels: { [NETWORK_COUNT_LABEL]: String } })
 })
 
 t.test("the engine's resolver forwards to the data plane, and keeps the task's other settings", async (t) => {

@@ -102,10 +102,9 @@ t.test('assigned generic resources and the cluster’s log driver reach the cont
       { DiscreteResourceSpec: { Kind: 'ssd', Value: 3 } },
     ],
   }
-  t.match(containerBody(makeResolvedTask(task), { spec: { Image: 'x' }, files: [], dockerSocket: undefined }), {
-    Env: ['DOCKER_RESOURCE_GPU=g1,g2', 'DOCKER_RESOURCE_SSD=3'],
-    HostConfig: { LogConfig: { Type: 'local', Config: {} } },
-  })
+  const body = containerBody(makeResolvedTask(task), { spec: { Image: 'x' }, files: [], dockerSocket: undefined })
+  t.match(body.Env, ['DOCKER_RESOURCE_GPU=g1,g2', 'DOCKER_RESOURCE_SSD=3'])
+  t.strictSame((body.HostConfig as { readonly LogConfig: unknown }).LogConfig, { Type: 'local', Config: {} })
 })
 
 t.test('a log has a limit, and keeps the driver and the limit that the user or the engine has chosen', async (t) => {

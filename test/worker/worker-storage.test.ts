@@ -26,7 +26,8 @@ function conformance(
 ) {
   t.test(`${name} stores assignments, statuses, managers and the session`, async (t) => {
     const { storage, again } = make()
-    t.match(await storage.open(), { assigned: [], managers: [], sessionId: '' })
+    const fresh = await storage.open()
+    t.strictSame([fresh.assigned, fresh.managers, fresh.sessionId], [[], [], ''])
     await storage.write(
       [
         { kind: 'assigned', assigned: { kind: 'task', task: makeTask({ id: 'a' }) } },
