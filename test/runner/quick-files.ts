@@ -10,6 +10,7 @@ export const FAST = [
   'test/raft/',
   'test/ui/',
   'test/documents.test.ts',
+  'test/patterns.test.ts',
   'test/structure.test.ts',
 ]
 
