@@ -46,13 +46,13 @@ END
 }
 
 # acme.sh runs its arguments as a command. Its working folder stays, because some providers save a key there that they have made. It also
-# loads saved logins from there, so the settings are read again after that.
+# loads saved logins from there, so the settings are read again after that, by the same shell as here.
 with_acme_sh() {
   export LE_WORKING_DIR=/var/lib/dns-hook
   install -d -m 700 $LE_WORKING_DIR
   # shellcheck disable=SC2016 # acme.sh expands them
   DOMAIN_CONF=$LE_WORKING_DIR/${record}conf SETTINGS=$settings VERB=$acme_sh_verb RECORD=${record%.} VALUE=$value \
-    "${ACME_SH:?}/acme.sh" eval \
+    bash "${ACME_SH:?}/acme.sh" eval \
     '_initpath; . "$SETTINGS"; . "$ACME_SH/dnsapi/$PROVIDER.sh" && "${PROVIDER}_$VERB" "$RECORD" "$VALUE"' >&2
 }
 
