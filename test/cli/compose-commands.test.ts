@@ -129,6 +129,7 @@ t.test('run makes no release for its own service', async (t) => {
   while (!job() && store.releasesOf('myshop').length === 1) await sleep(10)
   t.equal(store.releasesOf('myshop').length, 1)
   t.ok(isRunService(store.get('service', job()!.oneOff!.standsFor.serviceId)!.spec))
+  t.notMatch((await run('up', '--dry-run', '--resolve-image', 'never')).stderr, 'are not selected')
   // No node can run the command.
   await run('service', 'rm', job()!.id)
   await running

@@ -1,6 +1,7 @@
 // Loads a project as Compose does, builds its images, and plans its release. Nothing changes in the cluster.
 
 import type { InfoJson, NodeJson } from '../../../api/docker-json.ts'
+import { isRunService } from '../../../api/run-service.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import type { VolumeJson } from '../../../api/volumes/json.ts'
 import { firstVolumeName } from '../../../api/volumes/project-names.ts'
@@ -148,7 +149,15 @@ export async function planProject(
       ...loaded.warnings,
       ...builds.warnings,
       ...namesakes,
-      ...orphanWarnings(isQuiet ? [] : orphans(stack, model, current)),
+      ...orphanWarnings(
+        isQuiet
+          ? []
+          : orphans(
+              stack,
+              model,
+              current.filter((spec) => !isRunService(spec)),
+            ),
+      ),
     ],
     complete: (desired) => {
       const placed = onNode(withDeployedImages(desired, builds.unbuilt, current), node)
