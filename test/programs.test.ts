@@ -16,7 +16,7 @@ const BARE_DEBIAN = (
 /** Programs that tests start only in containers, whose images have them from busybox. */
 const IN_IMAGES = ['nslookup']
 /** On the machines of lab/debian-lab.ts, and on its client. */
-const IN_DEBIAN_LAB = ['chpasswd', 'swarmctl', 'systemctl']
+const IN_DEBIAN_LAB = ['chpasswd', 'reboot', 'swarmctl', 'systemctl']
 
 const WORD = "'([a-z][a-z0-9.+-]*)'"
 /** Prefixes that run a program in a namespace: `...inNetns(name), `. */
