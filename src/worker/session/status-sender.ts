@@ -70,8 +70,9 @@ export class StatusSender {
   #flush(upToMs: number): void {
     const batch = this.#send && this.#outbox.take(upToMs)
     const nextMs = this.#send && this.#outbox.nextDueMs
-    // Statuses that are already due need no timer: the acknowledgement of the current batch triggers the next one.
-    if (nextMs !== undefined && nextMs > this.#clock.nowMs()) this.#flushAt(nextMs)
+    // Statuses that were due need no timer: the acknowledgement of the current batch triggers the next one. A second reading of the clock
+    // could miss one that has become due since.
+    if (nextMs !== undefined && nextMs > upToMs) this.#flushAt(nextMs)
     if (!batch) return
     this.#send?.(batch)
     this.#waiting?.cancel()
