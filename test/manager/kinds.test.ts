@@ -2,7 +2,6 @@
 
 import { createHash } from 'node:crypto'
 import { readFileSync } from 'node:fs'
-import { join } from 'node:path'
 import { gunzipSync } from 'node:zlib'
 import t from 'tap'
 import { packBackup, packNestedBackup, parseManifest, readBackup } from '../../src/api/backup-archive.ts'
@@ -24,6 +23,7 @@ import { StoreMachine } from '../../src/manager/store/store-machine.ts'
 import { StoreProposer } from '../../src/manager/store/store-proposer.ts'
 import { newVolume } from '../../src/manager/volumes/claims/binding.ts'
 import { aConfig, aNetwork, aNode, aRelease, aSecret, aService, aTask, UNSTORED } from '../support/objects.ts'
+import { storedFile } from '../support/stored-file.ts'
 
 const clock = new SystemClock()
 const random = new SeededRandom(1)
@@ -186,7 +186,7 @@ t.test('a backup for an old client shows only kinds that it knows, and holds all
 })
 
 t.test('older data has the hash, snapshot and backup files that managers of feature level 8 give it', async (t) => {
-  const file = readFileSync(join(import.meta.dirname, '../../../test/api/backup-format-2.age'))
+  const file = readFileSync(storedFile('57b85b2.backup'))
   const { manifest, index, objects } = await readBackup(await openAgeFile(file, 'kept'))
   const { store, machine } = manager()
   store.restore(index, objects)

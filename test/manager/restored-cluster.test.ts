@@ -2,7 +2,6 @@
 
 import { X509Certificate } from 'node:crypto'
 import { readFileSync } from 'node:fs'
-import { join } from 'node:path'
 import t from 'tap'
 import { readBackup } from '../../src/api/backup-archive.ts'
 import type { StoreObject } from '../../src/api/objects.ts'
@@ -16,6 +15,7 @@ import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
 import { Store } from '../../src/manager/store/store.ts'
 import { nodesInDoubt } from '../../src/manager/volumes/records/history.ts'
 import { aNode, aRelease, aService, aStepJob } from '../support/objects.ts'
+import { storedFile } from '../support/stored-file.ts'
 
 const random = new SeededRandom(1)
 const wallMs = Date.parse('2026-06-01T00:00:00Z')
@@ -112,7 +112,7 @@ t.test('a backup of a newer cluster, or one without the root’s key, is refused
 })
 
 t.test('a backup of the first format, made by the first version that had backups, can still be restored', async (t) => {
-  const sealed = readFileSync(join(process.cwd(), 'test/api/backup-format-1.age'))
+  const sealed = readFileSync(storedFile('3125a0f.backup'))
   const backup = await readBackup(await openAgeFile(sealed, 'correct horse battery staple'))
   t.match(backup.manifest, { format: 1, index: 7, featureLevel: 4 })
   const { nodeId, state } = restore('10.0.0.1:2377', { backup })
@@ -126,7 +126,7 @@ t.test('a backup of the first format, made by the first version that had backups
 })
 
 t.test('a backup of version 0.2.0 keeps its volume and its copy, and waits for the nodes that had them', async (t) => {
-  const file = readFileSync(join(import.meta.dirname, '../../../test/api/backup-format-2.age'))
+  const file = readFileSync(storedFile('57b85b2.backup'))
   const { manifest, objects } = await readBackup(await openAgeFile(file, 'kept'))
   const { state, nodes } = restore('10.77.122.11:2377', { backup: { index: manifest.index, objects } })
   const store = new Store()

@@ -1,8 +1,7 @@
-// This version takes over the states that released versions have stored, and replaces none of their tasks. The files in stored/ are
-// backups of throw-away clusters, named after the commit that wrote them.
+// This version takes over the states that released versions have stored, and replaces none of their tasks. test/stored/README.md
+// describes them.
 
 import { readFileSync } from 'node:fs'
-import { join } from 'node:path'
 import t from 'tap'
 import { readBackup } from '../../src/api/backup-archive.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
@@ -10,6 +9,7 @@ import { openAgeFile } from '../../src/lib/crypto/age-file.ts'
 import { parseTime } from '../../src/lib/time/clock.ts'
 import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
 import { firstOrRest } from '../support/soak.ts'
+import { storedFile } from '../support/stored-file.ts'
 import { SmallCluster } from './support/small-cluster.ts'
 
 /** The spec as a client that sorts in another way would post it back. */
@@ -20,9 +20,9 @@ function reordered(spec: ServiceSpec): ServiceSpec {
   ) as ServiceSpec
 }
 
-for (const commit of firstOrRest(['f0481de', '6c5a123', '6ee9a00']))
+for (const commit of firstOrRest(['730416e', 'f0481de', 'bf112e0', '6c5a123', '6ee9a00']))
   t.test(`the upgrade from ${commit} replaces no task`, async (t) => {
-    const sealed = readFileSync(join(process.cwd(), `test/manager/stored/${commit}.backup`))
+    const sealed = readFileSync(storedFile(`${commit}.backup`))
     const backup = await readBackup(await openAgeFile(sealed, 'kept'))
     const cluster = new SmallCluster()
     const { clock, store } = cluster

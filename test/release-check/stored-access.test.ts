@@ -1,8 +1,7 @@
-// An access that version 0.2.0 exported works on this version: with the disk of its manager, and after a restore of its backup. The
-// files are beside the project, or in the folder STORED.
+// An access that version 0.2.0 exported works on this version: with the disk of its manager, and after a restore of its backup.
 
 import { X509Certificate } from 'node:crypto'
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { Lab } from '../../lab/lab.ts'
@@ -11,17 +10,13 @@ import { defaultLabDir, projectRoot } from '../../lab/layout.ts'
 import { must } from '../../lab/run.ts'
 import { readTar } from '../../src/lib/encoding/read-tar.ts'
 import { waitFor } from '../e2e/support/wait-for.ts'
+import { storedFile } from '../support/stored-file.ts'
 
 const DEADLINE_MS = 120_000
 const TLS = { args: ['--tlsverify', '--host=tcp://0.0.0.0:2376'], env: { DOCKER_CERT_PATH: '/nonexistent' } }
 
-const stored = (file: string): string =>
-  join(process.env.STORED ?? join(projectRoot, '../shared/stored'), `57b85b2${file}`)
+const stored = (file: string): string => storedFile(`57b85b2${file}`)
 const contextFile = stored('-alice.dockercontext')
-if (!existsSync(contextFile)) {
-  t.plan(0, 'the files of version 0.2.0 are not beside the project')
-  process.exit(0)
-}
 const pem = (await readTar(readFileSync(contextFile))).find((file) => file.name.endsWith('cert.pem'))?.data
 const { validFrom, validTo } = new X509Certificate(pem ?? '')
 if (Date.now() < Date.parse(validFrom) || Date.now() > Date.parse(validTo)) {

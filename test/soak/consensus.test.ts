@@ -1,7 +1,7 @@
 // Faults between managers, on real processes: one-way and complete partitions, a suspended leader, a follower that is far behind, and
 // clocks that jump. Acknowledged writes survive, clients get correct answers, and containers keep running.
 
-import { existsSync, readdirSync, writeFileSync } from 'node:fs'
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import t, { type Test } from 'tap'
@@ -11,6 +11,7 @@ import { bareLab } from '../e2e/support/fresh-cluster.ts'
 import { electionsSince, linesSince, markLogs } from '../e2e/support/raft-log.ts'
 import { settled, taskContainers, tasksOf, wantedTasks } from '../e2e/support/workload.ts'
 import { startWriters, storedSecrets, type Writers, whatWasSeen } from '../e2e/support/writers.ts'
+import { withFakeTime } from '../support/faketime.ts'
 import { seconds } from './seconds.ts'
 
 const WAIT_MS = 120_000
@@ -22,20 +23,14 @@ const lab = await bareLab(t)
 const [n1] = lab.hosts as [LabHost]
 const others = (host: LabHost): LabHost[] => lab.hosts.filter((other) => other !== host)
 
-// Each host's clock is the machine's plus the value in its file. Timers ignore it, as on a machine whose clock is set.
+// Each host's clock is the machine's plus the value in its file.
 const clockFile = (host: LabHost): string => join(host.paths.dir, 'clock')
 const setClock = (host: LabHost, seconds: number): void =>
   writeFileSync(clockFile(host), `+${seconds}\n`.replace('+-', '-'))
 for (const host of lab.hosts) setClock(host, 0)
 const restartWithClock = (host: LabHost) =>
   host.restartSwarmd({
-    env: {
-      LD_PRELOAD: libfaketime(),
-      FAKETIME_TIMESTAMP_FILE: clockFile(host),
-      FAKETIME_CACHE_DURATION: '1',
-      FAKETIME_DONT_FAKE_MONOTONIC: '1',
-      DONT_FAKE_MONOTONIC: '1',
-    },
+    env: withFakeTime({ FAKETIME_TIMESTAMP_FILE: clockFile(host), FAKETIME_CACHE_DURATION: '1' }),
   })
 await Promise.all(lab.hosts.map(restartWithClock))
 t.teardown(async () => {
@@ -290,12 +285,4 @@ async function skewOf(leader: LabHost): Promise<number> {
   const { ID } = await cluster.api<{ ID: string }>(leader, 'POST', '/secrets/create', body)
   const { CreatedAt } = await cluster.api<{ CreatedAt: string }>(leader, 'GET', `/secrets/${ID}`)
   return (Date.parse(CreatedAt) - Date.now()) / 1_000
-}
-
-function libfaketime(): string {
-  for (const folder of existsSync('/usr/lib') ? readdirSync('/usr/lib') : []) {
-    const file = join('/usr/lib', folder, 'faketime/libfaketimeMT.so.1')
-    if (existsSync(file)) return file
-  }
-  throw new Error('libfaketime is missing: apt-get install libfaketime')
 }
