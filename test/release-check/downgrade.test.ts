@@ -36,6 +36,7 @@ const CASES = [
   { commit: '6ee9a00', version: '0.3.0', managers: 1 },
   { commit: 'bf112e0', version: '0.5.0', managers: 3 },
   { commit: 'f0481de', version: '0.6.0', managers: 3 },
+  { commit: '730416e', version: '0.7.0', managers: 3 },
 ]
 
 for (const { commit, version, managers } of CASES) {

@@ -8,6 +8,7 @@ import { DebianLab } from '../../lab/debian-lab.ts'
 import { clientAddress, projectRoot } from '../../lab/layout.ts'
 import { must } from '../../lab/run.ts'
 import { blocksOf } from '../soak/guide-reader.ts'
+import { LAST_RELEASE } from '../support/released-build.ts'
 import { HOST, LIMIT_MS, noteLosses, SHOWN_SUBNET, ShopCluster, type, until } from './shop-cluster.ts'
 
 const EXAMPLE = 'packaging/examples/load-balancer'
@@ -17,7 +18,9 @@ const LONG = { timeout: LIMIT_MS }
 t.setTimeout(4 * LIMIT_MS)
 const block = blocksOf('docs/guides/load-balancer.md')
 const folder = t.testdir()
-await must([join(projectRoot, 'test/release-check/released-packages.sh'), 'f0481de', folder], { timeoutMs: LIMIT_MS })
+await must([join(projectRoot, 'test/release-check/released-packages.sh'), LAST_RELEASE, folder], {
+  timeoutMs: LIMIT_MS,
+})
 const lab = await DebianLab.up({ name: process.env.SWARMCTL_E2E_NAME ?? 'e2ebalancer', count: 4, images: 'https' })
 t.teardown(() => lab.down())
 const shop = new ShopCluster(lab)

@@ -11,7 +11,7 @@ import { defaultLabDir } from '../../lab/layout.ts'
 import { must, type RunResult, run } from '../../lab/run.ts'
 import { QUICK } from '../e2e/support/rows-service.ts'
 import { waitFor } from '../e2e/support/wait-for.ts'
-import { releasedBuild } from '../support/released-build.ts'
+import { RELEASES, releasedBuild } from '../support/released-build.ts'
 
 const WAIT_MS = 120_000
 const STACK = `services:
@@ -324,7 +324,7 @@ async function restoreAndLeave(client: Client, test: Test): Promise<void> {
   await client.runs('swarm leave --force')
 }
 
-for (const commit of ['57b85b2', '0fdf19c', '6ee9a00', '6c5a123', 'bf112e0', 'f0481de']) {
+for (const commit of RELEASES) {
   t.test(`the swarmctl of ${commit} keeps working`, { timeout: 1_200_000 }, async (t) => {
     const client = new Client(t, await releasedBuild(t, commit), n1)
     await client.readHelp()

@@ -17,16 +17,18 @@ import type { VolumeJson } from '../../src/api/volumes/json.ts'
 import { poll } from '../../src/lib/async/poll.ts'
 import { SystemClock } from '../../src/lib/time/clock.ts'
 import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
+import { LAST_RELEASE } from '../support/released-build.ts'
 
 const LIMIT_MS = 900_000
 /** `headLines` are the first lines of its swarmd, which say how to run it and, since 0.4.0, which version it is. */
 const RELEASES = {
+  '730416e': { version: '0.7.0~released+730416e4', headLines: 2 },
   f0481de: { version: '0.6.0~released+f0481de2', headLines: 2 },
   bf112e0: { version: '0.5.0~released+bf112e06', headLines: 2 },
   '6c5a123': { version: '0.4.0~released+6c5a1239', headLines: 2 },
   '6ee9a00': { version: '0.2.0~released', headLines: 1 },
 }
-const RELEASE = (process.env.ROLLING_FROM ?? 'f0481de') as keyof typeof RELEASES
+const RELEASE = (process.env.ROLLING_FROM as keyof typeof RELEASES | undefined) ?? LAST_RELEASE
 const { version: OLD, headLines } = RELEASES[RELEASE]
 
 t.setTimeout(4 * LIMIT_MS)
@@ -234,7 +236,7 @@ t.test('an upgrade whose client is killed at each step finishes', async (t) => {
 })
 
 // All nodes run this build by now, so one release is enough.
-if (RELEASE === 'f0481de')
+if (RELEASE === LAST_RELEASE)
   t.test(
     'a reboot of all nodes loses no request, although both replicas are on one, and the client is killed',
     async (t) => {

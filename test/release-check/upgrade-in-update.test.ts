@@ -10,7 +10,7 @@ import { HOLD_LABEL } from '../../src/api/rollout.ts'
 import { Cluster } from '../e2e/support/cluster.ts'
 import { bareLab, leaveAll } from '../e2e/support/fresh-cluster.ts'
 import { startLoad } from '../e2e/support/outside.ts'
-import { releasedBuild } from '../support/released-build.ts'
+import { RELEASES, releasedBuild } from '../support/released-build.ts'
 
 const WAIT_MS = 180_000
 const REPLICAS = 3
@@ -37,7 +37,7 @@ async function newContainers(service: string, health: string): Promise<readonly 
   return (await n1.docker(['ps', '-q', ...filters], { to: 'engine' })).stdout.split('\n').filter(Boolean)
 }
 
-for (const commit of ['f0481de', 'bf112e0', '6c5a123', '6ee9a00', '57b85b2', '0fdf19c']) {
+for (const commit of RELEASES) {
   t.test(`an update goes on slot by slot from ${commit} to this build and back`, { timeout: 900_000 }, async (t) => {
     const released = { ...current, program: join(await releasedBuild(t, commit), 'swarmd.mjs') }
     t.teardown(async () => {
