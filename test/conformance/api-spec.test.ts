@@ -1,8 +1,7 @@
-// Compares responses with Docker's own description of its API, if that file is beside the project: every field in our answers must exist
-// there with the same type.
+// Compares responses with Docker's own description of its API: every field in our answers must exist there with the same type. The
+// description is not ours, so DOCKER_API_SPEC=FILE names a copy of it.
 
-import { existsSync, readFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { readFileSync } from 'node:fs'
 import { Ajv } from 'ajv'
 import t from 'tap'
 import { parse } from 'yaml'
@@ -11,7 +10,7 @@ import { NODE_ID } from '../support/api-cluster.ts'
 import { aNode, aTask, statusOf } from '../support/objects.ts'
 import { serveApi } from '../support/served-api.ts'
 
-const DESCRIPTION = join(process.cwd(), '../shared/specs/docker-engine-api-v1.55.yaml')
+const DESCRIPTION = process.env.DOCKER_API_SPEC ?? ''
 
 type Json = { readonly [key: string]: unknown }
 
@@ -86,7 +85,7 @@ const SPEC = {
   EndpointSpec: { Ports: [{ TargetPort: 80, PublishedPort: 8080 }] },
 }
 
-const skip = !existsSync(DESCRIPTION) && 'the description of the API is not beside the project'
+const skip = !DESCRIPTION && 'DOCKER_API_SPEC=FILE must name a copy of api/swagger.yaml of moby/moby, for API 1.55'
 
 t.test('responses match Docker’s description', { skip }, async (t) => {
   const description = asObject(parse(readFileSync(DESCRIPTION, 'utf8')))
