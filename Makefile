@@ -11,7 +11,7 @@ SEED ?=
 ARGS ?=
 LAB := node build/lab/main.js
 
-.PHONY: help deps deps-lab deps-bench deps-tests deps-soak deps-release deps-package deps-node build docs check quick unit e2e test demo lab-up lab-down sim explore mutations bench package soak release-check soak-left clean install uninstall
+.PHONY: help deps deps-lab deps-bench deps-tests deps-soak deps-release deps-package deps-node build docs check quick unit e2e test demo lab-up lab-down sim explore mutations bench package gate soak release-check soak-left clean install uninstall
 
 help: ## show this
 	@sed -nE 's/^([a-z0-9-]+):.*## (.*)/  \1\t\2/p' $(MAKEFILE_LIST) | expand -t 17
@@ -87,14 +87,18 @@ bench: deps-bench build ## measure, beside the engine's own Swarm mode
 package: deps-package build ## .deb, .rpm and .tar.gz in dist/packages, for machines without Node.js; ARGS=amd64 for one architecture
 	@scripts/package.sh $(ARGS)
 
-soak: deps-soak build ## the gate: fixed seeds, past failures and long labs, except the files that have passed on these programs; FILE=name for some of them
+gate: deps-release build ## what a release must pass: a part of the next two, in under an hour
+	@scripts/package.sh $$(dpkg --print-architecture)
+	@node scripts/test.mjs gate -- $(FILE)
+
+soak: deps-soak build ## fixed seeds, past failures and long labs, except the files that have passed on these programs; FILE=name or PART=1/3 for some
 	@node scripts/test.mjs soak -- $(FILE)
 
-release-check: deps-release build ## the rest of the gate, before a version: packages, a booted machine, old versions
+release-check: deps-release build ## likewise for packages, a booted machine and old versions
 	@scripts/package.sh $$(dpkg --print-architecture)
 	@node scripts/test.mjs release-check -- $(FILE)
 
-soak-left: build ## list the files of those two that have not passed on these programs
+soak-left: build ## list the files of those three that have not passed on these programs
 	@node build/test/runner/main.js --left
 
 clean: ## remove what was built

@@ -1,5 +1,5 @@
 // Runs the given steps and suites, and prints the sum of all in the last line, which CI reads: "N passed, N failed".
-//   node scripts/test.mjs [--everything] [--quick] [install] [build] [check] [unit] [e2e] [soak | release-check] [-- NAME...]
+//   node scripts/test.mjs [--everything] [--quick] [install] [build] [check] [unit] [e2e] [gate | soak | release-check] [-- NAME...]
 // NAMEs choose test files. With --everything, a file that cannot run on this machine is a failure.
 // With --quick, check looks only at the files that differ from the branch main, and unit runs the fast tests and some of those files' own.
 // Install, build and check count as one failure if they fail. Nothing runs after a failed installation or build.
@@ -10,7 +10,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
-const SUITES = ['unit', 'e2e', 'soak', 'release-check']
+const SUITES = ['unit', 'e2e', 'soak', 'release-check', 'gate']
 const LINTED = ['src', 'test', 'lab', 'bench']
 
 const argv = process.argv.slice(2)

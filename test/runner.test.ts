@@ -7,12 +7,14 @@ import t, { type Test } from 'tap'
 import { LOG_BYTES_MAX } from '../lab/kept-logs.ts'
 import { projectRoot } from '../lab/layout.ts'
 import { run } from '../lab/run.ts'
+import { GATE } from './runner/gate-files.ts'
 import { inputHasher, VARIABLES } from './runner/inputs.ts'
 import { jobsFor } from './runner/jobs.ts'
+import { parsePart } from './runner/part.ts'
 import { pool } from './runner/pool.ts'
 import { FAST, quickFiles } from './runner/quick-files.ts'
 import type { RunOptions } from './runner/run-suites.ts'
-import { builtPath, inOrder, LAB, type TestFile, testFiles } from './runner/test-files.ts'
+import { builtPath, inOrder, LAB, shortName, type TestFile, testFiles } from './runner/test-files.ts'
 
 const printing = (tap: string): string => `console.log(${JSON.stringify(tap)})`
 const PATIENT = { timeout: 600_000 }
@@ -38,7 +40,7 @@ function project(t: Test, tests: Readonly<Record<string, string>>): string {
 
 /** On a machine that has all but git. The last line has the counts. */
 async function output(
-  options: Pick<RunOptions, 'root' | 'suites' | 'demandsAll'> & Partial<Pick<RunOptions, 'names'>>,
+  options: Pick<RunOptions, 'root' | 'suites' | 'demandsAll'> & Partial<Pick<RunOptions, 'names' | 'part'>>,
 ): Promise<string> {
   const script = `
     import { runSuites } from '${new URL('runner/run-suites.js', import.meta.url)}'
@@ -190,6 +192,29 @@ t.test('each suite has its files, and the soak starts with the simulated ones an
     names(inOrder(testFiles(root, ['soak']), true, timeMs)),
     'soak/sim-cases api/seeds soak/long e2e/further soak/alone',
   )
+})
+
+t.test('the gate runs only its files of both long suites, and their passes count for those', PATIENT, async (t) => {
+  const root = project(t, { 'soak/ledger': PASSES, 'soak/other': PASSES, 'release-check/packages': PASSES })
+  const passing = async (suite: 'gate' | 'soak') =>
+    (await output({ root, suites: [suite], demandsAll: true })).match(/(?<=^ok +build\/test\/)[^.]+/gm)?.toSorted()
+  t.same(await passing('gate'), ['release-check/packages', 'soak/ledger'])
+  t.same(await passing('soak'), ['soak/other'])
+  t.same(
+    testFiles(projectRoot, ['gate']).map(shortName),
+    Object.values(GATE).flat().toSorted(),
+    'each file of its list exists',
+  )
+})
+
+t.test('the parts of a suite have each file once', PATIENT, async (t) => {
+  const root = project(t, { a: PASSES, b: PASSES, c: PASSES })
+  const passing = async (part: string) =>
+    (await output({ root, suites: ['unit'], demandsAll: true, part: parsePart(part) }))
+      .match(/(?<=^ok +build\/test\/)\w/gm)
+      ?.toSorted()
+  t.same([await passing('1/2'), await passing('2/2')], [['a', 'c'], ['b']])
+  t.same(['3/2', '0/2', '2', '1/100', '1/2 '].filter(parsePart), [])
 })
 
 t.test('make quick takes the fast files, the changed ones, and a few that import a changed file', async (t) => {

@@ -1,6 +1,6 @@
 /**
  * Runs test files on this machine. scripts/test.mjs starts it after the build, and prints the counts.
- *   main.js [--everything] [--counts=FILE] [--name=NAME]... SUITE...    JOBS=N sets how many files run at a time
+ *   main.js [--everything] [--counts=FILE] [--name=NAME]... SUITE...    JOBS=N sets how many files run at a time, and PART=1/3 takes a third
  *   main.js --quick [--changed=PATH]... unit                           runs the files of `make quick`
  *   main.js --left                                                     lists what has not passed of the long suites
  */
@@ -16,6 +16,7 @@ import { labProblems } from '../../lab/preflight.ts'
 import { bringUpSharedLab, LAB_NAME, takeDownTestLabs } from '../e2e/support/shared-lab.ts'
 import { openFailures, readPastFailures } from '../sim/past-failures.ts'
 import { jobsFor } from './jobs.ts'
+import { parsePart } from './part.ts'
 import { quickFiles } from './quick-files.ts'
 import { runSuites, sayRecord } from './run-suites.ts'
 import { LAB, longSuite, SUITES } from './test-files.ts'
@@ -33,11 +34,17 @@ const { values, positionals } = parseArgs({
 })
 if (values.left) {
   const left = sayRecord(projectRoot, 'soak') + sayRecord(projectRoot, 'release-check')
+  sayRecord(projectRoot, 'gate')
   sayOpenFailures()
   process.exit(left === 0 ? 0 : 1)
 }
 if (process.env.JOBS && !/^[1-9]\d?$/.test(process.env.JOBS)) {
   console.log(`JOBS must be a number from 1 to 99, not "${process.env.JOBS}"`)
+  process.exit(1)
+}
+const part = process.env.PART ? parsePart(process.env.PART) : undefined
+if (process.env.PART && !part) {
+  console.log(`PART must be like 2/3, for the second of three parts, with 99 at most, not "${process.env.PART}"`)
   process.exit(1)
 }
 
@@ -64,6 +71,7 @@ async function main(): Promise<number> {
     root: projectRoot,
     suites,
     names: values.quick ? quickNames() : values.name,
+    part,
     demandsAll: values.everything || !suites.includes('unit'),
     jobs: Number(process.env.JOBS) || jobsFor(suites, { cores: availableParallelism(), memoryBytes, hasLabs }),
     signal: stop.signal,

@@ -9,6 +9,7 @@ import { FILE_TIMEOUT_MS, LAB_NAME, SHARED_LAB_VARIABLE } from '../e2e/support/s
 import { Evidence, evidencePath } from './evidence.ts'
 import { inputHasher } from './inputs.ts'
 import { SAMPLE_MS, type Sample, sampleLoad } from './load.ts'
+import { filesOfPart, type Part } from './part.ts'
 import { type LentLab, pool } from './pool.ts'
 import { failuresOf, hasPassed, readResults, recordResult } from './record.ts'
 import { type Counts, type Outcome, runFile } from './run-file.ts'
@@ -28,6 +29,8 @@ export interface RunOptions {
   readonly suites: readonly Suite[]
   /** only the files whose path contains one of them */
   readonly names: readonly string[]
+  /** only this share of them */
+  readonly part?: Part | undefined
   /** a file that is left out is a failure; in the long suites, so is one that skips a case */
   readonly demandsAll: boolean
   readonly jobs: number
@@ -49,14 +52,16 @@ t.setTimeout(0)
 t.pipe(new Writable({ write: (_chunk, _encoding, done) => done() }))
 
 export async function runSuites(options: RunOptions): Promise<Counts> {
-  const { root, suites, names, demandsAll, jobs, signal } = options
+  const { root, suites, names, part, demandsAll, jobs, signal } = options
   const sum: Counts = { cases: 0, passed: 0, failed: 0, skipped: 0 }
-  const chosen = testFiles(root, suites, names)
-  const unknown = names.filter((name) => !chosen.some(({ source }) => hasName(source, name)))
-  if (chosen.length === 0 || unknown.length > 0) {
+  const named = testFiles(root, suites, names)
+  const unknown = names.filter((name) => !named.some(({ source }) => hasName(source, name)))
+  if (named.length === 0 || unknown.length > 0) {
     console.log(`${suites.join(' and ')}: there is no test file for "${unknown.join(' ')}"`)
     return { ...sum, failed: 1 }
   }
+  const chosen = part ? filesOfPart(named, part) : named
+  if (part) console.log(`part ${part.number} of ${part.count} has ${chosen.length} of ${named.length} files`)
   const long = longSuite(suites)
   const record = recordPath(root, long)
   const results = readResults(record)
@@ -141,7 +146,7 @@ export async function runSuites(options: RunOptions): Promise<Counts> {
     console.log(`\nnot ok the programs of these files have changed during the run: ${changed.join(' ')}`)
     sum.failed++
   }
-  if (long && names.length === 0) sayRecord(root, long, hashNow)
+  if (long && names.length === 0 && !part) sayRecord(root, long, hashNow)
   return sum
 }
 
@@ -171,14 +176,15 @@ function failed(count: number): string {
   return count === 1 ? '1 failure' : `${count} failures`
 }
 
+/** The long suites share one record, because the gate runs files of the other two. */
 function recordPath(root: string, long: Suite | undefined): string {
-  return join(root, '.build/passed', `${long ?? 'test'}.json`)
+  return join(root, '.build/passed', long ? 'long.json' : 'test.json')
 }
 
 function environment(file: TestFile, long: Suite | undefined, own: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
   const env = { ...process.env, ...own, ...(long && { SOAK: '1' }) }
   // Node.js reads these certificates at each start, which takes longer than many tests. Only the long suites download something.
-  return file.folder === long ? env : { ...env, NODE_EXTRA_CA_CERTS: undefined }
+  return longSuite([file.folder]) ? env : { ...env, NODE_EXTRA_CA_CERTS: undefined }
 }
 
 function sayOutcome(built: string, outcome: Outcome, skipFails: boolean): void {

@@ -1,8 +1,9 @@
 /** Finds the test files of a suite, and reads what each one says about the way to run it. */
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
+import { isInGate } from './gate-files.ts'
 
-export const SUITES = ['unit', 'e2e', 'soak', 'release-check'] as const
+export const SUITES = ['unit', 'e2e', 'soak', 'release-check', 'gate'] as const
 export type Suite = (typeof SUITES)[number]
 
 /** The need of a file that makes hosts or engines. */
@@ -27,7 +28,7 @@ export const hasName = (source: string, name: string): boolean => (source + buil
 
 /** The suite whose passes count beyond one run, if there is one. */
 export function longSuite(suites: readonly Suite[]): Suite | undefined {
-  return suites.find((suite) => suite === 'soak' || suite === 'release-check')
+  return suites.find((suite) => suite === 'soak' || suite === 'release-check' || suite === 'gate')
 }
 
 /** @param names if there are any, only the files whose path contains one of them */
@@ -39,11 +40,15 @@ export function testFiles(root: string, suites: readonly Suite[], names: readonl
   }
   const hasSoakPart = (source: string): boolean =>
     folderOf(source) !== 'release-check' && importsOf(source, read(source)).includes('test/support/soak.ts')
+  const belongsTo = (source: string, suite: Suite): boolean => {
+    if (suite === 'gate') return isInGate(source) && (belongsTo(source, 'soak') || belongsTo(source, 'release-check'))
+    return folderOf(source) === suite || (suite === 'soak' && hasSoakPart(source))
+  }
   return readdirSync(join(root, 'test'), { recursive: true, encoding: 'utf8' })
     .filter((name) => name.endsWith('.test.ts'))
     .map((name) => join('test', name))
     .filter((source) => names.length === 0 || names.some((name) => hasName(source, name)))
-    .filter((source) => suites.includes(folderOf(source)) || (suites.includes('soak') && hasSoakPart(source)))
+    .filter((source) => suites.some((suite) => belongsTo(source, suite)))
     .toSorted()
     .map((source) => {
       const text = read(source)
