@@ -77,6 +77,11 @@ t.test('docker’s drain, leave and rm in a row lose no row', async (t) => {
   const leaving = cluster.tryDocker(n2, ['swarm', 'leave'])
   await isStopping()
   t.equal(await stateOf(n2), 'active')
+  for (const line of ['service ps db', 'why db', 'status']) {
+    const namesTask = async (): Promise<boolean> =>
+      (await n1.swarmctl(line.split(' '))).stdout.includes('the old task db.1 to stop, so that its volume can move')
+    t.ok(await lab.until(`${line} names the task that holds up the move`, namesTask))
+  }
   await mayStop(n2)
   t.match(await leaving, { code: 0, stdout: 'Node left the swarm.\n' })
   await isDown(n2)
