@@ -3,7 +3,8 @@
  * each on this machine, measured in turns. Options (make bench ARGS="…"):
  *   --only NAME   standing, idle, command, writes (cold: only its first part), secrets, deploy, update, stopping, image,
  *                 requests (single, label: only its row for one replica, or a moved label), failover,
- *                 loss, power, overlay, encryption, dump, start, resume, spread, tables, dns, routes, sites, placement or scale; may be repeated;
+ *                 loss, power, boot, overlay, encryption, dump, start, resume, spread, tables, dns, routes, sites, placement or scale;
+ *                 may be repeated;
  *                 endurance (ten minutes of full load), stack, project, up, cause, churn, backups and silence (dead: only its last row)
  *                 run only if they are named
  *   --runs N      number of runs of each measure (default 5)
@@ -24,6 +25,7 @@ import { Lab } from '../lab/lab.ts'
 import { trustRegistry } from '../test/e2e/support/registry.ts'
 import { backups } from './backups.ts'
 import { BenchCluster } from './bench-cluster.ts'
+import { boot } from './boot.ts'
 import { cause } from './cause.ts'
 import { churn } from './churn.ts'
 import { coldWrites } from './cold-writes.ts'
@@ -69,7 +71,7 @@ import { writes } from './writes.ts'
  */
 const MEASURES: readonly Measure[] = [
   ...[standing, idle, command, coldWrites, writes, secrets, deploy],
-  ...[update, stopping, newImage, lostRequests, oneReplica, movedLabel, failover, loss, power],
+  ...[update, stopping, newImage, lostRequests, oneReplica, movedLabel, failover, loss, power, boot],
   ...[overlay, encryption, dump, start, resume, spreading, tables, dns, routes, sites, placement, scale],
   ...[endurance, stack, project, up, cause, churn, backups, silence, dead],
 ]
