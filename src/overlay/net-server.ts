@@ -80,18 +80,23 @@ export async function runNetServer(own: NetServerOptions): Promise<void> {
     log,
   })
   // Clients can already connect to the holder's sockets. Their calls wait until the servers below accept them.
-  await dataPlane.open()
-  if (dataPlane.engine.endpoints.size > 0) containers.wake()
-  // `restore` sets the containers' DNS rules. Without a desired state, these rules would cut the containers off from the name server.
-  if (dataPlane.state.self) void containerSetup.restore()
+  const isAfterBoot = await dataPlane.load()
+  const opened = dataPlane.open().then(() => {
+    if (dataPlane.engine.endpoints.size > 0) containers.wake()
+    // `restore` sets the containers' DNS rules. Without a desired state, these rules would cut the containers off from the name server.
+    if (dataPlane.state.self) void containerSetup.restore()
+  })
+  const host = driverHost(dataPlane, containerSetup, opened)
+  const driver = createMethodServer({ methods: driverMethods(host, containers), bodyBytesMax: PLUGIN_BYTES_MAX, log })
+  // A booting engine waits for its driver, but needs nothing of the kernel until a container joins a network.
+  if (!isAfterBoot) await opened
+  await Promise.all([serve(holder, PLUGIN_SOCKET, driver), opened])
   const build = await buildOf(program)
   const facts = (): DataPlaneFacts => {
     const { egressSubnet, egressGateway } = dataPlane.config
     const former = dataPlane.isEgressFormer && { isEgressFormer: true }
     return { driver: driverName(instance), dnsAddress: DNS_ADDRESS, egressSubnet, egressGateway, ...former }
   }
-  const host = driverHost(dataPlane, containerSetup)
-  const driver = driverMethods(host, containers)
   const ending = new AbortController()
   const lateIpv6 = runLateIpv6({ host, containers, commands, clock, log }, ending.signal)
   const witness = new WitnessRunner({ stateDirectory, clock, log })
@@ -106,7 +111,7 @@ export async function runNetServer(own: NetServerOptions): Promise<void> {
     version: () => ({ version: VERSION, build, pid: process.pid, holderPid: holder.pid, instance, facts: facts() }),
   })
   const servers = [
-    await serve(holder, PLUGIN_SOCKET, createMethodServer({ methods: driver, bodyBytesMax: PLUGIN_BYTES_MAX, log })),
+    driver,
     await serve(holder, CONTROL_SOCKET, createMethodServer({ methods: control, bodyBytesMax: CONTROL_BYTES_MAX, log })),
   ]
   log.info({ pid: process.pid, holder: holder.pid, instance, version: VERSION }, 'swarmd-net is ready')
@@ -133,12 +138,12 @@ async function serve(holder: HolderLink, name: string, server: Server): Promise<
   return server
 }
 
-function driverHost(dataPlane: NodeDataPlane, containerSetup: ContainerSetup): DriverHost {
+function driverHost(dataPlane: NodeDataPlane, containerSetup: ContainerSetup, opened: Promise<void>): DriverHost {
   return {
     engine: dataPlane.engine,
     recall: () => dataPlane.recall.networks(),
     state: () => dataPlane.state,
-    network: (networkId) => dataPlane.network(networkId),
+    network: (networkId) => opened.then(() => dataPlane.network(networkId)),
     attach: (local) => dataPlane.attach(local),
     detach: (endpointId) => dataPlane.detach(endpointId),
     containerSetup,

@@ -26,6 +26,7 @@ import { type Clock, sleep, type Timer, untilMultipleMs } from '../lib/time/cloc
 import type { DataPlaneStatistics, DrainOptions } from './control/client.ts'
 import type { EngineView } from './dns/dns-clients.ts'
 import { dnsSockets, NameService } from './dns/name-service.ts'
+import { leaveEndedByBoot } from './driver/ended-by-boot.ts'
 import { EngineRecall } from './driver/engine-recall.ts'
 import { EngineState, Leftovers } from './driver/engine-state.ts'
 import type { OnEnded } from './kernel/connection-ender.ts'
@@ -111,6 +112,8 @@ export class NodeDataPlane {
   readonly #spares: SpareWatch
   /** Ids of end points that a container uses according to the saved state, but whose network links were lost in a reboot. */
   #linkless = new Set<string>()
+  /** Ids of saved end points that this boot's kernel has never had. */
+  #endedByBoot = new Set<string>()
   #forwardProblems: readonly DataPlaneProblem[] = []
   /** The value that `KernelDataPlane.hostRuleChanges` had when the host's forward chains were last read. */
   #forwardReadAt = -1
@@ -234,12 +237,22 @@ export class NodeDataPlane {
     return !isDeepStrictEqual(this.#config, this.config)
   }
 
-  /** Loads the state that was saved last, and applies it to the kernel. After a failure, the next audit tries again. */
-  async open(): Promise<void> {
-    await Promise.all([this.engine.load(), this.#names.load(), this.#encryption.open()])
-    const saved = await this.#stateFile.load()
+  /**
+   * Loads the state that was saved last.
+   * @returns whether the kernel has neither the data plane nor a container of it, as after a boot
+   */
+  async load(): Promise<boolean> {
+    const [saved] = await Promise.all([this.#stateFile.load(), this.engine.load(), this.#names.load()])
+    const namespace = namespacePath(this.config)
+    this.#endedByBoot = leaveEndedByBoot(this.engine, namespace)
     if (this.recall.explains(await containerLinks(this.config), saved.state)) this.#store = saved
     this.#holds.endAll()
+    return !existsSync(namespace) && [...this.engine.locals()].length === 0
+  }
+
+  /** Applies the loaded state to the kernel. After a failure, the next audit tries again. */
+  async open(): Promise<void> {
+    await this.#encryption.open()
     await this.#paths.start()
     if (this.state.self || this.#isRemovalUnfinished()) await this.#queue.take(undefined).catch(() => {})
     await this.refresh()
@@ -299,6 +312,7 @@ export class NodeDataPlane {
     const kernel = this.#kernel
     if (!kernel && this.state.self) throw this.#unusableError()
     if (!kernel) throw new CodedError('NOT_IN_CLUSTER', 'this node is in no cluster')
+    this.#endedByBoot.delete(local.endpointId)
     await this.#ports.claim(local.endpointId, hostPortsOf(local))
     try {
       if (local.ports?.some(({ addresses }) => addresses !== undefined)) await kernel.setServedPorts(this.#ports.served)
@@ -315,6 +329,7 @@ export class NodeDataPlane {
   }
 
   async detach(endpointId: string): Promise<void> {
+    if (this.#endedByBoot.delete(endpointId)) return
     this.#paths.attachmentsChanged()
     await this.#kernel?.detach(endpointId)
     await this.#ports.release(endpointId)

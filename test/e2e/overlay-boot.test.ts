@@ -1,15 +1,20 @@
 // The start of the real swarmd-net on an empty kernel, with the sockets of systemd. The engine waits for it at each boot.
 
 import { execFileSync, spawn, spawnSync } from 'node:child_process'
-import { readFileSync, writeFileSync } from 'node:fs'
+import { once } from 'node:events'
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { request } from 'node:http'
 import { join } from 'node:path'
 import t from 'tap'
 import { poll } from '../../src/lib/async/poll.ts'
 import { silentLog } from '../../src/lib/log.ts'
+import { readAnswer, responseTo } from '../../src/lib/net/http-exchange.ts'
 import { SystemClock } from '../../src/lib/time/clock.ts'
 import { callControl } from '../../src/overlay/control/control-client.ts'
+import { EngineState } from '../../src/overlay/driver/engine-state.ts'
 import { openInChild } from '../../src/overlay/process/holder.ts'
-import { type DesiredChange, DesiredStore } from '../../src/overlay/records/desired-state.ts'
+import { containerPort } from '../../src/overlay/records/data-plane-config.ts'
+import { type DesiredChange, DesiredStore, EGRESS_NETWORK_ID } from '../../src/overlay/records/desired-state.ts'
 import { StateFile } from '../../src/overlay/records/state-file.ts'
 import { PATH_PORTS } from '../../src/overlay/rules/probe-rules.ts'
 import { DATA_PATH_PORT, INGRESS, peer } from '../overlay/support/records.ts'
@@ -40,10 +45,10 @@ const { opened } = await openInChild({ program, clock }, '', [
 writeFileSync('/run/count.cjs', 'require("fs").appendFileSync("/run/starts", process.argv[2] + " ")')
 
 /** Starts swarmd-net as its unit does. The process ends with this file's namespaces. */
-function startUnit() {
+function startUnit(PATH = process.env.PATH) {
   const env = { LISTEN_FDS: '2', LISTEN_FDNAMES: 'control:plugin', NODE_OPTIONS: '--require=/run/count.cjs' }
   const unit = spawn('sh', ['-c', 'LISTEN_PID=$$ exec "$@"', 'sh', process.execPath, ...START, '--supervised'], {
-    env: { PATH: process.env.PATH, ...env },
+    env: { PATH, ...env },
     stdio: ['ignore', 'ignore', 'ignore', ...[...opened.values()].map(({ fd }) => fd)],
   })
   unit.unref()
@@ -78,3 +83,54 @@ t.test('the unit replaces a swarmd-net that has its lock', async (t) => {
   const isReplaced = async () => (await version().catch(() => undefined))?.holderPid === unit.pid
   t.ok(await poll(clock, { everyMs: 200, withinMs: 120_000 }, isReplaced))
 })
+
+async function callDriver(method: string, body: object): Promise<number> {
+  const outgoing = request({ socketPath: '/run/plugin.sock', path: `/${method}`, method: 'POST', agent: false })
+  return (await readAnswer(await responseTo(outgoing, JSON.stringify(body)), Number.POSITIVE_INFINITY)).status
+}
+
+t.test(
+  'a booting engine removes its old end points while the kernel is set up, and a Join waits for that',
+  async (t) => {
+    const last = startUnit()
+    last.ref()
+    const runs = async () => (await version().catch(() => undefined))?.holderPid === last.pid
+    await poll(clock, { everyMs: 200, withinMs: 120_000 }, runs)
+    last.kill()
+    await once(last, 'exit')
+    execFileSync('ip', ['link', 'del', 'fab0'])
+    execFileSync('ip', ['netns', 'del', 'swarmctl'])
+    const [NetworkID, old, next] = ['a'.repeat(64), 'b'.repeat(64), 'c'.repeat(64)]
+    const engine = new EngineState('/run/state/engine.json', silentLog)
+    const local = {
+      endpointId: old,
+      engineNetworkId: NetworkID,
+      networkId: EGRESS_NETWORK_ID,
+      mac: '02:42:64:60:00:02',
+    }
+    engine.networks.set(NetworkID, { id: NetworkID, networkId: EGRESS_NETWORK_ID, subnets: ['100.96.0.0/16'] })
+    engine.endpoints.set(old, { local: { ...local, addresses: ['100.96.0.2'], sandbox: '/run/old' }, joined: true })
+    await engine.save()
+    // The real nft runs only when the test lets it.
+    mkdirSync('/run/held')
+    const held = 'until [ -e /run/go ]; do sleep 0.1; done; PATH=$(echo "$PATH" | cut -d: -f2-); exec nft "$@"'
+    writeFileSync('/run/held/nft', `#!/bin/sh\n${held}\n`, { mode: 0o755 })
+    startUnit(`/run/held:${process.env.PATH}`)
+    const ready = version().then(() => 'the kernel was set up first')
+    const cleanUp = async (): Promise<readonly number[]> => [
+      await callDriver('Plugin.Activate', {}),
+      await callDriver('NetworkDriver.Leave', { NetworkID, EndpointID: old }),
+      await callDriver('NetworkDriver.DeleteEndpoint', { NetworkID, EndpointID: old }),
+      await callDriver('NetworkDriver.CreateEndpoint', {
+        NetworkID,
+        EndpointID: next,
+        Interface: { Address: '100.96.0.3/16' },
+      }),
+    ]
+    t.same(await Promise.race([cleanUp(), ready]), [200, 200, 200, 200])
+    const joined = callDriver('NetworkDriver.Join', { NetworkID, EndpointID: next, SandboxKey: '/run/next' })
+    writeFileSync('/run/go', '')
+    t.equal(await joined, 200)
+    t.match(execFileSync('ip', ['-br', 'link'], { encoding: 'utf8' }), containerPort(next))
+  },
+)
