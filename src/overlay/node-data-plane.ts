@@ -110,7 +110,7 @@ export class NodeDataPlane {
   readonly #paths: PathKeeper
   readonly #holds: HoldLimit
   readonly #spares: SpareWatch
-  /** Ids of end points that a container uses according to the saved state, but whose network links were lost in a reboot. */
+  /** Ids of end points that a container uses according to the saved state, but whose network links are lost. */
   #linkless = new Set<string>()
   /** Ids of saved end points that this boot's kernel has never had. */
   #endedByBoot = new Set<string>()
