@@ -32,7 +32,19 @@ quickTest('containers on two nodes reach each other over an overlay with IPv4 an
   const [one, two] = await lab.overlay(front, addresses)
   if (!one || !two) throw new Error('no hosts')
   const neighbour = localOf(endpoint('n', 'front', 1, ['10.0.1.77', 'fd00:1::77']))
-  const { device, mtu } = await one.dataPlane.attach(neighbour)
+  const beside = localOf(endpoint('b', 'front', 1, ['10.0.1.78']))
+  const second = localOf(endpoint('s', 'front', 1, ['10.0.1.79']))
+  const [{ device, mtu }] = await Promise.all([one.dataPlane.attach(neighbour), one.dataPlane.attach(beside)])
+  const refused = localOf(endpoint('r', 'front', 1, ['10.0.1.80']))
+  ip('-n', one.host.namespace, 'link', 'add', containerPort(refused.endpointId), 'type', 'bridge')
+  await Promise.all([
+    t.rejects(one.dataPlane.attach(refused), { code: 'KERNEL_REFUSED' }, 'the name of its link is taken'),
+    one.dataPlane.attach(second),
+  ])
+  for (const local of [beside, second]) {
+    const container = lab.container(one.host, containerPort(local.endpointId), local, 24)
+    t.ok(await pings(container, '10.0.1.5'), 'a link that was asked for together with another works')
+  }
   t.equal(mtu, 1450)
   t.same(await one.dataPlane.attach(neighbour), { device, mtu }, 'a repeated call has the same result')
   lab.container(one.host, device, neighbour, 24)

@@ -2,9 +2,16 @@
 
 export class Mutex {
   #last: Promise<unknown> = Promise.resolve()
+  #turns = 0
+
+  /** The number of functions that were added so far. */
+  get turns(): number {
+    return this.#turns
+  }
 
   /** Resolves or rejects like `work`. An error does not affect the functions that follow. */
   run<T>(work: () => Promise<T>): Promise<T> {
+    this.#turns++
     const mine = this.#last.then(work)
     this.#last = mine.catch(() => {})
     return mine

@@ -128,10 +128,12 @@ export class DesiredKernel {
     return this.applySteps(this.#state, undefined)
   }
 
-  attach(local: LocalAttachment): KernelChange {
+  attach(...locals: readonly LocalAttachment[]): KernelChange {
     return this.#collect(() => {
-      this.#locals.set(local.endpointId, local)
-      this.#putLocal(local)
+      for (const local of locals) {
+        this.#locals.set(local.endpointId, local)
+        this.#putLocal(local)
+      }
     })
   }
 

@@ -29,8 +29,8 @@ export interface EntryKeeperOptions {
   readonly desired: DesiredKernel
   readonly commands: Commands
   readonly namespace: string
-  /** Loads the rules that filter packets from the container. */
-  readonly allow: (local: LocalAttachment) => Promise<void>
+  /** Loads the rules that filter packets from the containers. */
+  readonly allow: (locals: readonly LocalAttachment[]) => Promise<void>
   readonly clock: Clock
   readonly log: Log
 }
@@ -45,7 +45,7 @@ export class EntryKeeper {
   readonly #desired: DesiredKernel
   readonly #commands: Commands
   readonly #namespace: string
-  readonly #allow: (local: LocalAttachment) => Promise<void>
+  readonly #allow: (locals: readonly LocalAttachment[]) => Promise<void>
   readonly #clock: Clock
   readonly #log: Log
   /** Error messages for entries that the kernel refuses, by the entry's key. */
@@ -95,20 +95,20 @@ export class EntryKeeper {
   }
 
   /**
-   * Creates a container's link. The link joins the network's bridge only after the rules that filter its packets are loaded.
-   * @throws {CodedError} KERNEL_REFUSED
+   * Creates containers' links. A link joins its network's bridge only after the rules that filter its packets are loaded.
+   * @throws {CodedError} KERNEL_REFUSED if any of the links is missing afterwards
    */
-  async join(local: LocalAttachment): Promise<void> {
-    const { before, after } = this.#desired.attach(local)
+  async join(locals: readonly LocalAttachment[]): Promise<void> {
+    const { before, after } = this.#desired.attach(...locals)
     const { adding, removing } = plan(after, before, this.#namespace)
     const inHost = adding.filter((step) => step.every((batch) => batch.inHost))
     const inDataPlane = adding.filter((step) => !inHost.includes(step))
-    const [made] = await Promise.all([this.#commands.steps(inHost), this.#allow(local)])
+    const [made] = await Promise.all([this.#commands.steps(inHost), this.#allow(locals)])
     const joined = await this.#commands.steps([...inDataPlane, ...removing])
     if (made.length + joined.length === 0) return
     await this.repair(false)
-    const port = bridgePort(local.endpointId)
-    if (!this.#desired.locals.has(local.endpointId) || this.refusedDevices.has(port)) {
+    const refused = this.refusedDevices
+    if (locals.some(({ endpointId }) => !this.#desired.locals.has(endpointId) || refused.has(bridgePort(endpointId)))) {
       throw new CodedError('KERNEL_REFUSED', [...made, ...joined].join('; '))
     }
   }
@@ -209,7 +209,7 @@ export class EntryKeeper {
       return { kind: 'missing', what, repaired: false }
     }
     try {
-      await this.join(local)
+      await this.join([local])
       await moveIntoContainer(this.#commands, local, placementOf(local, around))
       return { kind: 'missing', what, repaired: true }
     } catch (error) {

@@ -4,6 +4,7 @@
 import { existsSync } from 'node:fs'
 import type { DataPlaneKey, DataPlaneProblem } from '../../api/data-plane.ts'
 import { Mutex } from '../../lib/async/mutex.ts'
+import { SharedTurns } from '../../lib/async/shared-turns.ts'
 import { inSlices } from '../../lib/async/slices.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
@@ -85,6 +86,7 @@ export class KernelDataPlane {
   readonly #ownNamespace: boolean
   #state: DesiredState = EMPTY_STATE
   readonly #mutex = new Mutex()
+  readonly #attachments = new SharedTurns<LocalAttachment>(this.#mutex, (locals) => this.#attachAll(locals))
   #thoroughAtMs = 0
   #auditedAtMs = Number.NEGATIVE_INFINITY
   /** The result of `hostFingerprint` before the last audit, to detect later changes of the host's network. */
@@ -127,7 +129,7 @@ export class KernelDataPlane {
       desired: this.#desired,
       commands: this.#commands,
       namespace: config.namespace,
-      allow: (local) => this.#rules.attach(this.#state, local),
+      allow: (locals) => this.#rules.attach(this.#state, locals),
       clock,
       log,
     })
@@ -228,37 +230,40 @@ export class KernelDataPlane {
 
   /**
    * Creates the container's link. Its end `device` is in the host's namespace, from which the engine moves it
-   * into the container. The call can be repeated.
+   * into the container. The call can be repeated. Calls that wait for their turn together share their commands.
    * @throws {CodedError} NETWORK_UNKNOWN: this node has no record of the network yet; NETWORK_UNUSABLE with the
    * reason: the kernel refused the network
    */
-  attach(local: LocalAttachment): Promise<{ readonly device: string; readonly mtu: number }> {
-    return this.#mutex.run(async () => {
-      this.#auditsSinceChange = 0
-      const around = this.#desired.surroundings
-      if (bridgeOfLocal(local, around) === undefined) {
-        throw new CodedError('NETWORK_UNKNOWN', `this node does not know network ${local.networkId}`, {
-          retryable: true,
-        })
-      }
-      const problem = this.#problemOf(local.networkId)
-      if (problem !== '') throw new CodedError('NETWORK_UNUSABLE', problem)
-      const device = containerPort(local.endpointId)
-      if (this.#desired.locals.has(local.endpointId)) {
-        const waiting = await this.#commands.host('ip', ['link', 'show', 'dev', device])
-        if (waiting.status !== 0) await this.#entries.perform(this.#desired.detach(local.endpointId))
-      }
-      try {
-        await this.#entries.join(local)
-      } catch (error) {
-        // Remove the container's rules as well as its entries, or its host-mode ports would lead to a container that does not exist.
-        this.#desired.detach(local.endpointId)
-        await this.#rules.detach(this.#state, local.endpointId).catch(() => {})
-        void this.#afterLoss()
-        throw error
-      }
-      return { device, mtu: localMtu(local, around) }
-    })
+  async attach(local: LocalAttachment): Promise<{ readonly device: string; readonly mtu: number }> {
+    await this.#attachments.run(local)
+    return { device: containerPort(local.endpointId), mtu: localMtu(local, this.#desired.surroundings) }
+  }
+
+  async #attachAll(locals: readonly LocalAttachment[]): Promise<void> {
+    this.#auditsSinceChange = 0
+    for (const local of locals) this.#requireNetwork(local)
+    for (const { endpointId } of locals) {
+      if (!this.#desired.locals.has(endpointId)) continue
+      const waiting = await this.#commands.host('ip', ['link', 'show', 'dev', containerPort(endpointId)])
+      if (waiting.status !== 0) await this.#entries.perform(this.#desired.detach(endpointId))
+    }
+    try {
+      await this.#entries.join(locals)
+    } catch (error) {
+      // Remove the containers' rules as well as their entries, or host-mode ports would lead to a container that does not exist.
+      for (const { endpointId } of locals) this.#desired.detach(endpointId)
+      for (const { endpointId } of locals) await this.#rules.detach(this.#state, endpointId).catch(() => {})
+      void this.#afterLoss()
+      throw error
+    }
+  }
+
+  #requireNetwork(local: LocalAttachment): void {
+    if (bridgeOfLocal(local, this.#desired.surroundings) === undefined) {
+      throw new CodedError('NETWORK_UNKNOWN', `this node does not know network ${local.networkId}`, { retryable: true })
+    }
+    const problem = this.#problemOf(local.networkId)
+    if (problem !== '') throw new CodedError('NETWORK_UNUSABLE', problem)
   }
 
   /**

@@ -141,8 +141,8 @@ export class RuleKeeper {
     return this.#runOrLoad(this.#rules.change(state, keys), state)
   }
 
-  attach(state: DesiredState, local: LocalAttachment): Promise<void> {
-    return this.#runOrLoad(this.#rules.attach(state, local), state)
+  attach(state: DesiredState, locals: readonly LocalAttachment[]): Promise<void> {
+    return this.#runOrLoad(this.#rules.attach(state, ...locals), state)
   }
 
   detach(state: DesiredState, endpointId: string): Promise<void> {

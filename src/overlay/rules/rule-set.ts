@@ -149,9 +149,12 @@ export class RuleSet {
     return unreachable.length === 0 ? change : { ...change, flows: [...change.flows, ...unreachable] }
   }
 
-  attach(state: DesiredState, local: LocalAttachment): RuleChange {
-    this.#locals.set(local.endpointId, local)
-    return this.#update(state, [localId(local.endpointId)])
+  attach(state: DesiredState, ...locals: readonly LocalAttachment[]): RuleChange {
+    for (const local of locals) this.#locals.set(local.endpointId, local)
+    return this.#update(
+      state,
+      locals.map(({ endpointId }) => localId(endpointId)),
+    )
   }
 
   detach(state: DesiredState, endpointId: string): RuleChange {
