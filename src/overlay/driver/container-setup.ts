@@ -1,18 +1,18 @@
 // Completes the setup of a container on cluster networks: redirects the container's DNS queries from 127.0.0.11 to our name server, renames
 // its links, and corrects the lines for its own host name in its /etc/hosts.
 
-import { existsSync, statfsSync } from 'node:fs'
 import { completeRanges } from '../../api/node-ranges.ts'
 import { withinTime } from '../../lib/async/within-time.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
-import { type Clock, sleep } from '../../lib/time/clock.ts'
+import type { Clock } from '../../lib/time/clock.ts'
 import { type Commands, succeed } from '../kernel/commands.ts'
 import { renameContainerLink } from '../kernel/container-link.ts'
 import { resolverPath, resolverScript } from '../kernel/container-resolver.ts'
 import { gatewaySubnetV6 } from '../records/data-plane-config.ts'
 import { type DesiredState, EGRESS_NETWORK_ID, type LocalAttachment } from '../records/desired-state.ts'
 import { PORTS_NETWORK_ID } from '../records/driver-options.ts'
+import { awaitNamespace, hasNamespace } from './await-namespace.ts'
 import type { EngineContainers } from './engine-containers.ts'
 import { linkNaming } from './link-name.ts'
 import { correctHostsFile } from './own-name.ts'
@@ -36,7 +36,8 @@ interface SetupState {
   readonly servers: Set<string>
   /** Resolves when the latest change of the container's DNS rules is done. The next change waits for it. */
   turn: Promise<void>
-  isAwaited: boolean
+  /** Ends the wait for the container's namespace; `undefined`: there is no such wait. */
+  wait: AbortController | undefined
   /** New names for links that are not renamed yet, by the id of their end point. */
   readonly renames: Map<string, string>
   /** The hosts file that the engine wrote. Used only for plain containers, which are not tasks of a service. */
@@ -48,15 +49,6 @@ interface Hosts {
   readonly subnets: readonly string[]
 }
 
-/** The file system type that statfs returns for a mounted namespace. */
-const NSFS = 0x6e736673
-/**
- * How often to check whether a starting container's network namespace exists yet. The DNS rules must be in the namespace before the
- * container's program starts, and an older engine starts it more than 100 ms after creating the namespace.
- */
-const NAMESPACE_POLL_MS = 5
-/** If the namespace is still missing after this many polls, the container's start has failed or hangs. One poll a second is then enough. */
-const QUICK_POLLS = 12_000
 /** Timeout of requests to the engine. It is short because the engine is meanwhile waiting for an answer from this network driver. */
 const ENGINE_ANSWER_MS = 3000
 
@@ -64,7 +56,7 @@ export class ContainerSetup {
   readonly #options: ContainerSetupOptions
   /** The state of each container's setup, by the path of the container's network namespace. */
   readonly #setups = new Map<string, SetupState>()
-  readonly #closed = new AbortController()
+  #isClosed = false
 
   constructor(options: ContainerSetupOptions) {
     this.#options = options
@@ -76,7 +68,7 @@ export class ContainerSetup {
    */
   async restore(): Promise<void> {
     for (const sandbox of new Set([...this.#options.locals()].flatMap((local) => local.sandbox ?? []))) {
-      if (!this.#closed.signal.aborted) await this.#redirectQueries(sandbox)
+      if (!this.#isClosed) await this.#redirectQueries(sandbox)
     }
   }
 
@@ -131,11 +123,14 @@ export class ContainerSetup {
     // Remove the addresses of this attachment from the hosts file. The engine cannot, since it does not recognise lines that we corrected.
     const own = addresses.map((address) => `${address}/32`).filter((subnet) => !subnet.includes(':'))
     await setup.hosts?.then((hosts) => hosts && correctHostsFile(hosts.path, own)).catch(() => {})
-    if (this.#attachmentsOf(sandbox).length === 0) this.#setups.delete(sandbox)
+    if (this.#attachmentsOf(sandbox).length > 0) return
+    setup.wait?.abort()
+    this.#setups.delete(sandbox)
   }
 
   close(): void {
-    this.#closed.abort()
+    this.#isClosed = true
+    for (const { wait } of this.#setups.values()) wait?.abort()
     this.#options.commands.close()
   }
 
@@ -146,7 +141,7 @@ export class ContainerSetup {
       script: '',
       servers: new Set(),
       turn: Promise.resolve(),
-      isAwaited: false,
+      wait: undefined,
       renames: new Map(),
       hosts: undefined,
     }
@@ -164,17 +159,14 @@ export class ContainerSetup {
     if (hasNamespace(sandbox)) {
       setup.turn = setup.turn.then(() => this.#setRules(sandbox, setup))
       await setup.turn
-    } else if (!setup.isAwaited) void this.#awaitNamespace(sandbox, setup)
+    } else if (!setup.wait && !this.#isClosed) void this.#awaitNamespace(sandbox, setup)
   }
 
   async #awaitNamespace(sandbox: string, setup: SetupState): Promise<void> {
-    const { signal } = this.#closed
-    setup.isAwaited = true
-    for (let polls = 0; !hasNamespace(sandbox); polls++) {
-      await sleep(this.#options.clock, polls < QUICK_POLLS ? NAMESPACE_POLL_MS : 1000)
-      if (signal.aborted || this.#setups.get(sandbox) !== setup) return
-    }
-    setup.isAwaited = false
+    setup.wait = new AbortController()
+    await awaitNamespace(sandbox, this.#options.clock, setup.wait.signal)
+    if (setup.wait.signal.aborted) return
+    setup.wait = undefined
     await this.#redirectQueries(sandbox)
   }
 
@@ -237,14 +229,5 @@ export class ContainerSetup {
       const path = id && containers.hostsPath(id)
       return path ? { path, subnets: [...subnets, gatewaySubnetV6(completeRanges(state().self?.ranges))] } : undefined
     })
-  }
-}
-
-function hasNamespace(sandbox: string): boolean {
-  try {
-    // Most polls find no file, and an exception costs far more than the system call.
-    return existsSync(sandbox) && statfsSync(sandbox).type === NSFS
-  } catch {
-    return false
   }
 }
