@@ -213,6 +213,15 @@ t.test('repeated calls, and calls that are missing after a crash, do no harm', a
   await t.rejects(call('NetworkDriver.Join', { NetworkID: NET, EndpointID: id('2') }), { code: 'NO_END_POINT' })
 })
 
+t.test('the state is saved even if its folder is missing', async (t) => {
+  const path = `${t.testdir({})}/net/engine.json`
+  const [engine, read] = [new EngineState(path, silentLog), new EngineState(path, silentLog)]
+  engine.egress.add('100.96.0.2')
+  await engine.save()
+  await read.load()
+  t.same([...read.egress], ['100.96.0.2'])
+})
+
 t.test('networks, end points and allocated addresses survive a restart', async (t) => {
   const { join, call, path } = await driver(t)
   const pool = await call('IpamDriver.RequestPool', {

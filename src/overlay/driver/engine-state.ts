@@ -5,7 +5,7 @@
 import { mkdir, readFile, rename, writeFile } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { parseChecked, withChecksum } from '../../lib/encoding/checksum.ts'
-import { errorCode, errorMessage } from '../../lib/errors.ts'
+import { errorCode, errorMessage, unlessMissing } from '../../lib/errors.ts'
 import { writeFileDurably } from '../../lib/files/durable-file.ts'
 import type { Log } from '../../lib/log.ts'
 import type { LocalAttachment } from '../records/desired-state.ts'
@@ -111,7 +111,6 @@ export class EngineState {
   async #write(): Promise<void> {
     while (this.#again) {
       this.#again = false
-      await mkdir(dirname(this.#path), { recursive: true, mode: 0o700 })
       const containers: SavedContainers = {
         format: FORMAT,
         endpoints: [...this.endpoints.values()],
@@ -132,7 +131,12 @@ export class EngineState {
 }
 
 async function replace(path: string, content: string): Promise<void> {
-  await writeFile(`${path}.new`, content, { mode: 0o600 })
+  const write = (): Promise<void> => writeFile(`${path}.new`, content, { mode: 0o600 })
+  await write().catch(async (error: unknown) => {
+    unlessMissing(error)
+    await mkdir(dirname(path), { recursive: true, mode: 0o700 })
+    await write()
+  })
   await rename(`${path}.new`, path)
 }
 
