@@ -17,6 +17,8 @@ const PORT = 7008
 const NAME_SERVER = '169.254.77.53'
 const WITHIN_MS = 30_000
 const ADDED_TARGET_MS = 40
+const MANY = 50
+const MANY_TARGET = 1
 const ALONE = 'without an overlay'
 const PATHS = ['virtual address', 'name', 'published port of another node'] as const
 
@@ -102,23 +104,29 @@ async function reached(cluster: BenchCluster, client: Place): Promise<readonly n
   return answers.map((atMs) => atMs - parseTime(task.Status.Timestamp))
 }
 
+/** The rounds with many tasks differ so much that all of them run, even if the time is over. */
+function roundsOf(bench: Bench, replicas: number): Iterable<number> {
+  if (replicas === MANY) return Array(bench.runs).keys()
+  return rounds(bench, replicas === 1 ? 2 * bench.runs : bench.runs)
+}
+
 async function run(bench: Bench): Promise<readonly Figure[]> {
   const figures: Figure[] = []
   const { ours } = bench
   for (const cluster of sides(bench, 0)) await makeNetwork(cluster)
-  for (const replicas of bench.quick ? [1] : [1, 10, 50]) {
+  for (const replicas of bench.quick ? [1] : [1, 10, MANY]) {
     const values = new Values()
-    for (const round of rounds(bench, replicas === 1 ? 2 * bench.runs : bench.runs)) {
+    for (const round of roundsOf(bench, replicas)) {
       for (const cluster of sides(bench, round)) {
         const tookMs = await deployed(cluster, replicas, onOverlay('deployed', cluster, replicas))
         values.add(cluster.title, tookMs / 1000)
         bench.say(`${cluster.title}, ${replicas} replicas on an overlay: ${(tookMs / 1000).toFixed(2)} s`)
       }
-      values.add(ALONE, (await deployed(ours, replicas)) / 1000)
+      if (round === 0 || bench.hasTime()) values.add(ALONE, (await deployed(ours, replicas)) / 1000)
     }
     const about = { name: `create → all Running on an overlay, ${replicas}`, unit: 's', better: 'lower' } as const
     figures.push(
-      values.figure(bench, about),
+      values.figure(bench, { ...about, ...(replicas === MANY && { target: MANY_TARGET }) }),
       values.figure(bench, { ...about, name: `${about.name}: ${ALONE}` }, ALONE),
     )
     const [on, alone] = [values.sample(ours.title), values.sample(ALONE)]
@@ -161,4 +169,4 @@ async function run(bench: Bench): Promise<readonly Figure[]> {
   ]
 }
 
-export const start: Measure = { name: 'start', minutes: 3, run }
+export const start: Measure = { name: 'start', minutes: 8, run }
