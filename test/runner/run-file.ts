@@ -38,6 +38,8 @@ export interface FileRun {
   readonly built: string
   readonly node: string
   readonly env: NodeJS.ProcessEnv
+  /** whether tap follows each promise, so that a test with an uncaught error still removes its lab */
+  readonly isTraced: boolean
   readonly limitMs: number
   readonly signal: AbortSignal
 }
@@ -47,12 +49,16 @@ const GRACE_MS = 15_000
 /** Programs that the file has detached may keep its output open for ever. */
 const OUTPUT_MS = 5_000
 const OUTPUT_BYTES_MAX = 4 * 1024 ** 2
+const RESOLVE_BUILT = new URL('../../../scripts/resolve-built.mjs', import.meta.url)
+const UNTRACED = new URL('./untraced-file.js', import.meta.url)
 const TIMED = '"$@" 3>&-; code=$?; LC_ALL=C; times >&3; exit $code'
 
-export async function runFile(parent: Test, { root, built, node, env, limitMs, signal }: FileRun): Promise<Outcome> {
+export async function runFile(parent: Test, run: FileRun): Promise<Outcome> {
+  const { root, built, node, env, isTraced, limitMs, signal } = run
   const startMs = performance.now()
   const found: Findings = { counts: { cases: 0, passed: 0, failed: 0, skipped: 0 }, failures: [], skips: [] }
   const withoutHooks = env.NODE_OPTIONS ? [`NODE_OPTIONS=${env.NODE_OPTIONS}`] : ['-u', 'NODE_OPTIONS']
+  const flags = [RESOLVE_BUILT, ...(isTraced ? [] : [UNTRACED])].map(({ href }) => `--import=${href}`)
   const output: Buffer[] = []
   // With a pipe, a program that the file has detached would keep the runner waiting.
   const errorsPath = join(mkdtempSync(join(tmpdir(), 'errors-')), 'text')
@@ -84,7 +90,7 @@ export async function runFile(parent: Test, { root, built, node, env, limitMs, s
       })
     })
   })
-  const results = await parent.spawn('bash', ['-c', TIMED, 'bash', 'env', ...withoutHooks, node, built], {
+  const results = await parent.spawn('bash', ['-c', TIMED, 'bash', 'env', ...withoutHooks, node, ...flags, built], {
     name: built,
     cwd: root,
     env: { ...env, TAP_TIMEOUT: String(limitMs / 1_000) },

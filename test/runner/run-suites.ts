@@ -112,7 +112,7 @@ export async function runSuites(options: RunOptions): Promise<Counts> {
         const limitMs = long ? LONG_LIMIT_MS : file.folder === 'unit' ? UNIT_LIMIT_MS : FILE_TIMEOUT_MS
         running.add(file)
         const firstSample = sample() - 1
-        const outcome = await runFile(t, { root, built, node, env, limitMs, signal })
+        const outcome = await runFile(t, { root, built, node, env, isTraced: file.folder !== 'unit', limitMs, signal })
         if (outcome.kind === 'failed' && !signal.aborted) {
           sample()
           const sharedLabDir = file.sharesLab ? env[SHARED_LAB_VARIABLE] : undefined
