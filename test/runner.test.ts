@@ -148,6 +148,17 @@ t.test('a name without a file is refused, also beside a good one', PATIENT, asyn
   t.equal(text, 'unit: there is no test file for "typo"\n0 passed 1 failed 0 skipped\n')
 })
 
+t.test('an uncaught error fails a unit test that has passed its assertions', PATIENT, async (t) => {
+  const late = `import('${import.meta.resolve('tap')}').then(({ default: t }) =>
+    t.test('a case', async (t) => {
+      t.pass()
+      Promise.reject(new Error('nobody awaits this'))
+    }))`
+  const said = await output({ root: project(t, { late }), suites: ['unit'], demandsAll: true })
+  t.match(said, /^FAIL build\/test\/late\.test\.js /m)
+  t.match(said, 'nobody awaits this')
+})
+
 t.test('two files really run at the same time', PATIENT, async (t) => {
   const meeting = (own: string, other: string) => `const fs = require('node:fs'); fs.writeFileSync('${own}', '')
     const looking = setInterval(() => fs.existsSync('${other}') && (clearInterval(looking), ${PASSES}), 10)
@@ -215,6 +226,12 @@ t.test('the parts of a suite have each file once', PATIENT, async (t) => {
       ?.toSorted()
   t.same([await passing('1/2'), await passing('2/2')], [['a', 'c'], ['b']])
   t.same(['3/2', '0/2', '2', '1/100', '1/2 '].filter(parsePart), [])
+})
+
+t.test('make test starts unit files between the labs, and ends with unit files', async (t) => {
+  const order = ['e2e/a', 'sim/long', 'e2e/b', 'e2e/c', 'api/a', 'api/b', 'api/c']
+  const files = testFiles(project(t, Object.fromEntries(order.map((name) => [name, '']))), ['unit', 'e2e'])
+  t.same(inOrder(files, false, () => undefined).map(shortName), order)
 })
 
 t.test('make quick takes the fast files, the changed ones, and a few that import a changed file', async (t) => {

@@ -74,6 +74,7 @@ export function testFiles(root: string, suites: readonly Suite[], names: readonl
 /**
  * The order in which files start: the longest first, so that none runs alone at the end. The soak begins with the simulated cases, which
  * find most faults soonest. A file that runs alone waits for all others to end, so it stands where that wastes least.
+ * Labs wait for much of their time, so unit files start between them and use the processor meanwhile.
  */
 export function inOrder(
   files: readonly TestFile[],
@@ -86,9 +87,30 @@ export function inOrder(
     return isSoak && folder === 'unit' ? 2 : 3
   }
   const guessMs = ({ source, folder }: TestFile): number =>
-    folder !== 'unit' ? 60_000 : source.startsWith('test/sim/') ? 30_000 : 1_000
+    folder !== 'unit' ? 60_000 : source.startsWith('test/sim/') ? 5_000 : 1_500
   const timeMs = (file: TestFile): number => lastTimeMs(file) ?? guessMs(file)
-  return files.toSorted((a, b) => stage(a) - stage(b) || timeMs(b) - timeMs(a))
+  const longestFirst = files.toSorted((a, b) => timeMs(b) - timeMs(a))
+  const units = longestFirst.filter(({ folder }) => folder === 'unit')
+  const labs = longestFirst.filter(({ folder }) => folder !== 'unit')
+  // Even a short lab takes longer than many unit files, so the last quarter of those is left for the end.
+  return [...spread(labs, 0.75, timeMs), ...spread(units, 1, timeMs)]
+    .toSorted((a, b) => stage(a.file) - stage(b.file) || a.place - b.place)
+    .map(({ file }) => file)
+}
+
+/** Gives each file a place from 0 to `end`, by the time of the files before it. */
+function spread(
+  files: readonly TestFile[],
+  end: number,
+  timeMs: (file: TestFile) => number,
+): readonly { readonly file: TestFile; readonly place: number }[] {
+  const totalMs = files.reduce((sum, file) => sum + timeMs(file), 1)
+  let beforeMs = 0
+  return files.map((file) => {
+    const place = (end * beforeMs) / totalMs
+    beforeMs += timeMs(file)
+    return { file, place }
+  })
 }
 
 function isSimulated(source: string): boolean {
