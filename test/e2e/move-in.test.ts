@@ -5,7 +5,7 @@ import t, { type Test } from 'tap'
 import { loadImages } from '../../lab/engine-api.ts'
 import { buildImages } from '../../lab/images.ts'
 import type { LabHost, Target } from '../../lab/lab-host.ts'
-import { quickOrFull, quickTest, soakTest, variants } from '../support/soak.ts'
+import { quickOrFull, soakTest, variants } from '../support/soak.ts'
 import { Cluster } from './support/cluster.ts'
 import { followComposeGuide } from './support/compose-guide.ts'
 import { ComposeInstallation, WITHOUT_COMPOSE } from './support/compose-installation.ts'
@@ -121,7 +121,8 @@ const PLACES = '/named /anonymous /of-image /site'
 const READ = `exec -T db sh -c 'for d in ${PLACES}; do cat $d/rows; done | xargs'`
 const append = (row: string): string => `exec -T db sh -c 'for d in ${PLACES}; do echo ${row} >> $d/rows; done'`
 
-quickTest('the data of four kinds of mounts moves in, and outlives an update', options(), async (t) => {
+soakTest('the data of four kinds of mounts moves in, and outlives an update', options(), async (t) => {
+  await leaveAll(lab)
   await form('manager', 'worker')
   const [manager, server] = [n1, n2]
   const user = new ComposeInstallation(t, 'moved', server, manager)

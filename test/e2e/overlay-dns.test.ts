@@ -358,7 +358,7 @@ soakTest("other names come from the name servers of the node, or the container's
   t.equal(ours?.length, 2, 'names of the cluster come first')
 })
 
-quickTest(
+soakTest(
   "a container's own name server may be a service on another node, also for answers that need TCP",
   async (t) => {
     // Answers with the client's address, but names that begin with `large` only over TCP.

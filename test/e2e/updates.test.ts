@@ -99,7 +99,7 @@ quickTest('an update to an image that does not exist stops no task', async (t) =
   t.strictSame((await clients.stop()).failures, [])
 })
 
-quickTest('an update of a single replica without a health check loses no request', async (t) => {
+soakTest('an update of a single replica without a health check loses no request', async (t) => {
   const program = ['--init', 'hello:1', 'sh', '-c', 'sleep 1; exec node /srv/hello.cjs']
   await create('one', '-p', `${PORT + 1}:8080`, '--update-monitor', '1s', ...program)
   const answer = () => ask(lab, n1.address, PORT + 1).catch(() => undefined)
