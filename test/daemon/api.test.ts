@@ -535,6 +535,9 @@ t.test('a removal with unknown outcome is repeated and removes only the original
   const unseen = (applies: boolean, meanwhile = async () => {}) => {
     const proposer = {
       propose: async (transaction: Transaction) => {
+        // The records of earlier refusals are committed by a timer, and must not get the answer that is meant for the removal.
+        if (transaction.every((change) => change.kind === 'create' && change.object.kind === 'audit'))
+          return leader.cluster.apply(transaction)
         leader.cluster.become({ proposer: { propose: async (next) => leader.cluster.apply(next) } })
         if (applies) leader.cluster.apply(transaction)
         await meanwhile()
