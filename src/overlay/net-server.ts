@@ -14,7 +14,7 @@ import type { DataPlaneFacts, DrainOptions } from './control/client.ts'
 import { type ControlCalls, type VersionAnswer, WATCH_MS } from './control/control-protocol.ts'
 import { ContainerSetup } from './driver/container-setup.ts'
 import { EngineContainers } from './driver/engine-containers.ts'
-import { createMethodServer } from './driver/http-methods.ts'
+import { createDriverServer, createMethodServer, finishCalls } from './driver/http-methods.ts'
 import { ipamDriverMethods } from './driver/ipam-driver.ts'
 import { runLateIpv6 } from './driver/late-ipv6.ts'
 import { type Answer, type DriverHost, type Method, networkDriverMethods } from './driver/network-driver.ts'
@@ -42,6 +42,8 @@ export interface NetServerOptions {
 
 const CONTROL_BYTES_MAX = 256 * 1024 * 1024
 const PLUGIN_BYTES_MAX = 4 * 1024 * 1024
+/** More than a call of the engine waits for its network, and half of the time that systemd gives a stop. */
+const FINISH_CALLS_MS = 10_000
 
 /** Runs the server until the holder process or SIGTERM stops it. */
 export async function runNetServer(own: NetServerOptions): Promise<void> {
@@ -87,7 +89,7 @@ export async function runNetServer(own: NetServerOptions): Promise<void> {
     if (dataPlane.state.self) void containerSetup.restore()
   })
   const host = driverHost(dataPlane, containerSetup, opened)
-  const driver = createMethodServer({ methods: driverMethods(host, containers), bodyBytesMax: PLUGIN_BYTES_MAX, log })
+  const driver = createDriverServer({ methods: driverMethods(host, containers), bodyBytesMax: PLUGIN_BYTES_MAX, log })
   // A booting engine waits for its driver, but needs nothing of the kernel until a container joins a network.
   if (!isAfterBoot) await opened
   await Promise.all([serve(holder, PLUGIN_SOCKET, driver), opened])
@@ -110,22 +112,19 @@ export async function runNetServer(own: NetServerOptions): Promise<void> {
     holder,
     version: () => ({ version: VERSION, build, pid: process.pid, holderPid: holder.pid, instance, facts: facts() }),
   })
-  const servers = [
-    driver,
-    await serve(holder, CONTROL_SOCKET, createMethodServer({ methods: control, bodyBytesMax: CONTROL_BYTES_MAX, log })),
-  ]
+  const controlServer = createMethodServer({ methods: control, bodyBytesMax: CONTROL_BYTES_MAX, log })
+  await serve(holder, CONTROL_SOCKET, controlServer)
   log.info({ pid: process.pid, holder: holder.pid, instance, version: VERSION }, 'swarmd-net is ready')
   await stopped
+  holder.close()
+  // Later calls of the engine wait in the holder's socket for the next server.
+  await finishCalls(driver, dataPlane.after(FINISH_CALLS_MS))
   await witness.close()
   ending.abort()
   await lateIpv6
   containers.close()
   containerSetup.close()
-  holder.close()
-  for (const server of servers) {
-    server.close()
-    server.closeIdleConnections()
-  }
+  controlServer.close()
   await dataPlane.close()
   log.info({ pid: process.pid }, 'swarmd-net has stopped')
 }

@@ -134,3 +134,20 @@ t.test(
     t.match(execFileSync('ip', ['-br', 'link'], { encoding: 'utf8' }), containerPort(next))
   },
 )
+
+t.test(
+  'a server that is told to stop answers the call that the engine has begun, and keeps no connection',
+  async (t) => {
+    const { pid } = await version()
+    const headers = { Expect: '100-continue', Connection: 'keep-alive' }
+    const outgoing = request({ socketPath: '/run/plugin.sock', path: '/Plugin.Activate', method: 'POST', headers })
+    const answer = once(outgoing, 'response')
+    await once(outgoing, 'continue')
+    process.kill(pid, 'SIGTERM')
+    await version()
+    outgoing.end('{}')
+    t.has((await answer)[0], { statusCode: 200, headers: { connection: 'close' } })
+    const isReplaced = async () => ((await version().catch(() => undefined))?.pid ?? pid) !== pid
+    t.ok(await poll(clock, { everyMs: 200, withinMs: 120_000 }, isReplaced))
+  },
+)

@@ -1,6 +1,7 @@
 // HTTP server for Docker's plugin protocol: POST /Object.Method, with JSON in the request and the answer; an
 // error answer is `{ Err }`. swarmd calls swarmd-net with the same protocol, on another socket.
 
+import { once } from 'node:events'
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
@@ -22,6 +23,20 @@ export function createMethodServer(options: MethodServerOptions): Server {
   })
   server.on('clientError', (_, socket) => socket.destroy())
   return server
+}
+
+/**
+ * The server for the engine. The engine repeats a broken call without its body, which fails the container's start. So each call gets a
+ * connection of its own: one that is kept open could be closed just as the engine uses it.
+ */
+export function createDriverServer(options: MethodServerOptions): Server {
+  const server = createMethodServer(options)
+  return server.prependListener('request', (_, response) => response.setHeader('Connection', 'close'))
+}
+
+/** Accepts no further call, and waits until those that have begun are answered, or until `signal` aborts. */
+export async function finishCalls(server: Server, signal: AbortSignal): Promise<void> {
+  await once(server.close(), 'close', { signal }).catch(() => {})
 }
 
 async function respond(
