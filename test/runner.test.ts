@@ -142,6 +142,12 @@ t.test('only a failed file keeps its output, the load, and the logs of each of i
   t.same([kept('2-fails-left/n2/engine.log'), kept('3-the-lab/n3/swarmd.log')], ['left', 'shared'])
 })
 
+t.test('a name of another suite is answered with its command', PATIENT, async (t) => {
+  const root = project(t, { 'soak/other': PASSES })
+  const text = await output({ root, suites: ['gate'], demandsAll: true, names: ['other'] })
+  t.match(text, '"make soak FILE=soak/other" runs test/soak/other.test.ts')
+})
+
 t.test('a name without a file is refused, also beside a good one', PATIENT, async (t) => {
   const root = project(t, { plain: PASSES })
   const text = await output({ root, suites: ['unit'], demandsAll: true, names: ['plain', 'typo'] })

@@ -87,8 +87,18 @@ const SPEC = {
 
 const skip = !DESCRIPTION && 'DOCKER_API_SPEC=FILE must name a copy of api/swagger.yaml of moby/moby, for API 1.55'
 
+function readDescription(): Json {
+  try {
+    const description = asObject(parse(readFileSync(DESCRIPTION, 'utf8')))
+    if (!description.paths) throw new Error('it has no paths')
+    return description
+  } catch (cause) {
+    throw new Error(`DOCKER_API_SPEC=${DESCRIPTION} is no copy of api/swagger.yaml`, { cause })
+  }
+}
+
 t.test('responses match Docker’s description', { skip }, async (t) => {
-  const description = asObject(parse(readFileSync(DESCRIPTION, 'utf8')))
+  const description = readDescription()
   const { socket, cluster } = await serveApi(t, { apiVersion: '1.55' })
 
   const ajv = new Ajv({ strict: false, allErrors: true })

@@ -81,7 +81,7 @@ async function main(): Promise<number> {
     },
     startLab: (name) => bringUpSharedLab(console.log, name),
   })
-  if (longSuite(suites)) sayOpenFailures()
+  if (longSuite(suites) && values.name.length === 0) sayOpenFailures()
   if (values.counts) writeFileSync(values.counts, JSON.stringify(counts))
   return counts.failed === 0 ? 0 : 1
 }

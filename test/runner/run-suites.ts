@@ -18,6 +18,7 @@ import {
   hasName,
   inOrder,
   longSuite,
+  SUITES,
   type Suite,
   shortName,
   type TestFile,
@@ -58,6 +59,8 @@ export async function runSuites(options: RunOptions): Promise<Counts> {
   const unknown = names.filter((name) => !named.some(({ source }) => hasName(source, name)))
   if (named.length === 0 || unknown.length > 0) {
     console.log(`${suites.join(' and ')}: there is no test file for "${unknown.join(' ')}"`)
+    for (const file of testFiles(root, SUITES, unknown))
+      console.log(`"make ${file.folder} FILE=${shortName(file)}" runs ${file.source}`)
     return { ...sum, failed: 1 }
   }
   const chosen = part ? filesOfPart(named, part) : named
