@@ -24,6 +24,8 @@ options, before "exec":
   --count N                number of machines; default 3 (up)
   --no-engine              the engine is not installed, but apt has it (up)
   --router                 public addresses at two providers, with n1 behind a 1:1 NAT (up)
+
+The machines reach no registry. Run "make package", and give "cluster create" the file with --package.
 `
 
 const OPTIONS = {
