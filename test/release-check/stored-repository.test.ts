@@ -61,8 +61,8 @@ for (const commit of RELEASES.slice(0, RELEASES.indexOf(FIRST) + 1)) {
     if (commit !== FIRST) return
 
     // That release has not sealed its earlier passwords.
-    const restic = ['restic', '--no-cache', '-r', repository, '-p', key('kept')]
-    await must([...restic, 'key', 'passwd', '--new-password-file', key('new')])
+    const access = ['--no-cache', '-r', repository, '-p', key('kept')]
+    await must(['restic', ...access, 'key', 'passwd', '--new-password-file', key('new')])
     t.match(await host.swarmctl(['backup', 'run']), { code: 1, stdout: /state: FAILED: .*backup password/ })
     await host.swarmctl(['swarm', 'leave', '--force'])
     const both = `--password-file ${key('new')} --old-password-file ${key('kept')}`
