@@ -1,5 +1,6 @@
 // `reboot` on Debian workers while their only manager is off. systemd stops swarmd, the engine and its containers in order, and none of
 // that counts as a stop by hand. test/soak/power-cut.test.ts has the same site in a power cut.
+// Runs alone: beside other labs, the engines need more than the 30 s in which the site must answer.
 
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'

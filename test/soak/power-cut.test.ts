@@ -1,5 +1,6 @@
 // All machines lose their power, and only the two workers return. With `io.swarmctl.resume` they serve the site of order-site.ts again.
 // test/release-check/reboot-without-leader.test.ts does the same with systemd and an orderly reboot.
+// Runs alone: beside other labs, the engines need more than the 30 s in which the site must answer.
 
 import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
