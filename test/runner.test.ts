@@ -240,6 +240,11 @@ t.test('make test starts unit files between the labs, and ends with unit files',
   t.same(inOrder(files, false, () => undefined).map(shortName), order)
 })
 
+t.test('without recorded times, the longest lab starts first', async (t) => {
+  const files = testFiles(project(t, { 'e2e/api': '', 'e2e/volumes': '' }), ['e2e'])
+  t.same(inOrder(files, false, () => undefined).map(shortName), ['e2e/volumes', 'e2e/api'])
+})
+
 t.test('make quick takes the fast files, the changed ones, and a few that import a changed file', async (t) => {
   const imports = "import { rule } from '../../src/rule.ts'"
   const users = Object.fromEntries([...'abcdefghijk'].map((letter) => [`cli/${letter}`, imports]))

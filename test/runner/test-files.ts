@@ -71,6 +71,16 @@ export function testFiles(root: string, suites: readonly Suite[], names: readonl
     })
 }
 
+/** The longest labs of `make test` and `make gate`. A fresh clone has no recorded times, and would end with one of them running alone. */
+const LONGEST: readonly string[] = [
+  'e2e/volumes',
+  'soak/ledger',
+  'soak/recovery',
+  'release-check/packages',
+  'release-check/rolling',
+  'release-check/upgrade-in-update',
+]
+
 /**
  * The order in which files start: the longest first, so that none runs alone at the end. The soak begins with the simulated cases, which
  * find most faults soonest. A file that runs alone waits for all others to end, so it stands where that wastes least.
@@ -88,7 +98,8 @@ export function inOrder(
   }
   const guessMs = ({ source, folder }: TestFile): number =>
     folder !== 'unit' ? 60_000 : source.startsWith('test/sim/') ? 5_000 : 1_500
-  const timeMs = (file: TestFile): number => lastTimeMs(file) ?? guessMs(file)
+  const timeMs = (file: TestFile): number =>
+    lastTimeMs(file) ?? guessMs(file) * (LONGEST.includes(shortName(file)) ? 4 : 1)
   const longestFirst = files.toSorted((a, b) => timeMs(b) - timeMs(a))
   const units = longestFirst.filter(({ folder }) => folder === 'unit')
   const labs = longestFirst.filter(({ folder }) => folder !== 'unit')
