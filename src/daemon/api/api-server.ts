@@ -35,6 +35,7 @@ import { EventHub } from './event-hub.ts'
 import type { AuthorizedRequest, Origin, Via } from './http/authorized-request.ts'
 import { Call, readBody, sendError } from './http/call.ts'
 import { type ListenAddress, Listeners } from './http/connections.ts'
+import { ownReportWait } from './http/own-report.ts'
 import { managerCaller } from './http/passed-headers.ts'
 import {
   gate,
@@ -114,7 +115,8 @@ export class ApiServer {
     this.#engine = new Engine(options.engine, options.clock)
     this.#lookUps = new FailedLookUps(this.#engine)
     this.#events = new EventHub(options.cluster, options.clock)
-    this.#places = new RoutePlaces(options)
+    const untilOwnReport = ownReportWait(options.cluster, options.clock)
+    this.#places = new RoutePlaces({ ...options, untilOwnReport })
     const context: ServerContext<ClusterAccess> = {
       cluster: options.cluster,
       engine: this.#engine,
@@ -126,6 +128,7 @@ export class ApiServer {
       random: options.random,
       version: options.version,
       remoteAddress: (nodeAddress) => this.#remoteAddress(nodeAddress),
+      untilOwnReport,
       onLeader: (call, handle, url) => this.#places.onLeader(call, handle, url),
     }
     this.#table = new RequestTable(apiRoutes(context, options.supportBundle))

@@ -30,6 +30,8 @@ export interface ServerContext<Access = unknown> {
    * machine does not serve such clients.
    */
   readonly remoteAddress: (nodeAddress: string) => string | undefined
+  /** Waits until the store knows which of this node's tasks a boot has ended. Call it when the state is current. */
+  readonly untilOwnReport: () => Promise<unknown>
   /**
    * Runs `handle` if this manager is the leader; otherwise forwards the request to the leader.
    * @param url path and query of the forwarded request, if they differ from the client's

@@ -16,6 +16,7 @@ import { forward } from './forward.ts'
 export interface RoutePlacesOptions {
   readonly cluster: StateAccess
   readonly clock: Clock
+  readonly untilOwnReport: () => Promise<unknown>
 }
 
 /** How long a request waits for a leader before it fails. */
@@ -76,7 +77,7 @@ export class RoutePlaces {
    * leader that is only slow, the wait has no time limit.
    */
   async #readIndex({ signal }: Call): Promise<void> {
-    const { cluster, clock } = this.#options
+    const { cluster, clock, untilOwnReport } = this.#options
     const answered = new AbortController()
     const leaderless = async (): Promise<void> => {
       await sleep(clock, LEADER_WAIT_MS, signal, answered.signal)
@@ -92,6 +93,7 @@ export class RoutePlaces {
     } finally {
       answered.abort()
     }
+    await untilOwnReport()
   }
 
   /** Repeats `attempt` for at most LEADER_WAIT_MS while the cluster has no leader. */

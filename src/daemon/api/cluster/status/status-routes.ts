@@ -2,7 +2,6 @@
 // `GET /swarmd/node-status`: what any node knows about its own tasks.
 
 import { hasFeature } from '../../../../api/feature-levels.ts'
-import { poll } from '../../../../lib/async/poll.ts'
 import { inSlices } from '../../../../lib/async/slices.ts'
 import { CodedError } from '../../../../lib/errors.ts'
 import { printable } from '../../../../lib/text/escape-units.ts'
@@ -21,7 +20,6 @@ import type { ServerContext } from '../../server-context.ts'
 /** How long one attempt to reach the leader may take. This is longer than a typical election. */
 const LEADER_WAIT_MS = 3_000
 const WAITS_FOR_A_SLOW_LEADER = 3
-const OWN_REPORT_MS = { everyMs: 50, withinMs: 3_000 } as const
 
 export function statusRoutes(server: ServerContext<WorkerAccess>): readonly Route[] {
   return [
@@ -57,11 +55,11 @@ export function problemFacts({ view, isLeader, leader, reachability }: ManagerSt
 }
 
 /** `?stacks=a,b` restricts the answer to these stacks. */
-async function answer(server: ServerContext<WorkerAccess>, call: Call): Promise<void> {
+async function answer(server: ServerContext, call: Call): Promise<void> {
   const { clock } = server
   requireManager(call.state())
   const hasLeader = await reachesLeader(server, call)
-  if (hasLeader) await poll(clock, { ...OWN_REPORT_MS, signal: call.signal }, () => hasOwnReport(server, call))
+  if (hasLeader) await server.untilOwnReport()
   const send = async (state: ManagerState): Promise<void> => {
     const facts = { ...problemFacts(state, clock.wallMs()), hasLeader, lostAddress: state.lostAddress }
     const stacks = hasLeader ? namedStacks(call, state.view) : undefined
@@ -73,15 +71,6 @@ async function answer(server: ServerContext<WorkerAccess>, call: Call): Promise<
   if (hasLeader && !state.isLeader && hasFeature(state.view.cluster(), 'notifications'))
     await server.onLeader(call, send)
   else await send(state)
-}
-
-/** After a boot, a request that has waited for the election would otherwise count this node's ended tasks as running. */
-function hasOwnReport({ cluster }: ServerContext<WorkerAccess>, call: Call): boolean {
-  const { view } = requireManager(call.state())
-  return cluster.nodeStatus().Tasks.every(({ ID, State }) => {
-    const stored = view.get('task', ID)?.status
-    return State === 'running' || stored?.state !== 'running' || stored.restartPhase !== undefined
-  })
 }
 
 async function reachesLeader({ cluster, clock }: ServerContext, call: Call): Promise<boolean> {
