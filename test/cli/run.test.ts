@@ -131,7 +131,10 @@ t.test('if swarmd is not running, the error tells how to start it on this machin
   const first = `Cannot connect to the daemon at ${own}. swarmd is not running on this machine.\n`
   const withUnit = unreachableText(own, { hasUnit: true, hasEngine: true })
   t.match(withUnit, first)
-  t.match(withUnit, /`sudo systemctl start swarmd`[\s\S]*Nothing was sent to the Docker Engine of this machine/)
+  t.match(
+    withUnit,
+    /During a boot.*`sudo systemctl start swarmd`[\s\S]*Nothing was sent to the Docker Engine of this machine/,
+  )
   const without = unreachableText(own, { hasUnit: false, hasEngine: false })
   t.match(without, /Start it as root and leave it running: `sudo swarmd`\.$/)
   t.notMatch(without, /systemctl|Docker Engine/)

@@ -85,7 +85,7 @@ export function unreachableText(host: string, { hasUnit, hasEngine }: Machine): 
     return `${cannot} Is swarmd running?\nStart swarmd on that machine, or select another daemon with -H or DOCKER_HOST.`
   }
   const start = hasUnit
-    ? 'Start it with `sudo systemctl start swarmd`. If it stops again, `journalctl -u swarmd` shows the reason.'
+    ? 'During a boot, it starts after the Docker Engine. Otherwise start it with `sudo systemctl start swarmd`.\nIf it stops again, `journalctl -u swarmd` shows the reason.'
     : 'Start it as root and leave it running: `sudo swarmd`.'
   const engine = hasEngine
     ? `\nNothing was sent to the Docker Engine of this machine. Its own Swarm is another cluster: select it with \`-H unix://${DOCKER_SOCKET}\`.`
