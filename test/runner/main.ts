@@ -3,6 +3,7 @@
  *   main.js [--everything] [--counts=FILE] [--name=NAME]... SUITE...    JOBS=N sets how many files run at a time, and PART=1/3 takes a third
  *   main.js --quick [--changed=PATH]... unit                           runs the files of `make quick`
  *   main.js --left                                                     lists what has not passed of the long suites
+ *   main.js                                                            only checks JOBS and PART
  */
 import { spawnSync } from 'node:child_process'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
@@ -49,6 +50,7 @@ if (process.env.PART && !part) {
 }
 
 const suites = SUITES.filter((suite) => positionals.includes(suite))
+if (suites.length === 0) process.exit(0)
 const problems = await labProblems(defaultLabDir(`${LAB_NAME}check`))
 const hasLabs = problems.length === 0 && suites.some((suite) => suite !== 'unit')
 const lacks = new Map<string, string | undefined>()
