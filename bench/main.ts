@@ -5,8 +5,8 @@
  *                 requests (single, label: only its row for one replica, or a moved label), failover,
  *                 loss, power, boot, overlay, encryption, dump, start, resume, spread, tables, dns, routes, sites, placement or scale;
  *                 may be repeated;
- *                 endurance (ten minutes of full load), stack, project, up, cause, churn, backups and silence (dead: only its last row)
- *                 run only if they are named
+ *                 endurance (ten minutes of full load), stack, project, up, cause, churn, backups, silence (dead: only its last row)
+ *                 and systemd (boot with the package) run only if they are named
  *   --runs N      number of runs of each measure (default 5)
  *   --quick       a first impression in about five minutes
  *   --no-docker   without the comparison
@@ -26,6 +26,7 @@ import { trustRegistry } from '../test/e2e/support/registry.ts'
 import { backups } from './backups.ts'
 import { BenchCluster } from './bench-cluster.ts'
 import { boot } from './boot.ts'
+import { bootSystemd } from './boot-systemd.ts'
 import { cause } from './cause.ts'
 import { churn } from './churn.ts'
 import { coldWrites } from './cold-writes.ts'
@@ -73,7 +74,7 @@ const MEASURES: readonly Measure[] = [
   ...[standing, idle, command, coldWrites, writes, secrets, deploy],
   ...[update, stopping, newImage, lostRequests, oneReplica, movedLabel, failover, loss, power, boot],
   ...[overlay, encryption, dump, start, resume, spreading, tables, dns, routes, sites, placement, scale],
-  ...[endurance, stack, project, up, cause, churn, backups, silence, dead],
+  ...[endurance, stack, project, up, cause, churn, backups, silence, dead, bootSystemd],
 ]
 
 /** Time limits of the whole bench. A measure in progress may take longer than its share. */

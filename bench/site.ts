@@ -56,11 +56,15 @@ export async function withSite<T>(cluster: BenchCluster, options: SiteOptions, w
 export const PLAIN_SITE: readonly string[] = ['--init', `--publish=${SITE_PORT}:80`, 'busybox', ...SERVE]
 
 /** A client outside the cluster that asks these hosts in turn. */
-export function visitor(lab: Lab, hosts: readonly LabHost[]): Client {
+export function visitor(lab: Pick<Lab, 'clientArgv'>, hosts: readonly Pick<LabHost, 'address'>[]): Client {
   return { place: lab.clientArgv([]), urls: hosts.map(({ address }) => `http://${address}:${SITE_PORT}/hostname`) }
 }
 
-export async function untilAnswered(lab: Lab, hosts: readonly LabHost[], everyMs?: number): Promise<void> {
+export async function untilAnswered(
+  lab: Pick<Lab, 'client' | 'clientArgv'>,
+  hosts: readonly Pick<LabHost, 'address'>[],
+  everyMs?: number,
+): Promise<void> {
   for (const url of visitor(lab, hosts).urls) {
     const ask = ['curl', '--fail', '--noproxy', '*', '--max-time', '1', url]
     await until(`${url} answers`, async () => (await lab.client(ask)).code === 0, everyMs)
