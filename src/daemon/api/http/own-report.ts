@@ -12,8 +12,9 @@ const PACE = { everyMs: 50, withinMs: 3_000 } as const
 /** The result waits until the store knows which of this node's tasks have ended. Its calls share one wait, so later reads lose no time. */
 export function ownReportWait(cluster: Access, clock: Clock): () => Promise<unknown> {
   let wait: Promise<unknown> | undefined
-  return () => {
-    wait ??= poll(clock, PACE, () => isReported(cluster))
+  return async () => {
+    // A node that still waits for its engine knows of no end yet, so the wait is kept for a later read.
+    if (!wait && !cluster.nodeStatus().WaitsFor) wait = poll(clock, PACE, () => isReported(cluster))
     return wait
   }
 }
