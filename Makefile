@@ -88,7 +88,7 @@ package: deps-package build ## .deb, .rpm and .tar.gz in dist/packages, for mach
 	@scripts/package.sh $(ARGS)
 
 gate: deps-release build ## what a release must pass: a part of the next two, in about an hour
-	@node build/test/runner/main.js # refuses a wrong JOBS or PART before the packages are built
+	@node build/test/runner/main.js --check # refuses a wrong JOBS or PART before the packages are built
 	@scripts/package.sh $$(dpkg --print-architecture)
 	@node scripts/test.mjs gate -- $(FILE)
 
@@ -96,7 +96,7 @@ soak: deps-soak build ## fixed seeds, past failures and long labs, except the fi
 	@node scripts/test.mjs soak -- $(FILE)
 
 release-check: deps-release build ## likewise for packages, a booted machine and old versions
-	@node build/test/runner/main.js # refuses a wrong JOBS or PART before the packages are built
+	@node build/test/runner/main.js --check # refuses a wrong JOBS or PART before the packages are built
 	@scripts/package.sh $$(dpkg --print-architecture)
 	@node scripts/test.mjs release-check -- $(FILE)
 

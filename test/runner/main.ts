@@ -3,7 +3,7 @@
  *   main.js [--everything] [--counts=FILE] [--name=NAME]... SUITE...    JOBS=N sets how many files run at a time, and PART=1/3 takes a third
  *   main.js --quick [--changed=PATH]... unit                           runs the files of `make quick`
  *   main.js --left                                                     lists what has not passed of the long suites
- *   main.js                                                            only checks JOBS and PART
+ *   main.js --check                                                    only checks JOBS and PART
  */
 import { spawnSync } from 'node:child_process'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
@@ -26,6 +26,7 @@ const { values, positionals } = parseArgs({
   allowPositionals: true,
   options: {
     everything: { type: 'boolean', default: false },
+    check: { type: 'boolean', default: false },
     left: { type: 'boolean', default: false },
     quick: { type: 'boolean', default: false },
     changed: { type: 'string', multiple: true, default: [] },
@@ -48,9 +49,9 @@ if (process.env.PART && !part) {
   console.log(`PART must be like 2/3, for the second of three parts, with 99 at most, not "${process.env.PART}"`)
   process.exit(1)
 }
+if (values.check) process.exit(0)
 
 const suites = SUITES.filter((suite) => positionals.includes(suite))
-if (suites.length === 0) process.exit(0)
 const problems = await labProblems(defaultLabDir(`${LAB_NAME}check`))
 const hasLabs = problems.length === 0 && suites.some((suite) => suite !== 'unit')
 const lacks = new Map<string, string | undefined>()
