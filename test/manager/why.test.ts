@@ -91,6 +91,19 @@ t.test('a task that fits nowhere names the filter that refuses each node, and th
   await cluster.stop()
 })
 
+t.test('a restarted task that has just ended is not explained by the end of the task before it', async (t) => {
+  const cluster = await SmallCluster.start({ nodes: 1 })
+  await cluster.create('web', replicatedSpec(1, { TaskTemplate: withImage({}, 'crash=500') }))
+  let atSecondEnd: WhyJson | undefined
+  cluster.store.subscribe(() => {
+    const ended = cluster.tasks('web').filter((task) => task.status.state === 'failed')
+    if (ended.length === 2) atSecondEnd ??= ask(cluster, 'web')
+  })
+  await cluster.until(() => atSecondEnd !== undefined, 'two failures')
+  t.notMatch(lines(atSecondEnd!), /is being restarted/)
+  await cluster.stop()
+})
+
 t.test('a restart shows its cause and its delay; an exhausted policy is reported', async (t) => {
   const cluster = await SmallCluster.start({ nodes: 1 })
   const RestartPolicy = { Delay: nanos(20_000), MaxAttempts: 1 }

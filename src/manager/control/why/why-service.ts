@@ -182,7 +182,7 @@ function loops(view: StoreView, slots: readonly EvaluatedSlot[]): readonly strin
 function restarting(view: StoreView, slots: readonly EvaluatedSlot[]): readonly string[] {
   const restarted = slots.filter(
     ({ task, serving }) =>
-      !serving && isLive(task) && task.status.state !== 'running' && task.origin?.kind === 'restart',
+      !serving && isLive(task) && !hasEnded(task) && task.status.state !== 'running' && task.origin?.kind === 'restart',
   )
   return few(restarted, ({ task }) => `${slotName(view, task)} is being restarted: ${task.origin?.detail ?? ''}`)
 }
