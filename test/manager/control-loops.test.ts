@@ -384,6 +384,21 @@ quickTest('removing a node orphans its tasks, and they are replaced elsewhere', 
   await cluster.stop()
 })
 
+quickTest('a new leader orphans a stopping task whose node was removed before its election', async (t) => {
+  const cluster = await SmallCluster.start({ nodes: 1 })
+  await cluster.create('web', replicatedSpec(1))
+  await cluster.untilRunning('web', 1)
+  const lost = cluster.running('web')[0]!
+  await cluster.takeDown('n1')
+  await cluster.until(() => cluster.store.get('task', lost.id)?.desiredState === 'shutdown', 'the order to stop')
+  await cluster.stop()
+  await cluster.write([{ kind: 'remove', objectKind: 'node', id: 'n1' }])
+  cluster.elect()
+  await cluster.clock.advance(1_000)
+  t.equal(cluster.store.get('task', lost.id)?.status.state, 'orphaned')
+  await cluster.stop()
+})
+
 quickTest('tasks are orphaned when their node has been down for a day, even after elections', async (t) => {
   const cluster = await SmallCluster.start({ nodes: 2 })
   await cluster.create('web', replicatedSpec(2))
