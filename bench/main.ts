@@ -78,9 +78,11 @@ const MEASURES: readonly Measure[] = [
 ]
 
 /** Time limits of the whole bench. A measure in progress may take longer than its share. */
-const LIMIT_MINUTES = { full: 60, quick: 10 } as const
-/** The part of these minutes that is kept for starting the labs and for rounds that take longer than planned. */
-const OTHER_MINUTES = 2
+const LIMIT_MINUTES = { full: 90, quick: 10 } as const
+/** The minutes that the measures of a full run share. It is far below the limit, because a first round may outlast its share. */
+const SHARED_MINUTES = 58
+/** No measure is planned into the last minutes before the limit. */
+const SPARE_MINUTES = 1
 /** In a quick run, each measure gets this fraction of its normal time. */
 const QUICK = 0.2
 
@@ -163,11 +165,11 @@ async function prepare(options: Options): Promise<Omit<Bench, 'hasTime'>> {
   return { ours, theirs, peer, swarmd, labName, workers, profiler, runs, quick, say: (line) => say(`  ${line}`) }
 }
 
-/** How many milliseconds a measure gets for each minute that it asks for. The chosen measures share the whole time limit. */
+/** How many milliseconds a measure gets for each minute that it asks for. */
 function shares({ measures, quick }: Options): number {
   if (quick) return QUICK * 60_000
   const wanted = measures.reduce((sum, { minutes }) => sum + minutes, 0)
-  return ((LIMIT_MINUTES.full - OTHER_MINUTES) / wanted) * 60_000
+  return (SHARED_MINUTES / wanted) * 60_000
 }
 
 async function measure(options: Options, endMs: number): Promise<void> {
@@ -230,7 +232,7 @@ async function main(options: Options): Promise<number> {
     process.exit(1)
   }, minutes * 60_000)
   try {
-    await measure(options, performance.now() + (minutes - OTHER_MINUTES / 2) * 60_000)
+    await measure(options, performance.now() + (minutes - SPARE_MINUTES) * 60_000)
     return 0
   } catch (error) {
     say(`The bench failed: ${error instanceof Error ? error.message : String(error)}`)
