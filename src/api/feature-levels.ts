@@ -6,7 +6,7 @@ import { FINISH_COMMAND, holdsLevel } from './rollout.ts'
 import type { SwarmSpec } from './spec.ts'
 import { managerRefusal } from './validation/refusal.ts'
 
-/** The level from which each feature exists. Released versions have the levels 4, 5 and 11 to 15, so levels 6 to 10 never occur. */
+/** The level from which each feature exists. Released versions have the levels 4, 5 and 11 to 16, so levels 6 to 10 never occur. */
 export const LEVELS = {
   /** the features that every version has */
   basics: 1,
@@ -133,6 +133,12 @@ export const LEVELS = {
   emptyReplicas: 16,
   /** An older leader would not tell workers to resume their tasks after a boot, and would allow autolock beside it. */
   resume: 16,
+  /** An older leader would start a database server on any copy of its folder, and keep no digest of the folder. */
+  folderDigests: 17,
+  /** An older leader would run a step that may start a database server beside the server that awaits it. */
+  serverSteps: 17,
+  /** An older leader would give a route the newest version of its secret, even one that the route cannot use. */
+  routeSecrets: 17,
 } as const
 export type Feature = keyof typeof LEVELS
 
