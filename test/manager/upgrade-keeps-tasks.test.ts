@@ -20,7 +20,7 @@ function reordered(spec: ServiceSpec): ServiceSpec {
   ) as ServiceSpec
 }
 
-for (const commit of firstOrRest(['730416e', 'f0481de', 'bf112e0', '6c5a123', '6ee9a00']))
+for (const commit of firstOrRest(['ce13072', '730416e', 'f0481de', 'bf112e0', '6c5a123', '6ee9a00']))
   t.test(`the upgrade from ${commit} replaces no task`, async (t) => {
     const sealed = readFileSync(storedFile(`${commit}.backup`))
     const backup = await readBackup(await openAgeFile(sealed, 'kept'))

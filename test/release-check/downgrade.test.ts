@@ -37,6 +37,7 @@ const CASES = [
   { commit: 'bf112e0', version: '0.5.0', managers: 3 },
   { commit: 'f0481de', version: '0.6.0', managers: 3 },
   { commit: '730416e', version: '0.7.0', managers: 3 },
+  { commit: 'ce13072', version: '0.8.0', managers: 3 },
 ]
 
 for (const { commit, version, managers } of CASES) {

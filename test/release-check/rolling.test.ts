@@ -22,6 +22,7 @@ import { LAST_RELEASE } from '../support/released-build.ts'
 const LIMIT_MS = 900_000
 /** `headLines` are the first lines of its swarmd, which say how to run it and, since 0.4.0, which version it is. */
 const RELEASES = {
+  ce13072: { version: '0.8.0~released+ce130725', headLines: 2 },
   '730416e': { version: '0.7.0~released+730416e4', headLines: 2 },
   f0481de: { version: '0.6.0~released+f0481de2', headLines: 2 },
   bf112e0: { version: '0.5.0~released+bf112e06', headLines: 2 },

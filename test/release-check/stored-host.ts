@@ -13,7 +13,7 @@ import { withFakeTime } from '../support/faketime.ts'
 import { storedFile } from '../support/stored-file.ts'
 
 /** All samples were written before it, and all their certificates are valid then. */
-const DATE = '2027-01-04T06:00:00Z'
+const DATE = '2027-01-04T18:00:00Z'
 const WAIT_MS = 240_000
 
 export class StoredHost {

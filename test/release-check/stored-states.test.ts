@@ -28,6 +28,16 @@ const WITH_BIG = {
 }
 
 const SAMPLES: Readonly<Record<(typeof RELEASES)[number], Sample>> = {
+  ce13072: {
+    address: '10.77.106.11',
+    names: { service: 'db pg queue scaled shop_app uploads web', secret: 'token', config: 'server', stack: 'shop' },
+    outputs: { ...PAUSED, 'why queue': /database/ },
+    diskOutputs: {
+      ...ROWS,
+      'exec queue.1 -- cat /run/secrets/token': /^the kept token/,
+    },
+    backups: { 'ce13072.backup': {} },
+  },
   '730416e': {
     address: '10.77.106.11',
     names: { service: 'db pg scaled shop_app uploads web', config: 'server', stack: 'shop' },

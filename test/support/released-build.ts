@@ -5,9 +5,18 @@ import { join } from 'node:path'
 import { projectRoot } from '../../lab/layout.ts'
 import { must } from '../../lab/run.ts'
 
-export const LAST_RELEASE = '730416e'
+export const LAST_RELEASE = 'ce13072'
 /** The commits of all releases, the newest first. */
-export const RELEASES = [LAST_RELEASE, 'f0481de', 'bf112e0', '6c5a123', '6ee9a00', '57b85b2', '0fdf19c'] as const
+export const RELEASES = [
+  LAST_RELEASE,
+  '730416e',
+  'f0481de',
+  'bf112e0',
+  '6c5a123',
+  '6ee9a00',
+  '57b85b2',
+  '0fdf19c',
+] as const
 
 /** Returns the folder with `swarmd.mjs` and `swarmctl.mjs`. It is removed after the test. */
 export async function releasedBuild(test: { teardown(handler: () => void): void }, commit: string): Promise<string> {
