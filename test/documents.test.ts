@@ -1,9 +1,9 @@
 /** Checks that the targets of all documents exist: files, headings, commands, and the source files that ARCHITECTURE.md names. */
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { dirname, join, relative } from 'node:path'
-import { split } from 'shlex'
 import t from 'tap'
 import type { Command } from '../src/cli/command.ts'
+import { parse as split } from '../src/cli/compose/shell-words.ts'
 import { globalFlags } from '../src/cli/line/flags.ts'
 import { parse } from '../src/cli/line/parse.ts'
 import { groups, topCommands } from '../src/cli/registry.ts'

@@ -94,6 +94,26 @@ t.test('an empty entrypoint disables the image’s, on create and update', async
   t.same(commandOf(update(base)), [], 'the service’s own is taken back, as docker does')
 })
 
+// The words are those that docker 28.2.2 sends.
+for (const [text, words] of [
+  ['sh -c "echo \\$X"', ['sh', '-c', 'echo $X']],
+  ['run a#b #c', ['run', 'a#b']],
+  ['a $\'b\\n\' "c\\d"', ['a', '$b\\n', 'cd']],
+  ['# nothing', []],
+] as const) {
+  t.test(`--entrypoint and --args split ${text} as docker does`, async (t) => {
+    const created = createSpec(parse(['--entrypoint', text], createFlags, {}).flags, ['x'], resolved, [])
+    const { flags } = parse(['--entrypoint', text, '--args', text], updateCommandFlags, {})
+    const { Command, Args } = updateSpec(base, flags, resolved).TaskTemplate!.ContainerSpec!
+    t.strictSame([created.TaskTemplate?.ContainerSpec?.Command, Command, Args], [words, words, words])
+  })
+}
+
+t.test('an unfinished word is refused with docker’s text', async (t) => {
+  t.throws(() => parse(['--entrypoint', 'a\\'], createFlags, {}), /EOF found after escape character/)
+  t.throws(() => parse(['--entrypoint', 'a "b'], createFlags, {}), /EOF found when expecting closing quote/)
+})
+
 t.test('memory-swap and memory-swappiness are set on create and update', async (t) => {
   const flags = new Flags(
     new Map([

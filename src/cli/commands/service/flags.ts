@@ -1,5 +1,6 @@
 // Every flag of `service create` and `service update`.
 
+import { parse as splitWords } from '../../compose/shell-words.ts'
 import {
   bytesType,
   cpusType,
@@ -32,13 +33,12 @@ import {
   parsePlacementPreference,
   parseSecret,
   parseUlimit,
-  parseWords,
 } from './values.ts'
 
 const UNITS = '(ns|us|ms|s|m|h)'
 const HEALTH_UNITS = '(ms|s|m|h)'
 
-const commandType = parsed('command', parseWords)
+const commandType = parsed('command', splitWords)
 const mountType = parsed('mount', parseMount)
 const portType = parsed('port', countPorts)
 const secretType = parsed('secret', parseSecret)

@@ -17,6 +17,7 @@ import { withNextUint64 } from '../../../lib/encoding/exact-json.ts'
 import { cut } from '../../../lib/go-text/strconv.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
 import { updatedCapabilities } from '../../capabilities.ts'
+import { parse as splitWords } from '../../compose/shell-words.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { type Flags, keyValues } from '../../line/flags.ts'
 import { type Publication, parseAllPublications, portKey, portsOf, publishLabels } from '../../ports.ts'
@@ -50,7 +51,6 @@ import {
   parseGenericResources,
   parseNetwork,
   parsePlacementPreference,
-  parseWords,
   swarmHost,
 } from './values.ts'
 
@@ -111,7 +111,7 @@ function updatedContainer(current: ContainerSpec, flags: Flags, resolved: Resolv
   const text = (key: keyof ContainerSpec, name: string) => (flags.changed(name) ? { [key]: flags.text(name) } : {})
   const on = (key: keyof ContainerSpec, name: string) => (flags.changed(name) ? { [key]: flags.on(name) } : {})
   const words = (key: keyof ContainerSpec, name: string) =>
-    flags.changed(name) ? { [key]: parseWords(flags.text(name)) } : {}
+    flags.changed(name) ? { [key]: splitWords(flags.text(name)) } : {}
   const nameOf = ({ Name = '' }): string => Name
   const byName = byKey.map((way) => (limit: { Name?: string }, value: string) => way(nameOf(limit), value))
   const limits = removals.left('ulimit-rm', current.Ulimits ?? [], nameOf, byName)

@@ -3,7 +3,6 @@
 
 import { isIP, SocketAddress } from 'node:net'
 import { resolve } from 'node:path'
-import { split as splitWords } from 'shlex'
 import type {
   ConfigReference,
   GenericResource,
@@ -18,6 +17,7 @@ import { parseCsvRecord } from '../../../lib/go-text/csv.ts'
 import { quote } from '../../../lib/go-text/fmt.ts'
 import { cut, parseInt64, parseUint, ValueError } from '../../../lib/go-text/strconv.ts'
 import { formatAddress, parseAddress } from '../../../lib/ip/cidr.ts'
+import { parse as splitWords } from '../../compose/shell-words.ts'
 import { decodeText, isOnlyInCommentLines, linesOf } from '../../line/text-file.ts'
 
 const READ_FOR_ALL = 0o444
@@ -173,22 +173,12 @@ export function parseCredentialSpec(text: string): NonNullable<Privileges['Crede
   throw new ValueError('invalid credential spec: value must be prefixed with "config://", "file://", or "registry://"')
 }
 
-/** Splits a command into words like a shell. @throws {ValueError} */
-export function parseWords(text: string): string[] {
-  try {
-    return splitWords(text)
-  } catch {
-    throw new ValueError('EOF found when expecting closing quote')
-  }
-}
-
 /**
  * Splits the value of --entrypoint into words. An empty value disables the image's entrypoint, as in `docker run --entrypoint ''`; the
  * engine expects a list with one empty word for that.
  */
 export function entrypointWords(text: string): string[] {
-  const words = parseWords(text)
-  return words.length > 0 ? words : ['']
+  return text.trim() === '' ? [''] : splitWords(text)
 }
 
 /** "host:ip", "host=ip" or "host:[ip]" → "host:ip". @throws {ValueError} */
