@@ -12,6 +12,8 @@ import { type Builder, dockerOutput } from './builder.ts'
 export type ImageArchive = () => AsyncIterable<Uint8Array>
 
 const CHUNK_BYTES = 64 * 1024
+/** /tmp comes last, because it is often in memory. */
+const DEFAULT_FOLDERS = ['/var/tmp', '/tmp']
 
 /** @throws {CliError} if docker fails, or the archive cannot be written */
 export async function withImageArchive<T>(
@@ -19,16 +21,40 @@ export async function withImageArchive<T>(
   id: string,
   work: (archive: ImageArchive) => Promise<T>,
 ): Promise<T> {
-  const { TMPDIR } = builder.environment
-  // /tmp comes last, because it is often in memory.
-  const opening = TMPDIR ? openUnnamed(TMPDIR) : openUnnamed('/var/tmp').catch(() => openUnnamed('/tmp'))
-  const file = await opening.catch(noRoom)
+  const file = await saveWhereItFits(builder, id)
   try {
-    // docker does not write the file itself: a snap has its own temporary folders, and may not write to a file that it inherits.
-    await dockerOutput(builder, ['image', 'save', id], { consume: (stdout) => writeFile(file, stdout).catch(noRoom) })
     return await work(() => chunksOf(file))
   } finally {
     await file.close()
+  }
+}
+
+/** Only the attempt shows whether a folder has the room, because the engine does not tell the size of an archive. */
+async function saveWhereItFits(builder: Builder, id: string): Promise<FileHandle> {
+  const { TMPDIR } = builder.environment
+  const failures: string[] = []
+  for (const folder of TMPDIR ? [TMPDIR] : DEFAULT_FOLDERS) {
+    try {
+      return await saveIn(folder, builder, id)
+    } catch (error) {
+      if (!(error instanceof FolderError)) throw error
+      failures.push(`${folder}: ${error.message}`)
+    }
+  }
+  throw new CliError(`--build needs a temporary folder (see TMPDIR): ${failures.join('; ')}`)
+}
+
+async function saveIn(folder: string, builder: Builder, id: string): Promise<FileHandle> {
+  const file = await openUnnamed(folder).catch(blameFolder)
+  try {
+    // docker does not write the file itself: a snap has its own temporary folders, and may not write to a file that it inherits.
+    await dockerOutput(builder, ['image', 'save', id], {
+      consume: (stdout) => writeFile(file, stdout).catch(blameFolder),
+    })
+    return file
+  } catch (error) {
+    await file.close()
+    throw error
   }
 }
 
@@ -39,8 +65,10 @@ async function openUnnamed(folder: string): Promise<FileHandle> {
   return file
 }
 
-function noRoom(error: unknown): never {
-  throw new CliError(`--build needs a temporary folder (see TMPDIR): ${errorMessage(error)}`)
+class FolderError extends CliError {}
+
+function blameFolder(error: unknown): never {
+  throw new FolderError(errorMessage(error))
 }
 
 /** A read stream would close the file when its reader stops early. */
