@@ -60,6 +60,16 @@ t.test('the hint also follows a stop in between, and the label dismisses it', as
   t.notMatch((await run('service scale -d shop_db=3')).stderr, WARNING)
 })
 
+t.test('a service with the database label has the warning and the hint with any command', async (t) => {
+  const { run, deploy, status } = await shop(t, 'command: redis-server --appendonly yes')
+  await deploy(1)
+  await run('service update -q --label-add io.swarmctl.database=/var/lib/postgresql/data shop_db')
+  t.match((await run('service scale shop_db=2')).stderr, WARNING)
+  t.match(await status(), HINT)
+  await run('service update -q --label-add io.swarmctl.database=none shop_db')
+  t.notMatch(await status(), HINT)
+})
+
 for (const [what, more, first, nodes] of [
   ['a server with options', 'command: postgres -c hot_standby=on', 1, 2],
   ['a server with variables for replication', 'environment: {POSTGRESQL_REPLICATION_MODE: slave}', 1, 2],

@@ -1,7 +1,7 @@
 // Tells whether the replicas of a database server each have data of their own, and know nothing of each other.
 
 import { dataMounts } from '../../api/data-mounts.ts'
-import { databaseRole } from '../../api/database/role.ts'
+import { databaseLabel, databaseRole } from '../../api/database/role.ts'
 import type { Service } from '../../api/objects.ts'
 import { settingValue } from '../../api/settings/setting.ts'
 import { VOLUME } from '../../api/settings/volumes.ts'
@@ -25,17 +25,23 @@ export function hasBeenSingle({ spec, wasSingle }: Pick<Service, 'spec' | 'wasSi
 export function hasEmptyReplicas(view: StoreView, spec: ServiceSpec): boolean {
   if (serviceKind(spec) !== 'replicated' || replicas(spec) < 2) return false
   if (settingValue(VOLUME.emptyReplicas, spec.Labels) === 'allow') return false
-  const container = spec.TaskTemplate?.ContainerSpec ?? {}
-  return runsAlone(container) && isSoleServer(view, spec) && mayGetOtherData(view, spec)
+  return runsAlone(spec) && isSoleServer(view, spec) && mayGetOtherData(view, spec)
 }
 
-function runsAlone(container: ContainerSpec): boolean {
-  const { Command = [], Args = [], Env = [] } = container
+/** Options may set up replication, so a server that has some counts only if the user has labelled it. */
+function runsAlone({ Labels, TaskTemplate }: ServiceSpec): boolean {
+  const container = TaskTemplate?.ContainerSpec ?? {}
+  if (container.Env?.some((entry) => REPLICATION_VARIABLE.test(entry))) return false
+  const label = databaseLabel(Labels)
+  return label === undefined ? hasDefaultCommand(container) : label !== 'none'
+}
+
+function hasDefaultCommand(container: ContainerSpec): boolean {
+  const { Command = [], Args = [] } = container
   const words = Command.length + Args.length
   // A file may spell out the default command, such as `postgres`.
   const isServerItself = databaseRole(container, undefined) !== undefined
-  const isDefault = words === 0 || (words === 1 && !Args[0]?.startsWith('-') && isServerItself)
-  return isDefault && !Env.some((entry) => REPLICATION_VARIABLE.test(entry))
+  return words === 0 || (words === 1 && !Args[0]?.startsWith('-') && isServerItself)
 }
 
 /** A second server on the same directory does not start: on a network file system, or if only one node may run the service. */

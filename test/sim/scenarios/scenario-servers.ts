@@ -42,7 +42,7 @@ export const SERVER_SCENARIOS = {
       await stage.expect(ONE, 'db answers again', TIMEOUT_MS, () => stage.isWhole('db'))
     })
     await runsBesideServer(stage)
-    if (!isDeclared) await hintsAtEmptyReplica(stage)
+    await hintsAtEmptyReplica(stage)
   },
 }
 
@@ -71,7 +71,7 @@ async function runsBesideServer(stage: Stage): Promise<void> {
   await stage.expect('a good change succeeds', 'init runs beside db', 60_000, () => stage.isWhole('init'))
 }
 
-/** `status` has a hint for as long as a single server with its default command has a second replica. */
+/** `status` has a hint for as long as a single server with its default command or the label has a second replica. */
 async function hintsAtEmptyReplica(stage: Stage): Promise<void> {
   if (stage.hasNodeWithout('emptyReplicas') || stage.view.list('node').length < 2) return
   const hasHint = (): boolean =>
