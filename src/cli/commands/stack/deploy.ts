@@ -37,6 +37,7 @@ import { networkAdvice } from './network-advice.ts'
 import { readPlan, requireUnchanged, withContents, writePlan } from './plan-file.ts'
 import { hasChanges, planText } from './plan-text.ts'
 import { deployRelease, type ReleaseChoice, releasesFor } from './release/deploy-release.ts'
+import { planInTurn } from './release/plan-in-turn.ts'
 import { type ReleaseFlags, releaseFlags } from './release/release-flags.ts'
 import { secondWriters } from './renamed-services.ts'
 import { checkStackName, stackServices } from './stack-objects.ts'
@@ -103,7 +104,8 @@ export async function deployPrepared(
   for (const warning of plan.Warnings ?? []) context.stderr.write(`${warning}\n`)
   await prepared.sendImages()
   if (releases) return await deployRelease(context, releases, prepared, choice)
-  const deployed = await applyPlan(context, client, desired, plan, { ...choice, undoesOnRefusal: true })
+  const due = isRun ? await planInTurn(context, stack, desired, choice) : plan
+  const deployed = await applyPlan(context, client, desired, due, { ...choice, undoesOnRefusal: true })
   // A run's service has no tasks to wait for. Its plan expects a release, and so would remove objects that the oldest one still needs.
   if (isRun) return
   if (!choice.detach) await waitForServices(context, stack, deployed, choice)

@@ -61,7 +61,28 @@ export class ReleaseWatch {
     for (let isRepeated = false; ; isRepeated = true) {
       const answer = await ask(isRepeated)
       if (answer.Outcome !== 'busy') return answer
-      await this.#untilEnded(answer.Release)
+      await this.untilEnded(answer.Release)
+    }
+  }
+
+  /** Waits for somebody else's release, or until the signal aborts. @throws {CliError} at the timeout */
+  async untilEnded(other: Pick<ReleaseJson, 'Stack' | 'Number'>, signal?: AbortSignal): Promise<void> {
+    const { clock, stdout } = this.#context
+    const { timeoutMs } = this.#options
+    stdout.write(`${titleOf(other)} is still running: waiting for it to finish\n`)
+    const startMs = clock.nowMs() - this.#queuedMs
+    for (let extraMs = 0; ; ) {
+      await sleep(clock, POLL_MS, signal)
+      if (signal?.aborted) return
+      const current = await this.find(other.Number)
+      const hasEnded = current?.State !== 'running'
+      extraMs = current?.ExtraTimeMs ?? extraMs
+      this.#queuedMs = Math.max(0, clock.nowMs() - startMs - extraMs)
+      if (timeoutMs > 0 && this.#queuedMs >= timeoutMs) {
+        const waited = formatDuration(timeoutMs * 1e6)
+        throw new CliError(`${titleOf(other)} has not ended within ${waited}, so no service was changed`)
+      }
+      if (hasEnded) return
     }
   }
 
@@ -137,25 +158,6 @@ export class ReleaseWatch {
       if (release.State !== 'running' || clock.nowMs() >= endMs + (release.ExtraTimeMs ?? 0)) return watched
       await sleep(clock, POLL_MS, interrupted)
       if (interrupted.aborted) return watched
-    }
-  }
-
-  async #untilEnded(other: ReleaseJson): Promise<void> {
-    const { clock, stdout } = this.#context
-    const { timeoutMs } = this.#options
-    stdout.write(`${titleOf(other)} is still running: waiting for it to finish\n`)
-    const startMs = clock.nowMs() - this.#queuedMs
-    for (let extraMs = 0; ; ) {
-      await sleep(clock, POLL_MS)
-      const current = await this.find(other.Number)
-      const hasEnded = current?.State !== 'running'
-      extraMs = current?.ExtraTimeMs ?? extraMs
-      this.#queuedMs = Math.max(0, clock.nowMs() - startMs - extraMs)
-      if (timeoutMs > 0 && this.#queuedMs >= timeoutMs) {
-        const waited = formatDuration(timeoutMs * 1e6)
-        throw new CliError(`${titleOf(other)} has not ended within ${waited}, so no service was changed`)
-      }
-      if (hasEnded) return
     }
   }
 

@@ -115,7 +115,8 @@ export const isLive = ({ State }: ReleaseJson): boolean => State === 'live' || S
 export const isLate = hasTimedOut
 
 /** "Release 4 of stack shop" */
-export const titleOf = ({ Number: number, Stack }: ReleaseJson): string => `Release ${number} of stack ${Stack}`
+export const titleOf = ({ Number: number, Stack }: Pick<ReleaseJson, 'Stack' | 'Number'>): string =>
+  `Release ${number} of stack ${Stack}`
 
 /** A deploy request as swarmctl sends it. Its networks are bodies of `POST /networks/create`, in which any field may be missing. */
 export type SentRequest = Omit<DeployRequest, 'Networks'> & { readonly Networks?: readonly object[] }
