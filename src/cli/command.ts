@@ -59,6 +59,11 @@ export interface Context {
    * After this call, a closed pipe ends the command with the given code. Use it if a command streams, or waits for its output to drain.
    */
   endWithReader(exitCode: 0 | typeof BROKEN_PIPE): void
+  /**
+   * After this call, the command finishes its work although its terminal or ssh session is lost, and SIGTERM counts as Ctrl-C. Call it first
+   * in a command that must not end halfway.
+   */
+  outliveSession(): void
   /** Returns the client of the selected daemon, which the first call creates. */
   client(): Promise<ApiClient>
   /** Opens a raw connection to the daemon. Nothing has been sent on it yet. */

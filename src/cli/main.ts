@@ -1,5 +1,7 @@
 // Entry point of `swarmctl`, the command line of a cluster.
 
+import { closeSync } from 'node:fs'
+import { isatty } from 'node:tty'
 import { errorCode, errorMessage } from '../lib/errors.ts'
 import { IS_WINDOWS } from '../lib/files/local-path.ts'
 import { run, type Streams } from './run.ts'
@@ -12,14 +14,25 @@ if (IS_WINDOWS) {
 }
 
 let exitCodeWithoutReader: number | undefined
+/** The codes of a write that has no reader. Windows reports a closed pipe as EOF too. */
+const readerGone = new Set<string | undefined>(['EPIPE', 'EOF'])
 
 function onOutputError(error: Error): void {
-  // Windows reports a closed pipe as EOF too.
-  if (errorCode(error) !== 'EPIPE' && errorCode(error) !== 'EOF') {
+  if (!readerGone.has(errorCode(error))) {
     process.stderr.write(`swarmctl: cannot write the output: ${errorMessage(error)}\n`)
     process.exit(1)
   }
   if (exitCodeWithoutReader !== undefined) process.exit(exitCodeWithoutReader)
+}
+
+function outliveTerminal(): void {
+  // A write can fail before SIGHUP arrives: with EIO on a terminal, and with ECONNRESET on a socket.
+  readerGone.add('EIO').add('ECONNRESET')
+  // At its exit, Node restores the settings of each open terminal, and aborts if that terminal is gone.
+  const terminals = [0, 1, 2].filter((descriptor) => isatty(descriptor))
+  process.once('exit', () => {
+    for (const descriptor of terminals) if (!isatty(descriptor)) closeSync(descriptor)
+  })
 }
 
 const streams: Streams = {
@@ -31,6 +44,7 @@ const streams: Streams = {
   endWithReader: (exitCode) => {
     exitCodeWithoutReader = exitCode
   },
+  outliveTerminal,
 }
 
 // Reports that the process ends before its command has finished. Node would exit silently with 0 when its event loop is empty.

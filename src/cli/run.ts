@@ -24,6 +24,8 @@ export interface Streams {
   readonly stderr: Context['stderr']
   /** see `Context.endWithReader`; set only if the output is a stream that its reader can close */
   readonly endWithReader?: Context['endWithReader']
+  /** makes a terminal that is gone count as a closed pipe; see `Context.outliveSession` */
+  readonly outliveTerminal?: () => void
   /** default: the machine's clock */
   readonly clock?: Clock
 }
@@ -38,7 +40,7 @@ const STREAM_CUT = 'the connection to the daemon was lost, or your rights have c
 
 /** Runs one command line and prints its errors. Throws only for a mistake in this program. */
 export async function run(words: readonly string[], environment: Environment, streams: Streams): Promise<number> {
-  const interruption = new Interruption()
+  const interruption = new Interruption(streams.clock ?? new SystemClock())
   try {
     await execute(words, environment, streams, interruption)
     return 0
@@ -281,6 +283,10 @@ function makeContext(
     clock: streams.clock ?? new SystemClock(),
     interrupted: () => interruption.signal(),
     endWithReader: (exitCode) => streams.endWithReader?.(exitCode),
+    outliveSession: () => {
+      interruption.outliveSession()
+      streams.outliveTerminal?.()
+    },
     client: () => {
       client ??= connect(address)
       return client

@@ -1,5 +1,8 @@
 // What commands do for tasks that stop: `down` keeps their dependencies, and a kill after the grace period is told.
 
+import { spawn, spawnSync } from 'node:child_process'
+import { once } from 'node:events'
+import { setImmediate } from 'node:timers/promises'
 import t, { type Test } from 'tap'
 import type { TaskJson } from '../../src/api/docker-json.ts'
 import { ask } from '../support/api-client.ts'
@@ -87,14 +90,54 @@ t.test('no service waits for a node that is down', async (t) => {
   t.equal(at.db, 1)
 })
 
-t.test('after Ctrl-C, the rest is removed at once', async (t) => {
-  const served = await shop(t)
-  const others = process.listeners('SIGINT')
-  const interrupt = () => process.listeners('SIGINT').find((one) => !others.includes(one))?.('SIGINT')
-  const { at, stdout, stderr } = await timed(served, DOWN, onWait(interrupt))
-  t.match(stdout, /\nTasks of .*shop_worker still run, and stop in the background\n$/)
-  t.same({ at, stderr }, { at: { web: 0, worker: 0, cache: 1, db: 1, default: 1 }, stderr: '' })
-})
+/** Sends the signal to the command that starts next. tap would end the test after a real one. */
+function sender(signal: NodeJS.Signals, times = 1): RunOptions {
+  const others = process.listeners(signal)
+  return onWait(() => {
+    for (let sent = 0; sent < times; sent++) process.listeners(signal).find((one) => !others.includes(one))?.(signal)
+  })
+}
+
+// `timeout` sends its signal twice.
+for (const [signal, times] of [
+  ['SIGINT', 1],
+  ['SIGTERM', 2],
+] as const) {
+  t.test(`after ${signal}, the rest is removed at once`, async (t) => {
+    const { at, stdout, stderr } = await timed(await shop(t), DOWN, sender(signal, times))
+    t.match(stdout, /\nTasks of .*shop_worker still run, and stop in the background\n$/)
+    t.same({ at, stderr }, { at: { web: 0, worker: 0, cache: 1, db: 1, default: 1 }, stderr: '' })
+  })
+}
+
+/** Runs the real program below a terminal. Closes that terminal as soon as the program waits, and sends SIGHUP again as a shell does. */
+const HANG_UP = `
+import os, pty, signal, sys
+pid, terminal = pty.fork()
+if pid == 0: os.execv(sys.argv[1], sys.argv[1:])
+seen = b''
+while b'Waiting' not in seen: seen += os.read(terminal, 4096)
+os.close(terminal)
+os.kill(pid, signal.SIGHUP)
+print('closed', flush=True)
+sys.exit(os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]))`
+const skip = spawnSync('python3', ['-V']).status !== 0 && 'needs python3'
+
+for (const command of [DOWN, ['compose', '-p', 'shop', 'down']]) {
+  t.test(`\`${command.join(' ')}\` finishes in its order after its terminal is gone`, { skip }, async (t) => {
+    const served = await ServedCluster.start(t)
+    await deploy(served, 'db: {image: ok}, web: {image: "ok:stop-2500", depends_on: [db]}')
+    const { store } = served.cluster
+    const words = ['-c', HANG_UP, process.execPath, 'dist/swarmctl.mjs', '-H', `unix://${served.socket}`, ...command]
+    const child = spawn('python3', words, { stdio: ['ignore', 'pipe', 'inherit'] })
+    const ended = once(child, 'exit')
+    await Promise.race([once(child.stdout, 'data'), ended])
+    t.ok(store.byName('service', 'shop_db'))
+    while (child.exitCode === null) await served.pass(500).then(() => setImmediate())
+    t.same(await ended, [0, null])
+    t.same([store.list('service'), store.byName('network', 'shop_default')], [[], undefined])
+  })
+}
 
 for (const command of ['down -p shop', '--as dora down -p shop']) {
   t.test(`\`${command}\` also waits for a dependant that an earlier command has removed`, async (t) => {

@@ -25,6 +25,7 @@ import { noteTimeout } from './up.ts'
 const FREE = { everyMs: 200, withinMs: 10_000 }
 
 export async function down(context: Context, flags: Flags, names: readonly string[]): Promise<void> {
+  context.outliveSession()
   noteTimeout(context, flags)
   if (names.length > 0) return await removeServices(context, flags, names)
   const isDoomed = flags.on('volumes') ? await doomedVolumes(context, flags) : undefined

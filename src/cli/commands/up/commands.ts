@@ -75,6 +75,7 @@ export const downCommand: Command = {
   flags: projectFlags,
   operands: { min: 0, max: 0 },
   run: async (context, flags) => {
+    context.outliveSession()
     await removeProject(context, await projectName(context, flags))
   },
 }
