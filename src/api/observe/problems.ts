@@ -17,6 +17,7 @@ export type ProblemKind =
   | 'replicas-missing'
   | 'crash-loop'
   | 'route-failing'
+  | 'route-secret'
   | 'service-stuck'
   | 'update-paused'
   | 'release-failed'

@@ -4,11 +4,11 @@
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import acme, { type Authorization, type Client, type Order } from 'acme-client'
+import type { ExternalAccount } from '../../api/http/route-uses.ts'
 import { backoffMs } from '../../lib/async/backoff.ts'
 import { CodedError, errorMessage } from '../../lib/errors.ts'
 import { type Clock, sleep } from '../../lib/time/clock.ts'
 import { challengedName, type OrderRequest } from '../../manager/http/acme-client.ts'
-import type { ExternalAccount } from '../../manager/http/route-objects.ts'
 import { type AcmeResponse, AcmeTransport } from './acme-transport.ts'
 import { certificateId } from './renewal-info.ts'
 

@@ -7,6 +7,7 @@ import { invalidArgument, managerRefusal } from '../../api/validation/refusal.ts
 import { validateLabelSize } from '../../api/validation/sizes.ts'
 import { formatTime } from '../../lib/time/clock.ts'
 import { requireUnused } from '../specs/in-use.ts'
+import { checkCreatedPayload } from '../specs/route-contents.ts'
 import { find } from '../store/lookup.ts'
 import { outOfSequence, proposeCurrent } from '../store/propose-current.ts'
 import type { StoreView } from '../store/types.ts'
@@ -14,15 +15,25 @@ import { type ControlContext, proposeRemoval } from './context.ts'
 import { beginsWithOne, type Filters, hasLabels } from './filters.ts'
 
 type Kind = 'secret' | 'config'
+type Check = (view: StoreView, object: Secret | Config) => void
 
-export function createSecret(context: ControlContext, spec: SecretSpec): Promise<string> {
+/** @param check may refuse the object */
+export function createSecret(
+  context: ControlContext,
+  spec: SecretSpec,
+  check: Check = checkCreatedPayload,
+): Promise<string> {
   validateSecretSpec(spec)
-  return create(context, 'secret', spec.Name ?? '', (base) => ({ kind: 'secret', ...base, spec }))
+  return create(context, 'secret', spec.Name ?? '', (base) => ({ kind: 'secret', ...base, spec }), check)
 }
 
-export function createConfig(context: ControlContext, spec: ConfigSpec): Promise<string> {
+export function createConfig(
+  context: ControlContext,
+  spec: ConfigSpec,
+  check: Check = checkCreatedPayload,
+): Promise<string> {
   validateConfigSpec(spec)
-  return create(context, 'config', spec.Name ?? '', (base) => ({ kind: 'config', ...base, spec }))
+  return create(context, 'config', spec.Name ?? '', (base) => ({ kind: 'config', ...base, spec }), check)
 }
 
 async function create(
@@ -30,12 +41,14 @@ async function create(
   kind: Kind,
   name: string,
   make: (base: Pick<Secret, 'id' | 'meta'>) => Secret | Config,
+  check: Check,
 ): Promise<string> {
   const now = formatTime(context.clock.wallMs())
   const object = make({ id: context.objectId, meta: { version: 0, createdAt: now, updatedAt: now } })
   await proposeCurrent(context, (view) => {
     if (view.get(kind, object.id) !== undefined) return undefined
     if (view.byName(kind, name) !== undefined) throw managerRefusal('ALREADY_EXISTS', `${kind} ${name} already exists`)
+    check(view, object)
     return [{ kind: 'create', object }]
   })
   return object.id

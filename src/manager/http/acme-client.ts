@@ -2,13 +2,14 @@
 
 import { rootCertificates } from 'node:tls'
 import { type AcmeSettings, clusterDirectory } from '../../api/http/acme-settings.ts'
+import type { ExternalAccount } from '../../api/http/route-uses.ts'
 import type { Config, Secret } from '../../api/objects.ts'
 import { orElse } from '../../api/routes/route-values.ts'
 import { PROXY } from '../../api/settings/proxy.ts'
 import { CodedError } from '../../lib/errors.ts'
 import type { StoreView } from '../store/types.ts'
 import type { RenewalWindow } from './order-plan.ts'
-import { type ExternalAccount, externalAccount, versionsOf } from './route-objects.ts'
+import { externalAccount, versionsOf } from './route-objects.ts'
 
 export interface AcmeClient {
   /**

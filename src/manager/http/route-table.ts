@@ -2,6 +2,7 @@
 // source, so they follow every update and rollback of a service.
 
 import type { AcmeChoice } from '../../api/http/acme-settings.ts'
+import type { GivenCertificate } from '../../api/http/route-uses.ts'
 import type { Service } from '../../api/objects.ts'
 import {
   blocksClients,
@@ -23,7 +24,7 @@ import type { StoreView } from '../store/types.ts'
 import { rankOf } from '../tasks/contests.ts'
 import { getsTraffic } from '../tasks/serving.ts'
 import { exposedPorts, type LiveRoute, liveRoutes } from './live-routes.ts'
-import { type GivenCertificate, givenCertificate, resolvedSteps, taskTrust, versionsOf } from './route-objects.ts'
+import { chooseVersion, givenCertificate, resolvedSteps, taskTrust } from './route-objects.ts'
 import { RoutePeers } from './route-peers.ts'
 import { DEFAULT_PORT, portOfRoute, routeClaim, routeReader } from './service-routes.ts'
 
@@ -178,8 +179,9 @@ function acmeChoice(view: StoreView, entries: readonly RouteEntry[]): AcmeChoice
   for (const { service, route, isActive } of entries.toReversed()) {
     const { acme, acmeEab } = route.options
     if (!isActive || route.scheme !== 'https' || typeof acme !== 'string') continue
-    const eab = acmeEab && (versionsOf(view, service.spec, 'secret', acmeEab)[0]?.spec.Name ?? acmeEab)
-    return { directory: acme, eab }
+    if (!acmeEab) return { directory: acme, eab: undefined }
+    const { used, newest } = chooseVersion(view, service.spec, { option: 'acme.eab', name: acmeEab, host: route.host })
+    return { directory: acme, eab: (used ?? newest)?.spec.Name ?? acmeEab }
   }
   return undefined
 }

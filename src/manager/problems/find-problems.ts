@@ -25,6 +25,7 @@ import { oneLine, type ProblemFacts } from './problem.ts'
 import { proxyHints } from './proxy-hints.ts'
 import { type ReplicaCount, replicaCount } from './replica-count.ts'
 import { rolloutHints } from './rollout-hints.ts'
+import { routeSecretProblems } from './route-secrets.ts'
 import { onlyFinishes, serviceWait } from './service-waits.ts'
 import { routeProblems, serviceProblem } from './services.ts'
 import { snapHints } from './snap-hints.ts'
@@ -176,6 +177,7 @@ function problemsOf(
     ...memoryProblems(view, nowMs),
     ...ofReplicas.filter(({ Severity }) => Severity === 'critical'),
     ...routeProblems(view),
+    ...routeSecretProblems(view),
     ...ofReplicas,
     ...ofJobs,
     ...releaseProblems(view, nowMs),

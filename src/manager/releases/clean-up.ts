@@ -10,6 +10,7 @@ import { withoutGrpcPrefix } from '../../api/validation/refusal.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import { withStepRecord } from '../audit/step-record.ts'
+import { servicesReading } from '../http/route-objects.ts'
 import { type Decision, NOTHING, type ReconcileContext } from '../loop/controller.ts'
 import { type Asker, authorizeRemoval } from '../rbac/authorize-change.ts'
 import { checkUnused, requireUnused } from '../specs/in-use.ts'
@@ -103,7 +104,8 @@ export function nextRemovals(
 function requireRemovable(view: StoreView, asker: Asker, object: StackObject): void {
   if (asker.rights.role !== 'admin') authorizeRemoval(view, asker, object)
   if (object.kind === 'network') checkUnused(view, object, new Set())
-  else requireUnused(view, object)
+  // A route cannot fall back on an older version, because that may go in the same transaction.
+  else requireUnused(view, object, servicesReading(view, object))
 }
 
 export function isWaiting({ state }: CleanedObject): boolean {

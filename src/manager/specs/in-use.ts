@@ -39,11 +39,14 @@ export function checkUnused(view: StoreView, network: Network, stopped: Readonly
   if (release) throw managerRefusal('FAILED_PRECONDITION', `network ${network.id} is in use by ${release}`)
 }
 
-/** @throws {CodedError} INVALID_ARGUMENT */
-export function requireUnused(view: StoreView, object: Secret | Config): void {
+/**
+ * @param others further services that count as users
+ * @throws {CodedError} INVALID_ARGUMENT
+ */
+export function requireUnused(view: StoreView, object: Secret | Config, others: readonly Service[] = []): void {
   const { kind } = object
   const mounting = kind === 'secret' ? view.servicesUsingSecret(object.id) : view.servicesUsingConfig(object.id)
-  const users = [...new Set([...mounting, ...servicesRoutingWith(view, object)])]
+  const users = [...new Set([...mounting, ...servicesRoutingWith(view, object), ...others])]
   if (users.length > 0) {
     const names = users.map((service) => service.spec.Name).join(', ')
     const services = users.length === 1 ? 'service' : 'services'

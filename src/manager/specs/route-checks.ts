@@ -1,10 +1,10 @@
 // Checks the routes of a new or updated service against the store.
 
 import { httpSettings } from '../../api/http/proxy-settings.ts'
+import { isSameUse, kindOf } from '../../api/http/route-uses.ts'
 import { specsInUse } from '../../api/object-facts.ts'
 import type { Service } from '../../api/objects.ts'
 import { routeUrl } from '../../api/routes/route.ts'
-import { orElse } from '../../api/routes/route-values.ts'
 import { networkOwnerName } from '../../api/service-labels.ts'
 import { HTTP_LABEL } from '../../api/settings/routes.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
@@ -12,14 +12,8 @@ import { invalidArgument } from '../../api/validation/refusal.ts'
 import { guardGaps } from '../../traefik/guard-gaps.ts'
 import { misplacedLabels, portMistakes, unreadLabels } from '../../traefik/label-mistakes.ts'
 import { followsSettings, proxyObstacle } from '../http/proxy-service.ts'
-import {
-  externalAccount,
-  givenCertificate,
-  neededNames,
-  resolvedSteps,
-  taskTrust,
-  versionsOf,
-} from '../http/route-objects.ts'
+import { routeFaults } from '../http/route-faults.ts'
+import { chooseVersion, usesIn, versionsOf } from '../http/route-objects.ts'
 import { RoutePeers } from '../http/route-peers.ts'
 import { middlewareFinder, type RouteReader, routeClaim, routeReader } from '../http/service-routes.ts'
 import type { StoreView } from '../store/types.ts'
@@ -46,13 +40,12 @@ export function withRoutesChecked(view: StoreView, service: Service, before?: Se
   checkRouteLabels(view, spec, before)
   const read = routeReader(view)
   const { routes } = read(spec)
-  for (const route of routes)
-    orElse(
-      () => [resolvedSteps(view, spec, route), taskTrust(view, spec, route), givenCertificate(view, spec, route)],
-      refuse,
-    )
-  const acmeEab = routes[0]?.options.acmeEab
-  if (acmeEab) orElse(() => externalAccount(view, spec, acmeEab), refuse)
+  // A route that is broken already must not block an update, a scale or a rollback of its service.
+  const known = usesIn(view, before)
+  for (const use of usesIn(view, spec).filter((one) => !known.some((old) => isSameUse(old, one)))) {
+    const { used, fault } = chooseVersion(view, spec, use)
+    if (!used && fault) refuse(fault)
+  }
   const clash = routeClash(spec, before, () => view.list('service').filter(({ id }) => id !== service.id), read)
   if (clash) refuse(clash)
   const earlier = [previousSpec, before, ...specsInUse(service)]
@@ -76,9 +69,8 @@ export function checkRouteLabels(view: StoreView, spec: ServiceSpec, before: Ser
     if (problems[0] && problems[0] !== read(before).problems[0]) refuse(problems[0])
     if (!view.ingressNetwork()) refuse('routes need the ingress network, but no ingress network is present')
   }
-  for (const kind of ['secret', 'config'] as const)
-    for (const name of routes.flatMap((route) => neededNames(route, kind)))
-      if (versionsOf(view, spec, kind, name).length === 0) refuse(`${kind} not found: ${name}`)
+  for (const use of usesIn(view, spec))
+    if (versionsOf(view, spec, kindOf(use), use.name).length === 0) refuse(`${kindOf(use)} not found: ${use.name}`)
 }
 
 export function routeWarnings(view: StoreView, spec: ServiceSpec): readonly string[] {
@@ -88,6 +80,7 @@ export function routeWarnings(view: StoreView, spec: ServiceSpec): readonly stri
   return [
     ...misplacedLabels(spec, httpSettings(view.cluster()?.spec).readsTraefik),
     ...problems,
+    ...routeFaults(view, spec, routes).map(({ effect, cause }) => `${effect}: ${cause}`),
     ...(routes.length > 0 ? unreadLabels(spec.Labels, middlewareFinder(view)) : []),
     ...gapWarnings(view, spec),
     ...routes.flatMap((route) => portMistakes(route, published)).slice(0, 1),

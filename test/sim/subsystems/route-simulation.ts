@@ -1,17 +1,21 @@
 // Guarded routes in a mixed cluster: the leader's production dispatcher, proxy controller and store, while auth servers
-// come and go, labels and leaders change, and workers are upgraded and set back.
+// come and go, labels, password files and leaders change, and workers are upgraded and set back.
 
 import { createHash } from 'node:crypto'
 import { setMaxListeners } from 'node:events'
 import type { Site } from '../../../src/api/http/site.ts'
 import type { Labels } from '../../../src/api/spec.ts'
-import { STACK_LABEL } from '../../../src/api/stack-plan.ts'
+import { STACK_LABEL, VERSION_OF_LABEL } from '../../../src/api/stack-plan.ts'
 import { Scope } from '../../../src/lib/async/scope.ts'
+import { CodedError } from '../../../src/lib/errors.ts'
 import { silentLog } from '../../../src/lib/log.ts'
 import { SeededRandom } from '../../../src/lib/random.ts'
+import { formatTime } from '../../../src/lib/time/clock.ts'
 import { createNetwork } from '../../../src/manager/control/networks/networks.ts'
+import { createSecret, removeUnused } from '../../../src/manager/control/secrets-configs.ts'
 import { createControlLoops } from '../../../src/manager/control-loops.ts'
 import { Dispatched, type FakeWorker, node } from '../../manager/support/dispatched.ts'
+import { ANN } from '../../support/htpasswd.ts'
 import { aService } from '../../support/objects.ts'
 import { ClusterViolation } from '../world/cluster-violation.ts'
 
@@ -25,6 +29,7 @@ export interface RouteSimulationResult {
 const NODES: readonly string[] = ['n1', 'n2']
 const STACKS: readonly string[] = ['a', 'b']
 const OPERATIONS = 40
+const LOGIN_HOST = 'login.test'
 const OLD_STEPS = /^(allow|basic-auth|max-body|strip-prefix|add-prefix|redirect|redirect-regex|unavailable)$/
 
 /** Each stack has a guarded and an open host, and from time to time a service `auth`. */
@@ -86,9 +91,43 @@ export async function simulateRoutes(options: {
     await clock.advance(10)
     for (const id of NODES) await connect(id, workers.get(id)?.level ?? 7)
   }
+  /** the user in each usable version of the password file, by the version's name, oldest first */
+  const logins = new Map<string, string>()
+  let versions = 0
+  const request = (work: Promise<unknown>): Promise<boolean> =>
+    clock.wait(
+      work.then(
+        () => true,
+        (error: unknown) => {
+          if (!(error instanceof CodedError)) throw error
+          return false
+        },
+      ),
+      1_000,
+    )
+  const editLogin = async (how: 'good' | 'bad' | 'bad, through an old leader'): Promise<void> => {
+    await clock.advance(1)
+    const [Name, user] = [`staff.${++versions}`, `user${versions}`]
+    const Data = btoa(how === 'good' ? ANN.replace('ann', user) : `${user}:plain`)
+    const spec = { Name, Labels: { [VERSION_OF_LABEL]: 'staff' }, Data }
+    trace(`${Name} is ${how}`)
+    if (how === 'bad, through an old leader') {
+      const now = formatTime(clock.wallMs())
+      const meta = { version: 0, createdAt: now, updatedAt: now }
+      await write({ kind: 'create', object: { kind: 'secret', id: random.id(), meta, spec } })
+    } else if ((await request(createSecret({ ...shared, objectId: random.id() }, spec))) && how === 'good')
+      logins.set(Name, user)
+  }
+  const removeLogin = async (): Promise<void> => {
+    const name = pick(store.list('secret')).spec.Name ?? ''
+    trace(`${name} is to go`)
+    if (await request(removeUnused({ ...shared, objectId: random.id() }, 'secret', name))) logins.delete(name)
+  }
   const operate = (stack: string): Promise<unknown> =>
     pick([
       elect,
+      () => editLogin(pick(['good', 'bad', 'bad, through an old leader'] as const)),
+      removeLogin,
       () => connect(pick(NODES), pick([7, 8, 8])),
       () => put(`${stack}_app`, labelsOf(stack, pick([true, false]))),
       () => raise(Math.max(store.cluster()!.featureLevel, pick([7, 8]))),
@@ -109,6 +148,9 @@ export async function simulateRoutes(options: {
       const isNew = Math.min(level, store.cluster()!.featureLevel) >= 8
       if (last.get('open.test') !== (isNew ? 'headers' : ''))
         throw new ClusterViolation('convergence', `${id} has lost the open route`)
+      const [login] = heard.findLast(({ host }) => host === LOGIN_HOST)?.routes[0]?.steps ?? []
+      if (login?.kind !== 'basic-auth' || login.users[0]?.name !== [...logins.values()].at(-1))
+        throw new ClusterViolation('convergence', `${id} lacks the newest usable password file`)
       for (const stack of STACKS) {
         const auth = store.get('service', `${stack}_auth`)
         if ((auth && !auth.httpRole) || last.get(`${stack}.test`) !== (auth && isNew ? 'forward-auth' : 'unavailable'))
@@ -120,6 +162,8 @@ export async function simulateRoutes(options: {
   await raise(7)
   await clock.wait(createNetwork({ ...shared, objectId: random.id() }, { Name: 'ingress', Ingress: true }), 1_000)
   await put('open', { 'io.swarmctl.http': 'http://open.test', 'io.swarmctl.http.response-header.X-A': 'b' }, 'backend')
+  await editLogin('good')
+  await put('login', { 'io.swarmctl.http': `http://${LOGIN_HOST}`, 'io.swarmctl.http.basic-auth': 'staff' }, 'backend')
   for (const stack of STACKS) await put(`${stack}_app`, labelsOf(stack, true), 'backend')
   await elect()
   let failure: Error | undefined
@@ -141,9 +185,10 @@ export async function simulateRoutes(options: {
 
 function checkSite({ host, routes }: Site, nodeId: string, level: number): void {
   for (const { steps } of routes) {
-    const isGuarded = steps.some(
-      (step) =>
-        step.kind === 'unavailable' || (step.kind === 'forward-auth' && step.peer.serviceId === `${host[0]}_auth`),
+    const isGuarded = steps.some((step) =>
+      host === LOGIN_HOST
+        ? step.kind === 'basic-auth'
+        : step.kind === 'unavailable' || (step.kind === 'forward-auth' && step.peer.serviceId === `${host[0]}_auth`),
     )
     const isKnown = level >= 8 || steps.every(({ kind }) => OLD_STEPS.test(kind))
     if (!isKnown || (host !== 'open.test' && !isGuarded))

@@ -25,7 +25,9 @@ export function isSentAsRelease(view: StoreView, wanted: WantedStack, { Stack, M
 }
 
 export function plannedRequest(view: StoreView, wanted: WantedStack, { Actions }: StackPlan): DeployRequest {
-  const actions = new Map(Actions.map((action) => [`${action.Kind} ${action.Base ?? action.Name}`, action]))
+  // The removal of a first version has the same name as the action that replaces it.
+  const staying = Actions.filter(({ Action }) => Action !== 'remove')
+  const actions = new Map(staying.map((action) => [`${action.Kind} ${action.Base ?? action.Name}`, action]))
   const objectOf = (kind: 'secret' | 'config', base = ''): { readonly name: string; readonly id: string } => {
     const name = actions.get(`${kind} ${base}`)?.Name ?? base
     return { name, id: view.byName(kind, name)?.id ?? '' }

@@ -19,6 +19,7 @@ import { wholeView } from '../../rbac/scoped-view.ts'
 import { lastingRevisions, releasedServices } from '../../releases/history.ts'
 import { plannedSteps } from '../../releases/release-steps.ts'
 import { checkRouteLabels } from '../../specs/route-checks.ts'
+import { checkDeployedRoutes, checkStayingRoutes, type Views } from '../../specs/route-contents.ts'
 import { acceptedSpec, requireSameMode } from '../../specs/service-changes.ts'
 import { referenceChecks } from '../../specs/service-checks.ts'
 import { expandedForExampleTask } from '../../specs/tried-templates.ts'
@@ -51,6 +52,31 @@ export function checkDeployment(
   // The plan is not needed, only its checks of ports and routes.
   planStackDeployment(view, stack, { Networks: [], Secrets: [], Configs: [], Services: wanted, Prune })
   return specs
+}
+
+/**
+ * Checks that all routes can use the secrets and configs that they have after the deployment. It must follow `checkDeployment`, so that it
+ * tells nobody about the secrets of other stacks.
+ * @throws {CodedError} INVALID_ARGUMENT
+ */
+export function checkRouteContents(
+  views: Views,
+  stack: string,
+  specs: readonly ServiceSpec[],
+  { Prune, Restore }: DeployRequest,
+): void {
+  // A backup is restored as it was, also with a route that uses an older version.
+  if (Restore) return
+  const services = releasedServices(views.after, stack)
+  for (const spec of specs) {
+    const current = services.get(spec.Name ?? '')
+    naming(current, spec.Name ?? '', () => checkDeployedRoutes(views, spec, current?.spec))
+  }
+  const changed = new Set(Prune ? services.keys() : specs.map(({ Name }) => Name))
+  checkStayingRoutes(
+    views,
+    views.after.httpBackends().filter(({ spec }) => !changed.has(spec.Name)),
+  )
 }
 
 function acceptedSpecs(

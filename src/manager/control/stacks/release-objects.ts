@@ -9,6 +9,7 @@ import type { Caller } from '../../../api/rbac/caller.ts'
 import { ADMIN } from '../../../api/rbac/rights.ts'
 import type { DeployRequest, ReleasedPayload, ReleasedService } from '../../../api/releases/json.ts'
 import type { CleanedObject } from '../../../api/releases/records.ts'
+import type { ServiceSpec } from '../../../api/spec.ts'
 import { specsEqual } from '../../../api/spec-equality.ts'
 import { networkSpecOf } from '../../../api/validation/object-decoders.ts'
 import { invalidArgument } from '../../../api/validation/refusal.ts'
@@ -23,7 +24,7 @@ import type { ControlContext } from '../context.ts'
 import { createNetwork, removeNetwork } from '../networks/networks.ts'
 import { createConfig, createSecret, removeUnused, updateLabels } from '../secrets-configs.ts'
 import { deployOutcome } from './deploy-outcome.ts'
-import { checkDeployment } from './release-checks.ts'
+import { checkDeployment, checkRouteContents } from './release-checks.ts'
 import { cleanUpNow, deployRelease, type StoredRelease } from './store-release.ts'
 
 export interface Deployment extends StoredRelease {
@@ -53,8 +54,13 @@ export async function deployWithObjects(
   const isRepeated = context.view.get('release', context.objectId) !== undefined
   let stored: StoredRelease
   try {
-    const busy = writes.length > 0 && !isRepeated && (await dryRunDeployment(context, caller, stack, request, writes))
-    if (busy) return busy
+    if (writes.length > 0 && !isRepeated) {
+      const { view, specs } = await dryRunDeployment(context, caller, stack, request, writes)
+      checkRouteContents({ before: context.view, after: wholeView(view) }, stack, specs, request)
+      const release = view.releasesOf(stack).at(-1)
+      if (release && deployOutcome(view, stack, specs, request).outcome === 'busy')
+        return { outcome: 'busy', release, warnings: new Map() }
+    }
     if (!isRepeated) await performAll(context, writes)
     stored = await deployRelease(context, caller, stack, withIds(context.view, request))
   } catch (error) {
@@ -67,14 +73,16 @@ export async function deployWithObjects(
   return { ...stored, cleanUp: await cleanUpNow(context, caller, stack, request.CleanUp) }
 }
 
-/** Changes nothing. @throws {CodedError} what `deployWithObjects` would refuse */
+/** Changes nothing. @throws {CodedError} what `deployWithObjects` would refuse, except for new contents, which a plan does not know */
 export async function tryDeployment(
   context: ControlContext,
   caller: Caller,
   stack: string,
   request: DeployRequest,
 ): Promise<void> {
-  await dryRunDeployment(context, caller, stack, request, writesOf(request))
+  const { view, specs } = await dryRunDeployment(context, caller, stack, request, writesOf(request))
+  if (!request.Secrets?.length && !request.Configs?.length)
+    checkRouteContents({ before: context.view, after: wholeView(view) }, stack, specs, request)
 }
 
 function writesOf({ Networks = [], Secrets = [], Configs = [] }: DeployRequest): readonly ObjectWrite[] {
@@ -102,7 +110,9 @@ function writesOf({ Networks = [], Secrets = [], Configs = [] }: DeployRequest):
 function payloadWrite(kind: 'secret' | 'config', { Spec: spec, Version }: ReleasedPayload): ObjectWrite {
   const name = spec.Name ?? ''
   const create = kind === 'secret' ? createSecret : createConfig
-  if (Version === undefined) return { kind, name, verb: 'create', perform: (context) => create(context, spec) }
+  // The dry run checks the contents, because it knows the routes that the release brings.
+  if (Version === undefined)
+    return { kind, name, verb: 'create', perform: (context) => create(context, spec, () => {}) }
   const perform = async (context: ControlContext): Promise<void> => {
     const current = context.view.byName(kind, name)
     // An earlier attempt of this request may already have updated the labels.
@@ -112,14 +122,14 @@ function payloadWrite(kind: 'secret' | 'config', { Spec: spec, Version }: Releas
   return { kind, name, verb: 'update', perform }
 }
 
-/** A dry run of the deployment. @returns the answer `busy` if another release must end first */
+/** A dry run of the deployment. @returns the caller's view with the new objects, and the specs as services store them */
 async function dryRunDeployment(
   context: ControlContext,
   caller: Caller,
   stack: string,
   request: DeployRequest,
   writes: readonly ObjectWrite[],
-): Promise<StoredRelease | undefined> {
+): Promise<{ readonly view: StoreView; readonly specs: readonly ServiceSpec[] }> {
   const { rights = ADMIN } = context
   const asker = { caller, rights }
   const trial = withNewObjects(wholeView(context.view))
@@ -132,10 +142,7 @@ async function dryRunDeployment(
     return Promise.resolve(view.index)
   }
   await performAll({ ...context, view, proposer: { propose } }, writes)
-  const specs = checkDeployment(view, asker, stack, withIds(view, request))
-  const release = view.releasesOf(stack).at(-1)
-  const isBusy = release && deployOutcome(view, stack, specs, request).outcome === 'busy'
-  return isBusy ? { outcome: 'busy', release, warnings: new Map() } : undefined
+  return { view, specs: checkDeployment(view, asker, stack, withIds(view, request)) }
 }
 
 async function performAll(context: ControlContext, writes: readonly ObjectWrite[]): Promise<void> {

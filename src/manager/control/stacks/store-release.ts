@@ -30,7 +30,7 @@ import type { ControlContext } from '../context.ts'
 import { scaleDownWarnings } from '../services/scale-down-warnings.ts'
 import { loginWarnings, specWarnings } from '../services/services.ts'
 import { deployOutcome } from './deploy-outcome.ts'
-import { checkDeployment, checkSteps, requireRestorable } from './release-checks.ts'
+import { checkDeployment, checkRouteContents, checkSteps, requireRestorable } from './release-checks.ts'
 import { rollbackTarget } from './rollback-target.ts'
 import { rollbackWarnings } from './shared-payloads.ts'
 
@@ -58,6 +58,7 @@ export async function deployRelease(
   if (repeated) return { outcome: 'new', release: repeated, warnings: new Map() }
   const asker = { caller, rights }
   const specs = checkDeployment(view, asker, stack, request)
+  checkRouteContents({ before: view, after: wholeView(view) }, stack, specs, request)
 
   const services = releasedServices(view, stack)
   const warnings = new Map<string, readonly string[]>()
