@@ -40,6 +40,7 @@ import { deployRelease, type ReleaseChoice, releasesFor } from './release/deploy
 import { planInTurn } from './release/plan-in-turn.ts'
 import { type ReleaseFlags, releaseFlags } from './release/release-flags.ts'
 import { secondWriters } from './renamed-services.ts'
+import { checkRouteContents } from './route-contents.ts'
 import { checkStackName, stackServices } from './stack-objects.ts'
 import { waitForServices } from './wait.ts'
 
@@ -91,6 +92,7 @@ export async function deployPrepared(
 ): Promise<void> {
   const client = await context.client()
   const { stack, desired, plan, warnings } = prepared
+  checkRouteContents(desired, plan)
   const choice: ReleaseChoice = {
     ...asked,
     rollsBackOnFailure: switchOr(flags, 'rollback-on-failure', desired.rollsBackOnFailure),
@@ -132,6 +134,7 @@ export async function showPlan(context: Context, flags: Flags, operands: readonl
 /** Prints the warnings of a deployment that does not take place. @throws {CliError} if the cluster cannot deploy it */
 export async function reviewPlan(context: Context, prepared: Prepared): Promise<void> {
   const { desired, plan, warnings } = prepared
+  checkRouteContents(desired, plan)
   await releasesFor(context, prepared, { message: '', rollsBackOnFailure: desired.rollsBackOnFailure === true })
   for (const warning of [...(plan.Warnings ?? []), ...warnings.values()]) context.stderr.write(`${warning}\n`)
 }
