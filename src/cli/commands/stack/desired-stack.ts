@@ -4,6 +4,7 @@
 import { createHash } from 'node:crypto'
 import type { ServiceJson } from '../../../api/docker-json.ts'
 import { PRE_START_LABEL, type PreStartJson, preStartSteps } from '../../../api/hooks/pre-start.ts'
+import { namesInLabels } from '../../../api/http/route-uses.ts'
 import { hasCredentials } from '../../../api/registry-login.ts'
 import type { ConfigSpec, SecretSpec, ServiceSpec } from '../../../api/spec.ts'
 import { STACK_IMAGE_LABEL, type WantedPayload, type WantedService, type WantedStack } from '../../../api/stack-plan.ts'
@@ -69,17 +70,36 @@ export function desiredStack(
     const isKept = keepsScale && spec.Mode?.Replicated !== undefined && spec.Mode.Replicated.Replicas === undefined
     return { Spec: spec, Secrets: secrets, Configs: configs, KeepImage: true, ...(isKept && { KeepScale: true }) }
   })
-  const secretNames = new Set(services.flatMap(({ Secrets }) => Secrets.map(({ SecretName }) => SecretName)))
-  const configNames = new Set(services.flatMap(({ Configs }) => Configs.map(({ ConfigName }) => ConfigName)))
-  const isWanted = (names: ReadonlySet<string | undefined>) => (each: SecretSpec) =>
-    only.length === 0 || names.has(each.Name)
-  return {
+  const desired: DesiredStack = {
     networks,
-    secrets: secrets.filter(isWanted(secretNames)),
-    configs: configs.filter(isWanted(configNames)),
+    secrets,
+    configs,
     services,
     prune,
     ...(releaseSetting(compose, 'rollback_on_failure') && { rollsBackOnFailure: true }),
+  }
+  return only.length === 0 ? desired : withNeededPayloads(stack, desired)
+}
+
+/** Keeps only the secrets and configs that the services mount, or that their route labels name. */
+export function withNeededPayloads(stack: string, desired: DesiredStack): DesiredStack {
+  const { secrets, configs, services } = desired
+  const secretNames = new Set(
+    services.flatMap(({ Spec, Secrets }) => [
+      ...Secrets.map(({ SecretName }) => SecretName),
+      ...namesInLabels(stack, Spec.Labels, 'secret'),
+    ]),
+  )
+  const configNames = new Set(
+    services.flatMap(({ Spec, Configs }) => [
+      ...Configs.map(({ ConfigName }) => ConfigName),
+      ...namesInLabels(stack, Spec.Labels, 'config'),
+    ]),
+  )
+  return {
+    ...desired,
+    secrets: secrets.filter(({ Name }) => secretNames.has(Name)),
+    configs: configs.filter(({ Name }) => configNames.has(Name)),
   }
 }
 

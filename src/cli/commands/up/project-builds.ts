@@ -79,7 +79,7 @@ export async function planBuilds(model: ComposeModel, choice: BuildChoice): Prom
         `service ${name} runs a build of this checkout, not the image ${printable(service.image)}. To run that image, add --no-build`,
       )
   }
-  return { model: withUsedObjects({ ...model, services }), unbuilt, skipped, warnings }
+  return { model: withUsedObjects(stack, { ...model, services }), unbuilt, skipped, warnings }
 }
 
 function isBuilt(name: string, { current }: BuildChoice): boolean {

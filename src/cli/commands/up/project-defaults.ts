@@ -1,6 +1,8 @@
 // Applies Compose's defaults for restarts, variables, builds, secrets and configs where they differ from those of a stack.
 
+import { namesInLabels, type PayloadKind } from '../../../api/http/route-uses.ts'
 import type { ComposeModel, FileObjectModel, ServiceModel } from '../../compose/model.ts'
+import { scopedName, stackLabels } from '../../compose/names.ts'
 import { withDefaultTag } from '../../docker/reference.ts'
 
 export function withProjectDefaults(stack: string, model: ComposeModel): ComposeModel {
@@ -14,15 +16,25 @@ export function withProjectDefaults(stack: string, model: ComposeModel): Compose
     const build = service.build ?? builders.get(withDefaultTag(service.image ?? ''))
     return [key, withLiteralVariables(withRestart(build ? { ...service, build } : service))]
   })
-  return withUsedObjects({ ...model, services: new Map(services) })
+  return withUsedObjects(stack, { ...model, services: new Map(services) })
 }
 
-/** Compose reads only the secrets and configs that a service uses; the files of an inactive profile may be missing. */
-export function withUsedObjects(model: ComposeModel): ComposeModel {
+/** Compose reads only the secrets and configs that a service uses; the files of an inactive profile may be missing. A route uses them too. */
+export function withUsedObjects(stack: string, model: ComposeModel): ComposeModel {
   const all = [...model.services.values()]
   const secrets = all.flatMap(({ secrets = [], build }) => [...secrets, ...(build?.secrets ?? [])])
   const configs = all.flatMap(({ configs = [], credential_spec }) => [...configs, { source: credential_spec?.config }])
-  return { ...model, secrets: used(model.secrets, secrets), configs: used(model.configs, configs) }
+  const routed = (kind: PayloadKind, objects: ComposeModel['secrets']): readonly { readonly source: string }[] => {
+    const names = new Set(all.flatMap(({ deploy }) => namesInLabels(stack, stackLabels(stack, deploy?.labels), kind)))
+    return [...objects].flatMap(([source, { name }]) =>
+      names.has(name || scopedName(stack, source)) ? { source } : [],
+    )
+  }
+  return {
+    ...model,
+    secrets: used(model.secrets, [...secrets, ...routed('secret', model.secrets)]),
+    configs: used(model.configs, [...configs, ...routed('config', model.configs)]),
+  }
 }
 
 /**

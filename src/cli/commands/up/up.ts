@@ -13,7 +13,7 @@ import type { Flags } from '../../line/flags.ts'
 import { alignColumns, LISTING } from '../../output/table.ts'
 import { type LastWarnings, withLastWarnings } from '../last-warnings.ts'
 import { deployPrepared, PRUNE_WITH_NAMES, type Prepared, replanned, reviewPlan } from '../stack/deploy.ts'
-import { type DesiredStack, withImage, withSpecs } from '../stack/desired-stack.ts'
+import { type DesiredStack, withImage, withNeededPayloads, withSpecs } from '../stack/desired-stack.ts'
 import { planText } from '../stack/plan-text.ts'
 import { releaseFlags } from '../stack/release/release-flags.ts'
 import { plannedFilters, stackServices } from '../stack/stack-objects.ts'
@@ -92,7 +92,9 @@ export async function deployProject(
   planned: PlannedProject,
   finish?: (desired: DesiredStack) => DesiredStack,
 ): Promise<Prepared> {
-  return await withLastWarnings(context, (last) => deploy(context, planned, last, finish))
+  // The service of a `compose run` has no routes, so it must not renew their secrets.
+  const finished = finish && ((desired: DesiredStack) => withNeededPayloads(planned.project.name, finish(desired)))
+  return await withLastWarnings(context, (last) => deploy(context, planned, last, finished))
 }
 
 async function deploy(
