@@ -369,3 +369,16 @@ t.test('a deployment runs the steps that a service update or create has skipped,
   await shop.rollBack()
   t.equal((await shop.submit(web('ok:v1'))).outcome, 'unchanged', 'a rollback skips no step')
 })
+
+t.test('nodes that are short of disk run the steps of an update, but not those of a new service', async (t) => {
+  const DiskPressure = [{ Path: '/var/lib/docker', FreeBytes: 1, SizeBytes: 100 }]
+  for (const mode of [{}, { Mode: { Global: {} } }]) {
+    const shop = await ReleasedStack.start(t)
+    await deployStepped(shop, web('ok:v1', mode))
+    for (const { id } of shop.cluster.store.list('node'))
+      await shop.cluster.changeNode(id, ({ description }) => ({ description: { ...description, DiskPressure } }))
+    t.equal((await deployStepped(shop, web('ok:v2', mode))).release.state, 'live')
+    await shop.submit([...web('ok:v2', mode), stepped('api', 'ok:v1')])
+    t.match(await reasonOf(shop, 'api'), /^pre_start step 1 cannot start yet: .*disk pressure/)
+  }
+})
