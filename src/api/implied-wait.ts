@@ -13,7 +13,8 @@ export function impliedWait(task: Task): 'image' | 'container' | 'health-check' 
   return task.awaitedPorts?.length ? 'listener' : 'container'
 }
 
-function hasHealthCheck({ spec, status }: Task): boolean {
+/** A check that comes from the image shows only once the task's container has started. */
+export function hasHealthCheck({ spec, status }: Task): boolean {
   const [kind = 'NONE'] = spec.ContainerSpec?.Healthcheck?.Test ?? []
   const { cause, isUnconfirmed, checkWaitMs, imageIntervalMs } = status
   return kind !== 'NONE' || Boolean(cause?.HealthCheck ?? isUnconfirmed ?? checkWaitMs ?? imageIntervalMs)

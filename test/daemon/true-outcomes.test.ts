@@ -6,7 +6,7 @@ import type { Release } from '../../src/api/objects.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
 import { parseTime } from '../../src/lib/time/clock.ts'
 import type { Ran } from '../cli/compose-run.ts'
-import { ReleasedStack, shopService } from '../manager/support/released-stack.ts'
+import { ReleasedStack, shopJob, shopService } from '../manager/support/released-stack.ts'
 import { type RunOptions, ServedCluster } from '../support/served-cluster.ts'
 
 const ONE: ServiceSpec = { Mode: { Replicated: { Replicas: 1 } } }
@@ -96,6 +96,29 @@ t.test('a release that has started no other service fails at the second crash', 
   const release = await stack.deploy([shopService('api', 'ok:crash-10000', ONE), SLOW_DATABASE])
   t.equal(release.state, 'failed')
   t.ok(secondsOf(release) < 120, `after ${secondsOf(release)} s`)
+})
+
+t.test('a neighbour that has passed its health check, or has completed, excuses no crashes', async (t) => {
+  const checked = (Test: string[]): ServiceSpec => ({
+    ...ONE,
+    TaskTemplate: { ContainerSpec: { Healthcheck: { Test } } },
+  })
+  const once: ServiceSpec = { ...ONE, TaskTemplate: { RestartPolicy: { Condition: 'none' } } }
+  const worker = shopService('worker', 'ok:start-12000', checked(['CMD', 'true']))
+  for (const [title, others, isExcused] of [
+    ['a health check', [worker], false],
+    ['a one-shot service', [worker, shopService('migrate', 'exit-500', once)], false],
+    ['a job', [worker, shopJob('migrate', 'exit-500')], false],
+    ['a check that is turned off', [shopService('worker', 'ok:start-12000', checked(['NONE']))], true],
+    ['a further service without a check', [worker, shopService('db', 'ok:1', ONE)], true],
+  ] as const) {
+    const stack = await ReleasedStack.start(t)
+    const submitted = await stack.submit([shopService('api', 'ok:crash-10000', ONE), ...others])
+    await stack.pass(60_000)
+    const release = await stack.endOf(submitted.release)
+    t.match(release.steps.find(({ service }) => service === 'api')?.reason, /times in a row/, title)
+    t.equal(secondsOf(release) > 60, isExcused, `${title}: after ${secondsOf(release)} s`)
+  }
 })
 
 t.test('a forced run of one-shot or periodic work with a port succeeds with any task history', async (t) => {

@@ -1,11 +1,12 @@
 // Looks again at a service that has converged before the others of its release, because it may have crashed since. Those crashes do not
 // fail the release: the service may only have lacked one of the others. But it has to show that it now stays up. A database without a
-// health check converges before it listens, so the crashes may go on for a while if the release has started another service.
+// health check converges before it listens, so the crashes may go on for a while if the release has started such a service.
 
 import { failureSeries, RECOVERY_MS } from '../../api/convergence/failure-series.ts'
-import { slotCondition } from '../../api/convergence/slot-condition.ts'
+import { type SlotCondition, slotCondition } from '../../api/convergence/slot-condition.ts'
 import { isDone, reasonOf } from '../../api/convergence/slot-state.ts'
 import { oldestFirst, placedStartMs } from '../../api/convergence/slot-task.ts'
+import { hasHealthCheck } from '../../api/implied-wait.ts'
 import type { Release, Service, Task } from '../../api/objects.ts'
 import { restartSettings } from '../../api/restart-settings.ts'
 import { formatTime, parseTime } from '../../lib/time/clock.ts'
@@ -14,7 +15,7 @@ import { endOfWait } from '../loop/waits.ts'
 import type { StoreView } from '../store/types.ts'
 import { shouldRestart } from '../tasks/restart-policy.ts'
 import { isGlobal, replicas } from '../tasks/service-settings.ts'
-import { isDown, isInvalidNode, isLive, type Slot, slotsOf } from '../tasks/slots.ts'
+import { isDown, isInvalidNode, isLive, newest, type Slot, slotsOf } from '../tasks/slots.ts'
 import { unquoted } from './step-watches.ts'
 
 export type Recheck =
@@ -33,7 +34,7 @@ interface Trial {
 
 /** One crash may still be that of a task which started before the others were up. */
 const CRASHES_TO_FAIL = 2
-/** How long the crashes may go on if the release has started another service. */
+/** How long the crashes may go on if another service of the release may still be starting. */
 const CRASHING_MAX_MS = 120_000
 const CONVERGED: Recheck = { kind: 'converged' }
 const TRIAL_TEXT = 'a task has crashed meanwhile, verifying that tasks are stable'
@@ -48,18 +49,29 @@ export function recheck(view: StoreView, service: Service, trial: Trial): Rechec
   return open.find(({ kind }) => kind === 'failed') ?? open[0] ?? CONVERGED
 }
 
-function hasStartedOther(view: StoreView, { steps, meta }: Release, { spec }: Service): boolean {
-  const isNew = (task: Task): boolean => parseTime(task.meta.createdAt) >= parseTime(meta.createdAt)
-  return steps.some(
-    ({ service, action, startsAgain }) =>
-      service !== spec.Name &&
-      (action === 'create' || action === 'update' || startsAgain) &&
-      tasksOfStep(view, service).some(isNew),
+function mayAwaitOther(view: StoreView, { id }: Service, trial: Trial): boolean {
+  return trial.release.steps.some(({ service, action, startsAgain }) => {
+    const other = view.byName('service', service)
+    const isChanged = action === 'create' || action === 'update' || startsAgain
+    return other !== undefined && other.id !== id && isChanged && mayBeStarting(view, other, trial)
+  })
+}
+
+/** The service has converged. So it has passed its health check if it has one, and has completed if it is one-shot work. */
+function mayBeStarting(view: StoreView, service: Service, { release, nowMs }: Trial): boolean {
+  const started = view
+    .tasksOfService(service.id)
+    .filter(({ meta }) => parseTime(meta.createdAt) >= parseTime(release.meta.createdAt))
+  const last = newest(started)
+  if (!last || service.jobStatus) return false
+  if (started.some((task) => task.specVersion === last.specVersion && hasHealthCheck(task))) return false
+  return !wantedSlots(view, service).every(({ tasks }) =>
+    isDone(service.spec, conditionOf(view, tasks.toSorted(oldestFirst), nowMs)),
   )
 }
 
-function tasksOfStep(view: StoreView, name: string): readonly Task[] {
-  return view.tasksOfService(view.byName('service', name)?.id ?? '')
+function conditionOf(view: StoreView, tasks: readonly Task[], nowMs: number): SlotCondition<Task> {
+  return slotCondition(tasks, { nowMs, isNodeDown: (id) => isDown(view.get('node', id)) })
 }
 
 /** A slot that a scale or a drain has removed may still have failed tasks in its history. */
@@ -79,7 +91,7 @@ function slotStage(view: StoreView, service: Service, tasks: readonly Task[], tr
   const { sinceMs, release, nowMs } = trial
   const series = failureSeries(tasks, nowMs)
   if (!series || series.timesWithSpec === 0 || series.how === 'rejected') return CONVERGED
-  const slot = slotCondition(tasks, { nowMs, isNodeDown: (id) => isDown(view.get('node', id)) })
+  const slot = conditionOf(view, tasks, nowMs)
   // Queue workers exit with 0 after a while, to be started afresh.
   if (isDone(service.spec, slot) || series.how === 'exit-0') return CONVERGED
   const { task, serving } = slot
@@ -96,7 +108,7 @@ function slotStage(view: StoreView, service: Service, tasks: readonly Task[], tr
   const isCrashing = times >= CRASHES_TO_FAIL
   // The task was created at the last crash.
   const crashingMs = parseTime(task.meta.createdAt) - parseTime(crashingSince)
-  if (isCrashing && (crashingMs >= CRASHING_MAX_MS || !hasStartedOther(view, release, service)))
+  if (isCrashing && (crashingMs >= CRASHING_MAX_MS || !mayAwaitOther(view, service, trial)))
     return { kind: 'failed', reason: `a task failed ${series.times} times in a row${cause}` }
   if (serving || nowMs - sinceMs < NO_PROGRESS_MS)
     return { kind: 'open', reason: isCrashing ? `${CRASHING_TEXT}${cause}` : TRIAL_TEXT, crashingSince, isCrashing }
