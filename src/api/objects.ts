@@ -475,6 +475,8 @@ export interface Task extends Base {
    * to the assignment. With an older leader or worker, those tasks wait.
    */
   readonly sharedPlaces?: readonly string[]
+  /** The task is stopping, and its successor starts only after its end. The store lacks this: the leader adds it to the assignment. */
+  readonly hasWaitingSuccessor?: true
   /** only on the task of a one-off command */
   readonly oneOff?: OneOffTask
   /** The task on the same node in whose network namespace this task runs (manager/tasks/pods.ts). It never changes. */
