@@ -32,6 +32,7 @@ import { EngineState, Leftovers } from './driver/engine-state.ts'
 import type { OnEnded } from './kernel/connection-ender.ts'
 import { KernelDataPlane } from './kernel/kernel-data-plane.ts'
 import { containerLinks } from './kernel/namespace.ts'
+import { PausedClients } from './kernel/paused-clients.ts'
 import { sctpEndpoints } from './ports/port-sockets.ts'
 import { type HostPort, ReservedPorts } from './ports/reserved-ports.ts'
 import { PathKeeper, probeSocket } from './probe/path-keeper.ts'
@@ -337,14 +338,15 @@ export class NodeDataPlane {
   }
 
   /** Resolves when the task's connections are idle, with all requests answered and all data delivered, or after the time limit. */
-  async drained({ taskId, quietMs, maxMs }: DrainOptions, signal: AbortSignal): Promise<void> {
+  async drained({ taskId, quietMs, maxMs, pauseMaxMs }: DrainOptions, signal: AbortSignal): Promise<void> {
     const { clock } = this.#options
     const startMs = clock.nowMs()
+    const paused = pauseMaxMs === undefined ? undefined : new PausedClients(clock, pauseMaxMs)
     let lastPackets: number | undefined
     let quietSinceMs = startMs
     let servedSinceMs = Number.NEGATIVE_INFINITY
     while (!signal.aborted && this.#kernel) {
-      const traffic = await this.#kernel.traffic(taskId)
+      const traffic = await this.#kernel.traffic(taskId, paused)
       const nowMs = clock.nowMs()
       if (traffic.connections === 0 && traffic.undelivered === 0) return
       // A client that reads slowly closes its window, and then no packet flows for seconds.

@@ -144,7 +144,7 @@ soakTest('the PROXY protocol works, or the route says that this Caddy lacks it',
 })
 
 soakTest(
-  'a download outlives an update while its client does not read, and an idle connection delays none',
+  'a paused download outlives a start-first update, and delays a stop-first one no more than an idle connection',
   async (t) => {
     const size = 64 << 20
     const flags = ['--update-order=start-first', '--constraint=node.hostname==n2', '--label=io.swarmctl.drain=1h']
@@ -158,6 +158,8 @@ soakTest(
     )
     await web.create('published', ...flags, '-p', '8090:8080')
     await web.create('idle', ...flags, '-p', '8091:8081')
+    await web.create('paused', '--label=io.swarmctl.drain=1h', '-p', '8092:8080')
+    await web.echo('http://files.test:8092/')
     await web.echo('https://files.test/')
     await web.echo('http://files.test:8090/')
     await web.until(200, 'http://files.test:8091/', ['--http2-prior-knowledge'])
@@ -177,24 +179,27 @@ soakTest(
       routed: await begin(...curl, `https://files.test/?size=${size}`),
       published: await begin(...curl, `http://files.test:8090/?size=${size}`),
     }
+    await begin(...curl, `http://files.test:8092/?size=${size}`)
     await begin(process.execPath, '-e', `require('net').connect(8091, '${one.address}').pipe(process.stdout)`)
 
     const replace = (name: string) => web.swarmctl('service', 'update', '-d', '--force', '--no-resolve-image', name)
-    const [idle = ''] = await web.tasks('idle', 1)
     for (const name of Object.keys(downloads)) {
       await replace(name)
       await web.tasks(name, 2)
     }
-    // The idle task begins its drain last, so its end shows that the others have been quiet for long enough.
-    await replace('idle')
-    await web.waitFor('the idle task has stopped', async () => !(await web.tasks('idle', 1)).includes(idle))
+    // These tasks begin their drain last, so their end shows that the others have been quiet for long enough.
+    for (const name of ['idle', 'paused']) {
+      const [old = ''] = await web.tasks(name, 1)
+      await replace(name)
+      await web.waitFor(`the ${name} task has stopped`, async () => !(await web.tasks(name, 1)).includes(old))
+    }
     for (const [name, download] of Object.entries(downloads)) {
       let bytes = 0
       for await (const chunk of download) bytes += (chunk as Buffer).length
       t.equal(bytes, size, name)
       await web.tasks(name, 1)
     }
-    await web.swarmctl('service', 'rm', 'routed', 'published', 'idle')
+    await web.swarmctl('service', 'rm', 'routed', 'published', 'idle', 'paused')
   },
 )
 

@@ -690,3 +690,21 @@ t.test('hellos wait for their turn, unless a goodbye follows or the connection e
   t.ok(waiting.every((worker) => worker.heardOf('assignments').length === 1))
   t.strictSame([cluster.state('n000'), cluster.state('n039')], ['unknown', 'ready'])
 })
+
+t.test('a stopping task is sent again when a successor on another node begins or ceases to wait for it', async (t) => {
+  const cluster = await Dispatched.start(node('n1'), node('n2'))
+  await cluster.write([
+    { kind: 'create', object: aService('s1') },
+    { kind: 'create', object: assigned('old', 'n1', { slot: 1, desiredState: 'shutdown' }) },
+  ])
+  const worker = await cluster.session('n1')
+  await cluster.write([{ kind: 'create', object: assigned('new', 'n2', { slot: 1, desiredState: 'ready' }) }])
+  await cluster.clock.advance(10)
+  await cluster.write([{ kind: 'remove', objectKind: 'task', id: 'new' }])
+  await cluster.clock.advance(10)
+  const sent = worker.heardOf('assignments').flatMap(({ set }) => set)
+  t.same(
+    sent.map((one) => one.kind === 'task' && one.task.hasWaitingSuccessor === true),
+    [false, true, false],
+  )
+})

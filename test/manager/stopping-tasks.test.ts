@@ -154,3 +154,21 @@ t.test('the wait for a service without replicas ends when it gets one', async (t
   t.same(await after(cluster, cluster.create('web', spec('web', 'ok')), 'web'), [])
   t.equal((await after(cluster, cluster.scale('worker', 1), 'web')).length, 1)
 })
+
+t.test('a stopping task’s worker hears whether a successor waits for its end', async (t) => {
+  const update = (cluster: SmallCluster): Promise<unknown> => cluster.setImage('worker', 'ok')
+  const scaleDown = (cluster: SmallCluster): Promise<unknown> => cluster.scale('worker', 0)
+  for (const [title, mode, changes, waits] of [
+    ['stop-first', {}, [update], true],
+    ['a global service', GLOBAL, [update], true],
+    ['start-first', START_FIRST, [update], false],
+    ['a scale to 0', {}, [scaleDown], false],
+    ['a scale to 0 during an update', {}, [update, scaleDown], false],
+  ] as const) {
+    const cluster = await withWorker(spec('worker', BUSY, mode, []))
+    for (const change of changes) await after(cluster, change(cluster))
+    const { set } = new AssignmentSet('n1', { get: () => undefined }).complete(cluster.store)
+    const awaited = set.flatMap((one) => (one.kind === 'task' && one.task.hasWaitingSuccessor ? imageOf(one.task) : []))
+    t.same(awaited, waits ? [BUSY] : [], title)
+  }
+})

@@ -329,6 +329,42 @@ t.test('a task drains before its stop signal until it is withdrawn and its conne
   await stop()
 })
 
+t.test(
+  'a paused client holds a task for 5 s while its successor waits, and otherwise for the drain time',
+  async (t) => {
+    const { manager, startAgent, until, dataPlane, engine, clock } = world()
+    const m1 = manager('m1')
+    const signals = stopSignals(engine, clock)
+    const ids = ['awaited', 'reading', 'alone', 'awaited-later', 'no-longer-awaited']
+    const task = (id: string, over: Partial<Task> = {}): Assigned => ({
+      kind: 'task',
+      task: {
+        ...makeTask({ id, serviceLabels: label('40s') }),
+        attachments: [{ networkId: 'net1', addresses: [`10.0.1.${ids.indexOf(id) + 3}/24`], aliases: [] }],
+        ...over,
+      },
+    })
+    const alone = (id: string): Assigned => task(id, { desiredState: 'shutdown' })
+    const awaited = (id: string): Assigned => task(id, { desiredState: 'shutdown', hasWaitingSuccessor: true })
+    dataPlane.busyMs = () => 100_000
+    dataPlane.isPaused = (id) => id !== 'reading'
+    m1.assigned = [peer('node1', 1), ...ids.map((id) => task(id))]
+    const { stop } = startAgent([m1])
+    await until(() => ids.every((id) => m1.state(id) === 'running'), 'all running')
+    const startMs = clock.nowMs()
+    m1.assign([...['awaited', 'reading', 'no-longer-awaited'].map(awaited), ...['alone', 'awaited-later'].map(alone)])
+    m1.send({ kind: 'withdrawn', taskIds: ids })
+    await clock.advance(3_000)
+    m1.assign([awaited('awaited-later'), alone('no-longer-awaited')])
+    await until(() => ids.every((id) => m1.state(id) === 'shutdown'), 'all stopped')
+    t.same(
+      ids.map((id) => Math.floor(((signals.get(id) ?? 0) - startMs) / 1_000)),
+      [5, 40, 40, 8, 40],
+    )
+    await stop()
+  },
+)
+
 t.test('a stopping task waits for the message that it is withdrawn as long as there are managers', async (t) => {
   for (const [tellsWithdrawals, maxMs] of [
     [true, 90_000],

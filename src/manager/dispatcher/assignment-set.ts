@@ -16,6 +16,7 @@ import { loginOfTasks } from '../tasks/job-runs.ts'
 import { isAwaitedToComplete } from '../tasks/migrations.ts'
 import { withPresentRole } from '../tasks/service-role.ts'
 import { withSharedPlaces } from '../tasks/shared-places.ts'
+import { withWaitingSuccessor } from '../tasks/waiting-successor.ts'
 import { awaitsSecrets, type DriverSecrets, driverSecretId } from './driver-secrets.ts'
 
 export interface AssignmentDifference {
@@ -198,7 +199,12 @@ export class AssignmentSet {
       const sent = this.#tasks.get(id)
       if (sent) released.push(...sent.needs)
       if (task && isAssigned(task, this.#nodeId))
-        this.#give(view, withSharedPlaces(view, keptIfUnknown(task, this.#featureLevel)), sent, set)
+        this.#give(
+          view,
+          withWaitingSuccessor(view, withSharedPlaces(view, keptIfUnknown(task, this.#featureLevel))),
+          sent,
+          set,
+        )
       else if (sent) {
         this.#tasks.delete(id)
         this.#sum = withMember(this.#sum, 0, sent.digest)
@@ -233,7 +239,8 @@ export class AssignmentSet {
     const isAwaited = isAwaitedWriter(view, task)
     const { serviceLabels } = withPresentRole(view, task)
     const role = serviceLabels === task.serviceLabels ? [] : [`database=${serviceLabels[DATABASE_LABEL] ?? ''}`]
-    const marks = [...(isAwaited ? ['awaited'] : []), ...role, ...(task.sharedPlaces ?? [])]
+    const successor = task.hasWaitingSuccessor ? ['successor'] : []
+    const marks = [...(isAwaited ? ['awaited'] : []), ...successor, ...role, ...(task.sharedPlaces ?? [])]
       .map((mark) => ` ${mark}`)
       .join('')
     if (sent?.version === meta.version && sent.desiredState === desiredState && sent.marks === marks) {

@@ -30,6 +30,7 @@ import { OWN_FEATURE_LEVEL } from '../store/own-level.ts'
 import { type Change, objectsOf, type StoreEvent, type StoreView } from '../store/types.ts'
 import { loginOfTasks } from '../tasks/job-runs.ts'
 import { isStoppingWriter } from '../tasks/shared-places.ts'
+import { awaitedPredecessors } from '../tasks/waiting-successor.ts'
 import { Attachments } from './attachments.ts'
 import { ClockWatch } from './clock-watch.ts'
 import { CloneGuard } from './clone-guard.ts'
@@ -582,8 +583,9 @@ export class Dispatcher {
     this.#nextImages.observe(events)
     for (const event of events) {
       for (const object of [event.old, event.new]) {
-        if (object?.kind === 'task' && object.nodeId && !this.#dataPlane.holdsBack(object.nodeId, object.id))
-          this.#tell(object.nodeId, object.id)
+        if (object?.kind !== 'task') continue
+        for (const { nodeId, id } of [object, ...awaitedPredecessors(this.#view, object)])
+          if (nodeId && !this.#dataPlane.holdsBack(nodeId, id)) this.#tell(nodeId, id)
       }
       if (event.objectKind === 'task') this.#secrets.taskChanged(event.id)
       if (event.objectKind === 'node') clusterChanged = this.#nodeChanged(event) || clusterChanged

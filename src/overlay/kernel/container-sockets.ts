@@ -18,6 +18,15 @@ export interface InboundSockets {
   readonly undelivered: number
 }
 
+/** How far a connection has got with data that its client has not acknowledged yet. */
+export interface Delivery {
+  /** the addresses and ports of both ends */
+  readonly connection: string
+  readonly ackedBytes: number
+  /** How long the client's closed window has kept all data back; 0 while data is under way. */
+  readonly blockedMs: number
+}
+
 /** Local ports from this number on may belong to connections that the container opened itself (net.ipv4.ip_local_port_range). */
 const CHOSEN_PORTS_FROM = 32_768
 /** A connection that has carried no data for this long is idle, like those that browsers open in advance. */
@@ -25,7 +34,7 @@ const NEW_MS = 10_000
 const OPEN_STATES: ReadonlySet<string> = new Set(['ESTAB', 'CLOSE-WAIT', 'SYN-RECV', 'FIN-WAIT-1'])
 /** The states in which the container has closed its side, and the client has not acknowledged that. The FIN counts as one byte to send. */
 const CLOSING_STATES: ReadonlySet<string> = new Set(['FIN-WAIT-1', 'CLOSING', 'LAST-ACK'])
-const SOCKET = /^(\S+)\s+(\d+)\s+(\d+)\s+(\S+):(\d+|\*)\s+\S+/
+const SOCKET = /^(\S+)\s+(\d+)\s+(\d+)\s+(\S+):(\d+|\*)\s+(\S+)/
 
 /**
  * Returns the output of `ss` that `inboundOf` reads; `undefined`: the command failed.
@@ -41,7 +50,7 @@ export async function socketListing(commands: Commands, sandbox: string): Promis
 export function inboundOf(listing: string, addresses: readonly string[]): InboundSockets {
   const sockets = listing.split('\n').flatMap((line) => {
     const [, state = '', queued = '', sending = '', host = '', port = ''] = SOCKET.exec(line) ?? []
-    const undeliveredBytes = Number(sending) - Number(CLOSING_STATES.has(state))
+    const undeliveredBytes = bytesToDeliver(state, sending)
     return state === ''
       ? []
       : [{ line, state, queued: Number(queued), undeliveredBytes, address: plainAddress(host), port: Number(port) }]
@@ -62,6 +71,25 @@ export function inboundOf(listing: string, addresses: readonly string[]): Inboun
     unserved: open.filter(({ line, queued }) => queued > 0 || isFirstRequest(line) || isNew(line)).length,
     undelivered: inbound.filter(({ undeliveredBytes }) => undeliveredBytes > 0).length,
   }
+}
+
+/**
+ * undefined if the socket has nothing to deliver.
+ * @param line one line of `ss -HOntai`
+ */
+export function deliveryOf(line: string): Delivery | undefined {
+  const [, state = '', , sending = '', host, port, peer] = SOCKET.exec(line) ?? []
+  // The send queue of a listener shows its backlog.
+  if (state === 'LISTEN' || bytesToDeliver(state, sending) <= 0) return undefined
+  return {
+    connection: `${host}:${port} ${peer}`,
+    ackedBytes: Number(/\bbytes_acked:(\d+)/.exec(line)?.[1] ?? 0),
+    blockedMs: /\bunacked:/.test(line) ? 0 : sinceMs(line, 'lastsnd'),
+  }
+}
+
+function bytesToDeliver(state: string, sendQueue: string): number {
+  return Number(sendQueue) - Number(CLOSING_STATES.has(state))
 }
 
 /**

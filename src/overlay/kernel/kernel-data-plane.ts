@@ -32,6 +32,7 @@ import { hostFingerprint } from './host-fingerprint.ts'
 import { HostLink } from './host-link.ts'
 import { deviceWith, hostSurvey, SURVEY_ARGS } from './host-survey.ts'
 import { DataPlaneNamespace } from './namespace.ts'
+import type { PausedClients } from './paused-clients.ts'
 import { RuleKeeper, type Traffic } from './rule-keeper.ts'
 import { KernelSettings } from './settings.ts'
 import { Watcher } from './watcher.ts'
@@ -324,11 +325,11 @@ export class KernelDataPlane {
    * Returns the traffic of a task on this node. The first call starts counting the task's packets. An audit
    * ends the count if there was no call since the previous audit.
    */
-  async traffic(taskId: string): Promise<Traffic> {
+  async traffic(taskId: string, paused?: PausedClients): Promise<Traffic> {
     this.#auditsSinceChange = 0
     const counted = await this.#mutex.run(() => this.#rules.count(this.#state, taskId))
     // Read the traffic outside `#mutex`, so that changes do not have to wait while many tasks stop.
-    return this.#rules.traffic(counted)
+    return this.#rules.traffic(counted, paused)
   }
 
   /** The number of client packets that the task has received through published ports and routes, over the same period as `traffic`. */

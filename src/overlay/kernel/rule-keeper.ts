@@ -21,6 +21,7 @@ import { inboundOf, socketListing } from './container-sockets.ts'
 import { FlowKeeper } from './flow-keeper.ts'
 import type { HostSurvey } from './host-survey.ts'
 import type { CommandResult } from './launcher.ts'
+import type { PausedClients } from './paused-clients.ts'
 
 /** A task that is about to stop. Its packets are counted to find out when its connections are idle. */
 export interface CountedTask extends TaskAddresses {
@@ -180,12 +181,13 @@ export class RuleKeeper {
   }
 
   /** Returns the traffic of a counted task. Can be called while a change is applied. */
-  async traffic({ routed, bridged, sandbox }: CountedTask): Promise<Traffic> {
-    const [listings, moved, sockets] = await Promise.all([
+  async traffic({ routed, bridged, sandbox }: CountedTask, paused?: PausedClients): Promise<Traffic> {
+    const [listings, moved, listed] = await Promise.all([
       Promise.all(routed.map((address) => this.#connections(address))),
       this.routedPackets(routed),
       sandbox === '' ? undefined : socketListing(this.#commands, sandbox),
     ])
+    const sockets = paused && listed !== undefined ? paused.leaveOut(listed) : listed
     const inbound = bridged.length === 0 || sockets !== undefined ? inboundOf(sockets ?? '', bridged) : undefined
     const { unanswered, unserved, undelivered } = inboundOf(sockets ?? '', [...routed, ...bridged])
     const tracked = listings.filter((listing) => listing === undefined || hasConnections(listing)).length

@@ -21,6 +21,8 @@ export interface DrainsOptions {
  */
 const WITHDRAWAL_MAX_MS = 90_000
 const OLDER_WITHDRAWAL_MAX_MS = 1_000
+/** While a successor waits, a client that reads nothing would keep the replica from all other clients. */
+const PAUSE_MAX_MS = 5_000
 
 export class Drains {
   readonly #options: DrainsOptions
@@ -54,7 +56,7 @@ export class Drains {
    * the service's drain time.
    */
   async drain(entry: TaskEntry, signal: AbortSignal): Promise<void> {
-    const { clock, dataPlane, changes, quietMs } = this.#options
+    const { clock, changes } = this.#options
     const startMs = clock.nowMs()
     // Managers keep a task in the assignments until its end point is withdrawn, so a task that they have removed needs no wait.
     while (entry.assigned && !this.#withdrawn.has(entry) && !signal.aborted) {
@@ -65,10 +67,34 @@ export class Drains {
       await changes.next(entry.taskId, AbortSignal.any([signal, late.signal]))
       timer.cancel()
     }
-    const maxMs = drainTimeMs(entry.task?.serviceLabels)
-    if (maxMs > 0 && !signal.aborted)
-      await dataPlane?.drained({ taskId: entry.taskId, quietMs: Math.min(quietMs, maxMs), maxMs }, signal)
+    await this.#untilIdle(entry, signal)
     this.#drained.add(entry)
+  }
+
+  /** A successor may come or go during the drain. The data plane is then asked again, for the time that is left. */
+  async #untilIdle(entry: TaskEntry, signal: AbortSignal): Promise<void> {
+    const { clock, dataPlane, changes, quietMs } = this.#options
+    const { taskId } = entry
+    let maxMs = drainTimeMs(entry.task?.serviceLabels)
+    const endMs = clock.nowMs() + maxMs
+    while (dataPlane && maxMs > 0 && !signal.aborted) {
+      const isAwaited = entry.task?.hasWaitingSuccessor
+      const options = {
+        taskId,
+        quietMs: Math.min(quietMs, maxMs),
+        maxMs,
+        ...(isAwaited && { pauseMaxMs: PAUSE_MAX_MS }),
+      }
+      const over = new AbortController()
+      const stop = AbortSignal.any([signal, over.signal])
+      const drained = dataPlane.drained(options, stop).finally(() => over.abort())
+      while (!stop.aborted && entry.task?.hasWaitingSuccessor === isAwaited) await changes.next(taskId, stop)
+      if (stop.aborted) return await drained
+      over.abort()
+      await drained
+      // Requests without an answer may have more time than the drain, so the data plane is asked even if none is left.
+      maxMs = Math.max(1, endMs - clock.nowMs())
+    }
   }
 }
 

@@ -46,6 +46,8 @@ export class SimulatedDataPlane implements DataPlane {
   readonly changes: DesiredChange[] = []
   /** how long a task's connections remain active after its withdrawal; by default, a task has no connections */
   busyMs: (taskId: string) => number = () => 0
+  /** whether the clients that keep a task busy read nothing */
+  isPaused: (taskId: string) => boolean = () => false
   /** ids of the tasks that clients have reached through a published port or a route */
   readonly visited = new Set<string>()
 
@@ -146,8 +148,8 @@ export class SimulatedDataPlane implements DataPlane {
 
   async rotateKeys(): Promise<void> {}
 
-  async drained({ taskId, quietMs, maxMs }: DrainOptions, signal: AbortSignal): Promise<void> {
-    const busyMs = this.busyMs(taskId)
+  async drained({ taskId, quietMs, maxMs, pauseMaxMs = Infinity }: DrainOptions, signal: AbortSignal): Promise<void> {
+    const busyMs = Math.min(this.busyMs(taskId), this.isPaused(taskId) ? pauseMaxMs : Infinity)
     if (busyMs > 0) await sleep(this.#clock, Math.min(busyMs + quietMs, maxMs), signal)
   }
 }
