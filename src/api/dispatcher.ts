@@ -295,6 +295,8 @@ export type ManagerMessage =
       readonly bindSources?: readonly string[]
       /** those of `bindSources` on which the worker also reports in `NodeDescription.BindContents` */
       readonly comparedSources?: readonly string[]
+      /** those of `bindSources` on which the worker reports in `NodeDescription.FolderCopies` */
+      readonly soughtFolders?: readonly string[]
       /** limits for the logs of ended tasks; older managers omit this, and the worker then uses the defaults */
       readonly keptLogs?: KeptLogSettings
       /** the cluster's UDP port for unencrypted VXLAN packets; undefined from older managers */

@@ -355,6 +355,10 @@ export interface NodeDescription {
    * folder, and differ for a copy. A network folder that may hold a database has only its inode number. undefined from older workers.
    */
   readonly LargeFolders?: Readonly<Record<string, string>>
+  /** By data directory: its digest after a database server has stopped there, unless a task that can write there has started since. */
+  readonly StoppedFolders?: Readonly<Record<string, string>>
+  /** The present digests of the directories that the leader has listed as `soughtFolders`; '' for one that has none. */
+  readonly FolderCopies?: Readonly<Record<string, string>>
   readonly RemovedVolumes?: readonly RemovedVolume[]
   /** undefined if there are none */
   readonly ComposeWriters?: readonly ComposeWriter[]

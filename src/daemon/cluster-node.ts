@@ -35,6 +35,7 @@ import { CleanUp } from '../worker/docker/clean-up.ts'
 import type { SocketSource } from '../worker/docker/container-body.ts'
 import { DockerExecutor } from '../worker/docker/docker-executor.ts'
 import { EngineClient } from '../worker/docker/engine-client.ts'
+import { folderDigest } from '../worker/docker/folder-digest.ts'
 import { LogLinks } from '../worker/docker/log-links.ts'
 import { NetworkKeeper } from '../worker/docker/network-keeper.ts'
 import { logFolder } from '../worker/logs/log-folder.ts'
@@ -233,6 +234,7 @@ export class ClusterNode {
       lookAtSources: (paths) => sources.lookAt(paths),
       digestSources: (read, unread) => contents.digestsOf(read, unread),
       largeFolders: () => ({ ...contents.largeFolders(), ...sources.largeFolders() }),
+      digestFolder: folderDigest,
       images: imageCommands(new Engine(engineAddress, clock)),
       peerSockets: tlsPeerSockets(boundHost(membership), credentials, clock),
       usage: this.usage,

@@ -3,7 +3,8 @@
 
 import { setMaxListeners } from 'node:events'
 import type { Duplex } from 'node:stream'
-import { bindSources, isSystemPath, MAX_BIND_SOURCES } from '../api/bind-sources.ts'
+import { isDeepStrictEqual } from 'node:util'
+import { bindSources, type DigestFolder, isSystemPath, MAX_BIND_SOURCES } from '../api/bind-sources.ts'
 import type { DataPlaneProblem } from '../api/data-plane.ts'
 import { DEFAULT_DATA_PATH_PORT } from '../api/defaults.ts'
 import type { AttachmentRequest, ImageRequest, ManagerMessage } from '../api/dispatcher.ts'
@@ -47,6 +48,7 @@ import type { AgentMessage, SessionOptions, Welcome } from './session/session.ts
 import { type ManagerSession, SessionKeeper } from './session/session-keeper.ts'
 import { StatusSender } from './session/status-sender.ts'
 import { PlannedStop, type WitnessHost } from './shutdown/planned-stop.ts'
+import { FolderRecords } from './storage/folder-records.ts'
 import { ResumeRecords } from './storage/resume-records.ts'
 import { type SealedFiles, SealedStore } from './storage/sealed-store.ts'
 import { StorageWriter } from './storage/storage-writer.ts'
@@ -54,6 +56,7 @@ import type { WorkerState, WorkerStorage } from './storage/worker-storage.ts'
 import type { NodeImages } from './streams/serve-command.ts'
 import { StreamServer } from './streams/stream-server.ts'
 import { removeAllTasks, removeTaskFiles } from './tasks/cleanup.ts'
+import { CopyDigests } from './tasks/copy-digests.ts'
 import { EngineWatch } from './tasks/engine-watch.ts'
 import { NodeDescriber } from './tasks/node-describer.ts'
 import { TaskManager } from './tasks/task-manager.ts'
@@ -84,6 +87,8 @@ export interface AgentOptions {
     read: readonly string[],
     unread: readonly string[],
   ) => Promise<Readonly<Record<string, string>>>
+  /** undefined if the node cannot tell a database's folder from an outdated copy */
+  readonly digestFolder?: DigestFolder
   /** sockets for direct connections to other nodes; undefined: all transfers of this node pass through the leader */
   readonly peerSockets?: PeerSockets | undefined
   /** Measures what the tasks use, such as CPU and memory. The agent runs it. undefined if the node measures no usage. */
@@ -150,6 +155,8 @@ export class Agent {
   readonly #writer: StorageWriter
   readonly #sealed: SealedStore
   readonly #resumeRecords: ResumeRecords
+  readonly #folderRecords: FolderRecords
+  readonly #copies: CopyDigests | undefined
   readonly #contact: LeaderContact
   readonly #sessions: SessionKeeper
   readonly #attachments: Attachments
@@ -160,6 +167,7 @@ export class Agent {
   /** the bind sources on which the leader wants reports */
   #watchedSources: readonly string[] = []
   #comparedSources: readonly string[] = []
+  #soughtFolders: readonly string[] = []
   /**
    * True if the node's description changed while there was no session. The description is then sent after the next `welcome`, because that
    * session's `hello` may have been sent before the change.
@@ -185,6 +193,8 @@ export class Agent {
     this.#writer = new StorageWriter(options.storage)
     this.#sealed = new SealedStore(options)
     this.#resumeRecords = new ResumeRecords(this.#sealed, this.#assignments)
+    this.#folderRecords = new FolderRecords(this.#writer, () => this.#describer.changed())
+    this.#copies = options.digestFolder && new CopyDigests(options.digestFolder, () => this.#describer.changed())
     this.#attachments = new Attachments(options)
     this.#statuses = new StatusSender(options.clock)
     this.#stop = new PlannedStop(options)
@@ -225,7 +235,7 @@ export class Agent {
         ...(await this.#describeSources()),
       }),
       onChange: () => this.#sendDescription(),
-      facts: () => this.#engine.facts,
+      facts: () => ({ ...this.#engine.facts, ...this.#folderRecords.facts, ...this.#copies?.facts }),
     })
     const runs = ({ id, httpRole }: Task): boolean =>
       httpRole === 'proxy' && this.#tasks?.container(id)?.state === 'running'
@@ -349,6 +359,7 @@ export class Agent {
    */
   async run(options: AgentRun): Promise<void> {
     const { nodeId, storage, executor, dataPlane, volumes, usage, dialer, localApi, clock, random, log } = this.#options
+    const { digestFolder } = this.#options
     const known = await storage.open()
     await this.#sealed.open()
     const scope = new Scope(options.signal)
@@ -362,6 +373,7 @@ export class Agent {
       volumes,
       contact: this.#contact,
       bindSources: () => this.#describer.description?.BindSources,
+      folders: digestFolder && { records: this.#folderRecords, digestFolder },
       resolve: (task) => this.#resolve(task),
       onStatus: (task, status, unhealthy) => this.#onStatus(task, status, unhealthy),
       resumes: {
@@ -472,6 +484,7 @@ export class Agent {
       this.#tasks = undefined
       this.#prefetcher.set([])
       this.#statuses.close()
+      this.#copies?.close()
       await tasks.close()
       storage.giveUp?.()
       writing.abort()
@@ -506,6 +519,7 @@ export class Agent {
     this.#assignments.restore(this.#resumeRecords.withPayloads(known.assigned))
     this.#previousSessionId = known.sessionId
     this.#engine.restore(known.engine)
+    this.#folderRecords.restore(known)
     for (const task of this.#assignments.tasks())
       if (!isAttachment(task)) tasks.assign(task, known.statuses.get(task.id))
   }
@@ -626,6 +640,7 @@ export class Agent {
       { kind: 'session', sessionId: welcome.sessionId },
       { kind: 'managers', managers: this.#picker.managers },
     ])
+    this.#folderRecords.sessionBegan(welcome.sessionId)
     this.#options.log.info(
       { manager: manager.address, ...(via && { via: via.address }), sessionId: welcome.sessionId },
       'session established',
@@ -641,6 +656,8 @@ export class Agent {
     if (!lookAtSources) return {}
     const BindSources = await lookAtSources(this.#bindSources())
     const local = Object.keys(BindSources).filter((path) => BindSources[path] === 'local')
+    this.#tasks?.refreshFolders()
+    this.#copies?.lookAt(local.filter((path) => this.#soughtFolders.includes(path)))
     const BindContents = await digestSources?.(
       local.filter((path) => this.#comparedSources.includes(path)),
       local.filter((path) => !this.#comparedSources.includes(path) && !isSystemPath(path)),
@@ -658,10 +675,12 @@ export class Agent {
     return [...new Set([...this.#watchedSources, ...own.map(({ path }) => path).sort()])].slice(0, MAX_BIND_SOURCES)
   }
 
-  #watchSources(paths: readonly string[] = [], compared: readonly string[] = []): void {
-    if (paths.join() === this.#watchedSources.join() && compared.join() === this.#comparedSources.join()) return
-    this.#comparedSources = compared
+  #watchSources({ bindSources: paths = [], comparedSources = [], soughtFolders = [] }: ClusterMessage): void {
+    const before = [this.#watchedSources, this.#comparedSources, this.#soughtFolders]
+    if (isDeepStrictEqual(before, [paths, comparedSources, soughtFolders])) return
     this.#watchedSources = paths
+    this.#comparedSources = comparedSources
+    this.#soughtFolders = soughtFolders
     this.#describer.refresh()
   }
 
@@ -709,7 +728,7 @@ export class Agent {
         })
         this.#picker.update(message.managers)
         this.#writer.add([{ kind: 'managers', managers: this.#picker.managers }])
-        this.#watchSources(message.bindSources, message.comparedSources)
+        this.#watchSources(message)
         this.#options.onClusterChange(message)
         return
       case 'open-stream':

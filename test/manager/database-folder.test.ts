@@ -20,6 +20,7 @@ import {
   controlOf,
   type DatabaseOptions,
   database,
+  digests,
   FOLDER,
   finds,
   holds,
@@ -346,12 +347,15 @@ t.test('a replica that was scaled away holds no node, unless it was the last; a 
   t.match(holds(c), 'directory /srv/pg')
 })
 
-t.test('a server starts on the copy if its folder is gone from its drained node', async (t) => {
+t.test('a server starts on the copy with its data if its folder is gone from its drained node', async (t) => {
   for (const isRetired of [false, true]) {
     const c = await startDatabase()
     await c.scale('db', 0)
     await places(c)
-    await finds(c, 'n3', 'copy')
+    await digests(c, 'n1', 'StoppedFolders')
+    for (const id of ['n2', 'n3']) await finds(c, id, 'copy')
+    await digests(c, 'n2', 'FolderCopies', 'monday')
+    await digests(c, 'n3', 'FolderCopies')
     await finds(c, 'n1', 'missing')
     t.match(holds(c), '/srv/pg', 'its disk may only be unmounted')
     await drain(c, 'n1')
@@ -365,24 +369,18 @@ t.test('a server starts on the copy if its folder is gone from its drained node'
 
 t.test('a server whose folder is gone takes no database that may be another', async (t) => {
   const cases: Readonly<Record<string, (c: SmallCluster) => Promise<unknown>>> = {
-    'two copies': (c) => finds(c, 'n2', 'copy'),
     'its node was down before the drain': (c) => c.takeDown('n1'),
     'of another service': (c) => deploy(c, 'blog', 'blog', 'node.id==n3'),
     'of a removed service': async (c) => {
       await deploy(c, 'blog', 'blog', 'node.id==n3')
       await c.clock.wait(removeService(controlOf(c), 'new-blog'), 10_000, 'a request')
     },
-    'left earlier': (c) => visit(c, 'n3', 'n1'),
-    'left earlier, and dismissed': async (c) => {
-      await visit(c, 'n3', 'n1')
-      const context = controlOf(c) as Maintenance
-      await c.clock.wait(removeVolume(context, record(c, 'n3', '/srv/pg').id, false), 10_000, 'a request')
-      await keep(c)
-    },
   }
   for (const [name, before] of Object.entries(cases)) {
     const c = await startDatabase()
     await finds(c, 'n3', 'copy')
+    await digests(c, 'n1', 'StoppedFolders')
+    await digests(c, 'n3', 'FolderCopies')
     await before(c)
     await places(c)
     await finds(c, 'n1', 'missing')
@@ -390,6 +388,69 @@ t.test('a server whose folder is gone takes no database that may be another', as
     t.equal(await places(c), '', name)
     t.match(waitText(c), 'That node finds no database there now')
   }
+})
+
+t.test('a server waits beside a copy that may be outdated, says why, and follows a constraint to it', async (t) => {
+  for (const [recorded, found, why] of [
+    ['tuesday', 'monday', /The copy on n3 is not the same data/],
+    ['tuesday', '', /The copy on n3 may be outdated: no digest of it is known/],
+    ['tuesday', undefined, /The copy on n3 may be outdated: no digest of it is known/],
+    [undefined, undefined, /The copy on n3 may be outdated: there is no record of the folder as db has left it/],
+  ] as const) {
+    const c = await startDatabase()
+    await drain(c, 'n1')
+    await finds(c, 'n3', 'copy')
+    if (recorded) await digests(c, 'n1', 'StoppedFolders', recorded)
+    if (found !== undefined) await digests(c, 'n3', 'FolderCopies', found)
+    await finds(c, 'n1', 'missing')
+    t.equal(await places(c), '')
+    t.match(waitText(c), why)
+    t.match(waitText(c), 'constrain it to that node with node.hostname==NAME')
+    t.match(holds(c), '/srv/pg')
+    await constrain(c, 'node.id==n3')
+    t.equal(await places(c), 'n3')
+  }
+})
+
+t.test('a server returns to a folder that it has left, once that has its data again', async (t) => {
+  const c = await startDatabase()
+  await finds(c, 'n3', 'copy')
+  await visit(c, 'n3', 'n1')
+  await drain(c, 'n1')
+  await digests(c, 'n1', 'StoppedFolders')
+  await digests(c, 'n3', 'FolderCopies', 'monday')
+  await finds(c, 'n1', 'missing')
+  t.equal(await places(c), '')
+  await digests(c, 'n3', 'FolderCopies')
+  t.equal(await places(c), 'n3')
+})
+
+t.test('after `node rm --force`, a server takes no folder that it has left and that was dismissed', async (t) => {
+  const c = await startDatabase()
+  await finds(c, 'n3', 'copy')
+  await visit(c, 'n3', 'n1')
+  const context = controlOf(c) as Maintenance
+  await c.clock.wait(removeVolume(context, record(c, 'n3', '/srv/pg').id, false), 10_000, 'a request')
+  await keep(c)
+  await c.clock.wait(removeNode(controlOf(c), 'n1', true), 10_000, 'a request')
+  t.equal(await places(c), '')
+})
+
+t.test('nodes read their copies only while a server has lost its folder', async (t) => {
+  const c = await startDatabase()
+  await drain(c, 'n1')
+  await digests(c, 'n1', 'StoppedFolders')
+  const sought = (): unknown => {
+    const watched = new WatchedSources(c.store)
+    watched.lead()
+    return watched.lists.soughtFolders
+  }
+  t.equal(sought(), undefined)
+  await finds(c, 'n1', 'missing')
+  t.strictSame(sought(), ['/srv/pg'])
+  await finds(c, 'n3', 'copy')
+  await digests(c, 'n3', 'FolderCopies')
+  t.strictSame([await places(c), sought()], ['n3', undefined])
 })
 
 t.test('a sidecar that has left the drained node first does not make the copy its own', async (t) => {
@@ -401,6 +462,8 @@ t.test('a sidecar that has left the drained node first does not make the copy it
   t.equal(await places(c, 'dump'), 'n2')
   t.match(bindDataProblems(c.store), [{ Command: /--constraint-add node.id==n1 dump$/ }], 'it is advised to go back')
   await finds(c, 'n2', 'copy')
+  await digests(c, 'n1', 'StoppedFolders')
+  await digests(c, 'n2', 'FolderCopies')
   await finds(c, 'n1', 'missing')
   t.equal(await places(c), 'n2')
 })

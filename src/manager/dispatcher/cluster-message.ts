@@ -23,7 +23,7 @@ export function clusterMessage(
   view: StoreView,
   node: Node,
   keptImages: readonly string[],
-  { bindSources, comparedSources }: SourceLists,
+  { bindSources, comparedSources, soughtFolders }: SourceLists,
   unresumedServices: readonly string[],
 ): ManagerMessage {
   const cluster = view.cluster()
@@ -42,6 +42,7 @@ export function clusterMessage(
     ...(recovery && { recoveredImages: recovery.images.map(({ name }) => name) }),
     ...(bindSources.length > 0 && { bindSources }),
     ...(comparedSources.length > 0 && { comparedSources }),
+    ...(soughtFolders && { soughtFolders }),
     keptLogs: keptLogSettings(cluster?.spec),
     dataPathPort: cluster?.dataPathPort || DEFAULT_DATA_PATH_PORT,
     nodeRanges: nodeRangesOf(cluster?.spec),

@@ -6,6 +6,7 @@ import { databaseSource } from '../../api/database/source.ts'
 import type { Service, StoreObject, Volume } from '../../api/objects.ts'
 import { isFolder } from '../../api/stored-folders.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
+import { lostDirectories, serversOf } from '../tasks/database-folder.ts'
 import { slotOf } from '../tasks/mount-settings.ts'
 import { replicas } from '../tasks/service-settings.ts'
 
@@ -13,6 +14,8 @@ export interface SourceLists {
   readonly bindSources: readonly string[]
   /** Nodes read only the files that some service may write to, because no others tie a task. */
   readonly comparedSources: readonly string[]
+  /** The data directories that database servers have lost since they stopped. Nodes read their copies only then. undefined: none */
+  readonly soughtFolders?: readonly string[]
 }
 
 type Source = Pick<BindSource, 'path' | 'holdsData'>
@@ -20,6 +23,8 @@ type Source = Pick<BindSource, 'path' | 'holdsData'>
 export class WatchedSources {
   readonly #view: StoreView
   #lists: SourceLists = { bindSources: [], comparedSources: [] }
+  /** the nodes with `lostDirectories` */
+  #lackingNodeIds: readonly string[] = []
 
   constructor(view: StoreView) {
     this.#view = view
@@ -38,6 +43,8 @@ export class WatchedSources {
     const written = new Set(sources.flatMap(({ path, holdsData }) => (holdsData ? path : [])))
     const comparedSources = bindSources.filter((path) => written.has(path)).slice(0, MAX_COMPARED_SOURCES)
     this.#lists = { bindSources, comparedSources }
+    this.#findLackingNodes()
+    this.#seek()
   }
 
   get lists(): SourceLists {
@@ -46,10 +53,30 @@ export class WatchedSources {
 
   /** Updates the lists, and returns whether they have changed. */
   observe(events: readonly StoreEvent[]): boolean {
-    if (events.every(({ old, new: next }) => isDeepStrictEqual(sourcesOf(old), sourcesOf(next)))) return false
+    const differs = (of: (object: StoreObject | undefined) => unknown): boolean =>
+      events.some(({ old, new: next }) => !isDeepStrictEqual(of(old), of(next)))
     const before = this.#lists
-    this.lead()
-    return !isDeepStrictEqual(before, this.#lists)
+    if (differs(sourcesOf)) this.lead()
+    else if (differs((object) => (object?.kind === 'node' ? lostDirectories(object) : []))) {
+      this.#findLackingNodes()
+      this.#seek()
+    } else if (events.some(({ objectKind }) => ['node', 'service', 'volume'].includes(objectKind))) this.#seek()
+    return before !== this.#lists && !isDeepStrictEqual(before, this.#lists)
+  }
+
+  #findLackingNodes(): void {
+    this.#lackingNodeIds = this.#view.list('node').flatMap((node) => (lostDirectories(node).length > 0 ? node.id : []))
+  }
+
+  #seek(): void {
+    const { soughtFolders: before, ...lists } = this.#lists
+    const sought = this.#lackingNodeIds
+      .flatMap((id) => this.#view.volumesOfNode(id))
+      .flatMap((record) => serversOf(this.#view, record))
+      .filter(({ home, directory, isGivenUp }) => !isGivenUp && home && lostDirectories(home).includes(directory))
+    const soughtFolders = [...new Set(sought.map(({ directory }) => directory))].sort().slice(0, MAX_COMPARED_SOURCES)
+    if (soughtFolders.length > 0) this.#lists = { ...lists, soughtFolders }
+    else if (before) this.#lists = lists
   }
 }
 

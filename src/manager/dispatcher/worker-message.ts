@@ -62,7 +62,10 @@ function description(value: unknown): Fields {
   return ['Hostname', 'SwarmdVersion', 'ApiAddress', 'EngineSwarm', 'Firewall', ...problems].reduce(
     withText,
     withRemovedVolumes(
-      ['BindContents', 'LargeFolders'].reduce(withDigests, withBindSources(withTroubles(fields(value, 'description')))),
+      ['BindContents', 'LargeFolders', 'StoppedFolders', 'FolderCopies'].reduce(
+        withDigests,
+        withBindSources(withTroubles(fields(value, 'description'))),
+      ),
     ),
   )
 }

@@ -29,6 +29,7 @@ export function databaseFilter(view: StoreView, task: Task): Filter | undefined 
         : [
             `it is in ${folder.path} on ${homeText(folder)}`,
             ...goneText(folder),
+            ...unusedCopyText(view, folder),
             ...lackText(view, folder),
             ...databaseAdvice(folder),
           ].join('. '),
@@ -51,6 +52,28 @@ function goneText(folder: DatabaseFolder): readonly string[] {
   const { home, record } = folder
   const isGone = home && record.hasDatabase && lacksDatabase(home, folder)
   return isGone ? ['That node finds no database there now: mount its disk, if the folder was not moved'] : []
+}
+
+/** Why the other databases at that path do not count, although the folder is gone from its drained node. */
+function unusedCopyText(view: StoreView, folder: DatabaseFolder): readonly string[] {
+  const { home, slot, directory } = folder
+  if (home?.spec.Availability !== 'drain' || home.description.BindSources?.[directory] !== 'missing') return []
+  const copies = view.list('node').filter((node) => admits(node, slot) && mayHaveDatabase(node, folder))
+  const recorded = home.description.StoppedFolders?.[directory]
+  const say = (fact: string, applies: (digest: string | undefined) => boolean): readonly string[] => {
+    const found = copies.filter(({ description }) => applies(description.FolderCopies?.[directory]))
+    const names = found.map(({ id, description }) => description.Hostname || id).sort()
+    return names.length > 0 ? [`The copy on ${names.join(', ')} ${fact}`] : []
+  }
+  if (!recorded)
+    return say(`may be outdated: there is no record of the folder as ${slot.serviceName} has left it`, () => true)
+  return [
+    ...say(
+      `is not the same data: its files' paths, sizes or times differ from those that ${slot.serviceName} has left`,
+      (digest) => Boolean(digest) && digest !== recorded,
+    ),
+    ...say('may be outdated: no digest of it is known', (digest) => !digest),
+  ]
 }
 
 /** An operator who has copied the folder must learn which directory counts, because a label may name the wrong one. */

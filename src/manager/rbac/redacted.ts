@@ -119,6 +119,8 @@ function node(stored: Node): Node {
     BindSources: _paths,
     BindContents: _digests,
     LargeFolders: _folders,
+    StoppedFolders: _records,
+    FolderCopies: _copies,
     RemovedVolumes: _names,
     ComposeWriters: _writers,
     Proxy: _everyonesRoutes,

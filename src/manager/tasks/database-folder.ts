@@ -81,7 +81,9 @@ export function serversOf(view: StoreView, record: Volume): readonly DatabaseFol
 export function serversNeeding(view: StoreView, record: Volume): readonly DatabaseFolder[] {
   const isShared = (folder: DatabaseFolder): boolean =>
     view.list('node').some((node) => node.id !== record.nodeId && sharesFolder(folder, node))
-  return serversOf(view, record).filter((folder) => !folder.isGivenUp && !movedTo(view, folder) && !isShared(folder))
+  return serversOf(view, record).filter(
+    (folder) => !folder.isGivenUp && movedTo(view, folder).length === 0 && !isShared(folder),
+  )
 }
 
 /** The database folders of the node that only removed services and removed replicas claim, and that no other service has taken over. */
@@ -108,8 +110,26 @@ export function mayStartOn(view: StoreView, folder: DatabaseFolder, node: Node):
     return copiesOf(view, folder).some(isReadyAndActive) ? isCopy() : !(mayHaveDatabase(node, folder) && hasLeft())
   if (node.id === home?.id || sharesFolder(folder, node)) return true
   if (!mayHaveDatabase(node, folder)) return false
-  if (home) return !admits(home, slot) || movedTo(view, folder)?.id === node.id
+  if (home) return !admits(home, slot) || movedTo(view, folder).some(({ id }) => id === node.id)
   return isCopy() || (isOnlyChoice(view, slot, node) && !hasLeft())
+}
+
+/**
+ * The nodes to which the operator has moved the folder: its own node is drained and lacks it, and they have it as the server has left it. An
+ * empty folder may be the mount point of a disk in maintenance, and a node that was down before its drain may have got its disk back.
+ */
+export function movedTo(view: StoreView, folder: DatabaseFolder): readonly Node[] {
+  const { directory, home } = folder
+  if (home?.spec.Availability !== 'drain' || !lostDirectories(home).includes(directory)) return []
+  if (isDown(home) && (home.drainedAt ?? home.downSince) >= home.downSince) return []
+  return unclaimedCopies(view, folder, { mayHaveLeft: true }).filter(
+    ({ description }) => description.FolderCopies?.[directory] === home.description.StoppedFolders?.[directory],
+  )
+}
+
+/** The data directories of stopped servers of which the node has a digest, and which it no longer finds. */
+export function lostDirectories({ description: { StoppedFolders = {}, BindSources } }: Node): readonly string[] {
+  return Object.keys(StoppedFolders).filter((directory) => BindSources?.[directory] === 'missing')
 }
 
 /** Tells the node's folder from one that is later created or restored in its place. */
@@ -157,34 +177,44 @@ function isScaledAway(view: StoreView, { id, spec }: Service, slot: number): boo
   return new Set(view.tasksOfService(id).flatMap((task) => (isLive(task) ? task.slot : []))).size >= replicas(spec)
 }
 
-/**
- * The node to which the operator has moved the folder: its own node is drained and lacks it, and exactly one other has a copy. An empty
- * folder may be the mount point of a disk in maintenance, and the report of a node that was down before its drain shows no intent.
- */
-function movedTo(view: StoreView, folder: DatabaseFolder): Node | undefined {
-  const { directory, home } = folder
-  if (home?.spec.Availability !== 'drain' || home.description.BindSources?.[directory] !== 'missing') return undefined
-  if (isDown(home) && (home.drainedAt ?? home.downSince) >= home.downSince) return undefined
-  const copies = copiesOf(view, folder)
-  return copies.length === 1 ? copies[0] : undefined
+/** The nodes with a database in the server's directory that may be its own. After a move, only those with the same data count. */
+function copiesOf(view: StoreView, folder: DatabaseFolder): readonly Node[] {
+  const { record, directory } = folder
+  const { exactCopies } = record
+  if (exactCopies)
+    return unclaimedCopies(view, folder, { mayHaveLeft: true }).filter((node) =>
+      exactCopies.includes(folderMark(node, directory)),
+    )
+  const outdated = view.volumesNamed(record.spec.Name).flatMap(({ outdatedFolders = [] }) => outdatedFolders)
+  return unclaimedCopies(view, folder, { mayHaveLeft: false }).filter(
+    (node) => !outdated.includes(folderMark(node, directory)),
+  )
 }
 
-/** The nodes with a database in the server's directory that no other service claims, and that the server has not left earlier. */
-function copiesOf(view: StoreView, folder: DatabaseFolder): readonly Node[] {
+/**
+ * The nodes with a database in the server's directory that no service claims.
+ * With `mayHaveLeft`, the earlier claims of the server and its sidecars do not count, because a digest shows what the folder has now.
+ */
+function unclaimedCopies(
+  view: StoreView,
+  folder: DatabaseFolder,
+  { mayHaveLeft }: { readonly mayHaveLeft: boolean },
+): readonly Node[] {
   const { slot, path, record } = folder
   // A sidecar that shared the folder leaves a drained node before the server does.
   const sidecars = claimsOf(record).flatMap(({ service }) => (service === slot.serviceName ? [] : service))
   const isOfOther = ({ service }: VolumeSlot): boolean =>
     !sidecars.includes(service) && view.byName('service', service) !== undefined
+  const isForeign = (claim: VolumeSlot): boolean =>
+    !mayHaveLeft ||
+    !(sidecars.includes(claim.service) || (claim.service === slot.serviceName && claim.slot === slot.slot))
   const isClaimed = (other: Volume): boolean =>
     other.hasDatabase
-      ? overlaps(other.spec.Name, path) && claimsOf(other).length > 0
+      ? overlaps(other.spec.Name, path) && claimsOf(other).some(isForeign)
       : other.spec.Name === path && claimsOf(other).some(isOfOther)
-  const outdated = view.volumesNamed(record.spec.Name).flatMap(({ outdatedFolders = [] }) => outdatedFolders)
   return view
     .list('node')
-    .filter((node) => mayHaveDatabase(node, folder) && admits(node, slot))
-    .filter((node) => !outdated.includes(folderMark(node, folder.directory)))
+    .filter((node) => node.id !== record.nodeId && mayHaveDatabase(node, folder) && admits(node, slot))
     .filter(({ id }) => !view.volumesOfNode(id).some(isClaimed))
 }
 

@@ -13,6 +13,20 @@ export interface KnownStatus {
   readonly unhealthy: boolean
 }
 
+export interface FolderRecord {
+  /** the data directory of a database server that has stopped */
+  readonly directory: string
+  readonly digest: string
+  /** the tasks that can write there, and that were running already when the digest was taken */
+  readonly besideTaskIds: readonly string[]
+}
+
+export interface StoredFolderRecords {
+  /** the last session of the worker that has kept these records true */
+  readonly sessionId: string
+  readonly records: readonly FolderRecord[]
+}
+
 export interface WorkerState {
   readonly assigned: readonly Assigned[]
   readonly statuses: ReadonlyMap<string, KnownStatus>
@@ -20,6 +34,7 @@ export interface WorkerState {
   readonly sessionId: string
   /** the engine's last description, with its problem if it had one */
   readonly engine?: NodeDescription
+  readonly folders?: StoredFolderRecords
 }
 
 export type WorkerChange =
@@ -30,6 +45,7 @@ export type WorkerChange =
   | { readonly kind: 'managers'; readonly managers: readonly ManagerAddress[] }
   | { readonly kind: 'session'; readonly sessionId: string }
   | { readonly kind: 'engine'; readonly description: NodeDescription }
+  | { readonly kind: 'folders'; readonly folders: StoredFolderRecords }
 
 /**
  * Stores the worker's state. LevelWorkerStorage and MemoryWorkerStorage implement this interface; both pass
@@ -51,6 +67,8 @@ const WORKER_FORMAT = 1
  * status of an unknown task.
  */
 const ENGINE_KEY = 'status/engine'
+/** It looks like a status for the same reason. */
+const FOLDERS_KEY = 'status/folders'
 
 export type RecordChange =
   | { readonly kind: 'put'; readonly key: string; readonly value: Uint8Array }
@@ -79,6 +97,8 @@ function recordsOf(change: WorkerChange): readonly RecordChange[] {
       return [put('session', change.sessionId)]
     case 'engine':
       return [put(ENGINE_KEY, change.description)]
+    case 'folders':
+      return [put(FOLDERS_KEY, change.folders)]
   }
 }
 
@@ -89,16 +109,18 @@ export function fromRecords(records: Iterable<readonly [key: string, value: Uint
   let managers: readonly ManagerAddress[] = []
   let sessionId = ''
   let engine: NodeDescription | undefined
+  let folders: StoredFolderRecords | undefined
   for (const [key, bytes] of records) {
     const value = unwrap(key, bytes)
     if (key.startsWith('assigned/')) assigned.push(value as Assigned)
     else if (key === ENGINE_KEY) engine = value as NodeDescription
+    else if (key === FOLDERS_KEY) folders = value as StoredFolderRecords
     else if (key.startsWith('status/')) statuses.set(key.slice('status/'.length), value as KnownStatus)
     else if (key === 'managers') managers = value as readonly ManagerAddress[]
     else if (key === 'session') sessionId = value as string
     else throw unknownFormat(key)
   }
-  return { assigned, statuses, managers, sessionId, ...(engine && { engine }) }
+  return { assigned, statuses, managers, sessionId, ...(engine && { engine }), ...(folders && { folders }) }
 }
 
 /**

@@ -5,12 +5,11 @@ import { unlessAborted } from '../../lib/async/scope.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import { type Clock, sleep } from '../../lib/time/clock.ts'
-import type { EngineFacts } from './engine-watch.ts'
 
 export interface NodeDescriberOptions {
   readonly describe: () => Promise<NodeDescription>
   /** Fields that are added to the description without waiting for the engine. */
-  readonly facts: () => EngineFacts
+  readonly facts: () => NodeDescription
   /** Called when the description has changed, but not for the first one. */
   readonly onChange: () => void
   readonly clock: Clock

@@ -22,6 +22,7 @@ import type { Welcome } from '../session/session.ts'
 import type { NodeVolumes } from '../volumes/node-volumes.ts'
 import { ContactWatch } from './contact-watch.ts'
 import { Drains } from './drains.ts'
+import { FolderGuard, type FolderGuardOptions } from './folder-guard.ts'
 import { Joiners } from './joiners.ts'
 import { LeaderlessRestarts, type ResumeSupport } from './leaderless-restarts.ts'
 import { nextStep, restReason, type Step, type TaskView } from './next-step.ts'
@@ -52,6 +53,8 @@ export interface TaskManagerOptions {
   readonly volumes?: Pick<NodeVolumes, 'absence' | 'beginWriting' | 'hasCopies'> | undefined
   /** tells what this node has at the paths that its tasks bind */
   readonly bindSources?: () => BindSourceStates | undefined
+  /** undefined: the node records no digests of database folders */
+  readonly folders?: Pick<FolderGuardOptions, 'records' | 'digestFolder'> | undefined
   /** tells how recently a leader has answered; undefined: all tasks may run without a leader */
   readonly contact?: Pick<LeaderContact, 'within'>
   /** undefined: no task is resumed after a boot */
@@ -87,6 +90,7 @@ export class TaskManager implements ContainerWatcher {
   readonly #drains: Drains
   readonly #joiners: Joiners
   readonly #writers: WriterGuard
+  readonly #folders: FolderGuard | undefined
   readonly #runner: StepRunner
   readonly #waits: WaitReporter
 
@@ -105,6 +109,7 @@ export class TaskManager implements ContainerWatcher {
       mayRestart: (taskId) => this.mayRestart(taskId),
       step: (entry) => this.#step(entry),
     })
+    this.#folders = options.folders && new FolderGuard({ ...shared, ...options.folders, scope: this.#scope })
     this.#waits = new WaitReporter(shared)
     this.#runner = new StepRunner({
       ...shared,
@@ -232,6 +237,11 @@ export class TaskManager implements ContainerWatcher {
   /** Decides the next step of all tasks again. Call this when an object has arrived that some tasks may need. */
   pokeAll(): void {
     for (const entry of this.#sorted()) this.#poke(entry)
+  }
+
+  /** Call this every few seconds. */
+  refreshFolders(): void {
+    this.#folders?.refresh()
   }
 
   status(taskId: string): TaskStatus | undefined {
@@ -370,8 +380,10 @@ export class TaskManager implements ContainerWatcher {
     if (!older) {
       entry.container = container
       this.#writers.forget(entry)
-    } else if (container.state === 'running' && container.startedAt !== before.startedAt)
+    } else if (container.state === 'running' && container.startedAt !== before.startedAt) {
       this.#writers.startedAgain(entry, container)
+      this.#folders?.startedAgain(entry)
+    }
     if (container.state !== 'created') {
       entry.hasTriedStart = true
       entry.resolved = undefined
@@ -388,6 +400,7 @@ export class TaskManager implements ContainerWatcher {
       performing.abort.abort()
     if (performing?.kind === 'drain' && !runs && container !== 'unknown') performing.abort.abort()
     this.#contact.follow(entry)
+    this.#folders?.follow(entry)
     if (!runs) this.#options.onEnded?.()
     this.#poke(entry)
     this.#changes.wake(entry.taskId)
@@ -435,6 +448,7 @@ export class TaskManager implements ContainerWatcher {
         this.#heldBack.add(entry)
         return
       }
+      if (this.#folders?.holdsBack(entry, step, beginsWriting(entry, step))) return
       switch (step.kind) {
         case 'rest':
           if (step.forMs) entry.delay = this.#options.clock.setTimer(Math.ceil(step.forMs), () => this.#poke(entry))

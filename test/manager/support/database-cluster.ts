@@ -84,6 +84,18 @@ export function finds(c: SmallCluster, nodeId: string, found: Found, path = '/sr
   }))
 }
 
+/** Lets the node report a digest of the folder: the one from its server's stop, or that of its copy. */
+export function digests(
+  c: SmallCluster,
+  nodeId: string,
+  field: 'StoppedFolders' | 'FolderCopies',
+  digest = 'tuesday',
+): Promise<void> {
+  return c.changeNode(nodeId, ({ description }) => ({
+    description: { ...description, [field]: { '/srv/pg': digest } },
+  }))
+}
+
 export function constrain(c: SmallCluster, ...Constraints: readonly string[]): Promise<void> {
   return c.update('db', (old) => ({ ...old, TaskTemplate: { ...old.TaskTemplate, Placement: { Constraints } } }))
 }

@@ -34,6 +34,8 @@ export class CaseNode {
   readonly kernel: CaseKernel
   /** by path: the database in that folder, '' if it is empty, undefined if it is missing. Any other folder has a few files of this node's own. */
   readonly databases = new Map<string, string | undefined>()
+  /** by path: how many writes the database in that folder has */
+  readonly writes = new Map<string, number>()
   readonly #options: CaseNodeOptions
   readonly #storage = new MemoryWorkerStorage()
   #isOn = false
@@ -96,6 +98,8 @@ export class CaseNode {
       digestSources: async (paths) =>
         Object.fromEntries(paths.flatMap((path) => (this.#lacks(path) ? [] : [[path, this.#digestOf(path)]]))),
       largeFolders: () => Object.fromEntries([...this.databases].flatMap(([path, id]) => (id ? [[path, name]] : []))),
+      digestFolder: async (path) =>
+        this.databases.get(path) ? `${this.databases.get(path)}/${this.writes.get(path)}` : undefined,
       storage: this.#storage,
       clock,
       random: random.fork(),

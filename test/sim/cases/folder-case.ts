@@ -25,6 +25,11 @@ const STEPS = [
   'power off',
   'power on',
   'move the folder',
+  'copy the folder',
+  'unmount',
+  'drain and unmount',
+  'mount',
+  'restart swarmd',
   'retire',
   'remove the service and retire',
   'remove by force',
@@ -69,6 +74,12 @@ class FolderRun {
   readonly #owned = new Map<string, string>()
   readonly #used = new Set<CaseNode>()
   readonly #forced = new Set<CaseNode>()
+  /** by database: how many writes it has got */
+  readonly #writes = new Map<string, number>()
+  /** the database on each disk that is not mounted */
+  readonly #unmounted = new Map<CaseNode, string>()
+  /** Set once the operator has done something after which a server may take any copy, as the manual says. */
+  #acceptsAnyCopy = false
   readonly #isDeclared: boolean
   #stack = 'app1'
 
@@ -86,20 +97,34 @@ class FolderRun {
     await this.#deploy()
     for (const step of steps) {
       await this.#perform(step)
+      for (const node of this.#cluster.nodes) if (this.#runsServer(node)) this.#write(node)
       this.#checkWaits()
     }
     return this.#breaches
   }
 
-  /** A server starts on its own database. */
+  /** A server starts on its own database, with all that was written to it. */
   #started(node: CaseNode, { id, serviceName, slot }: Task): void {
     const replica = `${serviceName}.${slot}`
     const found = node.databases.get(PATH) || id
     if (found !== (this.#owned.get(replica) ?? found))
       this.#breaches.push(`${replica} starts on ${node.name} without its data`)
+    if (!this.#acceptsAnyCopy && (node.writes.get(PATH) ?? 0) < (this.#writes.get(found) ?? 0))
+      this.#breaches.push(`${replica} starts on ${node.name} on older data`)
     node.databases.set(PATH, found)
     this.#owned.set(replica, found)
     this.#used.add(node)
+    this.#write(node)
+  }
+
+  #write({ databases, writes }: CaseNode): void {
+    const id = databases.get(PATH) ?? ''
+    this.#writes.set(id, (this.#writes.get(id) ?? 0) + 1)
+    writes.set(PATH, this.#writes.get(id)!)
+  }
+
+  #runsServer({ isOn, engine }: CaseNode): boolean {
+    return isOn && engine.containers().some(({ state }) => state === 'running')
   }
 
   /** Whatever a task waits for still exists, or is on a node that is away. */
@@ -111,28 +136,28 @@ class FolderRun {
       const node = nodes.find((one) => one.name === name)
       const own = this.#owned.get(`${serviceName}.${slot}`)
       const isAway = node ? !node.isOn : this.#forced.size > 0
-      const found = node?.databases.get(PATH)
+      const found = node && this.#databaseOn(node)
       if (!isAway && !(found && found === own))
         this.#breaches.push(`${serviceName}.${slot} waits for nothing: ${status.error}`)
     }
   }
 
   /** Only the data of a present replica holds a node, or any data of a service at 0 replicas. */
-  #checkHold({ name, databases }: CaseNode): void {
+  #checkHold(node: CaseNode): void {
     const wanted = this.#cluster.store.list('task').filter(({ desiredState }) => desiredState === 'running')
     const isNeeded = ({ serviceName, slot }: Task): boolean =>
-      this.#owned.get(`${serviceName}.${slot}`) === databases.get(PATH)
-    if (wanted.length > 0 && !wanted.some(isNeeded)) this.#breaches.push(`${name} is held for nothing`)
+      this.#owned.get(`${serviceName}.${slot}`) === this.#databaseOn(node)
+    if (wanted.length > 0 && !wanted.some(isNeeded)) this.#breaches.push(`${node.name} is held for nothing`)
   }
 
   async #perform({ kind, node: number }: FolderStep): Promise<void> {
     const { store, nodes } = this.#cluster
     const members = nodes.filter(({ name }) => store.get('node', name))
-    const byData = members.toSorted((a, b) => Number(!a.databases.get(PATH)) - Number(!b.databases.get(PATH)))
+    const byData = members.toSorted((a, b) => Number(!this.#isHome(a)) - Number(!this.#isHome(b)))
     const node = wrapped(byData, number)
     const fresh = members.find((one) => one !== node && one.isOn && !this.#used.has(one))
     const [replica] = [...this.#owned].find(([, id]) => id === node.databases.get(PATH)) ?? []
-    const canMove = fresh && node.isOn && replica?.startsWith(`${this.#stack}_`)
+    const canMove = fresh && node.isOn && this.#isHome(node) && replica?.startsWith(`${this.#stack}_`)
     switch (kind) {
       case 'scale to 0':
       case 'scale to 1':
@@ -149,6 +174,20 @@ class FolderRun {
         return this.#settle()
       case 'move the folder':
         return canMove ? this.#move(node, fresh) : undefined
+      case 'copy the folder':
+        return canMove ? this.#copy(node, fresh) : undefined
+      case 'drain and unmount':
+        await this.#set(node, 'drain')
+        return this.#unmount(node)
+      case 'unmount':
+        return this.#unmount(node)
+      case 'mount':
+        return this.#mount()
+      case 'restart swarmd':
+        node.killSwarmd()
+        await this.#clock.advance(1_000)
+        node.startSwarmd()
+        return this.#settle()
       case 'retire':
         return members.length > 1 ? this.#retire(node) : undefined
       case 'remove the service and retire':
@@ -158,6 +197,7 @@ class FolderRun {
       case 'remove by force':
         if (members.length === 1) return
         this.#forced.add(node)
+        this.#acceptsAnyCopy = true
         node.powerOff()
         return this.#do(removeNode(this.#cluster.request(), node.name, true))
       case 'reset on another node':
@@ -179,12 +219,44 @@ class FolderRun {
   async #move(from: CaseNode, to: CaseNode): Promise<void> {
     const replicas = this.#service().spec.Mode?.Replicated?.Replicas ?? 0
     await this.#scale(0)
-    to.databases.set(PATH, from.databases.get(PATH) ?? '')
+    await this.#copy(from, to)
     from.databases.set(PATH, undefined)
-    this.#used.add(to)
     await this.#set(to, 'active')
     await this.#set(from, 'drain')
     await this.#scale(replicas || 1)
+  }
+
+  #copy(from: CaseNode, to: CaseNode): Promise<void> {
+    to.databases.set(PATH, from.databases.get(PATH) ?? '')
+    to.writes.set(PATH, from.writes.get(PATH) ?? 0)
+    this.#used.add(to)
+    return this.#settle()
+  }
+
+  /** A running server keeps its disk busy. */
+  #unmount(node: CaseNode): Promise<void> {
+    const id = node.databases.get(PATH)
+    if (id && !this.#runsServer(node)) {
+      this.#unmounted.set(node, id)
+      node.databases.set(PATH, undefined)
+    }
+    return this.#settle()
+  }
+
+  #mount(): Promise<void> {
+    for (const [node, id] of this.#unmounted) node.databases.set(PATH, id)
+    this.#unmounted.clear()
+    return this.#settle()
+  }
+
+  #databaseOn(node: CaseNode): string | undefined {
+    return this.#unmounted.get(node) ?? node.databases.get(PATH)
+  }
+
+  /** Whether the node has the newest data of a database. */
+  #isHome(node: CaseNode): boolean {
+    const id = this.#databaseOn(node)
+    return Boolean(id) && node.writes.get(PATH) === this.#writes.get(id ?? '')
   }
 
   /** The guide's steps, which end at the first refusal. */

@@ -15,6 +15,12 @@ const MOVES: readonly (readonly FolderStep[])[] = [
     { kind: 'scale to 2', node: 0 },
   ],
   [{ kind: 'move the folder', node: 0 }],
+  [
+    { kind: 'copy the folder', node: 0 },
+    { kind: 'drain and unmount', node: 0 },
+    { kind: 'mount', node: 0 },
+    { kind: 'activate', node: 0 },
+  ],
   [{ kind: 'remove the service and retire', node: 0 }],
   [{ kind: 'reset on another node', node: 0 }],
   [

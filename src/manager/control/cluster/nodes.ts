@@ -11,7 +11,7 @@ import type { ManagerObservation } from '../../render/render.ts'
 import { find } from '../../store/lookup.ts'
 import { outOfSequence, proposeCurrent } from '../../store/propose-current.ts'
 import { type Change, MAX_CHANGES_PER_ENTRY, type StoreView, updateTo } from '../../store/types.ts'
-import { unneededFolders } from '../../tasks/database-folder.ts'
+import { folderMark, movedTo, serversOf, unneededFolders } from '../../tasks/database-folder.ts'
 import { hasEnded } from '../../tasks/slots.ts'
 import { nodeName } from '../../volumes/records/volume-texts.ts'
 import { volumeHolds } from '../../volumes/removal/retirement.ts'
@@ -97,11 +97,20 @@ export async function removeNode(context: ControlContext, input: string, force: 
   })
 }
 
-/** Notes that the operator has let these folders go, so that no later deployment waits for them. */
+/**
+ * Notes which folders the operator has let go, so that no later deployment waits for them. For a folder that was moved, it notes the copies,
+ * because the digest goes with the node.
+ */
 function retirements(view: StoreView, nodeId: string): readonly Change[] {
-  return unneededFolders(view, nodeId)
-    .filter(({ retiredNode }) => !retiredNode)
-    .map((record) => updateTo({ ...record, retiredNode: nodeName(view, nodeId) }))
+  const unneeded = unneededFolders(view, nodeId).map(({ id }) => id)
+  return view.volumesOfNode(nodeId).flatMap((record) => {
+    if (unneeded.includes(record.id))
+      return record.retiredNode ? [] : updateTo({ ...record, retiredNode: nodeName(view, nodeId) })
+    const exactCopies = serversOf(view, record).flatMap((folder) =>
+      movedTo(view, folder).map((node) => folderMark(node, folder.directory)),
+    )
+    return exactCopies.length > 0 && !record.exactCopies ? updateTo({ ...record, exactCopies }) : []
+  })
 }
 
 function requireRemovable({ view, clock }: ControlContext, node: Node, force: boolean): Node {
