@@ -1,4 +1,4 @@
-// A real PostgreSQL with its data in a bind mount, while its node is drained and removed.
+// A real PostgreSQL with its data in a bind mount, while its node is drained, loses its disk, and is removed.
 
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
@@ -43,6 +43,32 @@ async function statusWith(text: string): Promise<string> {
   }
   return await waitFor(`status says "${text}"`, look, DEADLINE_MS)
 }
+
+t.test('a drain and an unmounted disk start the server on no outdated copy, but on an exact one', async (t) => {
+  const mount = `type=bind,src=${join(root, 'srv/shop')},dst=/var/lib/postgresql/data`
+  const copyTo = (host: LabHost) =>
+    n1.exec(['rsync', '-a', '--numeric-ids', join(root, 'n2/shop'), join(root, host.name)])
+  mkdirSync(join(root, 'n2/shop'))
+  await swarmctl(
+    `service create --no-resolve-image --name shop_db --constraint node.hostname==n2 -e POSTGRES_HOST_AUTH_METHOD=trust --mount ${mount} postgres:15-alpine`,
+  )
+  await sql(n2, 'create table orders as select 7')
+  await swarmctl('service update --constraint-rm node.hostname==n2 shop_db')
+  await copyTo(n1)
+  await sql(n2, 'insert into orders values (8)')
+  await n1.swarmctl(['node', 'update', '--availability', 'drain', '--detach=false', 'n2'])
+  await n2.exec(['umount', join(root, 'srv')])
+  t.match(await statusWith('The copy on n1 is not the same data'), 'node.hostname==NAME', 'it names the first way')
+  await copyTo(n3)
+  t.equal(await sql(n3, 'select count(*) from orders'), '2', 'the server has all rows')
+
+  await swarmctl('service rm shop_db')
+  const isGone = async (): Promise<boolean> =>
+    (await n3.docker(['ps', '--quiet', '--filter', 'name=db.1'])).stdout === ''
+  await waitFor('the server has stopped', isGone, DEADLINE_MS)
+  await n2.exec(['mount', '--bind', join(root, 'n2'), join(root, 'srv')])
+  await swarmctl('node update --availability active n2')
+})
 
 t.test('the steps that remove a node lose no row, and the advice leads on', async (t) => {
   const mount = `type=bind,src=${folder},dst=/var/lib/postgresql/data`

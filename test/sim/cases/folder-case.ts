@@ -106,7 +106,12 @@ class FolderRun {
   /** A server starts on its own database, with all that was written to it. */
   #started(node: CaseNode, { id, serviceName, slot }: Task): void {
     const replica = `${serviceName}.${slot}`
-    const found = node.databases.get(PATH) || id
+    const there = node.databases.get(PATH)
+    const isOfSibling = [...this.#owned].some(([other, own]) => own === there && other.startsWith(`${serviceName}.`))
+    const isCopy = this.#cluster.nodes.some((other) => other !== node && this.#databaseOn(other) === there)
+    // A new replica makes a database of its own of any copy.
+    const isFork = !this.#owned.has(replica) && ((isOfSibling && isCopy) || !this.#isHome(node))
+    const found = there && !isFork ? there : id
     if (found !== (this.#owned.get(replica) ?? found))
       this.#breaches.push(`${replica} starts on ${node.name} without its data`)
     if (!this.#acceptsAnyCopy && (node.writes.get(PATH) ?? 0) < (this.#writes.get(found) ?? 0))
