@@ -133,12 +133,8 @@ export const LEVELS = {
   emptyReplicas: 16,
   /** An older leader would not tell workers to resume their tasks after a boot, and would allow autolock beside it. */
   resume: 16,
-  /** An older leader would start a database server on any copy of its folder, and keep no digest of the folder. */
-  folderDigests: 17,
   /** An older leader would run a step that may start a database server beside the server that awaits it. */
   serverSteps: 17,
-  /** An older leader would give a route the newest version of its secret, even one that the route cannot use. */
-  routeSecrets: 17,
 } as const
 export type Feature = keyof typeof LEVELS
 
