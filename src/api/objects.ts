@@ -471,6 +471,11 @@ export interface Task extends Base {
   /** Another service waits for the task's completion. The store lacks this: the leader adds it to the assignment of a task that writes to a mount. */
   readonly isAwaitedToComplete?: true
   /**
+   * Set if the task may start a database server on the data of one that awaits it (manager/tasks/server-steps.ts). `stops` names the
+   * services that stop for the task, and is empty outside a release. From feature level 17 on.
+   */
+  readonly serverStep?: { readonly stops: readonly string[] }
+  /**
    * Where tasks of other services may write while this one stops (manager/tasks/shared-places.ts). The store lacks this: the leader adds it
    * to the assignment. With an older leader or worker, those tasks wait.
    */
@@ -581,8 +586,11 @@ export type Turn = 'until-up' | 'while-placed'
 /** Why a task should leave, apart from an update. `detail` says it in words. */
 export type MoveReason = { readonly detail: string } & (
   | {
-      /** `room`: its node has lost resources. `joiner`: its pod needs another node. `release`: it has ended for good, and starts again. */
-      readonly kind: 'drain' | 'label' | 'room' | 'joiner' | 'release'
+      /**
+       * `room`: its node has lost resources. `joiner`: its pod needs another node. `release`: it has ended for good, and starts again.
+       * `step`: a step needs its data.
+       */
+      readonly kind: 'drain' | 'label' | 'room' | 'joiner' | 'release' | 'step'
     }
   | {
       readonly kind: 'volume'
@@ -617,6 +625,8 @@ export interface TaskOrigin {
   readonly isAfterLostNode?: true
   /** The task may be one-shot work, and the slot's previous version had ended by itself or was failing. */
   readonly followsEndedVersion?: true
+  /** The predecessor is a database server that has stopped for a step. */
+  readonly followsStep?: true
   /** why the task was created, as a text for users of at most 200 characters */
   readonly detail?: string
 }
