@@ -114,6 +114,8 @@ export interface PlannedAction {
   readonly WaitsFor?: readonly string[]
   /** for services: the `pre_start` steps that the release runs first, each as its image (if it has its own) and its command */
   readonly PreStart?: readonly string[]
+  /** for services: the database servers that stop while this one-shot service, or a `pre_start` step of this service, runs */
+  readonly StopsServers?: readonly string[]
   /**
    * For a service that is removed: when that happens. Either `last`, or before the service that `Before` names. `Frees` then says what that
    * service needs from the removed one, such as "port 80/tcp".

@@ -103,6 +103,8 @@ const OF_STACKS: Cases = {
     migration: 'one-shot',
   },
   'a job that completes while its engine is away runs once': { name: 'stopped engine during a migration' },
+  'a database stops for a one-shot service that may start a server': { name: 'server step', migration: 'one-shot' },
+  'and for such a pre_start step': { name: 'server step', migration: 'pre_start' },
   'volumes that a service joins come together, and stay so in a drain': { name: 'joined volumes' },
   'an automatic rollback keeps a hotfix': { name: 'automatic rollback after a hotfix', order: 'start-first' },
 }

@@ -139,6 +139,8 @@ t.test('one-shot work that starts a server on a condition neither waits nor hold
     [PREPARES, { jobIteration: 0 }, true],
     [PREPARES, { isAwaitedToComplete: true }, true],
     [PREPARES, {}, false],
+    [PREPARES, { isAwaitedToComplete: true, serverStep: { stops: [] } }, false],
+    [PREPARES, { jobIteration: 0, serverStep: { stops: ['db'] } }, false],
     [SERVER, { jobIteration: 0 }, false],
   ] as const) {
     const both = [of('db', task('db', SERVER)), of('init', task('init', spec), more)]
@@ -153,6 +155,12 @@ t.test('one-shot work that starts a server on a condition neither waits nor hold
         )
     }
   }
+})
+
+t.test('a step that a server awaits reports no database of its own', async (t) => {
+  const { assign, manager } = await node()
+  await assign(of('init', task('init', PREPARES), { isAwaitedToComplete: true, serverStep: { stops: [] } }))
+  t.match(manager.statuses.get('init'), { state: 'running', databaseTarget: undefined })
 })
 
 t.test('a task that waits starts when a leader says that its completion is awaited', async (t) => {

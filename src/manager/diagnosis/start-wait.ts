@@ -13,6 +13,7 @@ import { predecessorWait } from '../orchestrator/start.ts'
 import type { StoreView } from '../store/types.ts'
 import { latestEnd, otherTask, otherWriter } from '../tasks/other-task.ts'
 import { startsAtMs } from '../tasks/restart-backoff.ts'
+import { isPreparedStep, ServerGap, stopsServers } from '../tasks/server-gap.ts'
 import { hasNoNode, isStarting, mayRun } from '../tasks/slots.ts'
 import { killAtMs } from '../tasks/stop-time.ts'
 import { moveHolders } from '../volumes/moves/move-holders.ts'
@@ -78,7 +79,7 @@ function leaderWait(view: StoreView, task: Task, nowMs: number): TaskWait | unde
   // The turn comes only when the node has prepared the task.
   if (isBeforeTurn(task)) return task.status.state === 'ready' || !task.nodeId ? { For: 'turn' } : undefined
   const wait = predecessorWait({ nowMs, node: (id) => view.get('node', id) }, slotTasks(view, task), task)
-  if (!wait) return undefined
+  if (!wait) return gapWait(view, task)
   const last = wait.tasks.reduce((a, b) => (killAtMs(b) > killAtMs(a) ? b : a))
   const { id: TaskID, nodeId, status } = last
   const isWorker = status.state === 'running' && status.listeningPorts?.length === 0
@@ -87,6 +88,14 @@ function leaderWait(view: StoreView, task: Task, nowMs: number): TaskWait | unde
   const end = wait.untilMs === undefined ? {} : { Until: formatTime(Math.min(killMs, wait.untilMs)) }
   if (wait.kind === 'stopping') return { For: 'stop', TaskID, ...(isWorker && { IsWorker: true }), ...end }
   return { For: PREDECESSOR_WAITS[wait.kind], TaskID, Node: nodeName(view, nodeId), ...end }
+}
+
+function gapWait(view: StoreView, task: Task): TaskWait | undefined {
+  if (stopsServers(task) && !isPreparedStep(task)) return undefined
+  const gap = new ServerGap(view)
+  const other = gap.stepFor(task) ?? gap.holderOf(task)
+  if (!other) return undefined
+  return { For: 'services', Services: [{ Name: other.serviceName, Until: other.serverStep ? 'completed' : 'stopped' }] }
 }
 
 function nodeWait(view: StoreView, task: Task, nowMs: number): TaskWait | undefined {

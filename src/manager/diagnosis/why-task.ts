@@ -17,6 +17,7 @@ import { asJob } from '../tasks/job-runs.ts'
 import { leavingText } from '../tasks/leaving.ts'
 import { backoffText, isBackingOff, ordinal, startsAtMs } from '../tasks/restart-backoff.ts'
 import { shouldRestart } from '../tasks/restart-policy.ts'
+import { stopsServers } from '../tasks/server-gap.ts'
 import { isJob } from '../tasks/service-settings.ts'
 import { hasEnded, hasNoNode, isDown, isLive, isRunning } from '../tasks/slots.ts'
 import { volumeLines } from '../volumes/advice/problems.ts'
@@ -148,6 +149,7 @@ function afterEnd(view: StoreView, service: Service | undefined, task: Task, slo
 
 /** Why the restart policy does not restart the task, as a text for users. */
 export function noRestartText(task: Task): string {
+  if (stopsServers(task)) return 'a step for which a database server stops gets one attempt'
   const { condition, maxAttempts, windowMs } = restartSettings(task.spec)
   if (condition === 'none') return 'the restart condition is none'
   if (condition === 'on-failure' && task.status.state === 'complete') {

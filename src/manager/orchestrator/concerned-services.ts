@@ -23,6 +23,7 @@ function* ofTask(event: StoreEvent, view: StoreView): Iterable<string> {
   const { old, next } = objectsOf(event, 'task')
   const task = (next ?? old)!
   if (next ? !startsNormally(view, old ?? next, next) : isLive(task)) yield task.serviceId
+  for (const name of task.serverStep?.stops ?? []) yield* [view.byName('service', name)?.id ?? []].flat()
   // The owner of a pod may have to follow a joiner to another node, or may have waited for its volumes.
   const owner = ownerOf(view, task.serviceLabels)
   if (owner) yield owner.id
@@ -33,7 +34,7 @@ function* ofTask(event: StoreEvent, view: StoreView): Iterable<string> {
 
 /** Whether the change is a step of a start that nothing waits for. */
 function startsNormally(view: StoreView, old: Task, next: Task): boolean {
-  if (!isStarting(old) || hasEnded(next) || next.leaving) return false
+  if (!isStarting(old) || hasEnded(next) || next.leaving || next.serverStep) return false
   if (old.status.isUnconfirmed !== next.status.isUnconfirmed) return false
   if (next.nodeId !== '' && isInvalidNode(view.get('node', next.nodeId))) return false
   const { updateStatus, keptSpecVersion } = view.get('service', next.serviceId) ?? {}

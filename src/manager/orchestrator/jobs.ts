@@ -64,8 +64,14 @@ export function reconcileIdleJob(plan: ServicePlan, tasks: readonly Task[]): voi
       compareTaskStates(task.status.state, 'starting') >= 0 &&
       !plan.hasLostNode(task) &&
       !plan.mustMove(task)
-    if (!mayFinish && task.status.state !== 'complete') plan.add(...plan.stop(task, 'shutdown'))
+    if (plan.isRunningMigration(task)) startPrepared(plan, task)
+    else if (!mayFinish && task.status.state !== 'complete') plan.add(...plan.stop(task, 'shutdown'))
   }
+}
+
+/** A server step is created as `ready`. */
+function startPrepared(plan: ServicePlan, task: Task): void {
+  if (task.desiredState === 'ready') startWhenDue(plan, slotsOf([task], false)[0]!, task)
 }
 
 /** A job serves nobody, so its tasks take no turns. */
@@ -143,6 +149,6 @@ export function reconcileStepJob(plan: ServicePlan, job: StepJob, [task]: readon
   if (!task || !isLive(task) || hasEnded(task)) return
   const limitMs = endOfWatch(parseTime(task.meta.createdAt), job.timeoutMs, plan)
   const late = { obstacle: task.nodeId === '' ? task.status.error : '' }
-  if (limitMs > plan.nowMs) plan.requeueAt(limitMs)
+  if (plan.isBefore(limitMs)) startPrepared(plan, task)
   else plan.updateService({ preStartOf: { ...job, late } }, ...plan.stop(task, 'shutdown'))
 }

@@ -8,6 +8,7 @@ import type { StoreView } from '../store/types.ts'
 import { constraintsOf, nodeMeetsExpressions, unmetConstraint } from '../tasks/constraint.ts'
 import { isRunningMigration } from '../tasks/migrations.ts'
 import { joinersOf } from '../tasks/pods.ts'
+import type { ServerGap } from '../tasks/server-gap.ts'
 import { serviceKind } from '../tasks/service-settings.ts'
 import { hasClients } from '../tasks/serving.ts'
 import { hasEnded, isLive, isRunning, mayRun } from '../tasks/slots.ts'
@@ -18,7 +19,7 @@ export type Reason = MoveReason | { readonly kind: 'update' }
 
 /** Whether the task waits for no turn. */
 export function isUrgent(reason: Reason): boolean {
-  return reason.kind === 'release' || (reason.kind === 'volume' && reason.isUrgent === true)
+  return reason.kind === 'release' || reason.kind === 'step' || (reason.kind === 'volume' && reason.isUrgent === true)
 }
 
 /** Create one instance per service and pass. */
@@ -26,11 +27,13 @@ export class MoveReasons {
   readonly #view: StoreView
   readonly #service: Service
   readonly #volumes: VolumeTies
+  readonly #gap: ServerGap
   readonly #constraints: readonly Constraint[]
   readonly #known = new Map<Task, MoveReason | undefined>()
   #joiners: readonly Service[] | undefined
 
-  constructor(view: StoreView, service: Service, volumes: VolumeTies) {
+  constructor(view: StoreView, service: Service, volumes: VolumeTies, gap: ServerGap) {
+    this.#gap = gap
     this.#view = view
     this.#service = service
     this.#volumes = volumes
@@ -46,6 +49,8 @@ export class MoveReasons {
   #find(task: Task): MoveReason | undefined {
     const { leaving } = task
     if (!isLive(task)) return leaving?.kind === 'release' ? leaving : undefined
+    const step = task.desiredState === 'ready' || hasEnded(task) ? undefined : this.#gap.stepFor(task)
+    if (step) return { kind: 'step', detail: `the step ${step.serviceName} may start a database server on its data` }
     const node = this.#view.get('node', task.nodeId)
     const reason = node && (this.#ofVolume(task) ?? this.#ofNode(task, node) ?? this.#ofRebalancing(task))
     // The task of a `pre_start` step has its rules in jobs.ts.
@@ -114,7 +119,7 @@ export class MoveReasons {
     const owner = this.#view.get('task', joinedTaskId)
     const service = owner && this.#view.get('service', owner.serviceId)
     if (!owner || !service) return false
-    return !isLive(owner) || new MoveReasons(this.#view, service, this.#volumes).of(owner) !== undefined
+    return !isLive(owner) || new MoveReasons(this.#view, service, this.#volumes, this.#gap).of(owner) !== undefined
   }
 
   /** A rebalancing makes one attempt for a task. */

@@ -27,6 +27,8 @@ import { lossOf, objectChecks } from '../tasks/lost-objects.ts'
 import { isMigration, isRunningMigration, isToBeRepeated } from '../tasks/migrations.ts'
 import { hasLostNetwork } from '../tasks/pods.ts'
 import { currentTasks, shouldRestart } from '../tasks/restart-policy.ts'
+import { ServerGap, stopsServers } from '../tasks/server-gap.ts'
+import { serverStepOf } from '../tasks/server-steps.ts'
 import { currentUpdateSettings, isJob, serviceKind, type UpdateSettings } from '../tasks/service-settings.ts'
 import { hasClients } from '../tasks/serving.ts'
 import { isDown, isLive, isOlder, isOnTrial, isRunning, keepsUnknownTasks, mayRun, type Slot } from '../tasks/slots.ts'
@@ -56,6 +58,7 @@ export class ServicePlan {
   readonly stalls: readonly Stall[]
   readonly steadySinceMs: number | undefined
   readonly room: SuccessorRoom
+  readonly serverGap: ServerGap
   /** those of the rollback while there is one */
   readonly settings: UpdateSettings
   /** what the tasks of the current update have in `origin.updateId` */
@@ -97,7 +100,8 @@ export class ServicePlan {
     this.updateId = progressOf(service)?.id ?? `v${service.specVersion}`
     this.isUpdating = isUnderWay(service.updateStatus?.State)
     this.isPaused = isPaused(service.updateStatus?.State)
-    this.#reasons = new MoveReasons(view, service, ties.volumes)
+    this.serverGap = new ServerGap(view)
+    this.#reasons = new MoveReasons(view, service, ties.volumes, this.serverGap)
     this.#view = view
     this.#volumes = ties.volumes
     this.#cluster = view.cluster()
@@ -365,9 +369,16 @@ export class ServicePlan {
     const service = kept ?? this.service
     this.#isIrreversible ||= this.isMigration
     const bare = newTask(service, this.#cluster, { id: this.newId(), index: this.#view.index, ...request }, this.nowMs)
-    const task = withTasksBeside(this.#view, service, bare)
+    const task = this.#inTurnOnData(service, withTasksBeside(this.#view, service, bare))
     const object: Task = kept ? { ...task, endpoint: kept.endpoint, hasKeptVersion: true } : task
     return { kind: 'create', object: withRejections(this.#view, this.withPorts(object)) }
+  }
+
+  /** A release's server step is only prepared at first, and so is a server whose data a step has. */
+  #inTurnOnData(service: Service, bare: Task): Task {
+    const serverStep = serverStepOf(this.#view, service, bare)
+    const task = serverStep ? { ...bare, serverStep } : bare
+    return stopsServers(task) || this.serverGap.stepFor(task) ? { ...task, desiredState: 'ready' } : task
   }
 
   /** The task with the ports on which it is expected to listen, according to the current state. */

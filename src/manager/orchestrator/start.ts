@@ -6,6 +6,8 @@ import type { Node, Task } from '../../api/objects.ts'
 import { hasRunBeside } from '../../api/write-beside.ts'
 import type { ReconcileContext } from '../loop/controller.ts'
 import { endOfWatch } from '../loop/waits.ts'
+import { unchanged } from '../store/unchanged.ts'
+import { isPreparedStep, stopsServers } from '../tasks/server-gap.ts'
 import { awaitsNodeUntilMs } from '../tasks/silent-job.ts'
 import { dueMs, isDown, isLive, mayRun, type Slot } from '../tasks/slots.ts'
 import { stopTimeMs } from '../tasks/stop-time.ts'
@@ -32,6 +34,10 @@ export interface PredecessorWait {
 
 /** Time for the engine to end a container that was killed after its grace period. After that, the successor starts anyway. */
 const KILL_TIMEOUT_MS = 60_000
+/** Only the events of a step wake its servers. The end of a server or another step wakes no step, and neither does the loss of a node. */
+const GAP_POLL_MS = 250
+/** How long a server stays down after a step, if a release is about to stop it again. */
+const NEXT_STEP_MS = 5_000
 
 /** The desired state of a new task in a vacant slot. After a short drain or scale down, the last task may still be stopping. */
 export function firstState(plan: ServicePlan, history: readonly Task[]): 'ready' | 'running' {
@@ -43,7 +49,31 @@ export function startWhenDue(plan: ServicePlan, slot: Slot, task: Task): void {
   if (isDelayed(plan, task)) return
   // The old task has ended by itself, or something else has stopped it.
   if (isBeforeTurn(task)) plan.add(...handOver(plan, task, 'while-placed'))
-  else if (!awaitsPredecessors(plan, slot, task)) plan.add(plan.update(task, { desiredState: plan.runningState }))
+  else if (!awaitsPredecessors(plan, slot, task) && !awaitsData(plan, task)) {
+    // Other passes decide about the rivals, and may be starting one right now.
+    const checks = plan.serverGap.rivalsOf(task).map(unchanged)
+    plan.add(plan.update(task, { desiredState: plan.runningState }), ...checks)
+  }
+}
+
+/** Whether the task is a server that waits for a step, or a step that waits for its image or for a server. */
+function awaitsData(plan: ServicePlan, task: Task): boolean {
+  if (stopsServers(task) && !isPreparedStep(task)) return true
+  const gap = plan.serverGap
+  const waits = (gap.stepFor(task) ?? gap.holderOf(task)) !== undefined || wouldStopAtOnce(plan, task)
+  if (waits) plan.requeueAt(plan.nowMs + GAP_POLL_MS)
+  return waits
+}
+
+/**
+ * Whether another step or a new version is about to stop a server that returns from a step. A server often misses the signal in its first
+ * moments, and is then killed after its grace period.
+ */
+function wouldStopAtOnce(plan: ServicePlan, task: Task): boolean {
+  if (!task.origin?.followsStep) return false
+  const isReplaced = plan.isUpdating && plan.isDirty(task)
+  const since = isReplaced ? plan.service.updateStatus?.StartedAt : plan.serverGap.continuedStep(task)?.meta.updatedAt
+  return since !== undefined && plan.isWithin(since, NEXT_STEP_MS)
 }
 
 function awaitsPredecessors(plan: ServicePlan, { tasks }: Slot, task: Task): boolean {

@@ -123,7 +123,8 @@ export function originOf(plan: ServicePlan, old: Task, reason: Reason): TaskOrig
   if (kind === 'rebalance') return { kind: 'move', predecessorId, rebalanceId: reason.rebalanceId, detail }
   if (kind === 'release') return { kind: 'restart', predecessorId, detail }
   const origin = { predecessorId, ...inherited(plan, old, true), ...oneShotNote(plan, old), detail }
-  return kind === 'volume' ? { kind, ...origin } : { kind: 'restart', ...origin, isAfterLostNode: true }
+  if (kind === 'volume') return { kind, ...origin }
+  return { kind: 'restart', ...origin, isAfterLostNode: true, ...(kind === 'step' && { followsStep: true }) }
 }
 
 /**

@@ -6,6 +6,7 @@ import { withCause } from '../../api/observe/task-cause.ts'
 import type { ReleaseStep } from '../../api/releases/records.ts'
 import { formatTime, parseTime } from '../../lib/time/clock.ts'
 import type { StoreView } from '../store/types.ts'
+import { awaitedStep, isAwayForStep } from '../tasks/server-gap.ts'
 import { hasEnded, isRunning, newest } from '../tasks/slots.ts'
 import { isPaused } from '../tasks/update-run.ts'
 import { gatedStep } from './gated-step.ts'
@@ -62,10 +63,16 @@ export function evaluateSteps(observation: Observation, watches: StepWatches, no
   let nextLookMs = Infinity
   const steps = release.steps.map((step): ReleaseStep => {
     const service = services.get(step.service)
-    if (step.state === 'done') return step
+    // A server whose step is done may stop later, and the release must see it return.
+    if (step.state === 'done' && !(release.asker && isAwayForStep(view, step.service))) return step
     if (step.action === 'remove') return service ? step : inState(step, 'done')
     if (!service || !isApplied(release, step, service))
       return hasCompletedLate(view, step) ? inState(step, 'waiting') : step
+    const awaited = step.state === 'failed' ? undefined : awaitedStep(view, service.id)
+    if (awaited) {
+      nextLookMs = Math.min(nextLookMs, nowMs + POLL_MS)
+      return inState(step, 'applied', `stopped until the step ${awaited.serviceName} has ended`)
+    }
     if (step.recheckedAt) {
       const next = recheckedStep(observation, step, service, nowMs)
       // A task can outlast its trial without an event.

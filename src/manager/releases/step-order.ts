@@ -7,6 +7,7 @@ import type { ServiceSpec } from '../../api/spec.ts'
 import { strongComponents } from '../../lib/collections/strong-components.ts'
 import { neededNames, wantsNoTask } from '../placement/dependencies.ts'
 import type { StoreView } from '../store/types.ts'
+import { isAwayForStep } from '../tasks/server-gap.ts'
 import type { HandOver } from './hand-over.ts'
 
 /** @returns a function that gives the steps for which a step waits */
@@ -32,6 +33,7 @@ export function holdersIn(
     )
   const isOpenMigration = (step: ReleaseStep, other: ReleaseStep): boolean =>
     step.action !== 'create' && (other.state === 'applied' || other.state === 'failed') && awaitsEnd(step, other)
+  const isAway = ({ service, state }: ReleaseStep): boolean => state !== 'done' && isAwayForStep(view, service)
   const hasNothingToAwait = (step: ReleaseStep, other: ReleaseStep): boolean => {
     const spec = specOf(other.service)
     const isPlain = dependenciesOf(specOf(step.service)?.Labels).every(
@@ -44,8 +46,8 @@ export function holdersIn(
     if (circles.get(step) === circles.get(other)) return []
     // Ignore a dependency that itself waits for this service's port, route or address, unless it is this service's migration.
     if (withGivers.get(step) === withGivers.get(other) && !awaitsEnd(step, other)) return []
-    // An unchanged service blocks no update, unless it is an unfinished migration of an overtaken release.
-    if (other.action === 'keep') return isOpenMigration(step, other) ? [other] : holders(other)
+    // An unchanged service blocks no update, unless it is an unfinished migration of an overtaken release, or has stopped for a step.
+    if (other.action === 'keep') return isOpenMigration(step, other) || isAway(other) ? [other] : holders(other)
     if (other.state === 'done') return []
     if (hasNothingToAwait(step, other)) return holders(other)
     const isComing =

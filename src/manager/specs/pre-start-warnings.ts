@@ -1,7 +1,10 @@
 // Warnings about `pre_start` steps that will not run, or not on all of the service's data.
 
 import { dataMounts } from '../../api/data-mounts.ts'
-import { PRE_START_LABEL, releaseSteps } from '../../api/hooks/pre-start.ts'
+import { guessedServer } from '../../api/database/guess.ts'
+import { databaseRole } from '../../api/database/role.ts'
+import { PRE_START_LABEL, type PreStartStep, releaseSteps } from '../../api/hooks/pre-start.ts'
+import { stepContainer } from '../../api/hooks/step-container.ts'
 import type { Service } from '../../api/objects.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import { WRITERS_LABEL } from '../../api/volumes/labels.ts'
@@ -24,6 +27,13 @@ export function skippedStepsWarning(spec: ServiceSpec, current?: Service): reado
   ]
 }
 
+/** A database server stops for a step that names a server (tasks/server-steps.ts). */
+function stopsForAllSteps({ Labels, TaskTemplate }: ServiceSpec): boolean {
+  const own = TaskTemplate?.ContainerSpec ?? {}
+  const namesServer = (step: PreStartStep): boolean => guessedServer(stepContainer(own, step)) !== undefined
+  return databaseRole(own, Labels)?.place !== undefined && releaseSteps(Labels).every(namesServer)
+}
+
 export function stepVolumeWarnings(spec: ServiceSpec): readonly string[] {
   const { Name = '', Labels = {}, TaskTemplate = {}, Mode } = spec
   if (releaseSteps(Labels).length === 0 || !Mode?.Replicated) return []
@@ -37,7 +47,7 @@ export function stepVolumeWarnings(spec: ServiceSpec): readonly string[] {
     ]
   if (written[0] && replicas(spec) > 1)
     return [`pre_start of ${Name} runs on the volume ${written[0].source} of one replica only; ${advice}`]
-  if (!unsaid) return []
+  if (!unsaid || stopsForAllSteps(spec)) return []
   return [
     `in an update, pre_start of ${Name} writes to the volume ${unsaid.source} while the old task runs; ${advice}, and the volume's label ${WRITERS_LABEL}=any ends this warning`,
   ]

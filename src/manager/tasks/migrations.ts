@@ -3,6 +3,7 @@
 // with `service rm`, `service update --force`, a scale-down, or `node rm` for a node that does not return.
 
 import { endsWithExit } from '../../api/convergence/exit-meaning.ts'
+import { isBeforeTurn } from '../../api/convergence/slot-task.ts'
 import { dependenciesOf } from '../../api/depends-on.ts'
 import type { Release, Service, Task } from '../../api/objects.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
@@ -62,11 +63,21 @@ export function isMigrationIn(view: StoreView, release: Release, spec: ServiceSp
  * the report of its start may be in flight. It also counts on a node that is down, because that node may only be disconnected.
  */
 export function isRunningMigration(view: StoreView, task: Task): boolean {
-  if (!isLive(task) || !mayRun(task) || task.desiredState === 'ready' || !view.get('node', task.nodeId)) return false
+  if (!isLive(task) || !mayRun(task) || isHeldBack(task) || !view.get('node', task.nodeId)) return false
   if (task.standsFor) return true
   const service = view.get('service', task.serviceId)
   if (!service || (service.spec.TaskTemplate?.ForceUpdate ?? 0) > (task.spec.ForceUpdate ?? 0)) return false
   return isMigration(view, service, task)
+}
+
+/**
+ * A release's server step waits as `ready` for its servers to stop, and then runs. Outside a release it may wait for ever, so the next
+ * release must be able to replace it.
+ */
+function isHeldBack(task: Task): boolean {
+  const { serverStep, desiredState, status } = task
+  if (serverStep?.stops.length) return isBeforeTurn(task)
+  return desiredState === 'ready' || (serverStep !== undefined && status.cause?.OtherServer?.IsAwaited === true)
 }
 
 /** Whether the task is a one-shot migration that did not complete, and its service was updated since, even with the same spec. */

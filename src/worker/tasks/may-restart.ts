@@ -39,7 +39,8 @@ export type Hold = keyof typeof HOLDS
 
 /** Why the task must not restart, judged from the task alone. The engine and the volumes are checked just before a restart. */
 export function exclusionOf(task: Task, status: TaskStatus, sources: BindSourceStates = {}): Exclusion | undefined {
-  if (task.jobIteration !== undefined || task.oneOff || task.standsFor || mayBeOneShot(task, status)) return 'job'
+  const runsOnce = task.jobIteration !== undefined || task.oneOff || task.standsFor || task.serverStep
+  if (runsOnce || mayBeOneShot(task, status)) return 'job'
   if (isFenced(task)) return 'fenced'
   const volumes = dataMounts(task).filter(({ writes, isBind }) => writes && !isBind)
   if (volumes.some(({ labels }) => copySettings({ ...task.serviceLabels, ...labels }).copies > 0)) return 'copies'

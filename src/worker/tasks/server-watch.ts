@@ -59,7 +59,9 @@ export class ServerWatch {
 
   /** The target of the mount with the data; undefined unless this node has guessed a server. Managers read a label themselves. */
   get target(): string | undefined {
-    return this.#directory?.saidBy === 'guess' ? this.#directory.target : undefined
+    const { task, taskOf } = this.#options
+    const directory = this.#directory
+    return directory?.saidBy === 'guess' && !onlyPrepares(directory, taskOf(task.id)) ? directory.target : undefined
   }
 
   get subpath(): string | undefined {
@@ -158,9 +160,14 @@ export async function isSecondServer(
   return (await otherServers(node, directory, container, 'running')).length > 0
 }
 
+/** A step that the server awaits keeps off the directory like a second server, whatever its conditions. */
+function isServer(directory: DataDirectory, task: Task | undefined): boolean {
+  return task?.serverStep !== undefined || !onlyPrepares(directory, task)
+}
+
 /** The container alone does not show whether it is one-shot work. */
-function isServer({ isConditional }: DataDirectory, task: Task | undefined): boolean {
-  return !(isConditional && task && isOneShotAssignment(task))
+function onlyPrepares({ isConditional }: DataDirectory, task: Task | undefined): boolean {
+  return isConditional && task !== undefined && isOneShotAssignment(task)
 }
 
 function isGuarded(task: Task | undefined, { target, volumeLabels }: DataDirectory): boolean {

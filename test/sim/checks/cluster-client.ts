@@ -11,7 +11,7 @@ import { neededBy, versionOf } from '../cluster/cluster-programs.ts'
 import type { SimulatedCluster } from '../cluster/simulated-cluster.ts'
 import type { ProgramEvent } from '../machine/simulated-engine.ts'
 import { ClusterViolation } from '../world/cluster-violation.ts'
-import { checkOneServer } from './cluster-databases.ts'
+import { checkOneServer, checkStepAlone } from './cluster-databases.ts'
 
 /** The life of one container. Times are those of the simulation, not of its machine. */
 export interface Run {
@@ -64,7 +64,7 @@ export class Client {
     for (const machine of cluster.machines)
       machine.engine.onProgram = (task, event) =>
         cluster.guard(() => {
-          if (event.kind === 'start') checkOneServer(machine.engine, task)
+          if (event.kind === 'start') for (const check of [checkOneServer, checkStepAlone]) check(machine.engine, task)
           this.#follow(machine, task, event)
         })
   }

@@ -5,6 +5,9 @@ import type { ContainerSpec } from '../../../src/api/spec.ts'
 import type { SimulatedEngine } from '../machine/simulated-engine.ts'
 import { ClusterViolation } from '../world/cluster-violation.ts'
 
+/** Only steps that the server awaits have this script. */
+export const AWAITED_SCRIPT = 'if test -e PG_VERSION; then postgres --single; fi'
+
 /** Call this just before the task's program starts. */
 export function checkOneServer(engine: SimulatedEngine, task: Task): void {
   const data = dataOf(task.spec.ContainerSpec)
@@ -19,6 +22,19 @@ export function checkOneServer(engine: SimulatedEngine, task: Task): void {
       'one database server at a time',
       `task ${task.id} starts beside another server on ${data}`,
     )
+}
+
+/** A step that may start a server never runs beside a server on its data, whichever of them starts. Call this as `checkOneServer`. */
+export function checkStepAlone(engine: SimulatedEngine, task: Task): void {
+  const isPair = (step: Task, server: Task): boolean =>
+    step.spec.ContainerSpec?.Args?.at(-1) === AWAITED_SCRIPT &&
+    step.spec.ContainerSpec.Mounts?.[0]?.Source === dataOf(server.spec.ContainerSpec)
+  const other = engine
+    .containers()
+    .flatMap(({ containerId, state }) => (state === 'running' && engine.taskAt(containerId)) || [])
+    .find((one) => isPair(task, one) || isPair(one, task))
+  if (other)
+    throw new ClusterViolation('one database server at a time', `task ${task.id} starts beside task ${other.id}`)
 }
 
 /** undefined unless the container is a database server. The product does not know `keeper`, so its services have the label. */

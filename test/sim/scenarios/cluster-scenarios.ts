@@ -9,6 +9,7 @@ import { LISTENING_SCENARIOS } from './scenario-listening.ts'
 import { MACHINE_SCENARIOS } from './scenario-machines.ts'
 import { POD_SCENARIOS } from './scenario-pods.ts'
 import { RELEASE_SCENARIOS } from './scenario-releases.ts'
+import { SERVER_STEP_SCENARIOS } from './scenario-server-steps.ts'
 import { SERVER_SCENARIOS } from './scenario-servers.ts'
 import { SERVICE_SCENARIOS } from './scenario-services.ts'
 import { Stage, type StageOptions } from './scenario-stage.ts'
@@ -22,7 +23,8 @@ const WITHOUT_RELEASES = {
   ...LISTENING_SCENARIOS,
   ...SERVER_SCENARIOS,
 }
-const SCENARIOS = { ...WITHOUT_RELEASES, ...RELEASE_SCENARIOS }
+const WITH_RELEASES = { ...RELEASE_SCENARIOS, ...SERVER_STEP_SCENARIOS }
+const SCENARIOS = { ...WITHOUT_RELEASES, ...WITH_RELEASES }
 
 export interface Settings {
   /** a sound one */
@@ -56,7 +58,7 @@ export async function playScenario(options: StageOptions & { readonly random: Se
 
 function drawScenario(random: SeededRandom, hasReleases: boolean): Scenario {
   const pick = <const T>(items: readonly T[]): T => items[random.below(items.length)]!
-  const names = Object.keys(hasReleases ? RELEASE_SCENARIOS : WITHOUT_RELEASES) as (keyof typeof SCENARIOS)[]
+  const names = Object.keys(hasReleases ? WITH_RELEASES : WITHOUT_RELEASES) as (keyof typeof SCENARIOS)[]
   return {
     name: random.float() < (hasReleases ? 0.25 : 0.5) ? pick(names) : undefined,
     program: pick(['good', 'late', 'late', 'big', 'stubborn']),

@@ -44,6 +44,9 @@ export function planText(plan: ShownPlan, subject: string = `Stack ${plan.Stack}
     ...(action.PreStart ?? []).map(
       (step) => `    > pre_start: ${step === '' ? 'the command of the image' : value(step)}`,
     ),
+    ...(action.StopsServers ?? []).map(
+      (name) => `    ! ${name} stops while the step runs, because the step may start a database server on its data`,
+    ),
   ])
   const head = `${subject}${plan.StoreVersion === undefined ? '' : ', compared with the cluster'}`
   const note = runningNote(plan)

@@ -9,6 +9,15 @@ import { DirtyTasks } from '../../tasks/task-dirty.ts'
 
 /** The running tasks that get a successor if the service gets this spec. Those that a smaller scale removes get none. */
 export function tasksReplaced(view: StoreView, service: Service, spec: ServiceSpec): readonly Task[] {
+  const isOutdated = outdatedWith(view, service, spec)
+  return view
+    .tasksOfService(service.id)
+    .filter((task) => task.desiredState === 'running' && isOutdated(task))
+    .slice(0, spec.Mode?.Replicated?.Replicas)
+}
+
+/** @returns a function that says whether a task of the service would be outdated with this spec */
+export function outdatedWith(view: StoreView, service: Service, spec: ServiceSpec): (task: Task) => boolean {
   const Networks = spec.TaskTemplate?.Networks?.map((each) => ({
     ...each,
     Target: findOptional(view, 'network', each.Target ?? '')?.id ?? each.Target ?? '',
@@ -21,8 +30,5 @@ export function tasksReplaced(view: StoreView, service: Service, spec: ServiceSp
     spec: { ...spec, TaskTemplate },
     specVersion: service.specVersion + 1,
   })
-  return view
-    .tasksOfService(service.id)
-    .filter((task) => task.desiredState === 'running' && dirty.has(task, view.get('node', task.nodeId ?? '')))
-    .slice(0, spec.Mode?.Replicated?.Replicas)
+  return (task) => dirty.has(task, view.get('node', task.nodeId))
 }

@@ -2,7 +2,7 @@
 
 import { hasFeature } from '../../../api/feature-levels.ts'
 import { type PreStartStep, releaseSteps } from '../../../api/hooks/pre-start.ts'
-import type { Release } from '../../../api/objects.ts'
+import type { Release, Service } from '../../../api/objects.ts'
 import type { Rights } from '../../../api/rbac/rights.ts'
 import type { ReleaseStep } from '../../../api/releases/records.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
@@ -20,8 +20,10 @@ import { holdersIn } from '../../releases/step-order.ts'
 import { surplusReleases } from '../../releases/trim-history.ts'
 import { objectsOf, specsOfReleases } from '../../specs/release-needs.ts'
 import type { StoreView } from '../../store/types.ts'
-import { isJob } from '../../tasks/service-settings.ts'
-import { tasksReplaced } from '../services/tasks-replaced.ts'
+import { serversToStop } from '../../tasks/server-steps.ts'
+import { hasZeroReplicas, isJob } from '../../tasks/service-settings.ts'
+import { hasEnded, newest as newestTask } from '../../tasks/slots.ts'
+import { outdatedWith, tasksReplaced } from '../services/tasks-replaced.ts'
 import { isRelease } from './claim-checks.ts'
 import { deployOutcome } from './deploy-outcome.ts'
 
@@ -52,8 +54,14 @@ export function withRelease(view: StoreView, rights: Rights, wanted: WantedStack
     const isSame = current !== undefined && isSameSpec(current.spec, spec)
     const runsAgain = current !== undefined && isJob(spec) && !isScheduled(view, spec)
     const WaitsFor = holders(step).map(({ service }) => service)
+    const deployed = [...specs.values()]
+    const StopsServers = [
+      ...(step.runsPreStart ? serversToStop(view, spec, 'pre_start', deployed) : []),
+      ...(getsTask(view, current, spec) ? serversToStop(view, spec, 'one-shot', deployed) : []),
+    ]
     return {
       ...action,
+      ...(StopsServers.length > 0 && { StopsServers: [...new Set(StopsServers)] }),
       ...(runsAgain ? { Again: 'job' } : isSame && { Again: step.startsAgain ? 'start' : 'retry' }),
       ...(isSame && !runsAgain && { Tasks: Math.max(action.Tasks ?? 0, tasksReplaced(view, current, spec).length) }),
       ...(WaitsFor.length > 0 && { WaitsFor }),
@@ -99,6 +107,14 @@ function inRemovalOrder(
     ...(before.get('') ?? []),
     ...actions.filter((action) => isRemoval(action) && action.Kind !== 'service'),
   ]
+}
+
+/** Whether a one-shot service runs if it gets this spec. */
+function getsTask(view: StoreView, current: Service | undefined, spec: ServiceSpec): boolean {
+  if (hasZeroReplicas(spec)) return false
+  const last = current && newestTask(view.tasksOfService(current.id))
+  if (!last || last.desiredState === 'remove' || (hasEnded(last) && last.status.state !== 'complete')) return true
+  return outdatedWith(view, current, spec)(last)
 }
 
 function stepText({ image, command = [] }: PreStartStep): string {
