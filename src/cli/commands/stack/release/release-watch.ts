@@ -250,7 +250,10 @@ class ReleaseProgress {
     const wait = this.#waits.get(name) ?? new ServiceWait({ id: service.ID, name, before }, true)
     this.#waits.set(name, wait)
     wait.read(service, { tasks: tasks.get(service.ID) ?? [], nodes }, nowMs)
-    if (State === 'done') return wait.finalLine
+    // A database server may have stopped for a step since the release was read.
+    const hasStopped =
+      wait.stage.kind === 'coming' && tasks.get(service.ID)?.some((task) => task.DesiredState === 'ready')
+    if (State === 'done') return hasStopped && step.Action === 'keep' ? wait.line : wait.finalLine
     if (State === 'failed') return wait.stage.kind === 'failed' && reason?.startsWith(wait.line) ? wait.line : reason
     return wait.isOpen ? wait.line : (reason ?? this.#lines.get(name)?.line)
   }
