@@ -11,6 +11,7 @@ import { withRelease } from '../../src/manager/control/stacks/release-plan.ts'
 import { planStackDeployment } from '../../src/manager/control/stacks/stack-plan.ts'
 import { startWait } from '../../src/manager/diagnosis/start-wait.ts'
 import { findProblems } from '../../src/manager/problems/find-problems.ts'
+import { stepVolumeWarnings } from '../../src/manager/specs/pre-start-warnings.ts'
 import { updateTo } from '../../src/manager/store/types.ts'
 import { isLive } from '../../src/manager/tasks/slots.ts'
 import { after, ReleasedStack, shopJob, shopService } from './support/released-stack.ts'
@@ -85,11 +86,11 @@ for (const [form, specs] of Object.entries(FORMS)) {
   })
 
   t.test(`${form} that fails gets one attempt, and one without an image stops no server`, async (t) => {
-    const { shop, story, untilServes } = await deployed(t, specs(QUICK))
+    const { shop, story, server } = await deployed(t, specs(QUICK))
     t.equal((await shop.deploy(specs('missing'))).state, 'failed')
     t.same(story(), [])
     t.equal((await shop.deploy(specs('ok:crash-500'))).state, 'failed')
-    await untilServes()
+    t.equal(server().status.state, 'running', 'the release has waited for the server')
     await shop.pass(30_000)
     t.same(story(), GAP)
   })
@@ -143,6 +144,12 @@ t.test('the old version returns after a pre_start step if the new one has no ima
   t.equal((await shop.deploy([shopService('db', 'missing', old)])).state, 'failed')
   await untilServes()
   t.same(story(), GAP)
+})
+
+t.test('no warning says that such a pre_start step writes beside the old task', async (t) => {
+  const warnings = (command: readonly string[]): readonly string[] =>
+    stepVolumeWarnings(db({ Labels: { 'io.swarmctl.pre-start': JSON.stringify([{ command }]) } }))
+  t.same([warnings(SCRIPT).length, warnings(['chown', 'postgres', '.']).length], [0, 1])
 })
 
 t.test('a forced update of the server waits for the step too', async (t) => {

@@ -59,6 +59,11 @@ function endOfWait(task: Task, owner: Task | undefined, container: string, host:
       Advice: `Run this on ${host} when that container has done its work. The task then starts by itself.`,
       Command: shellText(['docker', 'stop', container]),
     }
+  if (task.serverStep && owner.serviceId !== task.serviceId)
+    return {
+      Advice: `Only a release that changes the step stops ${owner.serviceName} for it. Deploy one, or stop the server until the step has ended.`,
+      Command: command('service', 'scale', `${owner.serviceName}=0`),
+    }
   return owner.serviceId === task.serviceId
     ? {
         Advice: "Give each replica its own data, with {{.Task.Slot}} in the mount's source, or run only one.",

@@ -6,6 +6,7 @@ import { CodedError } from '../../lib/errors.ts'
 import { givingWay } from '../addresses/giving-way.ts'
 import type { ReconcileContext } from '../loop/controller.ts'
 import { type Transaction, updateTo } from '../store/types.ts'
+import { isReturning } from '../tasks/server-gap.ts'
 import { inState, type Observation } from './evaluate-steps.ts'
 import { awaitsPort, handOverIn } from './hand-over.ts'
 import { revisionsIn } from './history.ts'
@@ -59,6 +60,9 @@ export function nextSteps(
     const migration = runningMigration(view, release, step, current)
     if (migration) return inState(step, migration.state, migration.reason)
     const hooks = preStartOf(view, release, step, current)
+    // The report of the failure would call a server down that is only seconds from its return.
+    if (hooks.kind === 'failed' && current && isReturning(view, current.id))
+      return inState(step, 'waiting', `${hooks.reason}; waiting for the service to start again`)
     if (hooks.kind === 'waiting' || hooks.kind === 'failed')
       return { ...inState(step, hooks.kind, hooks.reason), ...hooks.ids }
     if (earlier && (hooks.kind === 'next' || startsMigration(view, release, step)))

@@ -53,7 +53,8 @@ export class ReleaseController implements Controller {
       const watches = this.#watches.get(stack ?? '')
       // A waiting step has no watch yet, but may be waiting for a migration to end. So every task that ends or is stopped counts.
       const mayFreeStep = watches !== undefined && (hasEnded(object) || !isLive(object))
-      if (stack && (watches?.touch(object.serviceId) || object.standsFor || mayFreeStep)) yield stack
+      const isOfStep = object.standsFor ?? object.origin?.followsStep
+      if (stack && (watches?.touch(object.serviceId) || isOfStep || mayFreeStep)) yield stack
       return
     }
     const before = stackOf(old)

@@ -1,7 +1,6 @@
 // Warnings about `pre_start` steps that will not run, or not on all of the service's data.
 
 import { dataMounts } from '../../api/data-mounts.ts'
-import { guessedServer } from '../../api/database/guess.ts'
 import { databaseRole } from '../../api/database/role.ts'
 import { PRE_START_LABEL, type PreStartStep, releaseSteps } from '../../api/hooks/pre-start.ts'
 import { stepContainer } from '../../api/hooks/step-container.ts'
@@ -30,7 +29,7 @@ export function skippedStepsWarning(spec: ServiceSpec, current?: Service): reado
 /** A database server stops for a step that names a server (tasks/server-steps.ts). */
 function stopsForAllSteps({ Labels, TaskTemplate }: ServiceSpec): boolean {
   const own = TaskTemplate?.ContainerSpec ?? {}
-  const namesServer = (step: PreStartStep): boolean => guessedServer(stepContainer(own, step)) !== undefined
+  const namesServer = (step: PreStartStep): boolean => databaseRole(stepContainer(own, step), undefined) !== undefined
   return databaseRole(own, Labels)?.place !== undefined && releaseSteps(Labels).every(namesServer)
 }
 

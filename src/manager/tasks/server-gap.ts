@@ -61,7 +61,7 @@ export class ServerGap {
     if (release?.state !== 'running') return undefined
     const tasks = view.servicesOfStack(stack).flatMap(({ id }) => view.tasksOfService(id))
     const last = newest(tasks.filter((task) => task.serverStep?.stops.includes(serviceName) && hasEnded(task)))
-    if (!last) return undefined
+    if (last?.status.state !== 'complete') return undefined
     const state = release.steps.find(({ service }) => service === (last.standsFor ?? last).serviceName)?.state
     const isReplaced = (view.get('service', last.serviceId)?.specVersion ?? 0) > last.specVersion
     const runsAgain = state === 'applied' && release.cause === 'deploy' && isReplaced
@@ -110,6 +110,13 @@ export function isPreparedStep(step: Task): boolean {
 export function isAwayForStep(view: StoreView, name: string): boolean {
   const service = view.byName('service', name)
   return !!service && view.tasksOfService(service.id).some((task) => task.origin?.followsStep && isStarting(task))
+}
+
+/** Whether the service's step has ended, and a node is about to bring the service back. */
+export function isReturning(view: StoreView, serviceId: string): boolean {
+  const returns = (task: Task): boolean =>
+    task.origin?.followsStep === true && isStarting(task) && !isDown(view.get('node', task.nodeId))
+  return view.tasksOfService(serviceId).some(returns) && !awaitedStep(view, serviceId)
 }
 
 /** The step that keeps the service from starting. */
