@@ -1,7 +1,8 @@
 // Which differences between a database's folder and its copy change the digest.
 
 import { execFileSync } from 'node:child_process'
-import { mkdirSync, renameSync, rmSync, statSync, symlinkSync, utimesSync, writeFileSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, renameSync, rmSync, statSync, symlinkSync, utimesSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t from 'tap'
 import { folderDigest } from '../../src/worker/docker/folder-digest.ts'
@@ -9,12 +10,16 @@ import { folderDigest } from '../../src/worker/docker/folder-digest.ts'
 const { signal } = new AbortController()
 const MONDAY = 1_700_000_000
 
-const root = t.testdir({ pg: { base: { rows: 'many', index: 'few' }, PG_VERSION: '15' }, empty: { 'lost+found': {} } })
+// tap cannot remove a folder with a name that is no UTF-8.
+const root = mkdtempSync(join(tmpdir(), 'folder-digest-'))
+t.teardown(() => execFileSync('rm', ['-r', root]))
 const original = join(root, 'pg')
+for (const folder of ['pg/base', 'empty/lost+found']) mkdirSync(join(root, folder), { recursive: true })
+for (const [file, text] of Object.entries({ 'base/rows': 'many', 'base/index': 'few', PG_VERSION: '15' }))
+  writeFileSync(join(original, file), text)
 symlinkSync('base/rows', join(original, 'link'))
 writeFileSync(Buffer.concat([Buffer.from(`${original}/`), Buffer.from([0xff])]), 'its name is no UTF-8')
 utimesSync(join(original, 'base/rows'), MONDAY, MONDAY + 0.75)
-t.teardown(() => execFileSync('rm', ['-r', original]))
 
 /** Whether a copy has the original's digest after `change`. */
 async function isSameAfter(change: (copy: string) => unknown): Promise<boolean> {
