@@ -159,7 +159,7 @@ export const ADDRESS_RANGES = {
     help: 'the subnet of the ingress network, in which each node has a block',
     format: textThat(
       `an IPv4 subnet of /8 to /${INGRESS_PREFIX_MAX} of private or shared addresses (${UNROUTED_SPACE.join(', ')}) outside of ${DEFAULT_NODE_RANGES.subnet}, as ${DEFAULT_INGRESS_SUBNET}`,
-      [DEFAULT_INGRESS_SUBNET, '172.31.0.0/16'],
+      [DEFAULT_INGRESS_SUBNET, '10.255.0.0/16'],
       isIngressSubnet,
     ),
     unset: firstFree(DEFAULT_INGRESS_SUBNET),
