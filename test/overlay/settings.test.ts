@@ -16,14 +16,68 @@ t.test('IPv6 forwarding starts although a container’s link has gone since the 
     class WithRemoval extends Commands {
       async host(program, args) {
         const result = await super.host(program, args)
-        if (args.includes('-a')) execSync('ip link del goes')
+        if (args.includes('-a') && result.stdout.includes('.goes.')) execSync('ip link del goes')
         return result
       }
     }
     const settings = new KernelSettings(new WithRemoval({ dataPlane: 'none', host: '' }), { hostLink: 'lo' }, silentLog)
     await settings.look({ hasIpv6: true })
-    await settings.host()
+    await settings.host(false)
     execSync('sysctl -n net.ipv6.conf.all.forwarding net.ipv6.conf.stays.accept_ra', { stdio: 'inherit' })`
   const argv = ['--map-root-user', '--net', process.execPath, '--input-type=module', '-e', script]
   t.match(spawnSync('unshare', argv, { encoding: 'utf8' }), { status: 0, stdout: '1\n2\n' })
+})
+
+/** Runs `steps` on a host whose link `up.7` has an advertised default route. Returns `accept_ra` and `forwarding` of each link. */
+function linksAfter(steps: string): unknown {
+  const script = `
+    import { execSync } from 'node:child_process'
+    import { silentLog } from '${source('lib/log')}'
+    import { Commands } from '${source('overlay/kernel/commands')}'
+    import { hostFingerprint } from '${source('overlay/kernel/host-fingerprint')}'
+    import { KernelSettings } from '${source('overlay/kernel/settings')}'
+    const sh = (line) => execSync(line, { encoding: 'utf8' }).trim().replaceAll('\\n', ' ')
+    const set = (setting) => sh('sysctl -qw net.ipv6.conf.' + setting)
+    set('all.forwarding=0')
+    sh('for one in up.7 lan managed; do ip link add $one up type bridge; done')
+    set('managed.accept_ra=0')
+    sh('ip -6 route add default via fe80::1 dev up.7 proto ra; ip -6 route add default via fe80::1 dev managed proto ra metric 9')
+    const audit = async (isOurs) => {
+      const settings = new KernelSettings(new Commands({ dataPlane: 'none', host: '' }), { hostLink: 'lo' }, silentLog)
+      await settings.look({ hasIpv6: true })
+      return settings.host(isOurs)
+    }
+    const seen = {}
+    ${steps}
+    for (const link of ['all', 'up.7', 'lan', 'managed']) seen[link] = sh('cd /proc/sys/net/ipv6/conf/' + link + '; cat accept_ra forwarding')
+    console.log(JSON.stringify(seen))`
+  const argv = ['--map-root-user', '--net', process.execPath, '--input-type=module', '-e', script]
+  const { stdout, stderr } = spawnSync('unshare', argv, { encoding: 'utf8' })
+  return stdout === '' ? stderr : JSON.parse(stdout)
+}
+
+const LISTENING = { all: '2 1', 'up.7': '2 0', lan: '2 1', managed: '0 1' }
+
+t.test('the link with the advertised default route still behaves as a host once forwarding is on', async (t) => {
+  t.same(linksAfter('await audit(false); seen.again = await audit(true)'), { ...LISTENING, again: [] })
+})
+
+t.test('settings that ifup or sysctl has reset are noticed, and restored also by a later process', async (t) => {
+  const steps = `await audit(false)
+    seen.noticed = ['up/7.accept_ra=1', 'all.forwarding=1'].map((setting) => {
+      const before = hostFingerprint([])
+      set(setting)
+      return before === undefined || hostFingerprint([]) !== before
+    })
+    await audit(true)`
+  t.same(linksAfter(steps), { ...LISTENING, noticed: [true, true] })
+})
+
+t.test('a host that its administrator has made a router keeps its settings', async (t) => {
+  t.same(linksAfter(`set('all.forwarding=1'); await audit(false)`), {
+    all: '1 1',
+    'up.7': '1 1',
+    lan: '1 1',
+    managed: '0 1',
+  })
 })

@@ -14,7 +14,7 @@ type Change = (tool: string, args: readonly string[]) => Promise<readonly string
 
 const TOOLS = { 4: 'iptables', 6: 'ip6tables' } as const
 /** Matches the engine's default names for bridges, but not similar names of other bridges, such as `br-lan`. */
-const ENGINE_BRIDGE = /^(br-[0-9a-f]{12}|docker0)$/
+export const ENGINE_BRIDGE = /^(br-[0-9a-f]{12}|docker0)$/
 
 const failedResult = (stderr: string) => ({ status: 1, stdout: '', stderr })
 
@@ -180,6 +180,11 @@ export class HostLink {
         ? ''
         : `a firewall on this node may block published ports and outgoing connections of tasks: ${refusals.join('; ')}`
     return opened.flat()
+  }
+
+  /** Whether a data plane, and not the administrator, has turned the host's IPv6 forwarding on. Known after `openFirewalls`. */
+  get ownsIpv6Forwarding(): boolean {
+    return this.#guarded.has(6)
   }
 
   /** Error message about the commands that a firewall refused; empty: no command was refused. */

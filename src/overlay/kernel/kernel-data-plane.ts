@@ -477,7 +477,7 @@ export class KernelDataPlane {
         this.#hostLink.openFirewalls(this.#survey, this.#settings.hostUnforwarded),
         this.#engineRules.look(this.#survey),
       ])
-      notes.push(...(await this.#settings.host()), ...opened)
+      notes.push(...(await this.#settings.host(this.#hostLink.ownsIpv6Forwarding)), ...opened)
       await this.#rules.followHostLinks(this.#state, this.#hostLink.engineBridges, this.#survey)
       notes.push(...(await this.#settings.forwarding()))
       // The namespace was created or named again. Restart the watcher, since its monitors may still run in the old namespace.

@@ -5,6 +5,7 @@ import type { Log } from '../../lib/log.ts'
 import { type DataPlaneConfig, wireguardDevices } from '../records/data-plane-config.ts'
 import { type Commands, succeed } from './commands.ts'
 import type { HostSurvey } from './host-survey.ts'
+import { listeningSettings } from './router-advertisements.ts'
 
 type Settings = Readonly<Record<string, string>>
 
@@ -170,8 +171,9 @@ export class KernelSettings {
   /**
    * Changes the host's settings, which includes enabling forwarding. Must be called only after the forward guard (forward-chain.ts) is set
    * up for the families in `hostUnforwarded`.
+   * @param ownsIpv6Forwarding whether a data plane has enabled the host's IPv6 forwarding earlier
    */
-  async host(): Promise<readonly string[]> {
+  async host(ownsIpv6Forwarding: boolean): Promise<readonly string[]> {
     // a timeout that the administrator has changed is kept
     const isUntouched = this.#seen.host.get(HALF_CLOSED) === HALF_CLOSED_KERNEL_SECONDS
     const wireguard = Object.entries(wireguardSettings(this.#config)).filter(([name]) => this.#seen.host.has(name))
@@ -180,20 +182,29 @@ export class KernelSettings {
       ...Object.fromEntries(wireguard),
       ...(isUntouched && { [HALF_CLOSED]: HALF_CLOSED_SECONDS }),
     })
-    return [...changed, ...(await this.#hostIpv6Forwarding())]
+    return [...changed, ...(await this.#hostIpv6Forwarding(ownsIpv6Forwarding))]
   }
 
   /**
-   * Enables IPv6 forwarding on the host. Also changes `accept_ra` from 1 to 2, since a host that forwards IPv6
-   * would otherwise ignore router advertisements.
+   * Enables IPv6 forwarding on the host, and keeps the host listening to router advertisements. A host that forwards by its administrator's
+   * choice is left alone: a router may ignore advertisements on purpose.
    */
-  async #hostIpv6Forwarding(): Promise<readonly string[]> {
-    if (!this.hostUnforwarded.includes(6)) return []
-    const all = await this.#commands.host('sysctl', ['-a', '-r', '^net\\.ipv6\\.conf\\..*\\.accept_ra$'])
-    const listening = parseSettings(all.stdout)
-    const kept = [...listening].filter(([name, value]) => value === '1' && !name.includes(`.${this.#config.hostLink}.`))
-    for (const [name, value] of kept) this.#seen.host.set(name, value)
-    return this.#set('host', { ...Object.fromEntries(kept.map(([name]) => [name, '2'])), [HOST_FORWARDING_V6]: '1' })
+  async #hostIpv6Forwarding(isOurs: boolean): Promise<readonly string[]> {
+    if (!this.hostUnforwarded.includes(6)) return isOurs ? this.#listenToRouters() : []
+    // Enabling forwarding deletes the advertised routes of each link whose `accept_ra` is not 2, and overwrites each link's `forwarding`.
+    const before = await this.#listenToRouters()
+    const enabled = await this.#set('host', { [HOST_FORWARDING_V6]: '1' })
+    return [...before, ...enabled, ...(await this.#listenToRouters())]
+  }
+
+  async #listenToRouters(): Promise<readonly string[]> {
+    const [all, routes] = await Promise.all([
+      this.#commands.host('sysctl', ['-a', '-r', '^net\\.ipv6\\.conf\\..*\\.(accept_ra|forwarding)$']),
+      this.#commands.host('ip', ['-6', 'route', 'show', 'default', 'proto', 'ra']),
+    ])
+    const present = [...parseSettings(all.stdout)].filter(([name]) => !name.includes(`.${this.#config.hostLink}.`))
+    for (const [name, value] of present) this.#seen.host.set(name, value)
+    return this.#set('host', listeningSettings(new Map(present), routes.stdout))
   }
 
   async #set(where: Namespace, wanted: Settings): Promise<readonly string[]> {
