@@ -244,6 +244,8 @@ export interface DataPlaneReport {
   readonly encryption?: EncryptionReport
   /** destinations of the host's routes in CIDR notation, without the routes of the data plane itself */
   readonly routes: readonly string[]
+  /** the /16 around each private address of the host (private-ranges.ts); undefined from older versions */
+  readonly privateRanges?: readonly string[]
   /** `NodeRanges.subnet` as the data plane knows it; undefined from older versions, and from a data plane that does not work */
   readonly nodeSubnet?: string
   /** `NodeRanges.ipv6Prefix` as the data plane knows it; may be undefined, like `nodeSubnet` */

@@ -106,6 +106,8 @@ export type WorkerMessage =
        */
       readonly address: string
       readonly dataPathAddress: string
+      /** see `Node.privateRanges`; undefined from older workers */
+      readonly privateRanges?: readonly string[]
       /** id of the worker's previous session; empty if there was none. Managers do not use it. */
       readonly previousSessionId: string
       readonly featureLevel: number

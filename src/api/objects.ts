@@ -84,6 +84,11 @@ export interface Cluster extends Base {
   readonly spec: SwarmSpec
   readonly rootCa: RootCa
   readonly defaultAddressPools: readonly string[]
+  /**
+   * Whether automatically chosen subnets avoid the /16 around each private address of a node. Not set if the user has chosen the pools, nor
+   * in clusters that an older version created.
+   */
+  readonly avoidsPrivateRanges?: boolean
   readonly subnetSize: number
   readonly dataPathPort: number
   /** The highest feature level that all managers support. Requests that need a higher level are refused. */
@@ -129,6 +134,8 @@ export interface Node extends Base {
   readonly dataPathAddress: string
   /** the report of the node's data plane; undefined before the first one */
   readonly dataPath?: DataPlaneReport
+  /** `DataPlaneReport.privateRanges` as swarmd has read them at its start; they count until the data plane reports its own */
+  readonly privateRanges?: readonly string[]
   /** When the node went down (RFC 3339); some time later, its tasks are orphaned. Empty while the node is up. */
   readonly downSince: string
   /** The `downSince` with which the node has last registered. An older leader does not write it. */

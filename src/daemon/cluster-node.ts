@@ -26,6 +26,7 @@ import type { Manager } from '../manager/manager.ts'
 import { OWN_FEATURE_LEVEL } from '../manager/store/own-level.ts'
 import { rootDigest } from '../manager/trust/join-token.ts'
 import type { DesiredState } from '../overlay/records/desired-state.ts'
+import { hostPrivateRanges } from '../overlay/report/host-facts.ts'
 import { Agent, type ClusterMessage } from '../worker/agent.ts'
 import { ResticBackups } from '../worker/backups/restic-backups.ts'
 import { BindContents } from '../worker/docker/bind-contents.ts'
@@ -247,6 +248,7 @@ export class ClusterNode {
       managers: membership.managers,
       address: hostOf(membership.advertiseAddress),
       dataPathAddress: membership.dataPathAddress,
+      privateRanges: hostPrivateRanges,
       featureLevel: OWN_FEATURE_LEVEL,
       describe: (described) => ({
         ...options.describe(described),

@@ -15,6 +15,8 @@ export interface InitRequest extends NodeRequest {
   /** UDP port of the tunnels between nodes; 0 means the default, 4789 */
   readonly dataPathPort: number
   readonly defaultAddressPools: readonly string[]
+  /** true if the user has named the pools, even the default one */
+  readonly hasChosenPools?: boolean
   /** prefix length of the subnets that networks get from the address pools; 0 means the default, 24 */
   readonly subnetSize: number
   readonly forceNewCluster: boolean

@@ -3,6 +3,7 @@
 
 import type { BackupState } from '../api/backup-archive.ts'
 import type { Cluster, Network, Node } from '../api/objects.ts'
+import { privateRanges } from '../api/private-ranges.ts'
 import { createKey, createRequest } from '../lib/crypto/x509.ts'
 import type { Random } from '../lib/random.ts'
 import { ingressNetwork } from '../manager/addresses/ingress-network.ts'
@@ -27,19 +28,26 @@ export interface NewClusterOptions {
   readonly addresses: NodeAddresses
   /** the subnets in this machine's routing table; the ingress network and the nodes' own address ranges must not overlap them */
   readonly routes: readonly string[]
+  /** the /16 around each private address of this machine */
+  readonly privateRanges: readonly string[]
   readonly wallMs: number
   readonly random: Random
 }
 
 /** @throws {CodedError} INVALID_ARGUMENT if a requested subnet overlaps with a route */
-export function newCluster({ request, addresses, routes, wallMs, random }: NewClusterOptions): NewCluster {
+export function newCluster(options: NewClusterOptions): NewCluster {
+  const { request, addresses, routes, wallMs, random } = options
   const { spec, defaultAddressPools, subnetSize, dataPathPort, availability } = request
+  const avoidsPrivateRanges = !request.hasChosenPools
+  const advertised = privateRanges([hostOf(addresses.advertise), addresses.dataPath])
+  const nearby = avoidsPrivateRanges ? [...options.privateRanges, ...advertised] : []
   const cluster = createCluster({
     wallMs,
     random,
     featureLevel: OWN_FEATURE_LEVEL,
-    spec: withNodeRanges(spec, routes),
+    spec: withNodeRanges(spec, routes, nearby),
     defaultAddressPools,
+    avoidsPrivateRanges,
     subnetSize,
     dataPathPort,
   })
@@ -65,7 +73,7 @@ export function newCluster({ request, addresses, routes, wallMs, random }: NewCl
       objects: [
         first(cluster),
         first({ ...node, manager: { ...manager, raftId } }),
-        first(ingressNetwork({ cluster, id: random.id(), wallMs, routes })),
+        first(ingressNetwork({ cluster, id: random.id(), wallMs, routes, nearby })),
       ],
     },
   }

@@ -11,6 +11,7 @@ import { CodedError, errorCode, errorMessage } from '../lib/errors.ts'
 import { sleep } from '../lib/time/clock.ts'
 import { parseUnlockKey } from '../manager/ca/unlock-key.ts'
 import type { DataPlane, WitnessControl } from '../overlay/control/client.ts'
+import { hostPrivateRanges } from '../overlay/report/host-facts.ts'
 import { LevelWorkerStorage } from '../worker/storage/level-worker-storage.ts'
 import { AddressWatch, type MemberAddresses } from './address-watch.ts'
 import { chooseAddresses, DEFAULT_LISTEN_ADDRESS, machineAddresses, type NodeAddresses } from './addresses.ts'
@@ -189,6 +190,7 @@ export class Swarmd {
         request,
         addresses: this.#chooseAddresses(request),
         routes: await hostRoutes(),
+        privateRanges: await hostPrivateRanges(),
         wallMs: clock.wallMs(),
         random,
       })

@@ -112,6 +112,8 @@ export interface AgentOptions {
   /** address at which other nodes reach this node; empty: managers use the connection's source address */
   readonly address: string
   readonly dataPathAddress: string
+  /** Reads `Node.privateRanges`. The data plane's report comes too late for a network that is created right after a join. */
+  readonly privateRanges?: () => Promise<readonly string[]>
   readonly featureLevel: number
   /** Returns the node's description: the engine's own, with labels, generic resources and certificates added. */
   readonly describe: (engine: NodeDescription) => NodeDescription
@@ -162,6 +164,7 @@ export class Agent {
   readonly #attachments: Attachments
   readonly #images = new ImageRequests()
   readonly #reporter: DataPlaneReporter
+  #privateRanges: readonly string[] | undefined
   readonly #stop: PlannedStop
   #previousSessionId = ''
   /** the bind sources on which the leader wants reports */
@@ -590,6 +593,7 @@ export class Agent {
   async #runSessions(running: Running, signal: AbortSignal): Promise<void> {
     await this.#describer.first(signal)
     running.tasks.pokeAll()
+    if (this.#options.privateRanges) this.#privateRanges = await this.#options.privateRanges()
     running.scope.spawn('describe', (inner) => this.#describer.follow(inner))
     await this.#sessions.run(
       {
@@ -617,6 +621,7 @@ export class Agent {
       description: this.#describer.description ?? {},
       address,
       dataPathAddress,
+      ...(this.#privateRanges && { privateRanges: this.#privateRanges }),
       previousSessionId: this.#previousSessionId,
       featureLevel,
       ...(dataPath && { dataPath }),

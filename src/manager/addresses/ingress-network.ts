@@ -18,6 +18,8 @@ export interface IngressNetworkOptions {
   readonly wallMs: number
   /** the IP routes of the machine that runs `swarm init` */
   readonly routes?: readonly string[]
+  /** ranges around that machine's addresses, which an automatic subnet avoids if it can */
+  readonly nearby?: readonly string[]
 }
 
 /**
@@ -25,7 +27,7 @@ export interface IngressNetworkOptions {
  * routes.
  * @throws {CodedError} INVALID_ARGUMENT if the user's subnet overlaps with a route
  */
-export function ingressNetwork({ cluster, id, wallMs, routes = [] }: IngressNetworkOptions): Network {
+export function ingressNetwork({ cluster, id, wallMs, routes = [], nearby = [] }: IngressNetworkOptions): Network {
   const avoid = routes.flatMap((route) => parseRoute(route) ?? [])
   const told = ingressSubnetOf(cluster.spec)
   const subnet = told === undefined ? undefined : parseCidr(told)
@@ -47,7 +49,10 @@ export function ingressNetwork({ cluster, id, wallMs, routes = [] }: IngressNetw
   }
   const store = new Store()
   store.restore(0, [cluster])
-  const allocation = allocateNetwork(store, id, spec, { avoid: CidrTree.of(avoid) })
+  const allocation = allocateNetwork(store, id, spec, {
+    avoid: CidrTree.of(avoid),
+    nearby: CidrTree.of(nearby.flatMap((text) => parseCidr(text) ?? [])),
+  })
   return {
     kind: 'network',
     id,

@@ -57,12 +57,14 @@ const ENTRY_ADDRESSES: readonly string[] = [DEFAULT_NODE_RANGES.entryAddress, '1
 /**
  * Returns the spec for a new cluster. Where a default range overlaps with a route of the first host, a label selects another range. If
  * routes overlap with all candidates, the default stays.
+ * @param nearby ranges around the host's addresses. They are avoided like routes if a candidate allows it, and never cause a refusal.
  * @throws {CodedError} INVALID_ARGUMENT if one of the user's subnets overlaps with a route or with the user's ingress subnet
  */
-export function withNodeRanges(spec: SwarmSpec, routes: readonly string[]): SwarmSpec {
+export function withNodeRanges(spec: SwarmSpec, routes: readonly string[], nearby: readonly string[] = []): SwarmSpec {
   const ingress = ingressSubnetOf(spec)
   const routed = routes.flatMap((text) => parseRoute(text) ?? [])
   const avoid = [...routes, ingress ?? ''].flatMap((text) => parseRoute(text) ?? [])
+  const near = nearby.flatMap((text) => parseCidr(text) ?? [])
   const chosen: Record<string, string> = {}
   for (const { field, label, others, collides } of SUBNET_SETTINGS) {
     const clashOf = (subnet: string) => avoid.find((other) => collides(subnet, other))
@@ -72,10 +74,13 @@ export function withNodeRanges(spec: SwarmSpec, routes: readonly string[]): Swar
       const text = formatCidr(clash)
       throw refusal(label, told, text === ingress ? `the ingress subnet ${text}` : `the route ${text} of this host`)
     }
-    const other = clashOf(DEFAULT_NODE_RANGES[field]) && others.find((one) => !clashOf(one))
-    if (other) chosen[label] = other
+    const clear = [DEFAULT_NODE_RANGES[field], ...others].filter((one) => !clashOf(one))
+    const best = clear.find((one) => !near.some((range) => collides(one, range))) ?? clear[0]
+    if (best && best !== DEFAULT_NODE_RANGES[field]) chosen[label] = best
   }
-  const entry = ENTRY_ADDRESSES.find((one) => !routed.some((route) => overlapsWith(`${one}/32`, route)))
+  const entryOutside = (ranges: readonly Cidr[]): string | undefined =>
+    ENTRY_ADDRESSES.find((one) => !ranges.some((range) => overlapsWith(`${one}/32`, range)))
+  const entry = entryOutside([...routed, ...near]) ?? entryOutside(routed)
   if (entry && entry !== DEFAULT_NODE_RANGES.entryAddress) chosen[ENTRY_ADDRESS_LABEL] = entry
   return Object.keys(chosen).length === 0 ? spec : { ...spec, Labels: { ...chosen, ...spec.Labels } }
 }

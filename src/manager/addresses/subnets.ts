@@ -19,6 +19,7 @@ import { CidrTree, type ReadonlyCidrTree } from '../../lib/ip/cidr-tree.ts'
 import { overlappingNetworks } from '../store/lookup.ts'
 import type { StoreView } from '../store/types.ts'
 import { reservedAddresses } from './address-pool.ts'
+import { avoidedRanges } from './avoided-ranges.ts'
 
 const FIRST_VNI = 4096
 const LAST_VNI = 2 ** 24 - 1
@@ -40,6 +41,8 @@ export type NetworkAllocation =
 export interface AllocateNetworkOptions {
   /** routes of the nodes, which automatically chosen subnets avoid */
   readonly avoid?: Taken
+  /** ranges that automatically chosen subnets avoid if there is room elsewhere; by default those around the nodes in the store */
+  readonly nearby?: Taken
   /** subnets in unanswered proposals, which automatically chosen subnets avoid too */
   readonly proposed?: Taken
 }
@@ -56,7 +59,7 @@ export function allocateNetwork(
   view: StoreView,
   id: string,
   spec: NetworkSpec,
-  { avoid = NONE, proposed = NONE }: AllocateNetworkOptions = {},
+  { avoid = NONE, nearby = avoidedRanges(view), proposed = NONE }: AllocateNetworkOptions = {},
 ): NetworkAllocation {
   const configs = spec.IPAMOptions?.Configs ?? []
   const given = configs.flatMap((config): readonly Given[] => {
@@ -76,11 +79,16 @@ export function allocateNetwork(
   }
   const subnets = given.map(({ config, cidr }) => subnetOf(config, cidr))
   if (spec.EnableIPv4 !== false && !given.some(({ cidr }) => cidr.family === 4)) {
-    // Prefer a subnet that overlaps with no host route. If routes cover all pools (for example 10.0.0.0/8 behind a VPN), accept an overlap.
+    // Prefer a subnet that is not near a node and overlaps with no host route.
+    // If routes cover all pools (for example 10.0.0.0/8 behind a VPN), accept an overlap.
     // As a last resort, take a subnet that an unanswered proposal has chosen, because that proposal may still fail.
     const cidr = spec.Ingress
-      ? ingressSubnet(view, avoid)
-      : (nextSubnet(view, [avoid, proposed]) ?? nextSubnet(view, [proposed]) ?? nextSubnet(view, []))
+      ? ingressSubnet(view, avoid, nearby)
+      : (nextSubnet(view, [avoid, nearby, proposed]) ??
+        nextSubnet(view, [avoid, proposed]) ??
+        nextSubnet(view, [nearby, proposed]) ??
+        nextSubnet(view, [proposed]) ??
+        nextSubnet(view, []))
     if (!cidr) return { kind: 'refused', code: 'SUBNETS_EXHAUSTED', message: poolsExhausted(view) }
     const [clash] = overlappingNetworks(view, [cidr])
     if (clash) return overlap(cidr, clash)
@@ -129,9 +137,9 @@ function overlappedRange(view: Pick<StoreView, 'cluster'>, cidr: Cidr): string |
 
 /**
  * Chooses the ingress network's subnet: the one in the cluster's settings, if there is one. Otherwise the first default subnet that
- * overlaps with no network, preferably one that also overlaps with no host route.
+ * overlaps with no network, preferably one that also overlaps with no host route and is not near a node.
  */
-function ingressSubnet(view: StoreView, avoid: Taken): Cidr | undefined {
+function ingressSubnet(view: StoreView, avoid: Taken, nearby: Taken): Cidr | undefined {
   const told = ingressSubnetOf(view.cluster()?.spec)
   const configured = told === undefined ? undefined : parseCidr(told)
   if (configured && !overlappedRange(view, configured)) return configured
@@ -139,8 +147,13 @@ function ingressSubnet(view: StoreView, avoid: Taken): Cidr | undefined {
     const cidr = parseCidr(text)
     return cidr && overlappingNetworks(view, [cidr]).length === 0 && !overlappedRange(view, cidr) ? [cidr] : []
   })
-  const clear = free.find((cidr) => avoid.overlapping(cidr).length === 0)
-  return clear ?? free[0] ?? parseCidr(DEFAULT_INGRESS_SUBNET)
+  const clear = free.filter((cidr) => avoid.overlapping(cidr).length === 0)
+  return (
+    clear.find((cidr) => nearby.overlapping(cidr).length === 0) ??
+    clear[0] ??
+    free[0] ??
+    parseCidr(DEFAULT_INGRESS_SUBNET)
+  )
 }
 
 function overlap(cidr: Cidr, other: Network): NetworkAllocation {

@@ -22,6 +22,7 @@ export interface CreateClusterOptions {
   readonly featureLevel: number
   readonly spec?: SwarmSpec
   readonly defaultAddressPools?: readonly string[]
+  readonly avoidsPrivateRanges?: boolean
   /** The prefix length of automatically chosen subnets; 0 means the default, as in Docker's request. */
   readonly subnetSize?: number
   readonly dataPathPort?: number
@@ -44,6 +45,7 @@ export function createCluster(options: CreateClusterOptions): Cluster {
       joinTokens: { worker: makeJoinToken(digest, random), manager: makeJoinToken(digest, random) },
     },
     defaultAddressPools: options.defaultAddressPools ?? [DEFAULT_ADDRESS_POOL],
+    ...(options.avoidsPrivateRanges && { avoidsPrivateRanges: true }),
     subnetSize: options.subnetSize || DEFAULT_SUBNET_SIZE,
     dataPathPort: options.dataPathPort || DEFAULT_DATA_PATH_PORT,
     featureLevel: options.featureLevel,

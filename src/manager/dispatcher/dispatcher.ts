@@ -461,6 +461,7 @@ export class Dispatcher {
       ...withDataPath(this.#view, withLevel(node, hello.featureLevel), hello.dataPath),
       status: { state: 'ready', message: '', address },
       dataPathAddress: hello.dataPathAddress,
+      ...(hello.privateRanges && { privateRanges: hello.privateRanges }),
       downSince: runsNothing(hello.description) ? node.downSince : '',
       ...(node.downSince && { lastDownSince: node.downSince }),
       readySince: (isResumed && node.status.state === 'ready' && node.readySince) || now,

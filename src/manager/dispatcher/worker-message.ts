@@ -15,6 +15,7 @@ import type { NextImageReport, TaskStatus } from '../../api/objects.ts'
 import { type OwnRestarts, RESTART_PHASES } from '../../api/observe/own-restarts.ts'
 import type { FailedCheck, TaskCause } from '../../api/observe/task-cause.ts'
 import { PLAIN_WORKER_WAITS, type WorkerWait } from '../../api/observe/task-wait.ts'
+import { isPrivateRange } from '../../api/private-ranges.ts'
 import { MAX_REMOVED_VOLUMES } from '../../api/removed-volume.ts'
 import type { Holdings } from '../../api/resumption.ts'
 import { TASK_STATES } from '../../api/spec.ts'
@@ -265,6 +266,11 @@ function parseEncryption(value: unknown): EncryptionReport {
   return { stage, unreached }
 }
 
+/** A text that is no private /16 is left out. */
+function parsePrivateRanges(value: unknown): readonly string[] {
+  return list(value, 'privateRanges', MAX_REPORTED, (range) => text(range, 'range')).filter(isPrivateRange)
+}
+
 /** Parses a data plane's report. An IP route that cannot be parsed is left out; every other invalid field is an error. */
 function parseDataPath(value: unknown): DataPlaneReport {
   const report = fields(value, 'report')
@@ -276,6 +282,7 @@ function parseDataPath(value: unknown): DataPlaneReport {
     routes: list(report.routes, 'routes', MAX_REPORTED, (route) => text(route, 'route')).filter(
       (route) => parseCidr(route) !== undefined,
     ),
+    ...(report.privateRanges !== undefined && { privateRanges: parsePrivateRanges(report.privateRanges) }),
     ...(report.encryption !== undefined && { encryption: parseEncryption(report.encryption) }),
     ...(report.nodeSubnet !== undefined && { nodeSubnet: text(report.nodeSubnet, 'nodeSubnet') }),
     ...(report.ipv6Prefix !== undefined && { ipv6Prefix: text(report.ipv6Prefix, 'ipv6Prefix') }),
@@ -348,6 +355,7 @@ export function parseWorkerMessage(bytes: Uint8Array): WorkerMessage {
         description: description(message.description),
         address: text(message.address, 'address'),
         dataPathAddress: text(message.dataPathAddress, 'dataPathAddress'),
+        ...(message.privateRanges !== undefined && { privateRanges: parsePrivateRanges(message.privateRanges) }),
         previousSessionId: text(message.previousSessionId, 'previousSessionId'),
         featureLevel: number(message.featureLevel, 'featureLevel'),
         ...(message.dataPath !== undefined && { dataPath: parseDataPath(message.dataPath) }),

@@ -4,7 +4,7 @@
 import { type DataPlaneProblem, type DataPlaneReport, MAX_REPORTED } from '../../api/data-plane.ts'
 import type { Command } from '../kernel/commands.ts'
 import type { Self } from '../records/desired-state.ts'
-import { hostIpv6, hostRoutes, mtuOfAddress } from './host-facts.ts'
+import { hostIpv6, hostPrivateRanges, hostRoutes, mtuOfAddress } from './host-facts.ts'
 
 export interface DataPlaneReporterOptions {
   readonly self: () => Self | undefined
@@ -47,7 +47,7 @@ export class DataPlaneReporter {
   #refreshing: Promise<void> | undefined
   #refreshAgain = false
   /** The host's routes and MTU at the last refresh; `undefined` before the first one. */
-  #machine: Pick<DataPlaneReport, 'routes' | 'mtu' | 'ipv6'> | undefined
+  #machine: Pick<DataPlaneReport, 'routes' | 'privateRanges' | 'mtu' | 'ipv6'> | undefined
 
   constructor(options: DataPlaneReporterOptions) {
     this.#options = options
@@ -116,9 +116,13 @@ export class DataPlaneReporter {
         this.#refreshAgain = false
         const self = this.#options.self()
         const command = this.#options.command?.()
-        const [routes, mtu] = await Promise.all([hostRoutes(command), self ? mtuOfAddress(self.address, command) : 0])
+        const [routes, privateRanges, mtu] = await Promise.all([
+          hostRoutes(command),
+          hostPrivateRanges(command),
+          self ? mtuOfAddress(self.address, command) : 0,
+        ])
         const ipv6 = hostIpv6()
-        this.#machine = { routes, mtu, ...(ipv6 && { ipv6 }) }
+        this.#machine = { routes, privateRanges, mtu, ...(ipv6 && { ipv6 }) }
       }
     } finally {
       this.#refreshing = undefined

@@ -4,14 +4,16 @@ import { readFileSync } from 'node:fs'
 import { isIP } from 'node:net'
 import { networkInterfaces } from 'node:os'
 import { type Ipv6Support, MAX_REPORTED } from '../../api/data-plane.ts'
+import { privateRanges } from '../../api/private-ranges.ts'
 import type { NodeAddress } from '../../api/publish-addresses.ts'
 import { errorCode } from '../../lib/errors.ts'
 import { parseCidr } from '../../lib/ip/cidr.ts'
 import { programName } from '../../lib/process/process-name.ts'
 import { type Command, hostCommand } from '../kernel/commands.ts'
+import { ENGINE_BRIDGE } from '../kernel/host-link.ts'
 import { type ListedLink, OWN_LINK } from '../kernel/host-survey.ts'
 import type { HostPort } from '../ports/reserved-ports.ts'
-import { TAILSCALE_LINK } from '../records/data-plane-config.ts'
+import { ENGINE_GATEWAY_BRIDGE, TAILSCALE_LINK } from '../records/data-plane-config.ts'
 
 const DIRECT = hostCommand('')
 
@@ -84,6 +86,19 @@ export function routedSubnets(text: string): readonly string[] {
     .filter(({ type = 'unicast', dev = '' }: Route) => type === 'unicast' && !OWN_LINK.test(dev))
     .map(({ dst = '' }) => (dst.includes('/') || isIP(dst) === 0 ? dst : `${dst}/${isIP(dst) === 4 ? 32 : 128}`))
     .filter((dst) => parseCidr(dst) !== undefined && !dst.startsWith('fe80:') && !dst.startsWith('ff00:'))
+}
+
+/** The /16 around each private address of this machine; empty if the addresses cannot be read. */
+export async function hostPrivateRanges(command?: Command): Promise<readonly string[]> {
+  return rangesOfLinks(await listedByIp<Partial<ListedLink>>(['-4', 'addr', 'show'], command).catch(() => []))
+}
+
+/** The links of the engine and of the data plane do not count: no other machine is near their addresses. */
+export function rangesOfLinks(links: readonly Partial<ListedLink>[]): readonly string[] {
+  const outer = links.filter(
+    ({ ifname = '' }) => !OWN_LINK.test(ifname) && !ENGINE_BRIDGE.test(ifname) && ifname !== ENGINE_GATEWAY_BRIDGE,
+  )
+  return privateRanges(outer.flatMap(({ addr_info = [] }) => addr_info.map(({ local }) => local)))
 }
 
 /** The largest packet that IP allows. The loopback link's MTU is one byte larger, so it is reduced to this. */

@@ -132,6 +132,7 @@ async function init(server: Server, call: Call): Promise<void> {
     dataPathAddress: body.DataPathAddr,
     dataPathPort,
     defaultAddressPools: pools ?? [DEFAULT_ADDRESS_POOL],
+    hasChosenPools: (pools ?? []).length > 0,
     subnetSize: SubnetSize,
     forceNewCluster: body.ForceNewCluster,
     fromSnapshot,
