@@ -89,6 +89,13 @@ fi
 sed "1s|.*|#!$node --|" dist/swarmctl-launcher.cjs | place 755 "$libexec/swarmctl-launcher.cjs"
 link ../libexec/swarmctl/swarmctl-launcher.cjs "$prefix/bin/swarmctl"
 for program in swarmd swarmd-net; do link "../libexec/swarmctl/$program.mjs" "$prefix/bin/$program"; done
+# On RHEL and its relatives, sudo's PATH lacks /usr/local/bin. The links go to /usr/sbin, because a later package owns those in /usr/bin.
+if [ -z "$dest" ] && [ "$prefix" = /usr/local ] && [ -w /usr/sbin ] && [ ! -L /usr/sbin ] && command -v sudo >/dev/null &&
+  ! PATH=$prefix/bin:$PATH sudo -n sh -c 'command -v swarmctl' >/dev/null 2>&1; then
+  for program in swarmctl swarmd swarmd-net; do
+    [ -e "/usr/sbin/$program" ] || link "$prefix/bin/$program" "/usr/sbin/$program"
+  done
+fi
 rm -f "$dest$lib"/classic-level-*.node "$dest$lib"/*.LEGAL.txt "$dest$libexec"/swarmctl.cache* # of released versions
 
 place 644 "$prefix/share/bash-completion/completions/swarmctl" <dist/completion.bash.txt

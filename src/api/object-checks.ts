@@ -140,8 +140,16 @@ export function validateInit(request: {
 }): void {
   const { ListenAddr, DataPathPort: port, DefaultAddrPool: pools, SubnetSize } = request
   validateListenAddress(ListenAddr)
+  validateAddressPools(pools, SubnetSize)
+  if (port !== 0 && (port < 1024 || port > 49_151)) {
+    throw refusal(`Datapath port number is not in valid range (1024-49151) : ${port}`)
+  }
+}
+
+/** @param size the prefix length of a network's subnet; 0 means the default */
+export function validateAddressPools(pools: readonly string[], size: number): void {
   checkCount('address pools', LIMITS.networkSubnets, pools.length)
-  const subnetSize = SubnetSize || DEFAULT_SUBNET_SIZE
+  const subnetSize = size || DEFAULT_SUBNET_SIZE
   if (subnetSize > LONGEST_SUBNET_PREFIX) throw refusal(`subnet size is out of range: ${subnetSize}`)
   for (const pool of pools) {
     const subnet = parseCidr(pool)
@@ -149,9 +157,6 @@ export function validateInit(request: {
     if (subnetSize < subnet.prefix) {
       throw refusal(`invalid CIDR: ${quote(pool)}. Subnet size is too small for pool: ${subnetSize}`)
     }
-  }
-  if (port !== 0 && (port < 1024 || port > 49_151)) {
-    throw refusal(`Datapath port number is not in valid range (1024-49151) : ${port}`)
   }
 }
 

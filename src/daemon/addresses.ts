@@ -1,12 +1,15 @@
 // Chooses the addresses that a node listens on and advertises, by Docker's rules and with Docker's error texts.
 
+import { spawnSync } from 'node:child_process'
 import { isIP } from 'node:net'
 import { networkInterfaces } from 'node:os'
+import { type DeviceRoutes, isDeadEnd, routeTargets } from '../api/dead-end-address.ts'
 import { CodedError } from '../lib/errors.ts'
 import { formatAddress, type IpFamily, parseAddress } from '../lib/ip/cidr.ts'
 
 export const DEFAULT_LISTEN_ADDRESS = '0.0.0.0:2377'
 const DEFAULT_PORT = 2377
+const ROUTES_MS = 5_000
 
 export interface InterfaceAddress {
   readonly interface: string
@@ -14,6 +17,8 @@ export interface InterfaceAddress {
   readonly family: 4 | 6
   /** Loopback or link-local address: no other machine can reach it, so it is used only if the user asks for it. */
   readonly isLocal?: boolean
+  /** No other machine reaches the address; see `isDeadEnd`. */
+  readonly isDeadEnd?: boolean
 }
 
 export interface NodeAddresses {
@@ -50,8 +55,19 @@ export function machineAddresses(): readonly InterfaceAddress[] {
       address: entry.address,
       family: entry.family === 'IPv6' ? (6 as const) : (4 as const),
       isLocal: entry.internal || isLinkLocal(entry.address),
+      isDeadEnd: isDeadEnd(entry.address, () => routesOf(name)),
     })),
   )
+}
+
+/** Without the program `ip`, a device has no routes. */
+function routesOf(device: string): DeviceRoutes {
+  const targets = (family: string): readonly string[] => {
+    const { status, stdout } = spawnSync('ip', ['-o', family, 'route'], { encoding: 'utf8', timeout: ROUTES_MS })
+    const lines = status === 0 ? stdout.split('\n') : []
+    return routeTargets(lines, device)
+  }
+  return { four: targets('-4'), six: targets('-6') }
 }
 
 export function joinHostPort(host: string, port: number): string {
@@ -92,6 +108,13 @@ function preferring(family: IpFamily, addresses: readonly InterfaceAddress[]): r
   return found.length > 0 ? found : addresses
 }
 
+/** Leaves out a dead end, unless it is the only choice that needs no flag: a single node works on it. */
+function withoutDeadEnd(family: IpFamily, addresses: readonly InterfaceAddress[]): readonly InterfaceAddress[] {
+  if (!addresses.some((entry) => entry.isDeadEnd)) return addresses
+  const live = addresses.filter((entry) => !entry.isDeadEnd && !entry.isLocal)
+  return preferring(family, live).length === 1 || preferring(family, addresses).length > 1 ? live : addresses
+}
+
 /** Returns an interface's address. Uses a loopback or link-local address only if there is no other. */
 function addressOfInterface(
   name: string,
@@ -100,7 +123,10 @@ function addressOfInterface(
 ): string | undefined {
   const ofFamily = preferring(
     family,
-    addresses.filter((entry) => entry.interface === name),
+    withoutDeadEnd(
+      family,
+      addresses.filter((entry) => entry.interface === name),
+    ),
   )
   const reachable = ofFamily.filter((entry) => !entry.isLocal)
   const [first, second] = reachable.length > 0 ? reachable : ofFamily
@@ -129,7 +155,7 @@ function resolveHost(host: string, addresses: readonly InterfaceAddress[], expec
 /** Returns the machine's only address. Throws if the machine has no address, or several to choose from. */
 function onlyAddress(addresses: readonly InterfaceAddress[], family: IpFamily): string {
   const usable = addresses.filter((entry) => !entry.isLocal && !CONTAINER_INTERFACE.test(entry.interface))
-  const [first, second] = preferring(family, usable)
+  const [first, second] = preferring(family, withoutDeadEnd(family, usable))
   if (!first) throw invalid("could not find the system's IP address")
   if (!second) return first.address
   const places =

@@ -11,6 +11,7 @@ import { loginText, parseLogin } from '../../src/cli/commands/cluster/hosts/logi
 import { likelyLogins } from '../../src/cli/commands/cluster/hosts/node-logins.ts'
 import { findNode, planRemoval } from '../../src/cli/commands/cluster/remove/plan-removal.ts'
 import { readContext, saveContext } from '../../src/cli/commands/cluster/saved-context.ts'
+import type { AddressPool } from '../../src/cli/commands/cluster/setup/address-pool.ts'
 import { chooseAddresses } from '../../src/cli/commands/cluster/setup/choose-addresses.ts'
 import { planSetup, type SetupStep, type Situation } from '../../src/cli/commands/cluster/setup/plan-setup.ts'
 import type { Reach } from '../../src/cli/commands/cluster/setup/reach.ts'
@@ -35,6 +36,9 @@ function host(n: number, changes: Partial<HostFacts> = {}): HostFacts {
     bootId: `boot${n}`,
     system: 'Linux',
     architecture: 'amd64',
+    is32Bit: false,
+    kernel: '6.1.0-37-amd64',
+    missingModules: { refused: [], unlisted: [] },
     glibc: '2.36',
     hasSystemd: true,
     userWithoutAccess: '',
@@ -138,6 +142,48 @@ t.test('a host does not advertise a floating address that the kernel lists befor
   t.equal(chosen(floatingFirst, 'eth0'), '10.0.0.1')
   t.equal(chosen(floatingFirst, '10.0.0.100'), '10.0.0.100', 'unless the user names it')
   t.equal(chosen(['203.0.113.1/32', '203.0.113.100/24']), '203.0.113.1', 'a /32 outside a leased subnet is its own')
+})
+
+t.test('a host does not advertise an address of the shared range that leads nowhere', async (t) => {
+  const withoutIpv4 = [
+    'address eth0 100.65.9.93/32',
+    'address eth0 2001:db8::1/64',
+    'route 169.254.169.254 via 172.31.1.1 dev eth0 proto dhcp src 100.65.9.93 metric 100',
+    'route 172.31.1.1 dev eth0 proto dhcp scope link src 100.65.9.93 metric 100',
+    'route6 default via fe80::1 dev eth0 metric 1024 onlink pref medium',
+  ]
+  const chosen = (more: readonly string[], ...advertise: string[]) => {
+    const { addresses } = parseFacts('n1', [...withoutIpv4, ...more].join('\n'), 0, 0)
+    const reach = { listeners: ['root@n1'], senders: ['root@n1'], answers: [] }
+    return plan([host(1, { addresses })], { reach, advertise }).steps.find((step) => step.kind === 'init')?.address
+  }
+  t.equal(chosen(['address enp7s0 10.0.0.2/32', 'route 10.0.0.0/16 via 10.0.0.1 dev enp7s0']), '10.0.0.2')
+  t.equal(chosen([]), '2001:db8::1')
+  t.equal(chosen([], 'eth0'), '2001:db8::1')
+  t.equal(chosen([], '100.65.9.93'), '100.65.9.93', 'unless the user names it')
+  t.equal(chosen(['address tailscale0 100.101.1.2/32']), '100.101.1.2', 'Tailscale has its routes in another table')
+  for (const target of ['default', '100.65.0.0/16', '100.65.9.94'])
+    t.equal(chosen([`route ${target} via 172.31.1.1 dev eth0`]), '100.65.9.93', `with a route to ${target}`)
+})
+
+t.test('the address pool goes to a new cluster, and a second run cannot change it', async (t) => {
+  const pool = { DefaultAddrPool: ['10.200.0.0/16'], SubnetSize: 26 }
+  const goal = (asked: AddressPool) => ({ kind: 'create', name: 'prod', managers: undefined, pool: asked }) as const
+  t.same(plan([host(1)], { goal: goal(pool) }).steps.find((step) => step.kind === 'init')?.pool, pool)
+  const member = host(1, { membership: { kind: 'manager', nodeId: 'id1' } })
+  const cluster = { ...clusterOf('prod', [node(1, 'manager')])!, pool }
+  const again = (asked: AddressPool) => plan([member], { goal: goal(asked), cluster }).findings
+  for (const same of [pool, {}, { SubnetSize: 26 }]) t.same(again(same), [])
+  for (const other of [{ DefaultAddrPool: ['10.201.0.0/16'] }, { SubnetSize: 24 }])
+    t.match(again(other), [/exists with --default-addr-pool 10.200.0.0\/16 and .* 26, which cannot change/])
+})
+
+t.test('a bad address pool is refused before any login', async (t) => {
+  const environment = { HOME: t.testdir(), PATH: '/nonexistent' }
+  const create = (...flags: string[]) => swarmctl(['cluster', 'create', ...flags, 'prod', 'root@n1'], environment)
+  t.match(await create('--default-addr-pool', '10.200.0.0'), { stderr: /invalid string being converted to CIDR/ })
+  t.match(await create('--default-addr-pool', '10.1.0.0/16,10.2.0.0/25'), { stderr: /too small for pool: 24/ })
+  t.match(await create('--default-addr-pool-mask-length', '31'), { stderr: /subnet size is out of range: 31/ })
 })
 
 t.test('hosts advertise the network that they share', async (t) => {

@@ -29,6 +29,21 @@ t.test('a machine with several addresses needs the flag, with Docker’s error t
   t.equal(chooseAddresses(asked(), 'eth1', [eth0, eth1]).advertise, '192.168.1.5:2377', 'the daemon’s default')
 })
 
+t.test('a dead end is not advertised, unless nothing else can be chosen', async (t) => {
+  const dead: InterfaceAddress = { interface: 'eth0', address: '100.65.9.93', family: 4, isDeadEnd: true }
+  const six: InterfaceAddress = { interface: 'eth0', address: '2001:db8::1', family: 6 }
+  const tailscale: InterfaceAddress = { interface: 'tailscale0', address: '100.101.1.2', family: 4 }
+  const chosen = (more: readonly InterfaceAddress[], advertise = '') =>
+    chooseAddresses(asked('', advertise), '', [dead, six, docker0, ...more]).advertise
+  t.equal(chosen([eth1]), '192.168.1.5:2377')
+  t.equal(chosen([tailscale]), '100.101.1.2:2377')
+  t.equal(chosen([]), '[2001:db8::1]:2377')
+  t.equal(chosen([eth1], 'eth0'), '[2001:db8::1]:2377')
+  t.equal(chosen([], '100.65.9.93'), '100.65.9.93:2377')
+  t.equal(chosen([{ ...six, address: '2001:db8::2' }]), '100.65.9.93:2377')
+  t.throws(() => chosen([eth1, tailscale]), { message: /192.168.1.5 on eth1 and 100.101.1.2 on tailscale0/ })
+})
+
 t.test('a listen address with an IP is also advertised, with its port', async (t) => {
   t.strictSame(chooseAddresses(asked('eth1:2400', '', 'eth0'), '', [eth0, eth1]), {
     listen: '192.168.1.5:2400',

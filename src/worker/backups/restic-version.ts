@@ -3,12 +3,9 @@
 import { stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { repositoryError } from '../../api/backups/repository-errors.ts'
-import { compareNatural } from '../../lib/go-text/natural-order.ts'
+import { oldResticText, resticVersionIn } from '../../api/backups/restic-release.ts'
 import { runProgram } from '../volumes/program.ts'
 import { INSTALL_RESTIC } from './restic-failure.ts'
-
-/** The first version with compression, which new repositories use. */
-const OLDEST_VERSION = '0.14.0'
 
 export class ResticVersion {
   #known = { file: '', version: '' }
@@ -18,16 +15,14 @@ export class ResticVersion {
     const file = await findRestic()
     if (file === undefined) throw repositoryError('RESTIC_MISSING', `restic is not installed: ${INSTALL_RESTIC}`)
     if (file !== this.#known.file) {
-      const [, version] = /^restic (\d+\.\d+\.\d+)/.exec(await runProgram('restic', ['version']).catch(() => '')) ?? []
+      const version = resticVersionIn(await runProgram('restic', ['version']).catch(() => ''))
       if (!version) throw repositoryError('RESTIC_MISSING', `"restic version" fails: ${INSTALL_RESTIC}`)
       this.#known = { file, version }
     }
     const { version } = this.#known
-    if (compareNatural(version, OLDEST_VERSION) >= 0) return version
-    throw repositoryError(
-      'RESTIC_MISSING',
-      `restic ${version} is too old: install ${OLDEST_VERSION} or later from restic's releases`,
-    )
+    const tooOld = oldResticText(version)
+    if (tooOld !== undefined) throw repositoryError('RESTIC_MISSING', tooOld)
+    return version
   }
 }
 

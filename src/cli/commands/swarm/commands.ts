@@ -31,6 +31,7 @@ import { warnAboutLabels } from '../shared.ts'
 import { backupCommand, snapshotsCommand } from './backup.ts'
 import { caCommand } from './ca.ts'
 import {
+  addressPoolsOf,
   addressPoolType,
   changedSwarmSpec,
   EMPTY_SPEC,
@@ -96,7 +97,7 @@ async function init(context: Context, flags: Flags): Promise<void> {
     Spec: changedSwarmSpec(EMPTY_SPEC, flags, undefined),
     AutoLockManagers: flags.on('autolock'),
     Availability: availability(flags),
-    DefaultAddrPool: flags.list('default-addr-pool').flatMap((text) => text.split(',').map((pool) => pool.trim())),
+    DefaultAddrPool: addressPoolsOf(flags),
     SubnetSize: flags.uint('default-addr-pool-mask-length') ?? 24,
   }
   const from = flags.uint('from-snapshot')

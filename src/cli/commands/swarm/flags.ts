@@ -48,6 +48,10 @@ export const addressPoolType: FlagType = parsed('ipNetSlice', (text) => {
   }
 })
 
+export function addressPoolsOf(flags: Flags): readonly string[] {
+  return flags.list('default-addr-pool').flatMap((text) => text.split(',').map((pool) => pool.trim()))
+}
+
 /** Parses "protocol=cfssl,url=…,cacert=FILE,option=value". @throws {ValueError} */
 function parseExternalCa(text: string): ExternalCa {
   const options: Record<string, string> = {}

@@ -1,11 +1,14 @@
 // Reads what the checks must know about a host. It changes nothing there.
 
+import { resticVersionIn } from '../../../../api/backups/restic-release.ts'
+import { isDeadEnd, routeTargets } from '../../../../api/dead-end-address.ts'
 import type { InfoJson } from '../../../../api/docker-json.ts'
 import { USER_NAMESPACE_TRIAL } from '../../../../api/user-namespace.ts'
 import { tryJson } from '../../../../lib/encoding/try-json.ts'
 import { containsAddress, parseAddress, parseCidr } from '../../../../lib/ip/cidr.ts'
 import type { Clock } from '../../../../lib/time/clock.ts'
 import type { HostShell } from './host-shell.ts'
+import { linkTrial, moduleSearch } from './kernel-modules.ts'
 import { HOST_SWARMCTL } from './ssh-shell.ts'
 
 export type Membership =
@@ -21,6 +24,8 @@ export interface HostAddress {
   /** the address's subnet, and the other networks that are routed through its device, apart from the default route */
   readonly networks: readonly string[]
   readonly hasDefaultRoute: boolean
+  /** No other host reaches the address; see `isDeadEnd`. */
+  readonly isDeadEnd?: boolean
 }
 
 export interface HostFacts {
@@ -34,6 +39,12 @@ export interface HostFacts {
   readonly system: string
   /** `amd64`, `arm64`, or what `uname -m` prints */
   readonly architecture: string
+  /** Whether the system lacks the 64-bit C library. Its kernel, which `architecture` describes, may still have 64 bits. */
+  readonly is32Bit: boolean
+  /** as `uname -r` prints it */
+  readonly kernel: string
+  /** the modules of the data plane that the kernel has refused in a trial, and those that its lists lack */
+  readonly missingModules: { readonly refused: readonly string[]; readonly unlisted: readonly string[] }
   /** such as `2.36`; '' with another C library */
   readonly glibc: string
   readonly hasSystemd: boolean
@@ -44,6 +55,8 @@ export interface HostFacts {
   readonly packager: 'apt' | 'rpm' | 'none'
   /** the programs of swarmd's data plane that are not installed */
   readonly missingPrograms: readonly string[]
+  /** the version of restic; undefined if none is installed */
+  readonly restic?: string | undefined
   readonly freeBytes: number
   /** undefined without a Docker Engine. The version is '' if the engine does not tell it. */
   readonly engine: { readonly version: string; readonly isInSwarm: boolean } | undefined
@@ -66,12 +79,17 @@ export interface HostFacts {
 /** The file that an installation locks while it runs. */
 export const INSTALL_LOCK = '/run/swarmctl-install.lock'
 
+const RESTIC_VERSION = 'timeout 20 restic version'
+
 const SCRIPT = `set +e
 exec 2>/dev/null
 has() { command -v "$1" >/dev/null; }
 each() { sed "s/^/$1 /"; }
 uname -s | each system
 uname -m | each machine
+getconf LONG_BIT | each bits
+dpkg-query -W -f '\${Architecture} \${db:Status-Status}\\n' libc6 | each libc
+uname -r | each kernel
 uname -n | each hostname
 each machine-id </etc/machine-id
 each boot-id </proc/sys/kernel/random/boot_id
@@ -81,6 +99,9 @@ getconf GNU_LIBC_VERSION
 if has apt-get && has dpkg-deb; then echo packager apt; elif has rpm; then echo packager rpm; fi
 for program in ip nft conntrack; do has $program || echo missing $program; done
 ${USER_NAMESPACE_TRIAL} | each user-namespace
+${linkTrial()}
+${moduleSearch()}
+${RESTIC_VERSION} | each restic
 df -Pk /usr /var | awk 'NR > 1 { print "free", $4 }'
 if has dockerd || [ -S /var/run/docker.sock ]; then
   echo engine yes
@@ -100,7 +121,8 @@ cat /proc/net/tcp /proc/net/tcp6 | awk '$4 == "0A" { sub(/.*:/, "", $2); print "
 cat /proc/net/udp /proc/net/udp6 | awk '$4 == "07" { sub(/.*:/, "", $2); print "udp", $2 }' | sort -u
 if has ip; then
   ip -o address show up scope global | grep -Ev ' (temporary|deprecated) ' | awk '{ print "address", $2, $4 } / dynamic / { print "leased", $4 }'
-  { ip -o -4 route; ip -o -6 route; } | each route
+  ip -o -4 route | each route
+  ip -o -6 route | each route6
 else
   for address in $(hostname -I); do echo address "$address" "$address"; done
 fi
@@ -116,6 +138,11 @@ export async function readFacts(shell: HostShell, clock: Clock): Promise<HostFac
   return parseFacts(shell.login, output, askedMs, clock.wallMs())
 }
 
+/** The version of the host's restic; undefined if it has none. @throws {HostError} */
+export async function readRestic(shell: HostShell): Promise<string | undefined> {
+  return resticVersionIn(await shell.run(`${RESTIC_VERSION} 2>/dev/null || :`))
+}
+
 /** @param output lines of a key, a blank and a value */
 export function parseFacts(login: string, output: string, askedMs: number, answeredMs: number): HostFacts {
   const lines = output.split('\n')
@@ -125,19 +152,24 @@ export function parseFacts(login: string, output: string, askedMs: number, answe
   const swarm = (tryJson(one('swarm')) ?? undefined) as InfoJson['Swarm']
   const packager = one('packager')
   const hostMs = Number(one('time')) * 1000
+  const architecture = ARCHITECTURES[one('machine')] ?? one('machine')
   return {
     login,
     hostname: one('hostname'),
     machineId: one('machine-id'),
     bootId: one('boot-id'),
     system: one('system'),
-    architecture: ARCHITECTURES[one('machine')] ?? one('machine'),
+    architecture,
+    is32Bit: one('bits') === '32' && !all('libc').includes(`${architecture} installed`),
+    kernel: one('kernel'),
+    missingModules: { refused: all('refused-module'), unlisted: all('unlisted-module') },
     glibc: one('glibc'),
     userWithoutAccess: one('user'),
     userNamespace: (['refused', 'untried'] as const).find((result) => result === one('user-namespace')),
     hasSystemd: one('systemd') !== '',
     packager: packager === 'apt' || packager === 'rpm' ? packager : 'none',
     missingPrograms: all('missing'),
+    restic: resticVersionIn(one('restic')),
     freeBytes: Math.min(...all('free').map((kibibytes) => Number(kibibytes) * 1024)),
     engine:
       one('engine') === ''
@@ -155,7 +187,7 @@ export function parseFacts(login: string, output: string, askedMs: number, answe
       all(protocol).map((hex) => `${Number.parseInt(hex, 16)}/${protocol}`),
     ),
     addresses: floatingLast(
-      all('address').map((line) => addressOf(line, all('route'))),
+      all('address').map((line) => addressOf(line, all('route'), all('route6'))),
       all('leased'),
     ),
     clockAheadMs: { least: hostMs - answeredMs, most: hostMs + 1000 - askedMs },
@@ -170,18 +202,18 @@ function membershipOf(swarm: InfoJson['Swarm'], hasState: boolean): Membership {
   return { kind: 'unusable', why: error || 'swarmd does not answer: see "journalctl -u swarmd" there' }
 }
 
-/** @param routes lines of `ip route` */
-function addressOf(line: string, routes: readonly string[]): HostAddress {
+/** @param routes4 lines of `ip -4 route` */
+function addressOf(line: string, routes4: readonly string[], routes6: readonly string[]): HostAddress {
   const [device = '', subnet = ''] = line.split(' ')
   const [address = ''] = subnet.split('/')
-  const targets = routes
-    .filter((route) => `${route} `.includes(` dev ${device} `))
-    .map((route) => route.split(' ')[0] ?? '')
+  const [four, six] = [routeTargets(routes4, device), routeTargets(routes6, device)]
+  const targets = [...four, ...six]
   return {
     device,
     address,
     networks: [subnet, ...targets].filter((target) => target.includes('/')),
     hasDefaultRoute: targets.includes('default'),
+    isDeadEnd: isDeadEnd(address, () => ({ four, six })),
   }
 }
 

@@ -1,10 +1,12 @@
 // Finds what would keep hosts from becoming nodes. Each finding says what to do. Pure.
 
+import { oldResticText } from '../../../../api/backups/restic-release.ts'
 import { SNAP_ENGINE, SNAP_ENGINE_ADVICE } from '../../../../api/snap-engine.ts'
 import { IN_USER_NAMESPACE, USER_NAMESPACE_REFUSAL } from '../../../../api/user-namespace.ts'
 import { groupBy } from '../../../../lib/collections/group-by.ts'
 import { compareVersions } from '../../../docker/client.ts'
 import type { HostFacts } from '../hosts/host-facts.ts'
+import { missingModulesText } from '../hosts/kernel-modules.ts'
 import { fileFor, noFileText, type PackageFile } from '../package/package-source.ts'
 import { CONTROL_PORT } from './reach.ts'
 
@@ -19,7 +21,7 @@ const PROXY_PORTS = ['80/tcp', '443/tcp']
  * @param files the files of --package
  */
 export function checkNewHost(host: HostFacts, files: readonly PackageFile[], dataPort: number): readonly string[] {
-  const { login, system, architecture, glibc, engine, packager, missingPrograms } = host
+  const { login, system, architecture, glibc, engine, packager, missingPrograms, missingModules } = host
   if (system !== 'Linux') return [`${login}: it runs ${system || 'an unknown system'}, and nodes need Linux`]
   const file = fileFor(files, host)
   const installer = file ? file.packager : packager === 'apt' ? 'apt' : 'none'
@@ -27,6 +29,11 @@ export function checkNewHost(host: HostFacts, files: readonly PackageFile[], dat
   const ports = [CONTROL_PORT, `${dataPort}/udp`].filter((port) => host.usedPorts.includes(port))
   const findings = [
     !isKnown && `its architecture is ${architecture}, and nodes need amd64 or arm64`,
+    isKnown &&
+      host.is32Bit &&
+      'it runs a 32-bit system on a 64-bit kernel: install a 64-bit system, such as "Raspberry Pi OS (64-bit)" or Debian 12',
+    missingModules.refused.length > 0 &&
+      missingModulesText(host.kernel, [...new Set([...missingModules.refused, ...missingModules.unlisted])]),
     compareVersions(glibc || '0', OLDEST_GLIBC) < 0 &&
       `it has ${glibc ? `glibc ${glibc}` : 'no glibc'}: use a system with glibc ${OLDEST_GLIBC} or later, such as Debian 12`,
     host.userNamespace === 'refused' && `it ${USER_NAMESPACE_REFUSAL}`,
@@ -54,14 +61,22 @@ export function checkNewHost(host: HostFacts, files: readonly PackageFile[], dat
 }
 
 /** What does not keep a new host from joining, but will be in the way later. */
-export function hostWarnings({ login, usedPorts, hasSnapEngine }: HostFacts): readonly string[] {
+export function hostWarnings(host: HostFacts): readonly string[] {
+  const { login, usedPorts, hasSnapEngine, missingModules } = host
   const ports = PROXY_PORTS.filter((port) => usedPorts.includes(port))
   const warnings = [
     ports.length > 0 &&
       `another program listens on ${ports.join(' and ')}, so this node cannot serve the cluster's sites`,
     hasSnapEngine && `it has ${SNAP_ENGINE}. ${SNAP_ENGINE_ADVICE}`,
+    missingModules.unlisted.length > 0 && missingModulesText(host.kernel, missingModules.unlisted),
+    resticWarning(host.restic),
   ]
   return warnings.flatMap((text) => (text ? [`${login}: ${text}`] : []))
+}
+
+export function resticWarning(version: string | undefined): string | undefined {
+  const text = version === undefined ? undefined : oldResticText(version)
+  return text && `backups will not work on this node, because ${text}`
 }
 
 /** Splits the hosts into those that differ, and findings about logins that lead to a host that is already listed. */

@@ -53,7 +53,7 @@ export function chooseAddresses(
 
 /** The host's addresses that other hosts may reach, the most likely first. */
 export function ownAddresses(host: Host): readonly string[] {
-  const further = host.addresses.filter(({ device }) => !LOCAL_DEVICE.test(device))
+  const further = host.addresses.filter(mayBeReached)
   return [...new Set([...candidates(host), ...further].map(({ address }) => address))].slice(0, MAX_TESTED)
 }
 
@@ -65,6 +65,10 @@ export function candidateAddresses(host: Host, all: readonly Host[], wanted: rea
   return wanted.filter((text) => parseAddress(text) && !all.some((one) => namedAddress(one, [text])))
 }
 
+function mayBeReached({ device, isDeadEnd }: HostAddress): boolean {
+  return !isDeadEnd && !LOCAL_DEVICE.test(device)
+}
+
 /** The candidates, the best first. Further addresses of a device are left out, because they often move between hosts. */
 function candidates({ addresses }: Host): readonly HostAddress[] {
   const isSix = ({ address }: HostAddress): boolean => address.includes(':')
@@ -72,7 +76,7 @@ function candidates({ addresses }: Host): readonly HostAddress[] {
     4 * Number(isSix(one)) + 2 * Number(isPublicAddress(one.address)) + Number(!one.hasDefaultRoute)
   return addresses
     .filter((one) => addresses.find((first) => first.device === one.device && isSix(first) === isSix(one)) === one)
-    .filter(({ device }) => !LOCAL_DEVICE.test(device))
+    .filter(mayBeReached)
     .toSorted((a, b) => rank(a) - rank(b))
 }
 
@@ -107,7 +111,8 @@ function alone(host: Host, [manager]: readonly string[]): string | undefined {
 
 /** The first address of the host that --advertise-addr names. */
 export function namedAddress({ addresses, outerAddress }: Host, wanted: readonly string[]): string | undefined {
-  const all = [...addresses, ...(outerAddress ? [{ device: undefined, address: outerAddress }] : [])]
+  const own = addresses.toSorted((a, b) => Number(a.isDeadEnd ?? false) - Number(b.isDeadEnd ?? false))
+  const all = [...own, ...(outerAddress ? [{ device: undefined, address: outerAddress }] : [])]
   const fitting = (text: string): readonly string[] =>
     all
       .filter(({ device, address }) => text === device || text === address || isIn([text], address))

@@ -14,6 +14,7 @@ import type { HostFacts } from '../hosts/host-facts.ts'
 import { daemonAddress, loginText, requireLogin } from '../hosts/login.ts'
 import { choosePackages, packageFiles, packageFlag } from '../package/package-source.ts'
 import { readContext, saveContext } from '../saved-context.ts'
+import { addressPoolFlags, askedPool } from './address-pool.ts'
 import { type EncryptionPlan, inClearText } from './plan-encryption.ts'
 import { type Goal, planSetup, type SetupPlan } from './plan-setup.ts'
 import { SetupRun, stepText } from './setup-run.ts'
@@ -54,7 +55,7 @@ async function create(context: Context, flags: Flags, [name = '', ...hosts]: rea
   if (managers !== undefined && (managers < 1 || managers > logins.length)) {
     throw new CliError(`invalid --managers ${managers}: expected 1 to ${logins.length}, the number of hosts`)
   }
-  await setUp(context, flags, { kind: 'create', name, managers }, logins, undefined)
+  await setUp(context, flags, { kind: 'create', name, managers, pool: askedPool(flags) }, logins, undefined)
 }
 
 async function add(context: Context, flags: Flags, hosts: readonly string[]): Promise<void> {
@@ -210,6 +211,7 @@ export const clusterCreate: Command = {
   swarmctl cluster create --dry-run --advertise-addr 10.0.0.0/24 prod n1 n2 n3`,
   flags: [
     ...commonFlags,
+    ...addressPoolFlags,
     {
       name: 'encrypt',
       type: switchType,

@@ -9,6 +9,7 @@ import type { HostFacts } from '../hosts/host-facts.ts'
 import { leadsTo, nodeName } from '../hosts/node-logins.ts'
 import type { PackageFile } from '../package/package-source.ts'
 import type { SavedContext } from '../saved-context.ts'
+import { type AddressPool, checkPool } from './address-pool.ts'
 import { checkClocks, checkIdentities, checkNewHost, hostWarnings, withoutRepeats } from './check-hosts.ts'
 import { type AddressChoice, chooseAddresses, namedAddress } from './choose-addresses.ts'
 import { type EncryptionPlan, planEncryption } from './plan-encryption.ts'
@@ -18,7 +19,12 @@ import { triedAddresses } from './tried-addresses.ts'
 export type Role = 'manager' | 'worker'
 
 export type Goal =
-  | { readonly kind: 'create'; readonly name: string; readonly managers: number | undefined }
+  | {
+      readonly kind: 'create'
+      readonly name: string
+      readonly managers: number | undefined
+      readonly pool?: AddressPool
+    }
   | { readonly kind: 'add'; readonly role: Role }
 
 export interface ClusterFacts {
@@ -28,6 +34,7 @@ export interface ClusterFacts {
   readonly encryption?: string | undefined
   readonly nodes: readonly NodeJson[]
   readonly dataPort: number | undefined
+  readonly pool?: AddressPool
   readonly clockAheadMs: HostFacts['clockAheadMs']
 }
 
@@ -57,7 +64,13 @@ export type SetupStep =
   | { readonly kind: 'install' | 'wireguard' | 'docker-socket'; readonly host: HostFacts }
   /** Saves the context with this one host, so that a later run with other hosts makes no second cluster. */
   | { readonly kind: 'reserve'; readonly host: HostFacts }
-  | { readonly kind: 'init'; readonly host: HostFacts; readonly address: string; readonly name: string }
+  | {
+      readonly kind: 'init'
+      readonly host: HostFacts
+      readonly address: string
+      readonly name: string
+      readonly pool: AddressPool
+    }
   | { readonly kind: 'join'; readonly host: HostFacts; readonly address: string; readonly role: Role }
   | { readonly kind: 'promote' | 'remember' | 'grant'; readonly host: HostFacts }
 
@@ -72,7 +85,7 @@ export interface SetupPlan {
 }
 
 export function planSetup(situation: Situation): SetupPlan {
-  const { cluster, files, encrypt, reach } = situation
+  const { goal, cluster, files, encrypt, reach } = situation
   const repeats = withoutRepeats(situation.hosts)
   const hosts = repeats.distinct
   const fresh = hosts.filter(({ membership }) => membership.kind === 'none')
@@ -96,6 +109,7 @@ export function planSetup(situation: Situation): SetupPlan {
     ...choice.findings,
     ...members.flatMap((member) => checkAddress(situation, member)),
     ...checkContext(situation),
+    ...(goal.kind === 'create' && cluster?.name === goal.name ? checkPool(goal.pool ?? {}, cluster.pool ?? {}) : []),
   ]
   if (findings.length > 0) return { findings, warnings: [], steps: [], encryption, contextLogins: [] }
   const contextLogins = contextLoginsOf(situation, managers)
@@ -258,7 +272,7 @@ function membershipSteps(
     if (cluster || at > 0 || goal.kind === 'add') return [{ kind: 'join', host, address, role }]
     return [
       { kind: 'reserve', host },
-      { kind: 'init', host, address, name: goal.name },
+      { kind: 'init', host, address, name: goal.name, pool: goal.pool ?? {} },
     ]
   })
 }

@@ -11,7 +11,7 @@ import { printValue } from '../../../../lib/go-text/template/value.ts'
 import type { Context } from '../../../command.ts'
 import { type ApiClient, orUndefined } from '../../../docker/client.ts'
 import { CliError, ignoreCliError } from '../../../line/cli-error.ts'
-import type { HostFacts } from '../hosts/host-facts.ts'
+import { type HostFacts, readRestic } from '../hosts/host-facts.ts'
 import type { HostShell } from '../hosts/host-shell.ts'
 import { inParallel } from '../hosts/in-parallel.ts'
 import { changeNode, nodeName, rememberLogin } from '../hosts/node-logins.ts'
@@ -22,6 +22,7 @@ import { installPackage, installWireguard, stagePackage } from '../package/insta
 import type { HostPackage } from '../package/package-source.ts'
 import { persist } from '../persist.ts'
 import { saveContext } from '../saved-context.ts'
+import { resticWarning } from './check-hosts.ts'
 import type { EncryptionPlan } from './plan-encryption.ts'
 import type { Role, SetupStep } from './plan-setup.ts'
 
@@ -163,14 +164,14 @@ export class SetupRun {
   }
 
   async #take(step: SetupStep): Promise<void> {
-    const { context, contextName, shells, packageOf } = this.#options
+    const { context, contextName, shells } = this.#options
     const { host } = step
     const shell = shells.get(host.login)!
     const text = stepText(step)
     if (text !== undefined) context.stdout.write(`${text}\n`)
     switch (step.kind) {
       case 'install':
-        return installPackage(shell, await stagePackage(shell, packageOf(host)))
+        return this.#install(host, shell)
       case 'wireguard':
         if (!(await installWireguard(shell))) this.withoutWireguard.push(host.login)
         return
@@ -179,7 +180,7 @@ export class SetupRun {
       case 'reserve':
         return saveContext(context.config.directory, contextName, [host.login])
       case 'init':
-        return named(host, this.#init(host, step.address, step.name))
+        return named(host, this.#init(step))
       case 'join':
         return named(host, this.#join(host, step.address, step.role))
       case 'promote':
@@ -193,6 +194,14 @@ export class SetupRun {
     }
   }
 
+  async #install(host: HostFacts, shell: HostShell): Promise<void> {
+    const { context, packageOf } = this.#options
+    await installPackage(shell, await stagePackage(shell, packageOf(host)))
+    // The checks have judged a restic that was there before. Otherwise the package may have brought one.
+    const warning = host.restic === undefined && resticWarning(await readRestic(shell))
+    if (warning) context.stderr.write(`WARNING: ${host.login}: ${warning}\n`)
+  }
+
   async #takeSocket({ membership }: HostFacts, shell: HostShell): Promise<void> {
     const isLocked =
       membership.kind === 'manager' && (await this.#read<SwarmJson>('/swarm')).Spec.EncryptionConfig?.AutoLockManagers
@@ -201,12 +210,13 @@ export class SetupRun {
     if (membership.kind !== 'none') await awaitMember(shell, UnlockKey, this.#options.context.clock)
   }
 
-  async #init(host: HostFacts, address: string, name: string): Promise<void> {
+  async #init({ host, address, name, pool }: Extract<SetupStep, { kind: 'init' }>): Promise<void> {
     const client = this.#clientOf(host)
     const { setting } = this.#options.encryption
     const body = {
       ListenAddr: listenAddress(address),
       AdvertiseAddr: address,
+      ...pool,
       // Set encryption from the start, so that an interrupted run leaves no unencrypted cluster.
       Spec: { Labels: { [CLUSTER_NAME_LABEL]: name, ...(setting && { [CLUSTER.encryption.label]: setting }) } },
     }

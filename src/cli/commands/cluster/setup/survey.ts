@@ -101,6 +101,7 @@ export async function readCluster(clock: Clock, client: ApiClient): Promise<Clus
     encryption: Swarm?.Cluster?.Spec.Labels?.[CLUSTER.encryption.label],
     nodes,
     dataPort: Swarm?.Cluster?.DataPathPort || undefined,
+    pool: { DefaultAddrPool: Swarm?.Cluster?.DefaultAddrPool, SubnetSize: Swarm?.Cluster?.SubnetSize },
     clockAheadMs: { least: timeMs - clock.wallMs(), most: timeMs - askedMs },
   }
 }
