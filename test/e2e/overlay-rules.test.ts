@@ -169,24 +169,72 @@ quickTest('a container reaches published ports through any node', async (t) => {
 const counted = (where: Place, name: string, table = 'inet swarmctl') =>
   Number(/packets (\d+)/.exec(where.exec('nft', 'list', 'counter', ...table.split(' '), name))?.[1])
 
-quickTest('a client with an address of a cluster network is masqueraded and counted', async (t) => {
+quickTest("a client with an address of the task's own overlay is masqueraded and counted", async (t) => {
   const masked = () =>
     [one.host, two.host, three.host, one.dataPlane, two.dataPlane].map((at) => counted(at, 'masqueraded'))
-  const expected = { 1: [6, 0, 0, 0, 0], 2: [0, 6, 0, 0, 0], 3: [0, 0, 0, 2, 4] }
+  const expected = [0, 0, 0, 2, 4]
   for (const node of nodes) {
     const before = masked()
     const names: string[] = []
     for (let at = 0; at < 6; at++) {
       const protocol = at % 2 === 0 ? 'tcp' : 'udp'
       const answer = await client.ask(node.address, 8080, { localAddress: CLASHING_ADDRESS, protocol })
-      t.match(answer, /^web\d (169\.254\.77\.1|100\.64\.[24]\.1) /, 'masqueraded')
+      t.match(answer, /^web\d 100\.64\.[24]\.1 /, 'masqueraded')
       names.push(answer.split(' ')[0] ?? '')
     }
     t.equal(new Set(names).size, 3, 'local and remote tasks answer')
     const counts = masked().map((now, at) => now - (before[at] ?? 0))
-    const text = 'at the entry, or with the task where the entry does not know the network'
-    t.same(counts, expected[node.number as 1 | 2 | 3], text)
+    t.same(counts, expected, "on the task's node")
   }
+})
+
+/** Gives the client these addresses too, until the test ends. */
+function lendToClient(t: Test, addresses: readonly string[]): void {
+  const change = (verb: 'add' | 'del'): void => {
+    for (const address of addresses) {
+      const isSix = address.includes(':')
+      client.ip(`addr ${verb} ${address}${isSix ? '/128 nodad' : '/32'} dev eth0`)
+      for (const { host } of nodes) host.ip(`route ${verb} ${address} via ${isSix ? 'fd78::100' : '10.78.0.100'}`)
+    }
+  }
+  change('add')
+  t.teardown(() => change('del'))
+}
+
+quickTest('an overlay hides its addresses only from its own members', async (t) => {
+  // a task, a virtual address, the gateway, and the broadcast address of `front`
+  const addresses = ['10.0.1.11', '10.0.1.2', '10.0.1.1', '10.0.1.255', 'fd00:1::11', 'fd00:1::2', 'fd00:1::1']
+  lendToClient(t, addresses)
+  await client.request({ op: 'serve', name: 'database', port: 80 })
+  for (const address of addresses) {
+    t.match(await other.place.probe(address, 80, { bytes: 100_000 }), /^database .* 100000$/, address)
+    t.equal(other.place.attempt('busybox', 'ping', '-c1', '-W5', '-s3000', address).status, 0, 'a ping in fragments')
+    const { payload } = address.includes(':') ? {} : await client.nextPacket(253)
+    if (payload) other.place.sendRaw(address, 253, Buffer.from('out'))
+    if (payload) t.equal(String(await payload), 'out', 'it is the outside that gets the packet')
+  }
+  for (const address of ['10.0.1.11', '10.0.1.2', 'fd00:1::11']) {
+    const [member, stranger] = await Promise.all([asker, other].map(({ place }) => place.ask(address, 80, { localPort: 4100 })))
+    t.match([member, stranger], [/^web\d /, /^database /], 'from the same port at the same time')
+  }
+})
+
+quickTest('a task sees the address of a client that only another overlay has', async (t) => {
+  // the gateway and a task of `back`
+  const addresses = ['10.0.2.1', '10.0.2.31', 'fd00:2::1', 'fd00:2::31']
+  lendToClient(t, addresses)
+  for (const localAddress of addresses) {
+    for (const node of nodes) {
+      const entry = localAddress.includes(':') ? node.addressV6 : node.address
+      for (const protocol of ['tcp', 'udp'] as const) {
+        for (let at = 0; at < webs.length; at++)
+          t.match(await client.ask(entry, 8080, { localAddress, protocol }), new RegExp(`^web\\d ${localAddress} `))
+      }
+      t.equal(await client.ask(entry, 8090, { localAddress }), 'ECONNREFUSED', 'a refusal reaches it too')
+    }
+  }
+  const datagram = { localAddress: '10.0.2.31', protocol: 'udp', bytes: 1472 } as const
+  t.equal(await client.ask(two.address, 8080, datagram), 'EMSGSIZE', 'and so does an ICMP error')
 })
 
 quickTest('connections from one client port through two entry nodes to one task stay separate', async (t) => {

@@ -12,7 +12,7 @@ import { SeededRandom } from '../../src/lib/random.ts'
 import { SystemClock, sleep } from '../../src/lib/time/clock.ts'
 import { Commands } from '../../src/overlay/kernel/commands.ts'
 import { DesiredKernel, type KernelChange } from '../../src/overlay/kernel/desired-kernel.ts'
-import { describeEntry, type EntryMap, entryDevice, isIpv6 } from '../../src/overlay/kernel/entry.ts'
+import { describeEntry, type EntryMap, entryDevice, isIpv6, OUTSIDE_TABLE } from '../../src/overlay/kernel/entry.ts'
 import { overlayMtu, underlayMtu } from '../../src/overlay/kernel/mtu.ts'
 import { type ObservedTexts, observedEntrySteps, outputsOf } from '../../src/overlay/kernel/observe.ts'
 import { type Plan, plan } from '../../src/overlay/kernel/plan.ts'
@@ -56,6 +56,31 @@ const peerRecord = (number: number, over = {}): DataPlaneRecord => ({
 })
 const gateway: DataPlaneRecord = { kind: 'overlay-network', network: INGRESS }
 const overlay: DataPlaneRecord = { kind: 'overlay-network', network: front }
+
+t.test("an overlay's route to the outside comes before its address, and goes after it", async (t) => {
+  const [none, one] = [desired([]).entries, desired([overlay]).entries]
+  const order = (steps: Plan['adding'], ...wanted: readonly string[]): readonly string[] =>
+    steps.flatMap((step) => step.flatMap((batch) => batch.lines)).filter((line) => wanted.includes(line))
+  const route = '10.0.1.0/24 via 169.254.77.1 dev up0 onlink table 9999'
+  const adding = [`route replace ${route}`, 'addr replace 10.0.1.1/24 dev br4097']
+  t.same(order(plan(one, none, 'x').adding, ...adding), adding)
+  const removing = ['link del br4097', `route del ${route}`]
+  t.same(order(plan(none, one, 'x').removing, ...removing), removing)
+})
+
+t.test('a wide overlay does not lead the gateway network or the name server to the outside', async (t) => {
+  const subnets = ['fd00::/8', '169.254.0.0/16'].map((subnet) => ({ subnet, gateway: '' }))
+  const { entries } = desired([{ kind: 'overlay-network', network: network('wide', 4100, { subnets }) }])
+  const routes = [...entries.values()].flatMap((entry) =>
+    entry.kind === 'route' && entry.table === OUTSIDE_TABLE ? (parseCidr(entry.destination) ?? []) : [],
+  )
+  const isOutside = (text: string): boolean => {
+    const address = parseAddress(text)
+    return routes.some((route) => address && containsAddress(route, address))
+  }
+  const outside = ['fd00::1', 'fdff::1', '169.254.169.1', '169.254.77.56']
+  t.same([...outside, gatewayIpv6(config, '100.64.2.5'), DNS_ADDRESS].filter(isOutside), outside)
+})
 
 t.test('end points without an IPv4 address have unique MACs', async (t) => {
   t.equal(endpointMac(['fd00:1::5', '10.0.1.5']), '02:42:0a:00:01:05')
@@ -221,7 +246,7 @@ t.test('kernel entries of a record', async (t) => {
     t.ok(all.includes(line), line)
   }
   t.notOk(
-    all.some((line) => line.includes('vxge')),
+    all.some((line) => line.startsWith('link vxge')),
     'no encrypted tunnel',
   )
   const vip = service('s', 'front', { virtualIps: ['10.0.1.2'] })
@@ -243,7 +268,7 @@ t.test('kernel entries of a record', async (t) => {
   )
   const alone = desired([overlay], self)
   t.notOk(
-    lines(alone.entries).some((line) => line.includes('vxg')),
+    lines(alone.entries).some((line) => line.startsWith('link vxg')),
     'no gateway tunnel without a gateway network',
   )
   t.ok(lines(alone.entries).includes('addr replace 100.96.0.1/16 dev brg'), 'the egress network exists all the same')
@@ -488,6 +513,8 @@ t.test("output of ip and bridge is parsed into entries, without the kernel's own
     ]),
     text([
       { priority: 0, src: 'all', table: 'local' },
+      { priority: 9995, src: 'all', iif: 'brg', goto: 9997 },
+      { priority: 32766, src: 'all', table: 'main' },
       { priority: 10002, src: 'all', fwmark: '0x20002', fwmask: '0x3ffff', table: '10002' },
     ]),
     '',
@@ -512,6 +539,8 @@ t.test("output of ip and bridge is parsed into entries, without the kernel's own
     'neigh replace fd00:1::5 lladdr 02:42:0a:00:01:05 dev vx4097 nud permanent',
     'route replace default via 100.64.4.1 dev vxg onlink table 10002',
     'route replace unreachable fd99::1',
+    '-4 rule add pref 0 lookup local',
+    '-4 rule add pref 9995 iif brg goto 9997',
     '-4 rule add pref 10002 fwmark 0x20002/0x3ffff lookup 10002',
   ])
   t.throws(() => observedEntries(['Cannot open network namespace']), { code: 'KERNEL_UNREADABLE' })

@@ -30,6 +30,7 @@ import {
   LINK_PREFIX,
   LINK_PREFIX_V6,
   MARK_MASK,
+  PEER_MARK_BIT,
   peerMark,
   routingTable,
   tunnelName,
@@ -40,6 +41,7 @@ import { EGRESS_NETWORK_ID, type LocalAttachment, type Self } from '../records/d
 import type { Placement } from './container-link.ts'
 import { type BridgePort, isIpv6, type KernelEntry, type LinkMake, MAIN_TABLE } from './entry.ts'
 import { carriesIpv6, overlayMtu } from './mtu.ts'
+import { outsideRoutes, outsideRules } from './outside-routes.ts'
 
 /** The settings and cluster-wide facts that are needed, besides a record itself, to derive the record's kernel entries. */
 export interface DeriveContext {
@@ -68,7 +70,6 @@ export interface DeriveContext {
  * priorities start at 10,000, so unmarked packets skip all those rules.
  */
 const UNMARKED_PRIORITY = 9999
-const PEER_MARK_BIT = 0x20000
 const ENCRYPTED_PRIORITY_OFFSET = 10_000
 const FAMILIES = [4, 6] as const
 /**
@@ -89,6 +90,7 @@ export function deriveBase(around: DeriveContext): readonly KernelEntry[] {
     { kind: 'address', device: config.dataPlaneLink, address: `${config.dataPlaneLinkAddressV6}/${LINK_PREFIX_V6}` },
     route(4, MAIN_TABLE, 'default', config.hostLinkAddress, config.dataPlaneLink),
     route(6, MAIN_TABLE, 'default', config.hostLinkAddressV6, config.dataPlaneLink),
+    ...FAMILIES.flatMap(outsideRules),
     ...FAMILIES.map((family) => ({
       kind: 'rule' as const,
       family,
@@ -216,6 +218,7 @@ export function deriveNetwork(network: OverlayNetwork, around: DeriveContext): r
     deviceEntry(bridge, mtu),
     ...fitting(mtu, [linkLocal(bridge)]),
     deviceEntry(tunnel, mtu, bridge, { hairpin: false, isolated: false }),
+    ...outsideRoutes(config, network),
     ...network.subnets.flatMap(({ subnet, gateway }): readonly KernelEntry[] =>
       gateway === ''
         ? []

@@ -57,18 +57,36 @@ export type KernelEntry =
       readonly via: string
       readonly device: string
     }
-  | {
+  | ({
       readonly kind: 'rule'
       readonly family: 4 | 6
       readonly priority: number
+      /** The link through which the packet came; absent: any. */
+      readonly from?: string
       readonly mark: number
+      /** 0: the rule does not test the mark. */
       readonly mask: number
-      readonly table: number
-    }
+    } & RuleAction)
+
+/** A routing rule looks into a table, or skips to the rule with the priority `goto`. */
+export type RuleAction = { readonly table: number } | { readonly goto: number }
 
 export type EntryMap = ReadonlyMap<string, KernelEntry>
 
 export const MAIN_TABLE = 254
+export const LOCAL_TABLE = 255
+/** The table in which the subnets of overlays lead to the host (see outside-routes.ts). */
+export const OUTSIDE_TABLE = 9999
+
+const TABLE_NAMES: ReadonlyMap<number, string> = new Map([
+  [MAIN_TABLE, 'main'],
+  [LOCAL_TABLE, 'local'],
+])
+
+/** The number of a table as `ip` prints it; NaN for a name that the data plane does not use. */
+export function tableNumber(text: string): number {
+  return [...TABLE_NAMES].find(([, name]) => name === text)?.[0] ?? Number(text)
+}
 
 export function entryKey(entry: KernelEntry): string {
   switch (entry.kind) {
@@ -257,7 +275,13 @@ function routeText({ family, table, destination, via, device }: Extract<KernelEn
   return `${to}${via === '' ? '' : ` via ${via}`} dev ${device}${via === '' ? '' : ' onlink'}${where}`
 }
 
-function ruleText({ priority, mark, mask, table }: Extract<KernelEntry, { kind: 'rule' }>): string {
+function ruleText(rule: Extract<KernelEntry, { kind: 'rule' }>): string {
+  const { priority, from, mark, mask } = rule
   const number = (value: number) => `0x${value.toString(16)}`
-  return `pref ${priority} fwmark ${number(mark)}/${number(mask)} lookup ${table === MAIN_TABLE ? 'main' : table}`
+  return [
+    `pref ${priority}`,
+    ...(from === undefined ? [] : [`iif ${from}`]),
+    ...(mask === 0 ? [] : [`fwmark ${number(mark)}/${number(mask)}`]),
+    'goto' in rule ? `goto ${rule.goto}` : `lookup ${TABLE_NAMES.get(rule.table) ?? rule.table}`,
+  ].join(' ')
 }

@@ -4,7 +4,7 @@
 import type { Steps } from '../../lib/async/slices.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { BRIDGE_LINK_LOCAL, BRIDGE_PORT_PREFIX, containerPort } from '../records/data-plane-config.ts'
-import { type EntryMap, entryKey, type KernelEntry, type LinkMake, MAIN_TABLE } from './entry.ts'
+import { type EntryMap, entryKey, type KernelEntry, type LinkMake, tableNumber } from './entry.ts'
 import type { ListedLink } from './host-survey.ts'
 
 /** Outputs of the commands in OBSERVE_BATCHES, in the same order. */
@@ -125,6 +125,8 @@ interface RawRoute {
 
 interface RawRule {
   readonly priority: number
+  readonly iif?: string
+  readonly goto?: number
   readonly fwmark?: string
   readonly fwmask?: string
   readonly table?: string
@@ -207,19 +209,22 @@ function neighbourEntries({ dst, dev, lladdr }: RawNeighbour): readonly KernelEn
 const OTHERS_ROUTES = new Set(['kernel', 'ra', 'redirect'])
 
 function routeEntries(raw: RawRoute, family: 4 | 6): readonly KernelEntry[] {
-  const { type = 'unicast', dst, gateway = '', dev = '', table, protocol = '' } = raw
+  const { type = 'unicast', dst, gateway = '', dev = '', table = 'main', protocol = '' } = raw
   if (OTHERS_ROUTES.has(protocol) || table === 'local') return []
-  const number = table === undefined || table === 'main' ? MAIN_TABLE : Number(table)
+  const number = tableNumber(table)
   const unreachable = type === 'unreachable'
   if (Number.isNaN(number) || (type !== 'unicast' && !unreachable)) return []
   const [via, device] = unreachable ? ['', ''] : [gateway, dev]
   return [{ kind: 'route', family, table: number, destination: dst, via, device }]
 }
 
-/** Turns a routing rule into an entry. Rules without a mark are the kernel's own, and are left out. */
-function ruleEntries({ priority, fwmark, fwmask, table }: RawRule, family: 4 | 6): readonly KernelEntry[] {
-  if (fwmark === undefined) return []
-  const mask = fwmask === undefined ? 0xffffffff : Number(fwmask)
-  const number = table === 'main' ? MAIN_TABLE : Number(table)
-  return [{ kind: 'rule', family, priority, mark: Number(fwmark), mask, table: number }]
+/** The priority of the first of the kernel's two last rules, which stay. */
+const KERNEL_RULES_PRIORITY = 32766
+
+function ruleEntries(raw: RawRule, family: 4 | 6): readonly KernelEntry[] {
+  const { priority, iif, fwmark, fwmask = '0xffffffff', table = 'unspecified', goto } = raw
+  const action = goto === undefined ? { table: tableNumber(table) } : { goto }
+  if (priority >= KERNEL_RULES_PRIORITY || Number.isNaN(action.table)) return []
+  const [mark, mask] = fwmark === undefined ? [0, 0] : [Number(fwmark), Number(fwmask)]
+  return [{ kind: 'rule', family, priority, ...(iif !== undefined && { from: iif }), mark, mask, ...action }]
 }

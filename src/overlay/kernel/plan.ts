@@ -9,6 +9,7 @@ import {
   entryKey,
   type KernelEntry,
   linkLine,
+  OUTSIDE_TABLE,
   removeLines,
   sameEntry,
   type Tool,
@@ -118,7 +119,7 @@ function* adding(
       remade.map((device) => `link del ${device}`),
     ),
     batch('ip', inHost, true),
-    batch('ip', [...inDataPlane, ...lines('ip', 'device', 'address')]),
+    batch('ip', [...inDataPlane, ...lines('ip', 'device', 'outside-route', 'address')]),
     [
       ...batch('bridge', lines('bridge', 'tunnel-fdb', 'bridge-fdb')),
       ...batch('ip', [...lines('ip', 'neighbour', 'route'), ...removed('ip'), ...lines('ip', 'rule')]),
@@ -127,7 +128,16 @@ function* adding(
   ].filter((step) => step.length > 0)
 }
 
-type LinesOf = (tool: Tool, ...kinds: readonly KernelEntry['kind'][]) => readonly string[]
+/**
+ * An overlay's routes to the outside come before its addresses, and go after them. In between, this node would take the packets of open
+ * connections with an outside machine at the gateway's address, and reset them.
+ */
+type LineKind = KernelEntry['kind'] | 'outside-route'
+type LinesOf = (tool: Tool, ...kinds: readonly LineKind[]) => readonly string[]
+
+function lineKind(entry: KernelEntry): LineKind {
+  return entry.kind === 'route' && entry.table === OUTSIDE_TABLE ? 'outside-route' : entry.kind
+}
 
 function* linesByKind(
   entries: readonly KernelEntry[],
@@ -136,7 +146,7 @@ function* linesByKind(
   const sorted = new Map<string, string[]>()
   let count = 0
   for (const entry of entries) {
-    const group = `${toolOf(entry)} ${entry.kind}`
+    const group = `${toolOf(entry)} ${lineKind(entry)}`
     const lines = sorted.get(group)
     if (lines) lines.push(...linesOf(entry))
     else sorted.set(group, [...linesOf(entry)])
@@ -149,7 +159,7 @@ function* removing(surplus: readonly KernelEntry[]): Steps<readonly Step[]> {
   const lines = yield* linesByKind(surplus, removeLines)
   const step = [
     ...batch('bridge', lines('bridge', 'bridge-fdb', 'tunnel-fdb')),
-    ...batch('ip', lines('ip', 'rule', 'route', 'neighbour', 'address', 'link')),
+    ...batch('ip', lines('ip', 'rule', 'route', 'neighbour', 'address', 'link', 'outside-route')),
     ...batch('ip6', lines('ip6', 'rule')),
   ]
   return step.length === 0 ? [] : [step]

@@ -196,8 +196,11 @@ export function encryptedRoutingTable(nodeNumber: number): number {
  * consists of the node's number (16 bits), 0x10000 for a tunnel over WireGuard, and 0x20000 in every mark.
  */
 export const MARK_MASK = 0x3ffff
+export const PEER_MARK_BIT = 0x20000
+/** Marks a packet of the data plane itself that is meant for the outside, although an overlay has its destination address. */
+export const OUTSIDE_MARK = 0x200_0000
 export function peerMark(nodeNumber: number): number {
-  return 0x20000 | nodeNumber
+  return PEER_MARK_BIT | nodeNumber
 }
 export function encryptedPeerMark(nodeNumber: number): number {
   return 0x30000 | nodeNumber

@@ -8,6 +8,7 @@ import {
   GATEWAY_BRIDGE,
   GATEWAY_TUNNEL,
   GATEWAY_TUNNEL_ENCRYPTED,
+  OUTSIDE_MARK,
 } from '../records/data-plane-config.ts'
 import { BALANCED_TABLE, balancedTable, GATEWAY_MACS, noteBalanced } from './balanced-replies.ts'
 import { hopLimitChains } from './hop-limit.ts'
@@ -17,6 +18,8 @@ import { ACCEPT_PROBES, PROBE_CHAINS, RECEIVE_PROBES } from './probe-rules.ts'
 
 /** Name of the chain that refuses connections if no task can take them. */
 export const REFUSE_CHAIN = 'refuse'
+/** Name of the chain that gives a client the gateway's address. */
+export const MASQUERADE_CHAIN = 'hide_client'
 /** Names of counters in the inet table. */
 export const ISOLATED_COUNTER = 'isolated'
 export const MASQUERADED_COUNTER = 'masqueraded'
@@ -51,6 +54,7 @@ function inetTable({
   linkSubnet,
   linkSubnetV6,
 }: DataPlaneConfig): string {
+  const entrances = `{ "${up}", "${GATEWAY_TUNNEL}", "${GATEWAY_TUNNEL_ENCRYPTED}" }`
   return `table inet ${DATA_PLANE_TABLE}
 delete table inet ${DATA_PLANE_TABLE}
 table inet ${DATA_PLANE_TABLE} {
@@ -74,6 +78,9 @@ ${memberMaps()}
   set overlays { type ifname . ifname; }
   set subnets4 { type ipv4_addr; flags interval; }
   set subnets6 { type ipv6_addr; flags interval; }
+  # gateway addresses of this node's tasks, with a chain that knows their overlays
+  map clients4 { type ipv4_addr : verdict; }
+  map clients6 { type ipv6_addr : verdict; }
   # gateway addresses of containers that are on internal networks only
   set confined4 { type ipv4_addr; }
   set confined6 { type ipv6_addr; }
@@ -127,6 +134,16 @@ ${memberMaps()}
     udp sport 53 notrack
   }
 
+  # A refusal or an ICMP error for an outside machine must not go to the overlay that has the same address.
+  chain errors_to_outside {
+    type route hook output priority mangle; policy accept;
+    ct state != related accept
+    ct original ip saddr @subnets4 ct original ip daddr @subnets4 ct original ip daddr != ${entryAddress} accept
+    ct original ip6 saddr @subnets6 ct original ip6 daddr @subnets6 accept
+    ip daddr @subnets4 meta mark set ${OUTSIDE_MARK}
+    ip6 daddr @subnets6 meta mark set ${OUTSIDE_MARK}
+  }
+
   # Replies go back through the entry node from which the connection came.
   chain mangle {
     type filter hook prerouting priority mangle; policy accept;
@@ -157,6 +174,8 @@ ${memberMaps()}
     ct direction original ip6 daddr @draining6
     ct direction reply ip6 saddr @draining6
     iifname . oifname @overlays goto within
+    # Nothing else enters an overlay, even while its route to the outside is missing.
+    oifname . oifname @overlays counter name "${ISOLATED_COUNTER}" drop
     iifname "${GATEWAY_TUNNEL}" jump clear
     oifname "${GATEWAY_TUNNEL}" jump clear
     tcp flags syn tcp option maxseg size set rt mtu
@@ -211,12 +230,22 @@ ${memberMaps()}
     iifname "${GATEWAY_BRIDGE}" oifname "${GATEWAY_BRIDGE}" ip saddr @proxies masquerade
     iifname "${GATEWAY_BRIDGE}" oifname "${up}" snat ip to ${entryAddress}
     iifname "${GATEWAY_BRIDGE}" oifname "${up}" masquerade
-    # A client with an address of a cluster network: the container would send its replies to that network.
-    iifname ${TUNNELS} oifname "${GATEWAY_BRIDGE}" ip saddr @subnets4 counter name "${MASQUERADED_COUNTER}" masquerade
-    iifname ${TUNNELS} oifname "${GATEWAY_BRIDGE}" ip6 saddr @subnets6 counter name "${MASQUERADED_COUNTER}" masquerade
+    oifname "${GATEWAY_BRIDGE}" iifname ${entrances} ip saddr @subnets4 goto client_in_overlay
+    oifname "${GATEWAY_BRIDGE}" iifname ${entrances} ip6 saddr @subnets6 goto client_in_overlay
     # The addresses of the link to the host are the same on every node, so they are not valid outside.
     oifname ${TUNNELS} ip saddr ${linkSubnet} snat ip to oifname map @own4
     oifname ${TUNNELS} ip6 saddr ${linkSubnetV6} snat ip6 to oifname map @own6
+  }
+
+  # An outside client with an address of an overlay (see client-rules.ts).
+  chain client_in_overlay {
+    ip daddr vmap @clients4
+    ip6 daddr vmap @clients6
+    goto ${MASQUERADE_CHAIN}
+  }
+
+  chain ${MASQUERADE_CHAIN} {
+    counter name "${MASQUERADED_COUNTER}" masquerade
   }
 }
 `

@@ -1,5 +1,5 @@
-// Creates the nftables set elements that depend on the cluster's networks. They allow forwarding within an overlay, and masquerade clients
-// that have an address of a cluster network.
+// Creates the nftables set elements that depend on the cluster's networks. They allow forwarding within an overlay, and recognise clients
+// that have an address of a cluster network. The host masquerades those of the gateway network, and client-rules.ts decides on the others.
 
 import type { OverlayNetwork } from '../../api/data-plane.ts'
 import { type Cidr, containsCidr, formatCidr, parseCidr } from '../../lib/ip/cidr.ts'
@@ -28,8 +28,8 @@ export function networksFragment(config: DataPlaneConfig, networks: Iterable<Ove
   const fixed = [config.egressSubnet, config.wireguardSubnet, gatewaySubnetV6(config)].flatMap(
     (text) => parseCidr(text) ?? [],
   )
-  const everything = [...subnets.flatMap(({ cidr }) => cidr ?? []), ...fixed]
-  elements.push(...subnetElements('dataPlane', overlays), ...subnetElements('host', everything))
+  const gateway = [...subnets.flatMap(({ network, cidr }) => (cidr && network.ingress ? [cidr] : [])), ...fixed]
+  elements.push(...subnetElements('dataPlane', overlays), ...subnetElements('host', gateway))
   return elementFragment(elements)
 }
 

@@ -14,6 +14,7 @@ import { atOnce, type Steps } from '../../lib/async/slices.ts'
 import { SetMap } from '../../lib/collections/set-map.ts'
 import { type DataPlaneConfig, gatewayIpv6, gatewayNetwork } from '../records/data-plane-config.ts'
 import type { DesiredState, LocalAttachment } from '../records/desired-state.ts'
+import { clientsFragment } from './client-rules.ts'
 import { dataPlaneTables } from './data-plane-tables.ts'
 import { type Ending, endingOf, endsMore, isGone, isSilent } from './ending.ts'
 import { additions, addressFragment, difference, EMPTY_FRAGMENT, type Fragment, type Scripts } from './fragment.ts'
@@ -328,7 +329,7 @@ export class RuleSet {
     const ids = [serviceId(serviceKey(endpoint))]
     if (endpoint.httpRole) ids.push(`http ${key}`)
     if (endpoint.encrypted) ids.push(`sealed ${key}`, 'unused-port')
-    if (endpoint.nodeNumber === self?.number) ids.push(`confined ${endpoint.taskId}`)
+    if (endpoint.nodeNumber === self?.number) ids.push(`task ${endpoint.taskId}`)
     return ids
   }
 
@@ -388,8 +389,8 @@ export class RuleSet {
       }
       case 'http':
         return proxyFragment(this.#options.config.backendSubnet, this.#endpoints.get(key), state.self?.number)
-      case 'confined':
-        return this.#deriveConfined(state, key)
+      case 'task':
+        return this.#deriveTask(state, key)
       case 'local': {
         const local = this.#locals.get(key)
         if (!local) return EMPTY_FRAGMENT
@@ -424,20 +425,15 @@ export class RuleSet {
     })
   }
 
-  /** Keeps a task from reaching the outside if all of its networks, apart from the gateway network, are internal. */
-  #deriveConfined(state: DesiredState, taskId: string): Fragment {
-    const endpoints = [...this.#endpointsOfTask.of(taskId)].flatMap((key) => this.#endpoints.get(key) ?? [])
-    const placed = endpoints.flatMap((endpoint) => {
-      const network = state.networks.get(endpoint.networkId)
-      return network ? [{ endpoint, network }] : []
-    })
-    const others = placed.filter(({ network }) => !network.ingress)
-    if (others.length === 0 || others.some(({ network }) => !network.internal)) return EMPTY_FRAGMENT
-    const gateways = placed.filter(({ network }) => network.ingress)
-    return addressFragment(
-      'confined',
-      gateways.flatMap(({ endpoint, network }) => addressesIn(this.#options.config, endpoint, network)),
-    )
+  /** The rules that depend on all networks of a task. It cannot reach the outside if all of its overlays are internal. */
+  #deriveTask(state: DesiredState, taskId: string): Fragment {
+    const overlays = [...this.#endpointsOfTask.of(taskId)]
+      .flatMap((key) => state.networks.get(this.#endpoints.get(key)?.networkId ?? '') ?? [])
+      .filter(({ ingress }) => !ingress)
+    const { routed } = this.addressesOf(state, taskId)
+    const clients = clientsFragment(taskId, routed, overlays)
+    if (overlays.length === 0 || overlays.some(({ internal }) => !internal)) return clients
+    return { ...clients, elements: [...clients.elements, ...addressFragment('confined', routed).elements] }
   }
 }
 

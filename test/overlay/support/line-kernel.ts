@@ -8,6 +8,7 @@ import {
   type KernelEntry,
   type LinkMake,
   MAIN_TABLE,
+  tableNumber,
 } from '../../../src/overlay/kernel/entry.ts'
 import type { Batch, Plan, Step } from '../../../src/overlay/kernel/plan.ts'
 
@@ -167,8 +168,10 @@ export class LineKernel {
     const [mark, mask] = after(words, 'fwmark').split('/').map(Number)
     const priority = Number(after(words, 'pref'))
     if (verb === 'add' && this.#entries.has(`rule ${family} ${priority}`)) throw new Error(`a second rule: ${line}`)
-    const table = after(words, 'lookup') === 'main' ? MAIN_TABLE : Number(after(words, 'lookup'))
-    this.#change(verb, line, { kind: 'rule', family, priority, mark: mark ?? 0, mask: mask ?? 0, table })
+    const [from, goto] = [after(words, 'iif'), after(words, 'goto')]
+    const action = goto === '' ? { table: tableNumber(after(words, 'lookup')) } : { goto: Number(goto) }
+    const tests = { ...(from !== '' && { from }), mark: mark ?? 0, mask: mask ?? 0 }
+    this.#change(verb, line, { kind: 'rule', family, priority, ...tests, ...action })
   }
 }
 

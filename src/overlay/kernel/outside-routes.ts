@@ -1,0 +1,64 @@
+// Lets an overlay hide its addresses only from its own members. All overlays of a node share the data plane's routes, so a packet for the
+// outside's 10.0.1.50 would go to the overlay 10.0.1.0/24, whoever sent it. But members use their own link to the overlay, so whatever
+// comes from the gateway network means the outside. Routing rules send those packets to a table in which each overlay leads to the host.
+
+import type { OverlayNetwork } from '../../api/data-plane.ts'
+import { addressCount, type Cidr, containsCidr, formatCidr, type IpFamily, parseCidr } from '../../lib/ip/cidr.ts'
+import {
+  type DataPlaneConfig,
+  GATEWAY_BRIDGE,
+  GATEWAY_TUNNEL,
+  GATEWAY_TUNNEL_ENCRYPTED,
+  gatewaySubnetV6,
+  OUTSIDE_MARK,
+  PEER_MARK_BIT,
+} from '../records/data-plane-config.ts'
+import { type KernelEntry, LOCAL_TABLE, OUTSIDE_TABLE } from './entry.ts'
+
+const FIRST_FOR_CONTAINERS = 9997
+
+/**
+ * The rules come before those for the peers, and replace the kernel's first rule, which would keep the address of each overlay's gateway
+ * for this node.
+ *
+ * A release without these rules deletes those that test a mark, empties OUTSIDE_TABLE, and leaves the rest. The kernel skips a `goto` whose
+ * target is gone, so what remains routes like the kernel's first rule.
+ */
+export function outsideRules(family: IpFamily): readonly KernelEntry[] {
+  const unmarked = { mark: 0, mask: PEER_MARK_BIT }
+  const rule = { kind: 'rule', family, mark: 0, mask: 0 } as const
+  return [
+    { ...rule, priority: 9992, mark: OUTSIDE_MARK, mask: OUTSIDE_MARK, table: OUTSIDE_TABLE },
+    { ...rule, priority: 9993, from: GATEWAY_TUNNEL, table: OUTSIDE_TABLE },
+    { ...rule, priority: 9994, from: GATEWAY_TUNNEL_ENCRYPTED, table: OUTSIDE_TABLE },
+    // A reply with a peer's mark must skip both tables, and go back through that peer.
+    { ...rule, priority: 9995, from: GATEWAY_BRIDGE, goto: FIRST_FOR_CONTAINERS },
+    { ...rule, priority: 9996, table: LOCAL_TABLE },
+    { ...rule, priority: FIRST_FOR_CONTAINERS, from: GATEWAY_BRIDGE, ...unmarked, table: OUTSIDE_TABLE },
+    { ...rule, priority: 9998, from: GATEWAY_BRIDGE, ...unmarked, table: LOCAL_TABLE },
+  ]
+}
+
+/** An overlay such as fd00::/8 may contain a range of the data plane itself, which must stay inside. */
+export function outsideRoutes(config: DataPlaneConfig, { subnets }: OverlayNetwork): readonly KernelEntry[] {
+  const inside = [gatewaySubnetV6(config), `${config.dnsAddress}/30`].flatMap((text) => parseCidr(text) ?? [])
+  return subnets
+    .flatMap(({ subnet }) => parseCidr(subnet) ?? [])
+    .flatMap((cidr) => without(cidr, inside))
+    .map((cidr) => ({
+      kind: 'route',
+      family: cidr.family,
+      table: OUTSIDE_TABLE,
+      destination: formatCidr(cidr),
+      via: cidr.family === 4 ? config.hostLinkAddress : config.hostLinkAddressV6,
+      device: config.dataPlaneLink,
+    }))
+}
+
+/** The fewest subnets that cover `cidr` except for `holes`. */
+function without(cidr: Cidr, holes: readonly Cidr[]): readonly Cidr[] {
+  if (holes.some((hole) => containsCidr(hole, cidr))) return []
+  if (!holes.some((hole) => containsCidr(cidr, hole))) return [cidr]
+  const lower = { ...cidr, prefix: cidr.prefix + 1 }
+  return [lower, { ...lower, base: lower.base + addressCount(lower) }].flatMap((half) => without(half, holes))
+}
