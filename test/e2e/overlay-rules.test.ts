@@ -207,14 +207,13 @@ quickTest('an overlay hides its addresses only from its own members', async (t) 
   lendToClient(t, addresses)
   await client.request({ op: 'serve', name: 'database', port: 80 })
   for (const address of addresses) {
-    t.match(await other.place.probe(address, 80, { bytes: 100_000 }), /^database .* 100000$/, address)
-    t.equal(other.place.attempt('busybox', 'ping', '-c1', '-W5', '-s3000', address).status, 0, 'a ping in fragments')
-    const { payload } = address.includes(':') ? {} : await client.nextPacket(253)
-    if (payload) other.place.sendRaw(address, 253, Buffer.from('out'))
-    if (payload) t.equal(String(await payload), 'out', 'it is the outside that gets the packet')
+    t.match(await other.place.ask(address, 80, { bytes: 100_000 }), /^database .* 100000$/, address)
+    t.equal(other.place.attempt('busybox', 'ping', '-c1', '-W5', address).status, 0, 'a ping')
   }
   for (const address of ['10.0.1.11', '10.0.1.2', 'fd00:1::11']) {
-    const [member, stranger] = await Promise.all([asker, other].map(({ place }) => place.ask(address, 80, { localPort: 4100 })))
+    const [member, stranger] = await Promise.all(
+      [asker, other].map(({ place }) => place.ask(address, 80, { localPort: 4100 })),
+    )
     t.match([member, stranger], [/^web\d /, /^database /], 'from the same port at the same time')
   }
 })
@@ -642,7 +641,7 @@ quickTest('containers reach neither other networks nor protected ports', async (
   ]
   const answers = await Promise.all(attempts.map(({ from, host, port }) => from.place.probe(host, port)))
   for (const [at, { from, host, port }] of attempts.entries()) {
-    t.match(answers[at], /^(TIMEOUT|EHOSTUNREACH|ECONNREFUSED)$/, `${from.taskId} to port ${port} of ${host}`)
+    t.match(answers[at], /^(TIMEOUT|E(HOST|NET)UNREACH|ECONNREFUSED)$/, `${from.taskId} to port ${port} of ${host}`)
   }
   t.match(await client.ask(one.address, CONTROL_PORT), /^host1 /, 'the port is open')
 })

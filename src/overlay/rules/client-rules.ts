@@ -21,7 +21,12 @@ export function clientsFragment(
     .map(({ subnet }) => `${subnet.includes(':') ? 'ip6' : 'ip'} saddr ${subnet} goto ${MASQUERADE_CHAIN}`)
     .toSorted()
   const elements = addresses.map(
-    (key): SetElement => ({ table: 'dataPlane', set: `clients${key.includes(':') ? 6 : 4}`, key, value: `goto ${chain}` }),
+    (key): SetElement => ({
+      table: 'dataPlane',
+      set: `clients${key.includes(':') ? 6 : 4}`,
+      key,
+      value: `goto ${chain}`,
+    }),
   )
   return { ...EMPTY_FRAGMENT, chains: new Map([[chain, [...hidden, 'accept'].join('\n    ')]]), elements }
 }

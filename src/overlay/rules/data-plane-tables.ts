@@ -229,7 +229,8 @@ ${memberMaps()}
     # A back end on the proxy's node cannot reply across the bridge.
     iifname "${GATEWAY_BRIDGE}" oifname "${GATEWAY_BRIDGE}" ip saddr @proxies masquerade
     iifname "${GATEWAY_BRIDGE}" oifname "${up}" snat ip to ${entryAddress}
-    iifname "${GATEWAY_BRIDGE}" oifname "${up}" masquerade
+    # A masquerade would choose the gateway of an overlay as the source if the outside machine has that address too.
+    iifname "${GATEWAY_BRIDGE}" oifname "${up}" snat ip6 to ${dataPlaneLinkAddressV6}
     oifname "${GATEWAY_BRIDGE}" iifname ${entrances} ip saddr @subnets4 goto client_in_overlay
     oifname "${GATEWAY_BRIDGE}" iifname ${entrances} ip6 saddr @subnets6 goto client_in_overlay
     # The addresses of the link to the host are the same on every node, so they are not valid outside.

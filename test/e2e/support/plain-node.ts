@@ -14,8 +14,8 @@ import {
   type OverlayService,
 } from '../../../src/api/data-plane.ts'
 import { describeEntry } from '../../../src/overlay/kernel/entry.ts'
-import { outsideRoutes, outsideRules } from '../../../src/overlay/kernel/outside-routes.ts'
 import { inDialect, NFT_TRIAL, nftDialect } from '../../../src/overlay/kernel/nft-dialect.ts'
+import { outsideRoutes, outsideRules } from '../../../src/overlay/kernel/outside-routes.ts'
 import {
   bridgeMac,
   bridgeName,
@@ -300,7 +300,11 @@ export class PlainNode {
       `link set ${GATEWAY_TUNNEL} up`,
     )
     const outside = [...outsideRules(4), ...outsideRules(6), ...networks.flatMap((one) => outsideRoutes(config, one))]
-    dataPlane.ip(...outside.map((entry) => describeEntry(entry).replace(/^-4 /, '')), 'rule del pref 0', '-6 rule del pref 0')
+    dataPlane.ip(
+      ...outside.map((entry) => describeEntry(entry).replace(/^-4 /, '')),
+      'rule del pref 0',
+      '-6 rule del pref 0',
+    )
     for (const number of numbers) if (number !== this.number) this.#meet(number)
     for (const network of networks) this.#wireNetwork(network)
   }
