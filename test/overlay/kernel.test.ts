@@ -68,6 +68,17 @@ t.test("an overlay's route to the outside comes before its address, and goes aft
   t.same(order(plan(none, one, 'x').removing, ...removing), removing)
 })
 
+t.test('0.8.0 can delete each routing rule that it sees, and keeps the one for local addresses', async (t) => {
+  const rules = lines(desired([gateway, overlay, peerRecord(1), peerRecord(2)]).entries).filter((line) =>
+    line.includes('rule add'),
+  )
+  t.same(
+    rules.filter((line) => line.includes('fwmark') && !/ lookup (main|\d+)/.test(line)),
+    [],
+  )
+  t.ok(rules.includes('-4 rule add pref 9998 lookup local'))
+})
+
 t.test('a wide overlay does not lead the gateway network or the name server to the outside', async (t) => {
   const subnets = ['fd00::/8', '169.254.0.0/16'].map((subnet) => ({ subnet, gateway: '' }))
   const { entries } = desired([{ kind: 'overlay-network', network: network('wide', 4100, { subnets }) }])
@@ -513,7 +524,7 @@ t.test("output of ip and bridge is parsed into entries, without the kernel's own
     ]),
     text([
       { priority: 0, src: 'all', table: 'local' },
-      { priority: 9995, src: 'all', iif: 'brg', goto: 9997 },
+      { priority: 9995, src: 'all', iif: 'brg', table: '9999', goto: 9999 },
       { priority: 32766, src: 'all', table: 'main' },
       { priority: 10002, src: 'all', fwmark: '0x20002', fwmask: '0x3ffff', table: '10002' },
     ]),
@@ -540,7 +551,7 @@ t.test("output of ip and bridge is parsed into entries, without the kernel's own
     'route replace default via 100.64.4.1 dev vxg onlink table 10002',
     'route replace unreachable fd99::1',
     '-4 rule add pref 0 lookup local',
-    '-4 rule add pref 9995 iif brg goto 9997',
+    '-4 rule add pref 9995 iif brg lookup 9999 goto 9999',
     '-4 rule add pref 10002 fwmark 0x20002/0x3ffff lookup 10002',
   ])
   t.throws(() => observedEntries(['Cannot open network namespace']), { code: 'KERNEL_UNREADABLE' })

@@ -41,7 +41,7 @@ import { EGRESS_NETWORK_ID, type LocalAttachment, type Self } from '../records/d
 import type { Placement } from './container-link.ts'
 import { type BridgePort, isIpv6, type KernelEntry, type LinkMake, MAIN_TABLE } from './entry.ts'
 import { carriesIpv6, overlayMtu } from './mtu.ts'
-import { outsideRoutes, outsideRules } from './outside-routes.ts'
+import { outsideRoutes, outsideRules, UNMARKED_PRIORITY } from './outside-routes.ts'
 
 /** The settings and cluster-wide facts that are needed, besides a record itself, to derive the record's kernel entries. */
 export interface DeriveContext {
@@ -65,11 +65,6 @@ export interface DeriveContext {
   readonly encryptedGateway: boolean
 }
 
-/**
- * Priority of the routing rule for packets that carry no peer's mark (see `peerMark`). It comes before the rules for the peers, whose
- * priorities start at 10,000, so unmarked packets skip all those rules.
- */
-const UNMARKED_PRIORITY = 9999
 const ENCRYPTED_PRIORITY_OFFSET = 10_000
 const FAMILIES = [4, 6] as const
 /**

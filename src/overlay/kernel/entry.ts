@@ -57,7 +57,7 @@ export type KernelEntry =
       readonly via: string
       readonly device: string
     }
-  | ({
+  | {
       readonly kind: 'rule'
       readonly family: 4 | 6
       readonly priority: number
@@ -66,10 +66,10 @@ export type KernelEntry =
       readonly mark: number
       /** 0: the rule does not test the mark. */
       readonly mask: number
-    } & RuleAction)
-
-/** A routing rule looks into a table, or skips to the rule with the priority `goto`. */
-export type RuleAction = { readonly table: number } | { readonly goto: number }
+      readonly table: number
+      /** If present, the rule skips to the rule with this priority, and does not look into its table. */
+      readonly goto?: number
+    }
 
 export type EntryMap = ReadonlyMap<string, KernelEntry>
 
@@ -276,12 +276,13 @@ function routeText({ family, table, destination, via, device }: Extract<KernelEn
 }
 
 function ruleText(rule: Extract<KernelEntry, { kind: 'rule' }>): string {
-  const { priority, from, mark, mask } = rule
+  const { priority, from, mark, mask, table, goto } = rule
   const number = (value: number) => `0x${value.toString(16)}`
   return [
     `pref ${priority}`,
     ...(from === undefined ? [] : [`iif ${from}`]),
     ...(mask === 0 ? [] : [`fwmark ${number(mark)}/${number(mask)}`]),
-    'goto' in rule ? `goto ${rule.goto}` : `lookup ${TABLE_NAMES.get(rule.table) ?? rule.table}`,
+    `lookup ${TABLE_NAMES.get(table) ?? table}`,
+    ...(goto === undefined ? [] : [`goto ${goto}`]),
   ].join(' ')
 }

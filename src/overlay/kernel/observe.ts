@@ -223,7 +223,7 @@ const KERNEL_RULES_PRIORITY = 32766
 
 function ruleEntries(raw: RawRule, family: 4 | 6): readonly KernelEntry[] {
   const { priority, iif, fwmark, fwmask = '0xffffffff', table = 'unspecified', goto } = raw
-  const action = goto === undefined ? { table: tableNumber(table) } : { goto }
+  const action = { table: tableNumber(table), ...(goto !== undefined && { goto }) }
   if (priority >= KERNEL_RULES_PRIORITY || Number.isNaN(action.table)) return []
   const [mark, mask] = fwmark === undefined ? [0, 0] : [Number(fwmark), Number(fwmask)]
   return [{ kind: 'rule', family, priority, ...(iif !== undefined && { from: iif }), mark, mask, ...action }]

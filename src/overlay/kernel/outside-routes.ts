@@ -15,27 +15,35 @@ import {
 } from '../records/data-plane-config.ts'
 import { type KernelEntry, LOCAL_TABLE, OUTSIDE_TABLE } from './entry.ts'
 
-const FIRST_FOR_CONTAINERS = 9997
+/**
+ * Priority of the routing rule for packets that carry no peer's mark (see `peerMark`). It comes before the rules for the peers, whose
+ * priorities start at 10,000, so unmarked packets skip all those rules.
+ */
+export const UNMARKED_PRIORITY = 9999
 
 /**
- * The rules come before those for the peers, and replace the kernel's first rule, which would keep the address of each overlay's gateway
- * for this node.
+ * These rules replace the kernel's first rule, which would keep the address of each overlay's gateway for this node.
  *
- * A release without these rules deletes those that test a mark, empties OUTSIDE_TABLE, and leaves the rest. The kernel skips a `goto` whose
- * target is gone, so what remains routes like the kernel's first rule.
+ * After a downgrade, a release without them empties OUTSIDE_TABLE, deletes the rules that test a mark, and leaves the others. So the rule
+ * for LOCAL_TABLE must test no mark. And each rule that does must name a table by its number, even the `goto`, or that deletion fails.
  */
 export function outsideRules(family: IpFamily): readonly KernelEntry[] {
-  const unmarked = { mark: 0, mask: PEER_MARK_BIT }
-  const rule = { kind: 'rule', family, mark: 0, mask: 0 } as const
+  const rule = { kind: 'rule', family, mark: 0, mask: 0, table: OUTSIDE_TABLE } as const
   return [
-    { ...rule, priority: 9992, mark: OUTSIDE_MARK, mask: OUTSIDE_MARK, table: OUTSIDE_TABLE },
-    { ...rule, priority: 9993, from: GATEWAY_TUNNEL, table: OUTSIDE_TABLE },
-    { ...rule, priority: 9994, from: GATEWAY_TUNNEL_ENCRYPTED, table: OUTSIDE_TABLE },
-    // A reply with a peer's mark must skip both tables, and go back through that peer.
-    { ...rule, priority: 9995, from: GATEWAY_BRIDGE, goto: FIRST_FOR_CONTAINERS },
-    { ...rule, priority: 9996, table: LOCAL_TABLE },
-    { ...rule, priority: FIRST_FOR_CONTAINERS, from: GATEWAY_BRIDGE, ...unmarked, table: OUTSIDE_TABLE },
-    { ...rule, priority: 9998, from: GATEWAY_BRIDGE, ...unmarked, table: LOCAL_TABLE },
+    { ...rule, priority: 9993, mark: OUTSIDE_MARK, mask: OUTSIDE_MARK },
+    // A reply with a peer's mark goes back through that peer, whatever the client's address is.
+    {
+      ...rule,
+      priority: 9994,
+      from: GATEWAY_BRIDGE,
+      mark: PEER_MARK_BIT,
+      mask: PEER_MARK_BIT,
+      goto: UNMARKED_PRIORITY,
+    },
+    { ...rule, priority: 9995, from: GATEWAY_BRIDGE },
+    { ...rule, priority: 9996, from: GATEWAY_TUNNEL },
+    { ...rule, priority: 9997, from: GATEWAY_TUNNEL_ENCRYPTED },
+    { ...rule, priority: 9998, table: LOCAL_TABLE },
   ]
 }
 

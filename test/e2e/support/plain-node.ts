@@ -15,7 +15,7 @@ import {
 } from '../../../src/api/data-plane.ts'
 import { describeEntry } from '../../../src/overlay/kernel/entry.ts'
 import { inDialect, NFT_TRIAL, nftDialect } from '../../../src/overlay/kernel/nft-dialect.ts'
-import { outsideRoutes, outsideRules } from '../../../src/overlay/kernel/outside-routes.ts'
+import { outsideRoutes, outsideRules, UNMARKED_PRIORITY } from '../../../src/overlay/kernel/outside-routes.ts'
 import {
   bridgeMac,
   bridgeName,
@@ -30,6 +30,7 @@ import {
   gatewayBlock,
   gatewayIpv6,
   MARK_MASK,
+  PEER_MARK_BIT,
   peerMark,
   routingTable,
   tunnelName,
@@ -302,6 +303,9 @@ export class PlainNode {
     const outside = [...outsideRules(4), ...outsideRules(6), ...networks.flatMap((one) => outsideRoutes(config, one))]
     dataPlane.ip(
       ...outside.map((entry) => describeEntry(entry).replace(/^-4 /, '')),
+      ...['', '-6 '].map(
+        (family) => `${family}rule add pref ${UNMARKED_PRIORITY} fwmark 0/${PEER_MARK_BIT} lookup main`,
+      ),
       'rule del pref 0',
       '-6 rule del pref 0',
     )

@@ -169,7 +169,7 @@ export class LineKernel {
     const priority = Number(after(words, 'pref'))
     if (verb === 'add' && this.#entries.has(`rule ${family} ${priority}`)) throw new Error(`a second rule: ${line}`)
     const [from, goto] = [after(words, 'iif'), after(words, 'goto')]
-    const action = goto === '' ? { table: tableNumber(after(words, 'lookup')) } : { goto: Number(goto) }
+    const action = { table: tableNumber(after(words, 'lookup')), ...(goto !== '' && { goto: Number(goto) }) }
     const tests = { ...(from !== '' && { from }), mark: mark ?? 0, mask: mask ?? 0 }
     this.#change(verb, line, { kind: 'rule', family, priority, ...tests, ...action })
   }
