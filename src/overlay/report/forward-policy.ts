@@ -40,8 +40,6 @@ interface NftEntry {
 interface Packet {
   readonly protocol: 'tcp' | 'udp'
   readonly dport?: number
-  /** conntrack's state; default: `new` */
-  readonly state?: string
   readonly from: string
   readonly to: string
   readonly saddr: string | undefined
@@ -61,7 +59,6 @@ interface Host {
 export interface Tunnel {
   readonly links: readonly string[]
   readonly port: number
-  readonly isTracked: boolean
 }
 
 type Outcome = 'passes' | 'dropped' | 'returns'
@@ -106,9 +103,9 @@ async function tunnelProblems(
   const problems: DataPlaneProblem[] = []
   for (const chain of chains.filter(({ hook }) => hook === 'input' && tunnels.length > 0)) {
     const table = await listed(command, 'table', chain.family, chain.table)
-    const closed = tunnels.filter(({ links, port: dport, isTracked }) => {
+    const closed = tunnels.filter(({ links, port: dport }) => {
       const packet = { protocol: 'udp', dport, to: '', saddr: undefined, daddr: undefined } as const
-      return links.every((from) => drops(table, chain, { ...packet, from, state: isTracked ? 'new' : 'untracked' }))
+      return links.every((from) => drops(table, chain, { ...packet, from }))
     })
     if (closed.length === 0) continue
     const subject = `${chain.family} ${chain.table} ${chain.name}`
@@ -227,8 +224,8 @@ function covers(value: unknown, actual: string): boolean | undefined {
 }
 
 function actualOf({ meta, ct, payload }: Key, packet: Packet): string | undefined {
-  const { protocol, dport, state = 'new', from, to, saddr, daddr } = packet
-  if (ct?.key === 'state') return state
+  const { protocol, dport, from, to, saddr, daddr } = packet
+  if (ct?.key === 'state') return 'new'
   if (payload?.field === 'protocol') return protocol
   if (payload?.field === 'dport') return dport?.toString()
   if (payload?.protocol === 'ip') return { saddr, daddr }[payload.field ?? '']

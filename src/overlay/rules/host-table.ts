@@ -3,6 +3,7 @@
 
 import { type DataPlaneConfig, ENGINE_GATEWAY_BRIDGE, wireguardSubnetV6 } from '../records/data-plane-config.ts'
 import { elementFragment, type Fragment, type SetElement } from './fragment.ts'
+import { tunnelTrackingChains } from './tunnel-tracking.ts'
 
 /** Counter for connections that are masqueraded because the client has an address of a cluster network. */
 export const HOST_MASQUERADED_COUNTER = 'masqueraded'
@@ -69,10 +70,10 @@ table inet ${name} {
 
   chain raw {
     type filter hook prerouting priority raw; policy accept;
-    udp dport ${config.dataPathPort} iifname "${WIREGUARD_DEVICES}" notrack accept
+    udp dport ${config.dataPathPort} iifname "${WIREGUARD_DEVICES}" accept
     udp dport @encrypted_only iifname != "lo" fib daddr type local counter name "${GUARDED_COUNTER}" drop
-    udp dport ${config.dataPathPort} iifname != "${link}" ip saddr @nodes4 notrack accept
-    udp dport ${config.dataPathPort} iifname != "${link}" ip6 saddr @nodes6 notrack accept
+    udp dport ${config.dataPathPort} iifname != "${link}" ip saddr @nodes4 accept
+    udp dport ${config.dataPathPort} iifname != "${link}" ip6 saddr @nodes6 accept
     udp dport ${config.dataPathPort} fib daddr type local counter name "${GUARDED_COUNTER}" drop
     udp dport ${config.encryptedPort} iifname != "lo" iifname != "${WIREGUARD_DEVICES}" fib daddr type local counter name "${GUARDED_COUNTER}" drop
     iifname "${link}" ip daddr 127.0.0.0/8 drop
@@ -99,14 +100,12 @@ table inet ${name} {
     # only tunnel packets: the host may have other peers at such addresses
     oifname != "lo" oifname != "${WIREGUARD_DEVICES}" ip daddr ${config.wireguardSubnet} udp dport @tunnels_sealed drop
     oifname != "lo" oifname != "${WIREGUARD_DEVICES}" ip6 daddr ${wireguardSubnetV6(config)} drop
-    oifname "${WIREGUARD_DEVICES}" udp dport @tunnels notrack
     # tunnels to other nodes on this host (besideAddress in derive.ts): translation would leave a wrong checksum, so it is omitted
     ip daddr ${dataPlaneLinkAddress} udp dport @tunnels udp checksum set 0
     ip daddr ${dataPlaneLinkAddress} udp dport @tunnels_sealed udp checksum set 0
-    udp dport @tunnels ip daddr @nodes4 notrack
-    udp dport @tunnels ip6 daddr @nodes6 notrack
   }
 
+${tunnelTrackingChains(config, WIREGUARD_DEVICES)}
   # This chain and the output chain come before those of the engine, which forwards a host-mode port before its container is ready.
   chain prerouting {
     type nat hook prerouting priority dstnat - 1; policy accept;
