@@ -1,6 +1,7 @@
 // Notices a full conntrack table. The kernel then drops new connections, which looks like the work of a firewall.
 
 import { CONNTRACK_FULL, type DataPlaneProblem } from '../../api/data-plane.ts'
+import type { DataPlaneConfig } from '../records/data-plane-config.ts'
 import type { Commands } from './commands.ts'
 
 const LIMIT = 'net.netfilter.nf_conntrack_max'
@@ -22,6 +23,20 @@ export function readTableUsage(commands: Commands): Promise<readonly TableUsage[
       return { entries, limit }
     }),
   )
+}
+
+/**
+ * A full table makes room by deleting flows that were never answered, as those of the tunnels are (../rules/tunnel-tracking.ts). It spares
+ * assured ones, so overlays keep working. Each call reads the whole table, so it is meant for one that is nearly full.
+ */
+export async function assureTunnels(commands: Commands, config: DataPlaneConfig): Promise<void> {
+  for (const [family, port] of [
+    ['ipv4', config.dataPathPort],
+    ['ipv6', config.dataPathPort],
+    ['ipv4', config.encryptedPort],
+  ]) {
+    await commands.host('conntrack', `-U -f ${family} -p udp --sport 0 --dport ${port} -u ASSURED`.split(' '))
+  }
 }
 
 /** The message has no count of entries, because each new text is a write to the cluster's store. */
