@@ -22,7 +22,7 @@ import type { ServedPorts } from '../rules/published-ports.ts'
 import { isAuditDue } from './audit-due.ts'
 import { type Command, Commands, onHost, succeed } from './commands.ts'
 import type { OnEnded } from './connection-ender.ts'
-import { readTableUsage, tableProblems } from './connection-table.ts'
+import { assureTunnels, readTableUsage, tableProblems } from './connection-table.ts'
 import { renumberContainerLink } from './container-link.ts'
 import { bridgeOfLocal, localMtu, placementOf } from './derive.ts'
 import { DesiredKernel } from './desired-kernel.ts'
@@ -293,6 +293,7 @@ export class KernelDataPlane {
   /** Reads how full the conntrack table is, and returns that part of `problems`. */
   async readConnectionTable(): Promise<readonly DataPlaneProblem[]> {
     this.#tableProblems = tableProblems(await readTableUsage(this.#commands), this.#tableProblems.length > 0)
+    if (this.#tableProblems.length > 0) await assureTunnels(this.#commands, this.#config)
     return this.#tableProblems
   }
 
