@@ -63,13 +63,21 @@ export interface RunningHost {
   readonly container: string
 }
 
+/** How the hosts' tunnels reach each other. */
+export interface Underlay {
+  readonly family: 4 | 6
+  readonly port: number
+}
+
 export class KernelLab {
   readonly #prefix: string
+  readonly #underlay: Underlay
   readonly hosts: readonly KernelHost[]
   readonly #containers: string[] = []
   readonly #dataPlanes: KernelDataPlane[] = []
 
-  constructor(name: string, numbers: readonly number[]) {
+  constructor(name: string, numbers: readonly number[], underlay: Underlay = { family: 4, port: DATA_PATH_PORT }) {
+    this.#underlay = underlay
     this.#prefix = `k${process.pid}${name}`
     const link = `${this.#prefix}-sw`
     ip('netns', 'add', link)
@@ -80,22 +88,23 @@ export class KernelLab {
 
   #host(number: number, at: number, link: string): KernelHost {
     const namespace = `${this.#prefix}-h${number}`
-    const address = `10.78.0.${at + 1}`
+    const { family, port } = this.#underlay
+    const address = `${family === 4 ? '10.78.0.' : 'fd78::'}${at + 1}`
     ip('netns', 'add', namespace)
     ip('-n', namespace, 'link', 'set', 'lo', 'up')
     ip('-n', namespace, 'link', 'add', 'eth0', 'type', 'veth', 'peer', 'name', `p${at}`, 'netns', link)
     ip('-n', link, 'link', 'set', `p${at}`, 'master', 'br0', 'up')
-    ip('-n', namespace, 'addr', 'add', `${address}/24`, 'dev', 'eth0')
+    ip('-n', namespace, 'addr', 'add', `${address}/24`, 'dev', 'eth0', ...(family === 6 ? ['nodad'] : []))
     ip('-n', namespace, 'link', 'set', 'eth0', 'up')
-    const config = dataPlaneConfig({ dataPathPort: DATA_PATH_PORT, namespace: `${namespace}f` })
-    const self: Self = { nodeId: `node${number}`, number, address, dataPathPort: DATA_PATH_PORT }
+    const config = dataPlaneConfig({ dataPathPort: port, namespace: `${namespace}f` })
+    const self: Self = { nodeId: `node${number}`, number, address, dataPathPort: port }
     return {
       number,
       namespace,
       address,
       config,
       self,
-      peer: peer(number, address),
+      peer: peer(number, address, { port }),
       dataPlane: (settings = {}) => this.#dataPlane(config, namespace, settings),
     }
   }
