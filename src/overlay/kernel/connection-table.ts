@@ -35,7 +35,7 @@ export async function assureTunnels(commands: Commands, config: DataPlaneConfig)
     ['ipv6', config.dataPathPort],
     ['ipv4', config.encryptedPort],
   ]) {
-    await commands.host('conntrack', `-U -f ${family} -p udp --sport 0 --dport ${port} -u ASSURED`.split(' '))
+    await commands.host('conntrack', `-U -f ${family} -p udp --dport ${port} -u ASSURED`.split(' '))
   }
 }
 

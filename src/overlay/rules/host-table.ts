@@ -3,7 +3,7 @@
 
 import { type DataPlaneConfig, ENGINE_GATEWAY_BRIDGE, wireguardSubnetV6 } from '../records/data-plane-config.ts'
 import { elementFragment, type Fragment, type SetElement } from './fragment.ts'
-import { tunnelTrackingChains } from './tunnel-tracking.ts'
+import { BEFORE_CONNTRACK, TRACK_TUNNEL, tunnelTrackingChains } from './tunnel-tracking.ts'
 
 /** Counter for connections that are masqueraded because the client has an address of a cluster network. */
 export const HOST_MASQUERADED_COUNTER = 'masqueraded'
@@ -69,16 +69,17 @@ table inet ${name} {
   set subnets6 { type ipv6_addr; flags interval; }
 
   chain raw {
-    type filter hook prerouting priority raw; policy accept;
-    udp dport ${config.dataPathPort} iifname "${WIREGUARD_DEVICES}" accept
+    type filter hook prerouting priority ${BEFORE_CONNTRACK}; policy accept;
+    udp dport ${config.dataPathPort} iifname "${WIREGUARD_DEVICES}" ${TRACK_TUNNEL}
     udp dport @encrypted_only iifname != "lo" fib daddr type local counter name "${GUARDED_COUNTER}" drop
-    udp dport ${config.dataPathPort} iifname != "${link}" ip saddr @nodes4 accept
-    udp dport ${config.dataPathPort} iifname != "${link}" ip6 saddr @nodes6 accept
+    udp dport ${config.dataPathPort} iifname != "${link}" ip saddr @nodes4 ${TRACK_TUNNEL}
+    udp dport ${config.dataPathPort} iifname != "${link}" ip6 saddr @nodes6 ${TRACK_TUNNEL}
     udp dport ${config.dataPathPort} fib daddr type local counter name "${GUARDED_COUNTER}" drop
     udp dport ${config.encryptedPort} iifname != "lo" iifname != "${WIREGUARD_DEVICES}" fib daddr type local counter name "${GUARDED_COUNTER}" drop
     iifname "${link}" ip daddr 127.0.0.0/8 drop
     iifname != { "lo", "${link}" } ip daddr { ${linkSubnet}, ${entryAddress} } drop
     iifname != { "lo", "${link}" } ip6 daddr ${linkSubnetV6} drop
+    udp dport ${config.encryptedPort} iifname "${WIREGUARD_DEVICES}" ${TRACK_TUNNEL}
   }
 
   # A VXLAN takes any datagram at its port for a frame of an overlay, so no program may send to that of an encrypted one.
@@ -93,7 +94,7 @@ table inet ${name} {
   }
 
   chain raw_output {
-    type filter hook output priority raw; policy accept;
+    type filter hook output priority ${BEFORE_CONNTRACK}; policy accept;
     # Only packets from a program's socket in this namespace have a user, so those of our tunnels have none. Those of the host's own
     # VXLANs do, and may use the port of unencrypted overlays.
     udp dport @tunnels_sealed meta skuid >= 0 jump program_to_tunnel
@@ -103,6 +104,10 @@ table inet ${name} {
     # tunnels to other nodes on this host (besideAddress in derive.ts): translation would leave a wrong checksum, so it is omitted
     ip daddr ${dataPlaneLinkAddress} udp dport @tunnels udp checksum set 0
     ip daddr ${dataPlaneLinkAddress} udp dport @tunnels_sealed udp checksum set 0
+    udp dport @tunnels ip daddr @nodes4 ${TRACK_TUNNEL}
+    udp dport @tunnels ip6 daddr @nodes6 ${TRACK_TUNNEL}
+    oifname "${WIREGUARD_DEVICES}" udp dport @tunnels ${TRACK_TUNNEL}
+    oifname "${WIREGUARD_DEVICES}" udp dport @tunnels_sealed ${TRACK_TUNNEL}
   }
 
 ${tunnelTrackingChains(config, WIREGUARD_DEVICES)}
