@@ -2,6 +2,8 @@
 // Each entry has a unique key, and command lines that add and remove it. Two entries are equal if these lines are equal.
 
 import { createHash } from 'node:crypto'
+import { TUNNEL_SOURCE_PORTS } from '../rules/tunnel-tracking.ts'
+
 /** Properties that a link gets when it is created. To change one of them, the link must be deleted and created again. */
 export type LinkMake =
   | { readonly kind: 'bridge'; readonly mac: string }
@@ -232,7 +234,10 @@ export function linkLine(
     case 'vxlan': {
       const mac = make.mac === '' ? '' : ` address ${make.mac}`
       const tunnel = `id ${make.vni} local ${make.local} dstport ${make.port} nolearning${make.proxy ? ' proxy' : ''}`
-      return { inHost: true, line: `link add ${device} mtu ${mtu}${mac} netns ${namespace} type vxlan ${tunnel}` }
+      // the kernel leaves out the upper end
+      const sources = `srcport ${TUNNEL_SOURCE_PORTS.first} ${TUNNEL_SOURCE_PORTS.last + 1}`
+      const line = `link add ${device} mtu ${mtu}${mac} netns ${namespace} type vxlan ${tunnel} ${sources}`
+      return { inHost: true, line }
     }
     case 'container-port':
       return {
