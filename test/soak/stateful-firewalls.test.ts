@@ -1,4 +1,4 @@
-// Tunnels pass a host's firewall that decides by conntrack's states, and cost the host one entry for each peer and direction. The hosts are
+// Tunnels pass a host's firewall that decides by conntrack's states, and cost the host few entries for each peer. The hosts are
 // network namespaces without engines.
 
 import t, { type Test } from 'tap'
@@ -104,17 +104,32 @@ for (const underlay of UNDERLAYS) {
       shell(two, `nft delete table ${ip} own`)
     })
 
-    await t.test('take two entries for 20,000 connections, and keep their source ports on the wire', (t) => {
-      const rule = `udp dport ${port} add @ports { udp sport }`
-      shell(
-        two,
-        `nft 'table inet seen { set ports { type inet_service; flags dynamic; }; chain c { type filter hook prerouting priority -400; ${rule}; }; }'`,
-      )
+    const connect = (): string =>
       inNamespace(one.container, 'bash', '-c', `for i in {1..20000}; do : <>/dev/tcp/${FAR}/$i; done 2>/dev/null; :`)
-      t.same([flows(one, underlay).length, flows(two, underlay).length], [2, 2])
-      t.ok(shell(two, 'nft list set inet seen ports').split(',').length > 1000)
-      t.end()
+
+    await t.test('take 32 entries for 20,000 connections', async (t) => {
+      connect()
+      t.same([flows(one, underlay).length, flows(two, underlay).length], [32, 32])
     })
+
+    await t.test(
+      'take one more if an older version has created the VXLAN, whose ports the firewall sees',
+      async (t) => {
+        await one.dataPlane.close()
+        const { namespace, address, config } = one.host
+        const [mac, vxlan] = [two.local.mac, `vxlan id 4097 local ${address} dstport ${port} nolearning`]
+        inNamespace(config.namespace, 'ip', 'link', 'del', 'vx4097')
+        inNamespace(namespace, 'sh', '-ec', `ip link add vx4097 netns ${config.namespace} type ${vxlan}`)
+        const wire = `ip link set vx4097 master br4097 up; bridge fdb add ${mac} dev vx4097 dst ${two.host.address} self`
+        inNamespace(config.namespace, 'sh', '-ec', wire)
+        const chain = `chain c { type filter hook input priority 0; udp dport ${port} add @ports { udp sport }; }`
+        shell(two, `nft 'table inet seen { set ports { type inet_service; flags dynamic; }; ${chain}; }'`)
+        t.ok(await pings(one.container, FAR))
+        connect()
+        t.ok([one, two].every((host) => flows(host, underlay).length <= 33))
+        t.ok(shell(two, 'nft list set inet seen ports').split(',').length > 1000)
+      },
+    )
 
     await t.test('work with a ruleset that was saved and loaded again', async (t) => {
       shell(two, `{ echo flush ruleset; nft list table inet ${two.host.config.hostTable}; } | nft -f -`)
