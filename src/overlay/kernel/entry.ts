@@ -234,8 +234,7 @@ export function linkLine(
     case 'vxlan': {
       const mac = make.mac === '' ? '' : ` address ${make.mac}`
       const tunnel = `id ${make.vni} local ${make.local} dstport ${make.port} nolearning${make.proxy ? ' proxy' : ''}`
-      // the kernel leaves out the upper end
-      const sources = `srcport ${TUNNEL_SOURCE_PORTS.first} ${TUNNEL_SOURCE_PORTS.last + 1}`
+      const sources = `srcport ${TUNNEL_SOURCE_PORTS.first} ${TUNNEL_SOURCE_PORTS.last}`
       const line = `link add ${device} mtu ${mtu}${mac} netns ${namespace} type vxlan ${tunnel} ${sources}`
       return { inHost: true, line }
     }
