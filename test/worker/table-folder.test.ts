@@ -1,6 +1,7 @@
 // When the files of a proxy's table come and go.
 
-import { existsSync, mkdirSync, readdirSync } from 'node:fs'
+import { once } from 'node:events'
+import { existsSync, mkdirSync, readdirSync, watch } from 'node:fs'
 import t from 'tap'
 import { TableFolder } from '../../src/worker/docker/table-folder.ts'
 import { TaskFiles } from '../../src/worker/docker/task-files.ts'
@@ -26,4 +27,16 @@ t.test('only linked entries outlast their route, and no key outlasts its task', 
   await files.remove('task')
   await t.rejects(restarted.write(empty('certificates/b')), { code: 'ENOENT' })
   t.notOk(existsSync(files.pathOf('task', '')))
+})
+
+t.test("a file is created within the table, where it gets the table's SELinux label", async (t) => {
+  const files = new TaskFiles(t.testdir())
+  const table = files.pathOf('task', 'table')
+  mkdirSync(table, { recursive: true })
+  const watcher = watch(table)
+  t.teardown(() => watcher.close())
+  const first = once(watcher, 'change')
+  await new TableFolder(files, 'task', new VirtualClock()).write(empty('file'))
+  t.not((await first)[1], 'file', 'it is there before it has its name')
+  t.same(readdirSync(table), ['file'])
 })

@@ -24,7 +24,7 @@ import type { TaskFiles } from './task-files.ts'
 const TABLE = 'table'
 const SECRET = 'table-secret'
 const NOTE = 'loaded'
-const SCRATCH = 'table-scratch'
+const SCRATCH = 'scratch'
 /** How long unused files in the table's `links/` folder are kept. A request in progress may just have read an entry that refers to one. */
 const LINGER_MS = 60_000
 
@@ -67,7 +67,7 @@ export class TableFolder {
 
   set note(text: string | undefined) {
     if (text === undefined) rmSync(join(this.#folder, NOTE), { force: true })
-    else this.#put(join(this.#folder, NOTE), text)
+    else put(this.#folder, NOTE, text)
   }
 
   /** Makes the table's files equal to `wanted`. Writes them in the given order, and only then removes the files that are not wanted. */
@@ -83,7 +83,7 @@ export class TableFolder {
     for (const [path, content] of wanted) {
       if (present.get(path) === content) continue
       this.#makeFolder(dirname(path))
-      this.#put(this.#inTable(path), content)
+      put(this.#inTable(''), path, content)
       present.set(path, content)
       yield
     }
@@ -119,17 +119,6 @@ export class TableFolder {
     chmodSync(this.#inTable(folder), 0o755)
   }
 
-  /**
-   * Replaces a file atomically. It is world-readable, since the container's root may be another user on the host. The mode of the task's
-   * folder keeps other users out.
-   */
-  #put(target: string, content: string): void {
-    const scratch = join(this.#folder, SCRATCH)
-    writeFileSync(scratch, content)
-    chmodSync(scratch, 0o644)
-    renameSync(scratch, target)
-  }
-
   /** Removes a file of the table, and the folders that become empty by that, except the top folders that all hosts share. */
   #remove(path: string): void {
     rmSync(this.#inTable(path), { force: true })
@@ -147,4 +136,16 @@ export class TableFolder {
   #inTable(path: string): string {
     return join(this.#folder, TABLE, path)
   }
+}
+
+/**
+ * Replaces a file below `folder` atomically. The file is created in that folder, because it keeps the SELinux label of the place where it
+ * was created. It is world-readable, since the container's root may be another user on the host. The mode of the task's folder keeps other
+ * users out.
+ */
+function put(folder: string, path: string, content: string): void {
+  const scratch = join(folder, SCRATCH)
+  writeFileSync(scratch, content)
+  chmodSync(scratch, 0o644)
+  renameSync(scratch, join(folder, path))
 }
