@@ -30,6 +30,9 @@ const FLAGS =
  */
 const ACL_ATTRIBUTES = ['--filter=-x system.*', '--filter=-x trusted.SGI_ACL_*']
 
+/** SELinux refuses to remove a label that the source lacks. The engine labels a volume's files whenever a container starts on it. */
+const SELINUX_LABEL = '--filter=-x security.selinux'
+
 /** rsync's "remote shell", which only connects rsync to descriptor 3. */
 const SHELL = `sh -c 'exec 4<&0; cat <&4 >&3 2>/dev/null & exec cat <&3' sh`
 
@@ -98,6 +101,7 @@ export async function receiveTree(
   const args = [
     ...FLAGS,
     ...ACL_ATTRIBUTES,
+    SELINUX_LABEL,
     ...(comparesAll ? ['--ignore-times'] : []),
     ...(skipped.length > 0 ? ['--from0', '--filter=merge -'] : []),
     `--rsh=${SHELL}`,
