@@ -789,17 +789,24 @@ export class DockerExecutor implements Executor {
       goVersion: (signal) => goVersion(this.#files, taskId, signal),
       loadedId: async (signal) => {
         // Opened here because each swarmd process calls `loadedId` first, even if the proxy is already running.
-        await this.#passwords.open(taskId, proxyFolderOf(this.#files, taskId))
+        await this.#passwords.open(taskId, proxyFolderOf(this.#files, taskId), async () => {
+          const { MountLabel: file, ProcessLabel: socket } = await this.#inspectRunning(taskId)
+          return { file, socket }
+        })
         return loadedId(this.#files, taskId, signal)
       },
     }
   }
 
-  async #reloadProxy(taskId: string, config: string, signal: AbortSignal): Promise<void> {
+  async #inspectRunning(taskId: string): Promise<InspectedContainer> {
     const query = { filters: { label: [`${TASK_ID_LABEL}=${taskId}`] } }
     const [container] = await this.#engine.docker().listContainers(query)
     if (!container) throw taskFailed('the container has ended')
-    const { SandboxKey: sandbox = '' } = (await this.#inspect(container.Id)).NetworkSettings
+    return this.#inspect(container.Id)
+  }
+
+  async #reloadProxy(taskId: string, config: string, signal: AbortSignal): Promise<void> {
+    const { SandboxKey: sandbox = '' } = (await this.#inspectRunning(taskId)).NetworkSettings
     return holdConnections({ ...this.#options, sandbox, signal }, () => loadConfig(this.#files, taskId, config, signal))
   }
 

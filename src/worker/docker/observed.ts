@@ -19,6 +19,9 @@ export interface InspectedContainer {
   readonly Id: string
   /** in the engine's folder for the container, or for the one whose network it shares */
   readonly HostnamePath?: string
+  /** the SELinux labels of its processes and of its files; empty without SELinux */
+  readonly ProcessLabel?: string
+  readonly MountLabel?: string
   readonly State: {
     readonly Status: string
     readonly Pid: number

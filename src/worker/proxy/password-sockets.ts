@@ -6,6 +6,7 @@ import { chmod, open, rename, rm } from 'node:fs/promises'
 import { createServer, type IncomingMessage, type Server } from 'node:http'
 import { dirname, join } from 'node:path'
 import { matchesWeakHash } from '../../lib/crypto/weak-password.ts'
+import { type SelinuxLabels, withSelinuxLabels } from '../../lib/process/selinux-labels.ts'
 import { PASSWORD_SOCKET, USERS_HEADER } from './caddy-basic-auth.ts'
 
 /** Longer passwords are refused, because hashing time grows with their length. htpasswd has the same limit. */
@@ -15,9 +16,13 @@ const MAX_HEADER = 2 ** 21
 export class PasswordSockets {
   readonly #servers = new Map<string, Server>()
 
-  /** Opens the socket in a proxy's folder, unless it is open. */
-  async open(taskId: string, folder: string): Promise<void> {
+  /**
+   * Opens the socket in a proxy's folder, unless it is open.
+   * @param labelsOfProxy SELinux lets a container connect only to a socket that has the container's own labels
+   */
+  async open(taskId: string, folder: string, labelsOfProxy?: () => Promise<SelinuxLabels>): Promise<void> {
     if (this.#servers.has(taskId)) return
+    const labels = (await labelsOfProxy?.()) ?? {}
     const server = createServer({ maxHeaderSize: MAX_HEADER }, (request, response) => {
       const user = userOf(request)
       // Send no body, not even an empty chunked one: Caddy would hold one of its few connections until the client's request ends.
@@ -29,7 +34,8 @@ export class PasswordSockets {
     try {
       const path = `/proc/self/fd/${outside.fd}/${PASSWORD_SOCKET}`
       await rm(path, { force: true })
-      await once(server.listen(path), 'listening')
+      withSelinuxLabels(labels, () => server.listen(path))
+      await once(server, 'listening')
       await chmod(path, 0o666)
       await rename(path, join(folder, PASSWORD_SOCKET))
       this.#servers.set(taskId, server)
