@@ -8,6 +8,7 @@ import { withOrdinaryShare } from '../../lib/process/ordinary-share.ts'
 import { realClock } from '../../lib/time/awake-clock.ts'
 import { type Clock, sleep } from '../../lib/time/clock.ts'
 import { type View, viewArguments } from '../volumes/mounted-view.ts'
+import { RefusedLabels } from './refused-labels.ts'
 import { isHopeless, type ResticEnd, reportedError, unwrapped } from './restic-failure.ts'
 
 export interface ResticRun {
@@ -82,7 +83,8 @@ export async function runRestic(run: ResticRun, clock: Clock, signal: AbortSigna
     else if (run.args[0] === 'backup' && !run.allowsGaps && reportedError(line) !== undefined) giveUp('unreadable')
   }
   for (const stream of child.stdio) stream?.on('error', () => {}) // the exit code tells of the failure
-  createInterface({ input: child.stderr }).on('line', complain)
+  const labels = new RefusedLabels(complain)
+  createInterface({ input: child.stderr }).on('line', (line) => labels.take(line))
   if (output) child.stdout.pipe(output, { end: false })
   else
     createInterface({ input: child.stdout }).on('line', (line) => {
@@ -104,9 +106,10 @@ export async function runRestic(run: ResticRun, clock: Clock, signal: AbortSigna
   const code = await new Promise<number | null>((resolve, reject) =>
     child.once('error', reject).once('close', resolve),
   ).finally(() => ended.abort())
+  labels.flush()
   signal.throwIfAborted()
   if (thrown) throw thrown.error
-  return { code, complaints, stoppedFor }
+  return { code: labels.areOnlyErrors ? 0 : code, complaints, stoppedFor }
 }
 
 async function interrupt(child: ChildProcessWithoutNullStreams, clock: Clock, ended: AbortSignal): Promise<void> {
