@@ -1,6 +1,6 @@
 // Edited secrets and configs of routes, at the command line: what is refused, what serves on, and what `status` says.
 
-import { writeFileSync } from 'node:fs'
+import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import type { StatusJson } from '../../src/api/observe/problems.ts'
@@ -237,4 +237,43 @@ t.test('pruning keeps the version that a route outside the stack reads, also bes
     said: /Keeping secret shop_file.2 for now: .* blog/,
   })
   t.same(secrets(), ['shop_file.2'])
+})
+
+const ROUTED = `services:
+  web: {image: ok, deploy: {labels: {${HTTP}: shop.test, ${HTTP}.basic-auth: staff, ${HTTP}.maintenance-page: sorry}}}
+  db: {image: ok}
+secrets: {staff: {file: ./staff}}
+configs: {sorry: {file: ./sorry}}`
+
+for (const name of ['myshop_staff', 'staff']) {
+  t.test(`without its file, up goes on with the secret ${name} that a user has made`, async (t) => {
+    const { up, run, write, store } = await project(t, { 'compose.yaml': ROUTED, elsewhere: ANN })
+    t.match(await up(), { exitCode: 1, stderr: /secret not found: staff\n.*open \S+\/staff: no such file/ })
+    t.match(await up('db'), { exitCode: 0, stderr: /^$/ }, 'a service without the route needs neither')
+    await run('secret', 'create', name, 'elsewhere')
+    t.match(await up(), {
+      exitCode: 0,
+      stderr:
+        /^\S+ open \S+\/staff: no such file or directory, so the secret myshop_staff is neither created nor renewed$/m,
+    })
+    for (const staff of [ANN, BOB]) {
+      write({ staff, sorry: 'soon' })
+      const { exitCode, stderr } = await up()
+      t.same([exitCode, stderr.includes('no such file')], [0, false])
+      t.ok(store.list('secret').some(({ spec }) => spec.Name?.startsWith('myshop_staff') && spec.Data === btoa(staff)))
+    }
+    rmSync('staff')
+    t.match(await up('--prune'), { exitCode: 0 })
+    t.ok(
+      store.list('secret').some(({ spec }) => spec.Data === btoa(BOB)),
+      'pruning spares what the route reads',
+    )
+  })
+}
+
+t.test('up needs the file of a route’s secret if a service mounts that secret too', async (t) => {
+  const text = ROUTED.replace('db: {', 'db: {secrets: [staff], ')
+  const { up, run } = await project(t, { 'compose.yaml': text, elsewhere: ANN })
+  await run('secret', 'create', 'myshop_staff', 'elsewhere')
+  t.match(await up(), { exitCode: 1, stderr: /staff: no such file or directory$/m })
 })

@@ -37,6 +37,7 @@ import { type Exposed, exposedBy, withDeployedLabels } from './moved-labels.ts'
 import { onNode, projectNode } from './one-node.ts'
 import { type BuildMode, behindBuilds, planBuilds, withDeployedImages } from './project-builds.ts'
 import { type Pulled, PulledImages } from './pulled-images.ts'
+import { withReadableRouteFiles } from './route-files.ts'
 import { keyOf, orphans, orphanWarnings, withDependencies, withScale } from './selection.ts'
 import { unhealthyWarnings } from './unhealthy-containers.ts'
 import { volumeMounts } from './volume-origins.ts'
@@ -131,7 +132,7 @@ export async function planProject(
     ...{ stack, mode: choice.builds, isDryRun, selected, current, behind },
     exists: (image) => imageExists(context, image, role === undefined),
   })
-  const { model } = builds
+  const { model, unread } = withReadableRouteFiles(stack, builds.model, selected)
   const exposed = exposedBy(stack, model)
   const isWhole = selected.length === model.services.size
   const isQuiet = !isWhole || given.on('prune') || project.isOn('COMPOSE_IGNORE_ORPHANS')
@@ -174,7 +175,12 @@ export async function planProject(
       )
       return withPulled(withDeployedLabels(complete, current, exposed), remembered, current)
     },
+  }).catch((error: unknown) => {
+    // The plan refuses a route whose object the cluster lacks too, but does not know the file.
+    const isExplained = error instanceof CliError && unread.length > 0
+    throw isExplained ? new CliError([error.message, ...unread].join('\n'), error.exitCode) : error
   })
+  for (const text of unread) context.stderr.write(`${text}\n`)
   const built =
     isDryRun || choice.builds === 'always' ? {} : behindBuilds(stack, loaded.model, prepared.desired, current)
   const waiting = Object.entries(built).filter(

@@ -22,8 +22,6 @@ export function withProjectDefaults(stack: string, model: ComposeModel): Compose
 /** Compose reads only the secrets and configs that a service uses; the files of an inactive profile may be missing. A route uses them too. */
 export function withUsedObjects(stack: string, model: ComposeModel): ComposeModel {
   const all = [...model.services.values()]
-  const secrets = all.flatMap(({ secrets = [], build }) => [...secrets, ...(build?.secrets ?? [])])
-  const configs = all.flatMap(({ configs = [], credential_spec }) => [...configs, { source: credential_spec?.config }])
   const routed = (kind: PayloadKind, objects: ComposeModel['secrets']): readonly { readonly source: string }[] => {
     const names = new Set(all.flatMap(({ deploy }) => namesInLabels(stack, stackLabels(stack, deploy?.labels), kind)))
     return [...objects].flatMap(([source, { name }]) =>
@@ -32,9 +30,20 @@ export function withUsedObjects(stack: string, model: ComposeModel): ComposeMode
   }
   return {
     ...model,
-    secrets: used(model.secrets, [...secrets, ...routed('secret', model.secrets)]),
-    configs: used(model.configs, [...configs, ...routed('config', model.configs)]),
+    secrets: used(model.secrets, [...serviceReferences(model, 'secret'), ...routed('secret', model.secrets)]),
+    configs: used(model.configs, [...serviceReferences(model, 'config'), ...routed('config', model.configs)]),
   }
+}
+
+/** What the services' containers and builds use; not what their routes name. */
+export function serviceReferences(
+  { services }: ComposeModel,
+  kind: PayloadKind,
+): readonly { readonly source?: string | undefined }[] {
+  const all = [...services.values()]
+  return kind === 'secret'
+    ? all.flatMap(({ secrets = [], build }) => [...secrets, ...(build?.secrets ?? [])])
+    : all.flatMap(({ configs = [], credential_spec }) => [...configs, { source: credential_spec?.config }])
 }
 
 /**
