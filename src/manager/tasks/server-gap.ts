@@ -112,11 +112,13 @@ export function isAwayForStep(view: StoreView, name: string): boolean {
   return !!service && view.tasksOfService(service.id).some((task) => task.origin?.followsStep && isStarting(task))
 }
 
-/** Whether the service's step has ended, and a node is about to bring the service back. */
+/** Whether the service's step has ended or is stopping, and a node is about to bring the service back. */
 export function isReturning(view: StoreView, serviceId: string): boolean {
   const returns = (task: Task): boolean =>
     task.origin?.followsStep === true && isStarting(task) && !isDown(view.get('node', task.nodeId))
-  return view.tasksOfService(serviceId).some(returns) && !awaitedStep(view, serviceId)
+  if (!view.tasksOfService(serviceId).some(returns)) return false
+  const step = awaitedStep(view, serviceId)
+  return !step || (!isLive(step) && !isDown(view.get('node', step.nodeId)))
 }
 
 /** The step that keeps the service from starting. */
