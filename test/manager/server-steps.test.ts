@@ -80,7 +80,9 @@ for (const [form, specs] of Object.entries(FORMS)) {
   t.test(`the server stops for ${form}, as the plan says, and runs again when the release is live`, async (t) => {
     const { shop, story, server } = await deployed(t, specs(QUICK))
     t.notMatch(plan(shop, specs(QUICK)), NOTE)
-    t.match(plan(shop, specs('ok:exit-600')), NOTE)
+    const text = plan(shop, specs('ok:exit-600'))
+    t.match(text, NOTE)
+    t.equal(text.includes('io.swarmctl.database=none'), form !== 'a pre_start step', 'only a service takes the label')
     t.equal((await shop.deploy(specs('ok:exit-600'))).state, 'live')
     t.same([story(), server().status.state, server().failures], [GAP, 'running', undefined])
   })
@@ -144,6 +146,15 @@ t.test('the old version returns after a pre_start step if the new one has no ima
   t.equal((await shop.deploy([shopService('db', 'missing', old)])).state, 'failed')
   await untilServes()
   t.same(story(), GAP)
+})
+
+t.test('a release waits for the server after a pre_start step that has hit its time limit', async (t) => {
+  const specs = (image: string): readonly ServiceSpec[] => [
+    db({ Labels: { 'io.swarmctl.pre-start': JSON.stringify([{ image, command: SCRIPT, 'x-timeout': '20s' }]) } }),
+  ]
+  const { shop, story, server } = await deployed(t, specs(QUICK))
+  t.match(await shop.deploy(specs('ok:stop-5000')), { state: 'failed', steps: [{ reason: /\(x-timeout\)$/ }] })
+  t.same([story(), server().status.state], [GAP, 'running'])
 })
 
 t.test('no warning says that such a pre_start step writes beside the old task', async (t) => {

@@ -1,5 +1,6 @@
 // Prints a plan: one line for each object, with its changes below.
 
+import { SERVICE } from '../../../api/settings/services.ts'
 import type { FieldChange } from '../../../api/spec-diff.ts'
 import type { PlannedAction, StackPlan } from '../../../api/stack-plan.ts'
 import { quote } from '../../../lib/go-text/fmt.ts'
@@ -44,14 +45,23 @@ export function planText(plan: ShownPlan, subject: string = `Stack ${plan.Stack}
     ...(action.PreStart ?? []).map(
       (step) => `    > pre_start: ${step === '' ? 'the command of the image' : value(step)}`,
     ),
-    ...(action.StopsServers ?? []).map(
-      (name) => `    ! ${name} stops while the step runs, because the step may start a database server on its data`,
-    ),
+    ...gapLines(action).map((text) => `    ! ${text}`),
   ])
   const head = `${subject}${plan.StoreVersion === undefined ? '' : ', compared with the cluster'}`
   const note = runningNote(plan)
   if (lines.length > 0) return `${head}\n\n${lines.join('\n')}\n\n${summary(Actions)}\n${note}`
   return `${head}: ${hasChanges(plan) ? 'no object changes, but the deployment makes a new release' : 'nothing to do'}.\n${note}`
+}
+
+/** One line for each database server that stops for the service's step. The label has no effect on a `pre_start` step. */
+export function gapLines({ Name, StopsServers = [], PreStart }: ShownAction): readonly string[] {
+  const advice = PreStart
+    ? ''
+    : `. If the script leaves existing data alone, turn this off with ${SERVICE.database.label}=none in the deploy.labels of ${Name}`
+  return StopsServers.map(
+    (server) =>
+      `${server} stops while the step runs, because the step may start a database server on its data${advice}`,
+  )
 }
 
 function runningNote({ Release }: ShownPlan): string {

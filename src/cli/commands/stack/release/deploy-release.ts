@@ -15,6 +15,7 @@ import { removeSurplus } from '../apply-plan.ts'
 import { announceObject, CreatedObjects, isRefusal } from '../created-objects.ts'
 import { type DesiredStack, wantedStack } from '../desired-stack.ts'
 import { makePlan } from '../make-plan.ts'
+import { gapLines } from '../plan-text.ts'
 import { plannedLine, plannedServices, type ServiceOptions, warnOfService } from '../planned-services.ts'
 import type { Removal } from '../stack-objects.ts'
 import { awaitRelease } from './await-release.ts'
@@ -136,6 +137,7 @@ class Deployment {
       if (Kind !== 'service' || Action === 'remove') continue
       context.stdout.write(plannedLine(desired, action))
       warnOfService(context, Name, Object.hasOwn(Warnings, Name) ? Warnings[Name] : [], choice)
+      if (Outcome === 'new') for (const text of gapLines(action)) context.stderr.write(`${Name}: ${text}\n`)
     }
   }
 
