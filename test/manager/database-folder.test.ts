@@ -392,7 +392,7 @@ t.test('a server whose folder is gone takes no database that may be another', as
 
 t.test('a server waits beside a copy that may be outdated, says why, and follows a constraint to it', async (t) => {
   for (const [recorded, found, why] of [
-    ['tuesday', 'monday', /The copy on n3 is not the same data/],
+    ['tuesday', 'monday', /The copy on n3 is not the same data.* copy it again with `rsync -a --delete --numeric-ids`/],
     ['tuesday', '', /The copy on n3 may be outdated: no digest of it is known/],
     ['tuesday', undefined, /The copy on n3 may be outdated: no digest of it is known/],
     [undefined, undefined, /The copy on n3 may be outdated: there is no record of the folder as db has left it/],
@@ -405,7 +405,7 @@ t.test('a server waits beside a copy that may be outdated, says why, and follows
     await finds(c, 'n1', 'missing')
     t.equal(await places(c), '')
     t.match(waitText(c), why)
-    t.match(waitText(c), 'constrain it to that node with node.hostname==NAME')
+    t.match(waitText(c), '(`rsync -a --delete --numeric-ids`), constrain it to that node with node.hostname==NAME')
     t.match(holds(c), '/srv/pg')
     await constrain(c, 'node.id==n3')
     t.equal(await places(c), 'n3')

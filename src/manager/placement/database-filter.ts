@@ -6,6 +6,7 @@ import { shellText } from '../../lib/text/shell-text.ts'
 import type { StoreView } from '../store/types.ts'
 import { leftDirectories } from '../tasks/bind-data.ts'
 import {
+  COPY_COMMAND,
   type DatabaseFolder,
   databaseAdvice,
   databaseFolder,
@@ -69,7 +70,7 @@ function unusedCopyText(view: StoreView, folder: DatabaseFolder): readonly strin
     return say(`may be outdated: there is no record of the folder as ${slot.serviceName} has left it`, () => true)
   return [
     ...say(
-      `is not the same data: its files' paths, sizes or times differ from those that ${slot.serviceName} has left`,
+      `is not the same data: its files' paths, sizes or times differ from those that ${slot.serviceName} has left. If you have moved the folder, copy it again with \`${COPY_COMMAND}\``,
       (digest) => Boolean(digest) && digest !== recorded,
     ),
     ...say('may be outdated: no digest of it is known', (digest) => !digest),

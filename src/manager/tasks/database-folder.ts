@@ -23,6 +23,12 @@ import { replicas } from './service-settings.ts'
 import { isDown, isLive, isReadyAndActive } from './slots.ts'
 import { storedFolders } from './stored-folders.ts'
 
+/**
+ * Without `--delete`, the files of an earlier copy would stay. Texts give no paths with it: a source whose disk is not mounted would empty
+ * the copy.
+ */
+export const COPY_COMMAND = 'rsync -a --delete --numeric-ids'
+
 export interface DatabaseFolder {
   readonly slot: SlotSpec
   /** the source of the server's bind mount */
@@ -159,7 +165,7 @@ export function databaseAdvice({ slot: { serviceName }, path, record, home }: Da
     ? ['volume', 'rm', '--force', `${record.nodeId}/${record.spec.Name}`]
     : ['service', 'update', '--label-add', `${BINDS_LABEL}=anywhere`, serviceName]
   return [
-    `To move ${serviceName}, scale it to 0, copy ${path} to another node with its owners and modes, constrain it to that node with node.hostname==NAME and scale it up`,
+    `To move ${serviceName}, scale it to 0, copy ${path} to another node with its owners and modes (\`${COPY_COMMAND}\`), constrain it to that node with node.hostname==NAME and scale it up`,
     `\`${shellText(['swarmctl', ...giveUp])}\` starts it without this data`,
   ]
 }
