@@ -65,15 +65,23 @@ export class ReleaseWatch {
     }
   }
 
-  /** Waits for somebody else's release, or until the signal aborts. @throws {CliError} at the timeout */
-  async untilEnded(other: Pick<ReleaseJson, 'Stack' | 'Number'>, signal?: AbortSignal): Promise<void> {
+  /**
+   * Waits for somebody else's release, or until the signal aborts.
+   * @param cause what that release waits for
+   * @returns the ended release; undefined if it is gone, or the signal has aborted
+   * @throws {CliError} at the timeout
+   */
+  async untilEnded(
+    other: Pick<ReleaseJson, 'Stack' | 'Number'>,
+    { signal, cause }: { readonly signal?: AbortSignal; readonly cause?: string } = {},
+  ): Promise<ReleaseJson | undefined> {
     const { clock, stdout } = this.#context
     const { timeoutMs } = this.#options
-    stdout.write(`${titleOf(other)} is still running: waiting for it to finish\n`)
+    stdout.write(`${titleOf(other)} is still running: waiting for it to finish${cause ? ` (${cause})` : ''}\n`)
     const startMs = clock.nowMs() - this.#queuedMs
     for (let extraMs = 0; ; ) {
       await sleep(clock, POLL_MS, signal)
-      if (signal?.aborted) return
+      if (signal?.aborted) return undefined
       const current = await this.find(other.Number)
       const hasEnded = current?.State !== 'running'
       extraMs = current?.ExtraTimeMs ?? extraMs
@@ -82,7 +90,7 @@ export class ReleaseWatch {
         const waited = formatDuration(timeoutMs * 1e6)
         throw new CliError(`${titleOf(other)} has not ended within ${waited}, so no service was changed`)
       }
-      if (hasEnded) return
+      if (hasEnded) return current
     }
   }
 
