@@ -60,8 +60,8 @@ export interface Context {
    */
   endWithReader(exitCode: 0 | typeof BROKEN_PIPE): void
   /**
-   * After this call, the command finishes its work although its terminal or ssh session is lost, and SIGTERM counts as Ctrl-C. Call it first
-   * in a command that must not end halfway.
+   * After this call, the command finishes its work although its terminal or ssh session is lost, and SIGTERM counts as Ctrl-C, but for the
+   * exit code 143. Call it first in a command that must not end halfway.
    */
   outliveSession(): void
   /** Returns the client of the selected daemon, which the first call creates. */

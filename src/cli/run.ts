@@ -43,12 +43,12 @@ export async function run(words: readonly string[], environment: Environment, st
   const interruption = new Interruption(streams.clock ?? new SystemClock())
   try {
     await execute(words, environment, streams, interruption)
-    return 0
+    return interruption.exitCode(0)
   } catch (thrown) {
     const error = errorCode(thrown) === 'ECONNRESET' ? new CliError(STREAM_CUT) : thrown
     if (!(error instanceof CliError)) throw error
     if (error.message !== '') streams.stderr.write(`${shortMessage(error.message)}\n`)
-    return error.exitCode
+    return interruption.exitCode(error.exitCode)
   } finally {
     interruption.close()
   }

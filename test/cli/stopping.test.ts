@@ -2,6 +2,8 @@
 
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { setImmediate } from 'node:timers/promises'
 import t, { type Test } from 'tap'
 import type { TaskJson } from '../../src/api/docker-json.ts'
@@ -99,14 +101,29 @@ function sender(signal: NodeJS.Signals, times = 1): RunOptions {
 }
 
 // `timeout` sends its signal twice.
-for (const [signal, times] of [
-  ['SIGINT', 1],
-  ['SIGTERM', 2],
+for (const [signal, times, code] of [
+  ['SIGINT', 1, 0],
+  ['SIGTERM', 2, 143],
 ] as const) {
   t.test(`after ${signal}, the rest is removed at once`, async (t) => {
-    const { at, stdout, stderr } = await timed(await shop(t), DOWN, sender(signal, times))
+    const { at, exitCode, stdout, stderr } = await timed(await shop(t), DOWN, sender(signal, times))
+    t.equal(exitCode, code)
     t.match(stdout, /\nTasks of .*shop_worker still run, and stop in the background\n$/)
     t.same({ at, stderr }, { at: { web: 0, worker: 0, cache: 1, db: 1, default: 1 }, stderr: '' })
+  })
+}
+
+for (const [signal, exitCode] of [
+  ['SIGINT', 130],
+  ['SIGTERM', 143],
+] as const) {
+  t.test(`after ${signal}, \`compose down -v\` leaves the volumes`, async (t) => {
+    const served = await shop(t)
+    const file = join(served.folder, 'compose.yaml')
+    writeFileSync(file, '{services: {db: {image: ok, volumes: ["data:/data"]}}, volumes: {data: {}}}')
+    const ran = await served.swarmctl(['compose', '-f', file, '-p', 'shop', 'down', '-v'], sender(signal))
+    t.match(ran, { exitCode, stderr: /^interrupted: the remaining volumes are kept/ })
+    t.same(served.cluster.store.list('service'), [])
   })
 }
 

@@ -2,6 +2,8 @@ import type { Clock } from '../../lib/time/clock.ts'
 
 /** The exit code that shells report for a program that SIGINT has ended. */
 export const INTERRUPTED_EXIT_CODE = 130
+/** The same for SIGTERM. */
+const TERMINATED_EXIT_CODE = 143
 
 /** A SIGTERM that follows the first signal this soon is the same request: `timeout` signals its child, and then its process group. */
 const REPEAT_MS = 1_000
@@ -12,6 +14,7 @@ export class Interruption {
   #controller: AbortController | undefined
   #abortedMs: number | undefined
   #outlivesSession = false
+  #isTerminated = false
 
   constructor(clock: Clock) {
     this.#clock = clock
@@ -32,6 +35,11 @@ export class Interruption {
     process.on('SIGHUP', this.#ignore)
   }
 
+  /** The program's exit code, given that of its command. A script must learn that SIGTERM has cut the command short. */
+  exitCode(own: number): number {
+    return this.#isTerminated ? TERMINATED_EXIT_CODE : own
+  }
+
   close(): void {
     process.off('SIGINT', this.#abort).off('SIGTERM', this.#terminate).off('SIGHUP', this.#ignore)
   }
@@ -45,6 +53,7 @@ export class Interruption {
   }
 
   readonly #terminate = (): void => {
+    this.#isTerminated = true
     if (this.#abortedMs === undefined) this.#abort()
     else if (this.#clock.nowMs() - this.#abortedMs >= REPEAT_MS) {
       this.close()

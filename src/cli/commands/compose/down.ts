@@ -8,6 +8,7 @@ import { scopedName } from '../../compose/names.ts'
 import { restrictedRole } from '../../docker/client.ts'
 import { CliError } from '../../line/cli-error.ts'
 import type { Flags } from '../../line/flags.ts'
+import { INTERRUPTED_EXIT_CODE } from '../../line/interruption.ts'
 import { PROGRAM } from '../../line/program.ts'
 import { ProgressDisplay } from '../../output/progress-display.ts'
 import { removeProject } from '../stack/remove.ts'
@@ -23,6 +24,7 @@ import { noteTimeout } from './up.ts'
 
 /** A volume counts as in use until its last container is removed, shortly after the task has ended. */
 const FREE = { everyMs: 200, withinMs: 10_000 }
+const VOLUMES_KEPT = 'interrupted: the remaining volumes are kept. To delete them, run the command again'
 
 export async function down(context: Context, flags: Flags, names: readonly string[]): Promise<void> {
   context.outliveSession()
@@ -70,9 +72,15 @@ async function removeVolumes(context: Context, isDoomed: (name: string) => boole
   const client = await context.client()
   const list = async (): Promise<readonly VolumeJson[]> =>
     (await clusterVolumes(client, true)).filter(({ Name, State }) => isDoomed(Name) && State !== 'kept')
-  await poll(context.clock, FREE, async () => (await list()).every(({ State }) => State !== 'in use'))
+  const signal = context.interrupted()
   const failures: string[] = []
+  const stopIfInterrupted = (): void => {
+    if (signal.aborted) throw new CliError([...failures, VOLUMES_KEPT].join('\n'), INTERRUPTED_EXIT_CODE)
+  }
+  await poll(context.clock, { ...FREE, signal }, async () => (await list()).every(({ State }) => State !== 'in use'))
+  stopIfInterrupted()
   for (const { ID, Name, Node } of await list()) {
+    stopIfInterrupted()
     try {
       await client.text('DELETE', volumePath(ID))
       context.stdout.write(`Removing volume ${Name} on ${Node}\n`)
