@@ -135,6 +135,8 @@ export const LEVELS = {
   resume: 16,
   /** An older leader would run a step that may start a database server beside the server that awaits it. */
   serverSteps: 17,
+  /** An older leader would run a one-off command without its added mounts, and give its host name a DNS record. */
+  runMounts: 17,
 } as const
 export type Feature = keyof typeof LEVELS
 
