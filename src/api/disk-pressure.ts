@@ -15,6 +15,8 @@ export interface DiskPressure {
   readonly FreeInodes?: number
   /** true on a manager with too little space for the Raft log: it refuses requests that make the store grow */
   readonly RefusesWrites?: boolean
+  /** what `docker builder prune` can free on this file system; set only if that is a large part of it */
+  readonly BuildCacheBytes?: number
 }
 
 /** Formats a size for users: `1.2 GiB`, `64 MiB`. */

@@ -24,6 +24,7 @@ import { refuseEnginesSwarm } from './api/cluster/swarm/swarm-routes.ts'
 import { resumeSocketUsers } from './api/engine/plain-socket.ts'
 import { addressText, type ListenAddress } from './api/http/connections.ts'
 import { lockDirectory } from './directory-lock.ts'
+import { buildCacheBytes } from './disk/build-cache.ts'
 import { DiskWatch } from './disk/disk-watch.ts'
 import { engineFolders } from './disk/engine-folders.ts'
 import { ReserveFile } from './disk/reserve-file.ts'
@@ -151,6 +152,7 @@ async function serve(options: DaemonOptions, log: Log): Promise<void> {
     dataRoot: options.dataRoot,
     reserve: new ReserveFile(join(options.dataRoot, 'swarm', RESERVE_FILE), options.diskReserveBytes),
     engineFolders: () => engineFolders(new Engine(engineAddress, clock)),
+    buildCacheBytes: () => buildCacheBytes(new Engine(engineAddress, clock)),
     pressureLimit: options.diskPressure,
     clock,
     log,

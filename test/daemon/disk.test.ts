@@ -104,6 +104,35 @@ t.test('a disk without inodes is full, unless its file system reports no total',
   t.same(nextReserve({ isMade: false, isLow: true }, GIB, MIB, 3 * RESERVE_INODES), { isLow: false, make: true })
 })
 
+t.test('the build cache is measured only on a full disk, and reported only if it is large', async (t) => {
+  const clock = new VirtualClock()
+  let [free, cache, asked] = [50 * GIB, 3 * GIB, 0]
+  const watch = new DiskWatch({
+    dataRoot: '/data',
+    reserve: new ReserveFile('/data/reserve', 0),
+    engineFolders: async () => ['/engine'],
+    buildCacheBytes: async () => {
+      asked++
+      return cache
+    },
+    pressureLimit: limit,
+    clock,
+    log: silentLog,
+    measure: async (path) => space(path, free),
+  })
+  const reported = async (): Promise<readonly (number | undefined)[]> => {
+    await clock.advance(60_000)
+    await watch.look()
+    await watch.look()
+    return watch.state.pressure.map(({ BuildCacheBytes }) => BuildCacheBytes)
+  }
+  t.strictSame([await reported(), asked], [[], 0])
+  free = GIB
+  t.strictSame([await reported(), asked], [[3 * GIB], 1])
+  cache = 100 * MIB
+  t.strictSame(await reported(), [undefined])
+})
+
 t.test('disk pressure as text', (t) => {
   const disk = { Path: '/var/lib/docker', FreeBytes: 1.2 * GIB, SizeBytes: 40 * GIB }
   t.equal(pressureText(disk), 'disk pressure: 1.2 GiB (3 %) left on /var/lib/docker')

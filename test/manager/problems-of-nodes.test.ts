@@ -233,6 +233,8 @@ t.test('what a node reports about itself is listed while it is up', async (t) =>
       expected ? [expected] : [],
     )
   }
+  await c.changeNode('n1', () => described({ DiskPressure: [{ ...disk, BuildCacheBytes: 3 * 2 ** 30 }] }))
+  t.match(problemsOf(c)[0]?.Advice, /build cache takes 3(\.0)? GiB.*docker builder prune/)
   await c.changeNode('n1', () => described({ EngineProblem: 'refused' }))
   await c.takeDown('n1')
   t.same(listed(c), ['warning node-down: node n1 is down'])

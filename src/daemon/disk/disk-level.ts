@@ -12,6 +12,8 @@ export interface DiskSpace {
   readonly sizeBytes: number
   /** undefined if the file system reports no total, as Btrfs does */
   readonly inodes?: { readonly free: number; readonly total: number } | undefined
+  /** what the engine's build cache takes of this disk, if that is known */
+  readonly buildCacheBytes?: number
 }
 
 // ---- a manager's reserve ----
@@ -83,6 +85,11 @@ function reported(known: number | undefined, now: number): number {
   return known === undefined || Math.abs(known - now) > REPORTED_CHANGE_SHARE * Math.max(known, 1) ? now : known
 }
 
+/** A build cache is worth naming from 1 GiB, or on a small disk from 5 % of its size. */
+function largeCacheBytes({ sizeBytes }: DiskSpace): number {
+  return Math.max(1, Math.min(1024 ** 3, sizeBytes / 20))
+}
+
 function limitBytes({ sizeBytes }: DiskSpace, limit: PressureLimit | undefined): number {
   return limit ? Math.min(sizeBytes * limit.share, limit.atMostBytes) : 0
 }
@@ -109,12 +116,14 @@ export function nextPressure(
     const inodes = scarceInodes(known, space, limit, RefusesWrites)
     const isShort = inodes !== undefined || isUnderPressure(known !== undefined, space, limit)
     if (!RefusesWrites && (isSecond || !isShort)) continue
+    const { buildCacheBytes: cacheBytes = 0 } = space
     now.push({
       Path: space.path,
       FreeBytes: reported(known?.FreeBytes, space.freeBytes),
       SizeBytes: space.sizeBytes,
       ...(inodes !== undefined && { FreeInodes: reported(known?.FreeInodes, inodes) }),
       ...(RefusesWrites && { RefusesWrites }),
+      ...(cacheBytes >= largeCacheBytes(space) && { BuildCacheBytes: reported(known?.BuildCacheBytes, cacheBytes) }),
     })
   }
   return JSON.stringify(now) === JSON.stringify(before) ? before : now

@@ -30,6 +30,8 @@ export interface DiskWatchOptions {
   readonly reserve: ReserveFile
   /** returns the folders with the engine's images and containers; an empty list if they are unknown, or on another machine */
   readonly engineFolders: () => Promise<readonly string[]>
+  /** is asked only while the engine's disk is short */
+  readonly buildCacheBytes?: () => Promise<number>
   readonly pressureLimit: PressureLimit | undefined
   readonly clock: Clock
   readonly log: Log
@@ -39,6 +41,7 @@ export interface DiskWatchOptions {
 
 /** How often the engine is asked for its folders, which change only with its configuration. */
 const ENGINE_FOLDERS_MS = 300_000
+const BUILD_CACHE_MS = 60_000
 const ENGINE_RETRY_MS = 10_000
 /** If a write fails although the reserve is already released, this manager counts as unable to write for this long. */
 const STALLED_MS = 3_000
@@ -62,6 +65,8 @@ export class DiskWatch {
   #stalledMs = Number.NEGATIVE_INFINITY
   #engineFolders: readonly string[] = []
   #engineAskMs = Number.NEGATIVE_INFINITY
+  #cacheBytes = 0
+  #cacheAskMs = Number.NEGATIVE_INFINITY
   #wake = new AbortController()
 
   constructor(options: DiskWatchOptions) {
@@ -139,9 +144,12 @@ export class DiskWatch {
     const engines = await Promise.all(this.#engineFolders.map((path) => measure(path).catch(() => undefined)))
     await this.#keepReserve(own)
     // If several folders are on one disk, only the first is reported. The engine's folders come first, because users know them better.
-    const spaces = [...engines.filter((space) => space !== undefined), own]
+    const [ofImages, ...others] = engines.filter((space) => space !== undefined)
+    const spaces = [...(ofImages ? [{ ...ofImages, buildCacheBytes: this.#cacheBytes }] : []), ...others, own]
     const refusing = this.#isLow ? own.path : undefined
     const pressure = nextPressure(this.#state.pressure, spaces, pressureLimit, refusing)
+    if (pressure.some(({ Path }) => Path === ofImages?.path)) this.#askForCache()
+    else this.#cacheBytes = 0
     this.#publish({ spaces, pressure, manager: this.#managerDisk(own) })
   }
 
@@ -181,6 +189,18 @@ export class DiskWatch {
     }
     if (state.pressure === before.pressure && JSON.stringify(manager) === JSON.stringify(before.manager)) return
     for (const listener of [...this.#listeners]) listener(state)
+  }
+
+  /** Asks in the background, and never twice at a time, because a large cache takes long to measure. */
+  #askForCache(): void {
+    const { buildCacheBytes, clock } = this.#options
+    if (!buildCacheBytes || clock.nowMs() - this.#cacheAskMs < BUILD_CACHE_MS) return
+    this.#cacheAskMs = Number.POSITIVE_INFINITY
+    const note = (bytes: number): void => {
+      this.#cacheBytes = bytes
+      this.#cacheAskMs = clock.nowMs()
+    }
+    buildCacheBytes().then(note, () => note(0))
   }
 
   /** Asks the engine for its folders in the background, because the engine may hang. */

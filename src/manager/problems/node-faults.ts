@@ -1,7 +1,7 @@
 // Faults of nodes that are present: engine, network, proxy, disks, certificate, backups, address family, memory and clock.
 
 import { ADDRESS_NOT_HERE, ENGINE_RULES_LOST, FATAL_PROBLEMS } from '../../api/data-plane.ts'
-import { spaceLeftText } from '../../api/disk-pressure.ts'
+import { bytesText, spaceLeftText } from '../../api/disk-pressure.ts'
 import { MEMORY_KILL_NOTICE_MS } from '../../api/node-troubles.ts'
 import type { Node } from '../../api/objects.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'
@@ -125,6 +125,10 @@ function proxy({ description }: Node): Fault | undefined {
 function disk({ description: { DiskPressure: full = [] } }: Node): Fault | undefined {
   if (full.length === 0) return undefined
   const refusesWrites = full.some(({ RefusesWrites }) => RefusesWrites)
+  const cacheBytes = full.map(({ BuildCacheBytes }) => BuildCacheBytes).find(Number.isFinite)
+  const ofBytes = cacheBytes
+    ? `The build cache takes ${bytesText(cacheBytes)}: free it with \`docker builder prune\` on that node. \`docker system df\` shows the rest.`
+    : 'See what takes the space with `docker system df` on that node, and free some.'
   return {
     Kind: 'disk-full',
     Severity: refusesWrites ? 'critical' : 'warning',
@@ -132,7 +136,7 @@ function disk({ description: { DiskPressure: full = [] } }: Node): Fault | undef
     Cause: full.map(spaceLeftText).join('; '),
     Advice: full.some(({ FreeInodes }) => FreeInodes !== undefined)
       ? 'Find the folders with the most files with `du --inodes -x` on that node, and delete some.'
-      : 'See what takes the space with `docker system df` on that node, and free some.',
+      : ofBytes,
   }
 }
 
