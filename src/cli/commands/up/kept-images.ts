@@ -1,8 +1,10 @@
 // Pins a service that starts on existing data to its previous image. Compose does not pull an image that is present, so a tag such as
-// `latest` may stand for a much newer version in the registry, which could not read the data or would convert it.
+// `latest` may stand for a much newer version in the registry, which could not read the data or would convert it. A service that returns
+// after `down SERVICE` keeps its image even without data, because it may convert that of another service.
 
 import { parseBuiltImage } from '../../../api/images/built-image.ts'
 import { isImageId } from '../../../api/images/image-id.ts'
+import type { ReleaseJson } from '../../../api/releases/json.ts'
 import { pullPolicy } from '../../../api/service-labels.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import { STACK_IMAGE_LABEL } from '../../../api/stack-plan.ts'
@@ -13,6 +15,7 @@ import { type ApiClient, ignoreDaemonError } from '../../docker/client.ts'
 import { CLUSTER_VIEW } from '../../docker/cluster-view.ts'
 import { displayImage, parseReference, withDefaultTag, withDigest } from '../../docker/reference.ts'
 import { PROGRAM } from '../../line/program.ts'
+import { isLive, type StackReleases } from '../stack/release/stack-releases.ts'
 import type { DataPlan } from './data-plan.ts'
 import type { Installation } from './installation.ts'
 
@@ -23,6 +26,8 @@ export interface ImageSite {
   readonly data: Pick<DataPlan, 'homesOf' | 'isRefilled'>
   /** host names; empty for a user who may not ask the nodes */
   readonly nodes: readonly string[]
+  /** the stack's releases with their services, the newest first */
+  readonly history: () => Promise<readonly ReleaseJson[]>
 }
 
 export interface ImageFate {
@@ -50,9 +55,13 @@ export async function imageFate(site: ImageSite, spec: ServiceSpec, isPulled: bo
   if (parseBuiltImage(wanted) || parseReference(tag)?.digest !== '' || pullPolicy(spec.Labels) === 'never') return {}
   const container = site.installation.containers.find(({ service }) => service === spec.Name)
   const head = `Image of ${spec.Name}: ${printable(tag)}`
+  const hasData = site.data.homesOf(spec).length > 0
+  const served = hasData || isPulled ? undefined : await servedImage(site, spec, tag)
+  if (served === wanted) return { kept: served, line: `${head} stays as it was` }
+  if (served)
+    return { kept: served, line: `${head} stays at ${shortId(served)}, which it ran before.${offerOf(wanted)}` }
   if (container && withDefaultTag(container.image) !== tag)
     return { line: `${head} replaces ${printable(container.image)}, as the file says` }
-  const hasData = site.data.homesOf(spec).length > 0
   const had = hasData || container ? await formerImage(site, spec, tag) : undefined
   if (had === undefined)
     return hasData ? { line: `${head} comes from the registry, because the image that wrote the data is unknown` } : {}
@@ -62,10 +71,38 @@ export async function imageFate(site: ImageSite, spec: ServiceSpec, isPulled: bo
     return { line: `${head} ${newer ? `changes to ${shortId(wanted)}` : 'may change, as each node pulls it'}` }
   // Without a digest, the image exists only on its engine, and stays unless the registry has another one.
   if (!had.includes('@') && !newer) return {}
-  const offer = newer
+  return { kept: had, line: `${head} stays at ${shortId(had)}, which has written its data.${offerOf(wanted)}` }
+}
+
+function offerOf(wanted: string): string {
+  return wanted.includes('@')
     ? ` The registry has ${shortId(wanted)}: to use it, run \`${PROGRAM} compose pull\` before the next up`
     : ''
-  return { kept: had, line: `${head} stays at ${shortId(had)}, which has written its data.${offer}` }
+}
+
+/** The image with which a release has last started the service; undefined if that has another tag, or no digest. */
+async function servedImage({ history }: ImageSite, { Name }: ServiceSpec, tag: string): Promise<string | undefined> {
+  for (const release of await history()) {
+    const hasServed =
+      isLive(release) || release.Steps.some(({ Service, State }) => Service === Name && State === 'done')
+    const image = hasServed ? release.Services?.find((one) => one.Name === Name)?.Image : undefined
+    if (image !== undefined) return image.includes('@') && displayImage(image) === tag ? image : undefined
+  }
+  return undefined
+}
+
+/** Reads the releases once, when they are first needed. A cluster that keeps none has an empty history. */
+export function historyOf(releases: StackReleases): ImageSite['history'] {
+  let read: Promise<readonly ReleaseJson[]> | undefined
+  const readAll = async (): Promise<readonly ReleaseJson[]> => {
+    const listed = (await releases.areKept()) ? await releases.list() : []
+    const found = await Promise.all(listed.toReversed().map(({ Number: number }) => releases.get(number)))
+    return found.filter((release) => release !== undefined)
+  }
+  return () => {
+    read ??= readAll()
+    return read
+  }
 }
 
 function shortId(image: string): string {

@@ -16,6 +16,7 @@ import { deployPrepared, PRUNE_WITH_NAMES, type Prepared, replanned, reviewPlan 
 import { type DesiredStack, withImage, withNeededPayloads, withSpecs } from '../stack/desired-stack.ts'
 import { planText } from '../stack/plan-text.ts'
 import { releaseFlags } from '../stack/release/release-flags.ts'
+import { StackReleases } from '../stack/release/stack-releases.ts'
 import { plannedFilters, stackServices } from '../stack/stack-objects.ts'
 import { addressRows } from './addresses.ts'
 import { adoptionWarnings, type Known, withPlannedHabits, withUnlistedVolumes } from './compose-habits.ts'
@@ -25,7 +26,7 @@ import { deadAddressWarnings } from './dead-addresses.ts'
 import { allSpecs, clusterVolumes } from './deployed-project.ts'
 import { endedWarnings } from './ended-services.ts'
 import { keepStopped, retirementText } from './installation.ts'
-import { imageFate } from './kept-images.ts'
+import { historyOf, imageFate } from './kept-images.ts'
 import { leftDataText, noteLeftData, plannedLeftDataText } from './left-data.ts'
 import { siblingWarnings } from './lost-neighbours.ts'
 import { movedWarnings, withMovedLabels } from './moved-labels.ts'
@@ -180,9 +181,11 @@ async function withKeptImages(
 ): Promise<{ readonly desired: DesiredStack; readonly warnings: Prepared['warnings']; readonly text: string }> {
   const { flags, current, installation, volumes, isAdmin } = planned
   const nodes = isAdmin ? [ownNode(planned), ...hostnames(planned.nodes)] : []
-  const site = { client: await context.client(), installation, volumes, data, nodes }
   const resolve = flags.text('resolve-image')
   const isNew = ({ Name }: ServiceSpec): boolean => resolve !== 'never' && !current.some((one) => one.Name === Name)
+  const client = await context.client()
+  const history = historyOf(new StackReleases(client, context.clock, planned.project.name))
+  const site = { client, installation, volumes, data, nodes, history }
   const kept = new Map<string | undefined, string>()
   const lines: string[] = []
   for (const { Spec } of desired.services.filter(({ Spec }) => isNew(Spec))) {
