@@ -15,6 +15,7 @@ import type { ComposeModel, VolumeMountModel } from '../../compose/model.ts'
 import { scopedName } from '../../compose/names.ts'
 import { ComposeError } from '../../compose/node.ts'
 import { CliError } from '../../line/cli-error.ts'
+import { PROGRAM } from '../../line/program.ts'
 import { mountKind, type PathFacts, type Verdict } from './mount-kind.ts'
 
 export interface Project {
@@ -107,7 +108,7 @@ export function mountedPaths(
     const overlapsData = written.some(({ path }) => isInside(path, source.path) || isInside(source.path, path))
     const verdict = verdictOf(source, overlapsData)
     if (verdict.kind !== 'node') checkSource(source, chosen.get(source.path), project, deployed)
-    if (!chosen.has(source.path)) refuseChange(source, verdict, project, deployed)
+    if (!chosen.has(source.path)) refuseChange(source, verdict, model, project, deployed)
     return { ...source, ...verdict, isChosen: chosen.has(source.path) }
   })
   const data = new Map(judged.filter(({ kind }) => kind === 'data').map(({ path, name }) => [path, name]))
@@ -210,7 +211,13 @@ const KIND_TEXTS: Readonly<Record<MountKind, string>> = {
   node: 'a path of the nodes',
 }
 
-function refuseChange(source: Source, { kind, reason }: Verdict, project: Project, deployed: Deployed): void {
+function refuseChange(
+  source: Source,
+  { kind, reason }: Verdict,
+  model: ComposeModel,
+  project: Project,
+  deployed: Deployed,
+): void {
   const { path, name, uses } = source
   // An absolute path leaves no doubt about what the user wants.
   if (kind === 'node') return
@@ -223,9 +230,15 @@ function refuseChange(source: Source, { kind, reason }: Verdict, project: Projec
       kind === 'data' && !volume.isNew
         ? ` The volume ${scopedName(project.stack, volume.name)} still has the earlier data of ${name}, without what the service has written since. With data, the service returns to that volume.`
         : ''
+    // Only `up` without the profile has taken the folder for files. As files, it would lose what that service writes.
+    const writer = uses.find((use) => !use.mount.read_only && model.services.get(use.service)?.profiles?.length)
+    const isWritten = writer !== undefined && before === 'files' && kind === 'data'
+    const advice = isWritten
+      ? `To keep what ${writer.service} writes there, add this to the Compose file, and run \`${PROGRAM} up\``
+      : `Say in the Compose file which you want, ${before} or ${kind}`
     throw new ComposeError(
       mount.at,
-      `${mount.target} of service ${service} is ${KIND_TEXTS[before]}, but ${name} would now be ${KIND_TEXTS[kind]} (${reason}).${earlier} Nothing was changed. Say in the Compose file which you want, ${before} or ${kind}:\n  x-swarmctl:\n    mounts:\n      ${quote(name)}: ${before}`,
+      `${mount.target} of service ${service} is ${KIND_TEXTS[before]}, but ${name} would now be ${KIND_TEXTS[kind]} (${reason}).${earlier} Nothing was changed. ${advice}:\n  x-swarmctl:\n    mounts:\n      ${quote(name)}: ${isWritten ? kind : before}`,
     )
   }
 }
