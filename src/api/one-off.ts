@@ -1,6 +1,7 @@
 // A one-off command of `swarmctl run`. Managers store it as a job with one task. The job exists only while its client renews the lease.
 
 import type { StandsFor } from './hooks/step-job.ts'
+import type { MountSpec } from './spec.ts'
 
 /** How long the job outlives the last renewal of its lease. */
 export const ONE_OFF_LEASE_MS = 30_000
@@ -10,6 +11,8 @@ export const ONE_OFF_RENEW_MS = 5_000
 export interface OneOffTask {
   /** rows and columns with which its terminal begins */
   readonly consoleSize?: readonly number[]
+  /** the sources of the mounts that only the command has; its replica gets no claim on them */
+  readonly addedSources?: readonly string[]
 }
 
 export interface OneOff {
@@ -34,6 +37,12 @@ export interface OneOffRequest {
   readonly Env?: readonly string[]
   readonly User?: string
   readonly WorkingDir?: string
+  /** Gives the container the service's host name, without a DNS record. Ignored below feature level 17. */
+  readonly HasHostname?: boolean
+  /** further mounts; each replaces the service's mount at its target. Needs feature level 17 */
+  readonly Mounts?: readonly MountSpec[]
+  /** the node that has the paths of `Mounts` */
+  readonly NodeID?: string
   readonly Tty?: boolean
   /** rows and columns */
   readonly ConsoleSize?: readonly number[]

@@ -2,8 +2,8 @@
 
 import t from 'tap'
 import type { Task } from '../../src/api/objects.ts'
-import { ONE_OFF_LEASE_MS, type OneOffJson } from '../../src/api/one-off.ts'
-import type { ServiceSpec } from '../../src/api/spec.ts'
+import { ONE_OFF_LEASE_MS, type OneOffJson, type OneOffRequest } from '../../src/api/one-off.ts'
+import type { MountSpec, ServiceSpec } from '../../src/api/spec.ts'
 import { createOneOff, oneOffJson, renewOneOff } from '../../src/manager/control/services/one-offs.ts'
 import { ReleasedStack, shopService } from './support/released-stack.ts'
 
@@ -19,8 +19,8 @@ const WITH_DATA: ServiceSpec = {
   },
 }
 
-function create(shop: ReleasedStack): Promise<string> {
-  return shop.request((context) => createOneOff(context, 'web', { Cmd: ['shell'] }))
+function create(shop: ReleasedStack, more: OneOffRequest = {}): Promise<string> {
+  return shop.request((context) => createOneOff(context, 'web', { Cmd: ['shell'], ...more }))
 }
 
 async function reach({ cluster }: ReleasedStack, id: string, state: OneOffJson['State']): Promise<Task> {
@@ -91,4 +91,44 @@ t.test('a command gets the data of a stopped service, and is then its single wri
   await shop.pass(10_000)
   t.same(cluster.running(service), [], 'the service waits')
   await cluster.untilRunning(service, 1)
+})
+
+const FOLDER: MountSpec = { Type: 'bind', Source: '/home/backup', Target: '/backup' }
+const UPLOADS: MountSpec = { Type: 'volume', Source: 'uploads', Target: '/uploads' }
+
+function mounting(name: string, nodeId: string | undefined, ...Mounts: readonly MountSpec[]): ServiceSpec {
+  const Placement = { Constraints: nodeId ? [`node.id==${nodeId}`] : [] }
+  return shopService(name, 'ok:v1', { ...WITH_DATA, TaskTemplate: { Placement, ContainerSpec: { Mounts } } })
+}
+
+t.test('a command runs where its added mounts are, and its replica claims none of them', async (t) => {
+  const shop = await ReleasedStack.start(t)
+  const { cluster } = shop
+  await shop.deploy([mounting('web', undefined), mounting('files', 'n2', UPLOADS)])
+  await cluster.changeNode('n2', ({ description }) => ({
+    description: { ...description, BindSources: { '/home/backup': 'local' } },
+  }))
+  for (const more of [{ Mounts: [UPLOADS] }, { Mounts: [FOLDER], NodeID: 'n2' }]) {
+    const task = await reach(shop, await create(shop, more), 'created')
+    t.has(task, { nodeId: 'n2', spec: { ContainerSpec: { Mounts: more.Mounts } } })
+  }
+  await shop.pass(1_000)
+  const records = cluster.store
+    .list('volume')
+    .map(({ spec, slots }) => [spec.Name, slots.map(({ service }) => service)])
+  t.strictSame(records, [['uploads', ['files']]])
+})
+
+t.test('a command is refused at once if the node of its path cannot run it', async (t) => {
+  const shop = await ReleasedStack.start(t)
+  await shop.deploy([mounting('web', undefined, UPLOADS)])
+  const { nodeId } = shop.cluster.running(shop.service('web').id)[0]!
+  const other = nodeId === 'n1' ? 'n2' : 'n1'
+  await t.rejects(create(shop, { Mounts: [FOLDER], NodeID: other }), { message: /but the volume uploads is on node/ })
+  const replacing = { Mounts: [{ ...FOLDER, Target: '/uploads/' }], NodeID: other }
+  t.equal((await reach(shop, await create(shop, replacing), 'created')).nodeId, other, 'unless it replaces that volume')
+  await shop.cluster.setAvailability(other, 'pause')
+  await t.rejects(create(shop, replacing), { message: /which is paused/ })
+  await shop.deploy([mounting('web', nodeId, UPLOADS)])
+  await t.rejects(create(shop, replacing), { message: /the constraints of web exclude/ })
 })

@@ -66,7 +66,7 @@ export const driver: Decoder<Driver> = object({ Name: text, Options: labels })
 
 const mountTypes = ['bind', 'volume', 'tmpfs', 'npipe', 'cluster', 'image'] as const
 
-const mount: Decoder<MountSpec> = object<MountSpec>({
+export const mountDecoder: Decoder<MountSpec> = object<MountSpec>({
   Type: always(
     oneOf(mountTypes, (type) => `invalid MountType: ${JSON.stringify(type)}`, { lowerCase: true }),
     'bind',
@@ -150,7 +150,7 @@ const container: Decoder<ContainerSpec> = object<ContainerSpec>({
   TTY: flag,
   OpenStdin: flag,
   ReadOnly: flag,
-  Mounts: list(mount),
+  Mounts: list(mountDecoder),
   StopGracePeriod: pointer(integer, 0),
   Healthcheck: health,
   Hosts: texts,

@@ -205,6 +205,8 @@ function targetsOf({ endpoint }: Task): Pick<OverlayEndpoint, 'targets'> {
  */
 function hostnameOf(task: Task, node: Node): string {
   const given = task.spec.ContainerSpec?.Hostname ?? ''
+  // The clients of a service must not reach its one-off command, which has the same host name.
+  if (given !== '' && task.oneOff) return ''
   if (given !== '') return expanded(given, task, node)
   const containerId = task.status.container?.ContainerID ?? ''
   return compareTaskStates(task.status.state, 'starting') >= 0 ? containerId.slice(0, 12) : ''

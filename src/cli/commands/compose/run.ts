@@ -10,6 +10,7 @@ import { quote } from '../../../lib/go-text/fmt.ts'
 import { SystemRandom } from '../../../lib/random.ts'
 import type { Context } from '../../command.ts'
 import { composeWords } from '../../compose/compose-words.ts'
+import { scopedName } from '../../compose/names.ts'
 import { CliError, ignoreCliError, orExplain } from '../../line/cli-error.ts'
 import type { Flags } from '../../line/flags.ts'
 import type { Streams } from '../attached.ts'
@@ -17,11 +18,14 @@ import { execCommand } from '../exec.ts'
 import { runOneOff } from '../run.ts'
 import { withSpecs } from '../stack/desired-stack.ts'
 import { planFolderEdits } from '../up/data-plan.ts'
-import { planProject } from '../up/plan-project.ts'
+import { type PlannedProject, planProject } from '../up/plan-project.ts'
 import { buildMode } from '../up/project-builds.ts'
 import { dataSite, deployProject } from '../up/up.ts'
+import { volumeMounts } from '../up/volume-origins.ts'
 import { withFlags } from './flags.ts'
+import { withHeldOutput } from './held-output.ts'
 import { awaitCompletions } from './one-shot.ts'
+import { addedMounts, askedMounts } from './run-mounts.ts'
 import { deployedServices } from './services.ts'
 import { hasMounts, silentPlan, warnOfEdits, withSmallFolders } from './unsent-edits.ts'
 import { upFlags } from './up.ts'
@@ -65,30 +69,38 @@ async function lowestSlot(context: Context, service: string): Promise<number> {
 export async function run(context: Context, flags: Flags, [name = '', ...Cmd]: readonly string[]): Promise<void> {
   const entrypoint = flags.maybe('entrypoint')
   const Entrypoint = entrypoint === undefined ? undefined : orExplain(() => composeWords(entrypoint)).words
-  // Standard output belongs to the command.
-  const aside = Object.create(context, { stdout: { value: context.stderr } }) as Context
+  const asked = await askedMounts(context, flags)
+  const isWatched = context.stderr.isTTY === true
   const given = withFlags(upFlags(flags), { quiet: true })
   const choice = { builds: buildMode(flags), services: [name] }
-  const needed =
-    !flags.on('no-deps') &&
-    (await planProject(aside, given, { ...choice, extent: 'dependencies', isOnlyMissing: true }))
-  if (needed) await deployProject(aside, needed)
-  const planned = (await planProject(aside, given, { ...choice, extent: 'services', isOneOff: true }))!
+  const planned = await withHeldOutput(context, isWatched, async (aside) => {
+    const needed =
+      !flags.on('no-deps') &&
+      (await planProject(aside, given, { ...choice, extent: 'dependencies', isOnlyMissing: true }))
+    if (needed) await withHeldOutput(context, isWatched || fillsVolume(needed), (held) => deployProject(held, needed))
+    return (await planProject(aside, given, { ...choice, extent: 'services', isOneOff: true }))!
+  })
   const { Actions, ImageVolumes } = planned.prepared.plan
   if (!ImageVolumes) throw new CliError('compose run needs a newer swarmd on every manager: use `swarmctl run`')
+  const { warnings, ...mounts } = addedMounts(context, planned, asked)
+  for (const text of warnings) context.stderr.write(`${text}\n`)
   if (!flags.on('no-deps')) await awaitCompletions(context, planned.prepared.desired.services[0]!.Spec)
   const { Name, Action, Changes } = Actions.find(({ Kind }) => Kind === 'service')!
   const isDeployed = Action !== 'create' && !Changes.some(({ Path }) => Path.startsWith('TaskTemplate'))
   const service = isDeployed ? Name : runServiceName(Name, new SystemRandom().id())
   try {
-    if (isDeployed) {
-      const edits = await planFolderEdits(dataSite(aside, planned, [planned.prepared.desired.services[0]!.Spec]))
-      for (const text of edits.warnings) context.stderr.write(`${text}\n`)
-      await edits.apply()
-    } else await deployProject(aside, planned, (desired) => withSpecs(desired, (spec) => standIn(spec, service)))
+    await withHeldOutput(context, fillsVolume(planned) || flags.changed('send'), async (aside) => {
+      if (isDeployed) {
+        const edits = await planFolderEdits(dataSite(aside, planned, [planned.prepared.desired.services[0]!.Spec]))
+        for (const text of edits.warnings) context.stderr.write(`${text}\n`)
+        await edits.apply()
+      } else await deployProject(aside, planned, (desired) => withSpecs(desired, (spec) => standIn(spec, service)))
+    })
     await runOneOff(context, service, streamsOf(context, flags), {
       ...(Cmd.length > 0 ? { Cmd } : { HasDefaultCmd: true }),
       ...(Entrypoint && { Entrypoint: Entrypoint.length > 0 ? Entrypoint : [''] }),
+      ...mounts,
+      HasHostname: true,
       Env: flags.list('env'),
       User: flags.text('user'),
       WorkingDir: flags.text('workdir'),
@@ -96,6 +108,12 @@ export async function run(context: Context, flags: Flags, [name = '', ...Cmd]: r
   } finally {
     if (!isDeployed) await (await context.client()).text('DELETE', `/services/${service}`).catch(ignoreCliError)
   }
+}
+
+/** Whether a folder's data moves into a volume now. The user must learn that the folder gets no more writes. */
+function fillsVolume({ project, paths, prepared }: PlannedProject): boolean {
+  const mounted = prepared.desired.services.flatMap(({ Spec }) => volumeMounts(Spec)).map(({ Source }) => Source)
+  return paths.some(({ volume }) => volume?.isNew && mounted.includes(scopedName(project.name, volume.name)))
 }
 
 /** The result must satisfy `isRunService`, or it would become a release. */

@@ -19,14 +19,20 @@ export function withNamedVolumes(model: ComposeModel): ComposeModel {
 
 /** A volume that only binds a folder of the project is a mount of that folder. The nodes do not have it. */
 export function withBoundFolders(model: ComposeModel, root: string): ComposeModel {
-  return withMounts(model, (mount) => {
-    const { driver, driver_opts: options } = (mount.type === 'volume' && model.volumes.get(mount.source ?? '')) || {}
-    const device = options?.get('device')
-    if (!device || (driver || 'local') !== 'local' || !options?.get('o')?.split(',').includes('bind')) return mount
-    if (isAbsolute(device) && !isOfProject(root, resolveSource(device))) return mount
-    const { volume: { subpath = '', nocopy = false } = {} } = mount
-    return { ...mount, type: 'bind', source: resolve(root, device, subpath), written: device, volume: { nocopy } }
-  })
+  return withMounts(model, (mount) => withBoundFolder(mount, model.volumes, root))
+}
+
+export function withBoundFolder(
+  mount: VolumeMountModel,
+  volumes: ComposeModel['volumes'],
+  root: string,
+): VolumeMountModel {
+  const { driver, driver_opts: options } = (mount.type === 'volume' && volumes.get(mount.source ?? '')) || {}
+  const device = options?.get('device')
+  if (!device || (driver || 'local') !== 'local' || !options?.get('o')?.split(',').includes('bind')) return mount
+  if (isAbsolute(device) && !isOfProject(root, resolveSource(device))) return mount
+  const { volume: { subpath = '', nocopy = false } = {} } = mount
+  return { ...mount, type: 'bind', source: resolve(root, device, subpath), written: device, volume: { nocopy } }
 }
 
 export function withMountedPaths(model: ComposeModel, paths: readonly MountedPath[]): ComposeModel {

@@ -1,14 +1,16 @@
 // Builds the job of a one-off command. Like the job of a `pre_start` step, it acts as one replica of the service, but gets no traffic.
 
+import { posix } from 'node:path'
 import { containerLabel } from '../../../api/container-labels.ts'
 import { dataMounts } from '../../../api/data-mounts.ts'
 import { storedServiceSpec } from '../../../api/defaults.ts'
+import { hasFeature } from '../../../api/feature-levels.ts'
 import { oneOffName, type StandsFor } from '../../../api/hooks/step-job.ts'
 import type { Service, Task } from '../../../api/objects.ts'
 import type { OneOffRequest } from '../../../api/one-off.ts'
 import { SERVICE } from '../../../api/settings/services.ts'
 import { VOLUME } from '../../../api/settings/volumes.ts'
-import type { ContainerSpec, ServiceSpec, TaskSpec } from '../../../api/spec.ts'
+import type { ContainerSpec, MountSpec, ServiceSpec, TaskSpec } from '../../../api/spec.ts'
 import { STACK_LABEL } from '../../../api/stack-plan.ts'
 import { validateServiceSize } from '../../../api/validation/sizes.ts'
 import { CodedError } from '../../../lib/errors.ts'
@@ -23,12 +25,13 @@ import { mountSettings, slotOf } from '../../tasks/mount-settings.ts'
 import { isJob } from '../../tasks/service-settings.ts'
 import { hasEnded, isLive, isRunning, newest } from '../../tasks/slots.ts'
 import { replicaOf, STAND_IN_MODE, standInLabels, standInTask } from '../../volumes/claims/stand-in.ts'
+import { nodeOfMounts } from './one-off-node.ts'
 
 const ALSO_KEPT = [STACK_LABEL, containerLabel('privileged'), SERVICE.networkOf.label]
 
 /**
  * @param view the whole store
- * @throws {CodedError} CONFLICT if a volume's only writer is another task; the errors of an invalid spec
+ * @throws {CodedError} CONFLICT if a volume's only writer is another task, or no node has all data; the errors of an invalid spec
  */
 export function oneOffJob(
   view: StoreView,
@@ -36,31 +39,55 @@ export function oneOffJob(
   { id, service, request }: { readonly id: string; readonly service: Service; readonly request: OneOffRequest },
 ): Service {
   const standsFor = replicaOf(view, service.spec, service, service.id)
-  requireNoSoleWriter(view, service, standsFor)
+  const { Mounts: added = [] } = request
+  const own = service.spec.TaskTemplate?.ContainerSpec?.Mounts ?? []
+  const addedSources = added.flatMap(({ Source }) =>
+    Source && !own.some((one) => one.Source === Source) ? Source : [],
+  )
+  const mounting = withMounts(service, added)
+  requireNoSoleWriter(view, mounting, standsFor)
+  const nodeId =
+    added.length > 0
+      ? nodeOfMounts(view, slotOf(mounting, standsFor.slot), addedSources, request.NodeID)
+      : nodeOfLocalData(view, service, standsFor)
+  const HasHostname = request.HasHostname === true && hasFeature(view.cluster(), 'runMounts')
   const wanted: ServiceSpec = {
     ...STAND_IN_MODE,
     Labels: standInLabels(service.spec, ALSO_KEPT),
-    TaskTemplate: taskSpec(service, request, nodeOfLocalData(view, service, standsFor)),
+    TaskTemplate: taskSpec(mounting, { ...request, HasHostname }, nodeId),
   }
   const spec = storedServiceSpec(wanted, oneOffName(standsFor.serviceName, id))
   validateServiceSize(spec, undefined)
   checkStart(view, spec, undefined)
-  // The job mounts no volume that the service does not, so the service's `plainVolumes` apply whoever runs the command.
-  const { plainVolumes: _all, ...job } = newService(writer, id, spec, service.registryAuth)
+  // For the service's own volumes, its `plainVolumes` apply whoever runs the command.
+  const { plainVolumes: ofCaller = [], ...job } = newService(writer, id, spec, service.registryAuth)
+  const plainVolumes = [...(service.plainVolumes ?? []), ...ofCaller.filter((name) => addedSources.includes(name))]
   return {
     ...job,
-    ...(service.plainVolumes && { plainVolumes: service.plainVolumes }),
+    ...(plainVolumes.length > 0 && { plainVolumes }),
     oneOff: {
-      task: request.ConsoleSize?.length === 2 ? { consoleSize: request.ConsoleSize } : {},
+      task: {
+        ...(request.ConsoleSize?.length === 2 && { consoleSize: request.ConsoleSize }),
+        ...(addedSources.length > 0 && { addedSources }),
+      },
       standsFor,
       renewedAt: formatTime(writer.wallMs),
     },
   }
 }
 
+function withMounts(service: Service, added: readonly MountSpec[]): Service {
+  if (added.length === 0) return service
+  const { TaskTemplate: task = {} } = service.spec
+  const targetOf = ({ Target = '' }: MountSpec): string => posix.resolve('/', Target)
+  const kept = task.ContainerSpec?.Mounts?.filter((mount) => !added.some((one) => targetOf(one) === targetOf(mount)))
+  const ContainerSpec = { ...task.ContainerSpec, Mounts: [...(kept ?? []), ...added] }
+  return { ...service, spec: { ...service.spec, TaskTemplate: { ...task, ContainerSpec } } }
+}
+
 function taskSpec({ spec }: Service, request: OneOffRequest, nodeId: string | undefined): TaskSpec {
   const { TaskTemplate: template = {} } = spec
-  const { Args = [], Env = [] } = template.ContainerSpec ?? {}
+  const { Args = [], Env = [], Hostname } = template.ContainerSpec ?? {}
   const variables = new Map([...Env, ...(request.Env ?? [])].map((one) => [one.split('=', 1)[0], one]))
   const container: ContainerSpec = {
     ...template.ContainerSpec,
@@ -77,6 +104,7 @@ function taskSpec({ spec }: Service, request: OneOffRequest, nodeId: string | un
   const Constraints = [...(task.Placement?.Constraints ?? []), `node.id==${nodeId}`]
   return {
     ...task,
+    ...(request.HasHostname && Hostname && { ContainerSpec: { ...task.ContainerSpec, Hostname } }),
     ...(nodeId && { Placement: { ...task.Placement, Constraints } }),
     // The output is for the client alone. It may be a whole database dump, which must not stay in a log.
     LogDriver: { Name: 'none' },

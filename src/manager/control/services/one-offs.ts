@@ -26,6 +26,8 @@ import { oneOffJob } from './one-off-job.ts'
 export async function createOneOff(context: ControlContext, input: string, request: OneOffRequest): Promise<string> {
   const { clock, objectId: id, rights = ADMIN } = context
   requireLevel(context.view.cluster(), LEVELS.oneOffs, 'swarmctl run')
+  if (request.Mounts?.length) requireLevel(context.view.cluster(), LEVELS.runMounts, 'a mount of a one-off command')
+  else if (request.NodeID) throw refusal('NodeID needs Mounts')
   if (!request.Cmd?.length && !request.HasDefaultCmd) throw refusal('Cmd is required')
   await proposeCurrent(context, (view) => {
     if (view.get('service', id)) return undefined

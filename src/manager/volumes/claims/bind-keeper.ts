@@ -156,7 +156,8 @@ function claimForReplica(view: StoreView, edits: Edits, task: Task): void {
   const hasContainer = ['ready', 'starting', 'running', 'complete', 'failed'].includes(task.status.state)
   if (!hasContainer || isDown(view.get('node', task.nodeId)) || !taskFollowsBindData(view, task)) return
   if (claimedDirectories(view, replica).length === 0)
-    for (const path of localPaths(view, task)) edits.claim(replica, path)
+    for (const path of localPaths(view, task))
+      if (!task.oneOff?.addedSources?.includes(path)) edits.claim(replica, path)
 }
 
 function hasMounts({ spec }: Service): boolean {

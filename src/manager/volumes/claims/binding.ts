@@ -57,7 +57,7 @@ export function removed({ id, meta }: Volume): Change {
 
 export function bindVolumes(view: StoreView, given: Task, nodeId: string, context: ReconcileContext): Binding {
   const task = asItsReplica(given)
-  const mounts = trackedMounts(view, task)
+  const mounts = trackedMounts(view, task).filter((mount) => !(mount.isBind && isAdded(task, mount)))
   const bound = mounts.map((mount) => bindMount(view, task, nodeId, mount, context))
   const written = mounts.flatMap((mount) =>
     mount.writes
@@ -94,9 +94,14 @@ export function claimFoundData(view: StoreView, given: Task): Pick<Binding, 'cha
   const task = asItsReplica(given)
   const volumes = (hasLastingSlot(view, task) ? trackedMounts(view, task) : []).flatMap((mount) => {
     const data = slotData(view, task, mount)
-    return mount.writes && data.kind === 'found' ? [data.volumes[0]] : []
+    return mount.writes && !isAdded(task, mount) && data.kind === 'found' ? [data.volumes[0]] : []
   })
   return { changes: volumes.map((volume) => updateTo(claimedBy(view, task, volume))), places: volumes.map(placeOf) }
+}
+
+/** Whether only a one-off command has the mount, and not the replica that it stands for. */
+function isAdded({ oneOff }: Task, { source }: DataMount): boolean {
+  return oneOff?.addedSources?.includes(source) === true
 }
 
 /** The record of found data, once the task's slot has claimed it. */
@@ -154,7 +159,7 @@ function bindMount(
     kind: 'create',
     object: newVolume(context.random.id(), { spec: { Name: name, Labels: labels }, nodeId, storage, slots, usedAt }),
   })
-  if (!writes || !hasLastingSlot(view, task)) {
+  if (!writes || !hasLastingSlot(view, task) || isAdded(task, mount)) {
     const isTied = data.kind === 'found' && here !== undefined && !mayBeNew(view, here)
     // Create a record, so that services that start after a job find what it has written.
     const changes = here ? [visited(view, task, mount, here)] : writes && data.kind !== 'any' ? [create([])] : []

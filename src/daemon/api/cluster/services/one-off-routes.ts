@@ -6,6 +6,7 @@ import { finished } from 'node:stream/promises'
 import type { Task } from '../../../../api/objects.ts'
 import type { OneOffOutputJson, OneOffRequest } from '../../../../api/one-off.ts'
 import { flag, list, object, text, texts, uint32 } from '../../../../api/validation/decode.ts'
+import { mountDecoder } from '../../../../api/validation/service-decoder.ts'
 import { RecentMap } from '../../../../lib/collections/recent-map.ts'
 import { CodedError } from '../../../../lib/errors.ts'
 import { createOneOff, findOneOff, oneOffJson, renewOneOff } from '../../../../manager/control/services/one-offs.ts'
@@ -32,6 +33,9 @@ const decoder = object<OneOffRequest>({
   Env: texts,
   User: text,
   WorkingDir: text,
+  HasHostname: flag,
+  Mounts: list(mountDecoder),
+  NodeID: text,
   Tty: flag,
   ConsoleSize: list(uint32, 0),
   OpenStdin: flag,
