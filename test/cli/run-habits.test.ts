@@ -14,6 +14,8 @@ const LOCAL = 'image: ok, pull_policy: never'
 async function shop(test: Test, text: string, level?: number) {
   const served = await ServedCluster.start(test, level)
   const { store } = served.cluster
+  // Only a node with a number has records in the data plane.
+  await served.cluster.changeNode('n1', () => ({ number: 1 }))
   const file = join(served.folder, 'compose.yaml')
   writeFileSync(file, text)
   const compose = (...words: readonly string[]) => served.swarmctl(['compose', '-f', file, '-p', 'shop', ...words])

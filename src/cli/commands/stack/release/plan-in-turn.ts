@@ -26,7 +26,9 @@ export async function planInTurn(
   options: WaitOptions,
 ): Promise<StackPlan> {
   const client = await context.client()
-  const watch = new ReleaseWatch(context, new StackReleases(client, context.clock, stack), options)
+  // `compose run` holds its other progress back, but a wait must name its cause at once.
+  const aside = Object.create(context, { stdout: { value: context.stderr } }) as Context
+  const watch = new ReleaseWatch(aside, new StackReleases(client, context.clock, stack), options)
   let failed: ReleaseJson | undefined
   for (;;) {
     const plan = await makePlan(client, stack, wantedStack(desired))
