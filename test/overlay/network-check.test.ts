@@ -244,7 +244,7 @@ t.test('failures are explained', async (t) => {
     'WireGuard packets may pass where VXLAN packets do not',
   )
   t.match(problems(result('network', 'secret', 'n2', NOTHING)), [
-    /UDP 51833 and 51834 \(WireGuard\).* UDP 5789 in on their links swc-wg/,
+    /UDP 51833 and 51834 \(WireGuard\).* UDP 5789 in and out on their links swc-wg/,
   ])
   t.match(problems(result('network', 'front', 'n2', { mtuPasses: false })), [/packets of 1450 bytes do not pass/])
   t.match(problems(result('control', '', 'n2', { ...NOTHING, address: '10.77.0.2:2377' })), [

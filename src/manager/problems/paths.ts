@@ -172,7 +172,7 @@ function diagnosis(
   if (isPlainDead && sendsEncrypted(view.cluster()?.encryption))
     return {
       Cause: 'no packet passes through WireGuard',
-      Advice: `Let ${WIREGUARD_PORTS_TEXT} through in both directions between these nodes, and UDP ${node.dataPath?.port} in on their links swc-wg*.`,
+      Advice: `Let ${WIREGUARD_PORTS_TEXT} through in both directions between these nodes, and UDP ${node.dataPath?.port} in and out on their links swc-wg*.`,
     }
   if (isPlainDead)
     return {
@@ -182,7 +182,7 @@ function diagnosis(
   if (dead.length > 0)
     return {
       Cause: 'no packet of an encrypted network passes',
-      Advice: `Let UDP 51833 and 51834 (WireGuard) through in both directions between these nodes, and UDP ${encryptedPortOf(node.dataPath?.port || DEFAULT_DATA_PATH_PORT)} in on their links swc-wg*.`,
+      Advice: `Let UDP 51833 and 51834 (WireGuard) through in both directions between these nodes, and UDP ${encryptedPortOf(node.dataPath?.port || DEFAULT_DATA_PATH_PORT)} in and out on their links swc-wg*.`,
     }
   const mtu = breaks.reduce((least, one) => Math.min(least, one.mtu), Number.POSITIVE_INFINITY)
   return {

@@ -261,7 +261,7 @@ function unreachableHint(
   const between = results.find((one) => one.to === id && isUnencryptedProbe(view, one))
   if (usesWireguard(view, network.id)) {
     const inner = isEncrypted(network) && port !== undefined ? encryptedPortOf(port) : port
-    return `is UDP 51833 and 51834 (WireGuard) let through between the nodes, and UDP ${inner} in on their links swc-wg*? ${view.get('node', id)?.dataPath?.encryptionProblem ?? ''}`.trim()
+    return `is UDP 51833 and 51834 (WireGuard) let through between the nodes, and UDP ${inner} in and out on their links swc-wg*? ${view.get('node', id)?.dataPath?.encryptionProblem ?? ''}`.trim()
   }
   if (between && between.answered > 0)
     return `the nodes can reach each other, but the container at ${address} does not answer`
