@@ -1,6 +1,6 @@
 #!/bin/bash
 # Builds the disk of the machine of booted-machine.ts in FOLDER: Debian 13 with its kernel, systemd, Docker Engine and what the .deb needs.
-# Its reverse path filter is strict, as on RHEL.
+# Its reverse path filter is strict, as on RHEL. It has AppArmor and SELinux, of which the kernel's command line chooses one.
 # It knows no other machine: no mirror, no name server, no time server. Its address comes from the kernel's command line.
 #   booted-image.sh FOLDER HOSTS    writes disk.img, vmlinuz, initrd.img and root's ssh key; HOSTS is the text of /etc/hosts
 set -euo pipefail
@@ -10,6 +10,7 @@ work=$folder.partial
 root=$work/root
 packages=linux-image-amd64,initramfs-tools,zstd,systemd-sysv,udev,dbus,kmod,apparmor,systemd-resolved,openssh-server
 packages+=,docker.io,docker-cli,busybox-static,iproute2,nftables,iptables,conntrack,procps,wireguard-tools,rsync,nfs-kernel-server
+packages+=,restic,selinux-policy-default,policycoreutils
 
 rm -rf "$work"
 mkdir -p "$work"
@@ -41,6 +42,8 @@ chroot "$root" systemctl --quiet mask systemd-timesyncd apt-daily.timer apt-dail
 
 mv "$root"/boot/vmlinuz-* "$work/vmlinuz"
 mv "$root"/boot/initrd.img-* "$work/initrd.img"
+# Here, because labelling in the emulator would take minutes and a second boot.
+chroot "$root" sh -c 'cd /etc/selinux/default && setfiles -m -F -c policy/policy.* contexts/files/file_contexts /'
 mke2fs -q -t ext4 -d "$root" "$work/disk.img" 6G
 rm -rf "$root" "$folder"
 mv "$work" "$folder"

@@ -1,6 +1,6 @@
 /**
- * A machine with a kernel of its own on the switch of a lab. It shows what the lab's hosts cannot: systemd, cgroup v2, and a power cut
- * that loses the page cache. It is emulated, so it needs no KVM and is slow. Its processes end with the lab.
+ * A machine with a kernel of its own on the switch of a lab. It shows what the lab's hosts cannot: systemd, cgroup v2, AppArmor or
+ * SELinux, and a power cut that loses the page cache. It is emulated, so it needs no KVM and is slow. Its processes end with the lab.
  */
 import { createHash } from 'node:crypto'
 import { existsSync, readFileSync } from 'node:fs'
@@ -21,6 +21,8 @@ const POLL_MS = 2000
 const SPARE_THE_EMULATOR = `echo 0 >/proc/sys/kernel/randomize_va_space; cd /sys/kernel/debug/sched
   echo 50000000 >base_slice_ns; echo NO_WAKEUP_PREEMPTION >features; echo none >preempt`
 
+export type SecurityModule = 'apparmor' | 'selinux'
+
 interface Power {
   readonly cut: AbortController
   readonly ended: Promise<RunResult>
@@ -34,18 +36,20 @@ export class BootedMachine {
   readonly #lab: Lab
   readonly #image: string
   readonly #folder: string
+  readonly #security: SecurityModule
   #power: Power | undefined
 
-  private constructor(lab: Lab, image: string, folder: string) {
+  private constructor(lab: Lab, image: string, folder: string, security: SecurityModule) {
     this.#lab = lab
     this.#image = image
     this.#folder = folder
+    this.#security = security
     this.address = `${subnetOf(lab.name)}.150`
     this.swarmdSocket = join(folder, 'swarmd.sock')
   }
 
   /** Builds the image unless .build has it. @param folder for the machine's disk, console and sockets */
-  static async create(lab: Lab, folder: string): Promise<BootedMachine> {
+  static async create(lab: Lab, folder: string, security: SecurityModule = 'apparmor'): Promise<BootedMachine> {
     const script = join(projectRoot, 'lab/booted-image.sh')
     const hosts = `${CLOSED_HOSTS}127.0.0.1 ${NAME}`
     const version = createHash('sha256').update(readFileSync(script)).update(hosts).digest('hex').slice(0, 12)
@@ -54,7 +58,7 @@ export class BootedMachine {
     await must(['cp', '--sparse=always', join(image, 'disk.img'), folder])
     const input = `tuntap add ${PORT} mode tap\nlink set ${PORT} master br0 up\n`
     await must(['ip', '-n', switchNetns(lab.name), '-batch', '-'], { input })
-    return new BootedMachine(lab, image, folder)
+    return new BootedMachine(lab, image, folder, security)
   }
 
   /** Resolves when systemd has started all units. @throws with the end of the console */
@@ -123,7 +127,7 @@ export class BootedMachine {
       'qemu-system-x86_64',
       ...'-accel tcg -smp 1 -cpu Nehalem -m 2560 -nodefaults -display none -no-reboot'.split(' '),
       ...['-kernel', join(this.#image, 'vmlinuz'), '-initrd', join(this.#image, 'initrd.img')],
-      ...['-append', `root=/dev/vda rw console=ttyS0 quiet mitigations=off ${network}`],
+      ...['-append', `root=/dev/vda rw console=ttyS0 quiet mitigations=off security=${this.#security} ${network}`],
       ...['-serial', `file:${this.#folder}/console.log`],
       // What the machine has written stays in this one's page cache, which outlives the emulator.
       ...['-drive', `file=${this.#folder}/disk.img,format=raw,if=virtio,cache=unsafe`],
