@@ -9,7 +9,8 @@ import { inNetns } from '../../../lab/network.ts'
 /** @param filter an expression of tcpdump @returns the packets' bytes, as Latin-1 */
 export async function captured(labName: string, filter: string, work: () => Promise<unknown>): Promise<string> {
   const [program = '', ...args] = [...inNetns(switchNetns(labName)), 'tcpdump', '-i', 'any', '-U', '--immediate-mode']
-  const dump = spawn(program, [...args, '-w', '-', filter], { stdio: ['ignore', 'pipe', 'pipe'] })
+  // In this mode each packet takes a slot of the largest size, so the default buffer holds only a few, and a burst is dropped.
+  const dump = spawn(program, [...args, '-B', '65536', '-w', '-', filter], { stdio: ['ignore', 'pipe', 'pipe'] })
   const chunks: Buffer[] = []
   dump.stdout.on('data', (chunk: Buffer) => chunks.push(chunk))
   const ended = once(dump, 'close')
