@@ -137,6 +137,8 @@ export const LEVELS = {
   serverSteps: 17,
   /** An older leader would run a one-off command without its added mounts, and give its host name a DNS record. */
   runMounts: 17,
+  /** An older manager would refuse a deployer's label with the `container_name`, and would not find a task by that name. */
+  containerNames: 17,
 } as const
 export type Feature = keyof typeof LEVELS
 
