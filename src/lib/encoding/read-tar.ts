@@ -51,6 +51,8 @@ export async function* tarEntries(archive: AsyncIterable<Uint8Array>): AsyncIter
   )
   try {
     for await (const [header, source, next] of found as AsyncIterable<[Headers, Readable, () => void]>) {
+      // The archive may have failed while this entry was on its way here, and its body would then never end.
+      if (found.errored) throw found.errored
       body = source.pipe(new PassThrough())
       yield { header, body }
       await finished(body.resume())
