@@ -1,5 +1,6 @@
 // The labels and driver options that swarmd and swarmctl write themselves.
 
+import { CONTAINER_NAME_LABEL } from '../container-names.ts'
 import { LEVELS } from '../feature-levels.ts'
 import { FILLED_FROM_LABEL, IMAGE_VOLUME_LABEL, PROJECT_NODE_LABEL, PROJECT_PATH_LABEL } from '../project-files.ts'
 import { ACCESS_LABEL_PREFIX } from '../remote-access.ts'
@@ -64,6 +65,15 @@ export const WRITTEN: readonly Setting[] = [
     help: 'the node on which `up --node` keeps the service’s project',
     format: ANY_TEXT,
     level: LEVELS.projectHabits,
+    role: 'deployer',
+    writer: 'swarmctl',
+  }),
+  row({
+    label: CONTAINER_NAME_LABEL,
+    scopes: ['service'],
+    help: 'the `container_name` that the service has in its project',
+    format: ANY_TEXT,
+    level: LEVELS.containerNames,
     role: 'deployer',
     writer: 'swarmctl',
   }),

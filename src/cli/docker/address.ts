@@ -17,6 +17,8 @@ import { CLUSTER_KEY, contextFile, contextTlsFolder, type DockerConfig, MANAGERS
 import { parseSshUrl } from './ssh-url.ts'
 
 export const SWARMD_SOCKET = '/run/swarmd/swarmd.sock'
+/** A manager's socket that shows the containers of all nodes. */
+export const CLUSTER_SOCKET = '/run/swarmd/cluster.sock'
 export const DOCKER_SOCKET = '/var/run/docker.sock'
 
 /** Settings for TLS. The certificates and the key are PEM texts, not paths. */

@@ -6,6 +6,7 @@
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { type Task, taskName } from '../../../api/objects.ts'
+import type { Labels } from '../../../api/spec.ts'
 import { refusal } from '../../../api/validation/refusal.ts'
 import { RecentMap } from '../../../lib/collections/recent-map.ts'
 import { CodedError, errorCode } from '../../../lib/errors.ts'
@@ -24,15 +25,18 @@ import { eventFormat } from '../http/event-format.ts'
 import { callerHeader } from '../http/passed-headers.ts'
 import { type RawRequest, readRawBody } from '../http/raw-request.ts'
 import { type ManagerState, requireManager } from '../node-state.ts'
-import { type ClusterEngines, isNamed, nameOf, readyNodes } from './cluster-engines.ts'
+import { type ClusterEngines, isNamed, type NodeAnswer, nameOf, readyNodes } from './cluster-engines.ts'
 import { streamClusterEvents } from './cluster-events.ts'
 import { listingPath, sendListing } from './cluster-listings.ts'
+import { projectReference } from './project-names.ts'
 
 export const EXECS_KEPT = 4096
 
 const ACTIONS =
   'json|top|logs|changes|export|stats|resize|start|stop|restart|kill|update|rename|pause|unpause|attach|attach/ws|wait|archive|exec'
 const ONE_CONTAINER = new RegExp(`^/containers/(?!(?:create|prune|json)$)(.+?)(?:/(${ACTIONS}))?$`)
+/** For these, the name of a project's container means its task. For all others, such as `rm`, it still means Compose's container. */
+const BY_PROJECT_NAME = ['exec', 'archive', 'logs', 'top', 'json']
 const ONE_IMAGE =
   /^\/images\/(?!(?:create|get|json|load|prune|search)$)(.+?)(?:\/(json|history|get|tag|push|attestations))?$/
 const ONE_VOLUME = /^\/volumes\/(?!(?:create|prune)$)(.+)$/
@@ -161,11 +165,33 @@ export class ClusterView {
     }
     const [kind, match] = objectOf(target.path)
     const [, given = '', action] = match
-    const { engine, nodeId, reference } = await this.#place(state, kind, decoded(given), method === 'GET')
+    const { engine, nodeId, reference } =
+      kind === 'container' && BY_PROJECT_NAME.includes(action ?? '')
+        ? await this.#runningPlace(state, decoded(given))
+        : await this.#place(state, kind, decoded(given), method === 'GET')
     if (kind === 'container' && /^[0-9a-f]{64}$/.test(reference)) authorized.trail.concerns(kind, reference)
     const suffix = action === undefined ? '' : `/${action}`
     const url = `${version}/${kind}s/${encodeURIComponent(reference)}${suffix}${target.search}`
     return { engine, url, place: { nodeId } }
+  }
+
+  /** Like `#place`, but the name of a project's container means the running task, unless a running container has that name. */
+  async #runningPlace(state: ManagerState, reference: string): Promise<Place> {
+    const { view } = state
+    const name = reference.replace(/^\//, '')
+    if (name.includes('/') || findTask(view, reference)) return await this.#place(state, 'container', reference, true)
+    const question = { what: 'container', reference, path: `/containers/${encodeURIComponent(reference)}/json` }
+    const answers = await this.#askAll(view, question)
+    // An engine also answers for a container whose id begins with the name, such as `db`.
+    const namesakes = answers
+      .map((answer) => ({ answer, container: asObject(answer.status === 200 ? parseJson(answer.body) : undefined) }))
+      .filter(({ container }) => container.Name === `/${name}`)
+    const running = namesakes.filter(({ container }) => asObject(container.State).Running === true)
+    const labels = namesakes.map(({ container }) => asObject(asObject(container.Config).Labels) as Labels)
+    const service = running.length > 0 ? undefined : projectReference(view, name, labels)
+    if (service !== undefined) return await this.#place(state, 'container', service, true)
+    const meant = running.length > 0 ? running.map(({ answer }) => answer) : answers
+    return { ...chosenPlace(meant, state.nodeId, question), reference }
   }
 
   /**
@@ -203,24 +229,14 @@ export class ClusterView {
    */
   async #ask(
     { view, nodeId: self }: ManagerState,
-    { what, reference, path }: { readonly what: string; readonly reference: string; readonly path: string },
+    question: Question,
     image?: { readonly isRead: boolean },
   ): Promise<Pick<Place, 'engine' | 'nodeId'>> {
-    const answers = await this.#engines.ask(readyNodes(view), `${versionPrefix(PEER_MINOR)}${path}`)
-    const known = answers.filter(({ status }) => status === 200)
-    const [first] = known
-    const own = known.find(({ node }) => node.id === self)
-    const isSame = new Set(known.map(({ body }) => asText(asObject(parseJson(body)).Id))).size === 1
-    const one = image ? (own ?? (image.isRead && isSame ? first : undefined)) : undefined
-    if (known.length > 1 && !one) {
-      const names = known.map(({ node }) => `${nameOf(node)}/${reference}`).join(', ')
-      throw new CodedError('AMBIGUOUS', `${what} ${reference} is on more than one node: choose one of ${names}`)
-    }
-    const chosen = one ?? first
-    if (chosen) return { engine: chosen.engine, nodeId: chosen.node.id }
-    const silent = answers.filter(({ status }) => status === 0).map(({ node }) => nameOf(node))
-    const doubt = silent.length === 0 ? '' : ` (no answer from ${silent.join(', ')})`
-    throw new CodedError('NO_SUCH_OBJECT', `No such ${what}: ${reference}${doubt}`)
+    return chosenPlace(await this.#askAll(view, question), self, question, image)
+  }
+
+  #askAll(view: StoreView, { path }: Question): Promise<readonly NodeAnswer[]> {
+    return this.#engines.ask(readyNodes(view), `${versionPrefix(PEER_MINOR)}${path}`)
   }
 
   /** Remembers on which node an exec was created, because later requests for the exec contain only its id. */
@@ -231,6 +247,35 @@ export class ClusterView {
 }
 
 type Kind = 'container' | 'image' | 'volume'
+
+interface Question {
+  readonly what: string
+  readonly reference: string
+  readonly path: string
+}
+
+/** @throws {CodedError} NO_SUCH_OBJECT, AMBIGUOUS */
+function chosenPlace(
+  answers: readonly NodeAnswer[],
+  self: string,
+  { what, reference }: Question,
+  image?: { readonly isRead: boolean },
+): Pick<Place, 'engine' | 'nodeId'> {
+  const known = answers.filter(({ status }) => status === 200)
+  const [first] = known
+  const own = known.find(({ node }) => node.id === self)
+  const isSame = new Set(known.map(({ body }) => asText(asObject(parseJson(body)).Id))).size === 1
+  const one = image ? (own ?? (image.isRead && isSame ? first : undefined)) : undefined
+  if (known.length > 1 && !one) {
+    const names = known.map(({ node }) => `${nameOf(node)}/${reference}`).join(', ')
+    throw new CodedError('AMBIGUOUS', `${what} ${reference} is on more than one node: choose one of ${names}`)
+  }
+  const chosen = one ?? first
+  if (chosen) return { engine: chosen.engine, nodeId: chosen.node.id }
+  const silent = answers.filter(({ status }) => status === 0).map(({ node }) => nameOf(node))
+  const doubt = silent.length === 0 ? '' : ` (no answer from ${silent.join(', ')})`
+  throw new CodedError('NO_SUCH_OBJECT', `No such ${what}: ${reference}${doubt}`)
+}
 
 function objectOf(path: string): readonly [Kind, RegExpExecArray] {
   for (const [kind, pattern] of [

@@ -23,6 +23,7 @@ import { type Header, headerOf, type RawRequest, readRawBody } from '../http/raw
 import { requireManager } from '../node-state.ts'
 import type { ClusterEngines } from './cluster-engines.ts'
 import { EXECS_KEPT, findTask } from './cluster-view.ts'
+import { projectReference } from './project-names.ts'
 import { containerPath, enterTask, noSuchContainer, UPGRADE } from './task-access.ts'
 import { containerIdOf, inspectTaskContainer, listTaskContainers } from './task-containers.ts'
 
@@ -99,7 +100,7 @@ export class OwnTasks {
       case '/containers/json':
         return sendJson({ response }, 200, listTaskContainers(view, target.query, this.#clock.wallMs()))
       case '/containers/{id}/json':
-        return sendJson({ response }, 200, inspectTaskContainer(view, taskNamed(view, authorized.id)))
+        return sendJson({ response }, 200, inspectTaskContainer(view, taskNamed(view, authorized)))
       case '/containers/{id}/logs':
         // `details` is passed on only for callers who may see environment variables, because the log option `env` puts them there.
         return pass(this.#container(authorized, view), 'logs', [
@@ -143,7 +144,7 @@ export class OwnTasks {
   }
 
   #container(authorized: AuthorizedRequest, view: StoreView): Place {
-    const task = taskNamed(view, authorized.id)
+    const task = taskNamed(view, authorized)
     return this.#place(authorized, task, containerPath(task))
   }
 
@@ -193,9 +194,14 @@ function creatorOf({ caller }: AuthorizedRequest): string {
   return JSON.stringify([caller.identity, caller.as])
 }
 
-/** @throws {CodedError} NO_SUCH_OBJECT, AMBIGUOUS */
-function taskNamed(view: StoreView, reference: string): Task {
-  const task = findTask(view, reference.replace(/^\//, ''))
+/**
+ * No engine is asked who else has the name of a project's container, because the caller may not know of other containers.
+ * @throws {CodedError} NO_SUCH_OBJECT, AMBIGUOUS
+ */
+function taskNamed(view: StoreView, { id: reference, name: { path } }: AuthorizedRequest): Task {
+  const name = reference.replace(/^\//, '')
+  const takesProjectNames = path !== '/containers/{id}/stats'
+  const task = findTask(view, name) ?? findTask(view, (takesProjectNames && projectReference(view, name)) || '')
   if (!task || containerIdOf(task) === '') throw noSuchContainer(reference)
   return task
 }

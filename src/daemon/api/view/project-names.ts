@@ -1,0 +1,54 @@
+// Finds the service that a name of Compose's containers means: a project's `container_name`, or PROJECT-SERVICE-N. Pure.
+
+import { validKey } from '../../../api/compose-key.ts'
+import {
+  CONTAINER_NAME_LABEL,
+  containerNameOf,
+  hasDefaultName,
+  isOfProject,
+  stackAndKey,
+} from '../../../api/container-names.ts'
+import { standInOf } from '../../../api/hooks/step-job.ts'
+import type { Service } from '../../../api/objects.ts'
+import { isRunService } from '../../../api/run-service.ts'
+import type { Labels } from '../../../api/spec.ts'
+import { STACK_LABEL } from '../../../api/stack-plan.ts'
+import { CodedError } from '../../../lib/errors.ts'
+import { someOf } from '../../../lib/text/some-of.ts'
+import type { StoreView } from '../../../manager/store/types.ts'
+
+const NAMED_SERVICES = 8
+
+/**
+ * @param view has only the stacks that the caller may see
+ * @param stopped the labels of the stopped containers that have this name. Compose's tell the service if its spec does not.
+ * @returns the service or its slot, as `findTask` takes it; undefined if no project has the name
+ * @throws {CodedError} AMBIGUOUS
+ */
+export function projectReference(view: StoreView, name: string, stopped: readonly Labels[] = []): string | undefined {
+  const found = view
+    .list('service')
+    .filter((service) => isOfProject(service.spec) && !standInOf(service) && !isRunService(service.spec))
+    .flatMap((service) => referenceIn(view, service, name, stopped) ?? [])
+  if (found.length <= 1) return found[0]
+  const choices = someOf(found.toSorted(), NAMED_SERVICES)
+  throw new CodedError('AMBIGUOUS', `more than one service has the container name ${name}: choose one of ${choices}`)
+}
+
+function referenceIn(view: StoreView, { spec }: Service, name: string, stopped: readonly Labels[]): string | undefined {
+  const { Name = '', Labels = {}, Mode } = spec
+  const { stack, key } = stackAndKey(spec)
+  const isKey = (text: string | undefined): boolean => text !== undefined && validKey(stack, text) === key
+  const isOwn = (id: string): boolean => view.get('network', id)?.spec.Labels?.[STACK_LABEL] === stack
+  if (containerNameOf(spec, isOwn) === name) return Name
+  const [, given, number] =
+    (name.startsWith(`${stack}-`) && /^(.+)-([1-9]\d*)$/.exec(name.slice(stack.length + 1))) || []
+  // The only replica need not be in slot 1, and a global service has no slots.
+  if (isKey(given)) return number === '1' && (Mode?.Replicated?.Replicas ?? 1) <= 1 ? Name : `${Name}.${number}`
+  if (CONTAINER_NAME_LABEL in Labels || hasDefaultName(spec)) return undefined
+  const isComposes = (labels: Labels): boolean =>
+    labels['com.docker.compose.project'] === stack &&
+    labels['com.docker.compose.oneoff'] !== 'True' &&
+    isKey(labels['com.docker.compose.service'])
+  return stopped.some(isComposes) ? Name : undefined
+}
