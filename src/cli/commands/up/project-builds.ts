@@ -10,13 +10,14 @@ import { CliError } from '../../line/cli-error.ts'
 import type { Flags } from '../../line/flags.ts'
 import { type DesiredStack, withSpecs } from '../stack/desired-stack.ts'
 import { withUsedObjects } from './project-defaults.ts'
-import type { Pulled } from './pulled-images.ts'
+import type { BuildFlags, Pulled } from './pulled-images.ts'
 
 /**
  * - `always`, and `never` with --no-build, are those of `up`, which prefers the image that the file names
- * - `missing`, `asked` with --build, and `kept` with --no-build, are those of Compose, which prefers the last build
+ * - `missing`, `asked` with --build, and `last` with --no-build, are those of Compose, which prefers the last build
+ * - `kept` leaves every deployed image as it is
  */
-export type BuildMode = 'always' | 'never' | 'missing' | 'asked' | 'kept'
+export type BuildMode = 'always' | 'never' | 'missing' | 'asked' | 'last' | 'kept'
 
 export interface BuildChoice {
   readonly stack: string
@@ -25,8 +26,8 @@ export interface BuildChoice {
   /** the keys of the services that are deployed now */
   readonly selected: readonly string[]
   readonly current: readonly ServiceSpec[]
-  /** the services for which an earlier command has built an image that they do not run yet */
-  readonly behind: readonly string[]
+  /** the builds of earlier commands that their services do not run yet; see `waitingBuilds` */
+  readonly behind: Pulled
   /** whether a node or the registry has the image */
   exists(image: string): Promise<boolean>
 }
@@ -47,15 +48,18 @@ const NO_FINGERPRINT = '0'.repeat(25)
 /** @param modes without a flag, and with --no-build; by default those of Compose */
 export function buildMode(
   flags: Flags,
-  modes: Record<'unasked' | 'refused', BuildMode> = { unasked: 'missing', refused: 'kept' },
+  modes: Record<'unasked' | 'refused', BuildMode> = { unasked: 'missing', refused: 'last' },
 ): BuildMode {
   if (flags.on('build') && flags.on('no-build')) throw new CliError('--build and --no-build are incompatible')
   return flags.on('build') ? 'asked' : flags.on('no-build') ? modes.refused : modes.unasked
 }
 
 /** @throws {CliError} if a service needs a build, and must not get one */
-export async function planBuilds(model: ComposeModel, choice: BuildChoice): Promise<ProjectBuilds> {
-  const { stack, mode, isDryRun, selected } = choice
+export async function planBuilds(given: ComposeModel, choice: BuildChoice): Promise<ProjectBuilds> {
+  const { stack, mode, isDryRun, selected, behind } = choice
+  const model = withBuildFlags(given, (key) =>
+    repeatsBuilds(mode) ? behind[scopedName(stack, key)]?.flags : undefined,
+  )
   const services = new Map(model.services)
   const [unbuilt, skipped, warnings]: [string[], string[], string[]] = [[], [], []]
   for (const [key, service] of model.services) {
@@ -82,6 +86,36 @@ export async function planBuilds(model: ComposeModel, choice: BuildChoice): Prom
   return { model: withUsedObjects(stack, { ...model, services }), unbuilt, skipped, warnings }
 }
 
+function repeatsBuilds(mode: BuildMode): boolean {
+  return mode === 'missing' || mode === 'last'
+}
+
+/** The remembered builds of the services whose image nobody has changed since. */
+export function waitingBuilds(remembered: Pulled, current: readonly ServiceSpec[]): Pulled {
+  const deployed = (name: string): string =>
+    current.find(({ Name }) => Name === name)?.TaskTemplate?.ContainerSpec?.Image ?? ''
+  return Object.fromEntries(
+    Object.entries(remembered).filter(
+      ([name, { image, before }]) => image === '' && [before, ''].includes(deployed(name)),
+    ),
+  )
+}
+
+export function withBuildFlags(model: ComposeModel, flagsOf: (key: string) => BuildFlags | undefined): ComposeModel {
+  const services = [...model.services].map(([key, service]): [string, ServiceModel] => {
+    const [{ build }, flags] = [service, flagsOf(key)]
+    if (!build || !flags) return [key, service]
+    const added = {
+      argValues: new Map([...build.argValues, ...Object.entries(flags.args ?? {})]),
+      ssh: new Map([...(build.ssh ?? []), ...Object.entries(flags.ssh ?? {})]),
+      ...(flags.noCache && { no_cache: true }),
+      ...(flags.pull && { pull: true }),
+    }
+    return [key, { ...service, build: { ...build, ...added } }]
+  })
+  return { ...model, services: new Map(services) }
+}
+
 function isBuilt(name: string, { current }: BuildChoice): boolean {
   return current.some(
     ({ Name, TaskTemplate }) => Name === name && parseBuiltImage(TaskTemplate?.ContainerSpec?.Image ?? ''),
@@ -97,13 +131,14 @@ async function sourceOf(
   if (
     mode === 'always' ||
     mode === 'asked' ||
-    (mode === 'missing' && (pull_policy === 'build' || choice.behind.includes(name)))
+    (mode === 'missing' && pull_policy === 'build') ||
+    (repeatsBuilds(mode) && name in choice.behind)
   )
     return 'build'
   if (image && mode === 'never') return 'image'
   if (isBuilt(name, choice)) return 'deployed'
   const runsIt = current.some(({ Name, Labels }) => Name === name && Labels?.[STACK_IMAGE_LABEL] === image)
-  if (image && (mode === 'kept' || runsIt || (await exists(image)))) return 'image'
+  if (image && (mode === 'kept' || mode === 'last' || runsIt || (await exists(image)))) return 'image'
   if (mode === 'missing') return 'build'
   throw new CliError(`service ${name} has a build but no image, and has not been deployed yet: leave out --no-build`)
 }

@@ -1,4 +1,4 @@
-// Remembers the images that `compose pull` has found or `--build` has made, until an `up` on the same machine deploys them.
+// Remembers the images that `compose pull` has found or a build has made, until an `up` on the same machine deploys them.
 // Compose keeps them in its engine.
 
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -8,11 +8,21 @@ import { errorMessage } from '../../../lib/errors.ts'
 import type { Context } from '../../command.ts'
 import { CliError } from '../../line/cli-error.ts'
 
+/** What the flags of `compose build` add to a service's `build`. */
+export interface BuildFlags {
+  readonly args?: Readonly<Record<string, string>>
+  readonly ssh?: Readonly<Record<string, string>>
+  readonly noCache?: boolean
+  readonly pull?: boolean
+}
+
 export interface PulledImage {
   /** With its digest. Empty for a build, which the next `up` repeats from the builder's cache. */
   readonly image: string
   /** The image that the service had then; empty if it was not deployed. The pull is void once somebody has deployed another. */
   readonly before: string
+  /** those that the repeated build needs to give the same image */
+  readonly flags?: BuildFlags
 }
 
 /** by the service's name */
@@ -39,7 +49,7 @@ export class PulledImages {
     try {
       if (Object.keys(pulled).length > 0) {
         mkdirSync(dirname(this.#path), { recursive: true })
-        writeFileSync(this.#path, JSON.stringify(pulled))
+        writeFileSync(this.#path, JSON.stringify(pulled), { mode: 0o600 })
       } else rmSync(this.#path, { force: true })
     } catch (error) {
       throw new CliError(`cannot remember the pulled images: ${errorMessage(error)}`)
