@@ -20,6 +20,7 @@ import { type DesiredStack, withImage, withSpecs } from '../stack/desired-stack.
 import { type ProjectMount, withProjectFiles } from '../stack/project-files.ts'
 import { stackServices } from '../stack/stack-objects.ts'
 import { withDeployedHabits } from './compose-habits.ts'
+import { type ContainerNames, containerNamesIn, withDeployedNames } from './container-names.ts'
 import { clusterVolumes, deployedProject } from './deployed-project.ts'
 import { type FoundProject, findProject } from './find-project.ts'
 import {
@@ -35,7 +36,7 @@ import { neighbourWarnings } from './lost-neighbours.ts'
 import type { MountedPath } from './mounted-paths.ts'
 import { type Exposed, exposedBy, withDeployedLabels } from './moved-labels.ts'
 import { onNode, projectNode } from './one-node.ts'
-import { type BuildMode, behindBuilds, planBuilds, withDeployedImages } from './project-builds.ts'
+import { type BuildMode, behindBuilds, planBuilds, waitingBuilds, withDeployedImages } from './project-builds.ts'
 import { type Pulled, PulledImages } from './pulled-images.ts'
 import { withReadableRouteFiles } from './route-files.ts'
 import { keyOf, orphans, orphanWarnings, withDependencies, withScale } from './selection.ts'
@@ -72,6 +73,7 @@ export interface PlannedProject {
   readonly prepared: Prepared
   readonly pulled: PulledImages
   readonly exposed: Exposed
+  readonly containerNames: ContainerNames
   /** the services that a dry run has not built */
   readonly skipped: readonly string[]
 }
@@ -125,15 +127,14 @@ export async function planProject(
   const node = projectNode(given.maybe('node'), current, nodes)
   const pulled = new PulledImages(context, info.Swarm?.Cluster?.ID ?? '', stack)
   const remembered = pulled.read()
-  const behind = current.flatMap(({ Name = '', TaskTemplate }) =>
-    remembered[Name]?.image === '' && remembered[Name].before === TaskTemplate?.ContainerSpec?.Image ? Name : [],
-  )
+  const behind = waitingBuilds(remembered, current)
   const builds = await planBuilds(withScale(stack, loaded.model, choice.scale ?? new Map()), {
     ...{ stack, mode: choice.builds, isDryRun, selected, current, behind },
     exists: (image) => imageExists(context, image, role === undefined),
   })
   const { model, unread } = withReadableRouteFiles(stack, builds.model, selected)
   const exposed = exposedBy(stack, model)
+  const containerNames = containerNamesIn(stack, model)
   const isWhole = selected.length === model.services.size
   const isQuiet = !isWhole || given.on('prune') || project.isOn('COMPOSE_IGNORE_ORPHANS')
   const flags = deployFlags(
@@ -173,7 +174,8 @@ export async function planProject(
         { ...packed, startsEnded: true, isProject: true, alwaysResolved },
         current,
       )
-      return withPulled(withDeployedLabels(complete, current, exposed), remembered, current)
+      const named = withDeployedNames(complete, current, containerNames)
+      return withPulled(withDeployedLabels(named, current, exposed), remembered, current)
     },
   }).catch((error: unknown) => {
     // The plan refuses a route whose object the cluster lacks too, but does not know the file.
@@ -186,10 +188,11 @@ export async function planProject(
   const waiting = Object.entries(built).filter(
     ([name]) => choice.isOneOff || !prepared.desired.services.some(({ Spec }) => Spec.Name === name),
   )
-  if (waiting.length > 0) pulled.write({ ...remembered, ...Object.fromEntries(waiting) })
+  if (waiting.length > 0)
+    pulled.write({ ...remembered, ...Object.fromEntries(waiting), ...(choice.builds !== 'asked' && behind) })
   const volumes = await withUnsurveyed(client, stack, known, installation, prepared.desired)
   const facts = { current, volumes, nodes, info, isAdmin: role === undefined, installation, exposed }
-  return { ...facts, project, flags, paths: loaded.paths, prepared, pulled, skipped: builds.skipped }
+  return { ...facts, project, flags, paths: loaded.paths, prepared, pulled, containerNames, skipped: builds.skipped }
 }
 
 function selectedKeys(

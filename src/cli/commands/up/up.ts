@@ -20,6 +20,7 @@ import { StackReleases } from '../stack/release/stack-releases.ts'
 import { plannedFilters, stackServices } from '../stack/stack-objects.ts'
 import { addressRows } from './addresses.ts'
 import { adoptionWarnings, type Known, withPlannedHabits, withUnlistedVolumes } from './compose-habits.ts'
+import { goneNamesText, withContainerNames } from './container-names.ts'
 import { type DataPlan, type DataSite, planData } from './data-plan.ts'
 import { refuseDataSwitch } from './data-switches.ts'
 import { deadAddressWarnings } from './dead-addresses.ts'
@@ -85,6 +86,7 @@ async function conclude(
     context.stderr.write(`${text}\n`)
   const lines = (await addressRows(client, services, nodes, routes, planned.info)).map((row) => row.join('\t'))
   if (lines.length > 0) context.stdout.write(`\n${alignColumns(lines.join('\n'), LISTING).replace(/ +$/gm, '')}\n`)
+  context.stdout.write(goneNamesText(desired, prepared.plan, planned))
 }
 
 /** @param finish changes the services after their data and images are settled */
@@ -106,7 +108,8 @@ async function deploy(
 ): Promise<Prepared> {
   const { flags, current, nodes, installation, prepared: first } = planned
   const client = await context.client()
-  const complete = withMovedLabels(withPlannedHabits(first.desired, first.plan, knownOf(planned)), first.plan, planned)
+  const moved = withMovedLabels(withPlannedHabits(first.desired, first.plan, knownOf(planned)), first.plan, planned)
+  const complete = withContainerNames(moved, first.plan, planned.containerNames)
   const wanted = complete.services.map(({ Spec }) => Spec)
   const site = dataSite(context, planned, wanted)
   const { change } = site
