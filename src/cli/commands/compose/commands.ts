@@ -14,6 +14,7 @@ import { ps } from './ps.ts'
 import { pull } from './pull.ts'
 import { restart } from './restart.ts'
 import { exec, run } from './run.ts'
+import { toolCommands } from './tool-commands.ts'
 import { up } from './up.ts'
 
 const SERVICES = { usage: '[OPTIONS] [SERVICE...]', operands: { min: 0, max: undefined } } as const
@@ -204,21 +205,20 @@ export const composeCommands: readonly Command[] = [
     hasDryRun: true,
     run: up,
   }),
+  ...toolCommands,
 ]
 
 /** What to do instead of Compose's other commands. */
 export const COMPOSE_ADVICE: Readonly<Record<string, string>> = {
   ...each('attach', `use \`${PROGRAM} compose logs -f\` or \`${PROGRAM} compose exec\``),
-  ...each('build', `use \`${PROGRAM} compose up -d --build\``),
   ...each('create start', `use \`${PROGRAM} compose up -d\``),
   ...each('stop kill rm', `use \`${PROGRAM} compose down [SERVICE]\`, which keeps the data`),
   ...each(
     'pause unpause',
     `use \`${PROGRAM} service scale PROJECT_SERVICE=0\`, and \`${PROGRAM} compose up -d\` to go on`,
   ),
-  ...each('cp', `pass the file through \`${PROGRAM} compose exec -T SERVICE cat\` or \`tar\``),
   ...each(
-    'commit events export top',
+    'commit events export',
     `run \`docker\` with the socket ${SWARMD_SOCKET.replace(/[^/]+$/, 'cluster.sock')} of a manager`,
   ),
   ...each('images port', `use \`${PROGRAM} compose ps\``),
@@ -226,7 +226,6 @@ export const COMPOSE_ADVICE: Readonly<Record<string, string>> = {
   ...each('bridge publish push', 'use `docker compose` for that; a cluster needs no registry for its builds'),
   ...each('scale', `use \`${PROGRAM} compose up -d --scale SERVICE=NUM\``),
   ...each('stats', `use \`${PROGRAM} stats\``),
-  ...each('version', `use \`${PROGRAM} version\``),
   ...each('volumes', `use \`${PROGRAM} volume ls\``),
   ...each('wait', AS_ONE_OFF),
   ...each('watch', `use \`${PROGRAM} stack watch\``),
