@@ -9,6 +9,7 @@ import { dataFlags } from '../up/commands.ts'
 import { config } from './config.ts'
 import { down } from './down.ts'
 import { accepted, composeCommand, switchFlag } from './flags.ts'
+import { sendSignal } from './kill-signal.ts'
 import { logs } from './logs.ts'
 import { ps } from './ps.ts'
 import { pull } from './pull.ts'
@@ -206,13 +207,24 @@ export const composeCommands: readonly Command[] = [
     run: up,
   }),
   ...toolCommands,
+  composeCommand({
+    ...SERVICES,
+    name: 'kill',
+    summary: 'Send a signal to the containers of the services',
+    examples: '  swarmctl compose kill -s HUP web',
+    flags: [
+      { name: 'signal', short: 's', type: textType, help: 'Send only this signal' },
+      ...accepted('remove-orphans'),
+    ],
+    run: (context, flags, names) => sendSignal(context, flags, names, flags.text('signal')),
+  }),
 ]
 
 /** What to do instead of Compose's other commands. */
 export const COMPOSE_ADVICE: Readonly<Record<string, string>> = {
   ...each('attach', `use \`${PROGRAM} compose logs -f\` or \`${PROGRAM} compose exec\``),
   ...each('create start', `use \`${PROGRAM} compose up -d\``),
-  ...each('stop kill rm', `use \`${PROGRAM} compose down [SERVICE]\`, which keeps the data`),
+  ...each('stop rm', `use \`${PROGRAM} compose down [SERVICE]\`, which keeps the data`),
   ...each(
     'pause unpause',
     `use \`${PROGRAM} service scale PROJECT_SERVICE=0\`, and \`${PROGRAM} compose up -d\` to go on`,
