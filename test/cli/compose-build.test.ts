@@ -1,0 +1,35 @@
+// Which flags `compose build` gives to docker. soak/compose-tools.test.ts shows that the next `up` deploys its images.
+
+import { readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import t from 'tap'
+import { swarmctl } from './compose-run.ts'
+import { project } from './up-project.ts'
+
+/** Records its calls, and fails every build: a real one with --pull would ask a registry. */
+const DOCKER = `#!/bin/sh
+case $1 in
+  version) echo '{"Server": {"Os": "linux", "Arch": "amd64"}}' ;;
+  build) echo "$@" >>calls; exit 1 ;;
+  *) exit 1 ;;
+esac
+`
+
+t.test('the flags reach the build of the named service, and the cluster stays as it is', async (t) => {
+  const { root, socket, names } = await project(t, {
+    'compose.yaml': 'services: {a: {build: a}, b: {build: {context: b, args: {X: file, Y: file}}}, c: {image: c}}',
+  })
+  writeFileSync(join(root, 'docker'), DOCKER, { mode: 0o755 })
+  const build = (line: string) =>
+    swarmctl(['compose', 'build', ...line.split(' ')], { PATH: root, HOME: root, DOCKER_HOST: `unix://${socket}` })
+  t.has(await build('c'), { exitCode: 0, stderr: 'No services to build\n' })
+  t.match(await build('--pull --ssh default --build-arg X=flag --build-arg UNSET b'), {
+    exitCode: 1,
+    stderr: 'service b failed',
+  })
+  t.match(
+    readFileSync('calls', 'utf8'),
+    /^build .* --build-arg=X=flag --build-arg=Y=file --ssh=default --pull -- \S+\/b\n$/,
+  )
+  t.strictSame(names(), [])
+})
