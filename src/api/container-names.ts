@@ -1,11 +1,9 @@
 // The names that Compose would give to the containers of a project's service, as far as the service's spec tells them. Pure.
 
 import { SERVICE } from './settings/services.ts'
+import { CONTAINER_NAME_LABEL } from './settings/written.ts'
 import type { ServiceSpec } from './spec.ts'
 import { STACK_LABEL } from './stack-plan.ts'
-
-/** The label of a service that holds its `container_name`. */
-export const CONTAINER_NAME_LABEL = 'io.swarmctl.container-name'
 
 /** Whether a network, given as the spec names it, belongs to the service's own stack. */
 export type IsOwnNetwork = (target: string) => boolean

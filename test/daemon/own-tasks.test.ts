@@ -112,6 +112,21 @@ t.test('case 7: another stack’s container is as absent as one that does not ex
   t.same(received, [])
 })
 
+t.test('a container_name means the user’s own task, although another stack has it too', async (t) => {
+  const { ci, leader, received } = await withUser(t)
+  const name = (service: string, text: string): void => {
+    const stored = leader.cluster.store.byName('service', service)!
+    const spec = { ...stored.spec, Labels: { ...stored.spec.Labels, 'io.swarmctl.container-name': text } }
+    leader.cluster.apply([{ kind: 'update', object: { ...stored, spec } }])
+  }
+  name('blog_web', 'site')
+  t.has(await ask(ci, 'GET', '/containers/site/json'), { status: 404, message: 'No such container: site' })
+  name('shop_web', 'site')
+  t.has((await ask(ci, 'GET', '/containers/site/json')).json, { Id: 'idshopcontainer' })
+  t.equal((await ask(ci, 'GET', '/containers/site/stats')).status, 404)
+  t.same(received, [])
+})
+
 t.test('case 4: only its creator reaches an exec, and nobody but admins attaches', async (t) => {
   const { ci, leader, follower, newExec, received } = await withUser(t)
   setUser(leader.cluster, 'colleague', DEPLOYER)

@@ -1,6 +1,5 @@
 // The labels and driver options that swarmd and swarmctl write themselves.
 
-import { CONTAINER_NAME_LABEL } from '../container-names.ts'
 import { LEVELS } from '../feature-levels.ts'
 import { FILLED_FROM_LABEL, IMAGE_VOLUME_LABEL, PROJECT_NODE_LABEL, PROJECT_PATH_LABEL } from '../project-files.ts'
 import { ACCESS_LABEL_PREFIX } from '../remote-access.ts'
@@ -8,6 +7,8 @@ import { SHARED_WITH_LABEL, VERSION_OF_LABEL } from '../stack-plan.ts'
 import { ANY_TEXT } from './formats.ts'
 import { rowMaker, type Scope, type Setting } from './setting.ts'
 
+/** The label of a service that holds its `container_name`. */
+export const CONTAINER_NAME_LABEL = 'io.swarmctl.container-name'
 /** The label of a node that holds its ssh login. */
 export const SSH_LABEL = 'io.swarmctl.ssh'
 /** The name that `cluster create` has given a cluster. Its prefix is not that of settings, so that managers of every version store it. */

@@ -1,9 +1,10 @@
 // Stores each `container_name` in a label, which replaces no task, and tells the user of a move where those names work now. Pure.
 
-import { CONTAINER_NAME_LABEL, containerNameOf } from '../../../api/container-names.ts'
+import { containerNameOf } from '../../../api/container-names.ts'
 import { LEVELS } from '../../../api/feature-levels.ts'
 import { releaseSteps } from '../../../api/hooks/pre-start.ts'
 import { hasJobMode } from '../../../api/object-facts.ts'
+import { CONTAINER_NAME_LABEL } from '../../../api/settings/written.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import type { StackPlan } from '../../../api/stack-plan.ts'
 import { printable } from '../../../lib/text/escape-units.ts'

@@ -1,16 +1,11 @@
 // Finds the service that a name of Compose's containers means: a project's `container_name`, or PROJECT-SERVICE-N. Pure.
 
 import { validKey } from '../../../api/compose-key.ts'
-import {
-  CONTAINER_NAME_LABEL,
-  containerNameOf,
-  hasDefaultName,
-  isOfProject,
-  stackAndKey,
-} from '../../../api/container-names.ts'
+import { containerNameOf, hasDefaultName, isOfProject, stackAndKey } from '../../../api/container-names.ts'
 import { standInOf } from '../../../api/hooks/step-job.ts'
 import type { Service } from '../../../api/objects.ts'
 import { isRunService } from '../../../api/run-service.ts'
+import { CONTAINER_NAME_LABEL } from '../../../api/settings/written.ts'
 import type { Labels } from '../../../api/spec.ts'
 import { STACK_LABEL } from '../../../api/stack-plan.ts'
 import { CodedError } from '../../../lib/errors.ts'
