@@ -117,7 +117,7 @@ t.test('a container_name means the user’s own task, although another stack has
   const name = (service: string, text: string): void => {
     const stored = leader.cluster.store.byName('service', service)!
     const spec = { ...stored.spec, Labels: { ...stored.spec.Labels, 'io.swarmctl.container-name': text } }
-    leader.cluster.apply([{ kind: 'update', object: { ...stored, spec } }])
+    leader.cluster.apply([{ kind: 'update', object: { ...stored, spec }, expectedVersion: stored.meta.version }])
   }
   name('blog_web', 'site')
   t.has(await ask(ci, 'GET', '/containers/site/json'), { status: 404, message: 'No such container: site' })
