@@ -139,6 +139,8 @@ export const LEVELS = {
   runMounts: 17,
   /** An older manager would refuse a deployer's label with the `container_name`, and would not find a task by that name. */
   containerNames: 17,
+  /** An older leader would give a replica's next task another host name, and drop the name from its claims. */
+  keptHostNames: 17,
 } as const
 export type Feature = keyof typeof LEVELS
 

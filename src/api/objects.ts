@@ -560,6 +560,8 @@ export interface Task extends Base {
   readonly plainVolumes?: readonly string[]
   /** The worker rejects the task if one of these volumes is missing, because the engine would silently create an empty volume. */
   readonly requiredVolumes?: readonly RequiredVolume[]
+  /** The host name that the task has from its replica (manager/tasks/kept-hostname.ts). It never changes. From feature level 17 on. */
+  readonly keptHostname?: string
   /** names of the volumes that no other task may write to while this one runs */
   readonly soleWriterOf?: readonly string[]
   /** a notice for users, set if the task starts with data that is not the newest data of its slot */
