@@ -2,6 +2,7 @@
 // The record moves with the data: a move changes its node in one transaction. Same-named volumes on different nodes have separate records.
 
 import type { VolumeBackup } from '../backups/records.ts'
+import type { DatedHostname } from '../former-hostnames.ts'
 import type { Labels } from '../spec.ts'
 import type { Lineage, Reached } from './lineage.ts'
 import type { VolumeRestore, VolumeRestored } from './restore.ts'
@@ -123,6 +124,8 @@ export interface VolumeSlot {
   readonly target?: string
   /** Only for the source of a bind mount: the data directory, if the node has found the slot's last task to be a database server. */
   readonly database?: string
+  /** The replica's host name, and when the cluster has recorded it (RFC 3339). From feature level 17 on. */
+  readonly hostname?: DatedHostname
   /** Only for a volume with a name like those of `up`: set if the service has left it, or has it from another kind of deployment. */
   readonly isDisowned?: boolean
   /** Only in `leftBy`: the digest of the directory, if the slot has found the same contents on its new node. */
