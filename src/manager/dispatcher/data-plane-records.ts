@@ -209,7 +209,7 @@ function hostnameOf(task: Task, node: Node): string {
   if (given !== '' && task.oneOff) return ''
   if (given !== '') return expanded(given, task, node)
   const containerId = task.status.container?.ContainerID ?? ''
-  return compareTaskStates(task.status.state, 'starting') >= 0 ? containerId.slice(0, 12) : ''
+  return compareTaskStates(task.status.state, 'starting') >= 0 ? (task.keptHostname ?? containerId.slice(0, 12)) : ''
 }
 
 /** Expands the templates in a host name or a variable. Returns '' if a template is invalid; the worker then refuses the task anyway. */

@@ -191,9 +191,10 @@ class Edits {
     // Until a task runs, its node may not have looked at it.
     const database = reported?.path === path ? reported.directory : isRunning(task) ? undefined : old?.database
     if (old?.serviceId === serviceId && old.image === image && old.database === database) return
+    const { hostname } = old ?? volume.leftBy?.find((one) => isSame(one, claim)) ?? {}
     const slots = [
       ...without(volume.slots, claim),
-      { ...claim, since: old?.since ?? since, ...(database && { database }) },
+      { ...claim, since: old?.since ?? since, ...(database && { database }), ...(hostname && { hostname }) },
     ]
     this.#put({ ...volume, slots, usedAt: since, ...(volume.leftBy && { leftBy: without(volume.leftBy, claim) }) })
   }

@@ -169,8 +169,8 @@ function bindMount(
   const since =
     claimOf(view, task, name)?.since ??
     seniorityOfNew(view, task, data.kind === 'found' && here ? inUseSince(here) : usedAt)
-  const { image } = claimOf(view, task, name) ?? {}
-  const own = { ...newClaim(task, name, since), ...(image && { image }) }
+  const { image, hostname } = claimOf(view, task, name) ?? {}
+  const own = { ...newClaim(task, name, since), ...(image && { image }), ...(hostname && { hostname }) }
   const otherSlots = ({ slots }: Volume): Volume['slots'] => slots.filter((slot) => !isSlotOf(task, slot))
   const isRebalanced = task.origin?.kind === 'move' && !mayRun(task)
   if (before && before !== here && data.kind === 'own' && !isRebalanced) {
