@@ -25,6 +25,7 @@ import { ReleaseController } from './releases/release-controller.ts'
 import { Scheduler } from './scheduler/scheduler.ts'
 import { ScheduleController } from './schedules/schedule-controller.ts'
 import { BindKeeper } from './volumes/claims/bind-keeper.ts'
+import { HostnameKeeper } from './volumes/claims/hostname-keeper.ts'
 import { ProjectClaims } from './volumes/claims/project-claims.ts'
 import { VOLUME_TIES } from './volumes/volume-ties.ts'
 
@@ -55,6 +56,7 @@ export function createControlLoops(options: ControlLoopOptions): readonly KeyedL
     new StartFirstWatch(),
     new BindKeeper(),
     new ProjectClaims(),
+    new HostnameKeeper(),
     new Rebalancer(),
     new JoinWatch(),
     new RootRotation(),

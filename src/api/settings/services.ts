@@ -5,6 +5,7 @@ import { durationMs } from '../../lib/go-text/units.ts'
 import { DEPENDS_ON_LABEL, MAX_DEPENDENCIES, parseDependencies } from '../depends-on.ts'
 import { exposedKeys } from '../exposed-keys.ts'
 import { LEVELS } from '../feature-levels.ts'
+import { MAX_FORMER_HOSTNAMES, parseFormerHostnames } from '../former-hostnames.ts'
 import { PRE_START_LABEL, parsePreStart, preStartSteps } from '../hooks/pre-start.ts'
 import {
   COMMAND_HOOKS,
@@ -140,6 +141,25 @@ export const SERVICE = {
     format: formatOf('a host name', [], (text) => text || undefined),
     unset: 'tasks spread',
     level: LEVELS.movedServices,
+    role: 'deployer',
+  }),
+  keepHostname: row({
+    label: 'io.swarmctl.keep-hostname',
+    help: 'with false, each new task of a project has its container’s id as its host name, although the service has data',
+    format: flag('true', 'false'),
+    byDefault: 'true',
+    level: LEVELS.keptHostNames,
+    role: 'deployer',
+  }),
+  formerHostnames: row({
+    label: 'io.swarmctl.former-hostnames',
+    help: 'the host names of Compose’s containers, in the order of the replicas, and when each container ended; `up` sets it',
+    format: formatOf(
+      `entries such as 3f2a9c81d07e@2026-05-01T12:00:00Z, separated by commas, ${MAX_FORMER_HOSTNAMES} at most`,
+      [],
+      parseFormerHostnames,
+    ),
+    level: LEVELS.keptHostNames,
     role: 'deployer',
   }),
   restartMaxDelay: row({

@@ -113,6 +113,12 @@ function refusingIfTooOld(task: Task, featureLevel: number): Task {
   return { ...task, spec: { ...task.spec, ContainerSpec: { ...container, Mounts } } }
 }
 
+/** Every version of the worker reads the host name from the spec. The stored spec lacks it, so that it equals the service's. */
+function withHostname(task: Task): Task {
+  const { keptHostname: Hostname, spec } = task
+  return Hostname ? { ...task, spec: { ...spec, ContainerSpec: { ...spec.ContainerSpec, Hostname } } } : task
+}
+
 /** The worker keeps the container and the secrets of an unknown task. An older worker could not tell the leader what has become of it. */
 function keptIfUnknown(task: Task, featureLevel: number): Task {
   if (!isUnknown(task) || featureLevel < LEVELS.unknownTasks) return task
@@ -250,7 +256,7 @@ export class AssignmentSet {
     const digest = digestOf(`task/${id} ${meta.version} ${desiredState}${marks}`)
     this.#sum = withMember(this.#sum, digest, sent?.digest)
     this.#tasks.set(id, { version: meta.version, desiredState, marks, digest, needs })
-    const given = { ...refusingIfTooOld(withoutUnsupportedPorts(task, level), level), serviceLabels }
+    const given = { ...refusingIfTooOld(withoutUnsupportedPorts(withHostname(task), level), level), serviceLabels }
     set.push({ kind: 'task', task: isAwaited ? { ...given, isAwaitedToComplete: true } : given })
   }
 

@@ -48,6 +48,7 @@ import { startsAfterOthers, tasksInSlotOf } from '../placement/slot-room.ts'
 import { type Change, type StoreEvent, type StoreView, type Transaction, updateTo } from '../store/types.ts'
 import { unchanged } from '../store/unchanged.ts'
 import { writtenPaths } from '../tasks/bind-data.ts'
+import { hostnameOfNew } from '../tasks/kept-hostname.ts'
 import { otherWriter } from '../tasks/other-task.ts'
 import { joinersOf, taskToJoin } from '../tasks/pods.ts'
 import { hasZeroReplicas } from '../tasks/service-settings.ts'
@@ -512,7 +513,12 @@ class Pass {
     const given = wanted.length > 0 ? info.roomFor(task, sharesRoom).freeGenericResources().choose(wanted) : []
     const chosen = { nodeId: info.node.id, genericResources: given ?? [], ...(placement ? { placement } : {}) }
     const joined = taskToJoin(this.#view, task, info.node.id)
-    const fields = { ...binding.fields, ...(joined && { joinedTaskId: joined.id }) }
+    const keptHostname = hostnameOfNew(this.#view, task)
+    const fields = {
+      ...binding.fields,
+      ...(joined && { joinedTaskId: joined.id }),
+      ...(keptHostname && { keptHostname }),
+    }
     const assigned: Task = { ...task, ...chosen, ...fields, ...(sharesRoom && { sharesRoom }) }
     const status = statusAfter(task, { state: 'assigned', message }, this.#nowMs)
     // Write the whole task only if one of its fields changes. Otherwise, as for most global tasks, a version check is enough.

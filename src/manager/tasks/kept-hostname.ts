@@ -1,0 +1,77 @@
+// Decides the host name of a project's replica that has data. The scheduler gives it to each task, and the replica's claims remember it
+// (volumes/claims/hostname-keeper.ts). Pure.
+
+import { createHash } from 'node:crypto'
+import { hasFeature } from '../../api/feature-levels.ts'
+import { type DatedHostname, HOSTNAME_DIGITS } from '../../api/former-hostnames.ts'
+import { asksForKeptHostname, hasData, hasFreeHostname } from '../../api/may-keep-hostname.ts'
+import type { Service, Task } from '../../api/objects.ts'
+import { SERVICE } from '../../api/settings/services.ts'
+import { settingValue } from '../../api/settings/setting.ts'
+import { parseTime } from '../../lib/time/clock.ts'
+import type { StoreView } from '../store/types.ts'
+import { claimsOf } from './former-folders.ts'
+import { slotOf } from './mount-settings.ts'
+import { serviceKind } from './service-settings.ts'
+import { hasEnded, isLive, newest } from './slots.ts'
+import { allowsTwoWriters } from './update-run.ts'
+
+/** The name for a task that is about to get its node; undefined if the engine names it. In a paused update, it has an older spec. */
+export function hostnameOfNew(view: StoreView, task: Task): string | undefined {
+  const service = view.get('service', task.serviceId)
+  if (!service || task.standsFor || !hasLastingReplicas(view, service)) return undefined
+  return hasData(task) && hasFreeHostname(task) ? replicaHostname(view, service, task.slot) : undefined
+}
+
+export function keepsHostnames(view: StoreView, service: Service): boolean {
+  return hasLastingReplicas(view, service) && hasData(slotOf(service, 1)) && hasFreeHostname(slotOf(service, 1))
+}
+
+/**
+ * The name under which the replica's data was written last. The claims come before ended tasks, because the history may have lost the
+ * newest of those. They come before Compose's container only if that has not run since.
+ */
+export function replicaHostname(view: StoreView, service: Service, slot: number): string {
+  const started = view.tasksOfSlot(service.id, slot).filter((task) => hasStarted(task) && hasFreeHostname(task))
+  const present = newest(started.filter((task) => isLive(task) && !hasEnded(task)))
+  const ofCompose = settingValue(SERVICE.formerHostnames, service.spec.Labels)?.[slot - 1] ?? []
+  const [recorded] = claimedHostnames(view, service, slot)
+    .concat(ofCompose)
+    .toSorted((a, b) => parseTime(b.at) - parseTime(a.at))
+  return hostnameOf(present) ?? recorded?.name ?? hostnameOf(newest(started)) ?? firstHostname(view, service, slot)
+}
+
+/** Whether the service is a project's, and never runs two tasks in one slot. */
+function hasLastingReplicas(view: StoreView, service: Service): boolean {
+  const { spec, schedule } = service
+  if (!asksForKeptHostname(spec.Labels) || !hasFeature(view.cluster(), 'keptHostNames')) return false
+  const mayStartFirst = [spec.UpdateConfig, spec.RollbackConfig].some((config) => config?.Order === 'start-first')
+  return serviceKind(spec) === 'replicated' && !schedule && !(mayStartFirst && allowsTwoWriters(view, service))
+}
+
+function claimedHostnames(view: StoreView, { spec: { Name = '' } }: Service, slot: number): readonly DatedHostname[] {
+  return [...view.volumesOfSlot(Name, slot), ...view.volumesLeftBy(Name)]
+    .flatMap(claimsOf)
+    .flatMap((claim) => (claim.service === Name && claim.slot === slot && claim.hostname) || [])
+}
+
+/** A task that was only prepared has a container too, and ends in the same state as one that has run. */
+function hasStarted({ status, stopAt }: Task): boolean {
+  const hasRun = status.listeningPorts !== undefined || stopAt !== undefined
+  return hasRun || ['starting', 'running', 'complete', 'failed'].includes(status.state)
+}
+
+function hostnameOf(task: Task | undefined): string | undefined {
+  return task?.keptHostname ?? (task?.status.container?.ContainerID?.slice(0, HOSTNAME_DIGITS) || undefined)
+}
+
+/**
+ * The name is chosen before the container exists, so that no crash can come between its first use and its record. It is derived, because
+ * data on shared storage has no claim that could remember a random one.
+ */
+function firstHostname(view: StoreView, { spec }: Service, slot: number): string {
+  return createHash('sha256')
+    .update(`${view.cluster()?.id}/${spec.Name}/${slot}`)
+    .digest('hex')
+    .slice(0, HOSTNAME_DIGITS)
+}
