@@ -38,7 +38,7 @@ function moved(given: ServiceSpec, { FeatureLevel = 14, Action = 'create', other
     FeatureLevel,
     Actions: [{ Kind: 'service', Name: 'app', Action, Changes: [] }],
   } as unknown as StackPlan
-  const installation = { containers: [{ service: 'app', node: 'old' }] }
+  const installation = { containers: [{ service: 'app', node: 'old', hostname: '', endedMs: 0 }] }
   const move = { exposed: new Map([['app', ['80']]]), current: [], installation, nodes: ['old', 'new'] }
   const desired = withMovedLabels(stackOf({ Name: 'app', ...given }, ...others), plan, move)
   return { labels: desired.services[0]?.Spec.Labels, said: movedWarnings(desired, plan, move).join('\n') }
