@@ -22,6 +22,7 @@ export interface ComposeContainer {
   readonly node: string
   /** the name of its service in the cluster */
   readonly service: string
+  readonly hostname: string
   readonly isRunning: boolean
   readonly endedMs: number
   /** its health check, if that fails, or did when the container was stopped */
@@ -67,6 +68,7 @@ interface Inspected {
   }
   readonly Config: {
     readonly Image: string
+    readonly Hostname?: string
     readonly Healthcheck?: { readonly Test?: readonly string[]; readonly Retries?: number } | null
   }
   readonly NetworkSettings?: { readonly Networks?: object | null } | null
@@ -146,6 +148,7 @@ async function containersOf(
         name: one.Name.slice(1),
         node: Labels?.[NODE_LABEL] ?? '',
         service: key === undefined ? '' : scopedName(stack, validKey(stack, key)),
+        hostname: one.Config.Hostname ?? '',
         isRunning: one.State.Running,
         endedMs: parseTime(one.State.FinishedAt) || 0,
         failingCheck: failingCheck(one),

@@ -1,9 +1,11 @@
-// Gives services the labels for `expose` and for the node on which Compose ran them. Neither replaces a task. Only a plan shows whether the
-// cluster supports these labels, so the first plan uses the deployed values. Pure.
+// Gives services the labels for `expose`, and for the node and the host names that they had under Compose. None replaces a task. Only a plan
+// shows whether the cluster supports these labels, so the first plan uses the deployed values. Pure.
 
 import { exposedKeys } from '../../../api/exposed-keys.ts'
 import { LEVELS } from '../../../api/feature-levels.ts'
+import { formerHostnamesText } from '../../../api/former-hostnames.ts'
 import { releaseSteps } from '../../../api/hooks/pre-start.ts'
+import { mayKeepHostname } from '../../../api/may-keep-hostname.ts'
 import { hasJobMode } from '../../../api/object-facts.ts'
 import { formerNodeName, networkOwnerName } from '../../../api/service-labels.ts'
 import { SERVICE } from '../../../api/settings/services.ts'
@@ -17,6 +19,7 @@ import { PROGRAM } from '../../line/program.ts'
 import { type DesiredStack, withSpecs } from '../stack/desired-stack.ts'
 import { hasChanges } from '../stack/plan-text.ts'
 import { hostTies } from './host-ties.ts'
+import type { ComposeContainer } from './installation.ts'
 
 /** The entries of `expose`, for every service of the project, by its name in the cluster. */
 export type Exposed = ReadonlyMap<string, readonly string[]>
@@ -24,12 +27,15 @@ export type Exposed = ReadonlyMap<string, readonly string[]>
 export interface Move {
   readonly exposed: Exposed
   readonly current: readonly ServiceSpec[]
-  readonly installation: { readonly containers: readonly { readonly service: string; readonly node: string }[] }
+  readonly installation: {
+    readonly containers: readonly Pick<ComposeContainer, 'service' | 'node' | 'hostname' | 'endedMs'>[]
+  }
   readonly nodes: readonly unknown[]
 }
 
 const EXPOSE = SERVICE.expose.label
 const FORMER_NODE = SERVICE.formerNode.label
+const FORMER_HOSTNAMES = SERVICE.formerHostnames.label
 const NAMED_TIES = 3
 
 export function exposedBy(stack: string, { services }: ComposeModel): Exposed {
@@ -44,7 +50,7 @@ export function withDeployedLabels(
   return withSpecs(desired, (spec) => {
     const { Labels = {} } = current.find(({ Name }) => Name === spec.Name) ?? {}
     const stays = (label: string): boolean =>
-      label === FORMER_NODE || (label === EXPOSE && exposeText(spec, exposed) !== '')
+      label === FORMER_NODE || label === FORMER_HOSTNAMES || (label === EXPOSE && exposeText(spec, exposed) !== '')
     const kept = Object.entries(Labels).filter(([label]) => stays(label))
     return kept.length > 0 ? { ...spec, Labels: { ...Object.fromEntries(kept), ...spec.Labels } } : spec
   })
@@ -60,9 +66,12 @@ export function withMovedLabels(desired: DesiredStack, plan: StackPlan, move: Mo
     if (action === 'none' && (hasJobMode(spec) || releaseSteps(spec.Labels).length > 0)) return spec
     const isTied = action === 'create' && hostTies(spec, all).length > 0
     const node = formerNodeName(spec.Labels) ?? (isTied ? composeNode(spec, move) : '')
-    const added = Object.entries({ [EXPOSE]: exposeText(spec, move.exposed), [FORMER_NODE]: node }).filter(
-      ([label, text]) => text !== '' && text !== spec.Labels?.[label],
-    )
+    const hostnames = action === 'create' ? composeHostnames(spec, plan, move) : ''
+    const added = Object.entries({
+      [EXPOSE]: exposeText(spec, move.exposed),
+      [FORMER_NODE]: node,
+      [FORMER_HOSTNAMES]: hostnames,
+    }).filter(([label, text]) => text !== '' && text !== spec.Labels?.[label])
     return added.length > 0 ? { ...spec, Labels: { ...spec.Labels, ...Object.fromEntries(added) } } : spec
   })
   if (next.services.every(({ Spec }, at) => Spec === all[at])) return desired
@@ -111,6 +120,11 @@ function pinAdvice(spec: ServiceSpec, all: readonly ServiceSpec[], move: Move): 
 
 function composeNode({ Name }: ServiceSpec, { installation }: Move): string {
   return installation.containers.find(({ service, node }) => service === Name && node !== '')?.node ?? ''
+}
+
+function composeHostnames(spec: ServiceSpec, { FeatureLevel = 0 }: StackPlan, { installation }: Move): string {
+  if (FeatureLevel < LEVELS.keptHostNames || !mayKeepHostname(spec) || spec.Labels?.[FORMER_HOSTNAMES]) return ''
+  return formerHostnamesText(installation.containers.filter(({ service }) => service === spec.Name))
 }
 
 function exposeText({ Name = '' }: ServiceSpec, exposed: Exposed): string {
