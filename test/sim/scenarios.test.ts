@@ -68,6 +68,7 @@ const OF_SERVICES: Cases = {
     order: 'start-first',
     replicas: 2,
   },
+  'a replica with data keeps its host name, which resolves': { name: 'kept host name' },
   'a slot keeps its reserved room through a restart': { name: 'crash beside a waiting neighbour' },
   'start-first keeps the spread': { name: 'updates in two zones', order: 'start-first' },
   'tasks without a node leave the addresses to others': { name: 'small network' },

@@ -10,6 +10,7 @@ import { compareTaskStates, isTerminal } from '../../../src/api/spec.ts'
 import type { Store } from '../../../src/manager/store/store.ts'
 import type { StoreEvent } from '../../../src/manager/store/types.ts'
 import { lossOf } from '../../../src/manager/tasks/lost-objects.ts'
+import { checkHostname } from '../checks/cluster-hostnames.ts'
 import { ClusterViolation } from '../world/cluster-violation.ts'
 import { checkSlot, DependencyWatch } from './cluster-dependencies.ts'
 import { checkLiveSpecs } from './cluster-live-specs.ts'
@@ -127,6 +128,8 @@ export class ClusterCheckers {
     if (next?.kind === 'node' && old?.kind === 'node') checkHeldRecord(old, next, store)
     if (next?.kind !== 'task' || next.nodeId === '') return
     if (old?.kind === 'task' ? old.nodeId === '' : next.placement) checkAssignment(next, store)
+    if (old?.kind === 'task' && old.status.state === 'pending' && next.status.state === 'assigned')
+      checkHostname(next, store)
   }
 }
 

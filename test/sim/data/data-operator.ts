@@ -50,7 +50,9 @@ export class DataOperator {
     const random = this.#random
     if (this.#stacks.length < Math.min(profile.maxServices, MAX_STACKS)) {
       const hasNewLabels = (view.cluster()?.featureLevel ?? 0) >= NEW_LABELS_LEVEL
-      this.#stacks.push(drawStack(`db${this.#stacks.length + 1}`, random, hasNewLabels))
+      this.#stacks.push(
+        drawStack(`db${this.#stacks.length + 1}`, random, hasNewLabels, hasFeature(view.cluster(), 'keptHostNames')),
+      )
       return this.#deploy(
         this.#stacks.at(-1)!,
         'a',

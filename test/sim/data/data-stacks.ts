@@ -23,9 +23,18 @@ export interface DataStack {
 }
 
 const RESTART_DELAY_NANOS = 1e9
+const OF_UP: Labels = { 'io.swarmctl.first-start': '0s', 'io.swarmctl.image-volumes': 'keep' }
 
-/** @param hasNewLabels whether the cluster accepts the labels of feature level 6 */
-export function drawStack(name: string, random: SeededRandom, hasNewLabels: boolean): DataStack {
+/**
+ * @param hasNewLabels whether the cluster accepts the labels of feature level 6
+ * @param keepsHostnames whether its replicas may keep their host names
+ */
+export function drawStack(
+  name: string,
+  random: SeededRandom,
+  hasNewLabels: boolean,
+  keepsHostnames = false,
+): DataStack {
   const chance = (share: number): boolean => random.float() < share
   const copies = chance(0.35) ? 0 : 1 + random.below(2)
   const everySeconds = 5 + random.below(20)
@@ -49,7 +58,7 @@ export function drawStack(name: string, random: SeededRandom, hasNewLabels: bool
     }),
   )
   const service = (mounts: readonly MountSpec[], constraint: string | false): ServiceSpec => ({
-    Labels: { [VOLUMES_LABEL]: 'stay', [WAIT_LABEL]: `${waitSeconds}s` },
+    Labels: { [VOLUMES_LABEL]: 'stay', [WAIT_LABEL]: `${waitSeconds}s`, ...(keepsHostnames && !isStartFirst && OF_UP) },
     TaskTemplate: {
       ContainerSpec: { Image: `${chance(0.5) ? 'stubborn' : 'good'}:0`, Mounts: mounts },
       RestartPolicy: { Condition: 'any', Delay: RESTART_DELAY_NANOS },

@@ -5,6 +5,7 @@ import type { SeededRandom } from '../../../src/lib/random.ts'
 import type { Program } from '../cluster/cluster-programs.ts'
 import { BIND_SCENARIOS } from './scenario-binds.ts'
 import { HEARTBEAT_SCENARIOS } from './scenario-heartbeats.ts'
+import { HOSTNAME_SCENARIOS } from './scenario-hostnames.ts'
 import { LISTENING_SCENARIOS } from './scenario-listening.ts'
 import { MACHINE_SCENARIOS } from './scenario-machines.ts'
 import { POD_SCENARIOS } from './scenario-pods.ts'
@@ -22,6 +23,7 @@ const WITHOUT_RELEASES = {
   ...BIND_SCENARIOS,
   ...LISTENING_SCENARIOS,
   ...SERVER_SCENARIOS,
+  ...HOSTNAME_SCENARIOS,
 }
 const WITH_RELEASES = { ...RELEASE_SCENARIOS, ...SERVER_STEP_SCENARIOS }
 const SCENARIOS = { ...WITHOUT_RELEASES, ...WITH_RELEASES }

@@ -20,6 +20,7 @@ export type ClusterProperty =
   | 'placement'
   | 'a database runs only on its data'
   | 'one database server at a time'
+  | 'a replica with data keeps its host name'
   | 'depends_on'
   | 'a joiner runs only in the network of its owner'
   | 'no flapping'
