@@ -1,9 +1,17 @@
 /** The contents of the lab's images: each layer is a list of files from this machine (see lab/image-sources.ts). */
 
-import { readdirSync } from 'node:fs'
+import { readdirSync, readlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { compareText } from '../src/lib/text/compare-text.ts'
-import { findBusybox, findPostgres, findRedis, findServer, librariesOf, type Program } from './image-sources.ts'
+import {
+  findBusybox,
+  findPostgres,
+  findRabbitmq,
+  findRedis,
+  findServer,
+  librariesOf,
+  type Program,
+} from './image-sources.ts'
 import { projectRoot } from './layout.ts'
 import { machineNode } from './product-node.ts'
 import { must } from './run.ts'
@@ -19,6 +27,7 @@ export type LayerName =
   | 'echo'
   | 'nginx'
   | 'etcd'
+  | 'rabbitmq'
 
 /** A file in an image: a copy, a text, a symbolic link or a folder. `path` has no leading slash. */
 export type Entry =
@@ -42,6 +51,7 @@ export const layers: Readonly<Record<LayerName, () => Promise<readonly Entry[]>>
   ],
   etcd: async () =>
     programs((['etcd', 'etcdctl'] as const).map((name) => ({ path: `usr/local/bin/${name}`, from: findServer(name) }))),
+  rabbitmq: rabbitmqLayer,
   voting: async () => {
     const source = join(projectRoot, 'compose-examples/voting-app/src')
     const files = readdirSync(source).toSorted()
@@ -100,6 +110,29 @@ async function busyboxLayer(): Promise<readonly Entry[]> {
     folder('tmp', 0o1777),
     folder('var', 0o755),
     folder('srv', 0o755),
+  ]
+}
+
+async function rabbitmqLayer(): Promise<readonly Entry[]> {
+  const root = findRabbitmq()
+  const below = (path: string): readonly Entry[] =>
+    readdirSync(join(root, path), { withFileTypes: true })
+      .toSorted((a, b) => compareText(a.name, b.name))
+      .flatMap((entry) => {
+        const own = `${path}/${entry.name}`
+        if (entry.isSymbolicLink()) return link(own, readlinkSync(join(root, own)))
+        return entry.isDirectory() ? below(own) : copy(own, join(root, own))
+      })
+  const files = [...below('usr/lib/erlang'), ...below('usr/lib/rabbitmq')]
+  const isProgram = (path: string): boolean => /\/(beam\.smp|epmd|erlexec|inet_gethost|crypto\.so)$/.test(path)
+  const libraries = await librariesOf(
+    files.flatMap((file) => (file.kind === 'copy' && isProgram(file.path) ? file.from : [])),
+  )
+  return [
+    ...files,
+    ...libraries.map(({ path, from }) => copy(path, from)),
+    ...['erl', 'escript'].map((name) => link(`usr/local/bin/${name}`, `/usr/lib/erlang/bin/${name}`)),
+    ...['rabbitmq-server', 'rabbitmqctl'].map((name) => link(`usr/local/bin/${name}`, `/usr/lib/rabbitmq/bin/${name}`)),
   ]
 }
 

@@ -4,7 +4,7 @@
  * without installing it.
  */
 import { existsSync, readdirSync } from 'node:fs'
-import { join } from 'node:path'
+import { join, relative } from 'node:path'
 import { projectRoot } from './layout.ts'
 import { findStaticBusybox } from './preflight.ts'
 import { run } from './run.ts'
@@ -16,6 +16,7 @@ export interface Program {
 }
 
 const unpacked = join(projectRoot, '.build/tools/servers')
+const rabbitmq = join(projectRoot, '.build/tools/rabbitmq')
 const roots: readonly string[] = [unpacked, '/']
 
 export async function findBusybox(): Promise<string> {
@@ -83,16 +84,23 @@ export function findPostgres(): { readonly root: string; readonly version: strin
   throw new Error('there is no postgresql for the images of the voting app: run "make deps"')
 }
 
+/** The root of the unpacked RabbitMQ. Its files are below usr/lib/rabbitmq and usr/lib/erlang. */
+export function findRabbitmq(): string {
+  if (!existsSync(rabbitmq)) throw new Error('there is no RabbitMQ: run "scripts/deps.sh --soak"')
+  return rabbitmq
+}
+
 /** The shared libraries that `ldd` lists, with their paths in an image. @throws if one is missing */
 export async function librariesOf(files: readonly string[]): Promise<readonly Program[]> {
-  const own = ['usr/lib', 'lib'].flatMap((folder) => multiarchFolders(join(unpacked, folder)))
+  const trees = [unpacked, rabbitmq]
+  const own = trees.flatMap((tree) => ['usr/lib', 'lib'].flatMap((folder) => multiarchFolders(join(tree, folder))))
   const listed = await run(['ldd', ...files], { env: { ...process.env, LD_LIBRARY_PATH: own.join(':') } })
   const missing = /^\s*(\S+) => not found$/m.exec(listed.stdout)
   if (missing) throw new Error(`the library ${missing[1]} is missing: run "make deps"`)
   const found = [...listed.stdout.matchAll(/(?:=>\s+|^\s+)(\/\S+) \(/gm)].map((match) => match[1] ?? '')
   return [...new Set(found)]
     .toSorted()
-    .map((from) => ({ path: (from.startsWith(unpacked) ? from.slice(unpacked.length) : from).slice(1), from }))
+    .map((from) => ({ path: relative(trees.find((tree) => from.startsWith(tree)) ?? '/', from), from }))
 }
 
 const multiarchFolders = (folder: string): readonly string[] =>

@@ -17,6 +17,8 @@
  * The set `compose`: `busybox`, `postgres:15-alpine`, and `nginx:alpine` with Debian's nginx.
  *
  * The set `etcd`: `etcd:1` and `etcd:2`, both with Debian's etcd and etcdctl.
+ *
+ * The set `rabbitmq`: `rabbitmq:3` with Debian's RabbitMQ.
  */
 import { createHash } from 'node:crypto'
 import {
@@ -38,7 +40,7 @@ import { storeOf } from './image-store.ts'
 import { projectRoot } from './layout.ts'
 import { must } from './run.ts'
 
-export type ImageSet = 'base' | 'voting-app' | 'https' | 'compose' | 'etcd'
+export type ImageSet = 'base' | 'voting-app' | 'https' | 'compose' | 'etcd' | 'rabbitmq'
 
 interface Image {
   readonly tags: readonly string[]
@@ -133,12 +135,22 @@ const ETCD: readonly Image[] = ['1', '2'].map((version) => ({
   port: 2379,
 }))
 
+const RABBITMQ: Image = {
+  tags: ['rabbitmq:3'],
+  layers: ['busybox', 'rabbitmq'],
+  command: ['rabbitmq-server'],
+  env: ['HOME=/var/lib/rabbitmq', 'RABBITMQ_LOGS=-', 'LANG=C.UTF-8'],
+  port: 5672,
+  volume: '/var/lib/rabbitmq',
+}
+
 const SETS: Readonly<Record<ImageSet, readonly Image[]>> = {
   base: BASE,
   'voting-app': [...BASE, ...VOTING_APP],
   https: HTTPS,
   compose: [BUSYBOX, POSTGRES, NGINX],
   etcd: ETCD,
+  rabbitmq: [RABBITMQ],
 }
 
 export const isImageSet = (word: string): word is ImageSet => word in SETS

@@ -23,6 +23,8 @@ servers=.build/tools/servers
 openssh=.build/tools/openssh
 # named, nsupdate and dig: only unpacked, for the same reason
 bind=.build/tools/bind
+# RabbitMQ and Erlang, for an image of the soak: only unpacked, for the same reason
+rabbitmq=.build/tools/rabbitmq
 # servers that need only the libraries of every Debian, each unpacked into .build/tools/PROGRAM: pairs of a program and its package
 plain_servers=()
 # programs from conda-forge, each in a folder of its own, and their names with versions
@@ -133,6 +135,7 @@ unpack_servers=
 unpack_busybox=
 unpack_openssh=
 unpack_bind=
+unpack_rabbitmq=
 # test/programs.test.ts compares these with what is started
 need() { have "$1" || packages+=("$2"); }
 need_unpacked() { compgen -G ".build/tools/$1/usr/*bin/$1" >/dev/null || plain_servers+=("$1:$2"); }
@@ -191,6 +194,7 @@ lab_programs() {
     have age || need_unpacked age age
     from_conda go-sops 3.13.1 "the test of secrets with SOPS is skipped"
     [ -x $bind/usr/sbin/named ] || unpack_bind=1
+    [ -d $rabbitmq/usr/lib/rabbitmq ] || unpack_rabbitmq=1
     have rclone || need_unpacked rclone rclone # an append-only store
     have etcd || need_unpacked etcd etcd-server
     have etcdctl || need_unpacked etcdctl etcd-client
@@ -251,7 +255,7 @@ case ${1-} in
 esac
 
 missing=$(printf '%s\n' "${packages[@]}" | sort -u | xargs)
-unpacked=$(echo ${unpack_busybox:+busybox-static} ${unpack_servers:+redis postgresql} ${unpack_openssh:+openssh-server} ${unpack_bind:+bind9} "${plain_servers[@]#*:}")
+unpacked=$(echo ${unpack_busybox:+busybox-static} ${unpack_servers:+redis postgresql} ${unpack_openssh:+openssh-server} ${unpack_bind:+bind9} ${unpack_rabbitmq:+rabbitmq-server} "${plain_servers[@]#*:}")
 if [ -n "$missing$unpacked" ] && ! have apt-get; then
   lacks+=("apt-get: install these with this machine's package manager (Debian's names): $missing $unpacked")
 elif [ -n "$missing" ] && { [ ${#lacks[@]} != 0 ] || [ "$(id -u)" != 0 ]; }; then
@@ -360,6 +364,8 @@ unpack_with_libraries() {
 
 [ -z "$unpack_openssh" ] || unpack_with_libraries $openssh openssh-server
 [ -z "$unpack_bind" ] || unpack_with_libraries $bind bind9 bind9-dnsutils bind9-libs
+[ -z "$unpack_rabbitmq" ] || unpack_with_libraries $rabbitmq rabbitmq-server \
+  erlang-{asn1,base,crypto,eldap,inets,mnesia,os-mon,parsetools,public-key,runtime-tools,ssl,syntax-tools,tools,xmerl}
 
 if [ -n "$unpack_servers" ]; then
   # Also downloads the libraries that the servers need and this machine lacks, except for parts that the images omit.
