@@ -2,13 +2,16 @@
 
 import t from 'tap'
 import { LEVELS } from '../../src/api/feature-levels.ts'
+import { imageVolumeMount } from '../../src/api/image-volumes.ts'
 import type { Task } from '../../src/api/objects.ts'
 import type { ContainerSpec, Labels, ServiceSpec } from '../../src/api/spec.ts'
+import { STACK_LABEL } from '../../src/api/stack-plan.ts'
+import { firstVolumeName } from '../../src/api/volumes/project-names.ts'
 import { formatTime } from '../../src/lib/time/clock.ts'
 import { AssignmentSet } from '../../src/manager/dispatcher/assignment-set.ts'
 import { updateTo } from '../../src/manager/store/types.ts'
 import { hostnameOfNew } from '../../src/manager/tasks/kept-hostname.ts'
-import { bindVolumes } from '../../src/manager/volumes/claims/binding.ts'
+import { bindVolumes, newVolume } from '../../src/manager/volumes/claims/binding.ts'
 import { FOLDER, finds } from './support/database-cluster.ts'
 import { SmallCluster } from './support/small-cluster.ts'
 import { DATA, random, spec } from './support/volume-cluster.ts'
@@ -152,6 +155,18 @@ t.test('a rollback from a spec with `hostname` returns to the kept name', async 
   t.same(await names(c), ['given'])
   await c.update('mq', () => broker())
   t.same(await names(c), OF_COMPOSE.slice(0, 1))
+})
+
+t.test('a volume of the image counts as data before the spec lists it', async (t) => {
+  const c = await started({ ...broker({ Mounts: [] }, { [STACK_LABEL]: 'shop' }), Name: 'shop_mq' })
+  const [task] = c.running('mq')
+  const { Source = '', VolumeOptions } = imageVolumeMount('shop', 'shop_mq', '/data')
+  const found = { Name: firstVolumeName(Source), Labels: VolumeOptions?.Labels ?? {} }
+  t.equal(hostnameOfNew(c.store, task!), undefined)
+  await c.write([{ kind: 'create', object: newVolume('v', { spec: found, nodeId: task!.nodeId, storage: 'plain' }) }])
+  await c.kill(task!)
+  await c.clock.advance(60_000)
+  t.equal(c.running('mq')[0]?.keptHostname, task!.id.slice(0, 12))
 })
 
 t.test('a one-off command neither gets the name nor removes it from the claim', async (t) => {

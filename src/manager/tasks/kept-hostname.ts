@@ -2,12 +2,16 @@
 // (volumes/claims/hostname-keeper.ts). Pure.
 
 import { createHash } from 'node:crypto'
+import { dataMounts } from '../../api/data-mounts.ts'
 import { hasFeature } from '../../api/feature-levels.ts'
 import { type DatedHostname, HOSTNAME_DIGITS } from '../../api/former-hostnames.ts'
+import { imageVolumeMount } from '../../api/image-volumes.ts'
 import { asksForKeptHostname, hasData, hasFreeHostname } from '../../api/may-keep-hostname.ts'
 import type { Service, Task } from '../../api/objects.ts'
+import { IMAGE_VOLUME_LABEL } from '../../api/project-files.ts'
 import { SERVICE } from '../../api/settings/services.ts'
 import { settingValue } from '../../api/settings/setting.ts'
+import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { parseTime } from '../../lib/time/clock.ts'
 import type { StoreView } from '../store/types.ts'
 import { claimsOf } from './former-folders.ts'
@@ -20,7 +24,8 @@ import { allowsTwoWriters } from './update-run.ts'
 export function hostnameOfNew(view: StoreView, task: Task): string | undefined {
   const service = view.get('service', task.serviceId)
   if (!service || task.standsFor || !hasLastingReplicas(view, service)) return undefined
-  return hasData(task) && hasFreeHostname(task) ? replicaHostname(view, service, task.slot) : undefined
+  const keeps = hasFreeHostname(task) && (hasData(task) || hasUnlistedVolume(view, task))
+  return keeps ? replicaHostname(view, service, task.slot) : undefined
 }
 
 export function keepsHostnames(view: StoreView, service: Service): boolean {
@@ -47,6 +52,20 @@ function hasLastingReplicas(view: StoreView, service: Service): boolean {
   if (!asksForKeptHostname(spec.Labels) || !hasFeature(view.cluster(), 'keptHostNames')) return false
   const mayStartFirst = [spec.UpdateConfig, spec.RollbackConfig].some((config) => config?.Order === 'start-first')
   return serviceKind(spec) === 'replicated' && !schedule && !(mayStartFirst && allowsTwoWriters(view, service))
+}
+
+/** After a first `up --detach`, the spec may lack the volumes of the image. They have no claim then, so the name passes from task to task. */
+function hasUnlistedVolume(view: StoreView, task: Task): boolean {
+  if (settingValue(SERVICE.imageVolumes, task.serviceLabels) !== 'keep') return false
+  const nodeIds = new Set(view.tasksOfSlot(task.serviceId, task.slot).map(({ nodeId }) => nodeId))
+  return [...nodeIds]
+    .flatMap((nodeId) => view.volumesOfNode(nodeId))
+    .some(({ spec: { Name, Labels } }) => {
+      const path = Labels[IMAGE_VOLUME_LABEL]
+      if (path === undefined) return false
+      const Mounts = [imageVolumeMount(task.serviceLabels[STACK_LABEL] ?? '', task.serviceName, path)]
+      return dataMounts({ ...task, spec: { ContainerSpec: { Mounts } } })[0]?.name === Name
+    })
 }
 
 function claimedHostnames(view: StoreView, { spec: { Name = '' } }: Service, slot: number): readonly DatedHostname[] {
