@@ -132,7 +132,15 @@ async function rabbitmqLayer(): Promise<readonly Entry[]> {
     ...files,
     ...libraries.map(({ path, from }) => copy(path, from)),
     ...['erl', 'escript'].map((name) => link(`usr/local/bin/${name}`, `/usr/lib/erlang/bin/${name}`)),
-    ...['rabbitmq-server', 'rabbitmqctl'].map((name) => link(`usr/local/bin/${name}`, `/usr/lib/rabbitmq/bin/${name}`)),
+    // These scripts look for their libraries beside the path that has started them, so a link would not do.
+    ...['rabbitmq-server', 'rabbitmqctl'].map(
+      (name): Entry => ({
+        kind: 'text',
+        path: `usr/local/bin/${name}`,
+        text: `#!/bin/sh\nexec /usr/lib/rabbitmq/bin/${name} "$@"\n`,
+        mode: 0o755,
+      }),
+    ),
   ]
 }
 

@@ -13,8 +13,8 @@ const BARE_DEBIAN = (
   'test timeout touch true umount unshare which xargs'
 ).split(' ')
 
-/** Programs that tests start only in containers, whose images have them from busybox. */
-const IN_IMAGES = ['nslookup']
+/** Programs that tests start only in containers, whose images have them. */
+const IN_IMAGES = ['nslookup', 'rabbitmqctl']
 /** On the machines of lab/debian-lab.ts, and on its client. */
 const IN_DEBIAN_LAB = ['chpasswd', 'reboot', 'swarmctl', 'systemctl']
 

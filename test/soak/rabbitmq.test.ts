@@ -19,7 +19,7 @@ if (!composeProgram) {
 const WAIT_MS = 300_000
 /** As in most projects, the data is in the image's `VOLUME`. */
 const PROJECT = 'services: {mq: {image: "rabbitmq:3", pull_policy: never, restart: always, stop_grace_period: 1m}}'
-const LISTENS = ['nc', '-z', '127.0.0.1', '5672']
+const LISTENS = ['nc', '127.0.0.1', '5672', '-e', 'true']
 const DECLARE =
   'rabbit_amqqueue:declare(rabbit_misc:r(<<"/">>, queue, <<"orders">>), true, false, [], none, <<"test">>).'
 
