@@ -141,6 +141,8 @@ export const LEVELS = {
   containerNames: 17,
   /** An older leader would give a replica's next task another host name, and drop the name from its claims. */
   keptHostNames: 17,
+  /** An older leader would start the tasks of a service that `compose stop` has stopped. */
+  stoppedServices: 17,
 } as const
 export type Feature = keyof typeof LEVELS
 

@@ -658,9 +658,14 @@ export class DockerExecutor implements Executor {
       if (step.taskId === taskId) await removeStep(this.#engine, step.containerId)
   }
 
-  stop({ containerId }: ObservedContainer, signal: AbortSignal): Promise<ObservedContainer | undefined> {
-    // The request names no grace period, because that was set when the container was created.
-    return this.#end(containerId, () => this.#engine.docker(signal).getContainer(containerId).stop())
+  stop(
+    { containerId }: ObservedContainer,
+    signal: AbortSignal,
+    graceMs?: number,
+  ): Promise<ObservedContainer | undefined> {
+    // The spec's grace period was set when the container was created.
+    const options = graceMs === undefined ? {} : { t: Math.ceil(graceMs / 1000) }
+    return this.#end(containerId, () => this.#engine.docker(signal).getContainer(containerId).stop(options))
   }
 
   kill({ containerId }: ObservedContainer, signal: AbortSignal): Promise<ObservedContainer | undefined> {
