@@ -38,6 +38,8 @@ export interface ServiceJson extends ObjectJson {
   readonly UpdateWaitsFor?: 'node' | 'image' | 'new-task' | 'port' | 'replica' | 'listener'
   /** The update has waited too long for a port. It does not fail, because the new task may be migrating data. */
   readonly UpdateOverdue?: true
+  /** Only swarmd sends this field: since when `compose stop` keeps the service from running. */
+  readonly StoppedAt?: string
   readonly ServiceStatus?: {
     readonly RunningTasks?: number
     readonly DesiredTasks?: number

@@ -257,6 +257,17 @@ export interface Service extends Base {
   readonly oneOff?: OneOff
   /** Why `backup recover` keeps the service's tasks from starting, as text for users. `service update --force` ends the hold. */
   readonly hold?: string | undefined
+  /** Set from `compose stop` until a start, an update or a deployment. The service has no tasks meanwhile. From feature level 17 on. */
+  readonly stopped?: ServiceStop
+}
+
+export interface ServiceStop {
+  /** RFC 3339 */
+  readonly since: string
+  /** the store's index at the request, which tells earlier releases from later ones */
+  readonly index: number
+  /** replaces the grace period of the tasks; 0 kills them */
+  readonly graceMs?: number
 }
 
 export interface JobStatus {
@@ -527,6 +538,10 @@ export interface Task extends Base {
   readonly turnAt?: string
   /** When this task was first told to stop (RFC 3339), if it may have been running. An older leader stores none. */
   readonly stopAt?: string
+  /** The slot had this task when its service was stopped, and returns with the service (manager/tasks/stopped-service.ts). */
+  readonly isStoppedWithService?: true
+  /** Replaces the spec's grace period. With 0, the task is killed without a drain or a hook. An older worker ignores this. */
+  readonly stopGraceMs?: number
   /** Why the task should leave, unless it is only outdated. An older leader ignores this, and replaces the task by its own rules. */
   readonly leaving?: Leaving
   /**

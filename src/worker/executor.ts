@@ -230,8 +230,9 @@ export interface Executor {
   /**
    * Sends the stop signal and, after the grace period, SIGKILL. Resolves when the container has ended; undefined if there is no such
    * container.
+   * @param graceMs replaces the grace period of the task's spec
    */
-  stop(container: ObservedContainer, signal: AbortSignal): Promise<ObservedContainer | undefined>
+  stop(container: ObservedContainer, signal: AbortSignal, graceMs?: number): Promise<ObservedContainer | undefined>
   /** As `stop`, but sends SIGKILL at once. */
   kill(container: ObservedContainer, signal: AbortSignal): Promise<ObservedContainer | undefined>
   /**

@@ -150,6 +150,8 @@ export class ServiceWatch {
     const { service } = reading
     if (service.JobStatus?.Idle || service.JobStatus?.Scheduled)
       return { lines: [], stage: { kind: 'converged' }, isRollingBack: false }
+    if (service.StoppedAt)
+      return { lines: [], stage: failure('the service is stopped', undefined), isRollingBack: false }
     const { State: state, Message: message = '' } = service.UpdateStatus ?? {}
     const isRollingBack = state === 'rollback_started' || state === 'rollback_completed'
     const isNew = ({ ID }: TaskJson): boolean => !this.#before.has(ID)

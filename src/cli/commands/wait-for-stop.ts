@@ -16,7 +16,7 @@ import type { ProgressDisplay } from '../output/progress-display.ts'
 
 const POLL_MS = 200
 /** A task stops within this time, plus its service's stop grace period, drain time and hooks, unless its node or engine hangs. */
-const STOP_TIMEOUT_MS = 120_000
+export const STOP_TIMEOUT_MS = 120_000
 
 interface Stopping {
   readonly of: 'stack' | 'service'

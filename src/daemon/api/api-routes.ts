@@ -17,6 +17,7 @@ import { oneOffRoutes } from './cluster/services/one-off-routes.ts'
 import { rebalanceRoutes } from './cluster/services/rebalance-routes.ts'
 import { releaseRoutes, stackRoutes } from './cluster/services/release-routes.ts'
 import { serviceRoutes } from './cluster/services/service-routes.ts'
+import { stopRoutes } from './cluster/services/stop-routes.ts'
 import { channelRoutes } from './cluster/status/channel-routes.ts'
 import { overviewRoutes } from './cluster/status/overview-route.ts'
 import { statsRoutes } from './cluster/status/stats-routes.ts'
@@ -64,6 +65,7 @@ export function apiRoutes(
     ...volumeRoutes(server),
     ...volumeArchiveRoutes(server),
     ...rebalanceRoutes(server),
+    ...stopRoutes(server),
     ...jobRoutes(server),
     ...oneOffRoutes(server),
     ...forwardRoutes(server),

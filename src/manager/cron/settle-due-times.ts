@@ -47,7 +47,7 @@ export function withoutWaiting(service: Service, reason: string): Service {
 
 function withPassedTimes(service: Service, schedule: Schedule, { nowMs, isBusy }: Moment): Service {
   const { settledMs, pausedBy, mayBeOutdated } = service.schedule!
-  if (pausedBy !== undefined) return service
+  if (pausedBy !== undefined || service.stopped) return service
   if (settledMs > nowMs + CORRECTION_MS) return withState(service, { settledMs: nowMs })
   const dueMs = lastDueMs(schedule, settledMs, nowMs)
   if (dueMs === undefined) return mayBeOutdated ? withState(service, { mayBeOutdated: undefined }) : service

@@ -22,6 +22,7 @@ import {
   type Slot,
   slotsOf,
 } from '../tasks/slots.ts'
+import { awaitsStart } from '../tasks/stopped-service.ts'
 import { needsRestart, restart } from './restart.ts'
 import type { ServicePlan } from './service-plan.ts'
 import { startWhenDue } from './start.ts'
@@ -89,11 +90,12 @@ export function reconcileReplicatedJob(plan: ServicePlan, tasks: readonly Task[]
   let starting = 0
   for (const slot of slotsOf(tasksOfRun(plan, tasks), false)) {
     if (plan.isFull) return
+    if (slot.live.length === 0 && awaitsStart(newest(slot.tasks)!) && !slot.tasks.some(hasCompleted)) continue
     // A slot counts as used even if its task has completed or has failed for good, so that it gets no other task in this iteration.
     used.add(slot.slot)
     superviseSlot(plan, slot)
     if (slot.live.some(isStarting)) starting++
-    if (slot.tasks.some((task) => task.status.state === 'complete')) completed++
+    if (slot.tasks.some(hasCompleted)) completed++
     else if (slot.live.length > 0) active++
   }
   if (awaitsEarlierRun(plan, tasks)) return
@@ -105,6 +107,10 @@ export function reconcileReplicatedJob(plan: ServicePlan, tasks: readonly Task[]
     used.add(slot)
     plan.add(plan.create({ slot, nodeId: '', desiredState: 'complete', origin: { kind: 'job' } }))
   }
+}
+
+function hasCompleted({ status }: Task): boolean {
+  return status.state === 'complete'
 }
 
 export function reconcileGlobalJob(plan: ServicePlan, tasks: readonly Task[]): void {

@@ -6,7 +6,8 @@ import { isUnknown, writesToMount } from '../../api/object-facts.ts'
 import type { Task } from '../../api/objects.ts'
 import { replicas } from '../tasks/service-settings.ts'
 import { hasClients } from '../tasks/serving.ts'
-import { hasEnded, isRunning, isStarting, type Slot, slotsOf } from '../tasks/slots.ts'
+import { hasEnded, isRunning, isStarting, newest, type Slot, slotsOf } from '../tasks/slots.ts'
+import { awaitsStart } from '../tasks/stopped-service.ts'
 import { lastTaskOf } from './kept-version.ts'
 import { reconcileSlots } from './reconciler.ts'
 import type { ServicePlan } from './service-plan.ts'
@@ -79,7 +80,7 @@ function addSlots(
   // A paused update does not spread to a new replica. But the new version may have written the data that a slot returns to.
   const old = occupied.flatMap((slot) => slot.live).find((task) => isRunning(task) && plan.keepsVersion(task))
   const withData = new Set(old && plan.slotsWithData())
-  for (const slot of slotNumbers(plan)) {
+  for (const slot of slotNumbers(plan, vacant)) {
     if (occupied.length + filled.size >= wanted || plan.isFull) break
     if (used.has(slot) || filled.has(slot)) continue
     if (plan.isCrowded(starting + filled.size)) break
@@ -101,8 +102,9 @@ function addSlots(
   return filled
 }
 
-function* slotNumbers(plan: ServicePlan): Iterable<number> {
+function* slotNumbers(plan: ServicePlan, vacant: readonly Slot[]): Iterable<number> {
   yield* plan.slotsWithData()
+  for (const { slot, tasks } of vacant) if (awaitsStart(newest(tasks)!)) yield slot
   for (let slot = 1; ; slot++) yield slot
 }
 

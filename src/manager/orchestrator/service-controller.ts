@@ -19,6 +19,7 @@ import { reconcileOneOff } from './one-off.ts'
 import { reconcileReplicated } from './replicated.ts'
 import { ServicePlan } from './service-plan.ts'
 import type { ServiceTies } from './service-ties.ts'
+import { reconcileStopped } from './stopped.ts'
 import { noteProvenVersion, noteTask } from './task-notes.ts'
 import { settleUnknownTasks } from './unknown-tasks.ts'
 
@@ -95,6 +96,10 @@ export class ServiceController implements Controller {
       return { ...removeTasks(ofRuns, context.nowMs), requeueAtMs: context.nowMs }
     const plan = new ServicePlan(view, service, context, this.#ties)
     if (settleUnknownTasks(plan, view, tasks)) return plan.decision()
+    if (service.stopped) {
+      reconcileStopped(plan, service.stopped, tasks)
+      return plan.decision()
+    }
     if (service.preStartOf) reconcileStepJob(plan, service.preStartOf, tasks)
     else if (service.oneOff) reconcileOneOff(plan, service.oneOff, tasks)
     else if (service.jobStatus?.isIdle) reconcileIdleJob(plan, tasks)

@@ -42,7 +42,8 @@ export function settleUnknownTasks(plan: ServicePlan, view: StoreView, tasks: re
 
 function changesFor(plan: ServicePlan, view: StoreView, slot: Slot, task: Task): readonly Change[] {
   const { unknownSince: _decided, ...stopped } = task
-  const back: Task = { ...stopped, desiredState: plan.runningState }
+  const { isStoppedWithService: _mark, stopGraceMs: _grace, ...unmarked } = stopped
+  const back: Task = { ...unmarked, desiredState: plan.runningState }
   const verdict = hasFinished(task) ? verdictOnFinished(plan, slot, task) : verdictOf(plan, view, slot, task, back)
   if (verdict !== 'stays') return verdict === 'stops' ? [updateTo(stopped), ...holdSpares(plan, view, slot)] : []
   // A spare that stayed as history would be the slot's newest task, and the restart policy would judge it instead of the original.
@@ -74,7 +75,8 @@ function verdictOnFinished(plan: ServicePlan, slot: Slot, task: Task): Verdict {
 
 /** @param back the task as it would be with its place */
 function verdictOf(plan: ServicePlan, view: StoreView, slot: Slot, task: Task, back: Task): Verdict {
-  if (!keepsUnknownTasks(plan.node(task.nodeId)!) || isWorkOver(plan, slot, task)) return 'stops'
+  if (plan.service.stopped || !keepsUnknownTasks(plan.node(task.nodeId)!) || isWorkOver(plan, slot, task))
+    return 'stops'
   const joiners = view
     .tasksOfNode(task.nodeId)
     .filter(

@@ -1,6 +1,6 @@
 // Start order of services: a service's first tasks wait until other services have started, are healthy or have completed
 // (api/depends-on.ts). The order matters only for the first deployment, so a service no longer waits once one of its containers has
-// started. Services that depend on each other in a circle do not wait, because none of them would ever start. In a pod,
+// started. After a stop, it waits again for those that start with it. Services that depend on each other in a circle do not wait, because none of them would ever start. In a pod,
 // every task of a joiner waits for a task of the owner.
 
 import { type Dependency, dependenciesOf } from '../../api/depends-on.ts'
@@ -12,7 +12,8 @@ import type { StoreView } from '../store/types.ts'
 import { nodeMeetsExpressions } from '../tasks/constraint.ts'
 import { isJoinable, ownerOf } from '../tasks/pods.ts'
 import { hasZeroReplicas, isGlobal, jobSize } from '../tasks/service-settings.ts'
-import { isInvalidNode, isRunning } from '../tasks/slots.ts'
+import { hasEnded, isInvalidNode, isRunning } from '../tasks/slots.ts'
+import { tasksSinceStop } from '../tasks/stopped-service.ts'
 
 export interface Waiting {
   /** text for users: "waiting for service st_db to be healthy" */
@@ -38,12 +39,24 @@ export function waitsFor(view: StoreView, service: Service | undefined): Waiting
 
 function unmetDependencies(view: StoreView, service: Service): readonly AwaitedService[] {
   const needed = dependenciesOf(service.spec.Labels)
-  if (needed.length === 0 || view.tasksOfService(service.id).some(hasStarted)) return []
+  if (needed.length === 0) return []
+  const tasks = view.tasksOfService(service.id)
+  const sinceStop = tasksSinceStop(tasks)
+  if ((sinceStop ?? tasks).some(hasStarted)) return []
   return needed.flatMap((one) => {
     if (dependsOn(view, one.service, service.spec.Name ?? '')) return []
+    if (sinceStop && tasks.some(hasStarted) && !isStartingAgain(view, one.service)) return []
     const what = missingOf(view, service, one)
     return what === undefined ? [] : [awaited(view, one.service, what)]
   })
+}
+
+/** A service that has served does not wait for a dependency that stays stopped, fails, or was not stopped at all. */
+function isStartingAgain(view: StoreView, name: string): boolean {
+  const service = view.byName('service', name)
+  if (!service || service.stopped || wantsNoTask(view, service.spec)) return false
+  const tasks = tasksSinceStop(view.tasksOfService(service.id))
+  return tasks?.every((task) => !hasEnded(task) && !task.failures) ?? false
 }
 
 function missingOwner(view: StoreView, { spec }: Service): readonly AwaitedService[] {
@@ -84,9 +97,12 @@ function missingOf(
   if (!service) return 'created'
   if (service.jobStatus?.isIdle || service.schedule) return undefined
   const tasks = view.tasksOfService(service.id)
+  if (service.stopped && condition === 'started') return undefined
   switch (condition) {
     case 'started':
-      return tasks.some(hasStarted) || isSkipped(view, dependant, service) ? undefined : condition
+      return (tasksSinceStop(tasks) ?? tasks).some(hasStarted) || isSkipped(view, dependant, service)
+        ? undefined
+        : condition
     // a task with a health check becomes RUNNING only when it is healthy
     case 'healthy':
       return tasks.some(isRunning) ? undefined : condition

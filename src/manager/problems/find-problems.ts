@@ -112,6 +112,7 @@ function* evaluate(view: StoreView, services: readonly Service[], facts: Problem
     yield
     const service = view.get('service', id)
     if (service && hasLeader) evaluated.ofServers.push(...otherServerProblems(view, service))
+    if (service?.stopped) continue
     if (service && runsAsJob(service)) note(evaluated.ofJobs, () => jobProblem(view, service, nowMs))
     else if (service) {
       const count = replicaCount(view, service, nowMs)

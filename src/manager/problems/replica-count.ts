@@ -34,6 +34,8 @@ export interface ClosedPort {
 }
 
 export function replicaCount(view: StoreView, service: Service, nowMs: number): ReplicaCount {
+  if (service.stopped)
+    return { service, running: 0, desired: 0, steady: 0, lacking: [], loops: [], closedPort: undefined }
   const byNode = isGlobal(service.spec)
   const loops: CrashLoop[] = []
   const lacking: EvaluatedSlot[] = []

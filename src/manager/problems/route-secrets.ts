@@ -16,7 +16,7 @@ export function routeSecretProblems(view: StoreView): readonly ProblemJson[] {
   return [...groupBy(active, ({ service }) => service.id)].flatMap(([id, entries]) => {
     const service = view.get('service', id)
     // A service that is scaled to 0 is not reported, because its user knows that it does not answer.
-    if (!service || hasZeroReplicas(service.spec)) return []
+    if (!service || service.stopped || hasZeroReplicas(service.spec)) return []
     const routes = entries.map(({ route }) => route)
     return routeFaults(whole, storedObject(view, service).spec, routes).map(({ use, isBroken, effect, cause }) => ({
       ...ofService(view, service, {

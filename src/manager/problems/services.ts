@@ -170,8 +170,8 @@ const ADVICE_BY_STATUS: Readonly<Record<number, string>> = {
 export function routeProblems(view: StoreView): readonly ProblemJson[] {
   return [...routeErrors(wholeView(view))].flatMap(([name, [worst, ...others]]) => {
     const service = view.byName('service', name)
-    // A service that is scaled to 0 is not reported, because its user knows that it does not answer.
-    if (!worst || !service?.httpRole || service.spec.Mode?.Replicated?.Replicas === 0) return []
+    // A service that is stopped or scaled to 0 is not reported, because its user knows that it does not answer.
+    if (!worst || !service?.httpRole || service.stopped || service.spec.Mode?.Replicated?.Replicas === 0) return []
     const { Status, Since } = worst.json
     const hangs = Status === CLIENT_LEFT
     return ofService(view, service, {

@@ -68,6 +68,7 @@ export function evaluateSteps(observation: Observation, watches: StepWatches, no
     if (step.action === 'remove') return service ? step : inState(step, 'done')
     if (!service || !isApplied(release, step, service))
       return hasCompletedLate(view, step) ? inState(step, 'waiting') : step
+    if (service.stopped) return stoppedStep(step, service)
     const awaited = step.state === 'failed' ? undefined : awaitedStep(view, service.id)
     if (awaited) {
       nextLookMs = Math.min(nextLookMs, nowMs + POLL_MS)
@@ -112,9 +113,16 @@ export function evaluateSteps(observation: Observation, watches: StepWatches, no
     const service = services.get(step.service)
     const isChanged = step.action === 'create' || step.action === 'update'
     const wasDone = release.steps[at]?.state === 'done'
-    return service && isChanged && wasDone ? recheckedStep(observation, step, service, nowMs) : step
+    return service && !service.stopped && isChanged && wasDone ? recheckedStep(observation, step, service, nowMs) : step
   })
   return { steps: rechecked, nextLookMs }
+}
+
+/** A stopped service shows nothing about its spec. So its step neither waits nor recovers. */
+function stoppedStep(step: ReleaseStep, { updateStatus }: Service): ReleaseStep {
+  if (step.state === 'failed') return step
+  const isOpen = step.action !== 'keep' && isPaused(updateStatus?.State)
+  return isOpen ? inState(step, 'failed', updateStatus?.Message) : inState(step, 'done', 'the service stays stopped')
 }
 
 /** The step after another look at its service, which had converged. */

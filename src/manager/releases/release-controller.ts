@@ -90,8 +90,11 @@ export class ReleaseController implements Controller {
 
   #apply(view: StoreView, stack: string, context: ReconcileContext): Decision {
     const newest = view.releasesOf(stack).at(-1)
-    // After an outside change, a failed release can no longer recover.
-    const mayRecover = newest?.state === 'failed' && !this.#unrecorded.has(stack)
+    // After an outside change, a failed release can no longer recover. Nor may it start what a user has stopped since.
+    const mayRecover =
+      newest?.state === 'failed' &&
+      !this.#unrecorded.has(stack) &&
+      !view.servicesOfStack(stack).some(({ stopped }) => stopped && stopped.index > newest.baseIndex)
     if (!newest || (newest.state !== 'running' && !mayRecover)) {
       this.#watches.delete(stack)
       return NOTHING

@@ -60,6 +60,9 @@ export function plannedSteps(
   const withStarts = (one: ReleaseStep, at: number): ReleaseStep => {
     const service = services.get(one.service)
     const which = startsEnded ? 'ended' : service && isRetried(service) && 'failed'
+    // An update would run a job again, so the request itself starts a stopped one.
+    if (service?.stopped && !service.jobStatus)
+      return { ...one, ...step(one.service, 'update'), startsAgain: which || 'failed' }
     if (!service || !which || endedTasks(view, service, specs[at]!, which).length === 0) return one
     return { ...one, ...step(one.service, 'update'), startsAgain: which }
   }

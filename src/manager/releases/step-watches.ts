@@ -12,6 +12,7 @@ import type { StoreView } from '../store/types.ts'
 import { isToBeRepeated } from '../tasks/migrations.ts'
 import { isGlobal } from '../tasks/service-settings.ts'
 import { isDown, isLive, mayRun, newest, slotsOf } from '../tasks/slots.ts'
+import { awaitsStart } from '../tasks/stopped-service.ts'
 import { differenceOf, revisionsIn } from './history.ts'
 
 /** Polling interval, because some time limits of a watch expire without an event. */
@@ -145,7 +146,10 @@ function tasksOf(view: StoreView, service: Service, upToDate = true): readonly T
 function withoutEarlierRuns(view: StoreView, service: Service, tasks: readonly TaskJson[]): readonly TaskJson[] {
   const slots = slotsOf(view.tasksOfService(service.id), isGlobal(service.spec))
   const last = new Set(slots.map((slot) => newest(slot.tasks)?.id))
-  const isAsked = (id: string): boolean => view.get('task', id)?.leaving?.kind === 'release'
+  const isAsked = (id: string): boolean => {
+    const task = view.get('task', id)!
+    return task.leaving?.kind === 'release' || awaitsStart(task)
+  }
   return tasks.filter(({ ID, Status }) => !isAsked(ID) && (Status.State !== 'complete' || last.has(ID)))
 }
 

@@ -32,6 +32,7 @@ import { unchanged } from '../store/unchanged.ts'
 import { isMigration, isMigrationIn, withoutRun } from '../tasks/migrations.ts'
 import { loginAfterRollback } from '../tasks/next-login.ts'
 import { hasEnded, isLive } from '../tasks/slots.ts'
+import { withoutStop } from '../tasks/stopped-service.ts'
 import { endedTasks, startAgain } from './ended-tasks.ts'
 import { changeSince, differenceOf, revisionsIn } from './history.ts'
 
@@ -59,9 +60,12 @@ export function stepWrite(
     assert(current !== undefined && step.action === 'remove', 'only a removal has no revision')
     transaction = [{ kind: 'remove', objectKind: 'service', id: current.id, expectedVersion: current.meta.version }]
   } else if (current) {
-    const next = isRestoring(release.cause)
+    const written = isRestoring(release.cause)
       ? restored(view, writer, release, current, revision)
       : redeployed(writer, current, withLaterScale(release, current, revision.spec), revision.registryAuth)
+    // A rollback may be a part of a restore procedure, whose data is not ready before its `compose start`.
+    const isRollback = release.cause === 'rollback' || release.cause === 'take-back'
+    const next = isRollback ? written : withoutStop(written, context.nowMs)
     acceptedSpec(view, next.spec, step.service, current)
     requireSameMode(current, next.spec)
     transaction = replacementOf(seen, current, {

@@ -101,6 +101,7 @@ function service(stored: Service, show: (spec: ServiceSpec) => ServiceSpec) {
     Endpoint: endpoint(openEndpoint(stored)),
     ...(stored.updateStatus === undefined ? {} : { UpdateStatus: stored.updateStatus }),
     ...updateWaitsFor(stored),
+    ...(stored.stopped && { StoppedAt: stored.stopped.since }),
     ...(stored.problem && {
       Problem: { Code: stored.problem.code, Message: stored.problem.message, Since: stored.problem.since },
     }),

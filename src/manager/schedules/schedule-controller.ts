@@ -106,9 +106,15 @@ export class ScheduleController implements Controller {
   }
 }
 
-/** When the job's next run is due; undefined while the job is paused. */
-export function nextRunMs({ schedule: state }: Service, schedule: Schedule, nowMs: number): number | undefined {
-  return state?.pausedBy === undefined ? nextDueMs(schedule, Math.max(nowMs, state?.settledMs ?? 0)) : undefined
+/** When the job's next run is due; undefined while the job is paused or stopped. */
+export function nextRunMs(
+  { schedule: state, stopped }: Service,
+  schedule: Schedule,
+  nowMs: number,
+): number | undefined {
+  return state?.pausedBy === undefined && !stopped
+    ? nextDueMs(schedule, Math.max(nowMs, state?.settledMs ?? 0))
+    : undefined
 }
 
 function concerned(view: StoreView): readonly string[] {

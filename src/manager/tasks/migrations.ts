@@ -66,7 +66,8 @@ export function isRunningMigration(view: StoreView, task: Task): boolean {
   if (!isLive(task) || !mayRun(task) || isHeldBack(task) || !view.get('node', task.nodeId)) return false
   if (task.standsFor) return true
   const service = view.get('service', task.serviceId)
-  if (!service || (service.spec.TaskTemplate?.ForceUpdate ?? 0) > (task.spec.ForceUpdate ?? 0)) return false
+  if (!service || service.stopped || (service.spec.TaskTemplate?.ForceUpdate ?? 0) > (task.spec.ForceUpdate ?? 0))
+    return false
   return isMigration(view, service, task)
 }
 

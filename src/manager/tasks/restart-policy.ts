@@ -13,6 +13,7 @@ import { currentRun } from './job-runs.ts'
 import { hasLostNetwork } from './pods.ts'
 import { isJob } from './service-settings.ts'
 import { newest, type Slot } from './slots.ts'
+import { awaitsStart } from './stopped-service.ts'
 
 /**
  * How often a slot restarts within one recorded run of a job, if the restart policy sets no limit. Without a limit, a failing run would
@@ -24,7 +25,7 @@ export function shouldRestart(service: Service, task: Task, slotTasks: readonly 
   const { condition, maxAttempts, windowMs } = restartSettings(task.spec)
   // Each further attempt would stop the database again.
   if (task.serverStep?.stops.length) return false
-  if ((hasLostNetwork(task) || isWantedBack(service, task)) && !isJob(service.spec)) return true
+  if ((hasLostNetwork(task) || isWantedBack(service, task) || awaitsStart(task)) && !isJob(service.spec)) return true
   if (condition === 'none') return false
   const succeeded = task.status.state === 'complete'
   // A completed task of a job must not run again, so for jobs the condition `any` acts like `on-failure`.

@@ -8,8 +8,8 @@ import { stopGraceMs } from './service-settings.ts'
 import { isLive, mayRun } from './slots.ts'
 
 /** How long the task may take to stop before it is killed. */
-export function stopTimeMs({ serviceLabels, spec }: Task): number {
-  return drainTimeMs(serviceLabels) + hookTimeMs(serviceLabels, ['pre_stop']) + stopGraceMs(spec)
+export function stopTimeMs({ serviceLabels, spec, stopGraceMs: givenMs }: Task): number {
+  return drainTimeMs(serviceLabels) + hookTimeMs(serviceLabels, ['pre_stop']) + (givenMs ?? stopGraceMs(spec))
 }
 
 /** What to store with a task that is told to stop now. A second order does not give it more time. */

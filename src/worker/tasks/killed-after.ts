@@ -14,8 +14,8 @@ export interface EndedStop {
 }
 
 /** The grace period, if the container has outlasted it. A period of 0 asks for the kill, so it does not count. */
-export function killedAfterMs({ spec }: Task, { before, after, tookMs }: EndedStop): number | undefined {
-  const graceMs = Math.ceil((spec.ContainerSpec?.StopGracePeriod ?? DEFAULT_STOP_GRACE_NS) / 1e6)
+export function killedAfterMs({ spec, stopGraceMs }: Task, { before, after, tookMs }: EndedStop): number | undefined {
+  const graceMs = stopGraceMs ?? Math.ceil((spec.ContainerSpec?.StopGracePeriod ?? DEFAULT_STOP_GRACE_NS) / 1e6)
   // The kernel may have killed a child process long before the stop.
   const isForMemory = after.outOfMemory && !before.outOfMemory
   return graceMs > 0 && tookMs >= graceMs && after.exitCode === KILLED && !isForMemory ? graceMs : undefined

@@ -23,6 +23,8 @@ export interface TaskView {
   readonly dependencies: 'present' | 'missing'
   /** true if the container is being stopped because its health check has failed */
   readonly unhealthy: boolean
+  /** true if a user has ordered the task's end without a grace period */
+  readonly isKilled?: boolean
   /** `due` if the task must be drained: clients may still be connected, and should finish before the container gets its stop signal */
   readonly drain: 'none' | 'due'
   /** the state of the worker's contact with a leader, for a task that must stop without it; undefined for all other tasks */
@@ -51,7 +53,7 @@ export interface TaskView {
   readonly owner?: OwnerState | undefined
 }
 
-type StopReason = 'wanted' | 'unhealthy'
+type StopReason = 'wanted' | 'unhealthy' | 'killed'
 
 export type Step =
   /** The task needs no step until something changes, or until `forMs` have passed. */
@@ -100,6 +102,9 @@ export function nextStep(view: TaskView): Step {
       view.assigned && view.contact === 'lost' && view.status.state === 'starting' && view.status.error === ''
     return isFenced ? alone(view.status) : { kind: 'remove-steps' }
   }
+  const { container } = view
+  if (view.isKilled && typeof container === 'object' && container.state === 'running')
+    return { kind: 'stop', container, why: 'killed' }
   return afterPreStop(view, containerStep(view))
 }
 

@@ -171,10 +171,12 @@ export class StepRunner {
         return 'unchanged'
       case 'stop': {
         const hasEnded = !entry.task || isTerminal(entry.status.state)
-        const end = hasEnded && (await writers.mustKill(entry, step.container)) ? 'kill' : 'stop'
+        const mustKill = step.why === 'killed' || (hasEnded && (await writers.mustKill(entry, step.container)))
         const beganMs = clock.nowMs()
-        const after = await executor[end](step.container, signal)
-        if (after && entry.task && end === 'stop')
+        const after = await (mustKill
+          ? executor.kill(step.container, signal)
+          : executor.stop(step.container, signal, entry.task?.stopGraceMs))
+        if (after && entry.task && !mustKill)
           entry.killedAfterMs = killedAfterMs(entry.task, {
             before: step.container,
             after,

@@ -399,6 +399,7 @@ export class TaskManager implements ContainerWatcher {
     if (performing?.kind === 'prepare' && (!entry.assigned || compareTaskStates(desiredOf(entry), 'complete') > 0))
       performing.abort.abort()
     if (performing?.kind === 'drain' && !runs && container !== 'unknown') performing.abort.abort()
+    if (performing && isKilled(entry) && takesTimeToStop(performing)) performing.abort.abort()
     this.#contact.follow(entry)
     this.#folders?.follow(entry)
     if (!runs) this.#options.onEnded?.()
@@ -501,6 +502,7 @@ export class TaskManager implements ContainerWatcher {
       mayCreate: this.#mayCreate(entry),
       isDeferred: entry.isDeferred,
       unhealthy: entry.unhealthy,
+      isKilled: isKilled(entry),
       drain: this.#drains.isDue(entry) ? 'due' : 'none',
       contact: this.#contact.of(entry)?.kind,
       mayBeReplaced: !this.#confirmed || entry.task?.unknownSince !== undefined,
@@ -569,6 +571,15 @@ function isOnItsWay(entry: TaskEntry): boolean {
   const { state, error } = entry.status
   const isWanted = entry.assigned && compareTaskStates(desiredOf(entry), 'complete') <= 0
   return isWanted && error === '' && (state === 'preparing' || state === 'ready' || state === 'starting')
+}
+
+function isKilled({ task }: TaskEntry): boolean {
+  return task?.stopGraceMs === 0 && task.unknownSince === undefined
+}
+
+function takesTimeToStop(step: Step): boolean {
+  if (step.kind === 'hooks') return step.phase === 'pre_stop'
+  return step.kind === 'drain' || (step.kind === 'stop' && step.why !== 'killed')
 }
 
 function beginsWriting({ hasStep }: TaskEntry, step: Step): boolean {

@@ -9,12 +9,14 @@ import { dataFlags } from '../up/commands.ts'
 import { config } from './config.ts'
 import { down } from './down.ts'
 import { accepted, composeCommand, switchFlag } from './flags.ts'
-import { sendSignal } from './kill-signal.ts'
 import { logs } from './logs.ts'
 import { ps } from './ps.ts'
 import { pull } from './pull.ts'
 import { restart } from './restart.ts'
+import { rm } from './rm.ts'
 import { exec, run } from './run.ts'
+import { start } from './start.ts'
+import { kill, stop } from './stop.ts'
 import { toolCommands } from './tool-commands.ts'
 import { up } from './up.ts'
 
@@ -90,6 +92,17 @@ export const composeCommands: readonly Command[] = [
   }),
   composeCommand({
     ...SERVICES,
+    name: 'kill',
+    summary: 'Stop the services without a grace period, or send them a signal',
+    examples: '  swarmctl compose kill web\n  swarmctl compose kill -s HUP web',
+    flags: [
+      { name: 'signal', short: 's', type: textType, help: 'Signal to send (default: SIGKILL)' },
+      ...accepted('remove-orphans'),
+    ],
+    run: kill,
+  }),
+  composeCommand({
+    ...SERVICES,
     name: 'logs',
     summary: 'Show the output of the services',
     examples: '  swarmctl compose logs -f --tail 20 web',
@@ -143,6 +156,19 @@ export const composeCommands: readonly Command[] = [
     run: restart,
   }),
   composeCommand({
+    ...SERVICES,
+    name: 'rm',
+    summary: 'Remove the services that are stopped',
+    examples: '  swarmctl compose rm -sf web',
+    flags: [
+      switchFlag('force', 'Do not ask for confirmation', 'f'),
+      switchFlag('stop', 'Stop the services first', 's'),
+      switchFlag('volumes', 'Delete their anonymous volumes too', 'v'),
+      ...accepted('all/a'),
+    ],
+    run: rm,
+  }),
+  composeCommand({
     name: 'run',
     usage: '[OPTIONS] SERVICE [COMMAND] [ARG...]',
     summary: 'Run a command in a new container of a service, which is removed afterwards',
@@ -165,6 +191,32 @@ export const composeCommands: readonly Command[] = [
     operands: { min: 1, max: undefined },
     stopAtOperand: true,
     run,
+  }),
+  composeCommand({
+    ...SERVICES,
+    name: 'start',
+    summary: 'Start stopped services as they were, whatever the file says now',
+    examples: '  swarmctl compose start db',
+    flags: [
+      switchFlag('wait', 'Wait until the services run, which is the default'),
+      { name: 'wait-timeout', type: intType, help: 'Give up waiting after this many seconds' },
+    ],
+    run: start,
+  }),
+  composeCommand({
+    ...SERVICES,
+    name: 'stop',
+    summary: 'Stop the services until "start" or "up"',
+    examples: '  swarmctl compose stop\n  swarmctl compose stop -t 60 db',
+    flags: [
+      {
+        name: 'timeout',
+        short: 't',
+        type: intType,
+        help: 'Seconds until a task is killed (default: its stop_grace_period)',
+      },
+    ],
+    run: stop,
   }),
   composeCommand({
     ...SERVICES,
@@ -207,28 +259,13 @@ export const composeCommands: readonly Command[] = [
     run: up,
   }),
   ...toolCommands,
-  composeCommand({
-    ...SERVICES,
-    name: 'kill',
-    summary: 'Send a signal to the containers of the services',
-    examples: '  swarmctl compose kill -s HUP web',
-    flags: [
-      { name: 'signal', short: 's', type: textType, help: 'Send only this signal' },
-      ...accepted('remove-orphans'),
-    ],
-    run: (context, flags, names) => sendSignal(context, flags, names, flags.text('signal')),
-  }),
 ]
 
 /** What to do instead of Compose's other commands. */
 export const COMPOSE_ADVICE: Readonly<Record<string, string>> = {
   ...each('attach', `use \`${PROGRAM} compose logs -f\` or \`${PROGRAM} compose exec\``),
-  ...each('create start', `use \`${PROGRAM} compose up -d\``),
-  ...each('stop rm', `use \`${PROGRAM} compose down [SERVICE]\`, which keeps the data`),
-  ...each(
-    'pause unpause',
-    `use \`${PROGRAM} service scale PROJECT_SERVICE=0\`, and \`${PROGRAM} compose up -d\` to go on`,
-  ),
+  ...each('create', `use \`${PROGRAM} compose up -d\``),
+  ...each('pause unpause', `use \`${PROGRAM} compose stop\` and \`${PROGRAM} compose start\``),
   ...each(
     'commit events export',
     `run \`docker\` with the socket ${SWARMD_SOCKET.replace(/[^/]+$/, 'cluster.sock')} of a manager`,

@@ -68,7 +68,7 @@ async function doomedVolumes(context: Context, flags: Flags): Promise<(name: str
   return (name) => named.includes(name) || starts.some((start) => name.startsWith(start))
 }
 
-async function removeVolumes(context: Context, isDoomed: (name: string) => boolean): Promise<void> {
+export async function removeVolumes(context: Context, isDoomed: (name: string) => boolean): Promise<void> {
   const client = await context.client()
   const list = async (): Promise<readonly VolumeJson[]> =>
     (await clusterVolumes(client, true)).filter(({ Name, State }) => isDoomed(Name) && State !== 'kept')

@@ -98,6 +98,7 @@ function replicas(service: ServiceJson): string {
   } = service.ServiceStatus ?? {}
   const mode = service.Spec.Mode ?? {}
   const counts = `${running}/${desired}`
+  if (service.StoppedAt) return `${counts} (stopped)`
   if (mode.ReplicatedJob) return `${counts} (${completed}/${mode.ReplicatedJob.TotalCompletions ?? 0} completed)`
   if (mode.GlobalJob) return `${counts} (${completed}/${desired + completed} completed)`
   const max = service.Spec.TaskTemplate?.Placement?.MaxReplicas ?? 0

@@ -85,13 +85,13 @@ async function stoppingServices(client: ApiClient, stack: string): Promise<reado
 }
 
 /** Services that depend on each other in a circle do not wait for each other. */
-function neededServices(services: readonly Removable[]): (service: Removable) => readonly Removable[] {
+export function neededServices<T extends Removable>(services: readonly T[]): (service: Removable) => readonly T[] {
   const byName = new Map(services.map((service) => [service.Spec.Name, service]))
-  const named = ({ Spec: { Labels } }: Removable): readonly Removable[] => {
+  const named = ({ Spec: { Labels } }: Removable): readonly T[] => {
     const names = new Set([...dependenciesOf(Labels).map(({ service }) => service), networkOwnerName(Labels)])
     return [...names].flatMap((name) => byName.get(name) ?? [])
   }
-  const circles = strongComponents(services, named)
+  const circles = strongComponents<Removable>(services, named)
   return (service) => named(service).filter((other) => circles.get(other) !== circles.get(service))
 }
 

@@ -31,6 +31,8 @@ export interface WaitOptions {
   readonly quiet: boolean
   /** The time limit of the wait. With 0 there is no limit, but the wait still fails if the services make no progress. */
   readonly timeoutMs: number
+  /** replaces `readStack` */
+  readonly read?: typeof readStack
 }
 
 /**
@@ -43,7 +45,7 @@ export async function waitForServices(
   context: Context,
   stack: string,
   deployed: readonly Deployed[],
-  { quiet, timeoutMs }: WaitOptions,
+  { quiet, timeoutMs, read = readStack }: WaitOptions,
   report = new FailureReport(context),
 ): Promise<void> {
   const display = quiet ? undefined : new ProgressDisplay(context.stdout)
@@ -56,7 +58,7 @@ export async function waitForServices(
   const unconverged = (): readonly ServiceWait[] => waits.filter(({ stage }) => stage.kind !== 'converged')
   let checkWaitMs = 0
   const hasEnded = await poll(context.clock, { everyMs: POLL_MS, signal: interrupted }, async () => {
-    const reading = await reader.read(() => readStack(client, stack))
+    const reading = await reader.read(() => read(client, stack))
     if (reading) {
       const { services, tasks, nodes } = reading
       checkWaitMs = Math.max(checkWaitMs, longestCheckWaitMs([...services.values()], [...tasks.values()].flat()))

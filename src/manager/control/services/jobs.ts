@@ -34,6 +34,7 @@ export async function runJob(context: ControlContext, input: string, user: strin
     const { Name } = job.spec
     if (job.preStartOf) throw new CodedError('INVALID_ARGUMENT', `only a release runs ${Name}, a step of pre_start`)
     if (job.oneOff) throw new CodedError('INVALID_ARGUMENT', `${Name} is a one-off command: repeat \`swarmctl run\``)
+    if (job.stopped) throw new CodedError('CONFLICT', `${Name} is stopped: \`swarmctl compose start\` starts it`)
     const deployed = deployedRun(view, job, clock.wallMs())
     if (openRun(job) || (deployed && !deployed.outcome) || hasWorkingTask(view, job)) {
       const advice = job.schedule ? `job stop ${Name}\` ends it` : `service update --force ${Name}\` replaces it`

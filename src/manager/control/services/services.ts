@@ -38,6 +38,7 @@ import { awaitsFirstRun, isMigration, keepingIdle, withoutRun } from '../../task
 import { loginAfterRollback } from '../../tasks/next-login.ts'
 import { hasZeroReplicas } from '../../tasks/service-settings.ts'
 import { isDown } from '../../tasks/slots.ts'
+import { withoutStop } from '../../tasks/stopped-service.ts'
 import { type ControlContext, proposeRemoval } from '../context.ts'
 import { beginsWithOne, equalsOne, type Filters, hasLabels } from '../filters.ts'
 import { freshStartWarnings } from './fresh-start-warnings.ts'
@@ -117,10 +118,11 @@ export async function updateService(context: ControlContext, request: ServiceUpd
           writer.wallMs,
         )
     if (rollback) checkContainerOptions(view, next.spec)
-    const transaction = replacementOf(view, current, withScaleNoted(current, next))
+    const transaction = replacementOf(view, current, withScaleNoted(current, withoutStop(next, writer.wallMs)))
     id = current.id
     warnings = [
       ...specWarnings(view, next.spec, current.spec),
+      ...(current.stopped ? [`service ${spec.Name} was stopped, and this update starts it`] : []),
       ...oldValuesOf(view, next.spec),
       ...loginWarnings(rights, request.registryAuth, current, next),
       ...lastOldTasksWarning(wholeView(view), current, next),
@@ -252,7 +254,7 @@ export function serviceStatus(view: StoreView, service: Service): ServiceStatus 
     if (task.desiredState === 'running') desired++
     if (task.desiredState === 'complete' && task.status.state !== 'complete') desired++
   }
-  return { RunningTasks: running, DesiredTasks: desired, CompletedTasks: completed }
+  return { RunningTasks: running, DesiredTasks: service.stopped ? 0 : desired, CompletedTasks: completed }
 }
 
 /** Refuses `service logs` for a service whose tasks are not containers. */

@@ -26,6 +26,7 @@ import { isOfRemovedStack, removalOf } from '../../releases/trim-history.ts'
 import { proposeCurrent } from '../../store/propose-current.ts'
 import { type StoreView, type Transaction, updateTo } from '../../store/types.ts'
 import { hasZeroReplicas } from '../../tasks/service-settings.ts'
+import { withoutStop } from '../../tasks/stopped-service.ts'
 import type { ControlContext } from '../context.ts'
 import { scaleDownWarnings } from '../services/scale-down-warnings.ts'
 import { loginWarnings, specWarnings } from '../services/services.ts'
@@ -85,6 +86,7 @@ export async function deployRelease(
   if (stored.outcome !== 'busy') {
     await renewLogins(context, stack, named)
     await adoptZeroReplicas(context, specs)
+    await startUnchanged(context, stored, specs)
   }
   return { ...stored, warnings }
 }
@@ -127,7 +129,10 @@ export async function rollBackRelease(
     }
   })
   const specs = [...lastingRevisions(view, stored.release).values()].map(({ spec }) => spec)
-  const warnings = [...rollbackWarnings(view, stack, specs), ...ofScale]
+  const stopped = specs.flatMap(({ Name = '' }) => (view.byName('service', Name)?.stopped ? Name : []))
+  const ofStop =
+    stopped.length > 0 ? [`these services stay stopped until \`swarmctl compose start\`: ${stopped.join(', ')}`] : []
+  const warnings = [...rollbackWarnings(view, stack, specs), ...ofScale, ...ofStop]
   return { ...stored, warnings: new Map([[specs[0]?.Name ?? '', warnings]]) }
 }
 
@@ -228,6 +233,23 @@ async function adoptZeroReplicas(context: ControlContext, specs: readonly Servic
       return current?.scaled === 'to-zero' ? [updateTo({ ...current, scaled: undefined })] : undefined
     })
   await Promise.all(specs.filter(hasZeroReplicas).map(adopt))
+}
+
+/** Starts the stopped services of a deployment that no step will write. */
+async function startUnchanged(
+  context: ControlContext,
+  { release }: Pick<StoredRelease, 'release'>,
+  specs: readonly ServiceSpec[],
+): Promise<void> {
+  const written = new Set(release.steps.flatMap(({ service, state }) => (state === 'waiting' ? service : [])))
+  const start = ({ Name = '' }: ServiceSpec): Promise<number> =>
+    proposeCurrent(context, (view) => {
+      const current = view.byName('service', Name)
+      return current?.stopped && !written.has(Name)
+        ? [updateTo(withoutStop(current, context.clock.wallMs()))]
+        : undefined
+    })
+  await Promise.all(specs.map(start))
 }
 
 /** Removes unused objects at once, for a deployment that creates no release. */

@@ -124,6 +124,7 @@ function nowText(service: Service, tasks: readonly Task[], slots: readonly Evalu
   const running = slots.filter(({ serving }) => serving).length
   const { updateStatus } = service
   const update = updateStatus ? `; ${updateStatus.Message || updateStatus.State}` : ''
+  if (service.stopped) return `stopped since ${service.stopped.since}; \`swarmctl compose start\` starts it${update}`
   if (isJob(service.spec)) {
     const iteration = service.jobStatus?.iteration ?? 0
     const done = tasks.filter(

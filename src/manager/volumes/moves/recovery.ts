@@ -106,7 +106,8 @@ function keptAfter(view: StoreView, volume: Volume, { takenAt }: VolumeCopy): re
 function isWanted(view: StoreView, volume: Volume): boolean {
   return usersOf(view, volume).some(
     ({ service, slot }) =>
-      isFilled(view, service.id, slot) || slotsWithData(view, service).indexOf(slot) < replicas(service.spec),
+      isFilled(view, service.id, slot) ||
+      (!service.stopped && slotsWithData(view, service).indexOf(slot) < replicas(service.spec)),
   )
 }
 

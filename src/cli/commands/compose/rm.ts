@@ -1,0 +1,39 @@
+// `swarmctl compose rm`.
+
+import type { ServiceJson } from '../../../api/docker-json.ts'
+import { anonymousVolume } from '../../../api/volumes/project-names.ts'
+import type { Context } from '../../command.ts'
+import { scopedName } from '../../compose/names.ts'
+import { restrictedRole } from '../../docker/client.ts'
+import { CliError } from '../../line/cli-error.ts'
+import type { Flags } from '../../line/flags.ts'
+import { confirm } from '../../prompts.ts'
+import { removeServices } from '../stack/stack-objects.ts'
+import { removeVolumes } from './down.ts'
+import { deployedServices, type ProjectService } from './services.ts'
+import { stopInOrder } from './stop.ts'
+
+export async function rm(context: Context, flags: Flags, names: readonly string[]): Promise<void> {
+  const client = await context.client()
+  if (flags.on('volumes') && (await restrictedRole(client)))
+    throw new CliError('only an admin may remove volumes, so nothing is removed: leave out --volumes')
+  const { stack, services } = await deployedServices(context, flags, names)
+  const doomed = services.filter(({ service }) => flags.on('stop') || service.StoppedAt)
+  if (doomed.length === 0) return void context.stderr.write('No stopped containers\n')
+  const chosen = doomed.map(({ service }): ServiceJson => service)
+  const question = `Going to remove ${chosen.map(({ Spec }) => Spec.Name).join(', ')}\nAre you sure? [yN] `
+  if (!flags.on('force') && !(await confirm(context, question))) return
+  if (flags.on('stop')) await stopInOrder(context, stack, chosen)
+  if (!(await removeServices(context, client, chosen))) throw new CliError('failed to remove some services')
+  if (flags.on('volumes')) await removeVolumes(context, isAnonymousOf(stack, doomed))
+}
+
+/** The mounts decide, because the name of one service's volume may begin like that of another's. */
+function isAnonymousOf(stack: string, services: readonly ProjectService[]): (volume: string) => boolean {
+  const templates = services.flatMap(({ key, service }) =>
+    (service.Spec.TaskTemplate?.ContainerSpec?.Mounts ?? []).flatMap(({ Source, Target = '' }) =>
+      Source === scopedName(stack, anonymousVolume(key, Target)) ? Source : [],
+    ),
+  )
+  return (volume) => templates.includes(volume.replace(/\.\d+$/, '.{{.Task.Slot}}'))
+}

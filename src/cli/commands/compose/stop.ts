@@ -1,0 +1,131 @@
+// `swarmctl compose stop` and `kill`.
+
+import type { NodeJson, ServiceJson, TaskJson } from '../../../api/docker-json.ts'
+import { isTerminal } from '../../../api/spec.ts'
+import { MAX_STOP_SECONDS } from '../../../api/stop-timeout.ts'
+import { quote } from '../../../lib/go-text/fmt.ts'
+import { sleep } from '../../../lib/time/clock.ts'
+import type { Context } from '../../command.ts'
+import type { ApiClient } from '../../docker/client.ts'
+import { RetryingReader } from '../../docker/retrying-reader.ts'
+import { CliError } from '../../line/cli-error.ts'
+import type { Flags } from '../../line/flags.ts'
+import { neededServices } from '../stack/remove-in-order.ts'
+import { plannedFilters, stackServices } from '../stack/stack-objects.ts'
+import { STOP_TIMEOUT_MS, stopMs } from '../wait-for-stop.ts'
+import { outdatedFolderWarnings } from './outdated-folders.ts'
+import { deployedServices } from './services.ts'
+import { setRunning } from './set-running.ts'
+
+const POLL_MS = 200
+
+interface Reading {
+  readonly services: readonly ServiceJson[]
+  readonly tasks: readonly TaskJson[]
+  readonly nodes: readonly NodeJson[]
+}
+
+/** `unconfirmed`: the service may still run, and waiting is of no use. */
+type Progress = { readonly kind: 'stopping' | 'stopped' } | { readonly kind: 'unconfirmed'; readonly why: string }
+
+export async function stop(context: Context, flags: Flags, names: readonly string[]): Promise<void> {
+  const seconds = flags.changed('timeout') ? flags.int('timeout') : undefined
+  if (seconds !== undefined && (seconds < 0 || seconds > MAX_STOP_SECONDS))
+    throw new CliError(`--timeout must be a number of seconds from 0 to ${MAX_STOP_SECONDS}`)
+  await stopAndWarn(context, flags, names, seconds)
+}
+
+export async function kill(context: Context, flags: Flags, names: readonly string[]): Promise<void> {
+  const signal = flags.maybe('signal') ?? 'KILL'
+  if (!/^((SIG)?KILL|9)$/i.test(signal)) throw new CliError(`kill cannot send the signal ${quote(signal)}`)
+  await killServices(context, flags, names)
+}
+
+export function killServices(context: Context, flags: Flags, names: readonly string[]): Promise<void> {
+  return stopAndWarn(context, flags, names, 0)
+}
+
+async function stopAndWarn(
+  context: Context,
+  flags: Flags,
+  names: readonly string[],
+  seconds: number | undefined,
+): Promise<void> {
+  const { stack, services: found } = await deployedServices(context, flags, names)
+  const services = found.map(({ service }) => service)
+  for (const text of await outdatedFolderWarnings(context, flags, stack, services)) context.stderr.write(`${text}\n`)
+  await stopInOrder(context, stack, services, seconds)
+}
+
+/**
+ * Stops each service after those that depend on it, and returns when all tasks have ended. After Ctrl-C, stops the rest at once.
+ * @param seconds replaces the grace period
+ * @throws {CliError} if a task may still run. All services are told to stop even then.
+ */
+export async function stopInOrder(
+  context: Context,
+  stack: string,
+  services: readonly ServiceJson[],
+  seconds?: number,
+): Promise<void> {
+  context.outliveSession()
+  const client = await context.client()
+  const interrupted = context.interrupted()
+  const reader = new RetryingReader(context.clock)
+  const needs = neededServices(services)
+  const failures: string[] = []
+  /** since when each service is stopping */
+  const stopping = new Map<ServiceJson, number>()
+  let left = services
+  while (left.length > 0 || stopping.size > 0) {
+    const needed = new Set(interrupted.aborted ? [] : [...left, ...stopping.keys()].flatMap(needs))
+    for (const service of left.filter((one) => !needed.has(one))) {
+      await setRunning(client, service, 'stop', seconds)
+      stopping.set(service, reader.nowMs())
+    }
+    left = left.filter((one) => needed.has(one))
+    if (interrupted.aborted && left.length === 0)
+      throw new CliError('interrupted: tasks may still run, and stop in the background')
+    const reading = await reader.read(() => read(client, stack))
+    const count = stopping.size
+    for (const [service, sinceMs] of reading ? stopping : []) {
+      const progress = progressOf(service, reading!, reader.nowMs() - sinceMs - (seconds ?? 0) * 1000)
+      if (progress.kind === 'stopping') continue
+      stopping.delete(service)
+      if (progress.kind === 'unconfirmed') failures.push(`service ${service.Spec.Name} may still run: ${progress.why}`)
+      else context.stderr.write(`Stopped service ${service.Spec.Name}\n`)
+    }
+    if (stopping.size === count) await sleep(context.clock, POLL_MS, interrupted)
+  }
+  if (failures.length > 0) throw new CliError(failures.join('\n'))
+}
+
+async function read(client: ApiClient, stack: string): Promise<Reading> {
+  return {
+    services: await stackServices(client, stack),
+    tasks: await client.json<readonly TaskJson[]>('GET', '/tasks', { filters: plannedFilters(stack) }),
+    nodes: await client.json<readonly NodeJson[]>('GET', '/nodes'),
+  }
+}
+
+function progressOf(
+  { ID, Spec, Version }: ServiceJson,
+  { services, tasks, nodes }: Reading,
+  lastedMs: number,
+): Progress {
+  const now = services.find((one) => one.ID === ID)
+  // A follower may not have the stop yet.
+  const isStarted = now && !now.StoppedAt && (now.Version?.Index ?? 0) > (Version?.Index ?? 0)
+  if (isStarted && lastedMs > POLL_MS) return { kind: 'unconfirmed', why: 'somebody has started it again' }
+  const open = tasks.filter(({ ServiceID, Status }) => ServiceID === ID && !isTerminal(Status.State))
+  if (open.length === 0) return { kind: 'stopped' }
+  const nodeOf = ({ NodeID }: TaskJson): NodeJson | undefined => nodes.find((node) => node.ID === NodeID)
+  const isDown = (task: TaskJson): boolean => nodeOf(task)?.Status?.State === 'down'
+  const isLate = (task: TaskJson): boolean => lastedMs >= STOP_TIMEOUT_MS + stopMs(task.Spec, Spec.Labels)
+  if (!open.every((task) => isDown(task) || isLate(task))) return { kind: 'stopping' }
+  const reasons = open.map((task) => {
+    const name = nodeOf(task)?.Description?.Hostname ?? task.NodeID
+    return `node ${name} ${isDown(task) ? 'is down, and ' : ''}has not confirmed the end of its task`
+  })
+  return { kind: 'unconfirmed', why: [...new Set(reasons)].join('; ') }
+}

@@ -1,0 +1,29 @@
+// A service that `compose stop` has stopped keeps its spec and runs no task. The last tasks of its slots carry a mark, so that each slot
+// returns as it was, whatever its restart policy says.
+
+import type { Service, Task } from '../../api/objects.ts'
+import { isLive, isOlder, newest } from './slots.ts'
+
+/** The service without its stop. Runs that were due meanwhile are not made up for. */
+export function withoutStop(service: Service, wallMs: number): Service {
+  const { stopped, ...rest } = service
+  if (!stopped) return service
+  const { schedule } = rest
+  return schedule ? { ...rest, schedule: { ...schedule, settledMs: Math.max(schedule.settledMs, wallMs) } } : rest
+}
+
+/** Whether the task has exited with 0 by itself. A server does so too when it gets a signal, so one that has listened does not count. */
+export function hasDoneItsWork({ status }: Task): boolean {
+  return status.state === 'complete' && !status.cause?.EndedByNode && !status.listeningPorts?.length
+}
+
+/** Whether the slot of this last task gets another as soon as the service is started. */
+export function awaitsStart(task: Task): boolean {
+  return task.isStoppedWithService === true && !isLive(task) && !hasDoneItsWork(task)
+}
+
+/** The tasks that were created after the service's last stop; undefined if no task shows a stop. */
+export function tasksSinceStop(tasks: readonly Task[]): readonly Task[] | undefined {
+  const last = newest(tasks.filter(awaitsStart))
+  return last && tasks.filter((task) => isOlder(last, task))
+}
