@@ -11,6 +11,7 @@ import type { Store } from '../../../src/manager/store/store.ts'
 import type { StoreEvent } from '../../../src/manager/store/types.ts'
 import { lossOf } from '../../../src/manager/tasks/lost-objects.ts'
 import { checkHostname } from '../checks/cluster-hostnames.ts'
+import { checkStopped } from '../checks/cluster-stops.ts'
 import { ClusterViolation } from '../world/cluster-violation.ts'
 import { checkSlot, DependencyWatch } from './cluster-dependencies.ts'
 import { checkLiveSpecs } from './cluster-live-specs.ts'
@@ -108,6 +109,7 @@ export class ClusterCheckers {
 
   #newest(event: StoreEvent, store: Store): void {
     const { old, new: next } = event
+    checkStopped(event, store)
     this.#dependencies.observe(event, store)
     this.#pausedUpdates.observe(event, store)
     if (next?.kind === 'task' && old === undefined && next.origin?.kind === 'replica') checkSlot(next, store)

@@ -14,11 +14,13 @@ import { SERVER_STEP_SCENARIOS } from './scenario-server-steps.ts'
 import { SERVER_SCENARIOS } from './scenario-servers.ts'
 import { SERVICE_SCENARIOS } from './scenario-services.ts'
 import { Stage, type StageOptions } from './scenario-stage.ts'
+import { STOP_SCENARIOS } from './scenario-stops.ts'
 
 const WITHOUT_RELEASES = {
   ...SERVICE_SCENARIOS,
   ...MACHINE_SCENARIOS,
   ...HEARTBEAT_SCENARIOS,
+  ...STOP_SCENARIOS,
   ...POD_SCENARIOS,
   ...BIND_SCENARIOS,
   ...LISTENING_SCENARIOS,

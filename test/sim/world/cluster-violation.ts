@@ -24,6 +24,7 @@ export type ClusterProperty =
   | 'depends_on'
   | 'a joiner runs only in the network of its owner'
   | 'no flapping'
+  | 'a stopped service stays stopped'
   | 'what is completed is so'
   | 'availability during an update'
   | 'no task stops while too many are down'
