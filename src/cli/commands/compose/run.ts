@@ -27,6 +27,7 @@ import { withHeldOutput } from './held-output.ts'
 import { awaitCompletions } from './one-shot.ts'
 import { addedMounts, askedMounts } from './run-mounts.ts'
 import { deployedServices } from './services.ts'
+import { startDependencies } from './start.ts'
 import { hasMounts, silentPlan, warnOfEdits, withSmallFolders } from './unsent-edits.ts'
 import { upFlags } from './up.ts'
 
@@ -84,7 +85,11 @@ export async function run(context: Context, flags: Flags, [name = '', ...Cmd]: r
   if (!ImageVolumes) throw new CliError('compose run needs a newer swarmd on every manager: use `swarmctl run`')
   const { warnings, ...mounts } = addedMounts(context, planned, asked)
   for (const text of warnings) context.stderr.write(`${text}\n`)
-  if (!flags.on('no-deps')) await awaitCompletions(context, planned.prepared.desired.services[0]!.Spec)
+  if (!flags.on('no-deps')) {
+    const { Spec } = planned.prepared.desired.services[0]!
+    await withHeldOutput(context, isWatched, (aside) => startDependencies(aside, planned.project.name, Spec))
+    await awaitCompletions(context, Spec)
+  }
   const { Name, Action, Changes } = Actions.find(({ Kind }) => Kind === 'service')!
   const isDeployed = Action !== 'create' && !Changes.some(({ Path }) => Path.startsWith('TaskTemplate'))
   const service = isDeployed ? Name : runServiceName(Name, new SystemRandom().id())
