@@ -624,3 +624,27 @@ t.test('PostgreSQL behind nginx keeps its rows through an update, a drain, down 
   await moved.must('swarmctl', UP.swarmctl)
   t.equal(await query('swarmctl', ROWS), `${items.join(' ')} only-in-compose`)
 })
+
+t.test('scripts back up and restore PostgreSQL with stop and start', LONG, async (t) => {
+  const project = new TwinProject(places, 'chores')
+  await start(t, project, {
+    'compose.yaml': `services:
+  app: {${BOX}, command: pause, depends_on: {db: {condition: service_healthy}}}
+  db: {image: "postgres:15-alpine", ${FAST}, restart: always, environment: {POSTGRES_PASSWORD: secret},
+    healthcheck: {test: pg_isready -h 127.0.0.1, interval: 1s, start_period: 3m}, volumes: [./pgdata:/var/lib/postgresql/data]}
+`,
+  })
+  const psql = '$COMPOSE exec -T db psql -U postgres -qAt'
+  const running = '$COMPOSE ps --services --status running | sort | xargs echo running:'
+  await project.script(`${psql} -c "create table orders (item text); insert into orders values ('saved')"`)
+  const backup = `set -e; $COMPOSE stop app; ${running}
+    $COMPOSE exec -T db pg_dump -U postgres --clean > dump.sql; $COMPOSE start app; ${running}`
+  alike(t, 'the backup', await project.script(backup), ['running: db', 'running: app db'])
+  await project.script(`${psql} -c "update orders set item = 'spoiled'"`)
+  const restore = `set -e; $COMPOSE stop; ${running}; $COMPOSE start --wait db
+    ${psql} < dump.sql > /dev/null; $COMPOSE start; ${running}; ${psql} -c "select item from orders"`
+  alike(t, 'the restore', await project.script(restore), ['running: app db', 'saved'])
+  const archive = `set -e; $COMPOSE stop 2> log; tar cf data.tar ./pgdata; $COMPOSE start
+    grep -cE '^./pgdata is outdated|volume (backup|restore) .* chores_dir-pgdata$' log || true`
+  differs(t, 'a data folder is outdated', await project.script(archive), { compose: ['0'], swarmctl: ['3'] })
+})

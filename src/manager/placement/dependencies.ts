@@ -43,9 +43,10 @@ function unmetDependencies(view: StoreView, service: Service): readonly AwaitedS
   const tasks = view.tasksOfService(service.id)
   const sinceStop = tasksSinceStop(tasks)
   if ((sinceStop ?? tasks).some(hasStarted)) return []
+  const hasServed = sinceStop !== undefined && tasks.some((task) => hasStarted(task) || task.stopAt !== undefined)
   return needed.flatMap((one) => {
     if (dependsOn(view, one.service, service.spec.Name ?? '')) return []
-    if (sinceStop && tasks.some(hasStarted) && !isStartingAgain(view, one.service)) return []
+    if (hasServed && !isStartingAgain(view, one.service)) return []
     const what = missingOf(view, service, one)
     return what === undefined ? [] : [awaited(view, one.service, what)]
   })

@@ -2,7 +2,8 @@
 
 import { dependenciesOf } from '../../../api/depends-on.ts'
 import type { NodeJson, ServiceJson, TaskJson } from '../../../api/docker-json.ts'
-import { isTerminal } from '../../../api/spec.ts'
+import { networkOwnerName } from '../../../api/service-labels.ts'
+import { isTerminal, type ServiceSpec } from '../../../api/spec.ts'
 import { groupBy } from '../../../lib/collections/group-by.ts'
 import { quote } from '../../../lib/go-text/fmt.ts'
 import type { Context } from '../../command.ts'
@@ -31,8 +32,16 @@ export async function start(context: Context, flags: Flags, names: readonly stri
   await startStopped(aside, stack, named, { quiet: false, timeoutMs: seconds * 1000 })
 }
 
+/** For `compose run`, which starts them under Compose too. */
+export async function startDependencies(context: Context, stack: string, { Labels }: ServiceSpec): Promise<void> {
+  const names = [...dependenciesOf(Labels).map(({ service }) => service), networkOwnerName(Labels)].filter(
+    (name) => name !== undefined,
+  )
+  if (names.length > 0) await startStopped(context, stack, names, { quiet: true, timeoutMs: 0 })
+}
+
 /** Starts those of these services and of their dependencies that are stopped, and waits until they run. */
-export async function startStopped(
+async function startStopped(
   context: Context,
   stack: string,
   names: readonly string[],
