@@ -25,7 +25,14 @@ async function deployed(t: Test, specs: readonly ServiceSpec[]) {
     cluster,
     tasks,
     images: (name: string) => cluster.running(shop.service(name).id).map(imageOf).sort(),
-    problems: () => atOnce(findProblems(cluster.store, { nowMs: cluster.clock.wallMs(), hasLeader: true, reachability: () => 'reachable' })),
+    problems: () =>
+      atOnce(
+        findProblems(cluster.store, {
+          nowMs: cluster.clock.wallMs(),
+          hasLeader: true,
+          reachability: () => 'reachable',
+        }),
+      ),
     async stop(...names: readonly string[]): Promise<void> {
       for (const name of names) await shop.request((context) => stopService(context, name))
       await cluster.until(() => names.flatMap(tasks).every(hasEnded), 'the tasks have ended')
@@ -83,20 +90,23 @@ t.test('a start brings back the version that served, after a paused update and d
     await start('web')
     await shop.pass(5 * MINUTE_MS)
     t.strictSame(images('web'), ['ok', 'ok'], image)
-    t.match(shop.history.at(-1), { number: 2, state: /failed|overtaken/ })
+    t.match(shop.history.at(-1), { number: 2, state: 'failed' })
   }
 })
 
-t.test('a stop overtakes a release that would start the service, and ends its migration', async (t) => {
+t.test('a stop fails a release that would start the service, and ends its migration', async (t) => {
   const specs = (job: string, web: string) => [shopJob('job', job), shopService('web', web, after('job:completed'))]
   const { shop, images, stop, start } = await deployed(t, specs('ok:exit-500', 'ok'))
   await shop.submit(specs('ok:exit-20000', 'ok:2'))
   await shop.pass(5_000)
   await stop('web', 'job')
   await shop.pass(MINUTE_MS)
-  t.match(shop.history.at(-1), { state: 'overtaken', reason: 'the stop of service web has overtaken it' })
+  t.match(shop.history.at(-1), { number: 2, state: 'failed' })
+  t.equal(shop.history.at(-1)?.steps.at(-1)?.reason, 'service web was stopped during the release')
   await start('job', 'web')
+  await shop.pass(MINUTE_MS)
   t.strictSame(images('web'), ['ok', 'ok'])
+  t.equal(shop.history.length, 2)
 })
 
 t.test('a deployment and an update start a stopped service, and a rollback does not', async (t) => {

@@ -641,10 +641,27 @@ t.test('scripts back up and restore PostgreSQL with stop and start', LONG, async
     $COMPOSE exec -T db pg_dump -U postgres --clean > dump.sql; $COMPOSE start app; ${running}`
   alike(t, 'the backup', await project.script(backup), ['running: db', 'running: app db'])
   await project.script(`${psql} -c "update orders set item = 'spoiled'"`)
-  const restore = `set -e; $COMPOSE stop; ${running}; $COMPOSE start --wait db
+  const restore = `set -e; $COMPOSE stop; ${running}; $COMPOSE start --wait --wait-timeout 300 db
     ${psql} < dump.sql > /dev/null; $COMPOSE start; ${running}; ${psql} -c "select item from orders"`
   alike(t, 'the restore', await project.script(restore), ['running: app db', 'saved'])
   const archive = `set -e; $COMPOSE stop 2> log; tar cf data.tar ./pgdata; $COMPOSE start
     grep -cE '^./pgdata is outdated|volume (backup|restore) .* chores_dir-pgdata$' log || true`
   differs(t, 'a data folder is outdated', await project.script(archive), { compose: ['0'], swarmctl: ['3'] })
+})
+
+t.test('stop -t and kill cut the grace period short, and rm removes what is stopped', LONG, async (t) => {
+  const project = new TwinProject(places, 'deaf')
+  await start(t, project, {
+    'compose.yaml': `services:
+  app: {${BOX}, stop_grace_period: 1h, volumes: [/cache], command: [sh, -c, "trap 'echo got TERM' TERM; while :; do sleep 1; done"]}
+`,
+  })
+  const state = "$COMPOSE ps -a --format '{{.State}} {{.ExitCode}}'"
+  const script = `set -e; $COMPOSE stop --timeout 3; ${state}; $COMPOSE start
+    $COMPOSE stop & until [ $($COMPOSE logs | grep -c 'got TERM') -ge 2 ]; do sleep 1; done
+    $COMPOSE kill --signal SIGKILL; wait; ${state}
+    $COMPOSE start
+    $COMPOSE rm --force --volumes < /dev/null > /dev/null; $COMPOSE kill; $COMPOSE rm --stop --force --volumes > /dev/null; echo left: $($COMPOSE ps -aq)`
+  alike(t, 'the ends', await project.script(script), ['exited 137', 'left:'])
+  t.notMatch(await swarmctl('volume ls -q'), 'deaf_anon')
 })

@@ -10,6 +10,7 @@ import { type Decision, NOTHING, type ReconcileContext } from '../loop/controlle
 import { endOfWait, endOfWatch } from '../loop/waits.ts'
 import { type StoreView, updateTo } from '../store/types.ts'
 import { returnBase, startAutomaticRollback } from './automatic-rollback.ts'
+import { stepsCutByStop } from './cut-by-stop.ts'
 import { evaluateSteps, lateStep, notingCreation, type Observation, overtakingChange } from './evaluate-steps.ts'
 import { extraTimeMs } from './extra-time.ts'
 import { releasedServices, withoutRunReleases } from './history.ts'
@@ -47,6 +48,10 @@ export function applyRelease(
   const change = overtakingChange(observation, release.steps)
   if (change && !survivesOutsideChange(observation))
     return isRunning ? stored(overtaken(release, change, nowMs)) : NOTHING
+
+  const cutSteps = stepsCutByStop(observation)
+  // An automatic rollback would change services that the user wants at rest.
+  if (cutSteps) return stored(ended({ ...release, steps: cutSteps, rollsBackOnFailure: false }, 'failed', nowMs))
 
   const evaluated = evaluateSteps(observation, watches, nowMs)
   const next = nextSteps(observation, evaluated.steps, context)

@@ -122,7 +122,7 @@ export function evaluateSteps(observation: Observation, watches: StepWatches, no
 function stoppedStep(step: ReleaseStep, { updateStatus }: Service): ReleaseStep {
   if (step.state === 'failed') return step
   const isOpen = step.action !== 'keep' && isPaused(updateStatus?.State)
-  return isOpen ? inState(step, 'failed', updateStatus?.Message) : inState(step, 'done', 'the service stays stopped')
+  return isOpen ? inState(step, 'failed', updateStatus?.Message) : inState(step, 'done')
 }
 
 /** The step after another look at its service, which had converged. */

@@ -2,16 +2,19 @@
 
 import type { ServiceJson } from '../../../api/docker-json.ts'
 import { anonymousVolume } from '../../../api/volumes/project-names.ts'
+import { poll } from '../../../lib/async/poll.ts'
 import type { Context } from '../../command.ts'
 import { scopedName } from '../../compose/names.ts'
 import { restrictedRole } from '../../docker/client.ts'
-import { CliError } from '../../line/cli-error.ts'
+import { CliError, ignoreCliError } from '../../line/cli-error.ts'
 import type { Flags } from '../../line/flags.ts'
 import { confirm } from '../../prompts.ts'
 import { removeServices } from '../stack/stack-objects.ts'
 import { removeVolumes } from './down.ts'
 import { deployedServices, type ProjectService } from './services.ts'
 import { stopInOrder } from './stop.ts'
+
+const RETRY = { everyMs: 1_000, withinMs: 10_000 }
 
 export async function rm(context: Context, flags: Flags, names: readonly string[]): Promise<void> {
   const client = await context.client()
@@ -25,7 +28,17 @@ export async function rm(context: Context, flags: Flags, names: readonly string[
   if (!flags.on('force') && !(await confirm(context, question))) return
   if (flags.on('stop')) await stopInOrder(context, stack, chosen)
   if (!(await removeServices(context, client, chosen))) throw new CliError('failed to remove some services')
-  if (flags.on('volumes')) await removeVolumes(context, isAnonymousOf(stack, doomed))
+  if (flags.on('volumes')) await removeWhenFree(context, isAnonymousOf(stack, doomed))
+}
+
+/** The containers of ended tasks hold a volume until their node has removed them, and no answer tells when that is. */
+async function removeWhenFree(context: Context, isDoomed: (volume: string) => boolean): Promise<void> {
+  const attempt = async (): Promise<true> => {
+    await removeVolumes(context, isDoomed)
+    return true
+  }
+  const signal = context.interrupted()
+  if (!(await poll(context.clock, { ...RETRY, signal }, () => attempt().catch(ignoreCliError)))) await attempt()
 }
 
 /** The mounts decide, because the name of one service's volume may begin like that of another's. */

@@ -1,15 +1,16 @@
 // `swarmctl compose stop` and `kill`.
 
 import type { NodeJson, ServiceJson, TaskJson } from '../../../api/docker-json.ts'
+import { isStandInName } from '../../../api/hooks/step-job.ts'
 import { isTerminal } from '../../../api/spec.ts'
 import { MAX_STOP_SECONDS } from '../../../api/stop-timeout.ts'
-import { quote } from '../../../lib/go-text/fmt.ts'
 import { sleep } from '../../../lib/time/clock.ts'
 import type { Context } from '../../command.ts'
 import type { ApiClient } from '../../docker/client.ts'
 import { RetryingReader } from '../../docker/retrying-reader.ts'
 import { CliError } from '../../line/cli-error.ts'
 import type { Flags } from '../../line/flags.ts'
+import { INTERRUPTED_EXIT_CODE } from '../../line/interruption.ts'
 import { neededServices } from '../stack/remove-in-order.ts'
 import { plannedFilters, stackServices } from '../stack/stack-objects.ts'
 import { STOP_TIMEOUT_MS, stopMs } from '../wait-for-stop.ts'
@@ -33,12 +34,6 @@ export async function stop(context: Context, flags: Flags, names: readonly strin
   if (seconds !== undefined && (seconds < 0 || seconds > MAX_STOP_SECONDS))
     throw new CliError(`--timeout must be a number of seconds from 0 to ${MAX_STOP_SECONDS}`)
   await stopAndWarn(context, flags, names, seconds)
-}
-
-export async function kill(context: Context, flags: Flags, names: readonly string[]): Promise<void> {
-  const signal = flags.maybe('signal') ?? 'KILL'
-  if (!/^((SIG)?KILL|9)$/i.test(signal)) throw new CliError(`kill cannot send the signal ${quote(signal)}`)
-  await killServices(context, flags, names)
 }
 
 export function killServices(context: Context, flags: Flags, names: readonly string[]): Promise<void> {
@@ -85,7 +80,7 @@ export async function stopInOrder(
     }
     left = left.filter((one) => needed.has(one))
     if (interrupted.aborted && left.length === 0)
-      throw new CliError('interrupted: tasks may still run, and stop in the background')
+      throw new CliError('interrupted: tasks may still run, and stop in the background', INTERRUPTED_EXIT_CODE)
     const reading = await reader.read(() => read(client, stack))
     const count = stopping.size
     for (const [service, sinceMs] of reading ? stopping : []) {
@@ -117,15 +112,24 @@ function progressOf(
   // A follower may not have the stop yet.
   const isStarted = now && !now.StoppedAt && (now.Version?.Index ?? 0) > (Version?.Index ?? 0)
   if (isStarted && lastedMs > POLL_MS) return { kind: 'unconfirmed', why: 'somebody has started it again' }
-  const open = tasks.filter(({ ServiceID, Status }) => ServiceID === ID && !isTerminal(Status.State))
+  // A `pre_start` step writes to the service's data too, and runs to its end within its own time limit.
+  const steps = services.filter((one) => isStepJobOf(Spec.Name ?? '', one.Spec.Name ?? '')).map((one) => one.ID)
+  const isOfStep = ({ ServiceID = '' }: TaskJson): boolean => steps.includes(ServiceID)
+  const open = tasks.filter((task) => (task.ServiceID === ID || isOfStep(task)) && !isTerminal(task.Status.State))
   if (open.length === 0) return { kind: 'stopped' }
   const nodeOf = ({ NodeID }: TaskJson): NodeJson | undefined => nodes.find((node) => node.ID === NodeID)
   const isDown = (task: TaskJson): boolean => nodeOf(task)?.Status?.State === 'down'
-  const isLate = (task: TaskJson): boolean => lastedMs >= STOP_TIMEOUT_MS + stopMs(task.Spec, Spec.Labels)
+  const isLate = (task: TaskJson): boolean =>
+    lastedMs >= STOP_TIMEOUT_MS + stopMs(task.Spec, Spec.Labels) &&
+    !(isOfStep(task) && task.DesiredState === 'complete')
   if (!open.every((task) => isDown(task) || isLate(task))) return { kind: 'stopping' }
   const reasons = open.map((task) => {
     const name = nodeOf(task)?.Description?.Hostname ?? task.NodeID
     return `node ${name} ${isDown(task) ? 'is down, and ' : ''}has not confirmed the end of its task`
   })
   return { kind: 'unconfirmed', why: [...new Set(reasons)].join('; ') }
+}
+
+function isStepJobOf(service: string, name: string): boolean {
+  return isStandInName(name) && name.startsWith(`${service}-pre-start-`)
 }

@@ -4,17 +4,15 @@ import { serves } from '../../../api/convergence/slot-task.ts'
 import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
 import { standInOf } from '../../../api/hooks/step-job.ts'
 import type { Service, ServiceStop } from '../../../api/objects.ts'
-import { STACK_LABEL } from '../../../api/stack-plan.ts'
 import { invalidArgument } from '../../../api/validation/refusal.ts'
 import { formatTime } from '../../../lib/time/clock.ts'
 import { withEndedRun } from '../../cron/run-history.ts'
 import { withoutWaiting } from '../../cron/settle-due-times.ts'
 import { wholeView } from '../../rbac/scoped-view.ts'
-import { overtaken } from '../../releases/new-release.ts'
 import { isUpToDate } from '../../specs/up-to-date.ts'
 import { find } from '../../store/lookup.ts'
 import { proposeCurrent } from '../../store/propose-current.ts'
-import { type StoreView, type Transaction, updateTo } from '../../store/types.ts'
+import { type StoreView, updateTo } from '../../store/types.ts'
 import { openRun } from '../../tasks/job-runs.ts'
 import { withoutRun } from '../../tasks/migrations.ts'
 import { withoutStop } from '../../tasks/stopped-service.ts'
@@ -34,7 +32,7 @@ export async function stopService(context: ControlContext, input: string, graceM
       ...(graceMs !== undefined && { graceMs }),
     }
     const next = { ...withPausedUpdate(wholeView(view), withoutOpenRun(current, nowMs)), stopped }
-    return [updateTo(next), ...overtakenRelease(view, current, nowMs)]
+    return [updateTo(next)]
   })
 }
 
@@ -67,14 +65,4 @@ function withPausedUpdate(view: StoreView, service: Service): Service {
   if (!isOpen || !view.tasksOfService(id).some((task) => serves(task) && !isUpToDate(view, task))) return service
   const Message = `update paused as ${REASON}`
   return { ...service, updateStatus: { StartedAt: meta.updatedAt, ...updateStatus, State: 'paused', Message } }
-}
-
-/** A deployment that has yet to finish with the service would start it again. A rollback starts nothing, so it goes on. */
-function overtakenRelease(view: StoreView, { spec: { Name, Labels } }: Service, nowMs: number): Transaction {
-  const release = view.releasesOf(Labels?.[STACK_LABEL] ?? '').at(-1)
-  if (release?.state !== 'running' || (release.cause !== 'deploy' && release.cause !== 'restore')) return []
-  const isOpen = release.steps.some(
-    ({ service, action, state }) => service === Name && action !== 'keep' && state !== 'done',
-  )
-  return isOpen ? [updateTo(overtaken(release, `the stop of service ${Name}`, nowMs))] : []
 }
