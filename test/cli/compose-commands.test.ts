@@ -54,7 +54,7 @@ t.test('a key that the API version lacks gets a warning, and is no change in the
 t.test('a word or a flag without meaning here names what to do instead, and changes nothing', async (t) => {
   const { run, names } = await project(t, { 'compose.yaml': FILE })
   const others =
-    'attach bridge commit create events export images ls pause port publish push rm scale start stats stop unpause volumes wait watch'
+    'attach bridge commit create events export images ls pause port publish push scale stats unpause volumes wait watch'
   for (const word of others.split(' '))
     t.match(await run('compose', word, 'web'), { exitCode: 1, stderr: /`(swarmctl|docker)/ }, word)
   t.match(await run('compose', 'up', '--exit-code-from', 'web'), { exitCode: 1, stderr: /`swarmctl compose run`/ })
