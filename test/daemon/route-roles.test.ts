@@ -146,6 +146,8 @@ const OPEN: Readonly<Record<string, Open>> = {
   'POST /swarmd/jobs/{id}/stop': { to: OPERATORS, id: 'STACK_nightly' },
   'POST /swarmd/jobs/{id}/pause': { to: OPERATORS, id: 'STACK_nightly' },
   'POST /swarmd/jobs/{id}/resume': { to: OPERATORS, id: 'STACK_nightly' },
+  'POST /swarmd/services/{id}/stop': { to: OPERATORS, id: 'STACK_nightly' },
+  'POST /swarmd/services/{id}/start': { to: OPERATORS, id: 'STACK_nightly' },
   'POST /swarmd/services/{id}/one-offs/create': { to: DEPLOYERS, id: 'STACK_spare', body: () => ({ Cmd: ['true'] }) },
   'GET /swarmd/one-offs/{id}': { to: DEPLOYERS, id: 'idSTACKoneoff' },
   'GET /swarmd/one-offs/{id}/output': { to: DEPLOYERS, id: 'idSTACKoneoff' },
