@@ -74,7 +74,7 @@ export const layers: Readonly<Record<LayerName, () => Promise<readonly Entry[]>>
         .filter((entry) => entry.isFile() && wanted(entry.name))
         .map((entry) => ({ path: `${folder}/${entry.name}`, from: join(root, folder, entry.name) }))
         .toSorted((a, b) => compareText(a.path, b.path))
-    const commands = ['postgres', 'initdb', 'pg_ctl', 'pg_isready', 'pg_amcheck', 'psql']
+    const commands = ['postgres', 'initdb', 'pg_ctl', 'pg_isready', 'pg_amcheck', 'pg_dump', 'psql']
     const modules = /^(plpgsql|amcheck|dict_snowball|libpqwalreceiver)\.so$/
     const data = [
       ...files(share),
