@@ -628,6 +628,7 @@ t.test('PostgreSQL behind nginx keeps its rows through an update, a drain, down 
 t.test('scripts back up and restore PostgreSQL with stop and start', LONG, async (t) => {
   const project = new TwinProject(places, 'chores')
   await start(t, project, {
+    pgdata: {},
     'compose.yaml': `services:
   app: {${BOX}, command: pause, depends_on: {db: {condition: service_healthy}}}
   db: {image: "postgres:15-alpine", ${FAST}, restart: always, environment: {POSTGRES_PASSWORD: secret},
