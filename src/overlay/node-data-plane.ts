@@ -154,6 +154,7 @@ export class NodeDataPlane {
         this.#report.post()
       },
       onEndedByPeer: (connections) => this.#kernel?.closeSockets(connections),
+      onUnanswered: () => void this.#kernel?.checkTracking(),
     })
     this.#holds = new HoldLimit({
       store: () => this.#store,

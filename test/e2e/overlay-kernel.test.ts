@@ -239,7 +239,7 @@ quickTest('what a host changes is repaired or named', async (t) => {
     t.equal(onHost('sysctl', '-n', filter, forwarding), '2\n1\n')
   })
 
-  const tunnels = [{ links: ['swc-wg0a', 'swc-wg0b'], port: 4789 }]
+  const tunnels = [{ links: ['swc-wg0a', 'swc-wg0b'], port: 4789, states: ['untracked', 'new'] as const }]
   const problems = () =>
     forwardProblems(hostCommand(`/run/netns/${host.namespace}`), { ...host.config, address: host.address, tunnels })
 
@@ -264,6 +264,7 @@ quickTest('what a host changes is repaired or named', async (t) => {
       [`${usual}; iifname "eth0" udp dport 4789 accept`, true],
       [`${usual}; udp dport 4789 accept`, false],
       [`${usual}; ct state new udp dport 4789 accept`, false],
+      [`${usual}; ct state untracked accept`, false],
       [`${usual}; udp dport 4000-5000 accept`, false],
       [`${usual}; meta l4proto { tcp, udp } th dport 4789 accept`, false],
       [`${usual}; ip saddr 10.78.0.0/24 accept`, false],

@@ -2,6 +2,8 @@
 // network namespaces without engines.
 
 import t, { type Test } from 'tap'
+import { elementsBySet } from '../../src/overlay/rules/host-table.ts'
+import { namesOf, TUNNEL_WAYS } from '../../src/overlay/rules/tunnel-tracking.ts'
 import { inNamespace, KernelLab, pings, type RunningHost, type Underlay } from '../e2e/support/kernel-hosts.ts'
 import { FILE_TIMEOUT_MS } from '../e2e/support/shared-lab.ts'
 import { network } from '../overlay/support/records.ts'
@@ -66,6 +68,21 @@ const shell = ({ host }: RunningHost, script: string): string => inNamespace(hos
 const flows = (on: RunningHost, { family, port }: Underlay): readonly string[] =>
   shell(on, `conntrack -L -f ipv${family} -p udp --dport ${port}`).split('\n').filter(Boolean)
 
+function trackedWays(on: RunningHost): string {
+  const sizes = elementsBySet(shell(on, `nft list table inet ${on.host.config.hostTable}`))
+  return TUNNEL_WAYS.filter((way) => sizes.get(namesOf(way).tracked)).join(' ')
+}
+
+/** Pings in place of the probes. Resolves with whether they come to be answered, and the second host then tracks just these ways. */
+async function settlesOn(ways: string, from: RunningHost, to: RunningHost): Promise<boolean> {
+  for (let attempt = 0; attempt < 20; attempt++) {
+    if (await pings(from.container, FAR)) return trackedWays(to) === ways
+    const decided = to.dataPlane.checkTracking().then(() => true)
+    while (!(await Promise.race([decided, pings(from.container, FAR, 2).then(() => false)])));
+  }
+  return false
+}
+
 async function twoHosts(t: Test, underlay: Underlay): Promise<readonly [RunningHost, RunningHost]> {
   const lab = new KernelLab('w', [1, 2], underlay)
   t.teardown(() => lab.down())
@@ -80,17 +97,34 @@ for (const underlay of UNDERLAYS) {
   t.test(`tunnels over IPv${family} on port ${port}`, async (t) => {
     const [one, two] = await twoHosts(t, underlay)
 
+    const stateNew = firewalls(underlay)['ct state new']!
+    const passes = (): Promise<boolean> => pings(one.container, FAR)
+    const settles = (ways: string): Promise<boolean> => settlesOn(ways, one, two)
+
+    await t.test('are untracked by default', async (t) => {
+      t.ok(await settles(''))
+      t.same([...flows(one, underlay), ...flows(two, underlay)], [])
+    })
+
+    await t.test('are tracked only in the direction that needs it', async (t) => {
+      const input = `type filter hook input priority 0; udp dport ${port} ct state != new drop`
+      shell(two, `nft 'table inet own { chain input { ${input}; }; }'`)
+      t.ok(await settles('in'))
+      shell(two, stateNew.remove)
+    })
+
     for (const [name, { load, remove }] of Object.entries(firewalls(underlay))) {
       await t.test(`pass a firewall with ${name} only if it opens the port`, async (t) => {
-        for (const [input, output, passes] of [
-          [port, port, true],
-          [port + 1, port, false],
-          [port, port + 1, false],
+        shell(two, load(port, port))
+        t.ok(await settles('in out'))
+        for (const [input, output] of [
+          [port + 1, port],
+          [port, port + 1],
         ] as const) {
-          shell(two, load(input, output))
-          t.equal(await pings(one.container, FAR), passes, `${input} in, ${output} out`)
-          shell(two, remove)
+          shell(two, `${remove}; ${load(input, output)}`)
+          t.notOk(await passes(), `${input} in, ${output} out`)
         }
+        shell(two, remove)
       })
     }
 
@@ -104,43 +138,40 @@ for (const underlay of UNDERLAYS) {
       shell(two, `nft delete table ${ip} own`)
     })
 
-    const connect = (): string =>
+    await t.test('take two entries for 20,000 connections, whose ports the firewall sees', async (t) => {
+      const chain = `chain c { type filter hook input priority 0; udp dport ${port} add @ports { udp sport }; }`
+      shell(two, `nft 'table inet seen { set ports { type inet_service; flags dynamic; }; ${chain}; }'`)
       inNamespace(one.container, 'bash', '-c', `for i in {1..20000}; do : <>/dev/tcp/${FAR}/$i; done 2>/dev/null; :`)
-
-    await t.test('take at most 32 entries for 20,000 connections', async (t) => {
-      connect()
-      // Some kernels leave out the last port of the range.
-      for (const host of [one, two]) t.match(String(flows(host, underlay).length), /^3[02]$/)
+      t.same([flows(one, underlay).length, flows(two, underlay).length], [0, 2])
+      t.ok(shell(two, 'nft list set inet seen ports').split(',').length > 1000)
     })
 
-    await t.test(
-      'take one more if an older version has created the VXLAN, whose ports the firewall sees',
-      async (t) => {
-        await one.dataPlane.close()
-        const { namespace, address, config } = one.host
-        const [mac, vxlan] = [two.local.mac, `vxlan id 4097 local ${address} dstport ${port} nolearning`]
-        inNamespace(config.namespace, 'ip', 'link', 'del', 'vx4097')
-        inNamespace(namespace, 'sh', '-ec', `ip link add vx4097 netns ${config.namespace} type ${vxlan}`)
-        const wire = `ip link set vx4097 master br4097 up; bridge fdb add ${mac} dev vx4097 dst ${two.host.address} self`
-        inNamespace(config.namespace, 'sh', '-ec', wire)
-        const chain = `chain c { type filter hook input priority 0; udp dport ${port} add @ports { udp sport }; }`
-        shell(two, `nft 'table inet seen { set ports { type inet_service; flags dynamic; }; ${chain}; }'`)
-        t.ok(await pings(one.container, FAR))
-        connect()
-        t.ok([one, two].every((host) => flows(host, underlay).length <= 33))
-        t.ok(shell(two, 'nft list set inet seen ports').split(',').length > 1000)
-      },
-    )
-
-    await t.test('work with a ruleset that was saved and loaded again', async (t) => {
+    await t.test('stay tracked in a ruleset that was saved and loaded again, or flushed and repaired', async (t) => {
       shell(two, `{ echo flush ruleset; nft list table inet ${two.host.config.hostTable}; } | nft -f -`)
-      t.ok(await pings(one.container, FAR))
+      shell(two, stateNew.load(port, port))
+      t.ok(await passes())
+      shell(two, `nft flush ruleset; ${stateNew.load(port, port)}`)
+      await two.dataPlane.audit()
+      t.equal(trackedWays(two), 'in out')
+      t.ok(await passes())
+    })
+
+    await t.test('stay tracked over a restart, and become untracked if the firewall demands that', async (t) => {
+      await two.dataPlane.close()
+      const restarted = { ...two, dataPlane: two.host.dataPlane() }
+      await restarted.dataPlane.open(two.store.state, [two.local])
+      t.equal(trackedWays(two), 'in out')
+      t.ok(await passes())
+      shell(two, `${stateNew.remove}; ${nftables(() => 'ct state untracked accept').load(port, port)}`)
+      t.ok(await settlesOn('', one, restarted))
     })
   })
 }
 
 t.test('a nearly full conntrack table may not delete the flows of tunnels, which stay new', async (t) => {
   const [one, two] = await twoHosts(t, UNDERLAYS[0])
+  shell(two, firewalls(UNDERLAYS[0])['ct state new']!.load(4789, 4789))
+  t.ok(await settlesOn('in out', one, two))
   shell(
     two,
     `awk -v n="$(sysctl -n net.netfilter.nf_conntrack_max)" 'BEGIN { for (i = 0; i < 0.96 * n; i++)

@@ -26,7 +26,7 @@ export function readTableUsage(commands: Commands): Promise<readonly TableUsage[
 }
 
 /**
- * A full table makes room by deleting flows that were never answered, as those of the tunnels are (../rules/tunnel-tracking.ts). It spares
+ * A full table makes room by deleting flows that were never answered, as those of tracked tunnels are (../rules/tunnel-tracking.ts). It spares
  * assured ones, so overlays keep working. Each call reads the whole table, so it is meant for one that is nearly full.
  */
 export async function assureTunnels(commands: Commands, config: DataPlaneConfig): Promise<void> {

@@ -2,8 +2,6 @@
 // Each entry has a unique key, and command lines that add and remove it. Two entries are equal if these lines are equal.
 
 import { createHash } from 'node:crypto'
-import { TUNNEL_SOURCE_PORTS } from '../rules/tunnel-tracking.ts'
-
 /** Properties that a link gets when it is created. To change one of them, the link must be deleted and created again. */
 export type LinkMake =
   | { readonly kind: 'bridge'; readonly mac: string }
@@ -234,9 +232,7 @@ export function linkLine(
     case 'vxlan': {
       const mac = make.mac === '' ? '' : ` address ${make.mac}`
       const tunnel = `id ${make.vni} local ${make.local} dstport ${make.port} nolearning${make.proxy ? ' proxy' : ''}`
-      const sources = `srcport ${TUNNEL_SOURCE_PORTS.first} ${TUNNEL_SOURCE_PORTS.last}`
-      const line = `link add ${device} mtu ${mtu}${mac} netns ${namespace} type vxlan ${tunnel} ${sources}`
-      return { inHost: true, line }
+      return { inHost: true, line: `link add ${device} mtu ${mtu}${mac} netns ${namespace} type vxlan ${tunnel}` }
     }
     case 'container-port':
       return {

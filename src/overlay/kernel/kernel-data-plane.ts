@@ -8,6 +8,7 @@ import { SharedTurns } from '../../lib/async/shared-turns.ts'
 import { inSlices } from '../../lib/async/slices.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
+import { realClock } from '../../lib/time/awake-clock.ts'
 import type { Clock } from '../../lib/time/clock.ts'
 import {
   bridgeName,
@@ -35,6 +36,7 @@ import { DataPlaneNamespace } from './namespace.ts'
 import type { PausedClients } from './paused-clients.ts'
 import { RuleKeeper, type Traffic } from './rule-keeper.ts'
 import { KernelSettings } from './settings.ts'
+import { TrackingKeeper } from './tracking-keeper.ts'
 import { Watcher } from './watcher.ts'
 
 export interface KernelDataPlaneOptions {
@@ -82,6 +84,7 @@ export class KernelDataPlane {
   readonly #desired: DesiredKernel
   readonly #rules: RuleKeeper
   readonly #entries: EntryKeeper
+  readonly #tracking: TrackingKeeper
   readonly #watcher: Watcher
   readonly #onDrift: (drift: readonly Drift[]) => void
   readonly #ownNamespace: boolean
@@ -132,6 +135,13 @@ export class KernelDataPlane {
       namespace: config.namespace,
       allow: (locals) => this.#rules.attach(this.#state, locals),
       clock,
+      log,
+    })
+    this.#tracking = new TrackingKeeper({
+      commands: this.#commands,
+      hostTable: config.hostTable,
+      track: (ways) => this.#mutex.run(() => this.#rules.setTracked(this.#state, ways)),
+      clock: realClock(clock),
       log,
     })
     this.#watcher = new Watcher({
@@ -188,6 +198,8 @@ export class KernelDataPlane {
       await inSlices(this.#desired.applySteps(state, undefined), this.#clock)
       for (const local of locals) this.#desired.attach(local)
       try {
+        await this.#tracking.recall()
+        this.#rules.beginTracked(state, this.#tracking.tracked)
         const drift = await this.#repairAll()
         await this.#watcher.start()
         this.#watching = true
@@ -290,6 +302,14 @@ export class KernelDataPlane {
     })
   }
 
+  /**
+   * Call this when a probe gets no answer: the host's own firewall may drop the tunnels' packets for their state in conntrack. Resolves when
+   * that is decided, and never rejects.
+   */
+  checkTracking(): Promise<void> {
+    return this.#tracking.look()
+  }
+
   /** Reads how full the conntrack table is, and returns that part of `problems`. */
   async readConnectionTable(): Promise<readonly DataPlaneProblem[]> {
     this.#tableProblems = tableProblems(await readTableUsage(this.#commands), this.#tableProblems.length > 0)
@@ -368,6 +388,8 @@ export class KernelDataPlane {
     const repair = this.#repairParts(false)
     // each part takes the mutex separately, so that changes and starting containers can run between the parts
     for (const part of repair.parts) await this.#mutex.run(async () => (this.#closed ? undefined : part()))
+    // A cluster without an ingress network has no probes.
+    void this.checkTracking()
     this.#auditedAtMs = this.#clock.nowMs()
     this.#hostFingerprint = fingerprint
     return repair.found()
@@ -377,6 +399,7 @@ export class KernelDataPlane {
   async close(): Promise<void> {
     this.#closed = true
     this.#watcher.close()
+    await this.#tracking.close()
     await this.#mutex.run(async () => {
       await this.#rules.settled()
       this.#commands.close()

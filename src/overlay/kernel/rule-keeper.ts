@@ -15,6 +15,7 @@ import { hasStamp, hostTable, hostTableDamage, NO_HOST_LINKS, rulesByChain, stam
 import type { Connection } from '../rules/open-connections.ts'
 import type { ServedPorts } from '../rules/published-ports.ts'
 import { type RuleChange, RuleSet, type TaskAddresses } from '../rules/rule-set.ts'
+import type { TunnelWay } from '../rules/tunnel-tracking.ts'
 import { type Commands, succeed } from './commands.ts'
 import type { OnEnded } from './connection-ender.ts'
 import { inboundOf, socketListing } from './container-sockets.ts'
@@ -152,6 +153,15 @@ export class RuleKeeper {
 
   setServedPorts(state: DesiredState, served: ServedPorts): Promise<void> {
     return this.#runOrLoad(this.#rules.setServedPorts(state, served), state)
+  }
+
+  setTracked(state: DesiredState, ways: readonly TunnelWay[]): Promise<void> {
+    return this.#runOrLoad(this.#rules.setTracked(state, ways), state)
+  }
+
+  /** Sets the tracked ways for the first `load`. */
+  beginTracked(state: DesiredState, ways: readonly TunnelWay[]): void {
+    this.#rules.setTracked(state, ways)
   }
 
   /** Adapts the rules to the host's other links. */

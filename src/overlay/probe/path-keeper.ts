@@ -29,6 +29,7 @@ export interface PathKeeperOptions {
   /** Called with the keys of the end points that have changed in `state`. `report` may have changed too. */
   readonly onChange: (keys: readonly DataPlaneKey[]) => void
   readonly onEndedByPeer: (connections: readonly Connection[]) => void
+  readonly onUnanswered: () => void
   readonly holder: HolderLink
   readonly clock: Clock
   readonly random: Random
@@ -62,6 +63,7 @@ export class PathKeeper {
       send: (peer, channel, datagram) => this.#send(peer, channel, datagram),
       onFindings: (findings) => this.#onFindings(findings),
       onEndedByPeer: options.onEndedByPeer,
+      onUnanswered: options.onUnanswered,
       clock: realClock(clock),
       random,
     })

@@ -53,6 +53,8 @@ export interface PathWatchOptions {
   readonly onFindings: (findings: Findings) => void
   /** Called with connections of this node's tasks that a peer has ended. Each may be given several times. */
   readonly onEndedByPeer: (connections: readonly Connection[]) => void
+  /** Called when a probe of the plain tunnel to a node that is up gets no answer. */
+  readonly onUnanswered?: () => void
   readonly clock: Clock
   readonly random: Random
 }
@@ -214,6 +216,7 @@ export class PathWatch {
     const suspects = new Set<number>()
     for (const [watched, bytes] of [...this.#open]) {
       this.#evaluate(watched, bytes)
+      if (bytes === 0 && !watched.path.encrypted && watched.path.peer.answersProbes) this.#options.onUnanswered?.()
       if (SUSPECT_AFTER.has(watched.verdict.recent.length)) suspects.add(watched.path.peer.number)
     }
     return this.#peers.length > PEERS_PER_ROUND ? [...suspects] : []

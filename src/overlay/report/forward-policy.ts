@@ -36,10 +36,14 @@ interface NftEntry {
   readonly rule?: { readonly chain: string; readonly expr: readonly Statement[] }
 }
 
+type ConntrackState = 'new' | 'untracked'
+
 /** The first packet of a connection over IPv4. What is `undefined` is unknown. */
 interface Packet {
   readonly protocol: 'tcp' | 'udp'
   readonly dport?: number
+  /** default: `new` */
+  readonly state?: ConntrackState
   readonly from: string
   readonly to: string
   readonly saddr: string | undefined
@@ -59,6 +63,8 @@ interface Host {
 export interface Tunnel {
   readonly links: readonly string[]
   readonly port: number
+  /** The states that the node can give these packets. It finds by itself one that the firewall accepts. */
+  readonly states: readonly ConntrackState[]
 }
 
 type Outcome = 'passes' | 'dropped' | 'returns'
@@ -103,9 +109,9 @@ async function tunnelProblems(
   const problems: DataPlaneProblem[] = []
   for (const chain of chains.filter(({ hook }) => hook === 'input' && tunnels.length > 0)) {
     const table = await listed(command, 'table', chain.family, chain.table)
-    const closed = tunnels.filter(({ links, port: dport }) => {
+    const closed = tunnels.filter(({ links, port: dport, states }) => {
       const packet = { protocol: 'udp', dport, to: '', saddr: undefined, daddr: undefined } as const
-      return links.every((from) => drops(table, chain, { ...packet, from }))
+      return links.every((from) => states.every((state) => drops(table, chain, { ...packet, from, state })))
     })
     if (closed.length === 0) continue
     const subject = `${chain.family} ${chain.table} ${chain.name}`
@@ -224,8 +230,8 @@ function covers(value: unknown, actual: string): boolean | undefined {
 }
 
 function actualOf({ meta, ct, payload }: Key, packet: Packet): string | undefined {
-  const { protocol, dport, from, to, saddr, daddr } = packet
-  if (ct?.key === 'state') return 'new'
+  const { protocol, dport, state = 'new', from, to, saddr, daddr } = packet
+  if (ct?.key === 'state') return state
   if (payload?.field === 'protocol') return protocol
   if (payload?.field === 'dport') return dport?.toString()
   if (payload?.protocol === 'ip') return { saddr, daddr }[payload.field ?? '']

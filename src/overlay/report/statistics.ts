@@ -1,7 +1,7 @@
 // The kernel's counters of a node's data plane, for metrics.
 
 import { Commands } from '../kernel/commands.ts'
-import type { CommandResult } from '../kernel/launcher.ts'
+import { packetsByName, readHostCounters } from '../kernel/counters.ts'
 import type { DataPlaneConfig } from '../records/data-plane-config.ts'
 import { ISOLATED_COUNTER, MASQUERADED_COUNTER, SPOOFED_COUNTER } from '../rules/data-plane-tables.ts'
 import { GUARDED_COUNTER, HOST_MASQUERADED_COUNTER } from '../rules/host-table.ts'
@@ -24,11 +24,10 @@ export interface KernelCounters {
 /** Reads the counters from the kernel. This is slow with many services: `nft` reads all tables of a namespace before it answers. */
 export async function kernelCounters(config: DataPlaneConfig): Promise<KernelCounters> {
   const commands = new Commands({ dataPlane: config.namespace, host: '' })
-  const [host, dataPlane] = await Promise.all([
-    commands.host('nft', ['-j', 'list', 'counters', 'table', 'inet', config.hostTable]),
+  const [atHost, dataPlane] = await Promise.all([
+    readHostCounters(commands, config.hostTable),
     commands.dataPlane('nft', ['-j', 'list', 'counters']),
   ])
-  const atHost = packetsByName(host)
   const inside = packetsByName(dataPlane)
   return {
     masquerades: (atHost.get(HOST_MASQUERADED_COUNTER) ?? 0) + (inside.get(MASQUERADED_COUNTER) ?? 0),
@@ -36,15 +35,4 @@ export async function kernelCounters(config: DataPlaneConfig): Promise<KernelCou
     spoofedPackets: inside.get(SPOOFED_COUNTER) ?? 0,
     guardedPackets: atHost.get(GUARDED_COUNTER) ?? 0,
   }
-}
-
-interface NftAnswer {
-  readonly nftables?: readonly { readonly counter?: { readonly name: string; readonly packets: number } }[]
-}
-
-/** Number of packets by the counter's name. Empty if the table is missing; the next audit creates the table again. */
-function packetsByName({ status, stdout }: CommandResult): ReadonlyMap<string, number> {
-  if (status !== 0) return new Map()
-  const { nftables = [] } = JSON.parse(stdout) as NftAnswer
-  return new Map(nftables.flatMap(({ counter }) => (counter ? [[counter.name, counter.packets] as const] : [])))
 }

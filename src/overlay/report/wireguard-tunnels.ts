@@ -10,7 +10,7 @@ export function wireguardTunnels(config: DataPlaneConfig, state: DesiredState): 
   const links = wireguardDevices(config)
   const carriesAll = encryptionStage(state) !== 'off' && !state.self?.address.includes(':')
   return [
-    ...(carriesAll ? [{ links, port: config.dataPathPort }] : []),
-    ...(hasEncryptedNetwork(state) ? [{ links, port: config.encryptedPort }] : []),
+    ...(carriesAll ? [{ links, port: config.dataPathPort, states: ['untracked', 'new'] as const }] : []),
+    ...(hasEncryptedNetwork(state) ? [{ links, port: config.encryptedPort, states: ['new'] as const }] : []),
   ]
 }

@@ -3,7 +3,7 @@
 
 import { type DataPlaneConfig, ENGINE_GATEWAY_BRIDGE, wireguardSubnetV6 } from '../records/data-plane-config.ts'
 import { elementFragment, type Fragment, type SetElement } from './fragment.ts'
-import { BEFORE_CONNTRACK, TRACK_TUNNEL, tunnelTrackingChains } from './tunnel-tracking.ts'
+import { BEFORE_CONNTRACK, TRACK_TUNNEL, tunnelTrackingChains, tunnelVerdict } from './tunnel-tracking.ts'
 
 /** Counter for connections that are masqueraded because the client has an address of a cluster network. */
 export const HOST_MASQUERADED_COUNTER = 'masqueraded'
@@ -70,10 +70,10 @@ table inet ${name} {
 
   chain raw {
     type filter hook prerouting priority ${BEFORE_CONNTRACK}; policy accept;
-    udp dport ${config.dataPathPort} iifname "${WIREGUARD_DEVICES}" ${TRACK_TUNNEL}
+    udp dport ${config.dataPathPort} iifname "${WIREGUARD_DEVICES}" ${tunnelVerdict('wireguard_in')}
     udp dport @encrypted_only iifname != "lo" fib daddr type local counter name "${GUARDED_COUNTER}" drop
-    udp dport ${config.dataPathPort} iifname != "${link}" ip saddr @nodes4 ${TRACK_TUNNEL}
-    udp dport ${config.dataPathPort} iifname != "${link}" ip6 saddr @nodes6 ${TRACK_TUNNEL}
+    udp dport ${config.dataPathPort} iifname != "${link}" ip saddr @nodes4 ${tunnelVerdict('in')}
+    udp dport ${config.dataPathPort} iifname != "${link}" ip6 saddr @nodes6 ${tunnelVerdict('in')}
     udp dport ${config.dataPathPort} fib daddr type local counter name "${GUARDED_COUNTER}" drop
     udp dport ${config.encryptedPort} iifname != "lo" iifname != "${WIREGUARD_DEVICES}" fib daddr type local counter name "${GUARDED_COUNTER}" drop
     iifname "${link}" ip daddr 127.0.0.0/8 drop
@@ -104,9 +104,9 @@ table inet ${name} {
     # tunnels to other nodes on this host (besideAddress in derive.ts): translation would leave a wrong checksum, so it is omitted
     ip daddr ${dataPlaneLinkAddress} udp dport @tunnels udp checksum set 0
     ip daddr ${dataPlaneLinkAddress} udp dport @tunnels_sealed udp checksum set 0
-    udp dport @tunnels ip daddr @nodes4 ${TRACK_TUNNEL}
-    udp dport @tunnels ip6 daddr @nodes6 ${TRACK_TUNNEL}
-    oifname "${WIREGUARD_DEVICES}" udp dport @tunnels ${TRACK_TUNNEL}
+    udp dport @tunnels oifname "${WIREGUARD_DEVICES}" ${tunnelVerdict('wireguard_out')}
+    udp dport @tunnels ip daddr @nodes4 ${tunnelVerdict('out')}
+    udp dport @tunnels ip6 daddr @nodes6 ${tunnelVerdict('out')}
     oifname "${WIREGUARD_DEVICES}" udp dport @tunnels_sealed ${TRACK_TUNNEL}
   }
 
@@ -230,7 +230,8 @@ export function hasStamp(listing: string, stamp: number): boolean {
   return Number(new RegExp(`set ${STAMP_SET} \\{[^}]*elements = \\{([^}]*)\\}`).exec(listing)?.[1]) === stamp
 }
 
-function elementsBySet(listing: string): ReadonlyMap<string, number> {
+/** Number of elements in each set of a listed table. */
+export function elementsBySet(listing: string): ReadonlyMap<string, number> {
   return new Map(
     [...listing.matchAll(/^\s+(?:set|map) (\S+) \{\n([\s\S]*?)^\s\}$/gm)].map(([, name = '', body = '']) => {
       const list = /elements = \{([^}]*)\}/.exec(body)?.[1] ?? ''

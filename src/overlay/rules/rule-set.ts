@@ -34,6 +34,7 @@ import {
 } from './published-ports.ts'
 import { endpointAddresses, serviceFragment } from './service-rules.ts'
 import type { FlowFlush } from './stale-flows.ts'
+import { type TunnelWay, trackingFragment } from './tunnel-tracking.ts'
 
 export interface RuleSetOptions {
   readonly config: DataPlaneConfig
@@ -73,6 +74,7 @@ export class RuleSet {
   readonly #numbers = new MemberNumbers()
   #served: ServedPorts
   #hostLinks = NO_HOST_LINKS
+  #tracked: readonly TunnelWay[] = []
   #gateway: OverlayNetwork | undefined
   #ipv4Only: ReadonlySet<number> = new Set()
   /** The records as of the last call. When a record was removed, its old version shows which fragments depended on it. */
@@ -104,7 +106,14 @@ export class RuleSet {
     for (const [key, service] of state.services) this.#indexService(key, service)
     this.#gateway = gatewayNetwork(state.networks.values())
     this.#followIpv4Only(state)
-    const ids = new Set(['peers', 'networks', 'links', 'unused-port', ...[...state.peers.keys()].map(peerId)])
+    const ids = new Set([
+      'peers',
+      'networks',
+      'links',
+      'tracking',
+      'unused-port',
+      ...[...state.peers.keys()].map(peerId),
+    ])
     for (const key of state.services.keys()) ids.add(serviceId(key))
     for (const key of state.endpoints.keys()) for (const id of this.#idsOfEndpoint(state, key)) ids.add(id)
     for (const key of this.#locals.keys()) ids.add(localId(key))
@@ -180,6 +189,11 @@ export class RuleSet {
   setHostLinks(state: DesiredState, links: HostLinks): RuleChange {
     this.#hostLinks = links
     return this.#update(state, ['links'])
+  }
+
+  setTracked(state: DesiredState, ways: readonly TunnelWay[]): RuleChange {
+    this.#tracked = ways
+    return this.#update(state, ['tracking'])
   }
 
   /** Counts the packets of connections to the task's addresses on the gateway network, until `undrain`. */
@@ -378,6 +392,8 @@ export class RuleSet {
         return unusedPortFragment(this.#options.config, state)
       case 'links':
         return hostLinksFragment(this.#options.config, this.#hostLinks)
+      case 'tracking':
+        return trackingFragment(this.#tracked)
       case 'service':
         return this.#deriveService(state, key)
       case 'sealed': {
