@@ -56,21 +56,25 @@ function linksAfter(steps: string): unknown {
   return stdout === '' ? stderr : JSON.parse(stdout)
 }
 
-const LISTENING = { all: '2 1', 'up.7': '2 0', lan: '2 1', managed: '0 1' }
+const LISTENING = { all: '2 1', 'up.7': '2 1', lan: '2 1', managed: '0 1' }
 
-t.test('the link with the advertised default route still behaves as a host once forwarding is on', async (t) => {
+// A link whose own `forwarding` is 0 answers for no NDP proxy entry, which plain containers and VPN clients may need.
+t.test('links still accept router advertisements once forwarding is on, and all of them forward', async (t) => {
   t.same(linksAfter('await audit(false); seen.again = await audit(true)'), { ...LISTENING, again: [] })
 })
 
-t.test('settings that ifup or sysctl has reset are noticed, and restored also by a later process', async (t) => {
+t.test('a setting that ifup has reset is noticed, and restored also by a later process', async (t) => {
   const steps = `await audit(false)
-    seen.noticed = ['up/7.accept_ra=1', 'all.forwarding=1'].map((setting) => {
-      const before = hostFingerprint([])
-      set(setting)
-      return before === undefined || hostFingerprint([]) !== before
-    })
+    const before = hostFingerprint([])
+    set('up/7.accept_ra=1')
+    seen.noticed = before === undefined || hostFingerprint([]) !== before
     await audit(true)`
-  t.same(linksAfter(steps), { ...LISTENING, noticed: [true, true] })
+  t.same(linksAfter(steps), { ...LISTENING, noticed: true })
+})
+
+t.test("a link's own forwarding stays as the administrator has set it", async (t) => {
+  const steps = `await audit(false); set('up/7.forwarding=1'); set('lan.forwarding=0'); await audit(true)`
+  t.same(linksAfter(steps), { ...LISTENING, lan: '2 0' })
 })
 
 t.test('a host that its administrator has made a router keeps its settings', async (t) => {

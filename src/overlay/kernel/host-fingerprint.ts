@@ -33,7 +33,7 @@ export function hostFingerprint(settings: readonly string[]): string | undefined
     links,
     links.map((name) => textOf(`/proc/sys/net/ipv6/conf/${name}/mtu`)),
     links.map((name) => textOf(`/proc/sys/net/ipv4/conf/${name}/forwarding`)),
-    links.map((name) => ['accept_ra', 'forwarding'].map((one) => textOf(`/proc/sys/net/ipv6/conf/${name}/${one}`))),
+    links.map((name) => textOf(`/proc/sys/net/ipv6/conf/${name}/accept_ra`)),
     addresses,
     // IPv4 addresses are listed separately, since the routes below stay the same when a link gets a second address in the same subnet as
     // its first.

@@ -5,7 +5,6 @@ import type { Log } from '../../lib/log.ts'
 import { type DataPlaneConfig, wireguardDevices } from '../records/data-plane-config.ts'
 import { type Commands, succeed } from './commands.ts'
 import type { HostSurvey } from './host-survey.ts'
-import { listeningSettings } from './router-advertisements.ts'
 
 type Settings = Readonly<Record<string, string>>
 
@@ -191,20 +190,22 @@ export class KernelSettings {
    */
   async #hostIpv6Forwarding(isOurs: boolean): Promise<readonly string[]> {
     if (!this.hostUnforwarded.includes(6)) return isOurs ? this.#listenToRouters() : []
-    // Enabling forwarding deletes the advertised routes of each link whose `accept_ra` is not 2, and overwrites each link's `forwarding`.
-    const before = await this.#listenToRouters()
-    const enabled = await this.#set('host', { [HOST_FORWARDING_V6]: '1' })
-    return [...before, ...enabled, ...(await this.#listenToRouters())]
+    // Enabling forwarding deletes the advertised routes of each link whose `accept_ra` is not 2.
+    const listening = await this.#listenToRouters()
+    return [...listening, ...(await this.#set('host', { [HOST_FORWARDING_V6]: '1' }))]
   }
 
+  /**
+   * A link that forwards ignores router advertisements unless its `accept_ra` is 2, and ifupdown sets that to 1 at each `ifup`. Setting the
+   * link's own `forwarding` to 0 would work too, but it turns off the link's NDP proxy.
+   */
   async #listenToRouters(): Promise<readonly string[]> {
-    const [all, routes] = await Promise.all([
-      this.#commands.host('sysctl', ['-a', '-r', '^net\\.ipv6\\.conf\\..*\\.(accept_ra|forwarding)$']),
-      this.#commands.host('ip', ['-6', 'route', 'show', 'default', 'proto', 'ra']),
-    ])
-    const present = [...parseSettings(all.stdout)].filter(([name]) => !name.includes(`.${this.#config.hostLink}.`))
-    for (const [name, value] of present) this.#seen.host.set(name, value)
-    return this.#set('host', listeningSettings(new Map(present), routes.stdout))
+    const all = await this.#commands.host('sysctl', ['-a', '-r', '^net\\.ipv6\\.conf\\..*\\.accept_ra$'])
+    const ignoring = [...parseSettings(all.stdout)].filter(
+      ([name, value]) => value === '1' && !name.includes(`.${this.#config.hostLink}.`),
+    )
+    for (const [name, value] of ignoring) this.#seen.host.set(name, value)
+    return this.#set('host', Object.fromEntries(ignoring.map(([name]) => [name, '2'])))
   }
 
   async #set(where: Namespace, wanted: Settings): Promise<readonly string[]> {
