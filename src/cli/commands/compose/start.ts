@@ -14,8 +14,16 @@ import { PROGRAM } from '../../line/program.ts'
 import { neededServices } from '../stack/remove-in-order.ts'
 import { plannedFilters, stackServices } from '../stack/stack-objects.ts'
 import { type StackReading, waitForServices } from '../stack/wait.ts'
+import { isStillDue } from './is-still-due.ts'
 import { deployedServices } from './services.ts'
 import { setRunning } from './set-running.ts'
+
+interface StartOptions {
+  readonly quiet: boolean
+  readonly timeoutMs: number
+  /** `all` includes services that were not stopped, such as one that an earlier start has left failing. */
+  readonly awaits: 'all' | 'stopped'
+}
 
 export async function start(context: Context, flags: Flags, names: readonly string[]): Promise<void> {
   context.outliveSession()
@@ -29,7 +37,7 @@ export async function start(context: Context, flags: Flags, names: readonly stri
   const named = services.map(({ service }) => service.Spec.Name ?? '')
   // As under Compose, standard output stays empty.
   const aside = Object.create(context, { stdout: { value: context.stderr } }) as Context
-  await startStopped(aside, stack, named, { quiet: false, timeoutMs: seconds * 1000 })
+  await startStopped(aside, stack, named, { quiet: false, timeoutMs: seconds * 1000, awaits: 'all' })
 }
 
 /** For `compose run`, which starts them under Compose too. */
@@ -37,7 +45,7 @@ export async function startDependencies(context: Context, stack: string, { Label
   const names = [...dependenciesOf(Labels).map(({ service }) => service), networkOwnerName(Labels)].filter(
     (name) => name !== undefined,
   )
-  if (names.length > 0) await startStopped(context, stack, names, { quiet: true, timeoutMs: 0 })
+  if (names.length > 0) await startStopped(context, stack, names, { quiet: true, timeoutMs: 0, awaits: 'stopped' })
 }
 
 /** Starts those of these services and of their dependencies that are stopped, and waits until they run. */
@@ -45,23 +53,30 @@ async function startStopped(
   context: Context,
   stack: string,
   names: readonly string[],
-  options: { readonly quiet: boolean; readonly timeoutMs: number },
+  { awaits, ...options }: StartOptions,
 ): Promise<void> {
   const client = await context.client()
   const all = await stackServices(client, stack)
-  const stopped = dependenciesFirst(all, names).filter(({ StoppedAt }) => StoppedAt)
-  if (stopped.length === 0) return
+  const needed = dependenciesFirst(all, names)
+  const stopped = needed.filter(({ StoppedAt }) => StoppedAt)
+  const awaited = awaits === 'all' ? needed : stopped
+  if (awaited.length === 0) return
   const before = await tasksOf(client, stack)
+  const nodes = await nodesOf(client)
   // The managers keep the order, so all services start even if this command is cut short.
   for (const service of stopped) await setRunning(client, service, 'start')
   const steps = all
     .flatMap(({ Spec }) => dependenciesOf(Spec.Labels))
     .filter(({ condition }) => condition === 'completed')
-  const servers = stopped
+  const servers = awaited
     .filter(({ Spec, JobStatus }) => !JobStatus && !steps.some(({ service }) => service === Spec.Name))
+    .filter((service) => service.StoppedAt || isStillDue(service, before, nodes, context.clock.wallMs()))
     .map(({ ID, Spec }) => ({ id: ID, name: Spec.Name ?? '', before: Spec }))
   const past = new Set(
-    before.filter(({ Status }) => isTerminal(Status.State) && Status.State !== 'complete').map(({ ID }) => ID),
+    before
+      .filter(({ ServiceID }) => stopped.some(({ ID }) => ID === ServiceID))
+      .filter(({ Status }) => isTerminal(Status.State) && Status.State !== 'complete')
+      .map(({ ID }) => ID),
   )
   if (servers.length > 0)
     await waitForServices(context, stack, servers, {
@@ -98,8 +113,12 @@ async function readStarted(
   return {
     services: new Map(services.map((service) => [service.ID, service])),
     tasks: groupBy(tasks, ({ ServiceID = '' }) => ServiceID),
-    nodes: await client.json<readonly NodeJson[]>('GET', '/nodes'),
+    nodes: await nodesOf(client),
   }
+}
+
+function nodesOf(client: ApiClient): Promise<readonly NodeJson[]> {
+  return client.json<readonly NodeJson[]>('GET', '/nodes')
 }
 
 function tasksOf(client: ApiClient, stack: string): Promise<readonly TaskJson[]> {
