@@ -79,6 +79,22 @@ t.test('a start keeps the order of depends_on, and repeats no completed step', a
   t.strictSame(images('web'), ['ok'], 'nothing waits for a service that stays stopped')
 })
 
+t.test('a start keeps the order through steps that do not run again', async (t) => {
+  const { shop, cluster, tasks, images, stop, start } = await deployed(t, [
+    shopService('db', 'ok:start-8000', ONE),
+    shopService('migrate', 'ok:exit-500', { ...ONE, ...NEVER, ...after('db:healthy') }),
+    shopJob('seed', 'ok:exit-500', after('migrate:completed')),
+    shopService('web', 'ok', { ...ONE, ...after('seed:completed') }),
+  ])
+  await stop('web', 'seed', 'migrate', 'db')
+  for (const name of ['db', 'migrate', 'seed', 'web']) await shop.request((context) => startService(context, name))
+  await cluster.until(() => images('web').length > 0, 'web runs')
+  t.strictSame([images('db').length, tasks('migrate').length, tasks('seed').length], [1, 1, 1])
+  await stop('web', 'seed', 'migrate', 'db')
+  await start('web')
+  t.strictSame(images('web'), ['ok'], 'nothing waits for a service that stays stopped')
+})
+
 t.test('a start brings back the version that served, after a paused update and during one', async (t) => {
   for (const image of ['missing', 'ok:start-50000']) {
     const { shop, images, stop, start } = await deployed(t, [shopService('web', 'ok')])

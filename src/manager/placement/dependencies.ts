@@ -44,12 +44,28 @@ function unmetDependencies(view: StoreView, service: Service): readonly AwaitedS
   const sinceStop = tasksSinceStop(tasks)
   if ((sinceStop ?? tasks).some(hasStarted)) return []
   const hasServed = sinceStop !== undefined && tasks.some((task) => hasStarted(task) || task.stopAt !== undefined)
-  return needed.flatMap((one) => {
+  const unmet = (hasServed ? startingAgain(view, needed) : needed).flatMap((one) => {
     if (dependsOn(view, one.service, service.spec.Name ?? '')) return []
-    if (hasServed && !isStartingAgain(view, one.service)) return []
     const what = missingOf(view, service, one)
     return what === undefined ? [] : [awaited(view, one.service, what)]
   })
+  return unmet.filter((one, at) => unmet.findIndex(({ Name }) => Name === one.Name) === at)
+}
+
+/**
+ * The dependencies that start again after a stop. One that does not run again, such as a completed migration, passes on its own, so that
+ * `web` still starts after the database that it needs only through that migration.
+ */
+function startingAgain(view: StoreView, direct: readonly Dependency[]): readonly Dependency[] {
+  const needed = [...direct]
+  const passed = new Set<string>()
+  for (const { service: name } of needed) {
+    const step = view.byName('service', name)
+    if (!step || passed.has(name) || isStartingAgain(view, name)) continue
+    passed.add(name)
+    if (view.tasksOfService(step.id).every(hasEnded)) needed.push(...dependenciesOf(step.spec.Labels))
+  }
+  return needed.filter(({ service }) => isStartingAgain(view, service))
 }
 
 /** A service that has served does not wait for a dependency that stays stopped, fails, or was not stopped at all. */
