@@ -35,3 +35,26 @@ t.test('stop exits with 1 if a node that is down has a task, and stops the rest'
   t.match(await run('compose', 'stop'), { exitCode: 1, stderr: /myshop_web may still run: node \S+ is down/ })
   t.ok(store.byName('service', 'myshop_db')?.stopped)
 })
+
+t.test('ps and rm say that a task may still run if its node has not confirmed the stop', async (t) => {
+  const { up, run, store, cluster } = await project(t, { 'compose.yaml': FILE })
+  await up()
+  await run('compose', 'stop')
+  const node = aNode('gone', { status: { state: 'down', message: '', address: '' } })
+  cluster.apply([{ kind: 'create', object: node }])
+  const add = (name: string, state: 'running' | 'shutdown' | 'orphaned', nodeId: string): void => {
+    const { id, spec } = store.byName('service', name)!
+    const task = aTask(`${id}${state}`, id, { serviceLabels: spec.Labels ?? {}, nodeId, desiredState: 'shutdown' })
+    cluster.apply([{ kind: 'create', object: { ...task, status: { ...task.status, state } } }])
+  }
+  add('myshop_db', 'running', node.id)
+  add('myshop_db', 'shutdown', '')
+  add('myshop_other', 'orphaned', node.id)
+  add('myshop_web', 'shutdown', node.id)
+  t.match(await run('compose', 'ps', '-a', '--format', '{{.Service}}: {{.Status}}'), {
+    stdout: /^db: Its node is down, state unknown\nother: Its node is down, state unknown\nweb: Exited \(0\)/,
+  })
+  const { exitCode, stderr } = await run('compose', 'rm', '-f')
+  t.equal(exitCode, 0)
+  t.strictSame(stderr.match(/\w+(?= may still run: node \S+ is down)/g)?.sort(), ['myshop_db', 'myshop_other'])
+})

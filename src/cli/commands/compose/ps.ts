@@ -15,6 +15,7 @@ import { CliError } from '../../line/cli-error.ts'
 import type { Flags } from '../../line/flags.ts'
 import { printListing, row } from '../../output/listing.ts'
 import { plannedFilters } from '../stack/stack-objects.ts'
+import { isUnconfirmed } from './is-unconfirmed.ts'
 import { deployedServices } from './services.ts'
 
 type Replica = Readonly<
@@ -33,7 +34,10 @@ export async function ps(context: Context, flags: Flags, names: readonly string[
   ])
   const replicas = services
     .flatMap(({ key, service }) =>
-      newestOfSlots(tasks.filter(({ ServiceID }) => ServiceID === service.ID)).map((task): Replica => {
+      newestOfSlots(
+        tasks.filter(({ ServiceID }) => ServiceID === service.ID),
+        nodes,
+      ).map((task): Replica => {
         const node = nodes.find(({ ID }) => ID === task.NodeID)
         const Node = node?.Description?.Hostname ?? ''
         const { ContainerID = '' } = task.Status.ContainerStatus ?? {}
@@ -72,20 +76,23 @@ function statesOf(flags: Flags): readonly string[] {
   return [...flags.list('status'), ...filtered]
 }
 
-/** In an update, the old task counts while it still runs. */
-function newestOfSlots(tasks: readonly TaskJson[]): readonly TaskJson[] {
+/** In an update, the old task counts while it still runs. After a stop, one that may still run counts before its ended successor. */
+function newestOfSlots(tasks: readonly TaskJson[], nodes: readonly NodeJson[]): readonly TaskJson[] {
   const kept = tasks.filter(({ DesiredState }) => DesiredState !== 'remove').toSorted(newestFirst)
   return [...groupBy(kept, ({ Slot, NodeID }) => String(Slot || NodeID)).values()].map(
     (own) =>
-      own.find(({ Status, DesiredState }) => Status.State === 'running' && DesiredState === 'running') ?? own[0]!,
+      own.find(({ Status, DesiredState }) => Status.State === 'running' && DesiredState === 'running') ??
+      (isTerminal(own[0]!.Status.State) ? own.find((task) => isUnconfirmed(task, nodes)) : undefined) ??
+      own[0]!,
   )
 }
 
 function stateOf(
-  { Status, Spec, Failures }: TaskJson,
+  task: TaskJson,
   node: NodeJson | undefined,
   nowMs: number,
 ): Pick<Replica, 'State' | 'Health' | 'Status' | 'ExitCode'> {
+  const { Status, Spec, Failures } = task
   const age = humanDuration(nowMs - parseTime(Status.Timestamp ?? ''))
   const { ExitCode = 0 } = Status.ContainerStatus ?? {}
   const [check = 'NONE'] = Spec?.ContainerSpec?.Healthcheck?.Test ?? []
@@ -95,8 +102,9 @@ function stateOf(
     Status: text,
     ExitCode,
   })
+  if (node?.Status?.State === 'down' && isUnconfirmed(task, [node]))
+    return other('dead', 'Its node is down, state unknown')
   if (isTerminal(Status.State)) return other('exited', `Exited (${ExitCode}) ${age} ago`)
-  if (node?.Status?.State === 'down') return other('dead', 'Its node is down')
   if (Status.State !== 'running' && Status.State !== 'starting')
     return Failures ? other('restarting', 'Restarting') : other('created', Status.Err || 'Created')
   const Health =

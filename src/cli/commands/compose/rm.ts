@@ -1,6 +1,6 @@
 // `swarmctl compose rm`.
 
-import type { ServiceJson } from '../../../api/docker-json.ts'
+import type { NodeJson, ServiceJson, TaskJson } from '../../../api/docker-json.ts'
 import { anonymousVolume } from '../../../api/volumes/project-names.ts'
 import { poll } from '../../../lib/async/poll.ts'
 import type { Context } from '../../command.ts'
@@ -9,8 +9,9 @@ import { restrictedRole } from '../../docker/client.ts'
 import { CliError, ignoreCliError } from '../../line/cli-error.ts'
 import type { Flags } from '../../line/flags.ts'
 import { confirm } from '../../prompts.ts'
-import { removeServices } from '../stack/stack-objects.ts'
+import { plannedFilters, removeServices } from '../stack/stack-objects.ts'
 import { removeVolumes } from './down.ts'
+import { isUnconfirmed } from './is-unconfirmed.ts'
 import { deployedServices, type ProjectService } from './services.ts'
 import { stopInOrder } from './stop.ts'
 
@@ -24,11 +25,27 @@ export async function rm(context: Context, flags: Flags, names: readonly string[
   const doomed = services.filter(({ service }) => flags.on('stop') || service.StoppedAt)
   if (doomed.length === 0) return void context.stderr.write('No stopped containers\n')
   const chosen = doomed.map(({ service }): ServiceJson => service)
+  if (!flags.on('stop')) await warnOfUnconfirmed(context, stack, chosen)
   const question = `Going to remove ${chosen.map(({ Spec }) => Spec.Name).join(', ')}\nAre you sure? [yN] `
   if (!flags.on('force') && !(await confirm(context, question))) return
   if (flags.on('stop')) await stopInOrder(context, stack, chosen)
   if (!(await removeServices(context, client, chosen))) throw new CliError('failed to remove some services')
   if (flags.on('volumes')) await removeWhenFree(context, isAnonymousOf(stack, doomed))
+}
+
+async function warnOfUnconfirmed(context: Context, stack: string, services: readonly ServiceJson[]): Promise<void> {
+  const client = await context.client()
+  const tasks = await client.json<readonly TaskJson[]>('GET', '/tasks', { filters: plannedFilters(stack) })
+  const nodes = await client.json<readonly NodeJson[]>('GET', '/nodes')
+  for (const { ID, Spec } of services) {
+    const open = tasks.filter((task) => task.ServiceID === ID && isUnconfirmed(task, nodes))
+    for (const node of nodes.filter((one) => open.some(({ NodeID }) => NodeID === one.ID))) {
+      const who = `node ${node.Description?.Hostname ?? node.ID}${node.Status?.State === 'down' ? ' is down, and' : ''}`
+      context.stderr.write(
+        `WARNING: service ${Spec.Name} may still run: ${who} has not confirmed the end of its task\n`,
+      )
+    }
+  }
 }
 
 /** The containers of ended tasks hold a volume until their node has removed them, and no answer tells when that is. */
