@@ -85,7 +85,9 @@ const WITHOUT_REQUEST = [
   'backup init',
   'cluster create',
   'completion',
+  'compose build',
   'compose config',
+  'compose version',
   'context import',
   'context use',
   'route import',
@@ -97,8 +99,14 @@ const WITHOUT_REQUEST = [
 /** All other commands get an `x` for each operand that they need. */
 const OPERANDS: Readonly<Record<string, string>> = {
   'backup recover': '/x',
-  ...Object.fromEntries(['down', 'logs', 'ps', 'restart'].map((word) => [`compose ${word}`, '--project-name x'])),
+  ...Object.fromEntries(
+    ['down', 'kill', 'logs', 'ps', 'restart', 'rm', 'start', 'stop', 'top'].map((word) => [
+      `compose ${word}`,
+      '--project-name x',
+    ]),
+  ),
   ...Object.fromEntries(['pull', 'up'].map((word) => [`compose ${word}`, `--file ${stackFile} --project-name x`])),
+  'compose cp': '--project-name x x:/x -',
   'compose exec': '--project-name x x true',
   'compose run': `--file ${stackFile} --project-name x x`,
   'config create': 'x -',
