@@ -1,4 +1,5 @@
-// Counts the consecutive failures of a slot's tasks. Only a successful task resets the count; updates, drains and lost nodes do not.
+// Counts the consecutive failures of a slot's tasks. Only a successful task or a stop of the service resets the count; updates, drains and
+// lost nodes do not.
 
 import { parseTime } from '../../lib/time/clock.ts'
 import { specsEqual } from '../spec-equality.ts'
@@ -39,6 +40,10 @@ export function failureSeries<T extends SlotTask>(tasks: readonly T[], nowMs: nu
     // The task history can have a gap: it keeps the tasks of a silent node, and deletes newer ones instead.
     if (at > 0 && task.origin?.predecessorId && !tasks.some(({ id }) => id === task.origin?.predecessorId))
       series ??= forgottenSeries(task)
+    if (task.isStoppedWithService) {
+      series = undefined
+      continue
+    }
     if (!next && !hasExited(task)) break
     // The successor's creation time is used as the task's end time.
     const lifeMs = Math.max(0, (next ? parseTime(next.meta.createdAt) : nowMs) - startMs(task))

@@ -37,7 +37,7 @@ export interface SlotFacts<T extends SlotTask> {
   readonly task: T
   /** The task that clients reach. During an update or a drain, it may be older than `task`. */
   readonly serving: T | undefined
-  /** the newest task that has ended without being stopped */
+  /** the newest task that has ended without being stopped, since the service was last started */
   readonly ended: T | undefined
 }
 
@@ -62,7 +62,8 @@ export function slotCondition<T extends SlotTask>(
   const sorted = tasks.toSorted(oldestFirst)
   const task = sorted.findLast(isWanted) ?? sorted.at(-1)!
   const serving = sorted.findLast((one) => serves(one) && !observation.isNodeDown(one.nodeId))
-  const ended = sorted.findLast(hasExited)
+  const stoppedAt = sorted.findLastIndex((one) => one.isStoppedWithService && one !== task)
+  const ended = sorted.findLast((one, at) => hasExited(one) && (at > stoppedAt || one === task))
   const facts = { task, serving, ended }
   // The managers shut down a failed or completed task and create its successor in one transaction. So if there is no successor, none will
   // come.

@@ -19,6 +19,7 @@ export interface SlotTask
     | 'origin'
     | 'isRetriedElsewhere'
     | 'createdIndex'
+    | 'isStoppedWithService'
   > {
   readonly placement?: { readonly at: string }
   readonly meta: Pick<Task['meta'], 'createdAt' | 'version'>

@@ -12,7 +12,7 @@ import type { StoreView } from '../store/types.ts'
 import { isToBeRepeated } from '../tasks/migrations.ts'
 import { isGlobal } from '../tasks/service-settings.ts'
 import { isDown, isLive, mayRun, newest, slotsOf } from '../tasks/slots.ts'
-import { awaitsStart } from '../tasks/stopped-service.ts'
+import { withoutTasksBeforeStop } from '../tasks/stopped-service.ts'
 import { differenceOf, revisionsIn } from './history.ts'
 
 /** Polling interval, because some time limits of a watch expire without an event. */
@@ -136,8 +136,7 @@ function tasksOf(view: StoreView, service: Service, upToDate = true): readonly T
     !isLive(task) &&
     mayRun(task) &&
     isDown(view.get('node', task.nodeId))
-  return view
-    .tasksOfService(service.id)
+  return withoutTasksBeforeStop(service, view.tasksOfService(service.id))
     .filter((task) => isUpToDate(view, task) === upToDate && !isGivenUp(task) && !isToBeRepeated(view, service, task))
     .map((task) => taskJson(unquoted(task)))
 }
@@ -146,10 +145,7 @@ function tasksOf(view: StoreView, service: Service, upToDate = true): readonly T
 function withoutEarlierRuns(view: StoreView, service: Service, tasks: readonly TaskJson[]): readonly TaskJson[] {
   const slots = slotsOf(view.tasksOfService(service.id), isGlobal(service.spec))
   const last = new Set(slots.map((slot) => newest(slot.tasks)?.id))
-  const isAsked = (id: string): boolean => {
-    const task = view.get('task', id)!
-    return task.leaving?.kind === 'release' || awaitsStart(task)
-  }
+  const isAsked = (id: string): boolean => view.get('task', id)?.leaving?.kind === 'release'
   return tasks.filter(({ ID, Status }) => !isAsked(ID) && (Status.State !== 'complete' || last.has(ID)))
 }
 

@@ -2,7 +2,8 @@
 // returns as it was, whatever its restart policy says.
 
 import type { Service, Task } from '../../api/objects.ts'
-import { isLive, isOlder, newest } from './slots.ts'
+import { isGlobal } from './service-settings.ts'
+import { isLive, isOlder, newest, slotsOf } from './slots.ts'
 
 /** The service without its stop. Runs that were due meanwhile are not made up for. */
 export function withoutStop(service: Service, wallMs: number): Service {
@@ -26,4 +27,10 @@ export function awaitsStart(task: Task): boolean {
 export function tasksSinceStop(tasks: readonly Task[]): readonly Task[] | undefined {
   const last = newest(tasks.filter(awaitsStart))
   return last && tasks.filter((task) => isOlder(last, task))
+}
+
+/** Leaves out what each slot ran up to the service's last stop. A job keeps all, because its completions count across a stop. */
+export function withoutTasksBeforeStop(service: Service, tasks: readonly Task[]): readonly Task[] {
+  if (service.jobStatus || !tasks.some(awaitsStart)) return tasks
+  return slotsOf(tasks, isGlobal(service.spec)).flatMap((slot) => tasksSinceStop(slot.tasks) ?? slot.tasks)
 }
