@@ -3,7 +3,7 @@
 import { dependenciesOf } from '../../../api/depends-on.ts'
 import type { NodeJson, ServiceJson, TaskJson } from '../../../api/docker-json.ts'
 import { networkOwnerName } from '../../../api/service-labels.ts'
-import { isTerminal, type ServiceSpec } from '../../../api/spec.ts'
+import type { ServiceSpec } from '../../../api/spec.ts'
 import { groupBy } from '../../../lib/collections/group-by.ts'
 import { quote } from '../../../lib/go-text/fmt.ts'
 import type { Context } from '../../command.ts'
@@ -15,6 +15,7 @@ import { neededServices } from '../stack/remove-in-order.ts'
 import { plannedFilters, stackServices } from '../stack/stack-objects.ts'
 import { type StackReading, waitForServices } from '../stack/wait.ts'
 import { isStillDue } from './is-still-due.ts'
+import { pastTasks } from './past-tasks.ts'
 import { deployedServices } from './services.ts'
 import { setRunning } from './set-running.ts'
 
@@ -72,12 +73,7 @@ async function startStopped(
     .filter(({ Spec, JobStatus }) => !JobStatus && !steps.some(({ service }) => service === Spec.Name))
     .filter((service) => service.StoppedAt || isStillDue(service, before, nodes, context.clock.wallMs()))
     .map(({ ID, Spec }) => ({ id: ID, name: Spec.Name ?? '', before: Spec }))
-  const past = new Set(
-    before
-      .filter(({ ServiceID }) => stopped.some(({ ID }) => ID === ServiceID))
-      .filter(({ Status }) => isTerminal(Status.State) && Status.State !== 'complete')
-      .map(({ ID }) => ID),
-  )
+  const past = pastTasks(before.filter(({ ServiceID }) => stopped.some(({ ID }) => ID === ServiceID)))
   if (servers.length > 0)
     await waitForServices(context, stack, servers, {
       ...options,
