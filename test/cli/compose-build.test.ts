@@ -3,6 +3,8 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
+import type { Context } from '../../src/cli/command.ts'
+import { PulledImages } from '../../src/cli/commands/up/pulled-images.ts'
 import { swarmctl } from './compose-run.ts'
 import { project } from './up-project.ts'
 
@@ -33,3 +35,25 @@ t.test('the flags reach the build of the named service, and the cluster stays as
   )
   t.strictSame(names(), [])
 })
+
+t.test(
+  'up --no-build repeats only a build of compose build, and only while the file names the same image',
+  async (t) => {
+    const file = (tag: string) => ({ 'compose.yaml': `services: {app: {image: 'app:${tag}', build: .}}` })
+    const { root, socket, up, write, store, container } = await project(t, file('1'))
+    await up('--no-build')
+    const context = { config: { directory: join(root, '.docker') } } as Context
+    const pulled = new PulledImages(context, store.cluster()!.id, 'myshop')
+    const builds = async (remembered: { readonly tag?: string }, ...flags: readonly string[]): Promise<boolean> => {
+      pulled.write({ myshop_app: { image: '', before: container('myshop_app').Image!, ...remembered } })
+      const words = ['compose', 'up', '--dry-run', '--pull', 'never', ...flags]
+      const { exitCode, stdout, stderr } = await swarmctl(words, { HOME: root, DOCKER_HOST: `unix://${socket}` })
+      t.equal(exitCode, 0, stderr)
+      return stdout.includes('The build may change: myshop_app')
+    }
+    t.strictSame([await builds({}), await builds({}, '--no-build')], [true, false], 'after run --build')
+    t.equal(await builds({ tag: 'app:1' }, '--no-build'), true)
+    write(file('2'))
+    t.equal(await builds({ tag: 'app:1' }, '--no-build'), false)
+  },
+)

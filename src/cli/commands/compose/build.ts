@@ -40,7 +40,7 @@ export async function build(context: Context, flags: Flags, names: readonly stri
     .map((key) => {
       const name = scopedName(stack, key)
       const before = current.find(({ Spec }) => Spec.Name === name)?.Spec.TaskTemplate?.ContainerSpec?.Image ?? ''
-      return [name, { image: '', before, flags: repeated }] as const
+      return [name, { image: '', before, flags: repeated, tag: loaded.services.get(key)?.image ?? '' }] as const
     })
   store.write({ ...store.read(), ...Object.fromEntries(built) })
 }

@@ -127,7 +127,7 @@ export async function planProject(
   const node = projectNode(given.maybe('node'), current, nodes)
   const pulled = new PulledImages(context, info.Swarm?.Cluster?.ID ?? '', stack)
   const remembered = pulled.read()
-  const behind = waitingBuilds(remembered, current)
+  const behind = waitingBuilds(stack, loaded.model, remembered, current)
   const builds = await planBuilds(withScale(stack, loaded.model, choice.scale ?? new Map()), {
     ...{ stack, mode: choice.builds, isDryRun, selected, current, behind },
     exists: (image) => imageExists(context, image, role === undefined),
@@ -185,11 +185,11 @@ export async function planProject(
   for (const text of unread) context.stderr.write(`${text}\n`)
   const built =
     isDryRun || choice.builds === 'always' ? {} : behindBuilds(stack, loaded.model, prepared.desired, current)
-  const waiting = Object.entries(built).filter(
-    ([name]) => choice.isOneOff || !prepared.desired.services.some(({ Spec }) => Spec.Name === name),
-  )
-  if (waiting.length > 0)
-    pulled.write({ ...remembered, ...Object.fromEntries(waiting), ...(choice.builds !== 'asked' && behind) })
+  const waiting = Object.entries(built)
+    .filter(([name]) => choice.isOneOff || !prepared.desired.services.some(({ Spec }) => Spec.Name === name))
+    // --build has built without the flags of an earlier `compose build`.
+    .map(([name, build]) => [name, { ...behind[name], ...build, ...(choice.builds === 'asked' && { flags: {} }) }])
+  if (waiting.length > 0) pulled.write({ ...remembered, ...Object.fromEntries(waiting) })
   const volumes = await withUnsurveyed(client, stack, known, installation, prepared.desired)
   const facts = { current, volumes, nodes, info, isAdmin: role === undefined, installation, exposed }
   return { ...facts, project, flags, paths: loaded.paths, prepared, pulled, containerNames, skipped: builds.skipped }

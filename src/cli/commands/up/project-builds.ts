@@ -10,7 +10,7 @@ import { CliError } from '../../line/cli-error.ts'
 import type { Flags } from '../../line/flags.ts'
 import { type DesiredStack, withSpecs } from '../stack/desired-stack.ts'
 import { withUsedObjects } from './project-defaults.ts'
-import type { BuildFlags, Pulled } from './pulled-images.ts'
+import type { BuildFlags, Pulled, PulledImage } from './pulled-images.ts'
 
 /**
  * - `always`, and `never` with --no-build, are those of `up`, which prefers the image that the file names
@@ -56,10 +56,8 @@ export function buildMode(
 
 /** @throws {CliError} if a service needs a build, and must not get one */
 export async function planBuilds(given: ComposeModel, choice: BuildChoice): Promise<ProjectBuilds> {
-  const { stack, mode, isDryRun, selected, behind } = choice
-  const model = withBuildFlags(given, (key) =>
-    repeatsBuilds(mode) ? behind[scopedName(stack, key)]?.flags : undefined,
-  )
+  const { stack, mode, isDryRun, selected } = choice
+  const model = withBuildFlags(given, (key) => repeatedBuild(scopedName(stack, key), choice)?.flags)
   const services = new Map(model.services)
   const [unbuilt, skipped, warnings]: [string[], string[], string[]] = [[], [], []]
   for (const [key, service] of model.services) {
@@ -86,19 +84,29 @@ export async function planBuilds(given: ComposeModel, choice: BuildChoice): Prom
   return { model: withUsedObjects(stack, { ...model, services }), unbuilt, skipped, warnings }
 }
 
-function repeatsBuilds(mode: BuildMode): boolean {
-  return mode === 'missing' || mode === 'last'
+/** With --no-build, only `compose build` counts: the user has asked for that build in a command of its own. */
+function repeatedBuild(name: string, { mode, behind }: BuildChoice): PulledImage | undefined {
+  const build = behind[name]
+  return mode === 'missing' || (mode === 'last' && build?.tag !== undefined) ? build : undefined
 }
 
 /** The remembered builds of the services whose image nobody has changed since. */
-export function waitingBuilds(remembered: Pulled, current: readonly ServiceSpec[]): Pulled {
-  const deployed = (name: string): string =>
-    current.find(({ Name }) => Name === name)?.TaskTemplate?.ContainerSpec?.Image ?? ''
-  return Object.fromEntries(
-    Object.entries(remembered).filter(
-      ([name, { image, before }]) => image === '' && [before, ''].includes(deployed(name)),
-    ),
-  )
+export function waitingBuilds(
+  stack: string,
+  model: ComposeModel,
+  remembered: Pulled,
+  current: readonly ServiceSpec[],
+): Pulled {
+  const waiting = [...model.services].flatMap(([key, { image = '' }]) => {
+    const name = scopedName(stack, key)
+    const build = remembered[name]
+    if (build?.image !== '') return []
+    const deployed = current.find(({ Name }) => Name === name)?.TaskTemplate?.ContainerSpec?.Image
+    const isValid =
+      deployed === undefined ? build.tag === image : deployed === build.before && (build.tag ?? image) === image
+    return isValid ? [[name, build] as const] : []
+  })
+  return Object.fromEntries(waiting)
 }
 
 export function withBuildFlags(model: ComposeModel, flagsOf: (key: string) => BuildFlags | undefined): ComposeModel {
@@ -132,7 +140,7 @@ async function sourceOf(
     mode === 'always' ||
     mode === 'asked' ||
     (mode === 'missing' && pull_policy === 'build') ||
-    (repeatsBuilds(mode) && name in choice.behind)
+    repeatedBuild(name, choice)
   )
     return 'build'
   if (image && mode === 'never') return 'image'

@@ -23,6 +23,8 @@ export interface PulledImage {
   readonly before: string
   /** those that the repeated build needs to give the same image */
   readonly flags?: BuildFlags
+  /** Only for a build of `compose build`: the service's `image` in the file then, or empty. The build is void once the file names another. */
+  readonly tag?: string
 }
 
 /** by the service's name */
