@@ -37,7 +37,7 @@ export interface OneOffRequest {
   readonly Env?: readonly string[]
   readonly User?: string
   readonly WorkingDir?: string
-  /** Gives the container the service's host name, without a DNS record. Ignored below feature level 17. */
+  /** Gives the container the service's host name, without a DNS record, unless it would hide the service's server. Ignored below feature level 17. */
   readonly HasHostname?: boolean
   /** further mounts; each replaces the service's mount at its target. Needs feature level 17 */
   readonly Mounts?: readonly MountSpec[]

@@ -11,6 +11,10 @@ export function runServiceName(service: string, id: string): string {
   return `${service.slice(0, ROOM_FOR_NAME)}-run-${id.slice(0, ID_CHARACTERS)}`
 }
 
+export function isRunServiceOf(name: string, service: string): boolean {
+  return name === runServiceName(service, name.slice(-ID_CHARACTERS))
+}
+
 /** Decides by the shape of the spec, because older clients and stored releases have no label for it. */
 export function isRunService({ Name = '', Labels, Mode, EndpointSpec }: ServiceSpec): boolean {
   return (

@@ -4,6 +4,7 @@ import t from 'tap'
 import type { Task } from '../../src/api/objects.ts'
 import { ONE_OFF_LEASE_MS, type OneOffJson, type OneOffRequest } from '../../src/api/one-off.ts'
 import type { MountSpec, ServiceSpec } from '../../src/api/spec.ts'
+import { createNetwork } from '../../src/manager/control/networks/networks.ts'
 import { createOneOff, oneOffJson, renewOneOff } from '../../src/manager/control/services/one-offs.ts'
 import { ReleasedStack, shopService } from './support/released-stack.ts'
 
@@ -131,4 +132,36 @@ t.test('a command is refused at once if the node of its path cannot run it', asy
   await t.rejects(create(shop, replacing), { message: /which is paused/ })
   await shop.deploy([mounting('web', nodeId, UPLOADS)])
   await t.rejects(create(shop, replacing), { message: /the constraints of web exclude/ })
+})
+
+t.test('a command lacks the host name only if that would hide a server of its own service', async (t) => {
+  const shop = await ReleasedStack.start(t)
+  const { cluster } = shop
+  const Target = await shop.request((context) => createNetwork(context, { Name: 'net' }))
+  const named = (name: string, image: string, Hostname: string, more: ServiceSpec = {}): ServiceSpec =>
+    shopService(name, image, {
+      TaskTemplate: { ContainerSpec: { Hostname }, Networks: [{ Target, Aliases: [`${name}-alias`] }] },
+      ...more,
+    })
+  const none = { Mode: { Replicated: { Replicas: 0 } } }
+  const hidden = [
+    named('a', 'ok:listens-5432', 'a'),
+    named('b', 'ok:listens-5432', 'B-alias.example.org'),
+    shopService('b-run-abcde', 'ok', {
+      ...none,
+      Labels: { 'io.swarmctl.image-volumes': 'drop' },
+      EndpointSpec: { Mode: 'dnsrr' },
+      TaskTemplate: { ContainerSpec: { Hostname: 'b-alias' } },
+    }),
+  ]
+  const kept = [named('c', 'ok:listens-5432', 'other'), named('d', 'ok:listens-0', 'd'), named('e', 'ok', 'e', none)]
+  await shop.deploy([...hidden.slice(0, 2), ...kept])
+  await cluster.create('temporary', hidden[2]!)
+  await shop.pass(1_000)
+  const hostnames = []
+  for (const { Name = '' } of [...hidden, ...kept]) {
+    const id = await shop.request((context) => createOneOff(context, Name, { Cmd: ['shell'], HasHostname: true }))
+    hostnames.push(cluster.service(id).spec.TaskTemplate?.ContainerSpec?.Hostname)
+  }
+  t.strictSame(hostnames, [undefined, undefined, undefined, 'other', 'd', 'e'])
 })

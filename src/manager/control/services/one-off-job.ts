@@ -25,6 +25,7 @@ import { mountSettings, slotOf } from '../../tasks/mount-settings.ts'
 import { isJob } from '../../tasks/service-settings.ts'
 import { hasEnded, isLive, isRunning, newest } from '../../tasks/slots.ts'
 import { replicaOf, STAND_IN_MODE, standInLabels, standInTask } from '../../volumes/claims/stand-in.ts'
+import { hostnameHidesServer } from './one-off-hostname.ts'
 import { nodeOfMounts } from './one-off-node.ts'
 
 const ALSO_KEPT = [STACK_LABEL, containerLabel('privileged'), SERVICE.networkOf.label]
@@ -50,7 +51,8 @@ export function oneOffJob(
     added.length > 0
       ? nodeOfMounts(view, slotOf(mounting, standsFor.slot), addedSources, request.NodeID)
       : nodeOfLocalData(view, service, standsFor)
-  const HasHostname = request.HasHostname === true && hasFeature(view.cluster(), 'runMounts')
+  const HasHostname =
+    request.HasHostname === true && hasFeature(view.cluster(), 'runMounts') && !hostnameHidesServer(view, service)
   const wanted: ServiceSpec = {
     ...STAND_IN_MODE,
     Labels: standInLabels(service.spec, ALSO_KEPT),
