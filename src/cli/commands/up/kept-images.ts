@@ -1,6 +1,7 @@
 // Pins a service that starts on existing data to its previous image. Compose does not pull an image that is present, so a tag such as
 // `latest` may stand for a much newer version in the registry, which could not read the data or would convert it. A service that returns
-// after `down SERVICE` keeps its image even without data, because it may convert that of another service.
+// after `down SERVICE` keeps its image even without data, because it may convert that of another service. But it follows
+// the services with the same tag that have changed meanwhile.
 
 import { parseBuiltImage } from '../../../api/images/built-image.ts'
 import { isImageId } from '../../../api/images/image-id.ts'
@@ -34,6 +35,8 @@ export interface ImageFate {
   /** the image that the service keeps; undefined if it gets the one in its spec */
   readonly kept?: string
   readonly line?: string
+  /** the release from which `kept` comes, if the service returns after `down SERVICE` */
+  readonly release?: ReleaseJson
 }
 
 interface Inspected {
@@ -50,16 +53,16 @@ const SHOWN_DIGEST = 'sha256:'.length + 12
  * @param isPulled whether the user has asked for the registry's image
  */
 export async function imageFate(site: ImageSite, spec: ServiceSpec, isPulled: boolean): Promise<ImageFate> {
-  const wanted = spec.TaskTemplate?.ContainerSpec?.Image ?? ''
+  const wanted = imageOf(spec)
   const tag = withDefaultTag(spec.Labels?.[STACK_IMAGE_LABEL] ?? '')
   if (parseBuiltImage(wanted) || parseReference(tag)?.digest !== '' || pullPolicy(spec.Labels) === 'never') return {}
   const container = site.installation.containers.find(({ service }) => service === spec.Name)
   const head = `Image of ${spec.Name}: ${printable(tag)}`
   const hasData = site.data.homesOf(spec).length > 0
   const served = hasData || isPulled ? undefined : await servedImage(site, spec, tag)
-  if (served === wanted) return { kept: served, line: `${head} stays as it was` }
+  if (served?.kept === wanted) return { ...served, line: `${head} stays as it was` }
   if (served)
-    return { kept: served, line: `${head} stays at ${shortId(served)}, which it ran before.${offerOf(wanted)}` }
+    return { ...served, line: `${head} stays at ${shortId(served.kept)}, which it ran before.${offerOf(wanted)}` }
   if (container && withDefaultTag(container.image) !== tag)
     return { line: `${head} replaces ${printable(container.image)}, as the file says` }
   const had = hasData || container ? await formerImage(site, spec, tag) : undefined
@@ -74,6 +77,48 @@ export async function imageFate(site: ImageSite, spec: ServiceSpec, isPulled: bo
   return { kept: had, line: `${head} stays at ${shortId(had)}, which has written its data.${offerOf(wanted)}` }
 }
 
+/**
+ * Gives each returning service the image of another one with its tag, if that has changed since they ran together. A worker must not run
+ * an older version than its application.
+ * @param fates of the new services, by name
+ * @param wanted the services of this `up`
+ */
+export function withSiblingImages(
+  fates: ReadonlyMap<string, ImageFate>,
+  wanted: readonly ServiceSpec[],
+  current: readonly ServiceSpec[],
+): ReadonlyMap<string, ImageFate> {
+  const images = new Map(current.map((spec) => [spec.Name ?? '', imageOf(spec)]))
+  for (const spec of wanted) {
+    const { Name = '' } = spec
+    const { kept = imageOf(spec), release } = fates.get(Name) ?? {}
+    // A spec without a digest leaves a deployed service with the one that it has for this tag.
+    if (!release && displayImage(images.get(Name) ?? '') !== withDefaultTag(kept)) images.set(Name, kept)
+  }
+  const result = new Map(fates)
+  const returning = [...fates].flatMap(([name, { kept, release }]) =>
+    kept && release ? [{ name, kept, release }] : [],
+  )
+  for (const { name, kept, release } of returning.sort((a, b) => b.release.Number - a.release.Number)) {
+    const tag = displayImage(kept)
+    const siblings = [...images].filter(([, image]) => image.includes('@') && displayImage(image) === tag)
+    const [sibling, image = kept] = siblings.some(([, one]) => one === kept)
+      ? []
+      : (siblings.find(([other, one]) => release.Services?.find(({ Name }) => Name === other)?.Image !== one) ?? [])
+    images.set(name, image)
+    if (sibling)
+      result.set(name, {
+        kept: image,
+        line: `Image of ${name}: ${printable(tag)} changes to ${shortId(image)}, as in ${sibling}`,
+      })
+  }
+  return result
+}
+
+function imageOf({ TaskTemplate }: ServiceSpec): string {
+  return TaskTemplate?.ContainerSpec?.Image ?? ''
+}
+
 function offerOf(wanted: string): string {
   return wanted.includes('@')
     ? ` The registry has ${shortId(wanted)}: to use it, run \`${PROGRAM} compose pull\` before the next up`
@@ -81,12 +126,17 @@ function offerOf(wanted: string): string {
 }
 
 /** The image with which a release has last started the service; undefined if that has another tag, or no digest. */
-async function servedImage({ history }: ImageSite, { Name }: ServiceSpec, tag: string): Promise<string | undefined> {
+async function servedImage(
+  { history }: ImageSite,
+  { Name }: ServiceSpec,
+  tag: string,
+): Promise<{ readonly kept: string; readonly release: ReleaseJson } | undefined> {
   for (const release of await history()) {
     const hasServed =
       isLive(release) || release.Steps.some(({ Service, State }) => Service === Name && State === 'done')
     const image = hasServed ? release.Services?.find((one) => one.Name === Name)?.Image : undefined
-    if (image !== undefined) return image.includes('@') && displayImage(image) === tag ? image : undefined
+    if (image !== undefined)
+      return image.includes('@') && displayImage(image) === tag ? { kept: image, release } : undefined
   }
   return undefined
 }

@@ -27,7 +27,7 @@ import { deadAddressWarnings } from './dead-addresses.ts'
 import { allSpecs, clusterVolumes } from './deployed-project.ts'
 import { endedWarnings } from './ended-services.ts'
 import { keepStopped, retirementText } from './installation.ts'
-import { historyOf, imageFate } from './kept-images.ts'
+import { historyOf, type ImageFate, imageFate, withSiblingImages } from './kept-images.ts'
 import { leftDataText, noteLeftData, plannedLeftDataText } from './left-data.ts'
 import { siblingWarnings } from './lost-neighbours.ts'
 import { movedWarnings, withMovedLabels } from './moved-labels.ts'
@@ -189,12 +189,16 @@ async function withKeptImages(
   const client = await context.client()
   const history = historyOf(new StackReleases(client, context.clock, planned.project.name))
   const site = { client, installation, volumes, data, nodes, history }
+  const wanted = desired.services.map(({ Spec }) => Spec)
+  const fates = new Map<string, ImageFate>()
+  for (const spec of wanted.filter(isNew)) {
+    const isPulled = resolve === 'always' || desired.alwaysResolved?.includes(spec.Name ?? '') === true
+    fates.set(spec.Name ?? '', await imageFate(site, spec, isPulled))
+  }
   const kept = new Map<string | undefined, string>()
   const lines: string[] = []
-  for (const { Spec } of desired.services.filter(({ Spec }) => isNew(Spec))) {
-    const isPulled = resolve === 'always' || desired.alwaysResolved?.includes(Spec.Name ?? '') === true
-    const fate = await imageFate(site, Spec, isPulled)
-    if (fate.kept) kept.set(Spec.Name, fate.kept)
+  for (const [name, fate] of withSiblingImages(fates, wanted, current)) {
+    if (fate.kept) kept.set(name, fate.kept)
     if (fate.line) lines.push(`${fate.line}\n`)
   }
   const pinned = withSpecs(desired, (spec) => (kept.has(spec.Name) ? withImage(spec, kept.get(spec.Name)!) : spec))
