@@ -29,7 +29,7 @@ export function hasDefaultName(spec: ServiceSpec): boolean {
 }
 
 /**
- * The service's `container_name`. Before 0.9.0, `up` stored it only as an alias on each network, where the file's own aliases stand too. So
+ * The service's `container_name`. `up` stores it as an alias on each network, where the file's own aliases stand too. So
  * without the label, it is known only if the networks share no more than one alias beside the service's key.
  */
 export function containerNameOf(spec: ServiceSpec, isOwn: IsOwnNetwork): string | undefined {

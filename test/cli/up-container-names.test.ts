@@ -40,9 +40,13 @@ t.test('a name that two projects have is refused, but a restricted caller learns
 })
 
 t.test('without labels, the aliases or Compose’s container tell the name, and up labels only the rest', async (t) => {
-  const { up, run, store, spec, names } = await project(t, { 'compose.yaml': FILE })
+  // The first release never ends here, and an `up` with its specs would only join it.
+  const first = FILE.replace('replicas: 2', 'replicas: 2, labels: [first]')
+  const { up, run, write, store, spec, names } = await project(t, { 'compose.yaml': first })
   await up()
-  for (const name of names()) await run('service', 'update', '-d', '--no-resolve-image', '--label-rm', LABEL, name)
+  write({ 'compose.yaml': FILE })
+  for (const name of names())
+    await run('service', 'update', '-d', '--no-resolve-image', '--label-rm', LABEL, '--label-rm', 'first', name)
   const stopped = [{ 'com.docker.compose.project': 'myshop', 'com.docker.compose.service': 'vpn' }]
   t.strictSame(
     ['shop-db', 'redis', 'post', 'smtp', 'tunnel'].map((name) => projectReference(store, name)),
@@ -58,4 +62,13 @@ t.test('without labels, the aliases or Compose’s container tell the name, and 
     ['post', 'tunnel'],
   )
   t.match((await up()).stdout, 'is unchanged')
+})
+
+t.test('up writes no label where the aliases tell the name, since the up of 0.8.0 would remove it', async (t) => {
+  const { up, spec, names } = await project(t, { 'compose.yaml': FILE })
+  await up()
+  t.strictSame(
+    names().flatMap((name) => spec(name).Labels?.[LABEL] ?? []),
+    ['post', 'tunnel'],
+  )
 })

@@ -1,4 +1,5 @@
-// Stores each `container_name` in a label, which replaces no task, and tells the user of a move where those names work now. Pure.
+// Stores a `container_name` that the aliases do not tell in a label, which replaces no task, and tells the user of a move where those
+// names work now. Pure.
 
 import { containerNameOf } from '../../../api/container-names.ts'
 import { LEVELS } from '../../../api/feature-levels.ts'
@@ -49,10 +50,11 @@ export function withContainerNames(desired: DesiredStack, plan: StackPlan, names
   const isOwn = (network: string): boolean => desired.networks.own.some(({ Name }) => Name === network)
   const next = withSpecs(desired, (spec) => {
     const name = names.get(spec.Name ?? '')
-    if (name === undefined || name === spec.Labels?.[CONTAINER_NAME_LABEL]) return spec
+    // The `up` of 0.8.0 would make a release to remove a label, so none is written without need.
+    if (name === undefined || name === containerNameOf(spec, isOwn)) return spec
     const action = plan.Actions.find(({ Kind, Name }) => Kind === 'service' && Name === spec.Name)?.Action
-    // A new spec would run a job or a migration again, and is not worth a release if the aliases tell the name.
-    const isSpared = hasJobMode(spec) || releaseSteps(spec.Labels).length > 0 || containerNameOf(spec, isOwn) === name
+    // A new spec would run a job or a migration again.
+    const isSpared = hasJobMode(spec) || releaseSteps(spec.Labels).length > 0
     return action === 'none' && isSpared ? spec : named(spec, name)
   })
   if (next.services.every(({ Spec }, at) => Spec === desired.services[at]?.Spec)) return desired
