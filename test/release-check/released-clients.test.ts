@@ -219,6 +219,7 @@ async function useVolumes(client: Client): Promise<void> {
   await client.runs('volume restore -i rows.tar rows', /is restored/)
   await client.runs(`volume use ${/rows\.replaced-\S+/.exec(await client.runs('volume ls'))?.[0]}`)
   await client.runs('volume check')
+  await client.runs('volume dismiss rows')
   await client.runs('volume rm rows')
   await client.runs('volume prune --force')
 }
