@@ -1,7 +1,7 @@
 // The commands of `swarmctl compose`: Docker Compose's everyday commands for the project in this folder.
 
 import type { Command } from '../../command.ts'
-import { SWARMD_SOCKET } from '../../docker/address.ts'
+import { CLUSTER_SOCKET } from '../../docker/address.ts'
 import { environmentType, type Flag, intType, listType, quietFlag, textType } from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'
 import { logsCommand } from '../service/commands.ts'
@@ -267,10 +267,7 @@ export const COMPOSE_ADVICE: Readonly<Record<string, string>> = {
   ...each('attach', `use \`${PROGRAM} compose logs -f\` or \`${PROGRAM} compose exec\``),
   ...each('create', `use \`${PROGRAM} compose up -d\``),
   ...each('pause unpause', `use \`${PROGRAM} compose stop\` and \`${PROGRAM} compose start\``),
-  ...each(
-    'commit events export',
-    `run \`docker\` with the socket ${SWARMD_SOCKET.replace(/[^/]+$/, 'cluster.sock')} of a manager`,
-  ),
+  ...each('commit events export', `run \`docker\` with the socket ${CLUSTER_SOCKET} of a manager`),
   ...each('images port', `use \`${PROGRAM} compose ps\``),
   ...each('ls', `use \`${PROGRAM} stack ls\``),
   ...each('bridge publish push', 'use `docker compose` for that; a cluster needs no registry for its builds'),

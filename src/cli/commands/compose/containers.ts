@@ -3,7 +3,7 @@
 import { newestFirst } from '../../../api/convergence/slot-state.ts'
 import type { NodeJson, ServiceJson, TaskJson } from '../../../api/docker-json.ts'
 import { oneOffName } from '../../../api/hooks/step-job.ts'
-import { isRunService, runServiceName } from '../../../api/run-service.ts'
+import { isRunService, isRunServiceOf } from '../../../api/run-service.ts'
 import { isTerminal } from '../../../api/spec.ts'
 import { groupBy } from '../../../lib/collections/group-by.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
@@ -93,6 +93,6 @@ function oneOffsOf({ Spec: { Name = '' } }: ServiceJson, all: readonly ServiceJs
   const temporary = all
     .filter(({ Spec }) => isRunService(Spec))
     .map(({ Spec }) => Spec.Name ?? '')
-    .filter((name) => name === runServiceName(Name, name.split('-').at(-1) ?? ''))
+    .filter((name) => isRunServiceOf(name, Name))
   return all.filter(({ ID, Spec }) => [Name, ...temporary].some((name) => Spec.Name === oneOffName(name, ID)))
 }
