@@ -92,6 +92,8 @@ export interface ImageRequest {
   readonly taskId: string
   /** The pull has failed or stalled without a refusal, or the registry has refused the stored login for a digest. */
   readonly isRegistryDown?: boolean
+  /** The registry has refused the image's digest, but not for the login. A leader before 0.9.0 ignores this, and refuses at once. */
+  readonly isDeleted?: boolean
   /** true: the request is for the image that the service is being updated to, not for the task's current image. */
   readonly isNext?: boolean
 }

@@ -149,6 +149,27 @@ t.test('the result is asked for only while a successor cannot be prepared', asyn
   await world.stopLeading()
 })
 
+t.test('a deleted digest comes only from the containers of a service that runs it now', async (t) => {
+  const world = await Dispatched.start(...NODES)
+  const senders = (taskId: string) => sendersTo(world, taskId, { isRegistryDown: false, isDeleted: true })
+  const ended = (task: Task): Task => ({ ...task, status: { ...task.status, state: 'shutdown' } })
+  const ids = ['web', 'sibling', 'stranger']
+  await create(world, service('web', OLD), service('sibling', OLD), service('stranger', OLD, 'other', ''))
+  await create(world, ended(running('a', 'web', 'w1')), ...ids.map((id) => preparing(id, id, 'w2')))
+  t.same(ids.map(senders), [['w1'], [], []])
+  await create(world, running('borrowed', 'stranger', 'w1'))
+  t.same(senders('stranger'), [], "a container of another login's image proves nothing")
+  await create(world, preparing('typo', 'web', 'w2', { Image: OLD.replace('app', 'ap') }))
+  t.same(senders('typo'), [], 'the same digest in another repository is a deployment')
+  await create(world, running('b', 'web', 'w3', NEW))
+  t.same(senders('web'), [], 'so is the return to an earlier image')
+  await create(world, running('c', 'web', 'm1'), running('d', 'web', 'w3', NEW))
+  t.same(senders('web'), ['m1', 'w1'], 'unless a task still runs it')
+  await create(world, running('e', 'web', 'w1', 'app:1'), preparing('tag', 'web', 'w2', { Image: 'app:1' }))
+  t.same(senders('tag'), ['refused'])
+  await world.stopLeading()
+})
+
 t.test('while the registry is down, an image comes only from tasks with the same stack and login', async (t) => {
   const world = await Dispatched.start(...NODES)
   const others = [service('sibling', OLD), service('no-login', OLD, 'shop', ''), service('stranger', OLD, 'other')]

@@ -1,5 +1,5 @@
-// Images while a real registry is down or hangs, and ahead of an update. n1 is the manager; n1 and n3 have the classic image store, n2 has
-// containerd's.
+// Images while a real registry is down, hangs or has deleted them, and ahead of an update. n1 is the manager; n1 and n3 have the classic
+// image store, n2 has containerd's.
 
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
@@ -125,6 +125,28 @@ test('a drain with a registry that hangs moves the task', async (t) => {
   t.ok(await runs('drained', n2, 'drained'))
   await cluster.swarmctl(n1, 'node', 'update', '--availability', 'active', 'n3')
   await service('rm', 'drained')
+})
+
+test('a drain gets a deleted digest from the node that runs it, and a new service does not', async (t) => {
+  const availability = (value: string, host: LabHost) =>
+    cluster.swarmctl(n1, 'node', 'update', '--availability', value, host.name)
+  for (const [from, to] of [
+    [n2, n3],
+    [n3, n2],
+  ] as const) {
+    const deleted = `deleted-${from.name}`
+    await availability('pause', to)
+    await create(deleted, await publish(`${deleted}:1`, deleted), LOGIN, '--constraint', 'node.role==worker')
+    await runs(deleted, from, deleted)
+    registry.delete(deleted)
+    await availability('active', to)
+    await availability('drain', from)
+    t.ok(await runs(deleted, to, deleted))
+    await availability('active', from)
+    await create('late', await imageOf(deleted), LOGIN, '--no-resolve-image', ...on(to))
+    t.match(await rejection('late', to), /(not found|manifest unknown) \(No such image: /)
+    await service('rm', deleted, 'late')
+  }
 })
 
 test("a peer stands in for an expired login, but sends no unknown or other service's image", async (t) => {

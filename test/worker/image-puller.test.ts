@@ -10,7 +10,7 @@ import { pullPolicy } from '../../src/api/service-labels.ts'
 import { errorCode, errorMessage } from '../../src/lib/errors.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import { EngineClient } from '../../src/worker/docker/engine-client.ts'
-import { ImageFetcher } from '../../src/worker/docker/image-fetcher.ts'
+import { type AskPeers, ImageFetcher } from '../../src/worker/docker/image-fetcher.ts'
 import { ImagePuller, PULL_TIMEOUT_MS, PullWatch, STALL_MS } from '../../src/worker/docker/image-puller.ts'
 import { isPullRefusal, missingImageText } from '../../src/worker/docker/pull-refusal.ts'
 import { VirtualClock } from '../sim/world/virtual-clock.ts'
@@ -157,9 +157,9 @@ t.test('a pull that nobody waits for any more is cancelled', async (t) => {
 
 /** Fetches the image of the service `web`. Its peers bring a copy unless `peerProblem` is set. */
 function fetching(image: string, peerProblem = '', registryAuth = '') {
-  const asked: boolean[] = []
-  const askPeers = async (isRegistryDown: boolean): Promise<string> => {
-    asked.push(isRegistryDown)
+  const asked: string[] = []
+  const askPeers: AskPeers = async ({ isRegistryDown, isDeleted }) => {
+    asked.push(isRegistryDown ? 'down' : isDeleted ? 'deleted' : 'by name')
     if (peerProblem === '') present.add(copyName('web', image))
     return peerProblem
   }
@@ -182,14 +182,14 @@ t.test('a peer sends the image if the registry fails, and the copy of a digest n
   t.same(await first.result, { kind: 'present', name: copyName('web', image) })
   const later = fetching(image)
   t.same(await later.result, await first.result)
-  t.same([first.asked, later.asked, pulls], [[true], [], []])
+  t.same([first.asked, later.asked, pulls], [['down'], [], []])
 })
 
 t.test('after a refusal, a peer is asked for an image that a recovery has loaded', async (t) => {
   const { asked, result } = fetching('recovered:1', 'no manager that is up has the image')
   await failPull('pull access denied for recovered, repository does not exist')
   t.match(await result, { kind: 'missing', problem: /; no manager that is up has the image$/ })
-  t.same(asked, [false])
+  t.same(asked, ['by name'])
 })
 
 t.test('after a refusal, neither a peer nor the earlier copy of a tag counts', async (t) => {
@@ -200,18 +200,27 @@ t.test('after a refusal, neither a peer nor the earlier copy of a tag counts', a
   t.same(asked, [])
 })
 
-t.test('after a refusal, a peer sends only a digest whose stored login has expired', async (t) => {
+t.test('after a refusal, a peer sends only a digest that is deleted or whose stored login has expired', async (t) => {
   const login = encodeLogin({ username: 'ann', password: 'old' })
   for (const [image, registryAuth, error, kind] of [
     [`expired@${DIGEST}`, login, 'denied', 'present'],
     ['expired:1', login, 'denied', 'missing'],
     [`anonymous@${DIGEST}`, '', 'denied', 'missing'],
-    [`deleted@${DIGEST}`, login, 'manifest unknown', 'missing'],
+    [`deleted@${DIGEST}`, login, 'manifest unknown', 'present'],
+    [`public@${DIGEST}`, '', 'manifest unknown', 'present'],
+    ['deleted:1', login, 'manifest unknown', 'missing'],
   ] as const) {
     const { result } = fetching(image, '', registryAuth)
     await failPull(error)
     t.equal((await result).kind, kind, image)
   }
+})
+
+t.test("a deleted digest that no peer sends fails with the registry's text, and counts as no outage", async (t) => {
+  const { asked, result } = fetching(`nowhere@${DIGEST}`, 'the image of this task comes from its registry')
+  await failPull('manifest unknown')
+  t.same(await result, { kind: 'missing', problem: 'manifest unknown', isRefused: true })
+  t.same(asked, ['deleted'])
 })
 
 t.test('a stalled pull gives way to a peer', async (t) => {
@@ -295,7 +304,7 @@ t.test("only a registry's own error is a refusal, whatever the image is called",
 
 t.test('if the engine knows only a status, a look-up shows whether a proxy has sent it', async (t) => {
   for (const [image, lookUp, asksPeers] of [
-    ['behind:1', 'unknown: 404 page not found\n', [true]],
+    ['behind:1', 'unknown: 404 page not found\n', ['down']],
     ['absent:1', 'manifest unknown: manifest unknown', []],
   ] as const) {
     lookUps.set(image, lookUp)

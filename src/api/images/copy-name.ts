@@ -1,4 +1,4 @@
-// The name of an image that a node has got from another node while the registry was down.
+// The name of an image that a node has got from another node while the registry was down, or no longer had it.
 
 import { createHash } from 'node:crypto'
 import { repositoryOfImage } from '../validation/image-reference.ts'

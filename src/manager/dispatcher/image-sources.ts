@@ -50,7 +50,7 @@ const MAX_HOLDERS = 5
  * A node gets an image only for a task that it has to start, or that an update or a volume move will give it. Any node may send an image
  * from `--build`, because the name of such an image is a hash of its content. A pushed image must come from a manager, so that a worker
  * cannot choose what other services run. While the registry is down, an image may also come from nodes that have run it for the same
- * service.
+ * service. A digest that the registry has deleted comes only from the containers of a service that runs it now.
  */
 export function imageSources(view: StoreView, nodeId: string, request: ImageRequest): ImageSources {
   const [task, target] = [view.get('task', request.taskId), view.get('node', nodeId)]
@@ -59,11 +59,11 @@ export function imageSources(view: StoreView, nodeId: string, request: ImageRequ
   const image = imageOf(runner)
   const isBuilt = parseBuiltImage(image) !== undefined
   const isByName = comesFromPeers(image, pullPolicy(runner.serviceLabels)) || isRecovered(view, runner)
-  const isFromHolders = request.isRegistryDown === true && !isBuilt
-  if (!isByName && !isFromHolders) return { kind: 'refused', reason: 'the image of this task comes from its registry' }
+  const holders = isBuilt ? undefined : holdersFor(view, runner, request)
+  if (!isByName && !holders) return { kind: 'refused', reason: 'the image of this task comes from its registry' }
   const origins = [
     ...(isByName ? originsByName(view, runner, target) : []),
-    ...(isFromHolders ? originsByContainer(view, runner, target) : []),
+    ...originsByContainer(view, runner, target, holders ?? []),
   ]
   const absence = isBuilt
     ? 'no node that is up has the image: deploy again with --build'
@@ -123,13 +123,18 @@ function originsByName(view: StoreView, runner: Runner, target: Node): readonly 
  * The nodes that can send the image because they have a container of it. The target itself may be one of them, if it has the image for
  * another service of the stack.
  */
-function originsByContainer(view: StoreView, runner: Runner, target: Node): readonly ImageOrigin[] {
+function originsByContainer(
+  view: StoreView,
+  runner: Runner,
+  target: Node,
+  tasks: readonly Task[],
+): readonly ImageOrigin[] {
   const [service, image] = [view.get('service', runner.serviceId), imageOf(runner)]
   if (!service) return []
   const name = copyName(service.id, image)
   // An image from a worker cannot be verified. If it ran on a manager with access to the host, that worker could take over the cluster.
   const needsManager = target.role === 'manager' && hasHostAccess(runner)
-  const holders = imageHolders(view, service, image).flatMap(({ nodeId, status }) => {
+  const holders = tasks.flatMap(({ nodeId, status }) => {
     const node = view.get('node', nodeId)
     if (!node || node.status.state === 'down' || (needsManager && node.role !== 'manager')) return []
     // Prefer running tasks: they have the image that the service uses now, even if the tag has changed since an earlier task.
@@ -161,6 +166,26 @@ function isWanted({ desiredState, status }: Task): boolean {
 
 // Decides from which containers a service may get its image while the registry is down. The registry cannot check the login then, so only
 // images that have already run with the same login are allowed.
+
+/** The tasks whose containers may supply the image; undefined if only its registry may. */
+function holdersFor(view: StoreView, runner: Runner, request: ImageRequest): readonly Task[] | undefined {
+  const [service, image] = [view.get('service', runner.serviceId), imageOf(runner)]
+  if (request.isRegistryDown) return service ? imageHolders(view, service, image) : []
+  return request.isDeleted && image.includes('@') ? presentHolders(view, runner.serviceId, image) : undefined
+}
+
+/**
+ * The service's own tasks with a container of exactly this image, the newest first. Empty unless one of them runs, or the service has had
+ * no other image since: anything else is a deployment, which must fail if the registry lacks its image.
+ */
+function presentHolders(view: StoreView, serviceId: string, image: string): readonly Task[] {
+  const tasks = view
+    .tasksOfService(serviceId)
+    .filter(({ status }) => status.container?.ContainerID)
+    .toSorted((one, other) => byAge(other, one))
+  const holders = tasks.filter((task) => imageOf(task) === image)
+  return holders[0] === tasks[0] || holders.some(({ status }) => status.state === 'running') ? holders : []
+}
 
 /**
  * The tasks with a container of the image: the service's own, and those of other services of its stack that have the same registry login.

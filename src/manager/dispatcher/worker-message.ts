@@ -435,6 +435,7 @@ export function parseWorkerMessage(bytes: Uint8Array): WorkerMessage {
         kind: 'image-request',
         taskId: text(message.taskId, 'taskId').slice(0, MAX_ID),
         ...(message.isRegistryDown === true && { isRegistryDown: true }),
+        ...(message.isDeleted === true && { isDeleted: true }),
         ...(message.isNext === true && { isNext: true }),
       }
     case 'programmed':

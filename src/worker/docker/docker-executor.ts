@@ -848,7 +848,7 @@ export class DockerExecutor implements Executor {
 
   #peers(request: ImageRequest, signal: AbortSignal): AskPeers | undefined {
     const { imageFromPeer } = this.#options
-    return imageFromPeer && ((isRegistryDown) => imageFromPeer({ ...request, isRegistryDown }, signal))
+    return imageFromPeer && ((registry) => imageFromPeer({ ...request, ...registry }, signal))
   }
 
   /** Pulls the images of `pre_start` steps now, so that a missing image fails the task before an update stops its predecessor. */

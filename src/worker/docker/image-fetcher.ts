@@ -1,6 +1,7 @@
 // Gets a service's image into the engine: from its registry, or from another node. A failed pull is not fatal, because the engine may
 // already have the image.
 
+import type { ImageRequest } from '../../api/dispatcher.ts'
 import { comesFromPeers } from '../../api/images/comes-from-peers.ts'
 import { copyName } from '../../api/images/copy-name.ts'
 import type { WantedImage } from '../../api/images/next-image.ts'
@@ -15,7 +16,7 @@ import { isRefusedLogin } from './pull-refusal.ts'
 export type FetchedImage = { readonly kind: 'present'; readonly name: string } | MissingImage
 
 /** Asks for the image from another node. Resolves with '' on success, and otherwise with the reason. */
-export type AskPeers = (isRegistryDown: boolean) => Promise<string>
+export type AskPeers = (registry: Pick<ImageRequest, 'isRegistryDown' | 'isDeleted'>) => Promise<string>
 
 type PullEnd = { readonly kind: 'done' } | MissingImage
 
@@ -91,11 +92,16 @@ export class ImageFetcher {
     const own = await this.#find([image], signal)
     if (own) return own
     const isRegistryDown = end.kind === 'missing' && (!end.isRefused || hasLoginExpired(wanted, end))
+    const isDeleted = end.kind === 'missing' && isDeletedDigest(image, end)
+    const expectsPeer = isRegistryDown || comesFromPeers(image, policy) || this.#isRecovered(image)
     const problems = end.kind === 'missing' ? [end.problem] : []
     // Ask other nodes before using a copy that was fetched from a node earlier, because the tag may stand for a newer image by now.
-    if (askPeers && (isRegistryDown || comesFromPeers(image, policy) || this.#isRecovered(image)))
-      problems.push(await askPeers(isRegistryDown))
-    const found = await this.#find(isRegistryDown ? [image, copyName(serviceId, image)] : [image], signal)
+    if (askPeers && (expectsPeer || isDeleted)) {
+      const answer = await askPeers({ isRegistryDown, isDeleted })
+      // A digest that no node can send either fails with the registry's text alone, as in Docker.
+      if (expectsPeer) problems.push(answer)
+    }
+    const found = await this.#find(isRegistryDown || isDeleted ? [image, copyName(serviceId, image)] : [image], signal)
     const problem = problems.filter((text) => text !== '').join('; ')
     return found ?? { kind: 'missing', problem, isRefused: end.kind === 'missing' && end.isRefused }
   }
@@ -109,6 +115,11 @@ export class ImageFetcher {
 /** An expired login counts like an outage, but only for a digest: the registry may have another image under a tag by now. */
 function hasLoginExpired({ image, registryAuth }: WantedImage, { problem }: MissingImage): boolean {
   return image.includes('@') && hasCredentials(registryAuth) && isRefusedLogin(image, problem)
+}
+
+/** Only a digest counts: whoever deletes a tag may mean to replace its image. */
+function isDeletedDigest(image: string, { isRefused, problem }: MissingImage): boolean {
+  return image.includes('@') && isRefused && !isRefusedLogin(image, problem)
 }
 
 function resolvable<T>(): { readonly promise: Promise<T>; readonly resolve: (value: T) => void } {

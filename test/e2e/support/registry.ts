@@ -2,7 +2,7 @@
 
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdirSync, renameSync, writeFileSync } from 'node:fs'
+import { mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { findServer } from '../../../lab/image-sources.ts'
 import type { Lab } from '../../../lab/lab.ts'
@@ -80,6 +80,11 @@ export class Registry {
     renameSync(`${file}.new`, file)
     const auth = Buffer.from(`${USER}:${password}`).toString('base64')
     writeFileSync(join(this.#folder, 'config.json'), JSON.stringify({ auths: { [this.address]: { auth } } }))
+  }
+
+  /** The registry answers "manifest unknown" for all images of the repository from now on. */
+  delete(repository: string): void {
+    rmSync(join(this.#folder, 'data/docker/registry/v2/repositories', repository), { recursive: true })
   }
 
   /** The environment of a user who has logged in with the current password. */

@@ -1,5 +1,6 @@
 // Images from peers: the leader's production dispatcher and store, and the workers' production requests, while tasks come and go, nodes
-// lose images, sessions and power, transfers and the registry fail and leaders change. Archives take the ways of image-paths.ts.
+// lose images, sessions and power, transfers and the registry fail, the registry deletes an image, and leaders change. Archives take the
+// ways of image-paths.ts.
 
 import { createHash } from 'node:crypto'
 import { LEVELS } from '../../../src/api/feature-levels.ts'
@@ -21,7 +22,7 @@ import type { RouteSimulationResult } from './route-simulation.ts'
 
 const NODES: readonly string[] = ['m1', 'm2', 'w1', 'w2']
 const BUILT: readonly string[] = ['a', 'b'].map((letter) => `swarmctl.invalid/shop/web:${letter.repeat(25)}`)
-const PRIVATE = 'private:1'
+const PRIVATE = `private:1@sha256:${'c'.repeat(64)}`
 /** Only the service of `pushed:1` has a pull policy. */
 const IMAGES: readonly string[] = [...BUILT, 'pushed:1', PRIVATE]
 /** Only `web` has a login that opens PRIVATE. The others name the image too: one of another stack, and one without the login. */
@@ -33,6 +34,9 @@ const SERVICES = [
 const OPERATIONS = 110
 const LEVEL = LEVELS.safeUpdates
 const CALM_MS = 20_000
+
+/** `deleted`: the registry answers every login that it has no such image. */
+type RegistryState = 'up' | 'down' | 'deleted'
 
 interface Machine {
   readonly images: Set<string>
@@ -62,8 +66,8 @@ export async function simulateImages(options: {
   const receiving = new Set<string>()
   let failure: Error | undefined
   let isCalm = false
-  let isRegistryDown = false
-  let hadOutage = false
+  let registry: RegistryState = 'up'
+  let hasRegistryFailed = false
   let [tasks, copies, failureRate] = [0, 0, 0.2]
   const pick = <T>(all: readonly T[]): T => all[random.below(all.length)]!
   const trace = (line: string): void => {
@@ -95,7 +99,7 @@ export async function simulateImages(options: {
     hold(target.assigned.has(image) && name !== PRIVATE, 'a node gets only images that its tasks may run', what)
     if (containerId) {
       const isOwn = container?.isOwn === true && container.nodeId === from.id && name === copyName('web', PRIVATE)
-      hold(isOwn && hadOutage, 'an image of a registry goes only to a service that has run it, as a copy', what)
+      hold(isOwn && hasRegistryFailed, 'an image of a registry goes only to a service that has run it, as a copy', what)
     } else
       hold(BUILT.includes(image) || from.role === 'manager', 'a worker sends only images whose names prove them', what)
     // An engine keeps the image of a container.
@@ -156,16 +160,15 @@ export async function simulateImages(options: {
     await world.write([{ kind: 'create', object }])
     trace(`${askerId} asks for ${image} of ${id} on ${nodeId}`)
     unanswered.add(id)
-    const asked = machines
-      .get(askerId)!
-      .requests.ask({ taskId: id, isRegistryDown: isRegistryDown && image === PRIVATE }, new AbortController().signal)
+    const failed = image === PRIVATE && { isRegistryDown: registry === 'down', isDeleted: registry === 'deleted' }
+    const asked = machines.get(askerId)!.requests.ask({ taskId: id, ...failed }, new AbortController().signal)
     return { answer: asked.finally(() => unanswered.delete(id)) }
   }
   /** The right login pulls the image. Any other service runs it only if `web` has brought it to the node. */
   const runPrivate = async (nodeId: string, serviceId: string): Promise<void> => {
     const isOwn = serviceId === 'web'
     const isThere = [...containers.values()].some((container) => container.nodeId === nodeId)
-    if (!isThere && (!isOwn || isRegistryDown)) return
+    if (!isThere && (!isOwn || registry !== 'up')) return
     const id = `t${++tasks}`
     const status = statusOf('running', { container: { ContainerID: id } })
     const fields: Partial<Task> = { nodeId, slot: tasks, spec: { ContainerSpec: { Image: PRIVATE } }, status }
@@ -173,10 +176,10 @@ export async function simulateImages(options: {
     containers.set(id, { nodeId, isOwn })
     await world.write([{ kind: 'create', object: aTask(id, serviceId, fields) }])
   }
-  const setRegistry = (isDown: boolean): void => {
-    trace(isDown ? 'the registry is down' : 'the registry is up')
-    isRegistryDown = isDown
-    hadOutage ||= isDown
+  const setRegistry = (state: RegistryState): void => {
+    trace(`the registry: ${state}`)
+    registry = state
+    hasRegistryFailed ||= state !== 'up'
   }
   const operate = (id: string, image: string): unknown =>
     pick([
@@ -190,7 +193,7 @@ export async function simulateImages(options: {
       () => startTask(id, image, pick(NODES)),
       () => startTask(id, PRIVATE, id, pick(SERVICES).id),
       () => runPrivate(id, pick(SERVICES).id),
-      () => setRegistry(!isRegistryDown),
+      () => setRegistry(registry === 'up' ? pick(['down', 'deleted']) : 'up'),
     ])()
 
   for (const { id, stack, password } of SERVICES) {
@@ -210,7 +213,7 @@ export async function simulateImages(options: {
   hold(paths.openSockets === 0, 'a link ends with its transfer', `${paths.openSockets} sockets are open`)
   paths.newLeader()
   isCalm = true
-  setRegistry(false)
+  setRegistry('up')
   for (const image of IMAGES) {
     const id = pick(NODES)
     machines.get(id)!.images.delete(image)
@@ -223,10 +226,12 @@ export async function simulateImages(options: {
     hold(isRight, 'convergence', `${id} heard "${problem}" of ${image}, which ${holders.join() || 'no nodes'} have`)
   }
   for (const { id } of SERVICES) await runPrivate('w1', id)
-  setRegistry(true)
-  for (const { id } of SERVICES) {
-    const problem = await clock.wait((await startTask('w2', PRIVATE, 'w2', id)).answer, CALM_MS)
-    hold((problem === '') === (id === 'web'), 'convergence', `${id} heard "${problem}" while the registry was down`)
+  for (const state of ['down', 'deleted'] as const) {
+    setRegistry(state)
+    for (const { id } of SERVICES) {
+      const problem = await clock.wait((await startTask('w2', PRIVATE, 'w2', id)).answer, CALM_MS)
+      hold((problem === '') === (id === 'web'), 'convergence', `${id} heard "${problem}" (registry: ${state})`)
+    }
   }
   await paths.tryEachFault(['m1', 'w1'])
   await world.stopLeading()
