@@ -1,5 +1,6 @@
 // Which kept data a prune may delete, with the lineages that nodes store on a real file system.
 
+import { utimesSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { KEPT_LABEL } from '../../src/api/volumes/labels.ts'
@@ -86,6 +87,16 @@ t.test('data whose last copy has a date from the future counts as changed, once'
   const settled = await marks.settle(original, now)
   t.same([settled?.stillAt, contains(copy, settled!)], [now, false])
   t.same(await marks.settle(original, now), settled)
+})
+
+t.test("the files tell the last write, which changes neither the data's branch nor its state", async (t) => {
+  const { own, copy } = capture(true)
+  const [original] = await keep(t, { ...own, writtenAt: LONG_AGO }, copy)
+  const writtenAt = '2001-01-01T00:00:00.000000000Z'
+  utimesSync(join(original.directory, 'file'), new Date(writtenAt), new Date(writtenAt))
+  const before = (await marks.read(original))!
+  await marks.noteLastWrite(original, before)
+  t.same(await marks.read(original), { ...before, writtenAt })
 })
 
 t.test('a last write in the future becomes the present, when the clock has run steadily', async (t) => {

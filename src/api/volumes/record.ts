@@ -69,6 +69,8 @@ export interface VolumeRecord {
   readonly copyRequests: readonly string[]
   readonly move?: VolumeMove | undefined
   readonly recovery?: VolumeRecovery | undefined
+  /** the last few branches that a copy or a snapshot has replaced while their data was lost, the newest first */
+  readonly lostBranches?: readonly LostBranch[] | undefined
   readonly restore?: VolumeRestore | undefined
   readonly restored?: VolumeRestored | undefined
   /** Set if a restore in place was stopped when it may have deleted the data: the snapshot of that data, and the time of the stop. */
@@ -170,6 +172,13 @@ export interface VolumeRecovery {
   readonly takenAt: string
   readonly lostAt: string
   readonly at: string
+}
+
+/** Data that was replaced while the cluster could not stop its tasks. */
+export interface LostBranch {
+  readonly branch: string
+  /** by the leader's clock (RFC 3339) */
+  readonly replacedAt: string
 }
 
 export interface VolumeProblem {

@@ -183,7 +183,7 @@ function findNewer(directory: string, sinceMs: number, rest: readonly string[], 
 export async function lastChangeSince(
   directory: string,
   sinceMs: number,
-  signal: AbortSignal,
+  signal: AbortSignal | undefined,
 ): Promise<number | undefined> {
   const lines = await findNewer(directory, sinceMs, ['-printf', '%C@ %T@\\n'], signal)
   if (lines === '') return undefined

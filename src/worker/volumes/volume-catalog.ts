@@ -130,7 +130,12 @@ export class VolumeCatalog {
 
   async rename(wanted: RequiredVolume, keepAs: string): Promise<void> {
     const volume = await this.#find(wanted.name)
-    if (volume && (await this.#hasStamp(volume, wanted.stamp))) await this.#vacate(volume, keepAs)
+    if (!volume || !(await this.#hasStamp(volume, wanted.stamp))) return
+    await this.#containers.requireUnwritten([plain(volume).Name])
+    // A task may have run here without a leader. The time serves only a hint, so a failure to find it must not stop the renaming.
+    const lineage = await this.#marks.read(marked(volume))
+    if (lineage?.grants) await this.#marks.noteLastWrite(marked(volume), lineage).catch(() => {})
+    await this.#vacate(volume, keepAs)
   }
 
   /**

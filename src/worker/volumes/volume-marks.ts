@@ -8,9 +8,9 @@ import { checked } from '../../lib/encoding/checksum.ts'
 import { writeFileDurably } from '../../lib/files/durable-file.ts'
 import { setAside } from '../../lib/files/set-aside.ts'
 import type { Random } from '../../lib/random.ts'
-import { type Clock, parseTime } from '../../lib/time/clock.ts'
+import { type Clock, formatTime, parseTime } from '../../lib/time/clock.ts'
 import { CLOCKS_DIFFER_MS } from '../../lib/time/steady-time.ts'
-import { hasChangedSince, textIn } from './directories.ts'
+import { hasChangedSince, lastChangeSince, textIn } from './directories.ts'
 import { KeyedMutex } from './keyed-mutex.ts'
 import { readLineage, writeLineage } from './lineage-file.ts'
 
@@ -78,6 +78,17 @@ export class VolumeMarks {
         sinceMs > parseTime(stillAt) + CLOCKS_DIFFER_MS || (await hasChangedSince(volume.directory, sinceMs))
       return isChanged ? { ...changed(lineage), stillAt } : lineage
     })
+  }
+
+  /**
+   * Updates the lineage's `writtenAt` from the times of the volume's files. Only these times show when a writer stopped, for example in a
+   * power cut. A user needs that time to choose between two volumes.
+   */
+  async noteLastWrite(volume: MarkedVolume, lineage: Lineage, signal?: AbortSignal): Promise<Lineage | undefined> {
+    const lastMs = await lastChangeSince(volume.directory, parseTime(lineage.writtenAt) || 0, signal)
+    if (lastMs === undefined || lastMs > this.#clock.wallMs() + CLOCKS_DIFFER_MS) return lineage
+    const writtenAt = formatTime(Math.ceil(lastMs))
+    return this.update(volume, (own) => (own.writtenAt < writtenAt ? { ...own, writtenAt } : own))
   }
 
   /** Stores a lineage and its stamp. The lineage is written first, because it takes effect only once the stamp's file matches it. */

@@ -2,10 +2,10 @@
 
 import type { Command, FoundVolume } from '../../api/volumes/commands.ts'
 import { KEPT_LABEL } from '../../api/volumes/labels.ts'
-import { confirmed, type Lineage } from '../../api/volumes/lineage.ts'
+import { confirmed } from '../../api/volumes/lineage.ts'
 import { type Clock, formatTime, parseTime, sleep } from '../../lib/time/clock.ts'
 import { CLOCKS_DIFFER_MS, SteadyTime } from '../../lib/time/steady-time.ts'
-import { bytesChangedSince, lastChangeSince } from './directories.ts'
+import { bytesChangedSince } from './directories.ts'
 import { runProgram } from './program.ts'
 import type { CatalogVolume } from './volume-catalog.ts'
 import type { VolumeContainers } from './volume-containers.ts'
@@ -79,7 +79,7 @@ export class VolumeReport {
     volumes: readonly CatalogVolume[],
     signal: AbortSignal,
   ): Promise<ReadonlyMap<string, Partial<FoundVolume>>> {
-    const { containers, clock } = this.#options
+    const { containers, marks, clock } = this.#options
     const written = await containers.written()
     const late = new AbortController()
     const timer = clock.setTimer(MEASURE_WITHIN_MS, () => late.abort())
@@ -88,28 +88,15 @@ export class VolumeReport {
     try {
       for (const { name, directory } of volumes.filter((volume) => written.has(volume.name)))
         found.set(name, { busyBytes: await bytesChangedSince(directory, clock.wallMs() - BUSY_MS, within) })
-      for (const volume of volumes.filter(({ name, lineage }) => !written.has(name) && lineage?.grants))
-        found.set(volume.name, { lineage: await this.#withLastWrite(volume, within) })
+      for (const volume of volumes.filter(({ name }) => !written.has(name)))
+        if (volume.lineage?.grants)
+          found.set(volume.name, { lineage: await marks.noteLastWrite(markedOf(volume), volume.lineage, within) })
     } catch (error) {
       if (!late.signal.aborted) throw error
     } finally {
       timer.cancel()
     }
     return found
-  }
-
-  /**
-   * Updates the lineage's `writtenAt` from the times of the volume's files. Only these times show when a writer stopped, for example in a
-   * power cut. A user needs that time to choose between two volumes.
-   */
-  async #withLastWrite(volume: CatalogVolume, signal: AbortSignal): Promise<Lineage | undefined> {
-    const { directory, lineage } = volume
-    const lastMs = lineage && (await lastChangeSince(directory, parseTime(lineage.writtenAt) || 0, signal))
-    if (!lineage || lastMs === undefined || this.#isFromTheFuture(lastMs)) return lineage
-    const writtenAt = formatTime(Math.ceil(lastMs))
-    return this.#options.marks.update(markedOf(volume), (own) =>
-      own.writtenAt < writtenAt ? { ...own, writtenAt } : own,
-    )
   }
 
   #isFromTheFuture(dateMs: number): boolean {

@@ -28,6 +28,7 @@ import {
 import { awaitsNode, placementOf, placementSummary, roomHolders } from '../../diagnosis/why-placement.ts'
 import { noRestartText, taskObstacles, taskWaits } from '../../diagnosis/why-task.ts'
 import type { ClusterMap } from '../../placement/cluster-map.ts'
+import { lateWriteLines } from '../../problems/late-write-hints.ts'
 import { type EvaluatedSlot, isLoop, loopText, slotConditions } from '../../problems/slot-conditions.ts'
 import type { StoreView } from '../../store/types.ts'
 import { asJob } from '../../tasks/job-runs.ts'
@@ -98,6 +99,7 @@ export function whyService(
     ...resting(view, asJob(service), slots),
     ...whyRoutes(view, service, nowMs),
     ...volumes(view, service, nowMs),
+    ...few(lateWriteLines(view, service), (line) => line),
     ...forcedStops(view, tasks),
     ...[roleLine(view, service.spec) ?? []].flat(),
   ]

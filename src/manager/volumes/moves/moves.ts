@@ -13,6 +13,7 @@ import { unchanged } from '../../store/unchanged.ts'
 import { askToLeave } from '../../tasks/leaving.ts'
 import { isDown, isLive } from '../../tasks/slots.ts'
 import { removed, updated } from '../claims/binding.ts'
+import { withLostBranch } from '../records/late-writes.ts'
 import { nodeName } from '../records/volume-texts.ts'
 import type { VolumeGroup } from '../records/volume-users.ts'
 import { NOT_REPLACED, uncovered } from '../survey/found-data.ts'
@@ -94,7 +95,7 @@ export function completeMove(
       leftBehind: [...volume.leftBehind, { nodeId, stamp, keepAs }, ...(replaced?.leftBehind ?? [])],
       move: undefined,
       problem: undefined,
-      ...(isFromCopy(move) && { recovery }),
+      ...(isFromCopy(move) && { recovery, ...withLostBranch(view, volume, at) }),
     })
     return [...(replaced ? [removed(replaced)] : []), change, ...uncovered(view, volume, random)]
   })

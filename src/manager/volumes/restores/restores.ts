@@ -12,6 +12,7 @@ import { formatTime } from '../../../lib/time/clock.ts'
 import type { ReconcileContext } from '../../loop/controller.ts'
 import type { Change, StoreView, Transaction } from '../../store/types.ts'
 import { updated } from '../claims/binding.ts'
+import { withLostBranch } from '../records/late-writes.ts'
 import { isLost } from '../records/volume-users.ts'
 import { NOT_REPLACED, uncovered } from '../survey/found-data.ts'
 
@@ -143,6 +144,7 @@ export function completeRestore(
     recovery: undefined,
     restore: undefined,
     stoppedRestore: undefined,
+    ...withLostBranch(view, volume, formatTime(nowMs)),
     restored: {
       id,
       snapshotId,
