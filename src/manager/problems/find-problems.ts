@@ -14,6 +14,7 @@ import { composeWriterProblems } from './compose-writers.ts'
 import { emptyReplicaHints } from './empty-replica-hints.ts'
 import { encryptionHints, encryptionProblems } from './encryption.ts'
 import { jobProblem } from './jobs.ts'
+import { lateWriteHints } from './late-write-hints.ts'
 import { leftDataHints } from './left-data-hints.ts'
 import { moveHints } from './move-hints.ts'
 import { clockProblems, memoryProblems, nodeFaults } from './node-faults.ts'
@@ -60,6 +61,7 @@ export function* clusterStatus(view: StoreView, facts: ProblemFacts, stacks?: re
   const hints = facts.hasLeader
     ? [
         ...leftDataHints(view, stacks),
+        ...lateWriteHints(view, stacks),
         ...emptyReplicaHints(view, counts),
         ...(stacks
           ? []
