@@ -1,12 +1,14 @@
-// Copies that go wrong on real engines, and the example stack.
+// Copies that go wrong on real engines, the example stack, and old data that a resumed task has written to.
 
-import { readFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import type { LabHost } from '../../lab/lab-host.ts'
 import { projectRoot } from '../../lab/layout.ts'
-import { QUICK } from '../e2e/support/rows-service.ts'
+import { mustDocker } from '../e2e/support/registry.ts'
+import { QUICK, RowsService } from '../e2e/support/rows-service.ts'
 import { shell, VolumeLab, volumeDirectory } from '../e2e/support/volume-lab.ts'
+import { waitFor } from '../e2e/support/wait-for.ts'
 import { ownCluster } from './own-lab.ts'
 
 const cluster = await ownCluster(t, { workers: 2 })
@@ -129,4 +131,36 @@ t.test('the example stack keeps a copy, and stack rm --volumes removes the copy 
   t.equal(await lab.swarmctl('volume ls --quiet --filter name=shop'), '')
   const holder = cluster.lab.host(Copies[0]!.Node)
   t.notMatch(await shell(holder, `ls ${holder.paths.engineData}/swarmd-volumes/1/copies`), ID)
+})
+
+t.test('status and why name the old data that a resumed task has written to after a restore', async (t) => {
+  t.setTimeout(1_200_000)
+  const folder = t.testdir({ repository: {} })
+  writeFileSync(join(folder, 'password'), 'a password that is long enough')
+  await lab.swarmctl('swarm update --label-add io.swarmctl.resume=true')
+  const [written, idle] = [new RowsService(lab, 'written'), new RowsService(lab, 'idle')]
+  for (const rows of [written, idle]) await rows.create(n2)
+  await lab.swarmctl('service update --detach --label-add io.swarmctl.resume=false idle')
+  await lab.swarmctl('backup init', join(folder, 'repository'), '--password-file', join(folder, 'password'))
+  await lab.swarmctl('backup run')
+  await n2.powerOff()
+  await lab.until('n2 is down', async () => /n2 +Down/.test(await lab.swarmctl('node ls')))
+  for (const { name } of [written, idle]) await lab.swarmctl(`backup restore n2/${name}`)
+
+  await n1.killSwarmd()
+  await n2.powerOn()
+  await n2.boot()
+  const resumed = async (): Promise<string> => (await n2.docker(['ps', '-q', '-f', 'name=written'])).stdout.trim()
+  const id = await waitFor('n2 resumes the old task', async () => (await resumed()) || false, 180_000)
+  await mustDocker(n2, ['exec', id, 'sh', '-c', 'echo late >>/data/rows'])
+  await n1.startSwarmd()
+
+  const said = async (line: string): Promise<string> => (await n1.swarmctl(line.split(' '))).stdout
+  const kept = await lab.until('the hint', async () => /n2\/written\.replaced-[\d-]+/.exec(await said('status'))?.[0])
+  await lab.volume(/^idle\.replaced-/)
+  t.notMatch(await said('status'), 'idle.replaced-', 'no task has run on that data')
+  t.match(await said('why written'), kept)
+  t.match(await lab.swarmctl(`volume backup ${kept}`), '1\nlate\n')
+  await lab.swarmctl(`volume rm --force ${kept}`)
+  t.notMatch(await said('status'), kept)
 })
