@@ -31,7 +31,7 @@ export function withLostBranch(
   return { lostBranches: [{ branch, replacedAt }, ...(volume.lostBranches ?? [])].slice(0, MAX_LOST_BRANCHES) }
 }
 
-/** Kept data that a user has changed no longer counts, because it has a branch of its own. */
+/** Matches by branch, not by node or name, because the old machine may have joined again as a new node. */
 export function lateWritesOf(view: StoreView, { spec, lostBranches }: Volume): readonly LateWrites[] {
   if (!lostBranches) return []
   return view.volumesKeptFrom(spec.Name).flatMap((kept) => {
