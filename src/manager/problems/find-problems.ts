@@ -33,6 +33,7 @@ import { snapHints } from './snap-hints.ts'
 import { spreadHints } from './spread-hints.ts'
 import { storeSizeProblems } from './store-size.ts'
 import { taskHints } from './task-hints.ts'
+import { twoManagersHints } from './two-managers-hints.ts'
 import { releaseProblems, updateProblem } from './updates.ts'
 import { emptiedHints, problemsOfVolumes } from './volumes.ts'
 
@@ -67,6 +68,7 @@ export function* clusterStatus(view: StoreView, facts: ProblemFacts, stacks?: re
           ? []
           : [
               ...rolloutHints(view),
+              ...twoManagersHints(view),
               ...encryptionHints(view),
               ...emptiedHints(view),
               ...proxyHints(view),

@@ -1,0 +1,33 @@
+// Reports that the cluster has exactly two managers, which both must run. This is only a hint, because nothing has failed yet.
+
+import type { Node } from '../../api/objects.ts'
+import type { HintJson } from '../../api/observe/problems.ts'
+import { compareText } from '../../lib/text/compare-text.ts'
+import type { StoreView } from '../store/types.ts'
+import { nodeName, nodeReference } from '../volumes/records/volume-texts.ts'
+import { command } from './problem.ts'
+
+/** There is no hint during a promotion or demotion, because the user has already done what it would advise. */
+export function twoManagersHints(view: StoreView): readonly HintJson[] {
+  const nodes = view.list('node').toSorted((a, b) => compareText(nodeName(view, a.id), nodeName(view, b.id)))
+  const managers = nodes.filter(({ manager }) => manager)
+  const isChanging = nodes.some(({ spec, manager }) => (spec.Role === 'manager') !== (manager !== undefined))
+  if (managers.length !== 2 || isChanging) return []
+  const names = managers.map(({ id }) => nodeName(view, id)).join(' and ')
+  const worker = nodes.find(mayBePromoted)
+  const remedy = worker ? 'Promote a worker' : 'Join a third server as a manager'
+  return [
+    {
+      Summary: `the cluster has two managers, ${names}, and survives the loss of neither`,
+      Advice: `Without one of them, containers keep running, but nothing is changed or replaced. ${remedy}: of three managers, any one may fail. Or demote one: then only the other must run.`,
+      Command: worker
+        ? command('node', 'promote', nodeReference(view, worker.id))
+        : command('swarm', 'join-token', 'manager'),
+    },
+  ]
+}
+
+/** A drained or paused worker may be about to leave. */
+function mayBePromoted({ manager, spec, status }: Node): boolean {
+  return !manager && status.state === 'ready' && spec.Availability === 'active'
+}
