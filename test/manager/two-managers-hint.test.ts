@@ -3,7 +3,7 @@
 import t from 'tap'
 import { atOnce } from '../../src/lib/async/slices.ts'
 import { clusterStatus } from '../../src/manager/problems/find-problems.ts'
-import { SmallCluster } from './support/small-cluster.ts'
+import { replicatedSpec, SmallCluster } from './support/small-cluster.ts'
 
 t.test('exactly two managers get a hint with the way to a third, and no problem', async (t) => {
   const c = await SmallCluster.start({ nodes: 3 })
@@ -11,6 +11,7 @@ t.test('exactly two managers get a hint with the way to a third, and no problem'
   const setRole = (id: string, Role: 'manager' | 'worker', isMember = Role === 'manager') =>
     c.changeNode(id, ({ spec }) => ({
       spec: { ...spec, Role },
+      role: Role,
       manager: isMember ? { raftId: id, address: `${id}:2377`, featureLevel: 1 } : undefined,
     }))
   const status = (stacks?: readonly string[]) =>
@@ -33,6 +34,11 @@ t.test('exactly two managers get a hint with the way to a third, and no problem'
   await c.takeDown('n3')
   t.same(commands(), ['swarmctl swarm join-token manager'], 'the only worker is down')
   await c.bringBack('n3')
+  await c.create('db', replicatedSpec(1, { TaskTemplate: { Placement: { Constraints: ['node.role==worker'] } } }))
+  await c.untilRunning('db', 1)
+  t.match(status().Hints, [{ Advice: 'would stop the replicas', Command: 'join-token' }], 'db needs the only worker')
+  await c.addNode('n4')
+  t.same(commands(), ['swarmctl node promote n4'])
 
   await setRole('n3', 'manager', false)
   t.equal(commands(), undefined, 'a promotion is under way')

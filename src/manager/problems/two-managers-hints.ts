@@ -4,6 +4,8 @@ import type { Node } from '../../api/objects.ts'
 import type { HintJson } from '../../api/observe/problems.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import type { StoreView } from '../store/types.ts'
+import { nodeMeetsExpressions } from '../tasks/constraint.ts'
+import { isLive } from '../tasks/slots.ts'
 import { nodeName, nodeReference } from '../volumes/records/volume-texts.ts'
 import { command } from './problem.ts'
 
@@ -14,12 +16,15 @@ export function twoManagersHints(view: StoreView): readonly HintJson[] {
   const isChanging = nodes.some(({ spec, manager }) => (spec.Role === 'manager') !== (manager !== undefined))
   if (managers.length !== 2 || isChanging) return []
   const names = managers.map(({ id }) => nodeName(view, id)).join(' and ')
-  const worker = nodes.find(mayBePromoted)
+  const workers = nodes.filter(mayBePromoted)
+  const worker = workers.find((one) => keepsReplicas(view, one))
   const remedy = worker ? 'Promote a worker' : 'Join a third server as a manager'
+  const caution =
+    !worker && workers.length > 0 ? ' A promoted worker would stop the replicas that must run on workers.' : ''
   return [
     {
       Summary: `the cluster has two managers, ${names}, and survives the loss of neither`,
-      Advice: `Without one of them, containers keep running, but nothing is changed or replaced. ${remedy}: of three managers, any one may fail. Or demote one: then only the other must run.`,
+      Advice: `Without one of them, containers keep running, but nothing is changed or replaced. ${remedy}: of three managers, any one may fail. Or demote one: then only the other must run.${caution}`,
       Command: worker
         ? command('node', 'promote', nodeReference(view, worker.id))
         : command('swarm', 'join-token', 'manager'),
@@ -30,4 +35,15 @@ export function twoManagersHints(view: StoreView): readonly HintJson[] {
 /** A drained or paused worker may be about to leave. */
 function mayBePromoted({ manager, spec, status }: Node): boolean {
   return !manager && status.state === 'ready' && spec.Availability === 'active'
+}
+
+/** A database with the constraint `node.role==worker` would go down with the promotion of its node. */
+function keepsReplicas(view: StoreView, worker: Node): boolean {
+  const promoted: Node = { ...worker, role: 'manager' }
+  return view
+    .tasksOfNode(worker.id)
+    .filter((task) => isLive(task) && task.slot > 0)
+    .every(({ serviceId }) =>
+      nodeMeetsExpressions(promoted, view.get('service', serviceId)?.spec.TaskTemplate?.Placement?.Constraints),
+    )
 }
