@@ -5,17 +5,9 @@ import { isDeepStrictEqual } from 'node:util'
 import { mayBeRemote } from '../../api/bind-sources.ts'
 import type { Assigned, AssignedKey } from '../../api/dispatcher.ts'
 import type { Secret, Task } from '../../api/objects.ts'
+import type { ResumeFacts } from '../../api/restart-exclusions.ts'
 import { type BindSourceStates, isToRun } from '../../api/spec.ts'
 import type { SealedStore } from './sealed-store.ts'
-
-/** What a node knows about resuming one of its tasks. */
-export interface ResumeFacts {
-  /** `off`: the cluster lacks the label. `left-out`: the task's service has it with `false`. `unstored`: the node cannot tell. */
-  readonly label: 'on' | 'off' | 'left-out' | 'unstored'
-  readonly secrets: 'present' | 'missing' | 'from-driver'
-  /** the bind sources as they were with a leader: after a boot, a share that is not mounted yet looks like a local folder */
-  readonly sources: BindSourceStates
-}
 
 interface Assignments {
   tasks(): readonly Task[]

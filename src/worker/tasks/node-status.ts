@@ -3,9 +3,10 @@
 import type { Task, TaskStatus } from '../../api/objects.ts'
 import type { NodeTaskJson } from '../../api/observe/own-restarts.ts'
 import { withCause } from '../../api/observe/task-cause.ts'
+import { EXCLUSIONS, type Exclusion } from '../../api/restart-exclusions.ts'
 import { isTerminal } from '../../api/spec.ts'
 import { TIMES } from '../../api/times.ts'
-import { EXCLUSIONS, type Exclusion, HOLDS, type Hold } from './may-restart.ts'
+import { HOLDS, type Hold } from './may-restart.ts'
 import type { ResumeWait } from './restart-step.ts'
 
 /** @param exclusion why the worker does not restart the task, if that is known */

@@ -7,6 +7,7 @@ import type { Readable, Writable } from 'node:stream'
 import type { AnonymousVolume } from '../../api/backup-commands.ts'
 import { dataMounts } from '../../api/data-mounts.ts'
 import type { Task } from '../../api/objects.ts'
+import { guardedVolumes, isHeldElsewhere } from '../../api/restart-exclusions.ts'
 import type { Labels } from '../../api/spec.ts'
 import { isFolder } from '../../api/stored-folders.ts'
 import {
@@ -158,9 +159,9 @@ export class EngineVolumes implements NodeVolumes {
   }
 
   async hasCopies(task: Task): Promise<boolean> {
-    for (const { name } of dataMounts(task).filter(({ writes, storage }) => writes && storage === 'plain')) {
+    for (const { name } of guardedVolumes(task)) {
       const lineage = await this.#catalog.update(name, (own) => own)
-      if (lineage?.holders.some((nodeId) => nodeId !== task.nodeId)) return true
+      if (isHeldElsewhere(lineage, task)) return true
     }
     return false
   }
