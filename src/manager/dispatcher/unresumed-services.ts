@@ -45,6 +45,6 @@ export class UnresumedServices {
   }
 }
 
-function isLeftOut(object: StoreObject | undefined): boolean {
+export function isLeftOut(object: StoreObject | undefined): boolean {
   return object?.kind === 'service' && !settingValue(SERVICE.resume, object.spec.Labels)
 }

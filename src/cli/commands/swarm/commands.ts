@@ -43,6 +43,7 @@ import {
 } from './flags.ts'
 import { importCommand } from './import/command.ts'
 import { awaitProxyImage, hasUnfinishedProxyUpdate } from './proxy-image.ts'
+import { warnOfUnresumed } from './unresumed-warning.ts'
 
 /** The default of --await-nodes, in nanoseconds like the durations of flags. */
 const DEFAULT_AWAIT_NS = 10 * 60 * 1e9
@@ -115,6 +116,7 @@ async function init(context: Context, flags: Flags): Promise<void> {
   })
   await warnAboutLabels(context, 'cluster', flags.list('label-add'))
   warnOfCleanUp(context, {}, body.Spec)
+  await warnOfUnresumed(context, flags)
   context.stdout.write(`Swarm initialized: current node (${nodeId}) is now a manager.\n\n`)
   if (body.ForceNewCluster) {
     context.stderr.write(`${OLD_MANAGERS}\n\n`)
@@ -183,6 +185,7 @@ ${OLD_MANAGERS}
 `,
   )
   await noteRestoredEncryption(context, client)
+  await warnOfUnresumed(context, flags)
   await warnOfRestoredUsers(context, client)
   await printJoinCommands(context, client, nodeId, ['worker'])
 }
@@ -276,6 +279,7 @@ async function update(context: Context, flags: Flags): Promise<void> {
   context.stdout.write('Swarm updated.\n')
   await warnAboutLabels(context, 'cluster', flags.list('label-add'))
   warnOfCleanUp(context, before, after)
+  await warnOfUnresumed(context, flags)
   if (after.EncryptionConfig?.AutoLockManagers && !before.EncryptionConfig?.AutoLockManagers) {
     await printUnlockKey(context, client)
   }

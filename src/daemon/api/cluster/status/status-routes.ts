@@ -1,10 +1,12 @@
 // `GET /swarmd/status`: what is wrong now. It is the one request about the cluster that a manager answers without a leader.
 // `GET /swarmd/node-status`: what any node knows about its own tasks.
+// `GET /swarmd/unresumed`: what would stay down after a boot without a leader.
 
 import { hasFeature } from '../../../../api/feature-levels.ts'
 import { inSlices } from '../../../../lib/async/slices.ts'
 import { CodedError } from '../../../../lib/errors.ts'
 import { printable } from '../../../../lib/text/escape-units.ts'
+import { unresumedServices } from '../../../../manager/control/services/unresumed.ts'
 import { clusterStatus } from '../../../../manager/problems/find-problems.ts'
 import { Onsets } from '../../../../manager/problems/onsets.ts'
 import type { ProblemFacts } from '../../../../manager/problems/problem.ts'
@@ -13,7 +15,7 @@ import type { StoreView } from '../../../../manager/store/types.ts'
 import { isCurrent } from '../../authorization/is-current.ts'
 import type { WorkerAccess } from '../../cluster-access.ts'
 import { type Call, parameter, sendJson } from '../../http/call.ts'
-import { nodeRoute, type Route } from '../../http/router.ts'
+import { leaderRoute, nodeRoute, type Route } from '../../http/router.ts'
 import { type ManagerState, requireManager } from '../../node-state.ts'
 import type { ServerContext } from '../../server-context.ts'
 
@@ -45,6 +47,19 @@ export function statusRoutes(server: ServerContext<WorkerAccess>): readonly Rout
         answer: 'NodeStatusJson',
       },
       async (call) => sendJson(call, 200, server.cluster.nodeStatus()),
+    ),
+    leaderRoute(
+      'GET',
+      '/swarmd/unresumed',
+      {
+        action: 'administer',
+        object: 'cluster',
+        recorded: false,
+        purpose:
+          'Lists the services that would stay down after a boot, although the cluster has `io.swarmctl.resume=true`.',
+        answer: 'UnresumedJson[]',
+      },
+      async (call, state) => sendJson(call, 200, unresumedServices(state.view)),
     ),
   ]
 }
