@@ -40,6 +40,7 @@ import { whyRoutes } from '../routes/routes.ts'
 import { jobSummaryJson } from '../services/job-json.ts'
 import { rebalanceStatus } from '../services/rebalance.ts'
 import { roleLine } from '../services/role-line.ts'
+import { unresumedLines } from '../services/unresumed.ts'
 import { updateAccount, updateEvents } from './why-update.ts'
 
 const MAX_WAITS = 4
@@ -102,6 +103,7 @@ export function whyService(
     ...few(lateWriteLines(view, service), (line) => line),
     ...forcedStops(view, tasks),
     ...[roleLine(view, service.spec) ?? []].flat(),
+    ...unresumedLines(view, service),
   ]
   const waits = [
     ...job.waits,
