@@ -69,6 +69,20 @@ t.test('crashed replicas return without a manager, also after a restart of swarm
   )
 })
 
+t.test('logs, exec and status print docker commands that work without a manager', async (t) => {
+  const follow = async (...words: readonly string[]) => {
+    const { code, stdout, stderr } = await n2.swarmctl(words)
+    t.equal(code, 1)
+    const [, printed = ''] = /^ {2}docker (.*)/m.exec(stdout + stderr) ?? []
+    const ran = await n2.docker(printed.split(' '))
+    return ran.stdout + ran.stderr
+  }
+  t.equal(await follow('exec', 'pod_web', '--', 'head', '-1', '/tmp/hooks'), 'started\n')
+  const { stdout, stderr } = await n2.docker(['logs', web])
+  t.equal(await follow('compose', '-p', 'pod', 'logs', 'web'), stdout + stderr)
+  t.match(await follow('status'), web)
+})
+
 t.test(
   'a container stays stopped after docker stop, and none restarts beside another writer of its volume',
   async (t) => {

@@ -6,9 +6,15 @@ import { CLUSTER_VIEW } from '../docker/cluster-view.ts'
 import { BROKEN_PIPE, CliError } from '../line/cli-error.ts'
 import { environmentType, type Flags, switchType, textType } from '../line/flags.ts'
 import { commandOf, copyStreams, streamsOf } from './attached.ts'
+import { execWords, isNamed, orEngineCommands } from './engine-commands.ts'
 
-async function exec(context: Context, flags: Flags, operands: readonly string[]): Promise<void> {
+async function run(context: Context, flags: Flags, operands: readonly string[]): Promise<void> {
   const [target, command] = commandOf(context, operands)
+  const request = () => ({ isMeant: isNamed(target), wordsFor: execWords(context, flags, command) })
+  await orEngineCommands(context, () => exec(context, flags, target, command), request)
+}
+
+async function exec(context: Context, flags: Flags, target: string, command: readonly string[]): Promise<void> {
   const { isTerminal, isInteractive } = streamsOf(context, flags)
   const isDetached = flags.on('detach')
   const client = await context.client()
@@ -64,5 +70,5 @@ export const execCommand: Command = {
   operands: { min: 1, max: undefined },
   stopAtOperand: true,
   completeOperand: 'service',
-  run: exec,
+  run,
 }

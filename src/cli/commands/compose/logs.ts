@@ -2,12 +2,18 @@
 
 import type { Context } from '../../command.ts'
 import type { Flags } from '../../line/flags.ts'
+import { logsWords, orEngineCommands } from '../engine-commands.ts'
 import { logs as serviceLogs } from '../service/logs.ts'
 import { withFlags } from './flags.ts'
+import { isOfServices } from './own-containers.ts'
 import { deployedServices, type ProjectService } from './services.ts'
 
 export async function logs(context: Context, flags: Flags, names: readonly string[]): Promise<void> {
-  await printLogs(context, flags, (await deployedServices(context, flags, names)).services)
+  await orEngineCommands(
+    context,
+    async () => printLogs(context, flags, (await deployedServices(context, flags, names)).services),
+    async () => ({ isMeant: await isOfServices(context, flags, names), wordsFor: logsWords(flags) }),
+  )
 }
 
 /** As in Compose, both streams of a container go to standard output. */

@@ -13,7 +13,8 @@ import { composeWords } from '../../compose/compose-words.ts'
 import { scopedName } from '../../compose/names.ts'
 import { CliError, ignoreCliError, orExplain } from '../../line/cli-error.ts'
 import type { Flags } from '../../line/flags.ts'
-import type { Streams } from '../attached.ts'
+import { commandOf, type Streams } from '../attached.ts'
+import { execWords, orEngineCommands } from '../engine-commands.ts'
 import { execCommand } from '../exec.ts'
 import { runOneOff } from '../run.ts'
 import { withSpecs } from '../stack/desired-stack.ts'
@@ -25,6 +26,7 @@ import { volumeMounts } from '../up/volume-origins.ts'
 import { withFlags } from './flags.ts'
 import { withHeldOutput } from './held-output.ts'
 import { awaitCompletions } from './one-shot.ts'
+import { isOfServices } from './own-containers.ts'
 import { addedMounts, askedMounts } from './run-mounts.ts'
 import { deployedServices } from './services.ts'
 import { startDependencies } from './start.ts'
@@ -43,7 +45,24 @@ function streamsOf({ stdin, stdout }: Context, flags: Flags): Streams {
   }
 }
 
-export async function exec(context: Context, flags: Flags, [name = '', ...words]: readonly string[]): Promise<void> {
+export async function exec(context: Context, flags: Flags, operands: readonly string[]): Promise<void> {
+  await orEngineCommands(
+    context,
+    () => execInService(context, flags, operands),
+    async () => {
+      const [name, command] = commandOf(context, operands)
+      const wordsFor = execWords(context, execFlags(context, flags), command)
+      return { isMeant: await isOfServices(context, flags, [name]), wordsFor }
+    },
+  )
+}
+
+function execFlags(context: Context, flags: Flags): Flags {
+  const { isInteractive: interactive, isTerminal: tty } = streamsOf(context, flags)
+  return withFlags(flags, { interactive, tty })
+}
+
+async function execInService(context: Context, flags: Flags, [name = '', ...words]: readonly string[]): Promise<void> {
   const [found] = (await deployedServices(context, flags, [name])).services
   if (!found) throw new CliError(`service ${quote(name)} is not running`)
   // A command such as `nginx -s reload` would apply an edit under Compose. Scripts give -T, and may parse both streams.
@@ -52,8 +71,7 @@ export async function exec(context: Context, flags: Flags, [name = '', ...words]
   if (planned) await warnOfEdits(context, withSmallFolders(planned), [found])
   const { Name = '', Mode } = found.service.Spec
   const slot = flags.int('index') || ((Mode?.Replicated?.Replicas ?? 0) > 1 ? await lowestSlot(context, Name) : 0)
-  const { isInteractive: interactive, isTerminal: tty } = streamsOf(context, flags)
-  await execCommand.run(context, withFlags(flags, { interactive, tty }), [slot ? `${Name}.${slot}` : Name, ...words])
+  await execCommand.run(context, execFlags(context, flags), [slot ? `${Name}.${slot}` : Name, ...words])
 }
 
 async function lowestSlot(context: Context, service: string): Promise<number> {

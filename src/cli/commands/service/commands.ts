@@ -15,6 +15,7 @@ import { PROGRAM } from '../../line/program.ts'
 import { readBytes } from '../../line/text-file.ts'
 import { inspect } from '../../output/inspect.ts'
 import { serviceShape } from '../../output/shapes/swarm.ts'
+import { isNamed, logsWords, orEngineCommands } from '../engine-commands.ts'
 import { type LastWarnings, printOrHold, withLastWarnings } from '../last-warnings.ts'
 import { serviceRebalanceCommand } from '../rebalance.ts'
 import { removeAll } from '../shared.ts'
@@ -256,7 +257,12 @@ export const logsCommand: Command = {
   ],
   operands: OPERANDS_ONE,
   completeOperand: 'service',
-  run: logs,
+  run: (context, flags, operands) =>
+    orEngineCommands(
+      context,
+      () => logs(context, flags, operands),
+      () => ({ isMeant: isNamed(operands[0] ?? ''), wordsFor: logsWords(flags) }),
+    ),
 }
 
 export const serviceCommands: readonly Command[] = [

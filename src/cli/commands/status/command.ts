@@ -1,6 +1,5 @@
 // `swarmctl status` shows what is wrong now and what to do about it. It exits with 1 if anything is wrong.
 
-import type { NodeStatusJson } from '../../../api/observe/own-restarts.ts'
 import { downText, type HintJson, type ProblemJson, type StatusJson } from '../../../api/observe/problems.ts'
 import { waitLine } from '../../../api/observe/task-wait.ts'
 import { groupBy } from '../../../lib/collections/group-by.ts'
@@ -15,6 +14,7 @@ import { CliError } from '../../line/cli-error.ts'
 import { type Flags, formatFlag, switchType } from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'
 import { formatAnswer } from '../../output/inspect.ts'
+import { engineCommandsText, ownStatus } from '../engine-commands.ts'
 import { nodeText } from './node-text.ts'
 
 async function run(context: Context, flags: Flags, stacks: readonly string[]): Promise<void> {
@@ -24,15 +24,9 @@ async function run(context: Context, flags: Flags, stacks: readonly string[]): P
   const mayBeOwn = isText && status.Problems.some(({ Kind }) => Kind === 'no-leader' || Kind === 'node-down')
   const own = mayBeOwn ? await ownStatus(context) : undefined
   const ownText = own ? nodeText(own, context.clock.wallMs()) : ''
-  if (ownText !== '') context.stdout.write(`\n${ownText}`)
+  if (ownText !== '') context.stdout.write(`\n${ownText}${await engineCommandsText(context, own)}`)
   if (own?.WaitsFor) throw stillStarting(own.WaitsFor)
   if (status.Problems.length > 0) throw new CliError('')
-}
-
-/** undefined if the node's swarmd is older, or if the caller is no admin. */
-async function ownStatus(context: Context): Promise<NodeStatusJson | undefined> {
-  const client = await context.client()
-  return await client.json<NodeStatusJson>('GET', '/swarmd/node-status').catch(() => undefined)
 }
 
 function stillStarting(awaited: string): CliError {
@@ -73,7 +67,8 @@ async function explained(context: Context, error: DaemonError, isText: boolean):
     return new CliError(`the daemon is a Docker Engine, and status needs swarmd: select a manager with -H or --context`)
   if (ping.headers.swarm === 'active/worker') {
     const own = await ownStatus(context)
-    if (isText && own) context.stdout.write(nodeText(own, context.clock.wallMs()))
+    if (isText && own)
+      context.stdout.write(nodeText(own, context.clock.wallMs()) + (await engineCommandsText(context, own)))
     return own?.WaitsFor ? stillStarting(own.WaitsFor) : await onWorker(client)
   }
   if (isUnknownRoute(error))
