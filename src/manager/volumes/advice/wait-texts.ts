@@ -2,15 +2,12 @@
 
 import type { Volume } from '../../../api/objects.ts'
 import { isFolder } from '../../../api/stored-folders.ts'
-import { compareText } from '../../../lib/text/compare-text.ts'
-import { formatTime } from '../../../lib/time/clock.ts'
 import type { HomeRefusal } from '../../scheduler/volume-placement.ts'
 import type { StoreView } from '../../store/types.ts'
 import { isDown, isReadyAndActive } from '../../tasks/slots.ts'
-import { newestUsableCopy, takeoverOf } from '../moves/recovery.ts'
-import { hasTarget, moveObstacle, targetObstacle } from '../moves/targets.ts'
-import { isUnheard, nodesInDoubt, unheardNodes } from '../records/history.ts'
-import { relativesOf, rivalsOf } from '../records/lines.ts'
+import { hasTarget, moveObstacle } from '../moves/targets.ts'
+import { isUnheard, nodesInDoubt } from '../records/history.ts'
+import { rivalsOf } from '../records/lines.ts'
 import {
   ago,
   lastUsedAt,
@@ -19,24 +16,13 @@ import {
   toSecond,
   volumeReference,
   withoutNodeText,
-  writtenText,
 } from '../records/volume-texts.ts'
-import {
-  groupOf,
-  isInService,
-  isKept,
-  isLost,
-  lineageOf,
-  recoveryGroup,
-  tasksMounting,
-  usersOf,
-  wholeCopies,
-} from '../records/volume-users.ts'
+import { groupOf, isLost, tasksMounting, usersOf } from '../records/volume-users.ts'
 import { isUnplaced, placeRestore } from '../restores/restore-places.ts'
 import { restoreText } from '../restores/restore-step.ts'
 import { isRestoring, type Restoring } from '../restores/restores.ts'
-import { stoppedRestoreAdvice } from '../restores/stopped-restore.ts'
-import { choiceText, divergenceText, RESTORE_ADVICE } from './choice-texts.ts'
+import { choiceText, divergenceText } from './choice-texts.ts'
+import { waysBackTexts } from './way-texts.ts'
 
 export function waitText(view: StoreView, volume: Volume, { obstacle, writer }: HomeRefusal, nowMs: number): string {
   const { nodeId, spec, move, presence, awaits, isReplaced } = volume
@@ -123,61 +109,5 @@ export function remediesFor(view: StoreView, volume: Volume, nowMs: number): rea
       `the service's label io.swarmctl.${label}=anywhere starts without the data`,
     ]
   }
-  const others = otherData(view, volume).map((other) =>
-    isBesideReplica(view, other, volume)
-      ? `data of it is kept as ${volumeReference(view, other)}${writtenText(other)}, where another replica has its volume`
-      : `\`swarmctl volume use ${volumeReference(view, other)}\` starts on ${isKept(other) ? 'the data that is kept' : 'the data'} there${writtenText(other)}`,
-  )
-  const group = recoveryGroup(view, volume)
-  const copy = newestUsableCopy(view, group) ?? wholeCopies(group)[0]
-  const stored = volume.backup?.stored
-  if (stored)
-    others.push(`\`swarmctl backup restore ${reference}\` starts from the backup of ${ago(stored.takenAt, nowMs)}`)
-  const giveUp = `\`swarmctl volume rm --force ${reference}\` starts without ${volume.isReplaced ? 'the missing' : 'the'} data${unheardNodes(view).length > 0 ? ' once every node has reported or was removed' : ''}`
-  const [saved] = stoppedRestoreAdvice(view, volume)
-  const isDeleted = volume.presence === 'missing' && node !== undefined
-  if (saved && !isDeleted) others.unshift(saved)
-  const keep = isDeleted
-    ? (saved ?? `${RESTORE_ADVICE}${copy ? ' that is newer than the copy' : ''}`)
-    : `${node ? 'start that node' : 'let its machine join again'} to keep all data`
-  // If the node has other data under the volume's name, suggest that data first: it may be intact, and restoring a backup would replace it.
-  if (!copy) return volume.isReplaced && !saved ? [...others, keep, giveUp] : [keep, ...others, giveUp]
-  const obstacle = targetObstacle(view, group, copy.nodeId, true)
-  const isAlone = group.length < groupOf(view, volume).length
-  const takeover = node && node.status.state !== 'down' ? undefined : takeoverOf(view, groupOf(view, volume), { nowMs })
-  return [
-    keep,
-    ...(takeover?.kind === 'due' && takeover.atMs > nowMs
-      ? [`a copy takes over at ${toSecond(formatTime(takeover.atMs))}`]
-      : []),
-    ...(takeover?.kind === 'never' && takeover.reason ? [`no copy takes over by itself: ${takeover.reason}`] : []),
-    `\`swarmctl volume move --from-copy ${reference} ${nodeReference(view, copy.nodeId)}\` starts from the copy of ${ago(copy.takenAt, nowMs)}${isAlone ? ', which does not match the other volumes of the task' : ''}${obstacle && `, but that node cannot take it yet: ${obstacle}`}`,
-    ...others,
-    `${giveUp}, and deletes its copies`,
-  ]
-}
-
-/**
- * Other reachable data that a user could choose instead of the volume: the data that has replaced it on its node, related volumes such as
- * the leftover of a failed move, and the newest data of its line that a node has set aside.
- */
-function otherData(view: StoreView, volume: Volume): readonly Volume[] {
-  const line = lineageOf(volume)?.line
-  // A record from an older swarmd, or from before the first report, has no lineage. The best guess is then the data that its node set
-  // aside.
-  const mayBeOwn = ({ nodeId, lineage }: Volume): boolean =>
-    !volume.lineage && lineage !== undefined && nodeId === volume.nodeId
-  const kept = view
-    .volumesKeptFrom(volume.spec.Name)
-    .filter((one) => mayBeOwn(one) || (line !== undefined && lineageOf(one)?.line === line))
-    .sort((a, b) => compareText(lineageOf(a)?.writtenAt ?? '', lineageOf(b)?.writtenAt ?? ''))
-  const related = [...relativesOf(view, volume).map(({ other }) => other), ...kept.slice(-1)]
-  const isInReach = volume.isReplaced && !isDown(view.get('node', volume.nodeId))
-  return [...(isInReach ? [volume] : []), ...new Set(related.filter((other) => !isLost(view, other)))]
-}
-
-/** Whether the node that has set `kept` aside now has another replica's volume under the wanted name. Choosing `kept` would displace it. */
-function isBesideReplica(view: StoreView, kept: Volume, wanted: Volume): boolean {
-  const there = isKept(kept) ? view.volumeAt(kept.nodeId, wanted.spec.Name) : undefined
-  return there !== undefined && there !== wanted && there.slots.some((claim) => isInService(view, claim))
+  return waysBackTexts(view, [volume], nowMs)
 }

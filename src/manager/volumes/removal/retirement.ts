@@ -10,6 +10,8 @@ import { type DatabaseFolder, databaseAdvice, serversNeeding } from '../../tasks
 import { isDown, isRunning } from '../../tasks/slots.ts'
 import { divergenceText } from '../advice/choice-texts.ts'
 import { noTargetText } from '../advice/no-target-text.ts'
+import { waysBackTexts } from '../advice/way-texts.ts'
+import { backupWay, emptyWay, waysBack } from '../advice/ways-back.ts'
 import { hasReaders } from '../claims/misplaced-tasks.ts'
 import { isFromCopy } from '../moves/moves.ts'
 import { hasTarget, sourceObstacle } from '../moves/targets.ts'
@@ -104,11 +106,8 @@ function asHolder(view: StoreView, group: VolumeGroup, node: Node, nowMs: number
   if (move && isFromCopy(move)) return recovering(view, group, move, Loss)
   // From the phase `installing` on, a move does not need its source.
   if (isAway(node, nowMs) && move?.phase !== 'installing') {
-    const [copy] = copiesWithout(view, group, node.id)
     const State = `its node ${isDown(node) ? 'is down' : 'does not answer'}`
-    const back = `Start node ${nodeName(view, node.id)}, or let its machine join again, and drain it to keep all data`
-    const Advice = [back, ...(copy ? [recoverAdvice(view, group, copy)] : []), ...giveUpAdvice(view, group)]
-    return { Passes: false, State, Loss, Advice }
+    return { Passes: false, State, Loss, Advice: waysAdvice(view, group, nowMs) }
   }
   if (move) return { Passes: true, State: moveText(view, move), Loss }
   const obstacle = sourceObstacle(view, group)
@@ -161,7 +160,7 @@ function stuck(view: StoreView, group: VolumeGroup, obstacle: string): Finding {
     Passes: false,
     State: `it cannot move: ${obstacle || noTargetText(view, group)}`,
     Loss: lossOf(view, group, first.nodeId),
-    Advice: [remedy, ...giveUpAdvice(view, group)],
+    Advice: [remedy, `\`${emptyWay(view, group).command}\` gives the data up`],
   }
 }
 
@@ -203,17 +202,11 @@ function asCopyHolder(view: StoreView, group: VolumeGroup, node: Node, nowMs: nu
     return { Passes: true, State: `waiting to hear from node ${holderName}, which has the volume` }
   }
   const name = nodeName(view, node.id)
-  const isActive = node.spec.Availability !== 'drain' && node.spec.Availability !== 'pause'
   return {
     Passes: false,
     State: `it is out of reach on node ${holderName}, and node ${name} has its best copy`,
     Loss: lossOf(view, group, node.id),
-    Advice: [
-      `Bring the volume back on node ${holderName} to keep all data`,
-      ...(isActive ? [] : [`\`swarmctl node update --availability active ${name}\` lets the node use its copy`]),
-      recoverAdvice(view, group, own),
-      ...giveUpAdvice(view, group),
-    ],
+    Advice: waysAdvice(view, group, nowMs),
   }
 }
 
@@ -264,18 +257,16 @@ function moveText(view: StoreView, { toNodeId, phase }: VolumeMove): string {
 function lossOf(view: StoreView, group: VolumeGroup, nodeId: string): string {
   const services = new Set(group.flatMap((volume) => usersOf(view, volume)).map(({ service }) => service.spec.Name))
   const loses = services.size === 0 ? 'the cluster loses' : `${[...services].join(' and ')} would lose`
-  const [copy] = copiesWithout(view, group, nodeId)
-  return copy
-    ? `${loses} the writes after ${toSecond(copy.takenAt)}, the time of the copy on node ${nodeName(view, copy.nodeId)}`
-    : `${loses} all of this data`
+  const rest = waysBack(view, group).find(
+    (way) => way.kind === 'backup' || (way.kind === 'copy' && way.nodeId !== nodeId && !way.isAlone),
+  )
+  if (!rest) return `${loses} all of this data`
+  const place = rest.kind === 'copy' ? `the copy on node ${nodeName(view, rest.nodeId)}` : 'the backup'
+  const bare = rest.kind === 'backup' ? group.filter((volume) => !backupWay(view, volume)) : []
+  const others = bare.length > 0 ? `, which lacks ${bare.map(({ spec }) => spec.Name).join(', ')}` : ''
+  return `${loses} the writes after ${toSecond(rest.at)}, the time of ${place}${others}`
 }
 
-function recoverAdvice(view: StoreView, [first]: VolumeGroup, copy: VolumeCopy): string {
-  const command = `swarmctl volume move --from-copy ${volumeReference(view, first)} ${nodeReference(view, copy.nodeId)}`
-  return `\`${command}\` starts from the copy of ${toSecond(copy.takenAt)}`
-}
-
-function giveUpAdvice(view: StoreView, group: VolumeGroup): readonly string[] {
-  const references = group.map((volume) => volumeReference(view, volume)).sort()
-  return [`\`swarmctl volume rm --force ${references.join(' ')}\` gives the data up`]
+function waysAdvice(view: StoreView, group: VolumeGroup, nowMs: number): readonly string[] {
+  return waysBackTexts(view, group, nowMs).map((text) => text.charAt(0).toUpperCase() + text.slice(1))
 }

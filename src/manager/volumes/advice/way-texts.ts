@@ -1,0 +1,73 @@
+// Puts the ways back to a lost volume's data into words.
+
+import { formatTime } from '../../../lib/time/clock.ts'
+import type { StoreView } from '../../store/types.ts'
+import { takeoverOf } from '../moves/recovery.ts'
+import { unheardNodes } from '../records/history.ts'
+import { isContested } from '../records/lines.ts'
+import { ago, nodeName, toSecond, volumeReference, writtenText } from '../records/volume-texts.ts'
+import { groupOf, isKept, type VolumeGroup } from '../records/volume-users.ts'
+import { stoppedRestoreAdvice } from '../restores/stopped-restore.ts'
+import { RESTORE_ADVICE } from './choice-texts.ts'
+import { type CopyWay, type WayBack, waysBack } from './ways-back.ts'
+
+/** A clause for each way back, in the order of `waysBack`. One about a copy that takes over by itself comes before the commands. */
+export function waysBackTexts(view: StoreView, volumes: VolumeGroup, nowMs: number): readonly string[] {
+  const ways = waysBack(view, volumes)
+  const has = (kind: WayBack['kind']): boolean => ways.some((way) => way.kind === kind)
+  const texts = ways.map((way) => wayText(view, way, volumes, nowMs))
+  const notes = has('copy') ? takeoverTexts(view, volumes, nowMs) : []
+  if (has('node')) return texts.toSpliced(1, 0, ...notes)
+  if (has('backup')) return ['choose from what is left of the data', ...notes, ...texts]
+  // The user may have a backup that the cluster does not know.
+  const own = `${RESTORE_ADVICE}${has('copy') ? ' that is newer than the copy' : ''}`
+  return has('copy') || !volumes[0].isReplaced ? [own, ...notes, ...texts] : texts.toSpliced(-1, 0, own)
+}
+
+/** @param volumes those that were given to `waysBack` */
+export function wayText(view: StoreView, way: WayBack, volumes: VolumeGroup, nowMs: number): string {
+  switch (way.kind) {
+    case 'node':
+      return view.get('node', way.nodeId)
+        ? `if node ${nodeName(view, way.nodeId)} comes back, nothing else is needed: start it to keep all data`
+        : 'let its machine join again to keep all data'
+    case 'copy':
+      return copyText(way, nowMs)
+    case 'backup': {
+      if (way.isOfStoppedRestore) return stoppedRestoreAdvice(view, way.volume).join()
+      const what = volumes.includes(way.volume) ? 'starts' : "restores the task's other volume"
+      const when = isContested(view, way.volume) ? ', but only after a choice with `swarmctl volume use`' : ''
+      return `\`${way.command}\` ${what} from the backup of ${timeText(way.at, nowMs)}${when}`
+    }
+    case 'volume':
+      return way.command
+        ? `\`${way.command}\` starts on ${isKept(way.volume) ? 'the data that is kept' : 'the data'} there${writtenText(way.volume)}`
+        : `data of it is kept as ${volumeReference(view, way.volume)}${writtenText(way.volume)}, where another replica has its volume`
+    case 'empty': {
+      const when = unheardNodes(view).length > 0 ? ' once every node has reported or was removed' : ''
+      const copies = volumes.some((volume) => volume.copies.length > 0) ? ', and deletes its copies' : ''
+      return `\`${way.command}\` starts without ${volumes[0].isReplaced ? 'the missing' : 'the'} data${when}${copies}`
+    }
+  }
+}
+
+function copyText({ before, command, at, isAlone, obstacle }: CopyWay, nowMs: number): string {
+  return [
+    `${before && `after \`${before}\`, `}\`${command}\` starts from the copy of ${timeText(at, nowMs)}`,
+    ...(isAlone ? ['which does not match the other volumes of the task'] : []),
+    ...(obstacle ? [`but that node cannot take it yet: ${obstacle}`] : []),
+  ].join(', ')
+}
+
+function takeoverTexts(view: StoreView, [volume]: VolumeGroup, nowMs: number): readonly string[] {
+  const node = view.get('node', volume.nodeId)
+  if (node && node.status.state !== 'down') return []
+  const takeover = takeoverOf(view, groupOf(view, volume), { nowMs })
+  if (takeover.kind === 'never') return takeover.reason ? [`no copy takes over by itself: ${takeover.reason}`] : []
+  return takeover.atMs > nowMs ? [`a copy takes over at ${toSecond(formatTime(takeover.atMs))}`] : []
+}
+
+/** The age alone would not tell two places apart that are both less than a minute old. */
+function timeText(time: string, nowMs: number): string {
+  return `${toSecond(time)} (${ago(time, nowMs)})`
+}

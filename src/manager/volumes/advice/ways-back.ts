@@ -1,0 +1,191 @@
+// Lists where the data of a lost volume still is, the newest first, with the command for each place. Pure.
+
+import type { Volume } from '../../../api/objects.ts'
+import type { VolumeCopy } from '../../../api/volumes/record.ts'
+import { compareText } from '../../../lib/text/compare-text.ts'
+import { parseTime } from '../../../lib/time/clock.ts'
+import { backupOf } from '../../backups/repository.ts'
+import { wholeView } from '../../rbac/scoped-view.ts'
+import type { StoreView } from '../../store/types.ts'
+import { isDown } from '../../tasks/slots.ts'
+import { targetObstacle, tasksObstacle } from '../moves/targets.ts'
+import { relativesOf } from '../records/lines.ts'
+import { nodeReference, volumeReference } from '../records/volume-texts.ts'
+import {
+  groupOf,
+  isInService,
+  isKept,
+  isLost,
+  lineageOf,
+  recoveryGroup,
+  type VolumeGroup,
+  wholeCopies,
+} from '../records/volume-users.ts'
+import { newestReplacedId } from '../restores/stopped-restore.ts'
+
+interface Place {
+  /** The place has what was written up to this time (RFC 3339). Empty if that is unknown, or if it may be other data. */
+  readonly at: string
+  /** empty if no command leads there */
+  readonly command: string
+}
+
+/** The volume's own node, which may only be rebooting. */
+export interface NodeWay extends Place {
+  readonly kind: 'node'
+  readonly nodeId: string
+}
+
+export interface CopyWay extends Place {
+  readonly kind: 'copy'
+  readonly nodeId: string
+  /** the command that must come first; empty if there is none */
+  readonly before: string
+  /** why the node would refuse the command even then; empty if it would not */
+  readonly obstacle: string
+  /** whether the task has other volumes, of which the node has no copy from the same moment */
+  readonly isAlone: boolean
+}
+
+export interface BackupWay extends Place {
+  readonly kind: 'backup'
+  readonly volume: Volume
+  /** whether a restore in place has saved this snapshot, and was then stopped */
+  readonly isOfStoppedRestore: boolean
+}
+
+/** Data in another volume, such as the one that a move has left behind. */
+export interface VolumeWay extends Place {
+  readonly kind: 'volume'
+  readonly volume: Volume
+}
+
+export interface EmptyWay extends Place {
+  readonly kind: 'empty'
+}
+
+export type WayBack = NodeWay | CopyWay | BackupWay | VolumeWay | EmptyWay
+
+/**
+ * The ways back to the data: the node first, unless the data is gone from it, then the other places by their time, and starting empty last.
+ * @param volumes one volume, or all of a group
+ */
+export function waysBack(view: StoreView, volumes: VolumeGroup): readonly WayBack[] {
+  const [volume] = volumes
+  const node = view.get('node', volume.nodeId)
+  const isDeleted = node !== undefined && volumes.every(({ presence }) => presence === 'missing')
+  const home: NodeWay = { kind: 'node', nodeId: volume.nodeId, at: node?.downSince ?? '', command: '' }
+  const places = newestFirst([
+    ...copyWays(view, volume),
+    ...backupWays(view, volumes),
+    ...otherData(view, volume).map((other) => volumeWay(view, other, volume)),
+  ])
+  // Data whose lineage file is damaged may be intact, and a restore would replace it. A copy or a stopped restore is the surer way.
+  const isSure = (way: WayBack): boolean => way.kind === 'copy' || (way.kind === 'backup' && way.isOfStoppedRestore)
+  const onDisk = places.some(isSure) ? [] : places.filter((way) => way.kind === 'volume' && way.volume === volume)
+  return [...new Set([...onDisk, ...(isDeleted ? [] : [home]), ...places]), emptyWay(view, volumes)]
+}
+
+/** The newest snapshot with the volume's data in the cluster's repository. The volume need not be lost. */
+export function backupWay(view: StoreView, volume: Volume): BackupWay | undefined {
+  const way = (at: string, snapshotId = '', isOfStoppedRestore = false): BackupWay => {
+    const command = `swarmctl backup restore ${volumeReference(view, volume)}${snapshotId && ` --at ${snapshotId.slice(0, 8)}`}`
+    return { kind: 'backup', volume, at, command, isOfStoppedRestore }
+  }
+  const { stoppedRestore, restored, stamp } = volume
+  const savedId = newestReplacedId(volume)
+  if (stoppedRestore && savedId) return way(stoppedRestore.at, savedId, true)
+  // Whoever sees a volume may know of its last snapshot, but only an admin sees the repository.
+  const stored = backupOf(wholeView(view), volume)?.stored
+  if (!stored) return undefined
+  // The user has gone back to an earlier snapshot since, so the last one has the data that they have rejected.
+  const isRejected = restored?.stamp === stamp && parseTime(restored.at) > parseTime(stored.takenAt)
+  if (isRejected && restored.snapshotId !== stored.snapshotId) return way(restored.takenAt, restored.snapshotId)
+  return stored.sizeBytes === 0 ? undefined : way(stored.takenAt)
+}
+
+export function emptyWay(view: StoreView, volumes: VolumeGroup): EmptyWay {
+  const references = volumes.map((volume) => volumeReference(view, volume)).sort()
+  return { kind: 'empty', at: '', command: `swarmctl volume rm --force ${references.join(' ')}` }
+}
+
+/** Places with the same time keep their order. */
+function newestFirst(ways: readonly WayBack[]): readonly WayBack[] {
+  const timeMs = ({ at }: WayBack): number => (at ? parseTime(at) : 0)
+  return ways.toSorted((a, b) => timeMs(b) - timeMs(a))
+}
+
+function copyWays(view: StoreView, volume: Volume): readonly CopyWay[] {
+  const group = recoveryGroup(view, volume)
+  const isAlone = group.length < groupOf(view, volume).length
+  return wholeCopies(group)
+    .filter(({ nodeId }) => view.get('node', nodeId))
+    .map((copy) => ({
+      kind: 'copy',
+      nodeId: copy.nodeId,
+      at: copy.takenAt,
+      command: `swarmctl volume move --from-copy ${volumeReference(view, volume)} ${nodeReference(view, copy.nodeId)}`,
+      ...needsOf(view, group, copy),
+      isAlone,
+    }))
+}
+
+function needsOf(view: StoreView, group: VolumeGroup, { nodeId }: VolumeCopy): Pick<CopyWay, 'before' | 'obstacle'> {
+  const node = view.get('node', nodeId)!
+  const obstacle = targetObstacle(view, group, nodeId, true)
+  const isClosed = obstacle !== '' && (node.spec.Availability ?? 'active') !== 'active'
+  if (!isClosed || obstacle !== tasksObstacle(view, group, node, true)) return { before: '', obstacle }
+  return {
+    before: `swarmctl node update --availability active ${nodeReference(view, nodeId)}`,
+    obstacle: tasksObstacle(view, group, { ...node, spec: { ...node.spec, Availability: 'active' } }, true),
+  }
+}
+
+/**
+ * A copy replaces all volumes of a task, so it must not come before the newer backup of any of them. One restore takes all snapshots of a
+ * moment.
+ */
+function backupWays(view: StoreView, volumes: VolumeGroup): readonly BackupWay[] {
+  const [volume] = volumes
+  // Every service that waits for the volume must know these names already: the text may reach the user of one stack.
+  const isKnown = ({ slots }: Volume): boolean =>
+    volume.slots.every(({ service }) => slots.some((claim) => claim.service === service))
+  const partners = groupOf(view, volume).filter((other) => isLost(view, other) && !other.restore && isKnown(other))
+  const ways = [...new Set([...volumes, ...partners])].flatMap((one) => backupWay(view, one) ?? [])
+  return ways.filter((way) => way.isOfStoppedRestore || way === ways.find(({ at }) => at === way.at))
+}
+
+function volumeWay(view: StoreView, other: Volume, wanted: Volume): VolumeWay {
+  const isOtherData = other === wanted || other.spec.Name === wanted.restored?.keptAs
+  return {
+    kind: 'volume',
+    volume: other,
+    at: isOtherData ? '' : (lineageOf(other)?.writtenAt ?? ''),
+    command: isBesideReplica(view, other, wanted) ? '' : `swarmctl volume use ${volumeReference(view, other)}`,
+  }
+}
+
+/**
+ * Other reachable data that a user could choose instead of the volume: the data that has replaced it on its node, related volumes such as
+ * the leftover of a failed move, and the newest data of its line that a node has set aside.
+ */
+function otherData(view: StoreView, volume: Volume): readonly Volume[] {
+  const line = lineageOf(volume)?.line
+  // A record from an older swarmd, or from before the first report, has no lineage. The best guess is then the data that its node set
+  // aside.
+  const mayBeOwn = ({ nodeId, lineage }: Volume): boolean =>
+    !volume.lineage && lineage !== undefined && nodeId === volume.nodeId
+  const kept = view
+    .volumesKeptFrom(volume.spec.Name)
+    .filter((one) => mayBeOwn(one) || (line !== undefined && lineageOf(one)?.line === line))
+    .sort((a, b) => compareText(lineageOf(a)?.writtenAt ?? '', lineageOf(b)?.writtenAt ?? ''))
+  const related = [...relativesOf(view, volume).map(({ other }) => other), ...kept.slice(-1)]
+  const isInReach = volume.isReplaced && !isDown(view.get('node', volume.nodeId))
+  return [...(isInReach ? [volume] : []), ...new Set(related.filter((other) => !isLost(view, other)))]
+}
+
+/** Whether the node that has set `kept` aside now has another replica's volume under the wanted name. Choosing `kept` would displace it. */
+function isBesideReplica(view: StoreView, kept: Volume, wanted: Volume): boolean {
+  const there = isKept(kept) ? view.volumeAt(kept.nodeId, wanted.spec.Name) : undefined
+  return there !== undefined && there !== wanted && there.slots.some((claim) => isInService(view, claim))
+}
