@@ -30,9 +30,8 @@ const EXCUSED: Readonly<Record<string, number>> = {
   'manager/control/volumes/volume-maintenance.ts': 1,
   'manager/membership/damage-advice.ts': 2,
   'manager/volumes/advice/choice-texts.ts': 2,
-  'manager/volumes/removal/retirement.ts': 2,
   'manager/volumes/removal/stack-data.ts': 1,
-  'manager/volumes/advice/wait-texts.ts': 2,
+  'manager/volumes/advice/ways-back.ts': 2,
 }
 
 t.test('the check tells a lossy first step from a later one', async (t) => {

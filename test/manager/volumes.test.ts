@@ -47,7 +47,7 @@ t.test('a database waits for its node, says so, and runs there again', async (t)
   await c.clock.advance(150_000)
   t.equal(
     waitText(c),
-    'waiting for node n1, which has the volume data (last used 2 minutes ago); start that node to keep all data; `swarmctl volume rm --force n1/data` starts without the data',
+    'waiting for node n1, which has the volume data (last used 2 minutes ago); if node n1 comes back, nothing else is needed: start it to keep all data; `swarmctl volume rm --force n1/data` starts without the data',
   )
   c.elect()
   await c.bringBack('n1')

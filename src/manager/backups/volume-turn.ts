@@ -4,9 +4,10 @@ import type { BackupRun } from '../../api/backups/records.ts'
 import type { Volume } from '../../api/objects.ts'
 import type { StoreView } from '../store/types.ts'
 import { folderObstacle } from '../tasks/stored-folders.ts'
+import { waysBackTexts } from '../volumes/advice/way-texts.ts'
 import { sourceObstacle } from '../volumes/moves/targets.ts'
 import { nodesInDoubt } from '../volumes/records/history.ts'
-import { nodeName, volumeReference } from '../volumes/records/volume-texts.ts'
+import { nodeName } from '../volumes/records/volume-texts.ts'
 import { groupOf, type VolumeGroup } from '../volumes/records/volume-users.ts'
 import { coverageOf } from './coverage.ts'
 import { migratedSince } from './migrated-since.ts'
@@ -57,9 +58,7 @@ function obstacleOf(view: StoreView, volume: Volume): string {
   if (volume.move) return ''
   const node = view.get('node', volume.nodeId)
   const obstacle = resticObstacle(node) || folderObstacle(node, volume.spec.Name)
-  const wayOut = node
-    ? ''
-    : `; let that machine join again, or \`swarmctl volume rm --force ${volumeReference(view, volume)}\` gives the data up`
+  const wayOut = node ? '' : `; ${waysBackTexts(view, [volume]).join('; ')}`
   if (obstacle) return `node ${nodeName(view, volume.nodeId)} cannot store it: ${obstacle}${wayOut}`
   const hasReports = nodesInDoubt(view, volume).every((id) => !resticObstacle(view.get('node', id)))
   return hasReports && nodesInDoubt(view, volume).length > 0 ? '' : sourceObstacle(view, [volume], 'backup')

@@ -11,6 +11,7 @@ import { parseTime } from '../../lib/time/clock.ts'
 import { ageMs } from '../loop/waits.ts'
 import type { StoreView } from '../store/types.ts'
 import { nodeName, nodeReference } from '../volumes/records/volume-texts.ts'
+import { usersOf } from '../volumes/records/volume-users.ts'
 import { command, type Finding, isAway, ofNode, type ProblemFacts, RESTORE_ADDRESS } from './problem.ts'
 
 /** A node's state may be `unknown` for this long before it is reported, because every node has that state just after an election. */
@@ -135,8 +136,7 @@ function unreachable(view: StoreView, node: Node, reached: number, managers: num
     Severity: isAtEdge ? 'critical' : 'warning',
     Summary: `manager ${nodeName(view, node.id)} is ${state}`,
     Cause: `the leader reaches ${reached} of ${countText(managers, 'manager')}${isAtEdge ? ': the loss of one more ends the quorum' : ''}`,
-    Advice:
-      'Start its machine and swarmd, or repair the network between it and the leader; if it is gone for good, demote and remove it, and promote another node.',
+    Advice: `Start its machine and swarmd, or repair the network between it and the leader; if it is gone for good, demote and remove it, and promote another node.${dataAdvice(view, node)}`,
     Command: whyNode(view, node),
     Since: node.downSince,
   }
@@ -161,11 +161,16 @@ function down(view: StoreView, node: Node): Finding {
     Severity: 'warning',
     Summary: `node ${nodeName(view, node.id)} is down`,
     Cause: node.status.message,
-    Advice:
-      'Start its machine, Docker and swarmd, and let it reach the managers; drain it if it stays off, or remove it if it is gone for good. If all managers were replaced or have new addresses, run "swarmctl swarm rejoin" on it.',
+    Advice: `Start its machine, Docker and swarmd, and let it reach the managers; drain it if it stays off, or remove it if it is gone for good.${dataAdvice(view, node)} If all managers were replaced or have new addresses, run "swarmctl swarm rejoin" on it.`,
     Command: whyNode(view, node),
     Since: node.downSince,
   }
+}
+
+/** It names no volume, because there may be many, and the problem's command lists each with its ways back. */
+function dataAdvice(view: StoreView, { id, status }: Node): string {
+  const hasData = status.state === 'down' && view.volumesOfNode(id).some((volume) => usersOf(view, volume).length > 0)
+  return hasData ? ' Before you remove it, see where else the data of its volumes is, and bring the newest back.' : ''
 }
 
 function withoutEngine(view: StoreView, node: Node): Finding {

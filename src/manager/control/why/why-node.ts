@@ -19,7 +19,9 @@ import { pathProblems } from '../../problems/paths.ts'
 import { storedObject, wholeView } from '../../rbac/scoped-view.ts'
 import type { StoreView } from '../../store/types.ts'
 import { hasEnded, isRunning } from '../../tasks/slots.ts'
+import { strandedLines } from '../../volumes/advice/problems.ts'
 import { filtersWithVolumes } from '../../volumes/placement/volume-filter.ts'
+import { nodeReference } from '../../volumes/records/volume-texts.ts'
 
 const MAX_SERVICES = 8
 
@@ -34,6 +36,7 @@ export function whyNode(view: StoreView, node: Node, { nowMs, limit }: WhyOption
     Now: nowText(node, tasks),
     Because: [
       ...availability(node, tasks),
+      ...afterLoss(view, node, nowMs),
       ...(node.description.EngineProblem ? [`its Docker Engine fails: ${node.description.EngineProblem}`] : []),
       ...diskPressure(node),
       ...[memoryShortage(view, node, nowMs) ?? []].flat().map(({ Cause }) => `it is out of memory: ${Cause}`),
@@ -79,6 +82,25 @@ function availability(node: Node, tasks: readonly Task[]): readonly string[] {
     )
   }
   return lines
+}
+
+/** The data comes before the removal, which `node rm` refuses until then. A node whose engine fails is still there, and stays. */
+function afterLoss(view: StoreView, node: Node, nowMs: number): readonly string[] {
+  if (node.status.state !== 'down') return []
+  const stranded = strandedLines(view, node.id, nowMs)
+  const data = [
+    ...stranded.slice(0, MAX_SERVICES),
+    ...(stranded.length > MAX_SERVICES ? ['more volumes are out of reach'] : []),
+  ]
+  if (runsNothing(node.description)) return data
+  const run = (verb: string): string => `\`swarmctl node ${verb} ${nodeReference(view, node.id)}\``
+  const steps = node.spec.Role === 'manager' ? `${run('demote')} and then ${run('rm')} remove` : `${run('rm')} removes`
+  return [
+    ...data,
+    data.length > 0
+      ? `if it is gone for good, bring its volumes back first; after that, ${steps} it`
+      : `if it comes back, nothing is needed; if it is gone for good, ${steps} it`,
+  ]
 }
 
 /** The broken tunnels that end at this node, also those that `status` lists under the node at their other end. */

@@ -8,11 +8,22 @@ import { ageMs } from '../../loop/waits.ts'
 import type { StoreView } from '../../store/types.ts'
 import { rivalsOf } from '../records/lines.ts'
 import { ago, nodeName, recoveryText, toSecond, withoutNodeText } from '../records/volume-texts.ts'
-import { groupOf, isLost, settingsOf, wholeCopies } from '../records/volume-users.ts'
+import {
+  groupOf,
+  isInService,
+  isLost,
+  namesOf,
+  settingsOf,
+  usersOf,
+  type VolumeGroup,
+  wholeCopies,
+} from '../records/volume-users.ts'
 import { restoreText } from '../restores/restore-step.ts'
 import { isRestoring } from '../restores/restores.ts'
 import { divergenceText } from './choice-texts.ts'
 import { remediesFor, unplacedRemedy } from './wait-texts.ts'
+import { waysBackTexts } from './way-texts.ts'
+import { backupWay } from './ways-back.ts'
 
 const REPLACED =
   'its node has data under its name, but that is other or older data, or its file swarmd-lineage is damaged'
@@ -52,9 +63,11 @@ export function hasOutdatedCopy(view: StoreView, volume: Volume, nowMs: number):
 export function volumeLines(view: StoreView, volume: Volume, nowMs: number): readonly string[] {
   const { spec, nodeId, copies, move, recovery, storage } = volume
   if (storage === 'shared') return []
+  const backup = backupWay(view, volume)
   const facts = [
     `the volume ${spec.Name} is on node ${nodeName(view, nodeId)}`,
     ...copies.map((copy) => `node ${nodeName(view, copy.nodeId)} has a copy of ${ago(copy.takenAt, nowMs)}`),
+    ...(backup ? [`it has a backup of ${ago(backup.at, nowMs)}`] : []),
     ...(isRestoring(volume)
       ? [`it is being restored from the backup of ${toSecond(volume.restore.takenAt)}: ${restoreText(view, volume)}`]
       : []),
@@ -68,5 +81,23 @@ export function volumeLines(view: StoreView, volume: Volume, nowMs: number): rea
     ),
     ...(recovery ? [`since ${toSecond(recovery.at)} it ${recoveryText(spec.Name, recovery)}`] : []),
     facts.join('; '),
+    // A task that waits for the volume says this already.
+    ...(volume.slots.some((claim) => isInService(view, claim)) ? [] : unreachableLines(view, [volume], nowMs)),
   ]
+}
+
+/** What `swarmctl why` says about the volumes that services need, and that are out of reach on this node. One line for each group. */
+export function strandedLines(view: StoreView, nodeId: string, nowMs: number): readonly string[] {
+  const needed = view.volumesOfNode(nodeId).filter((volume) => usersOf(view, volume).length > 0)
+  const groups = new Map(needed.map((volume) => groupOf(view, volume)).map((group) => [group[0].id, group]))
+  return [...groups.values()].flatMap((group) => unreachableLines(view, group, nowMs)).sort()
+}
+
+/** Empty if the cluster is bringing the data back already, or if `volumeProblems` has the advice. */
+function unreachableLines(view: StoreView, volumes: VolumeGroup, nowMs: number): readonly string[] {
+  const isStranded = (volume: Volume): boolean =>
+    isLost(view, volume) && volume.presence !== 'missing' && !volume.move && !volume.restore
+  if (!volumes.some(isStranded) || volumes.some((volume) => rivalsOf(view, volume).length > 0)) return []
+  const names = namesOf(volumes).toSorted().join(' with ')
+  return [[`volume ${names} is out of reach`, ...waysBackTexts(view, volumes, nowMs)].join('; ')]
 }

@@ -1,22 +1,26 @@
 // Puts the ways back to a lost volume's data into words.
 
+import type { Volume } from '../../../api/objects.ts'
 import { formatTime } from '../../../lib/time/clock.ts'
 import type { StoreView } from '../../store/types.ts'
 import { takeoverOf } from '../moves/recovery.ts'
 import { unheardNodes } from '../records/history.ts'
 import { isContested } from '../records/lines.ts'
 import { ago, nodeName, toSecond, volumeReference, writtenText } from '../records/volume-texts.ts'
-import { groupOf, isKept, type VolumeGroup } from '../records/volume-users.ts'
+import { groupOf, isKept, isLost, type VolumeGroup } from '../records/volume-users.ts'
 import { stoppedRestoreAdvice } from '../restores/stopped-restore.ts'
 import { RESTORE_ADVICE } from './choice-texts.ts'
 import { type CopyWay, type WayBack, waysBack } from './ways-back.ts'
 
-/** A clause for each way back, in the order of `waysBack`. One about a copy that takes over by itself comes before the commands. */
-export function waysBackTexts(view: StoreView, volumes: VolumeGroup, nowMs: number): readonly string[] {
+/**
+ * A clause for each way back, in the order of `waysBack`. One about a copy that takes over by itself comes before the commands.
+ * @param nowMs undefined for a text that is stored and read later, which leaves out what depends on the present time
+ */
+export function waysBackTexts(view: StoreView, volumes: VolumeGroup, nowMs?: number): readonly string[] {
   const ways = waysBack(view, volumes)
   const has = (kind: WayBack['kind']): boolean => ways.some((way) => way.kind === kind)
   const texts = ways.map((way) => wayText(view, way, volumes, nowMs))
-  const notes = has('copy') ? takeoverTexts(view, volumes, nowMs) : []
+  const notes = has('copy') && nowMs !== undefined ? takeoverTexts(view, volumes, nowMs) : []
   if (has('node')) return texts.toSpliced(1, 0, ...notes)
   if (has('backup')) return ['choose from what is left of the data', ...notes, ...texts]
   // The user may have a backup that the cluster does not know.
@@ -24,8 +28,7 @@ export function waysBackTexts(view: StoreView, volumes: VolumeGroup, nowMs: numb
   return has('copy') || !volumes[0].isReplaced ? [own, ...notes, ...texts] : texts.toSpliced(-1, 0, own)
 }
 
-/** @param volumes those that were given to `waysBack` */
-export function wayText(view: StoreView, way: WayBack, volumes: VolumeGroup, nowMs: number): string {
+function wayText(view: StoreView, way: WayBack, volumes: VolumeGroup, nowMs?: number): string {
   switch (way.kind) {
     case 'node':
       return view.get('node', way.nodeId)
@@ -36,8 +39,7 @@ export function wayText(view: StoreView, way: WayBack, volumes: VolumeGroup, now
     case 'backup': {
       if (way.isOfStoppedRestore) return stoppedRestoreAdvice(view, way.volume).join()
       const what = volumes.includes(way.volume) ? 'starts' : "restores the task's other volume"
-      const when = isContested(view, way.volume) ? ', but only after a choice with `swarmctl volume use`' : ''
-      return `\`${way.command}\` ${what} from the backup of ${timeText(way.at, nowMs)}${when}`
+      return `\`${way.command}\` ${what} from the backup of ${timeText(way.at, nowMs)}${restoreCaveat(view, way.volume)}`
     }
     case 'volume':
       return way.command
@@ -51,12 +53,19 @@ export function wayText(view: StoreView, way: WayBack, volumes: VolumeGroup, now
   }
 }
 
-function copyText({ before, command, at, isAlone, obstacle }: CopyWay, nowMs: number): string {
+function copyText({ before, command, at, isAlone, obstacle }: CopyWay, nowMs?: number): string {
   return [
     `${before && `after \`${before}\`, `}\`${command}\` starts from the copy of ${timeText(at, nowMs)}`,
     ...(isAlone ? ['which does not match the other volumes of the task'] : []),
     ...(obstacle ? [`but that node cannot take it yet: ${obstacle}`] : []),
   ].join(', ')
+}
+
+function restoreCaveat(view: StoreView, volume: Volume): string {
+  if (isContested(view, volume)) return ', but only after a choice with `swarmctl volume use`'
+  // A restore goes to the volume's own node for as long as that node may be alive.
+  const isSilent = !isLost(view, volume) && view.get('node', volume.nodeId)?.status.state !== 'ready'
+  return isSilent ? `, but only once node ${nodeName(view, volume.nodeId)} is down or removed` : ''
 }
 
 function takeoverTexts(view: StoreView, [volume]: VolumeGroup, nowMs: number): readonly string[] {
@@ -68,6 +77,6 @@ function takeoverTexts(view: StoreView, [volume]: VolumeGroup, nowMs: number): r
 }
 
 /** The age alone would not tell two places apart that are both less than a minute old. */
-function timeText(time: string, nowMs: number): string {
-  return `${toSecond(time)} (${ago(time, nowMs)})`
+function timeText(time: string, nowMs?: number): string {
+  return `${toSecond(time)}${nowMs === undefined ? '' : ` (${ago(time, nowMs)})`}`
 }

@@ -1,10 +1,10 @@
 // Lists where the data of a lost volume still is, the newest first, with the command for each place. Pure.
 
+import { REPOSITORY_ID } from '../../../api/backups/records.ts'
 import type { Volume } from '../../../api/objects.ts'
 import type { VolumeCopy } from '../../../api/volumes/record.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
 import { parseTime } from '../../../lib/time/clock.ts'
-import { backupOf } from '../../backups/repository.ts'
 import { wholeView } from '../../rbac/scoped-view.ts'
 import type { StoreView } from '../../store/types.ts'
 import { isDown } from '../../tasks/slots.ts'
@@ -92,12 +92,13 @@ export function backupWay(view: StoreView, volume: Volume): BackupWay | undefine
     const command = `swarmctl backup restore ${volumeReference(view, volume)}${snapshotId && ` --at ${snapshotId.slice(0, 8)}`}`
     return { kind: 'backup', volume, at, command, isOfStoppedRestore }
   }
-  const { stoppedRestore, restored, stamp } = volume
+  const { stoppedRestore, restored, stamp, backup } = volume
   const savedId = newestReplacedId(volume)
   if (stoppedRestore && savedId) return way(stoppedRestore.at, savedId, true)
   // Whoever sees a volume may know of its last snapshot, but only an admin sees the repository.
-  const stored = backupOf(wholeView(view), volume)?.stored
-  if (!stored) return undefined
+  const repository = wholeView(view).get('repository', REPOSITORY_ID)
+  if (!backup?.stored || backup.repositoryId !== repository?.access.id) return undefined
+  const { stored } = backup
   // The user has gone back to an earlier snapshot since, so the last one has the data that they have rejected.
   const isRejected = restored?.stamp === stamp && parseTime(restored.at) > parseTime(stored.takenAt)
   if (isRejected && restored.snapshotId !== stored.snapshotId) return way(restored.takenAt, restored.snapshotId)

@@ -1,0 +1,183 @@
+// Every message about a lost volume lists the same ways back, and the first command leads to the newest data.
+
+import t, { type Test } from 'tap'
+import type { Volume } from '../../src/api/objects.ts'
+import { ADMIN, type Rights } from '../../src/api/rbac/rights.ts'
+import { holdsText } from '../../src/api/retirement.ts'
+import type { Labels, MountSpec } from '../../src/api/spec.ts'
+import { STACK_LABEL } from '../../src/api/stack-plan.ts'
+import type { VolumeCopy } from '../../src/api/volumes/record.ts'
+import { formatTime } from '../../src/lib/time/clock.ts'
+import { volumeTurn } from '../../src/manager/backups/volume-turn.ts'
+import { drainOf } from '../../src/manager/control/cluster/drain.ts'
+import { whyNode } from '../../src/manager/control/why/why-node.ts'
+import { absentNodes } from '../../src/manager/problems/nodes.ts'
+import { scopedView } from '../../src/manager/rbac/scoped-view.ts'
+import { volumeLines } from '../../src/manager/volumes/advice/problems.ts'
+import { remediesFor } from '../../src/manager/volumes/advice/wait-texts.ts'
+import { updated } from '../../src/manager/volumes/claims/binding.ts'
+import { volumeHolds } from '../../src/manager/volumes/removal/retirement.ts'
+import { aRepository } from '../support/objects.ts'
+import { RestoreCluster } from './support/restore-cluster.ts'
+import type { SmallCluster } from './support/small-cluster.ts'
+import { DATA, places, record, spec, start, waitText } from './support/volume-cluster.ts'
+
+const LOG: MountSpec = { Type: 'volume', Source: 'log', Target: '/log' }
+const RESTORE = 'backup restore n1/data'
+const EMPTY = 'volume rm --force n1/data'
+
+const fromCopy = (node: string): string => `volume move --from-copy n1/data ${node}`
+const at = (minute: number): string => `2025-12-31T23:${minute}:00.000Z`
+
+function copy(nodeId: string, minute: number): VolumeCopy {
+  return { nodeId, generation: minute, takenAt: at(minute), pauseMs: 1 }
+}
+
+function backup(takenAt: string, sizeBytes = 9, snapshotId = 'b'.repeat(64)): NonNullable<Volume['backup']> {
+  const stored = { runId: 'r', snapshotId, takenAt, index: 1, sizeBytes, addedBytes: 1, pauseMs: 0 }
+  return { repositoryId: aRepository().access.id, stored }
+}
+
+function commandsIn(text = ''): readonly string[] {
+  return [...text.matchAll(/`swarmctl ([^`]+)`/g)].map(([, command]) => command!)
+}
+
+/** `db` has run on n1, which is down now. */
+async function lose(t: Test, facts: Partial<Volume>, mounts = [DATA], labels: Labels = {}): Promise<SmallCluster> {
+  const c = await start(spec(mounts, 1, labels))
+  t.teardown(() => c.stop())
+  await c.write([{ kind: 'create', object: aRepository() }, updated(record(c), facts)])
+  await c.takeDown('n1')
+  await c.clock.advance(10_000)
+  return c
+}
+
+function whyLost(c: SmallCluster, rights: Rights = ADMIN): string {
+  const view = scopedView(c.store, rights)
+  return whyNode(view, view.get('node', 'n1')!, { nowMs: c.clock.wallMs(), limit: 1 }).Because.join('\n')
+}
+
+function drainText(c: SmallCluster): string {
+  return holdsText(drainOf(c.store, c.store.get('node', 'n1')!, c.clock.wallMs()).Holds)
+}
+
+const RESTORED = { id: 'r', snapshotId: 'a'.repeat(64), takenAt: at(10), at: at(40), keptAs: 'x', generation: 1 }
+
+const CASES: readonly (readonly [string, Partial<Volume>, readonly string[]])[] = [
+  ['nothing else', {}, []],
+  ['only a copy', { copies: [copy('n2', 20)] }, [fromCopy('n2')]],
+  ['only a backup', { backup: backup(at(30)) }, [RESTORE]],
+  ['a newer copy', { copies: [copy('n2', 40)], backup: backup(at(30)) }, [fromCopy('n2'), RESTORE]],
+  ['a newer backup', { copies: [copy('n2', 20)], backup: backup(at(30)) }, [RESTORE, fromCopy('n2')]],
+  [
+    'a backup between two copies',
+    { copies: [copy('n2', 20), copy('n3', 40)], backup: backup(at(30)) },
+    [fromCopy('n3'), RESTORE, fromCopy('n2')],
+  ],
+  ['an empty backup', { copies: [copy('n2', 20)], backup: backup(at(30), 0) }, [fromCopy('n2')]],
+  ['a backup in a former repository', { backup: { ...backup(at(30)), repositoryId: 'former' } }, []],
+  [
+    'a backup that a restore has rejected',
+    { stamp: 's', backup: backup(at(30)), restored: { ...RESTORED, stamp: 's' } },
+    [`${RESTORE} --at aaaaaaaa`],
+  ],
+]
+
+for (const [name, facts, ways] of CASES)
+  t.test(`with ${name}, the task, the drain and \`why\` list the newest data first`, async (t) => {
+    const c = await lose(t, facts)
+    t.same(commandsIn(waitText(c)), [...ways, EMPTY])
+    t.same(commandsIn(drainText(c)), [...ways, EMPTY])
+    t.same(commandsIn(whyLost(c)), [...ways, EMPTY, 'node rm n1'])
+    for (const text of [waitText(c), drainText(c), whyLost(c)])
+      t.match(text, /^[^`]*if node n1 comes back, nothing else is needed/i)
+    t.equal(drainText(c).includes('would lose all of this data'), ways.length === 0)
+  })
+
+t.test('the drain names the time of the newest place', async (t) => {
+  const c = await lose(t, { copies: [copy('n2', 20)], backup: backup(at(30)) })
+  t.match(drainText(c), 'db would lose the writes after 2025-12-31T23:30:00Z, the time of the backup\n')
+  t.match(drainText(c), 'starts from the backup of 2025-12-31T23:30:00Z (30 minutes ago)')
+})
+
+t.test('a copy that cannot be used yet keeps its place, with what it needs', async (t) => {
+  const c = await lose(t, { copies: [copy('n2', 40), copy('n3', 20)] })
+  await c.setAvailability('n2', 'drain')
+  t.same(commandsIn(drainText(c)), ['node update --availability active n2', fromCopy('n2'), fromCopy('n3'), EMPTY])
+  t.notMatch(drainText(c), 'cannot take it')
+  await c.takeDown('n2')
+  t.match(drainText(c), /n1\/data n2` [^\n]*cannot take it yet: it is down\.\n[^\n]*n1\/data n3`/)
+})
+
+t.test('a restore is offered with a reservation while the node only does not answer', async (t) => {
+  const c = await lose(t, { backup: backup(at(30)) })
+  await c.changeNode('n1', ({ status }) => ({ status: { ...status, state: 'unknown' } }))
+  const holds = volumeHolds(c.store, 'n1', c.clock.wallMs() + 60_000)
+  t.match(holdsText(holds), /backup restore n1\/data` .*, but only once node n1 is down or removed/)
+})
+
+t.test("the copy of a task's volumes does not come before the newer backup of one of them", async (t) => {
+  const copies = [copy('n2', 20)]
+  const c = await lose(t, { copies }, [DATA, LOG])
+  await c.write([updated(record(c, 'n1', 'log'), { copies, backup: backup(at(30)) })])
+  const remedies = (): readonly string[] => commandsIn(remediesFor(c.store, record(c), c.clock.wallMs()).join())
+  t.same(remedies(), ['backup restore n1/log', fromCopy('n2'), EMPTY])
+  t.match(drainText(c), 'the time of the backup, which lacks data')
+  await c.write([updated(record(c), { backup: backup(at(30)) })])
+  t.same(remedies(), [RESTORE, fromCopy('n2'), EMPTY], 'one restore takes both')
+})
+
+t.test('`status` sends the operator to the data first, and `why` demotes a manager before it removes it', async (t) => {
+  const c = await lose(t, { backup: backup(at(30)) })
+  const [problem] = absentNodes(c.store, { nowMs: c.clock.wallMs(), hasLeader: true, reachability: () => 'unknown' })
+  t.match(problem, { Advice: /Before you remove it.*data/, Command: 'swarmctl why --type node n1' })
+  await c.changeNode('n1', ({ spec }) => ({ spec: { ...spec, Role: 'manager' } }))
+  t.same(commandsIn(whyLost(c)), [RESTORE, EMPTY, 'node demote n1', 'node rm n1'])
+})
+
+t.test('`why` lists the ways for a service that has no waiting task', async (t) => {
+  const c = await lose(t, { backup: backup(at(30)) })
+  const lines = (): string => volumeLines(c.store, record(c), c.clock.wallMs()).join('\n')
+  t.same(commandsIn(lines()), [])
+  t.match(lines(), 'it has a backup of 30 minutes ago')
+  await c.write([{ kind: 'remove', objectKind: 'service', id: 'db' }])
+  t.same(commandsIn(lines()), [RESTORE, EMPTY])
+})
+
+t.test('a backup run that misses a removed node offers the last backup before it gives up', async (t) => {
+  const c = await lose(t, { presence: 'present', backup: backup(at(30)) })
+  await c.write([{ kind: 'remove', objectKind: 'node', id: 'n1' }])
+  const run = { id: 'next', fromIndex: c.store.index } as Parameters<typeof volumeTurn>[1]
+  t.match(volumeTurn(c.store, run, record(c), false), { reason: /join again.*backup restore n1\/data.*volume rm/ })
+})
+
+t.test('the user of a stack learns of its backup, and of no volume of another stack', async (t) => {
+  const c = await lose(t, { backup: backup(at(30)) }, [DATA], { [STACK_LABEL]: 'shop' })
+  t.same(commandsIn(whyLost(c, { role: 'deployer', stacks: ['shop'] })), [RESTORE, EMPTY, 'node rm n1'])
+  t.notMatch(whyLost(c, { role: 'deployer', stacks: ['blog'] }), /data|backup|volume/)
+})
+
+t.test("a task's text names no volume that only another service has", async (t) => {
+  const c = await lose(t, {}, [DATA, LOG])
+  const data = record(c)
+  await c.write([
+    updated(data, { slots: [...data.slots, { service: 'other', serviceId: 'other', slot: 1 }] }),
+    updated(record(c, 'n1', 'log'), { backup: backup(at(30)) }),
+  ])
+  t.same(commandsIn(remediesFor(c.store, record(c), c.clock.wallMs()).join()), [EMPTY])
+})
+
+t.test('the first command restores a backup that is newer than the copy, and no copy takes over', async (t) => {
+  const r = await RestoreCluster.start(t)
+  const { c } = r
+  await c.create('db', spec([DATA]))
+  const [snapshotId] = await r.backUp('new')
+  const stored = backup(formatTime(c.clock.wallMs()), 9, snapshotId)
+  await c.takeDown('n1')
+  await c.write([updated(record(c), { backup: stored, copies: [copy('n2', 20)] })])
+  await c.clock.advance(90_000)
+  const [, Name = ''] = /^backup restore (\S+)$/.exec(commandsIn(waitText(c))[0] ?? '') ?? []
+  await r.restore({ Name })
+  t.equal(r.marks(await places(c), 'data'), 'new@n1')
+  t.same(commandsIn(whyLost(c)), ['node rm n1'])
+})
