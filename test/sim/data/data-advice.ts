@@ -147,11 +147,10 @@ export class DataAdvice {
     if (crowded && (calmMs >= GIVE_UP_AFTER_MS / 2 || random.float() < 0.2))
       return commands.scaleDown(crowded.serviceId)
     const text = pick([...waiting.map(({ status }) => status.error), ...choices]) ?? ''
-    const [, lost, node] = /volume move --from-copy (\S+) ([\w.-]+)/.exec(text) ?? []
+    const [lost, node] = usableCopyIn(text)
     const recovered = volumeAt(lost)
     const chosen = volumeAt(pick(choicesIn(text)))
-    if (recovered && node && !text.includes('cannot take it') && (!chosen || random.float() < 0.5))
-      return commands.recover(recovered, node)
+    if (recovered && node && (!chosen || random.float() < 0.5)) return commands.recover(recovered, node)
     if (chosen) return commands.use(chosen)
     const [apart, together] = gatheringIn(text)
     const stray = volumeAt(apart)
@@ -165,6 +164,12 @@ export class DataAdvice {
     commands.checker.advisedToGiveUp(hopeless)
     return commands.remove(hopeless, true)
   }
+}
+
+/** The arguments of the first `volume move --from-copy` that the text offers without a reservation; empty if there is none. */
+export function usableCopyIn(text: string): readonly string[] {
+  const offers = text.split('; ').filter((clause) => !clause.includes('cannot take it'))
+  return /volume move --from-copy (\S+) ([\w.-]+)/.exec(offers.join('; '))?.slice(1) ?? []
 }
 
 /** The arguments of the `volume move` that brings a task's volumes together; empty if the text suggests none. */

@@ -135,6 +135,7 @@ export type ClusterProperty =
   | 'a hanging job is listed'
   | 'who holds the room is named'
   | 'advice begins without a loss'
+  | 'the first way back has the newest data'
   | 'the store knows its size'
   | 'a problem lasts while nothing serves'
   | 'no traffic to a container that has ended'
