@@ -143,7 +143,7 @@ t.test('the task waits for a lost node, then starts from the copy; the lost data
   const waiting = await lab.task('keep', ({ Status }) => Status.Err)
   t.match(
     waiting.Status.Err,
-    /^waiting for node n3, which has the volume keep_data \(last used .* ago\); if node n3 comes back, nothing else is needed: start it to keep all data; a copy takes over at/,
+    /^waiting for node n3, which has the volume keep_data \(last used .* ago\); if node n3 comes back, nothing else is needed: start it to keep all data; a copy of keep_data takes over at/,
   )
   t.match(await lab.swarmctl('why keep'), '`swarmctl volume move --from-copy n3/keep_data n2` starts from the copy')
   await lab.swarmctl('swarm update --label-add io.swarmctl.volumes.wait=1s')

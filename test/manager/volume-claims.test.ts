@@ -347,7 +347,7 @@ t.test('copies that overrun their pause become rare, and an outdated copy does n
   await c.takeDown('n1')
   await c.clock.advance(400_000)
   t.equal(step(c).kind, 'rest')
-  t.match(waitText(c), 'no copy takes over by itself: the copy is older than io.swarmctl.copy-max-age allows')
+  t.match(waitText(c), 'no copy of data takes over by itself: the copy is older than io.swarmctl.copy-max-age allows')
 })
 
 t.test('a copy takes over although its node is short of disk space', async (t) => {

@@ -20,7 +20,7 @@ import { volumeHolds } from '../../src/manager/volumes/removal/retirement.ts'
 import { aRepository } from '../support/objects.ts'
 import { RestoreCluster } from './support/restore-cluster.ts'
 import type { SmallCluster } from './support/small-cluster.ts'
-import { DATA, places, record, spec, start, waitText } from './support/volume-cluster.ts'
+import { COPIED, DATA, places, record, spec, start, waitText } from './support/volume-cluster.ts'
 
 const LOG: MountSpec = { Type: 'volume', Source: 'log', Target: '/log' }
 const RESTORE = 'backup restore n1/data'
@@ -100,6 +100,14 @@ t.test('the drain names the time of the newest place', async (t) => {
   t.match(drainText(c), 'starts from the backup of 2025-12-31T23:30:00Z (30 minutes ago)')
 })
 
+t.test('the time at which a copy takes over comes with a warning if the backup is newer', async (t) => {
+  for (const minute of [57, 59]) {
+    const c = await lose(t, { copies: [copy('n2', 58)], backup: backup(at(minute)) }, [COPIED])
+    t.match(waitText(c), 'a copy of data takes over at')
+    t.equal(waitText(c)?.includes('unless you restore the newer backup'), minute === 59)
+  }
+})
+
 t.test('a copy that cannot be used yet keeps its place, with what it needs', async (t) => {
   const c = await lose(t, { copies: [copy('n2', 40), copy('n3', 20)] })
   await c.setAvailability('n2', 'drain')
@@ -167,7 +175,7 @@ t.test("a task's text names no volume that only another service has", async (t) 
   t.same(commandsIn(remediesFor(c.store, record(c), c.clock.wallMs()).join()), [EMPTY])
 })
 
-t.test('the first command restores a backup that is newer than the copy, and no copy takes over', async (t) => {
+t.test('the first command restores a backup that is newer than the copy', async (t) => {
   const r = await RestoreCluster.start(t)
   const { c } = r
   await c.create('db', spec([DATA]))

@@ -1,7 +1,7 @@
 // Puts the ways back to a lost volume's data into words.
 
 import type { Volume } from '../../../api/objects.ts'
-import { formatTime } from '../../../lib/time/clock.ts'
+import { formatTime, parseTime } from '../../../lib/time/clock.ts'
 import type { StoreView } from '../../store/types.ts'
 import { takeoverOf } from '../moves/recovery.ts'
 import { unheardNodes } from '../records/history.ts'
@@ -20,7 +20,7 @@ export function waysBackTexts(view: StoreView, volumes: VolumeGroup, nowMs?: num
   const ways = waysBack(view, volumes)
   const has = (kind: WayBack['kind']): boolean => ways.some((way) => way.kind === kind)
   const texts = ways.map((way) => wayText(view, way, volumes, nowMs))
-  const notes = has('copy') && nowMs !== undefined ? takeoverTexts(view, volumes, nowMs) : []
+  const notes = has('copy') && nowMs !== undefined ? takeoverTexts(view, volumes, ways, nowMs) : []
   if (has('node')) return texts.toSpliced(1, 0, ...notes)
   if (has('backup')) return ['choose from what is left of the data', ...notes, ...texts]
   // The user may have a backup that the cluster does not know.
@@ -68,12 +68,21 @@ function restoreCaveat(view: StoreView, volume: Volume): string {
   return isSilent ? `, but only once node ${nodeName(view, volume.nodeId)} is down or removed` : ''
 }
 
-function takeoverTexts(view: StoreView, [volume]: VolumeGroup, nowMs: number): readonly string[] {
+function takeoverTexts(
+  view: StoreView,
+  [volume]: VolumeGroup,
+  ways: readonly WayBack[],
+  nowMs: number,
+): readonly string[] {
   const node = view.get('node', volume.nodeId)
   if (node && node.status.state !== 'down') return []
   const takeover = takeoverOf(view, groupOf(view, volume), { nowMs })
-  if (takeover.kind === 'never') return takeover.reason ? [`no copy takes over by itself: ${takeover.reason}`] : []
-  return takeover.atMs > nowMs ? [`a copy takes over at ${toSecond(formatTime(takeover.atMs))}`] : []
+  const copy = `copy of ${volume.spec.Name}`
+  if (takeover.kind === 'never') return takeover.reason ? [`no ${copy} takes over by itself: ${takeover.reason}`] : []
+  if (takeover.atMs <= nowMs) return []
+  const isOlder = ways.some(({ kind, at }) => kind === 'backup' && parseTime(at) > parseTime(takeover.copy.takenAt))
+  const unless = isOlder ? ', unless you restore the newer backup before then' : ''
+  return [`a ${copy} takes over at ${toSecond(formatTime(takeover.atMs))}${unless}`]
 }
 
 /** The age alone would not tell two places apart that are both less than a minute old. */
