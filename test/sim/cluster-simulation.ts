@@ -24,6 +24,7 @@ import { DataAdvice } from './data/data-advice.ts'
 import { DataChecker } from './data/data-checker.ts'
 import { DataCommands } from './data/data-commands.ts'
 import { DataOperator } from './data/data-operator.ts'
+import { checkWaysBack } from './data/data-ways.ts'
 import { WrongClocks } from './faults/cluster-clocks.ts'
 import { cutAllButOneManager, cutLeader, cutMostWorkers, cutWorkersInTurn } from './faults/cluster-cuts.ts'
 import { WorkerDamage } from './faults/cluster-damage.ts'
@@ -342,6 +343,7 @@ class ClusterSimulation {
     if (!this.#pipelines) this.#availability.look(leader.store)
     if (!this.#pipelines) this.#starting.look(leader.store)
     if (number % 10 === 0) this.#reasons.look(leader.store)
+    if (number % 10 === 0) checkWaysBack(leader.store)
     if (!profile.hasClient) return
     this.#client.look()
     this.#holds.look(leader.store)

@@ -13,7 +13,6 @@ import { Store } from '../../../src/manager/store/store.ts'
 import type { StoreView } from '../../../src/manager/store/types.ts'
 import { lossyBeginning, lossyStepOf } from '../../support/lossy-advice.ts'
 import { completes, isSound } from '../cluster/cluster-programs.ts'
-import { checkWaysBack } from '../data/data-ways.ts'
 import { ClusterViolation } from '../world/cluster-violation.ts'
 import { CHILD_KILLED } from './cluster-causes.ts'
 import type { Client } from './cluster-client.ts'
@@ -95,7 +94,6 @@ function checkTexts(store: StoreView, problems: readonly ProblemJson[]): void {
   const lossy =
     problems.find(lossyStepOf) ?? store.list('task').find(({ status }) => lossyBeginning(status.error))?.status
   if (lossy) throw new ClusterViolation('advice begins without a loss', JSON.stringify(lossy))
-  checkWaysBack(store)
 }
 
 /** The running sums are those of a store that has just loaded the same objects. */
