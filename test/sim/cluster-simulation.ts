@@ -163,6 +163,8 @@ class ClusterSimulation {
     cluster.observers.add((event, view) => {
       this.#changedMs = clock.nowMs()
       if (profile.hasClient) this.#availability.observe(event, view)
+      const kind = event.new?.kind
+      if (kind === 'volume' || kind === 'node') checkWaysBack(view)
     })
   }
 
@@ -343,7 +345,6 @@ class ClusterSimulation {
     if (!this.#pipelines) this.#availability.look(leader.store)
     if (!this.#pipelines) this.#starting.look(leader.store)
     if (number % 10 === 0) this.#reasons.look(leader.store)
-    if (number % 10 === 0) checkWaysBack(leader.store)
     if (!profile.hasClient) return
     this.#client.look()
     this.#holds.look(leader.store)
