@@ -2,10 +2,12 @@
 
 import { basename, dirname } from 'node:path/posix'
 import { shellText } from '../lib/text/shell-text.ts'
+import { listedReference } from './references.ts'
 import type { ServiceSpec } from './spec.ts'
 import { isFolder } from './stored-folders.ts'
+import type { VolumeJson } from './volumes/json.ts'
 
-/** Also the body of `POST /swarmd/left-data`. */
+/** Also the body of `POST /swarmd/left-data`, in which `Node` may be an id. */
 export interface LeftDataJson {
   /** the volume of another project, or the absolute path at which Compose had the mount */
   readonly Name: string
@@ -17,6 +19,9 @@ export interface LeftDataJson {
   readonly Path: string
   readonly IsFile: boolean
 }
+
+/** `NodeReference` is the node's id, if another node has the same host name. */
+export type LeftData = LeftDataJson & Pick<VolumeJson, 'NodeReference'>
 
 /** @param users the services that mount the new volume */
 export function leftDataSummary(
@@ -37,8 +42,8 @@ export function takingAdvice({ Name, Node }: LeftDataJson): string {
 }
 
 /** Copies the left data into the new volume while its services are stopped. It needs no checkout of the project. */
-export function takingCommand(left: LeftDataJson, users: readonly ServiceSpec[]): string {
-  const { Name, Node, Volume, IsFile } = left
+export function takingCommand(left: LeftData, users: readonly ServiceSpec[]): string {
+  const { Name, Volume, IsFile } = left
   const running = users.filter((spec) => replicasOf(spec) > 0)
   const scale = (count: (spec: ServiceSpec) => number): readonly string[] =>
     running.length > 0 ? [swarmctl('service', 'scale', ...running.map((one) => `${one.Name}=${count(one)}`))] : []
@@ -51,12 +56,12 @@ export function takingCommand(left: LeftDataJson, users: readonly ServiceSpec[])
         '-C',
         ...(IsFile ? [dirname(Name), basename(Name)] : [Name, '.']),
       ])
-    : swarmctl('volume', 'backup', `${Node}/${Name}`)
+    : swarmctl('volume', 'backup', listedReference(left))
   return [...scale(() => 0), `${archive} | ${swarmctl('volume', 'restore', Volume)}`, ...scale(replicasOf)].join(' && ')
 }
 
-export function dismissingCommand({ Name, Node }: LeftDataJson): string {
-  return swarmctl('volume', 'dismiss', `${Node}/${Name}`)
+export function dismissingCommand(left: LeftData): string {
+  return swarmctl('volume', 'dismiss', listedReference(left))
 }
 
 function replicasOf({ Mode }: ServiceSpec): number {

@@ -8,6 +8,8 @@ export interface VolumeJson {
   readonly Name: string
   readonly NodeID: string
   readonly Node: string
+  /** the node's id, if `Node` does not select it in a command because another node has the same host name */
+  readonly NodeReference?: string
   readonly Labels: Labels
   readonly State:
     | 'in use'
@@ -71,7 +73,7 @@ export interface VolumeJson {
     readonly At: string
     readonly KeptAs?: string
     /** where the restore has left the replaced data, even if no node reports it now; absent if there was none */
-    readonly Replaced?: { readonly Node: string; readonly Name: string }
+    readonly Replaced?: Pick<VolumeJson, 'Node' | 'NodeReference' | 'Name'>
     /** the snapshot with the replaced data, if the node had no room to keep it */
     readonly ReplacedSnapshot?: string
   }

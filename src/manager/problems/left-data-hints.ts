@@ -8,7 +8,7 @@ import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { isFolder } from '../../api/stored-folders.ts'
 import type { StoreView } from '../store/types.ts'
 import { claimants } from '../volumes/records/claimants.ts'
-import { nodeName } from '../volumes/records/volume-texts.ts'
+import { nodeName, nodeReference } from '../volumes/records/volume-texts.ts'
 
 /** @param stacks if given, only the hints for services of these stacks */
 export function leftDataHints(view: StoreView, stacks: readonly string[] | undefined): readonly HintJson[] {
@@ -19,8 +19,8 @@ export function leftDataHints(view: StoreView, stacks: readonly string[] | undef
       const isAsked = users.some(({ Labels }) => stacks?.includes(Labels?.[STACK_LABEL] ?? '') ?? true)
       // Data that a service has taken up since belongs to a project of its own.
       if (!isAsked || note.claimants !== claimants(record)) return []
-      const Node = nodeName(view, record.nodeId)
-      const left = { Name: record.spec.Name, Node, Volume: note.volume, Path: note.path, IsFile: note.isFile }
+      const place = { Node: nodeName(view, record.nodeId), NodeReference: nodeReference(view, record.nodeId) }
+      const left = { Name: record.spec.Name, ...place, Volume: note.volume, Path: note.path, IsFile: note.isFile }
       const dismiss = dismissingCommand(left)
       return {
         Summary: leftDataSummary(left, users, 'has started'),

@@ -4,6 +4,7 @@ import type { VNode } from 'preact'
 import { useMemo, useState } from 'preact/hooks'
 import type { OverviewNode } from '../../api/observe/overview.ts'
 import type { UsageJson, UsageRowJson } from '../../api/observe/usage.ts'
+import { referenceAmong } from '../../api/references.ts'
 import { countText } from '../../lib/text/count-text.ts'
 import { ActionButton } from '../actions/action-button.tsx'
 import { useCluster } from '../client/use-cluster.ts'
@@ -133,10 +134,8 @@ export function NodeAction({
   readonly isSmall?: boolean
 }): VNode {
   const { nodes } = useCluster().snapshot
-  // The action uses the node's id if another node has the same name, as happens when a machine has left and joined again.
-  const isAmbiguous = [...nodes.values()].some(({ ID, Name }) => Name === node.Name && ID !== node.ID)
   const kind = node.Availability === 'active' ? 'drain' : 'activate'
-  return <ActionButton action={{ kind, node: isAmbiguous ? node.ID : node.Name }} isSmall={isSmall} />
+  return <ActionButton action={{ kind, node: referenceAmong(node, [...nodes.values()]) }} isSmall={isSmall} />
 }
 
 interface TaskTileProps {

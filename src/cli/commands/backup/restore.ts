@@ -7,6 +7,7 @@ import type {
   RestoreRequest,
   RestoreStopJson,
 } from '../../../api/backups/restore-json.ts'
+import { listedReference } from '../../../api/references.ts'
 import { isFolder } from '../../../api/stored-folders.ts'
 import type { VolumeJson } from '../../../api/volumes/json.ts'
 import { bytesSize, humanDuration } from '../../../lib/go-text/units.ts'
@@ -96,15 +97,16 @@ function linesOf({ State, Volumes, Notes }: RestoreJson, nowMs: number): readonl
   return [...lines, ...Notes]
 }
 
-function keptText({ Node, Name, Restored }: VolumeJson): string {
+function keptText(volume: VolumeJson): string {
+  const { Name, Restored } = volume
   const { KeptAs, Replaced, ReplacedSnapshot } = Restored ?? {}
   if (ReplacedSnapshot)
-    return ` The disk had no room for its former data, so that is in the repository: \`${PROGRAM} backup restore ${Node}/${Name} --at ${ReplacedSnapshot.slice(0, 8)}\` goes back to it.`
+    return ` The disk had no room for its former data, so that is in the repository: \`${PROGRAM} backup restore ${listedReference(volume)} --at ${ReplacedSnapshot.slice(0, 8)}\` goes back to it.`
   if (Replaced && isFolder(Name))
     return ` Its former contents are kept in ${Replaced.Name}: to go back, scale its services to 0, and exchange the two folders.`
-  if (!KeptAs && Replaced && Replaced.Node !== Node)
-    return ` If node ${Replaced.Node} returns, it keeps the former data as ${Replaced.Name}.`
-  const kept = KeptAs ?? (Replaced && `${Replaced.Node}/${Replaced.Name}`)
+  if (!KeptAs && Replaced && !isKeptOnItsNode(volume))
+    return ` If node ${Replaced.NodeReference ?? Replaced.Node} returns, it keeps the former data as ${Replaced.Name}.`
+  const kept = KeptAs ?? (Replaced && listedReference(Replaced))
   if (!kept) return ''
   return ` Its former data is kept: after scaling its services to 0, \`${PROGRAM} volume use ${kept}\` goes back to it.`
 }
@@ -160,8 +162,15 @@ async function follow(
 }
 
 /** The replaced data gets its record a moment after the restore, and `volume use` needs that. */
-function isSettling({ Name, Node, Starting, Restored }: VolumeJson): boolean {
-  return Boolean(Starting) || (!isFolder(Name) && Restored?.Replaced?.Node === Node && !Restored.KeptAs)
+function isSettling(volume: VolumeJson): boolean {
+  const { Name, Starting, Restored } = volume
+  return Boolean(Starting) || (!isFolder(Name) && isKeptOnItsNode(volume) && !Restored?.KeptAs)
+}
+
+/** Whether the replaced data is on the volume's own node, and not on a lost one, which may have the same host name. */
+function isKeptOnItsNode({ Node, NodeReference, Restored }: VolumeJson): boolean {
+  const replaced = Restored?.Replaced
+  return replaced?.Node === Node && replaced.NodeReference === NodeReference
 }
 
 function requireNoFailure(wanted: readonly RestoredVolumeJson[], listed: readonly VolumeJson[], goesOn: string): void {

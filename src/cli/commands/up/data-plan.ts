@@ -4,7 +4,7 @@ import { mkdirSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { commonBindSources, isSystemPath } from '../../../api/bind-sources.ts'
 import { writtenVolumes } from '../../../api/data-mounts.ts'
-import type { LeftDataJson } from '../../../api/left-data.ts'
+import type { LeftData } from '../../../api/left-data.ts'
 import { FILLED_FROM_LABEL, PROJECT_NODE_LABEL } from '../../../api/project-files.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import type { ComparedFilesJson, PathContentsJson, VolumeJson } from '../../../api/volumes/json.ts'
@@ -47,7 +47,7 @@ export interface DataPlan {
   readonly text: string
   readonly warnings: readonly string[]
   /** the data that new volumes may have been meant to hold */
-  readonly left: readonly LeftDataJson[]
+  readonly left: readonly LeftData[]
   /** Where a new service's data has been so far: host names, or '' for this machine. Empty if it has no data yet. */
   homesOf(spec: ServiceSpec): readonly string[]
   /** whether the service gets different data from what it last had in the cluster */
@@ -57,7 +57,7 @@ export interface DataPlan {
 
 interface Draft {
   /** the last lines of the command name these */
-  readonly left: readonly LeftDataJson[]
+  readonly left: readonly LeftData[]
   readonly warnings: string[]
   readonly refusals: string[]
   /** data for volumes that the cluster lacks */
@@ -141,7 +141,7 @@ export async function planFolderEdits(site: DataSite): Promise<Pick<DataPlan, 'w
   }
 }
 
-async function planFolders(site: DataSite, left: readonly LeftDataJson[] = []): Promise<Draft> {
+async function planFolders(site: DataSite, left: readonly LeftData[] = []): Promise<Draft> {
   const draft: Draft = {
     left,
     warnings: [],

@@ -5,6 +5,7 @@ import { existsSync, realpathSync } from 'node:fs'
 import { resolve } from 'node:path/posix'
 import {
   dismissingCommand,
+  type LeftData,
   type LeftDataJson,
   leftDataSummary,
   takingAdvice,
@@ -47,7 +48,7 @@ interface NewVolume extends Pick<LeftDataJson, 'Volume' | 'Path' | 'IsFile'> {
 const LEFT_DATA_EXIT_CODE = 3
 
 /** For each new volume, at most one place of Compose, or else one other volume. */
-export async function findLeftData(site: LeftDataSite): Promise<readonly LeftDataJson[]> {
+export async function findLeftData(site: LeftDataSite): Promise<readonly LeftData[]> {
   const fresh = newVolumes(site.change)
   const ofCompose = await leftByCompose(site, fresh)
   // A service that brings its data from Compose has had no other name in the cluster.
@@ -68,13 +69,14 @@ export function requireComposeData(all: readonly LeftDataJson[], { stack, wanted
 }
 
 /** Has `status` show a hint. @returns false if the cluster is too old for that, or the data is on no node */
-export async function noteLeftData(client: ApiClient, left: LeftDataJson): Promise<boolean> {
+export async function noteLeftData(client: ApiClient, { NodeReference, ...left }: LeftData): Promise<boolean> {
   if (left.Node === '') return false
-  return (await client.text('POST', '/swarmd/left-data', { body: left }).catch(ignoreDaemonError)) !== undefined
+  const body: LeftDataJson = { ...left, Node: NodeReference ?? left.Node }
+  return (await client.text('POST', '/swarmd/left-data', { body }).catch(ignoreDaemonError)) !== undefined
 }
 
 /** @param isNoted whether `status` has a hint for it */
-export function leftDataText(left: LeftDataJson, { wanted }: DataChange, isNoted: boolean): string {
+export function leftDataText(left: LeftData, { wanted }: DataChange, isNoted: boolean): string {
   const users = usersOf(left.Volume, wanted)
   const dismiss = isNoted ? [dismissingCommand(left)] : []
   return [
@@ -162,7 +164,7 @@ function isFilledFromCompose({ change, containers }: LeftDataSite, { paths }: Ne
   return containers.some((one) => services.some((service) => one.service === scopedName(change.stack, service)))
 }
 
-async function leftUnderOtherNames(site: LeftDataSite, fresh: readonly NewVolume[]): Promise<readonly LeftDataJson[]> {
+async function leftUnderOtherNames(site: LeftDataSite, fresh: readonly NewVolume[]): Promise<readonly LeftData[]> {
   const { client, change } = site
   if (!fresh.some((volume) => namesakes(change.stack, volume, change.volumes).length > 0)) return []
   // A volume that was empty at its last survey may have data by now.
@@ -174,7 +176,9 @@ async function leftUnderOtherNames(site: LeftDataSite, fresh: readonly NewVolume
       .filter(({ Name, SizeBytes }) => (SizeBytes !== 0 || !site.contentsOf) && usersOf(Name, deployed).length === 0)
       .sort((a, b) => parseTime(b.UsedAt) - parseTime(a.UsedAt))
     const { Volume, Path, IsFile } = volume
-    return last ? { Name: last.Name, Node: last.Node, Volume, Path, IsFile } : []
+    if (!last) return []
+    const { Name, Node, NodeReference } = last
+    return { Name, Node, ...(NodeReference && { NodeReference }), Volume, Path, IsFile }
   })
 }
 

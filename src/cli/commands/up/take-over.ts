@@ -1,5 +1,6 @@
 // Turns the origins of a project's volumes into lines of the plan, refusals, and data to copy.
 
+import { listedReference } from '../../../api/references.ts'
 import type { PathContentsJson } from '../../../api/volumes/json.ts'
 import { isAnonymousName } from '../../../api/volumes/project-names.ts'
 import { quote } from '../../../lib/go-text/fmt.ts'
@@ -93,7 +94,7 @@ export function originRefusals(
     if (origin.kind === 'rivals' && !used.includes(name))
       return [
         `The volume ${name} is on ${origin.ofCluster.Node}, but Compose has another one of that name on ${origin.ofCompose.Node}.`,
-        `To continue with Compose's data, run: ${PROGRAM} volume use ${origin.ofCompose.Node}/${name}`,
+        `To continue with Compose's data, run: ${PROGRAM} volume use ${listedReference(origin.ofCompose)}`,
         `To continue with the cluster's data, add: --use-volume ${name}`,
       ].join('\n')
     if (origin.kind !== 'outdated' || used.includes(name)) return []

@@ -14,7 +14,7 @@ import type { StoreView } from '../../store/types.ts'
 import { leftByOthers } from '../../volumes/claims/seniority.ts'
 import { historyOf } from '../../volumes/records/history.ts'
 import { relativesOf } from '../../volumes/records/lines.ts'
-import { nodeName, volumeReference, withoutNodeText } from '../../volumes/records/volume-texts.ts'
+import { nodeName, nodeReference, volumeReference, withoutNodeText } from '../../volumes/records/volume-texts.ts'
 import { groupOf, isKept, isLeft, lineageOf, tasksMounting } from '../../volumes/records/volume-users.ts'
 import { type MaintenanceContext, surveyAll } from './volume-maintenance.ts'
 import { beingRestored, findVolume, matchingVolumes } from './volumes.ts'
@@ -42,7 +42,7 @@ export async function useVolume(context: MaintenanceContext, input: string): Pro
     throw refused(view, meant, `the volume has just gone to node ${nodeName(view, later.nodeId)}`)
   const choices = choicesFor(view, findVolume(view, input))
   const { nodeId } = choices[0].volume
-  const Used = choices.map(({ name }) => `${nodeName(view, nodeId)}/${name}`)
+  const Used = choices.map(({ name }) => `${nodeReference(view, nodeId)}/${name}`)
   const Replaced = choices.flatMap(({ losers }) =>
     losers.filter(({ presence }) => presence !== 'missing').map((loser) => volumeReference(view, loser)),
   )

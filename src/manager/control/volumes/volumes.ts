@@ -28,7 +28,7 @@ import {
   targetsOf,
   unpinnedWriterObstacle,
 } from '../../volumes/moves/targets.ts'
-import { lastUsedAt, nodeName, volumeReference } from '../../volumes/records/volume-texts.ts'
+import { lastUsedAt, nodeName, nodeReference, volumeReference } from '../../volumes/records/volume-texts.ts'
 import {
   groupOf,
   isKept,
@@ -199,6 +199,7 @@ export function volumeRenderer(
       ID: id,
       Name: spec.Name,
       ...on(nodeId),
+      ...namesakeJson(view, nodeId),
       Labels: spec.Labels,
       State: stateOf(view, volume, names.has(spec.Name)),
       Slots: shownSlots(view, volume).map(({ service, slot }) => `${service}.${slot}`),
@@ -249,6 +250,11 @@ export function volumeRenderer(
   }
 }
 
+function namesakeJson(view: StoreView, nodeId: string): Pick<VolumeJson, 'NodeReference'> {
+  const NodeReference = nodeReference(view, nodeId)
+  return NodeReference === nodeName(view, nodeId) ? {} : { NodeReference }
+}
+
 function restoreJson(view: StoreView, volume: Restoring): NonNullable<VolumeJson['Restore']> {
   const { id, snapshotId, takenAt, toNodeId, reached } = volume.restore
   const { phase } = volume.move ?? {}
@@ -273,7 +279,7 @@ function restoredJson(view: StoreView, volume: Volume, restored: VolumeRestored)
     TakenAt: takenAt,
     At: at,
     ...(own && { KeptAs: volumeReference(view, own) }),
-    ...(keptOn && { Replaced: { Node: nodeName(view, keptOn), Name: keptAs } }),
+    ...(keptOn && { Replaced: { Node: nodeName(view, keptOn), ...namesakeJson(view, keptOn), Name: keptAs } }),
     ...(restored.replacedId && { ReplacedSnapshot: restored.replacedId }),
   }
 }

@@ -1,6 +1,7 @@
 // Finds the ssh login of each node. The cluster remembers it in a label of the node, so that every admin finds it.
 
 import type { NodeJson } from '../../../../api/docker-json.ts'
+import { referenceAmong } from '../../../../api/references.ts'
 import { SSH_LABEL } from '../../../../api/settings/written.ts'
 import type { NodeSpec } from '../../../../api/spec.ts'
 import { printValue } from '../../../../lib/go-text/template/value.ts'
@@ -27,6 +28,12 @@ sed -n 's/.*"nodeId": *"\\([^"]*\\)".*/\\1/p' /var/lib/swarmd/swarm/identity.jso
 
 export function nodeName(node: NodeJson): string {
   return node.Description?.Hostname || node.ID
+}
+
+/** The name that selects the node in a command. */
+export function nodeReference(node: NodeJson, nodes: readonly NodeJson[]): string {
+  const named = (one: NodeJson): { ID: string; Name: string } => ({ ID: one.ID, Name: nodeName(one) })
+  return referenceAmong(named(node), nodes.map(named))
 }
 
 /**

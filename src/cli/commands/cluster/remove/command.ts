@@ -12,7 +12,7 @@ import { type Flags, switchType } from '../../../line/flags.ts'
 import { followDrain } from '../../node-drain.ts'
 import { retire } from '../../retirement-wait.ts'
 import { HostError, type HostShell } from '../hosts/host-shell.ts'
-import { changeNode, leadsTo, nodeName, openNodes, sshFlag } from '../hosts/node-logins.ts'
+import { changeNode, leadsTo, nodeName, nodeReference, openNodes, sshFlag } from '../hosts/node-logins.ts'
 import { ShellOpener } from '../hosts/open-shells.ts'
 import { grantSocketAccess } from '../hosts/socket-access.ts'
 import { setDockerSocket } from '../hosts/socket-owner.ts'
@@ -38,6 +38,8 @@ interface Target {
   /** Its client reaches a manager that stays. */
   readonly context: Context
   readonly node: NodeJson
+  /** selects the node in a command */
+  readonly reference: string
   readonly shell: HostShell | undefined
 }
 
@@ -75,7 +77,7 @@ async function remove(context: Context, flags: Flags, [text = '']: readonly stri
   const successor = Swarm?.NodeID === node.ID ? await openManager(otherManagers(node, nodes), open, name) : undefined
   await redirectContext(context, { node, shell }, successor)
   const manager = successor?.client() ?? client
-  const target = { context: withClient(context, manager), node, shell }
+  const target = { context: withClient(context, manager), node, reference: nodeReference(node, nodes), shell }
   for (const step of plan.steps) {
     if (context.interrupted().aborted)
       throw new CliError('Interrupted. Run the command again to continue.', INTERRUPTED)
@@ -113,7 +115,7 @@ async function openManager(
 /** Takes the node out of an ssh context. This comes first, so that a second run still reaches a manager. */
 async function redirectContext(
   { config, contextName, stdout }: Context,
-  { node, shell }: Omit<Target, 'context'>,
+  { node, shell }: Pick<Target, 'node' | 'shell'>,
   successor: HostShell | undefined,
 ): Promise<void> {
   const { logins = [] } = readContext(config.directory, contextName) ?? {}
@@ -157,15 +159,14 @@ async function take(step: RemovalStep, target: Target): Promise<void> {
   }
 }
 
-async function drain({ context, node }: Target): Promise<void> {
+async function drain({ context, node, reference }: Target): Promise<void> {
   const client = await context.client()
-  const name = nodeName(node)
   await persist(context.clock, () => changeNode(client, node.ID, (spec) => ({ ...spec, Availability: 'drain' })))
-  await followDrain(context, node.ID, name).catch((error: unknown) => {
+  await followDrain(context, node.ID, reference).catch((error: unknown) => {
     if (!(error instanceof CliError)) throw error
     const force = node.Status?.State === 'down' ? ' With --force, it removes the node without its data.' : ''
     throw new CliError(
-      `${error.message}\nThe node stays in the cluster, and the tasks of the volumes on it do not run. Run the command again to continue.${force} To keep the node: swarmctl node update --availability active ${name}`,
+      `${error.message}\nThe node stays in the cluster, and the tasks of the volumes on it do not run. Run the command again to continue.${force} To keep the node: swarmctl node update --availability active ${reference}`,
     )
   })
 }
@@ -192,11 +193,15 @@ async function leave(target: Target): Promise<void> {
   })
 }
 
-async function until({ context, node }: Target, state: string, isDone: () => Promise<boolean>): Promise<void> {
+async function until(
+  { context, node, reference }: Target,
+  state: string,
+  isDone: () => Promise<boolean>,
+): Promise<void> {
   if (await poll(context.clock, { everyMs: POLL_MS, withinMs: SETTLE_MS }, isDone)) return
   const name = nodeName(node)
   throw new CliError(
-    `node ${name} ${state} after ${limitText(SETTLE_MS)}: ask "swarmctl why ${name}", and run the command again`,
+    `node ${name} ${state} after ${limitText(SETTLE_MS)}: ask "swarmctl why ${reference}", and run the command again`,
   )
 }
 

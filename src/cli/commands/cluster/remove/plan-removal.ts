@@ -7,7 +7,7 @@ import type { VolumeJson } from '../../../../api/volumes/json.ts'
 import { someOf } from '../../../../lib/text/some-of.ts'
 import { CliError } from '../../../line/cli-error.ts'
 import { parseLogin } from '../hosts/login.ts'
-import { nodeName } from '../hosts/node-logins.ts'
+import { nodeName, nodeReference } from '../hosts/node-logins.ts'
 import { isReachable } from '../node-state.ts'
 
 const NAMED_VOLUMES = 10
@@ -69,7 +69,7 @@ export function planRemoval({ node, nodes, obstacles, volumes = [], sshFailure, 
     ],
     warnings: [
       ...losses,
-      ...stayingVolumesWarning(node, volumes, obstacles),
+      ...stayingVolumesWarning(node, nodeReference(node, nodes), volumes, obstacles),
       ...(isManager && staying % 2 === 0
         ? [
             `${staying} managers remain without ${name}, and they survive no more failures than ${staying - 1}: promote or demote a node`,
@@ -85,6 +85,7 @@ export function planRemoval({ node, nodes, obstacles, volumes = [], sshFailure, 
  */
 function stayingVolumesWarning(
   node: NodeJson,
+  reference: string,
   volumes: readonly Volume[],
   obstacles: readonly HoldJson[],
 ): readonly string[] {
@@ -93,7 +94,7 @@ function stayingVolumesWarning(
   const names = volumes.filter((volume) => volume.NodeID === node.ID && stays(volume)).map(({ Name }) => Name)
   if (names.length === 0) return []
   const name = nodeName(node)
-  const move = node.Status?.State === 'down' ? '' : `, or first run "swarmctl volume move ${name}/VOLUME NODE"`
+  const move = node.Status?.State === 'down' ? '' : `, or first run "swarmctl volume move ${reference}/VOLUME NODE"`
   return [
     `these volumes stay on ${name}: ${someOf(names, NAMED_VOLUMES)}. A service that mounts one of them again waits for that machine: keep the disk${move}`,
   ]

@@ -6,7 +6,7 @@ import type { NodeJson } from '../../../../api/docker-json.ts'
 import { SSH_LABEL } from '../../../../api/settings/written.ts'
 import { compareText } from '../../../../lib/text/compare-text.ts'
 import type { HostFacts } from '../hosts/host-facts.ts'
-import { leadsTo, nodeName } from '../hosts/node-logins.ts'
+import { leadsTo, nodeName, nodeReference } from '../hosts/node-logins.ts'
 import type { PackageFile } from '../package/package-source.ts'
 import type { SavedContext } from '../saved-context.ts'
 import { type AddressPool, checkPool } from './address-pool.ts'
@@ -202,12 +202,16 @@ function needsPackage({ files, version }: Situation, host: HostFacts): boolean {
 function checkMembership({ goal, cluster, failures }: Situation, host: HostFacts): readonly string[] {
   const { login, membership, hostname } = host
   switch (membership.kind) {
-    case 'none':
-      return cluster?.nodes.some((node) => nodeName(node) === hostname)
+    case 'none': {
+      const nodes = cluster?.nodes ?? []
+      const namesakes = nodes.filter((node) => nodeName(node) === hostname)
+      const former = namesakes.find(({ Status }) => Status?.State === 'down') ?? namesakes[0]
+      return former
         ? [
-            `${login}: the cluster has another node named ${hostname}. If this host was reinstalled, first run "swarmctl cluster remove ${hostname}"; otherwise rename it`,
+            `${login}: the cluster has another node named ${hostname}. If this host was reinstalled, first run "swarmctl cluster remove ${nodeReference(former, nodes)}"; otherwise rename it`,
           ]
         : []
+    }
     case 'joining':
       return [
         `${login}: it is still joining a cluster. Wait and try again, or end that with "swarmctl swarm leave --force" there`,

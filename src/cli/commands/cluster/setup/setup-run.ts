@@ -14,7 +14,7 @@ import { CliError, ignoreCliError } from '../../../line/cli-error.ts'
 import { type HostFacts, readRestic } from '../hosts/host-facts.ts'
 import type { HostShell } from '../hosts/host-shell.ts'
 import { inParallel } from '../hosts/in-parallel.ts'
-import { changeNode, nodeName, rememberLogin } from '../hosts/node-logins.ts'
+import { changeNode, nodeName, nodeReference, rememberLogin } from '../hosts/node-logins.ts'
 import { grantSocketAccess } from '../hosts/socket-access.ts'
 import { awaitMember, setDockerSocket } from '../hosts/socket-owner.ts'
 import { isReachable, isReady } from '../node-state.ts'
@@ -104,14 +104,16 @@ export class SetupRun {
   /** Waits until the hosts are ready as nodes, and tests the network. @returns what does not work */
   async check(hosts: readonly HostFacts[]): Promise<readonly string[]> {
     const ids = hosts.map((host) => this.#nodeId(host))
-    const unready = async (): Promise<readonly string[]> =>
-      (await this.#read<readonly NodeJson[]>('/nodes'))
+    const unready = async (): Promise<readonly string[]> => {
+      const nodes = await this.#read<readonly NodeJson[]>('/nodes')
+      return nodes
         .filter((node) => ids.includes(node.ID) && !hasJoined(node))
         .map((node) =>
           isReady(node)
             ? `node ${nodeName(node)} has not become a manager: the other managers must reach its port 2377/tcp`
-            : `node ${nodeName(node)} is not ready: ask "swarmctl why ${nodeName(node)}"`,
+            : `node ${nodeName(node)} is not ready: ask "swarmctl why ${nodeReference(node, nodes)}"`,
         )
+    }
     let problems = await this.#untilNone(READY_MS, unready)
     if (problems.length === 0) problems = await this.#untilNone(ENCRYPTION_MS, () => this.#encryptionProblems())
     if (problems.length > 0) return problems

@@ -2,6 +2,7 @@
 // which stay correct while no task runs.
 
 import type { NodeJson, ServiceJson, TaskJson } from '../../../../api/docker-json.ts'
+import { listedReference } from '../../../../api/references.ts'
 import type { VolumeJson } from '../../../../api/volumes/json.ts'
 import { groupBy } from '../../../../lib/collections/group-by.ts'
 import { parseTime } from '../../../../lib/time/clock.ts'
@@ -142,7 +143,7 @@ function requireSettled(records: readonly VolumeJson[]): void {
   }
   const moving = records.find(({ Move }) => Move)
   if (!moving) return
-  const reference = `${moving.Node}/${moving.Name}`
+  const reference = listedReference(moving)
   throw new CliError(
     `the volume ${reference} is moving to node ${moving.Move?.Node}, so the file would name the wrong place. Wait until "${PROGRAM} volume ls" shows it there, or end the move with "${PROGRAM} volume move --stop ${reference}"`,
   )
