@@ -4,8 +4,10 @@ import { mkdirSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { commonBindSources, isSystemPath } from '../../../api/bind-sources.ts'
 import { writtenVolumes } from '../../../api/data-mounts.ts'
+import type { NodeJson } from '../../../api/docker-json.ts'
 import type { LeftData } from '../../../api/left-data.ts'
 import { FILLED_FROM_LABEL, PROJECT_NODE_LABEL } from '../../../api/project-files.ts'
+import { listedReference, referenceAmong } from '../../../api/references.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import type { ComparedFilesJson, PathContentsJson, VolumeJson } from '../../../api/volumes/json.ts'
 import { errorMessage } from '../../../lib/errors.ts'
@@ -38,7 +40,7 @@ export interface DataSite {
   readonly project: FoundProject
   readonly change: DataChange
   readonly installation: Installation
-  readonly nodeCount: number
+  readonly nodes: readonly NodeJson[]
   /** whether the user is an admin of a cluster that can compare and remember data */
   readonly mayLook: boolean
 }
@@ -104,7 +106,7 @@ export async function planData(site: DataSite): Promise<DataPlan> {
       (showsMounts ? mountsText(change.stack, paths, { fills, states: draft.states, volumes, contents }) : '') +
       frozenText(change) +
       takeOver.originsText(origins, sizeOf),
-    warnings: [...draft.warnings, ...takeOver.originWarnings(origins, sizeOf, site.nodeCount)],
+    warnings: [...draft.warnings, ...takeOver.originWarnings(origins, sizeOf, site.nodes.length)],
     left,
     homesOf: (spec) => [
       ...writtenVolumes(spec).flatMap((name) => draft.coming.get(name) ?? []),
@@ -268,7 +270,7 @@ function planCopies(site: DataSite, origins: readonly VolumeOrigin[], sizeOf: ta
   const used = flags.list('use-volume')
   draft.refusals.push(...takeOver.originRefusals(origins, change.current.length === 0 && installation.isComplete, used))
   for (const origin of origins) {
-    if (origin.kind === 'in place') draft.refusals.push(...elsewhere(change.wanted, origin.records))
+    if (origin.kind === 'in place') draft.refusals.push(...elsewhere(site, origin.records))
     if (origin.kind === 'outdated' && mayLook) {
       const seen = takeOver.seenOriginal(context, origin.original)
       draft.steps.push(async () => rememberSource(await context.client(), origin.record.ID, seen))
@@ -314,12 +316,16 @@ function isCopied(origin: VolumeOrigin): boolean {
 }
 
 /** A task whose constraint excludes the node of an unclaimed volume would start on a new one. */
-function elsewhere(wanted: readonly ServiceSpec[], records: readonly VolumeJson[]): readonly string[] {
-  const node = wanted[0]?.Labels?.[PROJECT_NODE_LABEL]
+function elsewhere({ change, nodes }: DataSite, records: readonly VolumeJson[]): readonly string[] {
+  const node = change.wanted[0]?.Labels?.[PROJECT_NODE_LABEL]
   const [record] = records
   if (!node || !record || records.some(({ Node }) => Node === node)) return []
+  const named = nodes.map(({ ID, Description, Status }) => ({ ID, Name: Description?.Hostname ?? '', Status }))
+  const target = named.find(({ Name, Status }) => Name === node && Status?.State !== 'down')
+  const to = target ? referenceAmong(target, named) : node
+  const volume = records.length > 1 ? listedReference(record) : record.Name
   return [
-    `volume ${record.Name} is on ${record.Node}: choose that node, or run \`${PROGRAM} volume move ${record.Name} ${node}\``,
+    `volume ${record.Name} is on ${record.Node}: choose that node, or run \`${PROGRAM} volume move ${volume} ${to}\``,
   ]
 }
 

@@ -159,7 +159,7 @@ export function dataSite(context: Context, planned: PlannedProject, wanted: read
   const { project, flags, paths, current, volumes, nodes, installation, prepared } = planned
   const change = { stack: project.name, paths, wanted, current, volumes }
   const mayLook = planned.isAdmin && prepared.plan.ImageVolumes !== undefined
-  return { context, flags, project, change, installation, nodeCount: nodes.length, mayLook }
+  return { context, flags, project, change, installation, nodes, mayLook }
 }
 
 function knownOf({ project, current, volumes, installation, flags }: PlannedProject): Known {
