@@ -62,6 +62,8 @@ export interface VolumeJson {
     readonly Node: string
     readonly Phase: 'waiting' | 'downloading' | 'stopping' | 'installing'
     readonly Status: string
+    /** what the user must change before a node can take it */
+    readonly Advice?: readonly string[]
   }
   /** the last snapshot in the cluster's repository */
   readonly Backup?: { readonly Snapshot: string; readonly TakenAt: string; readonly SizeBytes: number }

@@ -141,6 +141,7 @@ async function follow(
       name: wanted.map(({ Name }) => (isFolder(Name) ? Name : Name.slice(Name.indexOf('/') + 1))),
     }),
   }
+  const advised = new Set<string>()
   let doneMs: number | undefined
   for (; !interrupted.aborted; await sleep(clock, POLL_MS, interrupted)) {
     const listed = await reader.read(() => client.json<readonly VolumeJson[]>('GET', '/swarmd/volumes', { query }))
@@ -149,6 +150,11 @@ async function follow(
     const volumes = wanted.map((one) => current(one, listed))
     const actions = volumes.map(actionOf)
     for (const [at, action] of actions.entries()) if (action) display.update({ id: wanted[at]!.Name, action })
+    // A terminal cuts a progress line to its width, so a command needs a line of its own.
+    for (const advice of volumes.flatMap(({ Restore }) => Restore?.Advice ?? [])) {
+      if (!advised.has(advice)) display.message(`The restore waits, because ${advice}.`)
+      advised.add(advice)
+    }
     if (volumes.every(({ Restore }) => !Restore)) {
       doneMs ??= clock.nowMs()
       if (!volumes.some(isSettling) || clock.nowMs() - doneMs >= START_WITHIN_MS) return volumes

@@ -15,6 +15,7 @@ import type { StoreView } from '../../store/types.ts'
 import { serversNeeding } from '../../tasks/database-folder.ts'
 import { leavingText } from '../../tasks/leaving.ts'
 import { isDown, isRunning, isStarting, mayRun } from '../../tasks/slots.ts'
+import { constraintAdvice } from '../../volumes/advice/constraint-advice.ts'
 import { updated } from '../../volumes/claims/binding.ts'
 import { abandonMove, isFromCopy, isRetry, withMove } from '../../volumes/moves/moves.ts'
 import { movingGroup } from '../../volumes/moves/moving-group.ts'
@@ -258,13 +259,16 @@ function namesakeJson(view: StoreView, nodeId: string): Pick<VolumeJson, 'NodeRe
 function restoreJson(view: StoreView, volume: Restoring): NonNullable<VolumeJson['Restore']> {
   const { id, snapshotId, takenAt, toNodeId, reached } = volume.restore
   const { phase } = volume.move ?? {}
+  const [whole, stored] = [wholeView(view), storedObject(view, volume)]
+  const Advice = toNodeId ? [] : constraintAdvice(whole, stored).map((advice) => redactedText(view, advice))
   return {
     ID: id,
     Snapshot: snapshotId,
     TakenAt: takenAt,
     Node: toNodeId && nodeName(view, toNodeId),
     Phase: phase === 'stopping' || phase === 'installing' ? phase : toNodeId && !reached ? 'downloading' : 'waiting',
-    Status: redactedText(view, restoreText(wholeView(view), storedObject(view, volume))),
+    Status: redactedText(view, restoreText(whole, stored)),
+    ...(Advice.length > 0 && { Advice }),
   }
 }
 
