@@ -22,6 +22,7 @@ import { isUnplaced, placeRestore } from '../restores/restore-places.ts'
 import { restoreText } from '../restores/restore-step.ts'
 import { isRestoring, type Restoring } from '../restores/restores.ts'
 import { choiceText, divergenceText } from './choice-texts.ts'
+import { constraintAdvice } from './constraint-advice.ts'
 import { waysBackTexts } from './way-texts.ts'
 
 export function waitText(view: StoreView, volume: Volume, { obstacle, writer }: HomeRefusal, nowMs: number): string {
@@ -65,7 +66,8 @@ export function unplacedRemedy(view: StoreView, volume: Restoring): string {
   const paused = nodes.find(({ spec }) => spec.Availability === 'pause')
   if (paused && !nodes.some(isReadyAndActive))
     return `; let a machine join, or run \`swarmctl node update --availability active ${nodeReference(view, paused.id)}\``
-  return `; let a suitable machine join, or end the wait without the data: \`swarmctl volume rm --force ${volumeReference(view, volume)}\``
+  const constraints = constraintAdvice(view, volume).map((advice) => `; ${advice}`)
+  return `${constraints.join('')}; let a suitable machine join, or end the wait without the data: \`swarmctl volume rm --force ${volumeReference(view, volume)}\``
 }
 
 export function unheardText(view: StoreView, nodeId: string, name: string): string {

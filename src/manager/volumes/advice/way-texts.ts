@@ -10,6 +10,7 @@ import { ago, nodeName, toSecond, volumeReference, writtenText } from '../record
 import { groupOf, isKept, isLost, type VolumeGroup } from '../records/volume-users.ts'
 import { stoppedRestoreAdvice } from '../restores/stopped-restore.ts'
 import { RESTORE_ADVICE } from './choice-texts.ts'
+import { constraintAdvice } from './constraint-advice.ts'
 import { type CopyWay, type WayBack, waysBack } from './ways-back.ts'
 
 /**
@@ -19,7 +20,10 @@ import { type CopyWay, type WayBack, waysBack } from './ways-back.ts'
 export function waysBackTexts(view: StoreView, volumes: VolumeGroup, nowMs?: number): readonly string[] {
   const ways = waysBack(view, volumes)
   const has = (kind: WayBack['kind']): boolean => ways.some((way) => way.kind === kind)
-  const texts = ways.map((way) => wayText(view, way, volumes, nowMs))
+  // Without the constraint, a copy may take over at once. So a newer backup comes before that advice.
+  const blockedAt = ways.findIndex(({ kind }) => kind === 'copy' || kind === 'empty')
+  const constraints = has('copy') || has('backup') ? constraintAdvice(view, volumes[0]) : []
+  const texts = ways.map((way) => wayText(view, way, volumes, nowMs)).toSpliced(blockedAt, 0, ...constraints)
   const notes = has('copy') && nowMs !== undefined ? takeoverTexts(view, volumes, ways, nowMs) : []
   if (has('node')) return texts.toSpliced(1, 0, ...notes)
   if (has('backup')) return ['choose from what is left of the data', ...notes, ...texts]
