@@ -169,6 +169,8 @@ export interface VolumeMove {
 /** The last time that the volume was replaced by a copy. Writes between `takenAt` and `lostAt` are not in the volume. Times in RFC 3339. */
 export interface VolumeRecovery {
   readonly fromHostname: string
+  /** the volume's `backup` at that time, which the next run overwrites; absent if a manager up to 0.8.0 has led the recovery */
+  readonly backup?: VolumeBackup | undefined
   readonly takenAt: string
   readonly lostAt: string
   readonly at: string

@@ -78,11 +78,12 @@ export function completeMove(
 ): Transaction {
   const at = formatTime(nowMs)
   return group.flatMap((volume) => {
-    const { nodeId, stamp, spec } = volume
+    const { nodeId, stamp, spec, backup } = volume
     const replaced = view.volumeAt(move.toNodeId, spec.Name)
     const keepAs = keptName(spec.Name, isFromCopy(move) ? 'lost' : 'moved', at)
     const lostAt = view.get('node', nodeId)?.downSince || at
-    const recovery = { fromHostname: nodeName(view, nodeId), takenAt: move.copy?.takenAt ?? at, lostAt, at }
+    const takenAt = move.copy?.takenAt ?? at
+    const recovery = { fromHostname: nodeName(view, nodeId), takenAt, lostAt, at, ...(backup && { backup }) }
     const change = updated(volume, {
       nodeId: move.toNodeId,
       stamp: move.id,
