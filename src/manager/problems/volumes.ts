@@ -5,10 +5,12 @@ import type { HintJson, ProblemJson } from '../../api/observe/problems.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { EMPTIED_SUFFIX } from '../../api/volumes/commands.ts'
 import { KEPT_LABEL } from '../../api/volumes/labels.ts'
+import type { VolumeRecovery } from '../../api/volumes/record.ts'
 import { parseTime } from '../../lib/time/clock.ts'
 import { ageMs } from '../loop/waits.ts'
 import { withoutValues } from '../rbac/shown-texts.ts'
 import type { StoreView } from '../store/types.ts'
+import { passedOverBackup } from '../volumes/advice/newer-backup.ts'
 import { hasOutdatedCopy, volumeProblems } from '../volumes/advice/problems.ts'
 import { recoveredOver } from '../volumes/records/leftovers.ts'
 import { rivalsOf } from '../volumes/records/lines.ts'
@@ -148,9 +150,25 @@ function recovered(view: StoreView, volume: Volume, nowMs: number): Finding | un
     Severity: 'warning',
     Summary: `volume ${spec.Name} was replaced by its copy`,
     Cause: `its service ${recoveryText(spec.Name, recovery)}`,
-    Advice: 'Check whether the application misses the last writes.',
-    Command: command('volume', 'inspect', volumeReference(view, volume)),
+    ...recoveryAdvice(view, volume, recovery),
     Since: recovery.at,
+  }
+}
+
+function recoveryAdvice(view: StoreView, volume: Volume, { at }: VolumeRecovery): Pick<Finding, 'Advice' | 'Command'> {
+  const backup = passedOverBackup(view, volume)
+  if (!backup)
+    return {
+      Advice: 'Check whether the application misses the last writes.',
+      Command: command('volume', 'inspect', volumeReference(view, volume)),
+    }
+  const newer = `The backup of ${toSecond(backup.at)} is newer than the copy`
+  const hasRun = parseTime(volume.usedAt) >= parseTime(at)
+  return {
+    Advice: hasRun
+      ? `A restore sets aside all writes since ${toSecond(at)}, when the copy took over. ${newer}: restore it if its writes matter more.`
+      : `${newer}: restore it.`,
+    Command: backup.command,
   }
 }
 
