@@ -32,6 +32,12 @@ export interface DrainJson {
   readonly Folders?: readonly { readonly Path: string; readonly Replicas: readonly string[] }[]
 }
 
+/** The answer of `DELETE /nodes/{id}?notes=1`. Without that parameter, and from managers up to 0.8.0, the answer is empty like Docker's. */
+export interface NodeRemovalJson {
+  /** what happens now to the services whose data the node had */
+  readonly Notes: readonly string[]
+}
+
 const MAX_LISTED = 10
 
 /**

@@ -2,9 +2,12 @@
 
 import t, { type Test } from 'tap'
 import { tagsOf } from '../../src/api/backups/snapshot-tags.ts'
+import type { Volume } from '../../src/api/objects.ts'
+import type { VolumeRestored } from '../../src/api/volumes/restore.ts'
 import { formatTime } from '../../src/lib/time/clock.ts'
 import { newVolume, updated } from '../../src/manager/volumes/claims/binding.ts'
 import { ScriptedNodes } from '../manager/support/scripted-nodes.ts'
+import { DATA, spec } from '../manager/support/volume-cluster.ts'
 import { aRepository } from '../support/objects.ts'
 import { ServedCluster } from '../support/served-cluster.ts'
 
@@ -68,3 +71,59 @@ t.test('ls offers another cluster, and --cluster lists and restores its snapshot
   await restore(t, 'wal --only --cluster production', undefined, 'wal:3')
   t.match(await restore(t, 'wal --cluster=', undefined, ''), { exitCode: 1, stderr: 'needs the ID' })
 })
+
+/** Restores `data` without --detach. Whenever the command sleeps, the next of the changes stands for the managers' work. */
+async function follow(...changes: readonly ((volume: Volume) => Partial<Volume>)[]): Promise<string> {
+  const meanwhile = (): Promise<unknown> | undefined => {
+    const volume = store.get('volume', 'data')!
+    const [change, ...rest] = changes
+    changes = rest
+    return change && cluster.write([updated(volume, change(volume))])
+  }
+  return (await served.swarmctl(['backup', 'restore', '--only', '--force', 'data'], { meanwhile })).stdout
+}
+
+const ended =
+  (fields: Partial<VolumeRestored>) =>
+  ({ restore }: Volume): Partial<Volume> => {
+    const { id, snapshotId, takenAt } = restore!
+    const restored = { id, snapshotId, takenAt, at: time, stamp: '', keptAs: 'old', generation: 1, ...fields }
+    return { nodeId: 'n1', restore: undefined, restored }
+  }
+
+t.test('the way to undo a restore tells two nodes with one host name apart', async (t) => {
+  await cluster.addNode('lost')
+  await cluster.changeNode('lost', ({ status }) => ({
+    description: { Hostname: 'db' },
+    status: { ...status, state: 'down' },
+  }))
+  await cluster.changeNode('n1', ({ description }) => ({ description: { ...description, Hostname: 'db' } }))
+  t.match(await follow(ended({ keptOn: 'lost' })), 'If node lost returns, it keeps the former data as old.\n')
+  t.match(await follow(ended({ replacedId: 'a'.repeat(64) })), '`swarmctl backup restore n1/data --at aaaaaaaa`')
+})
+
+t.test(
+  '`node rm` says what waits on standard error, and a restore prints the advice about a constraint once',
+  async (t) => {
+    const { TaskTemplate, ...rest } = spec([DATA])
+    const claim = { service: 'db', serviceId: 'db', slot: 1, stack: '', since: time }
+    await cluster.write([updated(store.get('volume', 'data')!, { nodeId: 'lost', slots: [claim] })])
+    await cluster.create('db', {
+      ...rest,
+      TaskTemplate: { ...TaskTemplate, Placement: { Constraints: ['node.id==lost'] } },
+    })
+    t.match(await served.swarmctl(['node', 'rm', 'lost']), { exitCode: 1, stdout: /^$/ })
+    t.match(await served.swarmctl(['node', 'rm', '--force', 'lost']), {
+      exitCode: 0,
+      stdout: /^lost\n$/,
+      stderr: /^db waits for the volume data:\n/,
+    })
+    const lines = (await follow(() => ({}), ended({}))).split('\n')
+    t.same(
+      lines.filter((line) => line.includes('--constraint-rm')),
+      [
+        'The restore waits, because no other node meets the constraint node.id==lost of db: remove it with `swarmctl service update --detach --constraint-rm node.id==lost db`.',
+      ],
+    )
+  },
+)

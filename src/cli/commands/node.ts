@@ -22,9 +22,9 @@ import { goTimeText, inspect, labelLines } from '../output/inspect.ts'
 import { nodeShape } from '../output/shapes/swarm.ts'
 import { capitalize } from '../output/table.ts'
 import { nodeListCommand } from './node-list.ts'
+import { removeNode } from './node-removal.ts'
 import { nodeRebalanceCommand } from './rebalance.ts'
-import { retire } from './retirement-wait.ts'
-import { refuseFormatAfterPretty, removeAll, removeEach, warnAboutLabels } from './shared.ts'
+import { refuseFormatAfterPretty, removeEach, warnAboutLabels } from './shared.ts'
 
 const ROLES = ['worker', 'manager']
 const AVAILABILITIES = ['active', 'pause', 'drain']
@@ -169,11 +169,8 @@ function changedNodeSpec(spec: NodeSpec, flags: Flags): NodeSpec {
 }
 
 function remove(context: Context, flags: Flags, nodes: readonly string[]): Promise<void> {
-  if (flags.on('force')) return removeAll(context, nodes, 'nodes', { force: '1' })
-  return removeEach(context, nodes, (node) => {
-    const path = `/nodes/${encodeURIComponent(node)}`
-    return retire(context, { method: 'DELETE', path, holdsPath: `/swarmd${path}/drain`, node: `node ${node}` })
-  })
+  const isForced = flags.on('force')
+  return removeEach(context, nodes, (name) => removeNode(context, { reference: name, name, isForced }))
 }
 
 export const nodeCommands: readonly Command[] = [

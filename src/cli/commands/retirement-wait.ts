@@ -13,21 +13,30 @@ const POLL_MS = 1_000
 export interface Retirement {
   readonly method: string
   readonly path: string
+  readonly query?: Readonly<Record<string, string>>
   /** the API path that returns the volumes and tasks that still need the node */
   readonly holdsPath: string
   /** how messages name the node, such as `this node` or `node n2` */
   readonly node: string
 }
 
-/** @throws {CliError} if the daemon refuses, or if the volumes make no progress */
-export async function retire(context: Context, retirement: Retirement): Promise<void> {
+/**
+ * @returns the body of the answer
+ * @throws {CliError} if the daemon refuses, or if the volumes make no progress
+ */
+export async function retire(context: Context, retirement: Retirement): Promise<string> {
   const client = await context.client()
   const over = new AbortController()
   try {
-    await Promise.race([
-      client.text(retirement.method, retirement.path, { signal: over.signal, lasts: 'long' }),
+    const answer = await Promise.race([
+      client.text(retirement.method, retirement.path, {
+        query: retirement.query ?? {},
+        signal: over.signal,
+        lasts: 'long',
+      }),
       showHolds(context, client, retirement, over.signal),
     ])
+    return answer ?? ''
   } finally {
     over.abort()
   }

@@ -25,6 +25,7 @@ import { visibleView } from '../../../src/manager/rbac/scoped-view.ts'
 import type { Transaction } from '../../../src/manager/store/types.ts'
 import { hasEnded } from '../../../src/manager/tasks/slots.ts'
 import { isStoredFolder } from '../../../src/manager/tasks/stored-folders.ts'
+import { updated } from '../../../src/manager/volumes/claims/binding.ts'
 import { isKept, lineageOf } from '../../../src/manager/volumes/records/volume-users.ts'
 import { Surveyor } from '../../../src/manager/volumes/survey/surveyor.ts'
 import { VolumeKeeper } from '../../../src/manager/volumes/volume-keeper.ts'
@@ -177,6 +178,15 @@ export class RestoreCluster extends NodeCommands {
     return ids
   }
 
+  /** Gives the node a copy of the volume. The keeper cannot make one, because these nodes have no links. */
+  async copy({ id, nodeId: from, spec }: Volume, nodeId: string): Promise<void> {
+    const { clock, store } = this.c
+    const copy = { nodeId, generation: store.index, takenAt: formatTime(clock.wallMs()), pauseMs: 0 }
+    const { writes } = this.disk(from).volumes.get(spec.Name)!
+    await clock.wait(this.#putCopy(nodeId, id, copy.generation, writes, this.#leadership.signal), 60_000, 'the copy')
+    await this.c.write([updated(store.get('volume', id)!, { copies: [copy] })])
+  }
+
   /** Runs a handler of the API with these rights. */
   request<T>(handler: (context: MaintenanceContext) => Promise<T>, rights: Rights = ADMIN): Promise<T> {
     const { store, log, clock } = this.c
@@ -265,11 +275,22 @@ export class RestoreCluster extends NodeCommands {
     if ((await disk.list(LIST)).copies.some((one) => one.id === id && one.generations.includes(generation)))
       return undefined
     await sleep(this.c.clock, DOWNLOAD_MS, signal)
-    const bytes = new PassThrough().end(JSON.stringify(this.#snapshots.find((one) => one.id === snapshotId)?.writes))
+    await this.#putCopy(nodeId, id, generation, this.#snapshots.find((one) => one.id === snapshotId)?.writes, signal)
+    return { needsRoom: false, path: this.links.get(folder) }
+  }
+
+  async #putCopy(
+    nodeId: string,
+    id: string,
+    generation: number,
+    writes: readonly Write[] | undefined,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const disk = this.disk(nodeId)
+    const bytes = new PassThrough().end(JSON.stringify(writes))
     const sender = { bytes, changesSince: async () => ({ paths: undefined, untilMs: 0 }), onProgress: () => {} }
     await disk.receive({ kind: 'receive', volume: { id, name: '', stamp: '' }, keep: 0, isLive: false }, sender, signal)
     await disk.seal({ kind: 'seal', id, generation })
-    return { needsRoom: false, path: this.links.get(folder) }
   }
 
   #volumes(): readonly Volume[] {

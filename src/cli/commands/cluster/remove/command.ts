@@ -10,6 +10,7 @@ import { type ApiClient, orUndefined, restrictedRole } from '../../../docker/cli
 import { CliError, ignoreCliError } from '../../../line/cli-error.ts'
 import { type Flags, switchType } from '../../../line/flags.ts'
 import { followDrain } from '../../node-drain.ts'
+import { removeNode } from '../../node-removal.ts'
 import { retire } from '../../retirement-wait.ts'
 import { HostError, type HostShell } from '../hosts/host-shell.ts'
 import { changeNode, leadsTo, nodeName, nodeReference, openNodes, sshFlag } from '../hosts/node-logins.ts'
@@ -148,14 +149,9 @@ async function take(step: RemovalStep, target: Target): Promise<void> {
       return leave(target)
     case 'delete':
       await until(target, 'is still ready', async () => (await read()).Status?.State !== 'ready')
-      return retire(context, {
-        method: 'DELETE',
-        path,
-        holdsPath: `/swarmd${path}/drain`,
-        node: `node ${nodeName(node)}`,
-      })
+      return removeNode(context, { reference: node.ID, name: nodeName(node), isForced: false })
     case 'force-delete':
-      await client.text('DELETE', path, { query: { force: '1' } })
+      return removeNode(context, { reference: node.ID, name: nodeName(node), isForced: true })
   }
 }
 

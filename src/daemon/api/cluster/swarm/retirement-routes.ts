@@ -1,13 +1,14 @@
 // The requests that take a node out of the cluster: the progress of a drain, `swarm leave` and `node rm`. Without `force`, the last two
 // wait for volumes that are being moved, and refuse if data would stay behind.
 
-import { type HoldJson, holdsText, retirementRefusal } from '../../../../api/retirement.ts'
+import { type HoldJson, holdsText, type NodeRemovalJson, retirementRefusal } from '../../../../api/retirement.ts'
 import { isFolder } from '../../../../api/stored-folders.ts'
 import { CodedError, errorCode, errorMessage } from '../../../../lib/errors.ts'
 import { leaveRefusal } from '../../../../manager/control/cluster/cluster.ts'
 import { drainOf } from '../../../../manager/control/cluster/drain.ts'
 import { dataRefusal, removalRefusal, removeNode } from '../../../../manager/control/cluster/nodes.ts'
 import { find, findOptional } from '../../../../manager/store/lookup.ts'
+import { removalNotes } from '../../../../manager/volumes/advice/removal-notes.ts'
 import { volumeHolds } from '../../../../manager/volumes/removal/retirement.ts'
 import type { RetirementAccess, VolumeAccess } from '../../cluster-access.ts'
 import { type Call, flagParameter, sendEmpty, sendJson } from '../../http/call.ts'
@@ -138,8 +139,11 @@ async function remove(server: Server, call: Call): Promise<void> {
   const force = flagParameter(call, 'force')
   if (!force && !call.forwarded) await awaitNodesVolumes(server, call)
   await server.onLeader(call, async (state) => {
+    const node = findOptional(state.view, 'node', call.id)
     await removeNode(controlOf(server, state, call), call.id, force)
-    sendEmpty(call, 200)
+    if (!flagParameter(call, 'notes')) return sendEmpty(call, 200)
+    const answer: NodeRemovalJson = { Notes: node ? removalNotes(state.view, node.id, server.clock.wallMs()) : [] }
+    sendJson(call, 200, answer)
   })
 }
 

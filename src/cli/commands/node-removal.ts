@@ -1,0 +1,25 @@
+// Removes a node, for `node rm` and `cluster remove`, and says what that has set in motion.
+
+import type { NodeRemovalJson } from '../../api/retirement.ts'
+import type { Context } from '../command.ts'
+import { retire } from './retirement-wait.ts'
+
+export interface NodeRemoval {
+  /** the node's name or id */
+  readonly reference: string
+  /** how messages name the node */
+  readonly name: string
+  readonly isForced: boolean
+}
+
+/** The notes go to standard error, because the output of `node rm` is Docker's. @throws {CliError} */
+export async function removeNode(context: Context, { reference, name, isForced }: NodeRemoval): Promise<void> {
+  const client = await context.client()
+  const path = `/nodes/${encodeURIComponent(reference)}`
+  const query = { notes: '1' }
+  const answer = isForced
+    ? await client.text('DELETE', path, { query: { force: '1', ...query } })
+    : await retire(context, { method: 'DELETE', path, query, holdsPath: `/swarmd${path}/drain`, node: `node ${name}` })
+  if (answer.trim() === '') return
+  for (const note of (JSON.parse(answer) as NodeRemovalJson).Notes) context.stderr.write(`${note}\n`)
+}

@@ -1,0 +1,85 @@
+// Says what the removal of a node has set in motion for the services whose data it had. Pure.
+
+import type { Volume } from '../../../api/objects.ts'
+import { isFolder } from '../../../api/stored-folders.ts'
+import type { VolumeCopy } from '../../../api/volumes/record.ts'
+import { countText } from '../../../lib/text/count-text.ts'
+import type { StoreView } from '../../store/types.ts'
+import { serversNeeding } from '../../tasks/database-folder.ts'
+import { isFromCopy } from '../moves/moves.ts'
+import { takeoverOf } from '../moves/recovery.ts'
+import { nodeName, toSecond } from '../records/volume-texts.ts'
+import { groupOf, namesOf, usersOf, type VolumeGroup } from '../records/volume-users.ts'
+import { isRestoring } from '../restores/restores.ts'
+import { newerBackup } from './newer-backup.ts'
+import { restoreWaitText } from './wait-texts.ts'
+import { waysBackTexts } from './way-texts.ts'
+
+const MAX_NOTES = 10
+
+/**
+ * One note, which may have several lines, for each group of volumes that a service still needs.
+ * @param view the store just after the removal
+ */
+export function removalNotes(view: StoreView, nodeId: string, nowMs: number): readonly string[] {
+  const seen = new Set<Volume>()
+  const groups: VolumeGroup[] = []
+  for (const volume of view.volumesOfNode(nodeId)) {
+    if (seen.has(volume)) continue
+    const group = groupOf(view, volume)
+    for (const member of group) seen.add(member)
+    if (servicesOf(view, group).length > 0) groups.push(group)
+  }
+  const more = groups.slice(MAX_NOTES).flat().length
+  return [
+    ...groups.slice(0, MAX_NOTES).map((group) => noteOf(view, group, nowMs)),
+    ...(more > 0 ? [`The node had ${countText(more, 'more volume')} in use: see \`swarmctl status\`.`] : []),
+  ]
+}
+
+function noteOf(view: StoreView, group: VolumeGroup, nowMs: number): string {
+  const [{ move }] = group
+  const services = servicesOf(view, group)
+  const subject = (one: string, several: string): string =>
+    `${services.join(' and ')} ${services.length > 1 ? several : one}`
+  const restoring = group.find(isRestoring)
+  if (restoring) return `${subject('is', 'are')} ${restoreWaitText(view, restoring)}.`
+  const starts = subject('starts', 'start')
+  // From this phase on, a move does not need its source.
+  if (move?.phase === 'installing' && !isFromCopy(move))
+    return `${starts} on node ${nodeName(view, move.toNodeId)}, which has all data of ${volumesText(group)}.`
+  const takeover = takeoverOf(view, group, { nowMs })
+  const copy = move && isFromCopy(move) ? move.copy : takeover.kind === 'due' ? takeover.copy : undefined
+  if (copy) return [`${starts} ${copyText(view, group, copy)}`, ...backupLines(view, group, copy)].join('\n')
+  const ways = waysBackTexts(view, group, nowMs).map((text) => `  ${text}`)
+  return [`${subject('waits', 'wait')} for ${volumesText(group)}:`, ...ways].join('\n')
+}
+
+function copyText(view: StoreView, group: VolumeGroup, { nodeId, takenAt }: VolumeCopy): string {
+  return `on node ${nodeName(view, nodeId)} from the copy of ${volumesText(group)}, without the writes after ${toSecond(takenAt)}.`
+}
+
+/** A restore is refused until the copy has taken over, so the commands name the volumes on the copy's node. */
+function backupLines(view: StoreView, group: VolumeGroup, { nodeId, takenAt }: VolumeCopy): readonly string[] {
+  const ways = group.flatMap((volume) => newerBackup(view, { ...volume, nodeId }, takenAt) ?? [])
+  // One restore takes all snapshots of a moment.
+  return ways
+    .filter((way) => way === ways.find(({ at }) => at === way.at))
+    .map(
+      ({ at, command }) =>
+        `  The backup of ${toSecond(at)} is newer. Once the copy has taken over, \`${command}\` restores it, and sets aside what was written to the copy.`,
+    )
+}
+
+function servicesOf(view: StoreView, group: VolumeGroup): readonly string[] {
+  const names = group.flatMap((volume) => [
+    ...usersOf(view, volume).map(({ service }) => service.spec.Name ?? ''),
+    ...serversNeeding(view, volume).map(({ slot }) => slot.serviceName),
+  ])
+  return [...new Set(names)].sort()
+}
+
+function volumesText(group: VolumeGroup): string {
+  const names = namesOf(group).toSorted()
+  return `the ${names.length > 1 ? 'volumes' : isFolder(names[0]!) ? 'directory' : 'volume'} ${names.join(', ')}`
+}
