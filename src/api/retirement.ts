@@ -32,7 +32,9 @@ export interface DrainJson {
   readonly Folders?: readonly { readonly Path: string; readonly Replicas: readonly string[] }[]
 }
 
-/** The answer of `DELETE /nodes/{id}?notes=1`. Without that parameter, and from managers up to 0.8.0, the answer is empty like Docker's. */
+/** Asks `DELETE /nodes/{id}` for a `NodeRemovalJson`. Without it, and from managers up to 0.8.0, the answer is empty like Docker's. */
+export const NOTES_HEADER = 'x-swarmd-notes'
+
 export interface NodeRemovalJson {
   /** what happens now to the services whose data the node had */
   readonly Notes: readonly string[]

@@ -79,7 +79,8 @@ t.test('node rm refuses a lost node with data, after Docker’s own refusal', as
   t.match(await swarmctl(await withData(t), 'node rm a'), /^1 .*is not down and can't be removed\n$/)
   const api = await withData(t, DOWN)
   t.match(await ask(api.socket, 'DELETE', '/nodes/a'), { status: 400, message: /volume data: its node is down/ })
-  t.equal(await swarmctl(api, 'node rm --force a'), '0 a\n')
+  t.match(await swarmctl(api, 'node rm --force a'), /^0 db waits for the volume data:\n( {2}.*\n)+a\n$/)
+  t.has(await ask((await withData(t, DOWN)).socket, 'DELETE', '/nodes/a?force=1'), { status: 200, text: '' })
 })
 
 t.test('node rm waits for a move through an election, and asks the leader only then', async (t) => {

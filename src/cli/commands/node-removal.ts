@@ -1,6 +1,6 @@
 // Removes a node, for `node rm` and `cluster remove`, and says what that has set in motion.
 
-import type { NodeRemovalJson } from '../../api/retirement.ts'
+import { NOTES_HEADER, type NodeRemovalJson } from '../../api/retirement.ts'
 import type { Context } from '../command.ts'
 import { retire } from './retirement-wait.ts'
 
@@ -16,10 +16,16 @@ export interface NodeRemoval {
 export async function removeNode(context: Context, { reference, name, isForced }: NodeRemoval): Promise<void> {
   const client = await context.client()
   const path = `/nodes/${encodeURIComponent(reference)}`
-  const query = { notes: '1' }
+  const headers = { [NOTES_HEADER]: '1' }
   const answer = isForced
-    ? await client.text('DELETE', path, { query: { force: '1', ...query } })
-    : await retire(context, { method: 'DELETE', path, query, holdsPath: `/swarmd${path}/drain`, node: `node ${name}` })
-  if (answer.trim() === '') return
-  for (const note of (JSON.parse(answer) as NodeRemovalJson).Notes) context.stderr.write(`${note}\n`)
+    ? await client.text('DELETE', path, { query: { force: '1' }, headers })
+    : await retire(context, {
+        method: 'DELETE',
+        path,
+        headers,
+        holdsPath: `/swarmd${path}/drain`,
+        node: `node ${name}`,
+      })
+  const { Notes = [] } = JSON.parse(answer.trim() || '{}') as Partial<NodeRemovalJson>
+  for (const note of Notes) context.stderr.write(`${note}\n`)
 }

@@ -13,7 +13,7 @@ const POLL_MS = 1_000
 export interface Retirement {
   readonly method: string
   readonly path: string
-  readonly query?: Readonly<Record<string, string>>
+  readonly headers?: Readonly<Record<string, string>>
   /** the API path that returns the volumes and tasks that still need the node */
   readonly holdsPath: string
   /** how messages name the node, such as `this node` or `node n2` */
@@ -30,7 +30,7 @@ export async function retire(context: Context, retirement: Retirement): Promise<
   try {
     const answer = await Promise.race([
       client.text(retirement.method, retirement.path, {
-        query: retirement.query ?? {},
+        headers: retirement.headers ?? {},
         signal: over.signal,
         lasts: 'long',
       }),

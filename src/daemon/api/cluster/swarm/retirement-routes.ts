@@ -1,7 +1,13 @@
 // The requests that take a node out of the cluster: the progress of a drain, `swarm leave` and `node rm`. Without `force`, the last two
 // wait for volumes that are being moved, and refuse if data would stay behind.
 
-import { type HoldJson, holdsText, type NodeRemovalJson, retirementRefusal } from '../../../../api/retirement.ts'
+import {
+  type HoldJson,
+  holdsText,
+  NOTES_HEADER,
+  type NodeRemovalJson,
+  retirementRefusal,
+} from '../../../../api/retirement.ts'
 import { isFolder } from '../../../../api/stored-folders.ts'
 import { CodedError, errorCode, errorMessage } from '../../../../lib/errors.ts'
 import { leaveRefusal } from '../../../../manager/control/cluster/cluster.ts'
@@ -141,7 +147,7 @@ async function remove(server: Server, call: Call): Promise<void> {
   await server.onLeader(call, async (state) => {
     const node = findOptional(state.view, 'node', call.id)
     await removeNode(controlOf(server, state, call), call.id, force)
-    if (!flagParameter(call, 'notes')) return sendEmpty(call, 200)
+    if (call.request.headers[NOTES_HEADER] !== '1') return sendEmpty(call, 200)
     const answer: NodeRemovalJson = { Notes: node ? removalNotes(state.view, node.id, server.clock.wallMs()) : [] }
     sendJson(call, 200, answer)
   })
