@@ -1,6 +1,7 @@
 // What `node rm`, `status` and a restore say after the loss of a node, on the real store and controllers. Each case follows the advice.
 
 import t, { type Test } from 'tap'
+import type { Volume } from '../../src/api/objects.ts'
 import type { ProblemJson } from '../../src/api/observe/problems.ts'
 import { PROJECT_NODE_LABEL } from '../../src/api/project-files.ts'
 import { listedReference } from '../../src/api/references.ts'
@@ -10,6 +11,7 @@ import type { VolumeJson } from '../../src/api/volumes/json.ts'
 import { formatTime } from '../../src/lib/time/clock.ts'
 import { repositoryOf } from '../../src/manager/backups/repository.ts'
 import { removeNode } from '../../src/manager/control/cluster/nodes.ts'
+import { dismissNotices } from '../../src/manager/control/volumes/dismiss-notices.ts'
 import { findVolume, volumeRenderer } from '../../src/manager/control/volumes/volumes.ts'
 import { problemsOfVolumes } from '../../src/manager/problems/volumes.ts'
 import { updateTo } from '../../src/manager/store/types.ts'
@@ -40,18 +42,22 @@ async function backUp(r: RestoreCluster, mark: string): Promise<string> {
   return snapshotId.slice(0, 8)
 }
 
-async function lose(r: RestoreCluster): Promise<void> {
-  await r.c.changeNode('n1', ({ status }) => ({
+async function lose(r: RestoreCluster, node = 'n1'): Promise<void> {
+  await r.c.changeNode(node, ({ status }) => ({
     status: { ...status, state: 'down' },
     downSince: formatTime(r.c.clock.wallMs()),
   }))
 }
 
-function remove(r: RestoreCluster): Promise<string> {
+function remove(r: RestoreCluster, node = 'n1'): Promise<string> {
   return r.request(async (context) => {
-    await removeNode(context, 'n1', true)
-    return removalNotes(context.view, 'n1', context.clock.wallMs()).join('\n')
+    await removeNode(context, node, true)
+    return removalNotes(context.view, node, context.clock.wallMs()).join('\n')
   })
+}
+
+function dismiss(r: RestoreCluster, volume: string): Promise<void> {
+  return r.request((context) => dismissNotices(context, volume))
 }
 
 async function constrain(r: RestoreCluster, Constraints: readonly string[], Labels: Labels = {}): Promise<void> {
@@ -78,9 +84,12 @@ t.test('the removal and `status` name a backup that is newer than the copy, also
   await backUp(r, 'later')
   const Advice = /^A restore sets aside all writes since \S+Z, when the copy took over\. The backup of \S+Z is newer/
   t.match(problems(r), [{ Summary: 'volume data was replaced by its copy', Advice, Command: command }])
+  const offered = (): unknown => problems(r)[0]?.Advice.match(/(?<=`)swarmctl [^`]+/g)
+  t.same(offered(), [command, 'swarmctl volume dismiss n2/data'])
   const volume = findVolume(r.c.store, 'data')
   await r.c.write([updated(volume, { usedAt: volume.recovery!.takenAt })])
-  t.match(problems(r), [{ Advice: /^The backup of \S+Z is newer than the copy: restore it\.$/ }], 'no task has run')
+  t.match(problems(r), [{ Advice: /^The backup of \S+Z is newer than the copy: restore it with / }], 'no task has run')
+  t.same(offered(), [command, 'swarmctl volume dismiss n2/data'])
   await r.restore({ Name: 'n2/data', Snapshot: id })
   t.same([r.marks('n2', 'data'), problems(r)], ['newer@n1', []])
 })
@@ -94,7 +103,41 @@ t.test('neither names a backup that is older than the copy, or that was taken of
   t.match(await remove(r), /^db starts on node n2 from the copy[^\n]*$/)
   t.same([await places(r.c), r.marks('n2', 'data')], ['n2', 'older@n1'])
   await backUp(r, 'later')
-  t.match(problems(r), [{ Command: 'swarmctl volume inspect n2/data' }])
+  t.match(problems(r), [{ Advice: /^Check whether the application/, Command: 'swarmctl volume dismiss n2/data' }])
+})
+
+t.test('a dismissal ends the warning of one takeover, and keeps its record and the newer backup', async (t) => {
+  const r = await start(t, COPIED)
+  const volume = (): Volume => findVolume(r.c.store, 'data')
+  const changesNothing = async (message: string): Promise<void> => {
+    const before = volume()
+    await dismiss(r, 'data')
+    t.same(volume(), before, message)
+  }
+  await r.copy(volume(), 'n2')
+  const id = await backUp(r, 'newer')
+  await changesNothing('before a takeover')
+  await lose(r)
+  await remove(r)
+  t.equal(await places(r.c), 'n2')
+  await t.rejects(dismiss(r, 'n3/data'), { code: 'NO_SUCH_OBJECT' })
+  t.match(problems(r), [{ Summary: 'volume data was replaced by its copy' }])
+  const { Recovery } = shown(r)
+
+  await dismiss(r, 'n2/data')
+  t.same(problems(r), [])
+  t.same([Recovery?.From, shown(r).Recovery], ['n1', Recovery])
+  t.match(volumeLines(r.c.store, volume(), r.c.clock.wallMs()).join(), /on node n1 was lost, with all writes after/)
+  await changesNothing('a second time')
+
+  await r.copy(volume(), 'n3')
+  await lose(r, 'n2')
+  await remove(r, 'n2')
+  t.equal(await places(r.c), 'n3')
+  t.match(problems(r), [{ Summary: 'volume data was replaced by its copy', Cause: /on node n2 was lost/ }])
+  await dismiss(r, 'n3/data')
+  await r.restore({ Name: 'n3/data', Snapshot: id })
+  t.equal(r.marks('n3', 'data'), 'newer@n1')
 })
 
 t.test('without a copy, the removal lists the ways back, and is silent about unused volumes', async (t) => {

@@ -174,6 +174,8 @@ export interface VolumeRecovery {
   readonly takenAt: string
   readonly lostAt: string
   readonly at: string
+  /** Set once the operator has ended the warning. A manager up to 0.8.0 ignores it, and warns for the whole hour. */
+  readonly isDismissed?: boolean
 }
 
 /** Data that was replaced while the cluster could not stop its tasks. */

@@ -144,7 +144,7 @@ function unmoved(view: StoreView, volume: Volume, nowMs: number): Finding | unde
 
 function recovered(view: StoreView, volume: Volume, nowMs: number): Finding | undefined {
   const { recovery, spec } = volume
-  if (!recovery || !isRecent(recovery.at, nowMs)) return undefined
+  if (!recovery || recovery.isDismissed || !isRecent(recovery.at, nowMs)) return undefined
   return {
     Kind: 'volume',
     Severity: 'warning',
@@ -157,17 +157,21 @@ function recovered(view: StoreView, volume: Volume, nowMs: number): Finding | un
 
 function recoveryAdvice(view: StoreView, volume: Volume, { at }: VolumeRecovery): Pick<Finding, 'Advice' | 'Command'> {
   const backup = passedOverBackup(view, volume)
+  const dismiss = command('volume', 'dismiss', volumeReference(view, volume))
   if (!backup)
     return {
-      Advice: 'Check whether the application misses the last writes.',
-      Command: command('volume', 'inspect', volumeReference(view, volume)),
+      Advice: 'Check whether the application misses the last writes. Then dismiss this warning.',
+      Command: dismiss,
     }
   const newer = `The backup of ${toSecond(backup.at)} is newer than the copy`
+  // The advice is printed above the command, so it names the restore too, or the dismissal would be the first command offered.
+  const restore = `restore it with \`${backup.command}\``
+  const keep = `To keep the copy instead, run \`${dismiss}\`.`
   const hasRun = parseTime(volume.usedAt) >= parseTime(at)
   return {
     Advice: hasRun
-      ? `A restore sets aside all writes since ${toSecond(at)}, when the copy took over. ${newer}: restore it if its writes matter more.`
-      : `${newer}: restore it.`,
+      ? `A restore sets aside all writes since ${toSecond(at)}, when the copy took over. ${newer}: ${restore} if its writes matter more. ${keep}`
+      : `${newer}: ${restore}. ${keep}`,
     Command: backup.command,
   }
 }

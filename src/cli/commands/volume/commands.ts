@@ -210,8 +210,8 @@ export const volumeCommands: readonly Command[] = [
   {
     name: 'dismiss',
     usage: '[NODE/]VOLUME',
-    summary: 'End the hint that a project has started without this volume or folder, and keep its data',
-    examples: `  ${PROGRAM} volume dismiss n1/crm_dir-data\n  ${PROGRAM} volume dismiss n1//srv/shop/data`,
+    summary: 'End the warning that a copy has taken over, or the hint that a project has left data behind',
+    examples: `  ${PROGRAM} volume dismiss n2/shop_data\n  ${PROGRAM} volume dismiss n1/crm_dir-data\n  ${PROGRAM} volume dismiss n1//srv/shop/data`,
     flags: [],
     operands: { min: 1, max: 1 },
     run: dismiss,

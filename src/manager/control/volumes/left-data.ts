@@ -41,11 +41,3 @@ export async function noteLeftData(context: ControlContext, request: Partial<Lef
     return [updated(left, { passedOverFor: notes.slice(-MAX_NOTES) })]
   })
 }
-
-/** The volume keeper then removes the record of a folder that nothing else needs. @throws {CodedError} NO_SUCH_OBJECT */
-export async function dismissLeftHint(context: ControlContext, id: string): Promise<void> {
-  await proposeCurrent(context, (view) => {
-    const left = findVolume(view, id)
-    return left.passedOverFor && [updated(left, { passedOverFor: undefined })]
-  })
-}

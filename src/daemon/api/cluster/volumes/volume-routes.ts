@@ -6,7 +6,8 @@ import { refusal } from '../../../../api/validation/refusal.ts'
 import { serviceSpecDecoder } from '../../../../api/validation/service-decoder.ts'
 import type { VolumeClaimJson, VolumeFillsRequest, VolumeSourceRequest } from '../../../../api/volumes/json.ts'
 import { beginsWithOne, equalsOne, hasLabels, parseFilters } from '../../../../manager/control/filters.ts'
-import { dismissLeftHint, noteLeftData } from '../../../../manager/control/volumes/left-data.ts'
+import { dismissNotices } from '../../../../manager/control/volumes/dismiss-notices.ts'
+import { noteLeftData } from '../../../../manager/control/volumes/left-data.ts'
 import { checkVolumes } from '../../../../manager/control/volumes/volume-check.ts'
 import { useVolume } from '../../../../manager/control/volumes/volume-choice.ts'
 import { claimVolume } from '../../../../manager/control/volumes/volume-claims.ts'
@@ -163,9 +164,13 @@ export function volumeRoutes(server: ServerContext<StreamAccess & VolumeAccess>)
     route(
       'POST',
       '/swarmd/volumes/{id}/dismiss',
-      { action: 'administer', purpose: 'Ends the hint that a project has started without this volume or folder.' },
+      {
+        action: 'administer',
+        purpose:
+          'Ends the warning that a copy has replaced this volume, and the hint that a project has started without this volume or folder.',
+      },
       async (call, context) => {
-        await dismissLeftHint(context, call.id)
+        await dismissNotices(context, call.id)
         sendEmpty(call, 204)
       },
     ),
