@@ -8,10 +8,7 @@ import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { buildImages } from '../../lab/images.ts'
 import type { LabHost } from '../../lab/lab-host.ts'
-import type { StatusJson } from '../../src/api/observe/problems.ts'
-import type { Cluster } from '../e2e/support/cluster.ts'
 import { VolumeLab } from '../e2e/support/volume-lab.ts'
-import { withFakeTime } from '../support/faketime.ts'
 import { POSTGRES } from './ledger-programs.ts'
 import { MessageReader } from './message-reader.ts'
 import { ownCluster } from './own-lab.ts'
@@ -27,7 +24,6 @@ interface Database {
 }
 
 interface Loss {
-  readonly cluster: Cluster
   readonly lab: VolumeLab
   readonly reader: MessageReader
   readonly databases: readonly Database[]
@@ -94,7 +90,7 @@ async function loseServer(t: Test, databases: readonly Database[]): Promise<Loss
   await n3.powerOff()
   const log = (text: string): void => t.comment(text)
   const reader = new MessageReader({ manager: lab.manager, newServer: () => reinstall(n3), log })
-  return { cluster, lab, reader, databases }
+  return { lab, reader, databases }
 }
 
 async function setUpBackups(lab: VolumeLab, folder: string): Promise<void> {
@@ -151,7 +147,7 @@ async function reinstall(host: LabHost): Promise<LabHost> {
   return host
 }
 
-async function checkRecovery(t: Test, { cluster, lab, reader, databases }: Loss): Promise<void> {
+async function checkRecovery(t: Test, { lab, reader, databases }: Loss): Promise<void> {
   for (const { name, saves } of databases) {
     t.match(
       reader.done.filter((command) => command.includes(`${name}_data`)),
@@ -166,14 +162,8 @@ async function checkRecovery(t: Test, { cluster, lab, reader, databases }: Loss)
     return /^(Ready (Leader|Reachable)\n){3}$/.test(nodes)
   })
 
-  await lab.until('only the notice of the lost writes is left', async () => {
-    const { Problems } = await cluster.api<StatusJson>(lab.manager, 'GET', '/swarmd/status')
-    if (Problems.length === 1 && Problems[0]?.Key.endsWith('/recovery')) return true
-    throw new Error(await reader.status())
-  })
-  t.comment(await reader.status())
-  // That notice stays for an hour, and no command ends it.
-  await Promise.all(cluster.lab.hosts.map((host) => host.restartSwarmd({ env: withFakeTime({ FAKETIME: '+1h' }) })))
+  for (const { name, saves } of databases)
+    if (saves.at(-1) === 'copy') await reader.followStatus(new RegExp(`volume ${name}_data was replaced by its copy`))
   const status = await lab.until('status has no problems', async () => {
     const text = await reader.status()
     if (text.startsWith('No problems. Nodes ready: 3/3, services whole: 2/2')) return text
