@@ -197,6 +197,8 @@ export interface OverlayService {
   readonly affinity: boolean
   /** Older nodes ignore it. A service with only routes has a record on the ingress network just while this is set. */
   readonly hold?: ConnectionHold
+  /** The DNS name or address outside the cluster to which the service's names lead. Managers set it only when all nodes understand it. */
+  readonly external?: string
 }
 
 export type DataPlaneRecord =

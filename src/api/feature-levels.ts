@@ -143,6 +143,8 @@ export const LEVELS = {
   keptHostNames: 17,
   /** An older leader would start the tasks of a service that `compose stop` has stopped. */
   stoppedServices: 17,
+  /** An older node would not resolve the names of a service that stands for a host outside the cluster, nor route to it. */
+  externalServices: 17,
 } as const
 export type Feature = keyof typeof LEVELS
 

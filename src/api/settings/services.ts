@@ -4,6 +4,7 @@ import { ValueError } from '../../lib/go-text/strconv.ts'
 import { durationMs } from '../../lib/go-text/units.ts'
 import { DEPENDS_ON_LABEL, MAX_DEPENDENCIES, parseDependencies } from '../depends-on.ts'
 import { exposedKeys } from '../exposed-keys.ts'
+import { MAX_HOST_LENGTH, parseExternalHost } from '../external/host.ts'
 import { LEVELS } from '../feature-levels.ts'
 import { MAX_FORMER_HOSTNAMES, parseFormerHostnames } from '../former-hostnames.ts'
 import { PRE_START_LABEL, parsePreStart, preStartSteps } from '../hooks/pre-start.ts'
@@ -134,6 +135,17 @@ export const SERVICE = {
     format: formatOf('ports or ranges such as 80,5000-5010/udp', [], exposedOf),
     level: LEVELS.movedServices,
     role: 'deployer',
+  }),
+  external: row({
+    label: 'io.swarmctl.external',
+    help: 'the host outside the cluster to which the names and routes of a service with 0 replicas lead',
+    format: formatOf(
+      `a DNS name of at most ${MAX_HOST_LENGTH} characters or an IP address, without scheme or port`,
+      [],
+      parseExternalHost,
+    ),
+    level: LEVELS.externalServices,
+    role: 'admin',
   }),
   formerNode: row({
     label: 'io.swarmctl.former-node',
