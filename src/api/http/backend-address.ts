@@ -11,6 +11,24 @@ export const BACKEND_SUFFIX = '.backends.swarmctl'
 export const HELD_PREFIX = 'held.'
 export const HELD_ADDRESS = '127.0.0.1'
 
+/** With this prefix, the name stands for the host of an external service; see `externalBackend`. */
+const EXTERNAL_PREFIX = 'external.'
+
+/**
+ * The name, without BACKEND_SUFFIX, that resolves to the addresses of an external service's host at which the proxy may connect to `port`.
+ * It has no address while the service has tasks. The host may have IPv4 addresses, IPv6 addresses or both.
+ */
+export function externalBackend(serviceId: string, port: number): string {
+  return `${EXTERNAL_PREFIX}${port}.${serviceId}`
+}
+
+/** The reverse of `externalBackend`; undefined for any other name. */
+export function parseExternalBackend(name: string): { readonly serviceId: string; readonly port: number } | undefined {
+  if (!name.startsWith(EXTERNAL_PREFIX)) return undefined
+  const [, port, serviceId] = /^([1-9]\d{0,4})\.([^.]+)$/.exec(name.slice(EXTERNAL_PREFIX.length)) ?? []
+  return serviceId === undefined ? undefined : { serviceId, port: Number(port) }
+}
+
 /**
  * Returns the virtual address at which the proxy reaches a task: the task's ingress address with the first byte of `backendSubnet`, a /8.
  * The result is unique, because the ingress network is at most a /8 too. The proxy cannot use the real address, because the gateway bridge
