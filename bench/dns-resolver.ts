@@ -66,6 +66,7 @@ const server = new DnsServer({
   state: () => store.state,
   locals: () => [{ endpointId: 'e', engineNetworkId: 'n', networkId, mac: '', addresses: ['127.0.0.1'] }],
   engine: { names: new EngineNames(), settling: () => undefined },
+  ownAddresses: async () => [],
   hostNameServers: () => [],
   openSockets: async () => new Map(),
   clock: new SystemClock(),

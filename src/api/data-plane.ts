@@ -195,10 +195,26 @@ export interface OverlayService {
   readonly sharedPorts?: readonly (PublishedPort | AddressedPort)[]
   /** connections from one client address go to the same task as long as the set of tasks stays the same */
   readonly affinity: boolean
-  /** Older nodes ignore it. A service with only routes has a record on the ingress network just while this is set. */
+  /** Older nodes ignore it. A service with only routes has a record on the ingress network just while this or `external` is set. */
   readonly hold?: ConnectionHold
   /** The DNS name or address outside the cluster to which the service's names lead. Managers set it only when all nodes understand it. */
   readonly external?: string
+  /** Set with `external` on the ingress network, for a service that the HTTP proxy sends requests to. */
+  readonly externalRoutes?: ExternalRoutes
+}
+
+export interface ExternalRoutes {
+  /** the host's ports that the service's routes name */
+  readonly ports: readonly number[]
+  /** The subnets of all networks, which the proxy must not reach. A node has the records of only those networks that it uses. */
+  readonly subnets: readonly NetworkSubnet[]
+}
+
+export interface NetworkSubnet {
+  /** the network's name */
+  readonly network: string
+  /** CIDR */
+  readonly subnet: string
 }
 
 export type DataPlaneRecord =
@@ -311,6 +327,8 @@ export const CONNTRACK_FULL = 'CONNTRACK_FULL'
 
 /** Problem code: the node's name servers do not answer. */
 export const UPSTREAM_DNS_DEAD = 'UPSTREAM_DNS_DEAD'
+/** Problem code: the host of an external service has only refused addresses. The subject is the service's id. */
+export const EXTERNAL_REFUSED = 'EXTERNAL_REFUSED'
 /** Problem code: another program has removed the Docker Engine's own firewall rules. */
 export const ENGINE_RULES_LOST = 'ENGINE_RULES_LOST'
 
@@ -326,7 +344,7 @@ export interface DataPlaneProblem {
   /** PORT_IN_USE, ADDRESS_NOT_HERE, NETWORK_NAME_TAKEN, ENCRYPTION_UNAVAILABLE, DATA_PLANE_DOWN, … */
   readonly code: string
   readonly message: string
-  /** what the problem concerns: a port (`8080/tcp`), the id of a network, or empty */
+  /** what the problem concerns: a port (`8080/tcp`), the id of a network or service, or empty */
   readonly subject: string
 }
 

@@ -88,6 +88,49 @@ async function desire(cluster: Dispatched, taskId: string, desiredState: TaskSta
   await cluster.write([{ kind: 'update', object: { ...task, desiredState }, expectedVersion: task.meta.version }])
 }
 
+t.test(
+  'an external service gets its host when its last task has ended, and the proxy learns all subnets',
+  async (t) => {
+    const cluster = await Dispatched.start(numbered(1))
+    const Labels = { 'io.swarmctl.external': 'db.example.com', 'io.swarmctl.http': 'http://db.test:5001' }
+    const spec = { Name: 'db', Labels, TaskTemplate: { Networks: [{ Target: 'net' }] } }
+    const networks = [overlay('ingress', '100.64.0.0/11', { Ingress: true }), overlay('net', '10.0.1.0/24', {}, 4097)]
+    const client = attached('t2', 'n1', { net: ['10.0.1.4/24'] }, { serviceId: 's2' })
+    const db = aService('s1', { spec, httpRole: 'backend' })
+    await cluster.write(
+      creation(...networks, db, aService('s2'), attached('t1', 'n1', { net: ['10.0.1.3/24'] }), client),
+    )
+    let worker = await cluster.session('n1', LEVELS.dataPlane)
+    const after = async (changes: readonly Change[]) => {
+      if (changes.length > 0) await cluster.write([...changes])
+      await cluster.clock.advance(1000)
+      const { services } = held(worker).state
+      const { ports, subnets } = services.get('s1/ingress')?.externalRoutes ?? {}
+      return [
+        services.get('s1/net')?.external,
+        services.get('s1/ingress')?.external,
+        ports,
+        subnets?.map(({ subnet }) => subnet),
+      ]
+    }
+    const inside = [undefined, undefined, undefined, undefined]
+    const outside = ['db.example.com', 'db.example.com', [5001]]
+    t.same(await after([]), inside)
+    t.same(await after([running('t1', 'shutdown')]), [...outside, ['10.0.1.0/24', '100.64.0.0/11']])
+    const all = [...outside, ['10.0.1.0/24', '10.0.2.0/24', '100.64.0.0/11']]
+    t.same(
+      await after(creation(overlay('later', '10.0.2.0/24', {}, 4098))),
+      all,
+      'also of a network that the node does not use',
+    )
+    worker = await cluster.session('n1', LEVELS.dataPlane)
+    t.same(await after([]), all, 'in a new session')
+    const stored = cluster.store.get('service', 's1')!
+    const object = { ...stored, spec: { ...spec, Labels: { 'io.swarmctl.http': 'http://db.test:5001' } } }
+    t.same(await after([{ kind: 'update', object, expectedVersion: stored.meta.version }]), inside)
+  },
+)
+
 t.test('a message from encoded items equals the encoded message', async (t) => {
   for (const count of [0, 1, 15, 16, 300, 66_000]) {
     const set = Array.from({ length: count }, (_, at) => ({ kind: 'peer', at }))

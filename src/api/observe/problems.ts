@@ -18,6 +18,7 @@ export type ProblemKind =
   | 'crash-loop'
   | 'route-failing'
   | 'route-secret'
+  | 'external-refused'
   | 'service-stuck'
   | 'update-paused'
   | 'release-failed'

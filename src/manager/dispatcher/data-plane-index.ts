@@ -9,6 +9,7 @@ import { isBypassed } from '../../api/missing-node.ts'
 import { isUnknown } from '../../api/object-facts.ts'
 import type { Node, StoreObject, Task } from '../../api/objects.ts'
 import { withMember } from '../../api/resumption.ts'
+import { externalHost } from '../../api/service-labels.ts'
 import { SetMap } from '../../lib/collections/set-map.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
 import { type Concession, concessions } from '../tasks/contests.ts'
@@ -102,6 +103,10 @@ export class DataPlaneIndex {
     if (isDeepStrictEqual(hold, this.#holds.get(serviceId))) return
     if (hold) this.#holds.set(serviceId, hold)
     else this.#holds.delete(serviceId)
+    this.#refreshService(serviceId)
+  }
+
+  #refreshService(serviceId: string): void {
     const service = this.#view.get('service', serviceId)
     for (const networkId of [this.#view.ingressNetwork()?.id ?? '', ...(service ? networksOfService(service) : [])])
       this.#refresh(networkId, { kind: 'overlay-service', id: `${serviceId}/${networkId}` })
@@ -139,6 +144,7 @@ export class DataPlaneIndex {
         this.#refresh(event.id, { kind: 'overlay-network', id: event.id })
         // Tasks that are still stopping can outlive their network, but their end points must not.
         if (!event.new) for (const { id } of this.#view.tasksUsingNetwork(event.id)) this.#refreshEndpoint(id, event.id)
+        for (const id of this.#externalBackends()) this.#refreshService(id)
         break
       case 'service':
         if (this.#view.get('service', event.id)?.liveSpecs) this.#changing.add(event.id)
@@ -148,6 +154,7 @@ export class DataPlaneIndex {
           object.kind === 'service' ? networksOfService(object) : [],
         ))
           this.#refresh(networkId, { kind: 'overlay-service', id: `${event.id}/${networkId}` })
+        if (isExternal(event.old) || isExternal(event.new)) this.#refreshService(event.id)
         this.#backendChanged(event)
         if (replicasOf(event.old) !== replicasOf(event.new))
           for (const slot of new Set(this.#view.tasksOfService(event.id).map(slotKey))) this.#refreshSilent(slot)
@@ -155,6 +162,7 @@ export class DataPlaneIndex {
       case 'task':
         for (const networkId of concerned(event, attachedTo)) this.#refreshEndpoint(event.id, networkId)
         this.#slotChanged(event)
+        this.#externalTaskChanged(event)
         if (isServed(event.old) !== isServed(event.new)) this.#settleContests()
         break
       case 'cluster':
@@ -210,6 +218,18 @@ export class DataPlaneIndex {
     if (siblingState(old) !== siblingState(next)) this.#refreshSilent(slotKey(task))
   }
 
+  /** The names of an external service change when its last task has ended. */
+  #externalTaskChanged({ old, new: next }: StoreEvent): void {
+    const task = next ?? old
+    if (task?.kind !== 'task' || isReachable(old) === isReachable(next)) return
+    if (isExternal(this.#view.get('service', task.serviceId))) this.#refreshService(task.serviceId)
+  }
+
+  /** The ids of the services whose records on the ingress network list the subnets of all networks. */
+  #externalBackends(): readonly string[] {
+    return this.#view.httpBackends().flatMap((service) => (isExternal(service) ? service.id : []))
+  }
+
   /** A silent task whose volume has copies gets no connections. */
   #claimantsChanged(volume: StoreEvent['old']): void {
     for (const { serviceId, slot } of volume?.kind === 'volume' ? volume.slots : [])
@@ -260,7 +280,8 @@ export class DataPlaneIndex {
     else if (name === ownScope(nodeId)) this.#refreshPeer(scope, nodeId)
     else {
       this.#refresh(name, { kind: 'overlay-network', id: name })
-      for (const id of [...this.#view.servicesUsingNetwork(name).map((service) => service.id), ...this.#holds.keys()])
+      const users = this.#view.servicesUsingNetwork(name).map((service) => service.id)
+      for (const id of [...users, ...this.#holds.keys(), ...this.#externalBackends()])
         this.#refresh(name, { kind: 'overlay-service', id: `${id}/${name}` })
       for (const { id } of this.#view.tasksUsingNetwork(name)) this.#refreshEndpoint(id, name)
     }
@@ -340,6 +361,14 @@ function slotKey({ serviceId, slot }: Task): string {
 function siblingState(task: StoreObject | undefined): string {
   if (task?.kind !== 'task') return ''
   return `${getsTraffic(task)} ${task.status.state === 'complete'} ${task.desiredState === 'remove'} ${task.nodeId}`
+}
+
+function isExternal(object: StoreObject | undefined): boolean {
+  return object?.kind === 'service' && externalHost(object.spec.Labels) !== undefined
+}
+
+function isReachable(object: StoreObject | undefined): boolean {
+  return object?.kind === 'task' && hasEndpoints(object)
 }
 
 function isServed(object: StoreObject | undefined): boolean {

@@ -34,13 +34,18 @@ import { portKeyOf } from '../addresses/ports.ts'
 import { addressOnly } from '../addresses/static-addresses.ts'
 import type { StoreView } from '../store/types.ts'
 import type { Concession } from '../tasks/contests.ts'
+import { servingHost } from '../tasks/external.ts'
 import { offeredVirtualIps } from '../tasks/live-specs.ts'
 import { lacksJoiner } from '../tasks/pods.ts'
 import { getsTraffic, hasEndpoints, isToStop } from '../tasks/serving.ts'
 import { checkedHosts } from './checked-hosts.ts'
+import { externalRoutes } from './data-plane-external.ts'
 import { silenceOf } from './silent-task.ts'
 
-type RecordView = Pick<StoreView, 'get' | 'cluster' | 'tasksOfNode' | 'tasksOfSlot' | 'volumesOfSlot'>
+type RecordView = Pick<
+  StoreView,
+  'get' | 'list' | 'cluster' | 'tasksOfService' | 'tasksOfNode' | 'tasksOfSlot' | 'volumesOfSlot'
+>
 
 /** Returns a back end's `OverlayEndpoint.routePorts`. The answer changes only with the task and with the specs of its service. */
 export type RoutePortsOf = (task: Task) => OverlayEndpoint['routePorts']
@@ -232,8 +237,9 @@ function serviceRecord(
   const service = view.get('service', serviceId)
   const network = view.get('network', networkId)
   if (!service || !network || isNodeLocal(network)) return undefined
-  const holdsRoutes = hold && service.httpRole === 'backend' && network.spec.Ingress
-  if (!holdsRoutes && !networksOfService(service).includes(networkId)) return undefined
+  const external = servingHost(view, service)
+  const isForProxy = (hold || external) && service.httpRole === 'backend' && network.spec.Ingress
+  if (!isForProxy && !networksOfService(service).includes(networkId)) return undefined
   const { spec } = service
   const aliases = attachmentsOf(service).flatMap(({ Target, Aliases = [] }) => (Target === networkId ? Aliases : []))
   const overlay: OverlayService = {
@@ -250,6 +256,7 @@ function serviceRecord(
     ports: [],
     affinity: hasClientAffinity(spec.Labels),
     ...(hold && { hold }),
+    ...(external && { external, ...(isForProxy && { externalRoutes: externalRoutes(view, service) }) }),
   }
   return { kind: 'overlay-service', service: network.spec.Ingress ? withPorts(overlay, service, conceded) : overlay }
 }

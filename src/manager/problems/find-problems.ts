@@ -24,6 +24,7 @@ import { isServiceDown } from './outage.ts'
 import { pathProblems } from './paths.ts'
 import { oneLine, type ProblemFacts } from './problem.ts'
 import { proxyHints } from './proxy-hints.ts'
+import { refusedHostProblems } from './refused-hosts.ts'
 import { type ReplicaCount, replicaCount } from './replica-count.ts'
 import { rolloutHints } from './rollout-hints.ts'
 import { routeSecretProblems } from './route-secrets.ts'
@@ -181,6 +182,7 @@ function problemsOf(
     ...pathProblems(view, nowMs),
     ...memoryProblems(view, nowMs),
     ...ofReplicas.filter(({ Severity }) => Severity === 'critical'),
+    ...refusedHostProblems(view),
     ...routeProblems(view),
     ...routeSecretProblems(view),
     ...ofReplicas,

@@ -1,6 +1,6 @@
 // Faults of nodes that are present: engine, network, proxy, disks, certificate, backups, address family, memory and clock.
 
-import { ADDRESS_NOT_HERE, ENGINE_RULES_LOST, FATAL_PROBLEMS } from '../../api/data-plane.ts'
+import { ADDRESS_NOT_HERE, ENGINE_RULES_LOST, EXTERNAL_REFUSED, FATAL_PROBLEMS } from '../../api/data-plane.ts'
 import { bytesText, spaceLeftText } from '../../api/disk-pressure.ts'
 import { MEMORY_KILL_NOTICE_MS } from '../../api/node-troubles.ts'
 import type { Node } from '../../api/objects.ts'
@@ -35,8 +35,8 @@ const FAULTS: Readonly<Record<string, (node: Node, nowMs: number, view: StoreVie
   keys,
 }
 
-/** Codes of data plane problems that are reported for the service that publishes the port, not for the node. */
-const OF_PORTS: ReadonlySet<string> = new Set(['PORT_IN_USE', ADDRESS_NOT_HERE])
+/** Codes of data plane problems that are reported for the service that they concern, not for the node. */
+const OF_SERVICES: ReadonlySet<string> = new Set(['PORT_IN_USE', ADDRESS_NOT_HERE, EXTERNAL_REFUSED])
 
 export function nodeFaults(view: StoreView, nowMs: number): readonly ProblemJson[] {
   // The last report of a node whose swarmd was stopped on purpose is outdated. Only its engine fault is still listed, because stopping
@@ -84,7 +84,7 @@ function swarm({ description: { EngineSwarm } }: Node): Fault | undefined {
 function network({ dataPath }: Node): Fault | undefined {
   // Every data plane reports NOT_IN_CLUSTER until it has its first records.
   const problems = (dataPath?.problems ?? []).filter(
-    ({ code }) => !OF_PORTS.has(code) && !isOfPaths(code) && code !== 'NOT_IN_CLUSTER' && code !== ENGINE_RULES_LOST,
+    ({ code }) => !OF_SERVICES.has(code) && !isOfPaths(code) && code !== 'NOT_IN_CLUSTER' && code !== ENGINE_RULES_LOST,
   )
   if (problems.length === 0) return undefined
   return {

@@ -1,12 +1,33 @@
 // Answers a container's DNS query if the name belongs to one of the container's networks. The caller forwards all other queries.
 
-import { formatAddress } from '../../lib/ip/cidr.ts'
+import { formatAddress, parseAddress } from '../../lib/ip/cidr.ts'
 import type { EngineNames } from '../driver/engine-names.ts'
-import { CLASS_ANY, CLASS_IN, encodeName, encodeRecord, type Query, RCODE, type Reply, TYPE } from './message.ts'
-import { type Found, type NameTable, named } from './name-table.ts'
+import type { Resolved } from './external-names.ts'
+import {
+  CLASS_ANY,
+  CLASS_IN,
+  encodeAliased,
+  encodeName,
+  encodeRecord,
+  type Query,
+  RCODE,
+  type Reply,
+  TYPE,
+} from './message.ts'
+import {
+  type ExternalHost,
+  type Found,
+  leadsSomewhere,
+  type NameTable,
+  named,
+  VIRTUAL_TTL_SECONDS,
+} from './name-table.ts'
 
 /** The part of a reply that can be cached, since it is the same for all containers on the same networks. */
-export type OwnAnswer = Pick<Reply, 'rcode' | 'records'>
+export interface OwnAnswer extends Pick<Reply, 'rcode' | 'records'> {
+  /** Set if the addresses of this host must follow `records`, which is then its CNAME record or empty; see `externalAnswer`. */
+  readonly external?: ExternalHost
+}
 
 /** An alias that only one container knows (`--link`). */
 export interface Link {
@@ -59,12 +80,35 @@ export function answerOf(
     const owners = names.cluster.findNames(scope.networkIds, address) ?? (local === undefined ? undefined : [local])
     return owners && reverseAnswer(owners, type)
   }
-  if (!OWN_TYPES.has(type)) return undefined
+  if (!OWN_TYPES.has(type) && !(type === TYPE.CNAME && names.cluster.hasExternals)) return undefined
   const found = find(names, scope, name)
-  if (found.kind === 'unknown') return undefined
+  if (found.kind === 'external') {
+    const records = type === TYPE.MX ? [] : cnameOf(names, scope, found.target)
+    return { rcode: RCODE.NOERROR, records, ...((type === TYPE.A || type === TYPE.AAAA) && { external: found.target }) }
+  }
+  if (found.kind === 'unknown' || type === TYPE.CNAME) return undefined
   if (found.kind === 'nonexistent') return { rcode: RCODE.NXDOMAIN, records: [] }
   const records = found.addresses.filter((each) => type === each.type)
   return { rcode: RCODE.NOERROR, records: records.map(({ record }) => record) }
+}
+
+/**
+ * The CNAME record lives as briefly as a virtual address, so that clients notice when the label changes. There is none if the client
+ * knows the host as a name of the cluster, since it might follow the record there.
+ */
+function cnameOf(names: Names, scope: NameScope, { host, port }: ExternalHost): readonly Buffer[] {
+  const isOutsideName = port === undefined && !parseAddress(host) && find(names, scope, host).kind === 'unknown'
+  const data = isOutsideName ? encodeName(host) : undefined
+  return data ? [encodeRecord(TYPE.CNAME, VIRTUAL_TTL_SECONDS, data)] : []
+}
+
+/** Completes an answer that has `external`. Only behind a CNAME record do the addresses keep their own time to live. */
+export function externalAnswer(query: Query, { records: [cname] }: OwnAnswer, resolved: Resolved): OwnAnswer {
+  const { rcode, allowed, ttlSeconds } = resolved
+  if (rcode !== RCODE.NOERROR || allowed.length === 0) return { rcode, records: [] }
+  const addresses = named(allowed, cname ? ttlSeconds : Math.min(ttlSeconds, VIRTUAL_TTL_SECONDS))
+  const records = addresses.map(({ record }) => record)
+  return { rcode, records: cname ? encodeAliased(query, cname, records) : records }
 }
 
 function find(names: Names, scope: NameScope, name: string): Found {
@@ -79,7 +123,7 @@ function find(names: Names, scope: NameScope, name: string): Found {
 function findOn({ cluster, engine }: Names, scope: Omit<NameScope, 'links'>, name: string): Found {
   const itself = scope.startingTaskId && cluster.findItself(scope.startingTaskId, scope.networkIds, name, scope.stack)
   const found = itself || cluster.find(scope.networkIds, name, scope.stack, scope.serviceId)
-  if (found.kind === 'addresses' && found.addresses.length > 0) return found
+  if (leadsSomewhere(found)) return found
   const local = engine.find(scope.engineNetworkIds, name)
   return local ? { kind: 'addresses', addresses: named(local, 0) } : found
 }

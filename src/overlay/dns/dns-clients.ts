@@ -58,11 +58,17 @@ export class DnsClients {
 
   /** Returns the container on this node that has this IP address, or `undefined` if there is none. */
   find(address: string): DnsClient | undefined {
+    const byAddress = this.current()
+    return byAddress.get(address) ?? byAddress.get(plainAddress(address))
+  }
+
+  /** The containers on this node, by their addresses. */
+  current(): ReadonlyMap<string, DnsClient> {
     const { names } = this.#options.engine
     if (names !== this.#names) this.invalidate()
     this.#names = names
     this.#byAddress ??= this.#build(names)
-    return this.#byAddress.get(address) ?? this.#byAddress.get(plainAddress(address))
+    return this.#byAddress
   }
 
   /** The network namespace of the container that `find` has returned for this address; empty if it has none yet. */

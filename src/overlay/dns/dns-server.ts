@@ -4,15 +4,16 @@
 
 import type dgram from 'node:dgram'
 import type net from 'node:net'
-import type { DataPlaneKey } from '../../api/data-plane.ts'
+import type { DataPlaneKey, DataPlaneProblem } from '../../api/data-plane.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import type { Random } from '../../lib/random.ts'
 import { type Clock, sleep } from '../../lib/time/clock.ts'
 import type { DesiredState, LocalAttachment } from '../records/desired-state.ts'
-import { answerOf } from './answer.ts'
+import { answerOf, externalAnswer } from './answer.ts'
 import { ContainerTransport, type OpenSockets } from './container-transport.ts'
 import { type DnsClient, DnsClients, type EngineView, type KeptAnswer, Shares } from './dns-clients.ts'
+import { ExternalNames } from './external-names.ts'
 import { type Cached, Forwarder, type OnOutcome } from './forwarder.ts'
 import { GatewayTransport, type NameServer, type Transport, tcpTransport, udpTransport } from './lookup.ts'
 import {
@@ -25,7 +26,8 @@ import {
   RCODE,
   udpLimit,
 } from './message.ts'
-import { NameTable } from './name-table.ts'
+import { type ExternalHost, NameTable } from './name-table.ts'
+import { type HostUse, RefusalWatch } from './refusal-watch.ts'
 import { serveTcp } from './tcp-session.ts'
 
 export interface DnsServerOptions {
@@ -41,6 +43,10 @@ export interface DnsServerOptions {
   readonly engine: EngineView
   readonly hostNameServers: () => readonly string[]
   readonly openSockets: OpenSockets
+  /** All addresses of this machine. Never rejects. */
+  readonly ownAddresses: () => Promise<readonly string[]>
+  /** Called when `problems` has changed. */
+  readonly onProblems?: () => void
   /** Called for each query that was forwarded. */
   readonly onOutcome?: OnOutcome
   readonly clock: Clock
@@ -76,6 +82,8 @@ export class DnsServer {
   readonly #table = new NameTable()
   readonly #clients: DnsClients
   readonly #forwarder: Forwarder
+  readonly #externals: ExternalNames
+  readonly #refusals: RefusalWatch
   readonly #inside: ContainerTransport
   readonly #gateway: GatewayTransport
   readonly #connections = new Set<net.Socket>()
@@ -107,7 +115,10 @@ export class DnsServer {
       tcp: either(this.#inside.tcp, tcpTransport(forwardPort)),
       onOutcome: options.onOutcome,
     })
-    this.#table.update(state(), undefined)
+    const { ownAddresses, onProblems: onChange = (): void => {} } = options
+    this.#externals = new ExternalNames({ state, engine, forwarder: this.#forwarder, ownAddresses })
+    this.#refusals = new RefusalWatch({ uses: () => this.#hostUses(), names: this.#externals, onChange, clock })
+    this.changed(undefined)
     const onError = (error: Error): void =>
       options.log.warn({ error: errorMessage(error) }, 'a socket of the name server failed')
     for (const socket of options.udp) {
@@ -124,6 +135,10 @@ export class DnsServer {
     return { strangers: this.#strangers, silent: this.#forwarder.timeouts }
   }
 
+  get problems(): readonly DataPlaneProblem[] {
+    return this.#refusals.problems
+  }
+
   /**
    * Updates the names after a change of the desired state.
    * @param keys keys of the changed records; `undefined`: any record may have changed
@@ -131,6 +146,8 @@ export class DnsServer {
   changed(keys: readonly DataPlaneKey[] | undefined): void {
     const state = this.#options.state()
     this.#table.update(state, keys)
+    if (this.#table.hasExternals) this.#refusals.start()
+    else this.#refusals.stop()
     const concernsClients = ({ kind, id }: DataPlaneKey) =>
       kind === 'end-point' ? state.endpoints.get(id)?.nodeNumber === state.self?.number : kind !== 'peer'
     if (!keys || keys.some(concernsClients)) this.#clients.invalidate()
@@ -145,6 +162,7 @@ export class DnsServer {
   /** Closes the sockets in this process only. swarmd-net's holder process keeps them open for the next name server. */
   close(): void {
     this.#closed = true
+    this.#refusals.stop()
     this.#inside.keepOnly(new Set())
     for (const socket of this.#options.udp) socket.close()
     for (const server of this.#options.tcp) server.close()
@@ -229,9 +247,35 @@ export class DnsServer {
     const { query, message } = asked
     const own = this.#ownAnswer(client, query)
     if (!own) return this.#forward(address, client, asked, limitBytes)
+    if (own.external) return this.#replyExternal(address, client, { ...asked, own, target: own.external }, limitBytes)
     const first = own.records.length > 1 ? own.turn++ % own.records.length : 0
     const reply = { rcode: own.rcode, records: own.records, first, authoritative: true, recursion: true }
     return encodeReply(message, query, reply, limitBytes)
+  }
+
+  async #replyExternal(
+    address: string,
+    client: DnsClient,
+    asked: { readonly query: Query; readonly message: Buffer; readonly own: KeptAnswer; readonly target: ExternalHost },
+    limitBytes: number,
+  ): Promise<Buffer> {
+    const { query, message, own, target } = asked
+    const owner = this.#ownerOf(address)
+    if (!this.#forwardShares.take(owner)) return encodeReply(message, query, bare(RCODE.SERVFAIL, true), limitBytes)
+    const servers = this.#serversOf(client, this.#clients.sandboxOf(address))
+    const resolved = await this.#externals.resolve(target, query.type, { client, servers })
+    this.#forwardShares.release(owner)
+    const { rcode, records } = externalAnswer(query, own, resolved)
+    const authoritative = rcode === RCODE.NOERROR || rcode === RCODE.NXDOMAIN
+    return encodeReply(message, query, { rcode, records, first: 0, authoritative, recursion: true }, limitBytes)
+  }
+
+  /** Name servers in containers are left out, because asking one may start a process. */
+  #hostUses(): readonly HostUse[] {
+    return [...new Set(this.#clients.current().values())].flatMap((client) => {
+      const asker = { client, servers: this.#serversOf(client, '') }
+      return this.#table.externalsOf(client.networkIds, client.serviceId).map((target) => ({ target, asker }))
+    })
   }
 
   #ownAnswer(client: DnsClient, query: Query): KeptAnswer | undefined {

@@ -1,9 +1,10 @@
 // Parses and encodes DNS messages (RFC 1035, and EDNS of RFC 6891). Written by hand for speed, since the name
 // server runs in the same thread as the rest of the data plane. Functions that parse received messages never throw.
 
+import type { IpAddress } from '../../lib/ip/cidr.ts'
 import { lowerAscii } from '../records/name-key.ts'
 
-export const TYPE = { A: 1, SOA: 6, PTR: 12, MX: 15, AAAA: 28, OPT: 41, ANY: 255 } as const
+export const TYPE = { A: 1, CNAME: 5, SOA: 6, PTR: 12, MX: 15, AAAA: 28, OPT: 41, ANY: 255 } as const
 export const RCODE = { NOERROR: 0, FORMERR: 1, SERVFAIL: 2, NXDOMAIN: 3, NOTIMP: 4, REFUSED: 5, BADVERS: 16 } as const
 export const CLASS_IN = 1
 export const CLASS_ANY = 255
@@ -169,6 +170,16 @@ export function encodeRecord(type: number, ttlSeconds: number, data: Uint8Array)
   return record
 }
 
+/**
+ * Encodes a CNAME record for the question's name, followed by `records` as those of the canonical name. The CNAME must be the reply's first
+ * record, because the others point to the name in it.
+ */
+export function encodeAliased({ questionEnd }: Query, cname: Buffer, records: readonly Buffer[]): readonly Buffer[] {
+  const renamed = records.map((record) => Buffer.from(record))
+  for (const record of renamed) record.writeUInt16BE(0xc000 | (questionEnd + 12), 0)
+  return [cname, ...renamed]
+}
+
 /** Encodes a name in DNS wire format. Returns `undefined` if a label is empty or too long, or if the whole name is too long. */
 export function encodeName(name: string): Buffer | undefined {
   const labels = name.split('.').map((label) => Buffer.from(label, 'utf8'))
@@ -270,6 +281,21 @@ export function encodeForward(query: Query, message: Buffer, id: number): Buffer
   return out
 }
 
+/** Makes a query of this server's own; `undefined` if the name is invalid. */
+export function encodeQuery(
+  name: string,
+  type: number,
+): { readonly query: Query; readonly message: Buffer } | undefined {
+  const encoded = encodeName(name)
+  if (!encoded) return undefined
+  const questionEnd = HEADER_BYTES + encoded.length + 4
+  const message = Buffer.alloc(questionEnd)
+  message.set(encoded, HEADER_BYTES)
+  message.writeUInt16BE(type, questionEnd - 4)
+  message.writeUInt16BE(CLASS_IN, questionEnd - 2)
+  return { query: { id: 0, flags: FLAG.RD, name, type, class: CLASS_IN, questionEnd, edns: undefined }, message }
+}
+
 export interface Response {
   readonly message: Buffer
   readonly rcode: number
@@ -314,6 +340,26 @@ export function readResponse(message: Buffer, query: Query, id: number): Respons
   const negative = (rcode === RCODE.NOERROR || rcode === RCODE.NXDOMAIN) && !positive
   const kept = positive ? ttlSeconds : negative ? Math.min(negativeSeconds, ttlSeconds) : 0
   return { message, rcode, truncated: false, ttlOffsets, ttlSeconds: Number.isFinite(kept) ? kept : 0 }
+}
+
+/** The addresses in the answer to a query of type A or AAAA, and the shortest time to live on the way to them. */
+export function addressesIn(
+  { message }: Response,
+  { type, questionEnd }: Query,
+): { readonly addresses: readonly IpAddress[]; readonly ttlSeconds: number } {
+  const [family, bytes] = type === TYPE.A ? ([4, 4] as const) : ([6, 16] as const)
+  const addresses: IpAddress[] = []
+  let ttlSeconds = Number.POSITIVE_INFINITY
+  let at = questionEnd
+  for (let index = 0; index < message.readUInt16BE(6); index++) {
+    const record = recordAt(message, at)
+    if (!record) break
+    at = record.dataEnd
+    ttlSeconds = Math.min(ttlSeconds, message.readUInt32BE(record.at + 4))
+    if (record.type === type && at - record.at === 10 + bytes)
+      addresses.push({ family, value: BigInt(`0x${message.toString('hex', at - bytes, at)}`) })
+  }
+  return { addresses, ttlSeconds }
 }
 
 /**

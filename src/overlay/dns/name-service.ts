@@ -14,6 +14,7 @@ import { DNS_TCP_SOCKET, DNS_UDP_SOCKET } from '../process/holder-protocol.ts'
 import { type RawHandle, readFrom, type SocketSpec, serveFrom } from '../process/raw-socket.ts'
 import { type DataPlaneConfig, DNS_ADDRESS, namespacePath } from '../records/data-plane-config.ts'
 import type { DesiredState, LocalAttachment } from '../records/desired-state.ts'
+import { linkAddresses } from '../report/host-facts.ts'
 import type { EngineView } from './dns-clients.ts'
 import { DnsServer } from './dns-server.ts'
 import { HostNameServers } from './host-name-servers.ts'
@@ -33,6 +34,8 @@ export interface NameServiceOptions {
 }
 
 const DNS_PORT = 53
+/** Reading the machine's addresses starts a program, and the proxy asks ten times a second. */
+const ADDRESSES_FRESH_MS = 10_000
 
 export class NameService {
   readonly #options: NameServiceOptions
@@ -40,6 +43,7 @@ export class NameService {
   readonly #upstream: UpstreamWatch
   #server: DnsServer | undefined
   #namespace = ''
+  #addresses: { readonly atMs: number; readonly read: Promise<readonly string[]> } | undefined
 
   constructor(options: NameServiceOptions) {
     this.#options = options
@@ -58,7 +62,7 @@ export class NameService {
   }
 
   get problems(): readonly DataPlaneProblem[] {
-    return this.#upstream.problems
+    return [...this.#upstream.problems, ...(this.#server?.problems ?? [])]
   }
 
   /** Reads the host's list of name servers. Must be called before all other methods. */
@@ -81,6 +85,8 @@ export class NameService {
       engine,
       hostNameServers,
       openSockets: (sandbox, specs) => holder.openUnheld(sandbox, specs),
+      ownAddresses: () => this.#ownAddresses(),
+      onProblems: this.#options.onProblems,
       onOutcome,
       clock,
       random,
@@ -88,6 +94,13 @@ export class NameService {
     })
     await serve()
     this.#namespace = namespaceId(namespace)
+  }
+
+  #ownAddresses(): Promise<readonly string[]> {
+    const atMs = this.#options.clock.nowMs()
+    if (!this.#addresses || atMs - this.#addresses.atMs > ADDRESSES_FRESH_MS)
+      this.#addresses = { atMs, read: linkAddresses() }
+    return this.#addresses.read
   }
 
   /** Restarts the name server if the data plane's namespace was replaced. */

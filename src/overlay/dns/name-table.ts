@@ -10,9 +10,16 @@ import {
   type OverlayNetwork,
   type OverlayService,
 } from '../../api/data-plane.ts'
-import { BACKEND_SUFFIX, backendAddress, HELD_ADDRESS, HELD_PREFIX } from '../../api/http/backend-address.ts'
+import {
+  BACKEND_SUFFIX,
+  backendAddress,
+  HELD_ADDRESS,
+  HELD_PREFIX,
+  parseExternalBackend,
+} from '../../api/http/backend-address.ts'
 import { completeRanges, DEFAULT_NODE_RANGES } from '../../api/node-ranges.ts'
 import { type Cidr, containsAddress, formatAddress, parseAddress, parseCidr } from '../../lib/ip/cidr.ts'
+import { compareText } from '../../lib/text/compare-text.ts'
 import type { DesiredState } from '../records/desired-state.ts'
 import { nameKey } from '../records/name-key.ts'
 import { encodeRecord, TYPE } from './message.ts'
@@ -23,13 +30,21 @@ const TASK_TTL_SECONDS = 0
  * A service keeps its virtual address when its tasks change, so clients may cache the address. They may do so only
  * briefly, since the service can be removed.
  */
-const VIRTUAL_TTL_SECONDS = 1
+export const VIRTUAL_TTL_SECONDS = 1
 
 export interface NamedAddress {
   readonly text: string
   readonly type: typeof TYPE.A | typeof TYPE.AAAA
   /** The encoded DNS record. */
   readonly record: Buffer
+}
+
+/** The host outside the cluster to which a name leads. */
+export interface ExternalHost {
+  readonly host: string
+  readonly service: OverlayService
+  /** Set if the HTTP proxy asks: the port to which it wants to connect. */
+  readonly port?: number
 }
 
 export type Found =
@@ -39,6 +54,7 @@ export type Found =
   | { readonly kind: 'nonexistent' }
   /** `addresses` is empty while no task with this name can take connections. */
   | { readonly kind: 'addresses'; readonly addresses: readonly NamedAddress[] }
+  | { readonly kind: 'external'; readonly target: ExternalHost }
 
 interface EndpointNode {
   readonly record: OverlayEndpoint
@@ -69,6 +85,7 @@ interface Zone {
 
 const UNKNOWN: Found = { kind: 'unknown' }
 const NONEXISTENT: Found = { kind: 'nonexistent' }
+const NO_ADDRESSES: Found = { kind: 'addresses', addresses: [] }
 const TASKS = 'tasks.'
 const ALL_TASKS = 'all.tasks.'
 const SLOT = /^([1-9]\d{0,8})\.(.+)$/
@@ -77,12 +94,29 @@ export class NameTable {
   readonly #zones = new Map<string, Zone>()
   /** End points by `taskId/networkId`. */
   readonly #endpoints = new Map<string, EndpointNode>()
+  /** The hosts of external services, by `serviceId/networkId`. */
+  readonly #externals = new Map<string, ExternalHost>()
   #version = 0
   #backendSubnet = DEFAULT_NODE_RANGES.backendSubnet
 
   /** A counter that rises with each update of the table. Results of `find` are outdated once it has changed. */
   get version(): number {
     return this.#version
+  }
+
+  get hasExternals(): boolean {
+    return this.#externals.size > 0
+  }
+
+  /** The hosts that a client can ask for. */
+  externalsOf(networkIds: readonly string[], serviceId = ''): readonly ExternalHost[] {
+    return [...this.#externals.values()].flatMap((target) => {
+      const { networkId, externalRoutes } = target.service
+      if (networkIds.includes(networkId)) return [target]
+      if (!externalRoutes || !isProxy(this.#zones.get(networkId), serviceId)) return []
+      // A server for forward auth may have no route of its own.
+      return (externalRoutes.ports.length > 0 ? externalRoutes.ports : [0]).map((port) => ({ ...target, port }))
+    })
   }
 
   /** @param changed keys of the changed records; `undefined`: any record may have changed */
@@ -92,6 +126,7 @@ export class NameTable {
     if (!changed) {
       this.#zones.clear()
       this.#endpoints.clear()
+      this.#externals.clear()
       for (const id of state.networks.keys()) this.#network(id, state.networks.get(id))
       for (const [id, record] of state.services) this.#service(id, record)
       for (const [id, record] of state.endpoints) this.#endpoint(id, record)
@@ -112,7 +147,7 @@ export class NameTable {
    * @param serviceId the client's service
    */
   find(networkIds: readonly string[], name: string, stack = '', serviceId = ''): Found {
-    if (name.endsWith(BACKEND_SUFFIX)) return this.#backends(name.slice(0, -BACKEND_SUFFIX.length))
+    if (name.endsWith(BACKEND_SUFFIX)) return this.#backends(name.slice(0, -BACKEND_SUFFIX.length), serviceId)
     const zones = networkIds.flatMap((id) => this.#zones.get(id) ?? [])
     const own = zones
       .map((zone) => findAmong((short) => ofStack(zone, short, stack), name, serviceId))
@@ -121,7 +156,7 @@ export class NameTable {
     let best: Found = UNKNOWN
     for (const zone of zones) {
       best = better(best, findIn(zone, name, serviceId))
-      if (best.kind === 'addresses' && best.addresses.length > 0) return best
+      if (leadsSomewhere(best)) return best
     }
     if (best.kind !== 'unknown') return best
     for (const zone of zones) {
@@ -197,10 +232,14 @@ export class NameTable {
 
   /**
    * Returns the addresses at which the HTTP proxy reaches the tasks of a service. Any container that knows the service's id can look these
-   * addresses up, but only the proxy can connect to them.
+   * addresses up, but only the proxy can connect to them. The host of an external service is told to the proxy alone.
    */
-  #backends(serviceId: string): Found {
+  #backends(serviceId: string, askerId: string): Found {
     const ingress = [...this.#zones.values()].find(({ network }) => network?.ingress)
+    const asked = parseExternalBackend(serviceId)
+    const target = asked && this.#externals.get(`${asked.serviceId}/${ingress?.network?.id}`)
+    if (asked && target?.service.externalRoutes && isProxy(ingress, askerId))
+      return { kind: 'external', target: { ...target, port: asked.port } }
     if (
       serviceId.startsWith(HELD_PREFIX) &&
       ingress?.serviceNodes.get(serviceId.slice(HELD_PREFIX.length))?.record?.hold
@@ -230,6 +269,8 @@ export class NameTable {
     for (const name of node.names) drop(zone.services, name, node)
     for (const { text } of node.virtual) drop(zone.owners, text, node)
     node.record = record
+    if (record?.external === undefined) this.#externals.delete(key)
+    else this.#externals.set(key, { host: record.external, service: record })
     node.names = record ? distinct([record.name, ...record.aliases]) : []
     node.virtual = named(record?.virtualIps ?? [], VIRTUAL_TTL_SECONDS)
     for (const name of node.names) add(zone.services, name, node)
@@ -287,9 +328,29 @@ export class NameTable {
   }
 }
 
+export function leadsSomewhere(found: Found): boolean {
+  return found.kind === 'addresses' ? found.addresses.length > 0 : found.kind === 'external'
+}
+
+function isProxy(ingress: Zone | undefined, serviceId: string): boolean {
+  const tasks = ingress?.serviceNodes.get(serviceId)?.tasks.values() ?? []
+  return [...tasks].some(({ record }) => record.httpRole === 'proxy')
+}
+
+function isInside({ record }: ServiceNode): boolean {
+  return record?.external === undefined
+}
+
+/** The host of the first of these services by name, so that all nodes choose the same; undefined unless all of them are external. */
+function externalAmong(services: readonly ServiceNode[]): Found | undefined {
+  if (services.some(isInside)) return undefined
+  const [service] = services.flatMap(({ record }) => record ?? []).sort((a, b) => compareText(a.name, b.name))
+  return service?.external === undefined ? undefined : { kind: 'external', target: { host: service.external, service } }
+}
+
 function findIn(zone: Zone, name: string, askerId: string): Found {
   const found = findAmong((each) => zone.services.get(each), name, askerId)
-  const hosts = found.kind === 'addresses' && found.addresses.length > 0 ? undefined : zone.hosts.get(name)
+  const hosts = leadsSomewhere(found) ? undefined : zone.hosts.get(name)
   return hosts ? member([...hosts]) : found
 }
 
@@ -315,26 +376,33 @@ function findAmong(
     nodes.flatMap(({ record, addresses }) => (record.awaitsPorts && record.serviceId === askerId ? addresses : []))
   const services = [...(servicesOf(name) ?? [])]
   if (services.length > 0) {
+    const external = externalAmong(services)
+    if (external) return external
     // Several services can share an alias. Services without a virtual address contribute the addresses of their tasks.
     const direct = services.filter(({ virtual }) => virtual.length === 0)
     const others = [
       ...serving(direct.flatMap(balanced)).addresses,
       ...peers(direct.flatMap(({ tasks }) => [...tasks.values()])),
     ]
-    return { kind: 'addresses', addresses: [...services.flatMap(({ virtual }) => virtual), ...others] }
+    const virtual = services.flatMap((service) => (isInside(service) ? service.virtual : []))
+    return { kind: 'addresses', addresses: [...virtual, ...others] }
   }
+  const externalAfter = (prefix: string): Found | undefined =>
+    externalAmong([...(servicesOf(name.slice(prefix.length)) ?? [])])
   const tasksAfter = (prefix: string) => {
     const found = name.startsWith(prefix) ? servicesOf(name.slice(prefix.length)) : undefined
     return found && [...found].flatMap(({ tasks }) => [...tasks.values()])
   }
   const tasks = tasksAfter(TASKS)
+  if (tasks?.length === 0) return externalAfter(TASKS) ?? NO_ADDRESSES
   if (tasks) return { kind: 'addresses', addresses: [...serving(tasks).addresses, ...peers(tasks)] }
   const all = tasksAfter(ALL_TASKS)?.filter(({ record }) => mayServe(record) || record.starting)
+  if (all?.length === 0) return externalAfter(ALL_TASKS) ?? NO_ADDRESSES
   if (all) return { kind: 'addresses', addresses: all.flatMap(({ addresses }) => addresses) }
   const slot = SLOT.exec(name)?.[1]
   const inSlot = slot === undefined ? undefined : tasksAfter(`${slot}.`)?.filter((n) => n.record.slot === Number(slot))
   if (!inSlot) return UNKNOWN
-  return inSlot.length > 0 ? member(inSlot) : NONEXISTENT
+  return inSlot.length > 0 ? member(inSlot) : (externalAfter(`${slot}.`) ?? NONEXISTENT)
 }
 
 function isSameSlot(a: OverlayEndpoint, b: OverlayEndpoint): boolean {
@@ -364,11 +432,11 @@ function member(nodes: readonly EndpointNode[]): Found {
   return { kind: 'addresses', addresses: starting.flatMap(({ addresses }) => addresses) }
 }
 
-const RANK: Readonly<Record<Found['kind'], number>> = { unknown: 0, nonexistent: 1, addresses: 2 }
+const RANK: Readonly<Record<Found['kind'], number>> = { unknown: 0, nonexistent: 1, addresses: 2, external: 2 }
 
 /** Returns `next` if it contains more information than `best`, else `best`. */
 function better(best: Found, next: Found): Found {
-  const fuller = next.kind === 'addresses' && best.kind === 'addresses' && best.addresses.length === 0
+  const fuller = RANK[next.kind] === RANK.addresses && best.kind === 'addresses' && best.addresses.length === 0
   return fuller || RANK[next.kind] > RANK[best.kind] ? next : best
 }
 

@@ -1,6 +1,7 @@
 // Tracks the running containers of the Docker Engine, to learn the names that only the engine knows. Tasks that are only on cluster
 // networks are skipped, since the cluster's records describe them. While the engine is down, the last known state is kept.
 
+import type { NetworkSubnet } from '../../api/data-plane.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import { engineNameServers } from '../engine-settings.ts'
@@ -70,6 +71,9 @@ export class EngineContainers {
   readonly #readings = new Map<string, Reading>()
   readonly #closed = new AbortController()
   #nameServers: readonly string[] = []
+  #subnets: readonly NetworkSubnet[] = []
+  /** Listings of the networks run one after another, so that an older one never replaces a newer one. */
+  #subnetsRead: Promise<void> = Promise.resolve()
   #names: EngineNames | undefined
   #run: Run | undefined
   /** Resolves when the engine's containers have been listed after a new connection; `undefined` while no such listing runs. */
@@ -82,7 +86,7 @@ export class EngineContainers {
 
   /** Returns a new object after each change, so callers can detect changes by identity. */
   get names(): EngineNames {
-    this.#names ??= new EngineNames(this.#containers.values(), this.#nameServers)
+    this.#names ??= new EngineNames(this.#containers.values(), this.#nameServers, this.#subnets)
     return this.#names
   }
 
@@ -185,6 +189,7 @@ export class EngineContainers {
     run.dataRoot = info?.DockerRootDir ?? ''
     this.#nameServers = await engineNameServers(run.dataRoot)
     this.#names = undefined
+    this.#readSubnets(run)
     const unread = new Set(this.#containers.keys())
     const listed = (await askEngine<readonly ListedContainer[]>(engine, '/containers/json?all=1', signal)) ?? []
     for (const { Id, Labels } of listed) if (Labels?.[TASK_LABEL]) run.tasks.add(Id)
@@ -196,10 +201,24 @@ export class EngineContainers {
     for (const id of unread) await this.#read(run, id, '')
   }
 
+  #readSubnets({ engine, signal }: Run): void {
+    this.#subnetsRead = this.#subnetsRead
+      .then(async () => {
+        this.#subnets = closedSubnets((await askEngine<readonly ListedNetwork[]>(engine, '/networks', signal)) ?? [])
+        this.#names = undefined
+      })
+      .catch((error: unknown) => {
+        this.#options.log.debug({ reason: errorMessage(error) }, 'could not list the networks of the Docker Engine')
+      })
+  }
+
   #onEvent(run: Run, { Type, Action, Actor: { ID, Attributes } }: EngineEvent): void {
     if (Type === 'network') {
       if (Attributes.container) void this.#read(run, Attributes.container, ID)
-      else run.networks.delete(ID)
+      else {
+        run.networks.delete(ID)
+        this.#readSubnets(run)
+      }
     } else if (Action === 'rename') void this.#read(run, ID, '')
     else if (Action === 'destroy') run.tasks.delete(ID)
     else if (Attributes[TASK_LABEL]) run.tasks.add(ID)
@@ -257,6 +276,20 @@ async function networkOf({ engine, networks, signal }: Run, id: string): Promise
   const [found] = (await askEngine<readonly ListedNetwork[]>(engine, filtered('/networks', { id: [id] }), signal)) ?? []
   if (found) networks.set(id, found)
   return found
+}
+
+/** The subnet of such a network is that of the machines around the node. `null` is the driver of a network that only holds settings. */
+const OUTSIDE_DRIVERS: ReadonlySet<string> = new Set(['macvlan', 'ipvlan', 'null'])
+
+/** The subnets that only containers are in. */
+export function closedSubnets(
+  networks: readonly Pick<ListedNetwork, 'Name' | 'Driver' | 'IPAM'>[],
+): readonly NetworkSubnet[] {
+  return networks
+    .filter(({ Driver }) => !OUTSIDE_DRIVERS.has(Driver))
+    .flatMap(({ Name, IPAM }) =>
+      (IPAM.Config ?? []).flatMap(({ Subnet }) => (Subnet ? { network: Name, subnet: Subnet } : [])),
+    )
 }
 
 /** A node-local network of the cluster, such as a macvlan, counts as the engine's own: only the engine knows the names on it. */

@@ -1,6 +1,7 @@
 // The names that only this node's engine knows: containers on its own networks, such as the bridge of a Compose project, and the
 // aliases of `--link`.
 
+import type { NetworkSubnet } from '../../api/data-plane.ts'
 import { nameKey } from '../records/name-key.ts'
 
 export interface EngineAttachment {
@@ -38,10 +39,17 @@ interface Zone {
 export class EngineNames {
   /** The name servers of the engine's configuration. */
   readonly nameServers: readonly string[]
+  /** The subnets of the engine's networks, also of those without containers. */
+  readonly subnets: readonly NetworkSubnet[]
   readonly #byEndpoint = new Map<string, EngineContainer>()
   readonly #zones = new Map<string, Zone>()
 
-  constructor(containers: Iterable<EngineContainer> = [], nameServers: readonly string[] = []) {
+  constructor(
+    containers: Iterable<EngineContainer> = [],
+    nameServers: readonly string[] = [],
+    subnets: readonly NetworkSubnet[] = [],
+  ) {
+    this.subnets = subnets
     this.nameServers = nameServers
     for (const container of containers) {
       for (const attachment of container.attachments) {

@@ -93,6 +93,12 @@ export async function hostPrivateRanges(command?: Command): Promise<readonly str
   return rangesOfLinks(await listedByIp<Partial<ListedLink>>(['-4', 'addr', 'show'], command).catch(() => []))
 }
 
+/** The addresses of all links of this machine; empty if they cannot be read. Unlike `hostAddresses`, it never blocks. */
+export async function linkAddresses(): Promise<readonly string[]> {
+  const links = await listedByIp<Partial<ListedLink>>(['addr', 'show'], undefined).catch(() => [])
+  return links.flatMap(({ addr_info = [] }) => addr_info.flatMap(({ local }) => local ?? []))
+}
+
 /** The links of the engine and of the data plane do not count: no other machine is near their addresses. */
 export function rangesOfLinks(links: readonly Partial<ListedLink>[]): readonly string[] {
   const outer = links.filter(

@@ -5,13 +5,18 @@ import { once } from 'node:events'
 import net from 'node:net'
 import { join } from 'node:path'
 import dnsPacket from 'dns-packet'
-import type { DataPlaneRecord } from '../../../src/api/data-plane.ts'
+import type { DataPlaneProblem, DataPlaneRecord } from '../../../src/api/data-plane.ts'
 import { silentLog } from '../../../src/lib/log.ts'
 import { SeededRandom } from '../../../src/lib/random.ts'
 import { DnsServer } from '../../../src/overlay/dns/dns-server.ts'
 import { EngineNames } from '../../../src/overlay/driver/engine-names.ts'
 import { openInChild } from '../../../src/overlay/process/holder.ts'
-import { DesiredStore, EGRESS_NETWORK_ID, type LocalAttachment } from '../../../src/overlay/records/desired-state.ts'
+import {
+  DesiredStore,
+  EGRESS_NETWORK_ID,
+  type LocalAttachment,
+  type Self,
+} from '../../../src/overlay/records/desired-state.ts'
 import { VirtualClock } from '../../sim/world/virtual-clock.ts'
 
 interface Reply {
@@ -25,6 +30,8 @@ export const INTERNAL = '127.0.0.12'
 export const OWN_SERVER = '127.0.0.13'
 export const INSIDE_SERVER = '127.0.0.14'
 export const STRANGER = '127.0.0.15'
+/** An address of the machine that other nodes do not know. */
+export const OWN_ADDRESS = '203.0.113.9'
 export const HOST_SERVERS = ['127.0.1.1', '127.0.1.2'] as const
 /** Ends a test that hangs. */
 const ANSWER_MS = 60_000
@@ -132,6 +139,7 @@ export class World {
     attachment('ingress', 'own', OWN_SERVER),
     attachment('closed', 'inside', INSIDE_SERVER, ['127.0.2.7']),
   ]
+  self: Self | undefined
   hostServers: readonly string[] = HOST_SERVERS
   readonly engine = { names: new EngineNames(), settling: (): Promise<unknown> | undefined => undefined }
   readonly clock = new VirtualClock()
@@ -143,6 +151,10 @@ export class World {
 
   get stats() {
     return this.#server.stats
+  }
+
+  get problems(): readonly DataPlaneProblem[] {
+    return this.#server.problems
   }
 
   async open(): Promise<void> {
@@ -175,6 +187,7 @@ export class World {
         this.entered.push(sandbox)
         return (await openInChild({ program: SWARMD_NET, clock: new VirtualClock() }, '', specs)).opened
       },
+      ownAddresses: async () => [OWN_ADDRESS],
       clock: this.clock,
       random: new SeededRandom(1),
       log: silentLog,
@@ -183,7 +196,7 @@ export class World {
   }
 
   change(set: readonly DataPlaneRecord[], removed: { kind: DataPlaneRecord['kind']; id: string }[] = []): void {
-    const keys = this.store.apply({ self: undefined, revision: 1, complete: false, set, removed })
+    const keys = this.store.apply({ self: this.self, revision: 1, complete: false, set, removed })
     this.#server?.changed(keys)
   }
 
@@ -238,7 +251,7 @@ export class World {
   async ask(
     name: string,
     from = WEB,
-    options: { type?: 'A' | 'AAAA' | 'TXT' | 'PTR'; edns?: number } = {},
+    options: { type?: 'A' | 'AAAA' | 'TXT' | 'PTR' | 'CNAME' | 'MX'; edns?: number } = {},
   ): Promise<Reply> {
     const reply = await this.raw(query(name, options), from)
     if (!reply) throw new Error(`no answer for ${name}`)
@@ -264,7 +277,11 @@ export class World {
 
 export function query(
   name: string,
-  { id = 1, type = 'A', edns }: { id?: number; type?: 'A' | 'AAAA' | 'TXT' | 'PTR'; edns?: number | undefined },
+  {
+    id = 1,
+    type = 'A',
+    edns,
+  }: { id?: number; type?: 'A' | 'AAAA' | 'TXT' | 'PTR' | 'CNAME' | 'MX'; edns?: number | undefined },
 ): Buffer {
   return dnsPacket.encode({
     type: 'query',

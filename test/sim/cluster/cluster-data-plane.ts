@@ -75,7 +75,7 @@ export function expectedRecords(store: Store, nodeId: string): readonly DataPlan
   const keys: DataPlaneKey[] = []
   for (const id of networks) keys.push({ kind: 'overlay-network', id })
   for (const service of store.list('service')) {
-    for (const networkId of networksOfService(service))
+    for (const networkId of new Set([...networksOfService(service), ingress?.id ?? '']))
       if (networks.has(networkId)) keys.push({ kind: 'overlay-service', id: `${service.id}/${networkId}` })
   }
   for (const task of store.list('task')) {

@@ -37,7 +37,15 @@ function waysTo(task: Task, service: Service, view: StoreView): readonly string[
   return task.attachments.flatMap(({ networkId, aliases }) => {
     const key = { kind: 'overlay-service', id: `${service.id}/${networkId}` } as const
     const record = deriveRecord(
-      { get, cluster: () => view.cluster(), tasksOfNode: () => [], tasksOfSlot: () => [], volumesOfSlot: () => [] },
+      {
+        get,
+        list: (kind) => view.list(kind),
+        cluster: () => view.cluster(),
+        tasksOfService: (id) => view.tasksOfService(id),
+        tasksOfNode: () => [],
+        tasksOfSlot: () => [],
+        volumesOfSlot: () => [],
+      },
       key,
     )
     if (record?.kind !== 'overlay-service') return []

@@ -29,6 +29,7 @@ import { awaitsNode, placementOf, placementSummary, roomHolders } from '../../di
 import { noRestartText, taskObstacles, taskWaits } from '../../diagnosis/why-task.ts'
 import type { ClusterMap } from '../../placement/cluster-map.ts'
 import { lateWriteLines } from '../../problems/late-write-hints.ts'
+import { refusedHosts } from '../../problems/refused-hosts.ts'
 import { type EvaluatedSlot, isLoop, loopText, slotConditions } from '../../problems/slot-conditions.ts'
 import type { StoreView } from '../../store/types.ts'
 import { asJob } from '../../tasks/job-runs.ts'
@@ -80,6 +81,7 @@ export function whyService(
       tasks.filter((task) => isStopOverdue(view, task, nowMs)),
       (task) => overdueStopText(view, task),
     ),
+    ...[refusedHosts(view).get(service.id) ?? []].flat(),
     ...job.because,
     ...update.because,
     ...rebalancing(view, service, nowMs),

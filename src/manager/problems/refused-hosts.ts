@@ -1,0 +1,36 @@
+// External services whose host a node refuses, because its address leads into a node or a network.
+
+import { EXTERNAL_REFUSED } from '../../api/data-plane.ts'
+import type { ProblemJson } from '../../api/observe/problems.ts'
+import { SERVICE } from '../../api/settings/services.ts'
+import type { StoreView } from '../store/types.ts'
+import { command, ofService } from './problem.ts'
+
+/** The first reported cause for each service, by its id. The report of a node that is down is outdated. */
+export function refusedHosts(view: StoreView): ReadonlyMap<string, string> {
+  const causes = new Map<string, string>()
+  for (const { id, status, description, dataPath } of view.list('node')) {
+    for (const { code, subject, message } of status.state === 'down' ? [] : (dataPath?.problems ?? []))
+      if (code === EXTERNAL_REFUSED && !causes.has(subject))
+        causes.set(subject, `on node ${description.Hostname || id}, ${message}`)
+  }
+  return causes
+}
+
+export function refusedHostProblems(view: StoreView): readonly ProblemJson[] {
+  return [...refusedHosts(view)].flatMap(([id, Cause]) => {
+    const service = view.get('service', id)
+    if (!service) return []
+    const { Name = '' } = service.spec
+    const problem = ofService(view, service, {
+      Kind: 'external-refused',
+      Severity: 'critical',
+      Summary: `${Name} stands for a host whose address is refused`,
+      Cause,
+      Advice: `Correct the host's DNS record, the label ${SERVICE.external.label} or the route's port, or give the network another subnet.`,
+      Command: command('why', Name),
+      Since: '',
+    })
+    return { ...problem, Key: `external/${Name}` }
+  })
+}

@@ -1,0 +1,107 @@
+// Resolves the host that an external service stands for, and leaves out the addresses that lead into a node or a network. The host is
+// only ever asked outside the cluster, so it can equal a service's name without making a loop.
+
+import { type NamedSubnet, networkSubnet, ownSubnets, refusedAddress } from '../../api/external/refused-address.ts'
+import { completeRanges } from '../../api/node-ranges.ts'
+import { formatAddress, type IpAddress, parseAddress, widthOf } from '../../lib/ip/cidr.ts'
+import type { EngineNames } from '../driver/engine-names.ts'
+import type { DesiredState } from '../records/desired-state.ts'
+import type { Forwarder } from './forwarder.ts'
+import type { NameServer } from './lookup.ts'
+import { addressesIn, encodeQuery, RCODE, TYPE } from './message.ts'
+import type { ExternalHost } from './name-table.ts'
+
+export interface ExternalNamesOptions {
+  readonly state: () => DesiredState
+  readonly engine: { readonly names: EngineNames }
+  readonly forwarder: Pick<Forwarder, 'known' | 'resolve'>
+  /** All addresses of this machine. */
+  readonly ownAddresses: () => Promise<readonly string[]>
+}
+
+export interface Resolved {
+  readonly rcode: number
+  readonly ttlSeconds: number
+  readonly allowed: readonly string[]
+  /** For each address that was left out: a text such as "127.0.0.1 is a loopback address". */
+  readonly refusals: readonly string[]
+}
+
+export interface Asker {
+  readonly client: { readonly networkIds: readonly string[]; readonly serviceId?: string | undefined }
+  readonly servers: readonly NameServer[]
+}
+
+/** The ports of a proxy whose record names none, because it publishes them in host mode. */
+const USUAL_PROXY_PORTS: readonly number[] = [80, 443]
+
+export class ExternalNames {
+  readonly #options: ExternalNamesOptions
+
+  constructor(options: ExternalNamesOptions) {
+    this.#options = options
+  }
+
+  /** Never rejects. @param type TYPE.A or TYPE.AAAA */
+  async resolve(target: ExternalHost, type: number, { client, servers }: Asker): Promise<Resolved> {
+    const { addresses, ...outcome } = await this.#lookUp(target.host, type, servers)
+    const closed = [
+      ...ownSubnets(completeRanges(this.#options.state().self?.ranges)),
+      ...(target.port === undefined ? this.#subnetsOf(client) : await this.#closedToProxy(target, target.port, client)),
+    ]
+    const allowed: string[] = []
+    const refusals: string[] = []
+    for (const address of addresses) {
+      const reason = refusedAddress(address, closed)
+      if (reason === undefined) allowed.push(formatAddress(address))
+      else refusals.push(`${formatAddress(address)} is ${reason}`)
+    }
+    return { ...outcome, allowed, refusals }
+  }
+
+  async #lookUp(
+    host: string,
+    type: number,
+    servers: readonly NameServer[],
+  ): Promise<Pick<Resolved, 'rcode' | 'ttlSeconds'> & { readonly addresses: readonly IpAddress[] }> {
+    const literal = parseAddress(host)
+    if (literal) {
+      const addresses = (literal.family === 4) === (type === TYPE.A) ? [literal] : []
+      return { rcode: RCODE.NOERROR, ttlSeconds: Number.POSITIVE_INFINITY, addresses }
+    }
+    const { forwarder } = this.#options
+    const asked = encodeQuery(host, type)
+    const cached =
+      asked && (forwarder.known(asked.query, servers) ?? (await forwarder.resolve(asked.query, asked.message, servers)))
+    if (!cached || cached.response.truncated) return { rcode: RCODE.SERVFAIL, ttlSeconds: 0, addresses: [] }
+    const { addresses, ttlSeconds } = addressesIn(cached.response, asked.query)
+    return { rcode: cached.response.rcode, ttlSeconds: Math.max(0, ttlSeconds - cached.ageSeconds), addresses }
+  }
+
+  /** At such an address, the client would reach a container in place of the host. Other networks are closed to it anyway. */
+  #subnetsOf({ networkIds }: Asker['client']): readonly NamedSubnet[] {
+    const { networks } = this.#options.state()
+    return networkIds
+      .flatMap((id) => networks.get(id) ?? [])
+      .flatMap(({ name, subnets }) => subnets.map(({ subnet }) => networkSubnet(name, subnet)))
+  }
+
+  async #closedToProxy(
+    { service }: ExternalHost,
+    port: number,
+    proxy: Asker['client'],
+  ): Promise<readonly NamedSubnet[]> {
+    const { state, engine, ownAddresses } = this.#options
+    const { services, peers } = state()
+    const networks = [...(service.externalRoutes?.subnets ?? []), ...engine.names.subnets]
+    const closed = networks.map(({ network, subnet }) => networkSubnet(network, subnet))
+    const { ports = [], portsAt = [], sharedPorts = [] } = services.get(`${proxy.serviceId}/${service.networkId}`) ?? {}
+    const own = [...ports, ...portsAt, ...sharedPorts].flatMap((one) => (one.protocol === 'tcp' ? one.published : []))
+    if (!(own.length > 0 ? own : USUAL_PROXY_PORTS).includes(port)) return closed
+    // A node knows only one address of each other node. The proxy at any further address refuses it as its own, which ends the loop.
+    const nodes = [...[...peers.values()].map(({ address }) => address), ...(await ownAddresses())]
+    const what = `the address of a node, and port ${port} there is the proxy itself`
+    const ofNodes = nodes.flatMap((text) => parseAddress(text) ?? [])
+    return [...closed, ...ofNodes.map((one) => ({ subnet: `${formatAddress(one)}/${widthOf(one.family)}`, what }))]
+  }
+}
