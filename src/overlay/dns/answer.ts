@@ -2,7 +2,6 @@
 
 import { formatAddress, parseAddress } from '../../lib/ip/cidr.ts'
 import type { EngineNames } from '../driver/engine-names.ts'
-import type { Resolved } from './external-names.ts'
 import {
   CLASS_ANY,
   CLASS_IN,
@@ -27,6 +26,15 @@ import {
 export interface OwnAnswer extends Pick<Reply, 'rcode' | 'records'> {
   /** Set if the addresses of this host must follow `records`, which is then its CNAME record or empty; see `externalAnswer`. */
   readonly external?: ExternalHost
+}
+
+/** What the host of an external service has resolved to. */
+export interface Resolved {
+  readonly rcode: number
+  readonly ttlSeconds: number
+  readonly allowed: readonly string[]
+  /** For each address that was left out: a text such as "127.0.0.1 is a loopback address". */
+  readonly refusals: readonly string[]
 }
 
 /** An alias that only one container knows (`--link`). */

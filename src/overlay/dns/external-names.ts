@@ -6,6 +6,7 @@ import { completeRanges } from '../../api/node-ranges.ts'
 import { formatAddress, type IpAddress, parseAddress, widthOf } from '../../lib/ip/cidr.ts'
 import type { EngineNames } from '../driver/engine-names.ts'
 import type { DesiredState } from '../records/desired-state.ts'
+import type { Resolved } from './answer.ts'
 import type { Forwarder } from './forwarder.ts'
 import type { NameServer } from './lookup.ts'
 import { addressesIn, encodeQuery, RCODE, TYPE } from './message.ts'
@@ -17,14 +18,6 @@ export interface ExternalNamesOptions {
   readonly forwarder: Pick<Forwarder, 'known' | 'resolve'>
   /** All addresses of this machine. */
   readonly ownAddresses: () => Promise<readonly string[]>
-}
-
-export interface Resolved {
-  readonly rcode: number
-  readonly ttlSeconds: number
-  readonly allowed: readonly string[]
-  /** For each address that was left out: a text such as "127.0.0.1 is a loopback address". */
-  readonly refusals: readonly string[]
 }
 
 export interface Asker {
