@@ -4,6 +4,7 @@ import { DATABASE_LABEL, unmountedDirectory } from './database/role.ts'
 import { labelRoutes } from './http/route-labels.ts'
 import { CLUSTER } from './settings/cluster.ts'
 import { labelsProblem, withoutStoredUnknown } from './settings/refusals.ts'
+import { SERVICE } from './settings/services.ts'
 import { settingValue } from './settings/setting.ts'
 import { settingsIn } from './settings/table.ts'
 import type { Labels, ServiceSpec } from './spec.ts'
@@ -32,7 +33,10 @@ export function clusterSettingProblem(labels: Labels | undefined, stored?: Label
 
 /** The error in the first invalid label; undefined if all labels are valid. */
 export function serviceLabelProblem(labels: Labels | undefined, stored?: Labels): string | undefined {
-  const checked = withoutStoredUnknown('service', labels, stored)
+  const known = withoutStoredUnknown('service', labels, stored)
+  // An older version has stored any text in this label, which must not block an unrelated change.
+  const { [SERVICE.external.label]: host, ...others } = known
+  const checked = host === stored?.[SERVICE.external.label] ? others : known
   return labelsProblem('service', checked) ?? labelRoutes(checked).problems[0]
 }
 

@@ -36,6 +36,8 @@ export interface OverviewService {
   readonly Running: number
   /** the desired number of tasks, as in `service ls` */
   readonly Desired: number
+  /** the host outside the cluster that the service stands for */
+  readonly External?: string
   /** only for a job: the tasks of its last run that have succeeded */
   readonly Completed?: number
   /** Docker's `UpdateStatus.State`; empty before the first update */

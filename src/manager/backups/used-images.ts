@@ -1,5 +1,6 @@
 // Lists the images that the cluster's services, and rollbacks of them, may need.
 
+import { outsideHost } from '../../api/external/outside-host.ts'
 import { preStartSteps } from '../../api/hooks/pre-start.ts'
 import { pullPolicy } from '../../api/service-labels.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
@@ -27,7 +28,9 @@ export function usedImages(view: StoreView): readonly ImageUse[] {
   return [...ofServices, ...specsOfReleases(view).flatMap((spec) => usesOf(spec, '', false))]
 }
 
-function usesOf({ Labels, TaskTemplate }: ServiceSpec, id: string, isCurrent: boolean): readonly ImageUse[] {
+function usesOf(spec: ServiceSpec, id: string, isCurrent: boolean): readonly ImageUse[] {
+  if (outsideHost(spec)) return []
+  const { Labels, TaskTemplate } = spec
   const names = [TaskTemplate?.ContainerSpec?.Image, ...preStartSteps(Labels).map(({ image }) => image)]
   const use = { owner: Labels?.[STACK_LABEL] || id, isCurrent, isNeverPulled: pullPolicy(Labels) === 'never' }
   return names.flatMap((name) => (name && !name.includes('@') ? { name, ...use } : []))

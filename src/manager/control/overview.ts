@@ -1,5 +1,6 @@
 // The lines of `GET /swarmd/overview`: first all nodes, services and tasks, then what has changed since the last line.
 
+import { outsideHost } from '../../api/external/outside-host.ts'
 import type { Node, Service, Task } from '../../api/objects.ts'
 import type { OverviewJson, OverviewNode, OverviewService, OverviewTask } from '../../api/observe/overview.ts'
 import { isTerminal, type PortConfig } from '../../api/spec.ts'
@@ -114,6 +115,7 @@ function overviewNode({ id, spec, role, description, status }: Node, leaderId: s
 function overviewService(view: StoreView, service: Service): OverviewService {
   const { id, spec, meta, endpoint, updateStatus } = service
   const { DesiredTasks, CompletedTasks = 0 } = serviceStatus(view, service)
+  const External = outsideHost(spec)
   const networks = (spec.TaskTemplate?.Networks ?? []).map(({ Target = '' }) => view.get('network', Target))
   return {
     ID: id,
@@ -123,6 +125,7 @@ function overviewService(view: StoreView, service: Service): OverviewService {
     Image: spec.TaskTemplate?.ContainerSpec?.Image ?? '',
     Running: servingCount(view, service),
     Desired: DesiredTasks,
+    ...(External && { External }),
     ...(isJob(spec) && { Completed: CompletedTasks }),
     Update: updateStatus?.State ?? '',
     Version: meta.version,

@@ -4,12 +4,14 @@
 // every task of a joiner waits for a task of the owner.
 
 import { type Dependency, dependenciesOf } from '../../api/depends-on.ts'
+import { outsideHost } from '../../api/external/outside-host.ts'
 import type { Service, Task } from '../../api/objects.ts'
 import { type AwaitedService, awaitedText, type TaskWait } from '../../api/observe/task-wait.ts'
 import { networkOwnerName } from '../../api/service-labels.ts'
 import { compareTaskStates, type Labels, type ServiceSpec } from '../../api/spec.ts'
 import type { StoreView } from '../store/types.ts'
 import { nodeMeetsExpressions } from '../tasks/constraint.ts'
+import { servingHost } from '../tasks/external.ts'
 import { isJoinable, ownerOf } from '../tasks/pods.ts'
 import { hasZeroReplicas, isGlobal, jobSize } from '../tasks/service-settings.ts'
 import { hasEnded, isInvalidNode, isRunning } from '../tasks/slots.ts'
@@ -86,7 +88,11 @@ function missingOwner(view: StoreView, { spec }: Service): readonly AwaitedServi
 
 function awaited(view: StoreView, Name: string, Until: AwaitedService['Until']): AwaitedService {
   const service = view.byName('service', Name)
-  return { Name, Until, ...(service && hasZeroReplicas(service.spec) && { HasNoReplicas: true }) }
+  return {
+    Name,
+    Until,
+    ...(service && hasZeroReplicas(service.spec) && !outsideHost(service.spec) && { HasNoReplicas: true }),
+  }
 }
 
 /** The names of all services without which a service with these labels does not start. */
@@ -112,6 +118,7 @@ function missingOf(
 ): AwaitedService['Until'] | undefined {
   const service = view.byName('service', name)
   if (!service) return 'created'
+  if (outsideHost(service.spec)) return servingHost(view, service) ? undefined : 'started'
   if (service.jobStatus?.isIdle || service.schedule) return undefined
   const tasks = view.tasksOfService(service.id)
   if (service.stopped && condition === 'started') return undefined

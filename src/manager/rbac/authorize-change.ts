@@ -15,6 +15,7 @@ import { servicesRoutingWith } from '../http/route-objects.ts'
 import type { Change, StoreView } from '../store/types.ts'
 import { authorizeRestore, changesOnlyRestore } from './authorize-restore.ts'
 import { requireAction } from './require-action.ts'
+import { lostHostViolation } from './rules/external-rules.ts'
 import { isPlain, isRemote } from './rules/mount-rules.ts'
 import { networkViolations, payloadViolations } from './rules/object-rules.ts'
 import { serviceViolations } from './rules/service-rules.ts'
@@ -105,6 +106,8 @@ export function authorizeWanted(
   const before = origin && violations.length > 0 ? violationsOf(origin, scope) : []
   const added = without(violations, before)
   if (added[0]) throw forbidden(wanted, added.find(({ flag }) => !flag) ?? withAllFlags(added[0], added))
+  const lostHost = stored?.kind === 'service' ? lostHostViolation(stored.spec, wanted.spec) : undefined
+  if (lostHost) throw forbidden(wanted, lostHost)
   const lock = violations.find(isLocking)
   // A rollback must not drop a label that only an admin may set. Such a label may restrict a privilege, as the role of a Docker socket
   // does.

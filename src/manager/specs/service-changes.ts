@@ -11,11 +11,11 @@ import { specsEqual } from '../../api/spec-equality.ts'
 import { registryOfImage, repositoryOfImage } from '../../api/validation/image-reference.ts'
 import { managerRefusal, refusal } from '../../api/validation/refusal.ts'
 import { validateServiceSize } from '../../api/validation/sizes.ts'
-import { compareText } from '../../lib/text/compare-text.ts'
 import { formatTime } from '../../lib/time/clock.ts'
 import { checkIngress, checkPorts } from '../addresses/port-checks.ts'
 import { checkSchedule } from '../cron/schedule-checks.ts'
 import { withSchedule } from '../cron/with-schedule.ts'
+import { routeLabelsOf } from '../http/route-labels-of.ts'
 import { plainVolumes } from '../rbac/plain-volumes.ts'
 import { wholeView } from '../rbac/scoped-view.ts'
 import type { StoreView, Transaction } from '../store/types.ts'
@@ -24,6 +24,7 @@ import { withLiveSpecs } from '../tasks/live-specs.ts'
 import { nextLogin } from '../tasks/next-login.ts'
 import { checkAddressLabels } from './address-labels.ts'
 import { checkContainerOptions } from './container-options.ts'
+import { checkExternal } from './external-checks.ts'
 import { checkJoiner } from './joiner-checks.ts'
 import { requireServiceLabelLevels } from './required-level.ts'
 import { withRoutesChecked } from './route-checks.ts'
@@ -41,6 +42,7 @@ export function acceptedSpec(view: StoreView, spec: ServiceSpec, name: string, c
   checkJoiner(stored)
   checkContainerOptions(view, stored)
   requireServiceLabelLevels(view, stored, current?.spec)
+  checkExternal(view, stored, current)
   checkSchedule(view, stored, current?.spec)
   checkAddressLabels(view, stored, current)
   return stored
@@ -96,7 +98,7 @@ export function replacementOf(view: StoreView, current: Service, next: Service):
   const viewOf = (part: (spec: ServiceSpec) => unknown): StoreView =>
     specsEqual(part(current.spec), part(next.spec)) ? wholeView(view) : view
   const checks = referenceChecks(viewOf(mountedFiles), next.spec)
-  const routed = withRoutesChecked(viewOf(routeLabels), withSchedule(view, current, next), current.spec)
+  const routed = withRoutesChecked(viewOf(routeLabelsOf), withSchedule(view, current, next), current.spec)
   const object = withLiveSpecs(wholeView(view), current, withSingleNoted(current, routed))
   return [...checks, { kind: 'update', object, expectedVersion: current.meta.version }]
 }
@@ -124,12 +126,6 @@ export interface ServiceUpdate {
 function mountedFiles({ TaskTemplate }: ServiceSpec): unknown {
   const { Secrets = [], Configs = [] } = TaskTemplate?.ContainerSpec ?? {}
   return [...Secrets.map(({ SecretID = '' }) => SecretID), ...Configs.map(({ ConfigID = '' }) => ConfigID)].sort()
-}
-
-function routeLabels({ Labels = {} }: ServiceSpec): unknown {
-  return Object.entries(Labels)
-    .filter(([label]) => /^\s*(io\.swarmctl\.http|traefik)\b/i.test(label))
-    .sort(([a], [b]) => compareText(a, b))
 }
 
 /**

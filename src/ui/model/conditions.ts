@@ -34,6 +34,7 @@ export function serviceCondition(service: OverviewService, problems: readonly Pr
   if (Update === 'rollback_started') return { word: 'rolling back', tone: 'busy' }
   if (Mode === 'job') return Running > 0 ? { word: 'running', tone: 'busy' } : { word: 'job', tone: 'idle' }
   if (Running !== Desired) return { word: 'converging', tone: 'busy' }
+  if (service.External) return { word: 'external', tone: 'good' }
   return Desired === 0 ? { word: 'stopped', tone: 'idle' } : { word: 'running', tone: 'good' }
 }
 

@@ -52,7 +52,7 @@ export function ServiceTable({ services, stack = '' }: ServiceTableProps): VNode
                 <Badge {...serviceCondition(service, problems)} />
               </td>
               <td>
-                {Mode === 'job' ? jobText(service) : `${Running} of ${Desired}`}
+                {Mode === 'job' ? jobText(service) : (service.External ?? `${Running} of ${Desired}`)}
                 {Mode === 'global' && <span class="muted"> global</span>}
               </td>
               <td>{used ? <Meter used={used.Cores} limit={used.Limits.Cores} text={coresText} /> : '–'}</td>

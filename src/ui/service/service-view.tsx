@@ -35,7 +35,7 @@ const EVERY_MS = 10_000
 
 export function ServiceView({ service }: { readonly service: OverviewService }): VNode {
   const { snapshot, status } = useCluster()
-  const { ID, Name, Stack, Mode, Image, Ports, Running, Desired, Version } = service
+  const { ID, Name, Stack, Mode, Image, Ports, Running, Desired, Version, External } = service
   const problems = status.value?.Problems.filter((problem) => problem.Object.ID === ID) ?? []
   const current = [...snapshot.tasks.values()].filter(({ ServiceID }) => ServiceID === ID)
   const changes = JSON.stringify([service, current])
@@ -57,7 +57,11 @@ export function ServiceView({ service }: { readonly service: OverviewService }):
         ]}
         condition={serviceCondition(service, problems)}
         facts={[
-          Mode === 'job' ? jobText(service) : `${Running} of ${countText(Desired, 'replica')}`,
+          Mode === 'job'
+            ? jobText(service)
+            : External
+              ? `stands for ${External}`
+              : `${Running} of ${countText(Desired, 'replica')}`,
           Mode === 'global' && 'global',
           <code key="image" title={Image}>
             {imageText(Image)}
@@ -65,8 +69,10 @@ export function ServiceView({ service }: { readonly service: OverviewService }):
           Ports.length > 0 && <code>{Ports.join(', ')}</code>,
         ]}
       >
-        {Mode === 'replicated' && <ActionButton action={{ kind: 'scale', service: Name, replicas: Desired }} />}
-        <ActionButton action={{ kind: Mode === 'job' ? 'run-job' : 'restart', service: Name }} />
+        {Mode === 'replicated' && !External && (
+          <ActionButton action={{ kind: 'scale', service: Name, replicas: Desired }} />
+        )}
+        {!External && <ActionButton action={{ kind: Mode === 'job' ? 'run-job' : 'restart', service: Name }} />}
         {details?.PreviousSpec && <ActionButton action={{ kind: 'roll-back', service: Name }} />}
       </PageHead>
       {problems.length > 0 && (

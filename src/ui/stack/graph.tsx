@@ -64,7 +64,9 @@ export function Graph({ stack, services, routes, volumes }: GraphProps): VNode {
       >
         <Icon name={tone} />
         {name}
-        <span class="muted">{service.Mode === 'job' ? 'job' : `${service.Running}/${service.Desired}`}</span>
+        <span class="muted">
+          {service.Mode === 'job' ? 'job' : service.External ? 'external' : `${service.Running}/${service.Desired}`}
+        </span>
         <span class="unseen">{`, ${word}${ties.join('')}`}</span>
       </a>
     )

@@ -2,10 +2,12 @@
 
 import { newestFirst } from '../../../api/convergence/slot-state.ts'
 import { dependenciesOf } from '../../../api/depends-on.ts'
-import type { TaskJson } from '../../../api/docker-json.ts'
+import type { ServiceJson, TaskJson } from '../../../api/docker-json.ts'
+import { outsideHost } from '../../../api/external/outside-host.ts'
 import { isTerminal, type ServiceSpec } from '../../../api/spec.ts'
 import { poll } from '../../../lib/async/poll.ts'
 import type { Context } from '../../command.ts'
+import { orUndefined } from '../../docker/client.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { PROGRAM } from '../../line/program.ts'
 
@@ -36,6 +38,8 @@ export async function untilAllCompleted(
 /** Waits for the services whose completion `spec` depends on. @throws {CliError} if one fails */
 export async function awaitCompletions(context: Context, spec: ServiceSpec): Promise<void> {
   for (const { service } of dependenciesOf(spec.Labels).filter(({ condition }) => condition === 'completed')) {
+    const found = await orUndefined((await context.client()).json<ServiceJson>('GET', `/services/${service}`))
+    if (outsideHost(found?.Spec)) continue
     const last = await poll(context.clock, { everyMs: POLL_MS, signal: context.interrupted() }, async () => {
       const task = await newestTask(context, service)
       return task && (isTerminal(task.Status.State) || task.Failures) ? task : undefined

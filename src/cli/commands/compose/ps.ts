@@ -2,6 +2,7 @@
 
 import { newestFirst } from '../../../api/convergence/slot-state.ts'
 import type { NodeJson, ServiceJson, TaskJson } from '../../../api/docker-json.ts'
+import { outsideHost } from '../../../api/external/outside-host.ts'
 import { addressAndPort, addressesOfOpenPort } from '../../../api/publish-addresses.ts'
 import { isTerminal } from '../../../api/spec.ts'
 import { STACK_IMAGE_LABEL } from '../../../api/stack-plan.ts'
@@ -16,7 +17,7 @@ import type { Flags } from '../../line/flags.ts'
 import { printListing, row } from '../../output/listing.ts'
 import { plannedFilters } from '../stack/stack-objects.ts'
 import { isUnconfirmed } from './is-unconfirmed.ts'
-import { deployedServices } from './services.ts'
+import { deployedServices, type ProjectService } from './services.ts'
 
 type Replica = Readonly<
   Record<'ID' | 'Name' | 'Image' | 'Project' | 'Service' | 'Node' | 'State' | 'Health' | 'Status' | 'Ports', string>
@@ -50,6 +51,7 @@ export async function ps(context: Context, flags: Flags, names: readonly string[
         }
       }),
     )
+    .concat(services.flatMap((one) => outsideRow(stack, one)))
     .filter(({ State }) => (states.length > 0 ? states.includes(State) : flags.on('all') || State !== 'exited'))
     .sort((a, b) => compareText(a.Name, b.Name))
   if (flags.on('services'))
@@ -66,6 +68,14 @@ export async function ps(context: Context, flags: Flags, names: readonly string[
       .filter(({ ID }) => ID !== '' || !flags.on('quiet'))
       .map((replica) => row('*formatter.ContainerContext', replica)),
   })
+}
+
+/** Counts as running, so that a script which looks for stopped services does not find it. */
+function outsideRow(Project: string, { key: Service, service: { Spec } }: ProjectService): readonly Replica[] {
+  const host = outsideHost(Spec)
+  if (host === undefined) return []
+  const names = { ID: '', Name: Spec.Name ?? '', Image: Spec.Labels?.[STACK_IMAGE_LABEL] ?? '', Project, Service }
+  return [{ ...names, Node: '', Ports: '', State: 'running', Health: '', Status: `External: ${host}`, ExitCode: 0 }]
 }
 
 function statesOf(flags: Flags): readonly string[] {

@@ -4,6 +4,7 @@ import { validKey } from '../../../api/compose-key.ts'
 import { STACK_IMAGE_LABEL } from '../../../api/stack-plan.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import type { Context } from '../../command.ts'
+import { isExternal } from '../../compose/is-external.ts'
 import { loadCompose } from '../../compose/load.ts'
 import { scopedName } from '../../compose/names.ts'
 import { registryAuth } from '../../docker/registry-auth.ts'
@@ -32,6 +33,7 @@ export async function pull(context: Context, flags: Flags, names: readonly strin
   const pulled = { ...store.read() }
   const failures: string[] = []
   for (const key of keys) {
+    if (isExternal(model.services.get(key)!)) continue
     const { image, build, pull_policy } = model.services.get(key)!
     const name = scopedName(stack, validKey(stack, key))
     const deployed = current.find(({ Spec }) => Spec.Name === name)?.Spec

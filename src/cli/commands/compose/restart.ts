@@ -8,6 +8,7 @@ import { planProject } from '../up/plan-project.ts'
 import { deployProject } from '../up/up.ts'
 import { upCommandText } from '../up/up-command.ts'
 import { withFlags } from './flags.ts'
+import { inCluster } from './in-cluster.ts'
 import { deployedServices, type ProjectService } from './services.ts'
 import { hasMounts, silentPlan, warnOfEdits } from './unsent-edits.ts'
 import { noteTimeout, replaceTasks, upFlags } from './up.ts'
@@ -15,7 +16,8 @@ import { noteTimeout, replaceTasks, upFlags } from './up.ts'
 /** Under Compose, a restarted container sees its edited files. So this deploys those edits, but no other change to the project. */
 export async function restart(context: Context, flags: Flags, names: readonly string[]): Promise<void> {
   noteTimeout(context, flags)
-  const { stack, services } = await deployedServices(context, flags, names)
+  const { stack, services: found } = await deployedServices(context, flags, names)
+  const services = inCluster(context, found)
   const given = withFlags(upFlags(flags), { 'resolve-image': 'changed' })
   const planned = await silentPlan(context, given, services.filter(hasMounts))
   const changesOf = ({ service }: ProjectService): readonly string[] =>

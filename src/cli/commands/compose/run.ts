@@ -1,6 +1,7 @@
 // `swarmctl compose exec` and `run`.
 
 import type { TaskJson } from '../../../api/docker-json.ts'
+import { standsForText } from '../../../api/external/outside-host.ts'
 import { withoutImageVolumes } from '../../../api/image-volumes.ts'
 import { runServiceName } from '../../../api/run-service.ts'
 import { SERVICE } from '../../../api/settings/services.ts'
@@ -99,6 +100,8 @@ export async function run(context: Context, flags: Flags, [name = '', ...Cmd]: r
     if (needed) await withHeldOutput(context, isWatched || fillsVolume(needed), (held) => deployProject(held, needed))
     return (await planProject(aside, given, { ...choice, extent: 'services', isOneOff: true }))!
   })
+  const outside = standsForText(planned.prepared.desired.services[0]!.Spec)
+  if (outside) throw new CliError(`${outside}, and has no container: run the command in another service`)
   const { Actions, ImageVolumes } = planned.prepared.plan
   if (!ImageVolumes) throw new CliError('compose run needs a newer swarmd on every manager: use `swarmctl run`')
   const { warnings, ...mounts } = addedMounts(context, planned, asked)

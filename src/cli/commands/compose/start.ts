@@ -14,6 +14,7 @@ import { PROGRAM } from '../../line/program.ts'
 import { neededServices } from '../stack/remove-in-order.ts'
 import { plannedFilters, stackServices } from '../stack/stack-objects.ts'
 import { type StackReading, waitForServices } from '../stack/wait.ts'
+import { inCluster } from './in-cluster.ts'
 import { isStillDue } from './is-still-due.ts'
 import { pastTasks } from './past-tasks.ts'
 import { deployedServices } from './services.ts'
@@ -35,7 +36,7 @@ export async function start(context: Context, flags: Flags, names: readonly stri
     const what = names.find((name) => !services.some(({ key }) => key === name)) ?? stack
     throw new CliError(`${quote(what)} has no container to start: use \`${PROGRAM} compose up -d\``)
   }
-  const named = services.map(({ service }) => service.Spec.Name ?? '')
+  const named = inCluster(context, services).map(({ service }) => service.Spec.Name ?? '')
   // As under Compose, standard output stays empty.
   const aside = Object.create(context, { stdout: { value: context.stderr } }) as Context
   await startStopped(aside, stack, named, { quiet: false, timeoutMs: seconds * 1000, awaits: 'all' })

@@ -14,6 +14,7 @@ import { INTERRUPTED_EXIT_CODE } from '../../line/interruption.ts'
 import { neededServices } from '../stack/remove-in-order.ts'
 import { plannedFilters, stackServices } from '../stack/stack-objects.ts'
 import { STOP_TIMEOUT_MS, stopMs } from '../wait-for-stop.ts'
+import { inCluster } from './in-cluster.ts'
 import { outdatedFolderWarnings } from './outdated-folders.ts'
 import { deployedServices } from './services.ts'
 import { setRunning } from './set-running.ts'
@@ -47,7 +48,7 @@ async function stopAndWarn(
   seconds: number | undefined,
 ): Promise<void> {
   const { stack, services: found } = await deployedServices(context, flags, names)
-  const services = found.map(({ service }) => service)
+  const services = inCluster(context, found).map(({ service }) => service)
   for (const text of await outdatedFolderWarnings(context, flags, stack, services)) context.stderr.write(`${text}\n`)
   await stopInOrder(context, stack, services, seconds)
 }

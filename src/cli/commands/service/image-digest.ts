@@ -1,5 +1,6 @@
 // Pins a service's image to the registry's current digest, so that all nodes run the same image.
 
+import { outsideHost } from '../../../api/external/outside-host.ts'
 import { parseBuiltImage } from '../../../api/images/built-image.ts'
 import {
   type ImageDigests,
@@ -64,6 +65,7 @@ export async function resolveImage(
   // content.
   if (!options.query || pullPolicy(spec.Labels) !== 'always' || parseBuiltImage(image) || isImageId(image))
     return { spec: withImage(image), warning: undefined }
+  if (outsideHost(spec)) return { spec: withImage(image), warning: undefined }
   const kept = withDeployedDigest(withImage(image), options.deployed)
   const found = await (kept ? lookUpInTime : lookUp)(context, client, image, options)
   if (found.kind === 'found') {

@@ -1,6 +1,7 @@
 // The tables of `service ls` and `service ps`.
 
 import type { NodeJson, ServiceJson, TaskJson } from '../../../api/docker-json.ts'
+import { outsideHost } from '../../../api/external/outside-host.ts'
 import { addressAndPort, addressesOfOpenPort } from '../../../api/publish-addresses.ts'
 import type { PortConfig, ServiceSpec } from '../../../api/spec.ts'
 import { compareNatural } from '../../../lib/go-text/natural-order.ts'
@@ -43,8 +44,12 @@ export async function printServices(
 ): Promise<void> {
   const services = quiet ? [...listed] : await withStatus(client, listed)
   services.sort((a, b) => compareNatural(a.Spec.Name ?? '', b.Spec.Name ?? ''))
+  const chosen = format || (quiet ? '' : (context.config.servicesFormat ?? ''))
+  // Scripts compare the two counts, so only the default table names an outside host.
+  const hostNote = ({ Spec }: ServiceJson): string =>
+    ['', 'table'].includes(chosen) && outsideHost(Spec) ? ` (external: ${outsideHost(Spec)})` : ''
   printListing(context, {
-    format: format || (quiet ? '' : (context.config.servicesFormat ?? '')),
+    format: chosen,
     quiet,
     table: '{{.ID}}\t{{.Name}}\t{{.Mode}}\t{{.Replicas}}\t{{.Image}}\t{{.Ports}}',
     raw: 'id: {{.ID}}\\nname: {{.Name}}\\nmode: {{.Mode}}\\nreplicas: {{.Replicas}}\\nimage: {{.Image}}\\nports: {{.Ports}}\\n',
@@ -55,7 +60,7 @@ export async function printServices(
         ID: service.ID.slice(0, 12),
         Name: service.Spec.Name ?? '',
         Mode: modeName(service),
-        Replicas: replicas(service),
+        Replicas: replicas(service) + hostNote(service),
         Image: displayImage(service.Spec.TaskTemplate?.ContainerSpec?.Image ?? ''),
         Ports: ingressPorts(service.Endpoint?.Ports ?? [], service.Spec),
       }),

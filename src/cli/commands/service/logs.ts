@@ -3,6 +3,7 @@
 import type { IncomingMessage } from 'node:http'
 import { newestFirst } from '../../../api/convergence/slot-state.ts'
 import type { ServiceJson, TaskJson } from '../../../api/docker-json.ts'
+import { standsForText } from '../../../api/external/outside-host.ts'
 import { GREP_HEADER, KEPT_DETAILS, MISSING_HEADER } from '../../../api/logs/log-headers.ts'
 import { errorCode } from '../../../lib/errors.ts'
 import { cut, parseInt64 } from '../../../lib/go-text/strconv.ts'
@@ -22,6 +23,8 @@ import { frames, STDERR } from '../../output/frames.ts'
  * two paths: one for a removed service, and one for a removed task.
  */
 interface Target {
+  /** says which outside host the service stands for */
+  readonly outside?: string | undefined
   readonly paths: readonly string[]
   readonly tty: boolean
   readonly width: number
@@ -54,6 +57,7 @@ export async function logs(
   const target = await findTarget(client, operands[0]!)
   context.endWithReader(0)
   const { tty, width } = target
+  if (target.outside && !style.prefixOf) context.stderr.write(`${target.outside}: only its earlier tasks have logs\n`)
   const raw = flags.on('raw')
   if (tty && !raw) throw new CliError('tty service logs only supported with --raw')
   if (target.unknown && flags.on('no-kept')) throw new CliError(target.unknown)
@@ -135,7 +139,12 @@ async function findTarget(client: ApiClient, target: string): Promise<Target> {
   const service = await orUndefined(client.json<ServiceJson>('GET', `/services/${id}`))
   if (service) {
     const width = String(service.Spec.Mode?.Replicated?.Replicas ?? 0).length
-    return { paths: [ofService], tty: service.Spec.TaskTemplate?.ContainerSpec?.TTY ?? false, width }
+    return {
+      paths: [ofService],
+      tty: service.Spec.TaskTemplate?.ContainerSpec?.TTY ?? false,
+      width,
+      outside: standsForText(service.Spec),
+    }
   }
   const task = (await orUndefined(client.json<TaskJson>('GET', `/tasks/${id}`))) ?? (await taskOfSlot(client, target))
   if (typeof task === 'object') {

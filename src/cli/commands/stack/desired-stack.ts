@@ -3,6 +3,7 @@
 
 import { createHash } from 'node:crypto'
 import type { ServiceJson } from '../../../api/docker-json.ts'
+import { outsideHost } from '../../../api/external/outside-host.ts'
 import { PRE_START_LABEL, type PreStartJson, preStartSteps } from '../../../api/hooks/pre-start.ts'
 import { namesInLabels } from '../../../api/http/route-uses.ts'
 import { hasCredentials } from '../../../api/registry-login.ts'
@@ -160,15 +161,21 @@ export async function pinImages(
     const registryAuth = sendAuth ? await authOf(context, service) : ''
     const isDue = async (): Promise<boolean> =>
       isNew ||
+      isMovingIn(known.deployed) ||
       desired.alwaysResolved?.includes(name) === true ||
       (hasCredentials(registryAuth) && (await awaitsBareTag(client, known.deployed)))
-    const query = resolve === 'always' || (resolve === 'changed' && (await isDue()))
+    const query = !outsideHost(service.Spec) && (resolve === 'always' || (resolve === 'changed' && (await isDue())))
     const { spec, warning } = await resolveImage(context, client, service.Spec, { query, registryAuth, ...known })
     const steps = await pinStepImages(context, client, spec, { resolve, sendAuth, ...known })
     if (warning || steps.warning) warnings.set(name, (warning ?? '') + steps.warning)
     services.push({ ...service, Spec: steps.spec, KeepImage: !query })
   }
   return { desired: { ...desired, services }, warnings }
+}
+
+/** A service that has always stood for an outside host has no digest yet. One that has run before keeps the image of its data. */
+function isMovingIn(deployed: ServiceSpec | undefined): boolean {
+  return outsideHost(deployed) !== undefined && !deployed?.TaskTemplate?.ContainerSpec?.Image?.includes('@')
 }
 
 /**
@@ -195,7 +202,7 @@ async function pinStepImages(
 ): Promise<{ readonly spec: ServiceSpec; readonly warning: string }> {
   const { Labels: labels = {}, TaskTemplate: task } = spec
   const images = new Set(preStartSteps(labels).flatMap(({ image }) => image ?? []))
-  if (images.size === 0) return { spec, warning: '' }
+  if (images.size === 0 || outsideHost(spec)) return { spec, warning: '' }
   const deployed = preStartSteps(current?.Labels).flatMap(({ image }) => image ?? [])
   const pinned = new Map<string | undefined, string>()
   let warning = ''

@@ -4,6 +4,7 @@ import { builtImageName, builtRepository, parseBuiltImage } from '../../../api/i
 import type { ServiceSpec } from '../../../api/spec.ts'
 import { STACK_IMAGE_LABEL } from '../../../api/stack-plan.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
+import { isExternal } from '../../compose/is-external.ts'
 import type { ComposeModel, ServiceModel } from '../../compose/model.ts'
 import { scopedName } from '../../compose/names.ts'
 import { CliError } from '../../line/cli-error.ts'
@@ -63,7 +64,7 @@ export async function planBuilds(given: ComposeModel, choice: BuildChoice): Prom
   for (const [key, service] of model.services) {
     const { build, pull_policy, ...rest } = service
     if (!build) continue
-    if (!selected.includes(key)) {
+    if (!selected.includes(key) || isExternal(service)) {
       services.set(key, { ...rest, image: service.image || builtRepository(stack, key) })
       continue
     }

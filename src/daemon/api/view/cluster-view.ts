@@ -5,6 +5,7 @@
 // or by connecting to cluster.sock beside swarmd's own socket. All other clients see only this machine's containers, as with Docker.
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
+import { standsForText } from '../../../api/external/outside-host.ts'
 import { type Task, taskName } from '../../../api/objects.ts'
 import type { Labels } from '../../../api/spec.ts'
 import { refusal } from '../../../api/validation/refusal.ts'
@@ -338,7 +339,10 @@ export function findTask(view: StoreView, reference: string): Task | undefined {
   const started = ['running', 'starting']
     .map((state) => reachable.filter(({ status }) => status.state === state))
     .find((found) => found.length > 0)
-  if (!started) throw new CodedError('NO_SUCH_OBJECT', `no task of ${reference} is running`)
+  if (!started) {
+    const outside = standsForText(service.spec)
+    throw new CodedError('NO_SUCH_OBJECT', `no task of ${reference} is running${outside ? `: ${outside}` : ''}`)
+  }
   // One slot can have several running tasks: while an old task stops, and during a start-first update. The newest one is chosen.
   const live = started.some(isLive) ? started.filter(isLive) : started
   const latest = slotsOf(live, live[0]?.slot === 0).flatMap(({ tasks }) => newest(tasks) ?? [])

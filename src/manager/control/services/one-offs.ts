@@ -1,5 +1,6 @@
 // Creates the job of a one-off command, renews its lease and reports its state. The client removes the job like any other service.
 
+import { standsForText } from '../../../api/external/outside-host.ts'
 import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
 import { standInOf } from '../../../api/hooks/step-job.ts'
 import type { Service, Task } from '../../../api/objects.ts'
@@ -36,6 +37,8 @@ export async function createOneOff(context: ControlContext, input: string, reque
       throw refusal(
         `${service.spec.Name} cannot run a one-off command: name a service of your own that runs containers`,
       )
+    const outside = standsForText(service.spec)
+    if (outside) throw refusal(`${outside}, and has no container: run the command in another service`)
     if (rights.role !== 'admin') requireConfined(wholeView(view), slotOf(service, 0))
     // An admin may have given the service a secret or network that the caller cannot see. `exec` reaches those too.
     const whole = wholeView(view)

@@ -13,6 +13,7 @@ import { isUpToDate } from '../../specs/up-to-date.ts'
 import { find } from '../../store/lookup.ts'
 import { proposeCurrent } from '../../store/propose-current.ts'
 import { type StoreView, updateTo } from '../../store/types.ts'
+import { servingHost } from '../../tasks/external.ts'
 import { openRun } from '../../tasks/job-runs.ts'
 import { withoutRun } from '../../tasks/migrations.ts'
 import { withoutStop } from '../../tasks/stopped-service.ts'
@@ -20,11 +21,15 @@ import type { ControlContext } from '../context.ts'
 
 const REASON = 'the service was stopped'
 
-/** @param graceMs replaces the grace period of the tasks. With 0, tasks that are stopping already are killed too. */
+/**
+ * Does nothing to a service that stands for an outside host.
+ * @param graceMs replaces the grace period of the tasks. With 0, tasks that are stopping already are killed too.
+ */
 export async function stopService(context: ControlContext, input: string, graceMs?: number): Promise<void> {
   requireLevel(context.view.cluster(), LEVELS.stoppedServices, 'stopping a service')
   await proposeCurrent(context, (view) => {
     const current = stoppable(view, input)
+    if (servingHost(view, current)) return undefined
     const nowMs = context.clock.wallMs()
     const stopped: ServiceStop = {
       since: formatTime(nowMs),

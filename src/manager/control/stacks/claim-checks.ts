@@ -14,6 +14,7 @@ import { routeReader } from '../../http/service-routes.ts'
 import { afterWrite } from '../../releases/hand-over.ts'
 import { releasedServices } from '../../releases/history.ts'
 import { checkAddressLabels } from '../../specs/address-labels.ts'
+import { checkExternalPod } from '../../specs/external-checks.ts'
 import { routeClash } from '../../specs/route-checks.ts'
 import { newService } from '../../specs/service-changes.ts'
 import { AssumedServices, withoutClaimsOf } from '../../store/assumed-view.ts'
@@ -36,6 +37,7 @@ export function checkClaims(view: StoreView, stack: string, wanted: Deployed): v
     const [others, current] = [services.viewFor(name), view.byName('service', name)]
     naming('service', name, () => {
       checkAddressLabels(others, spec, current)
+      checkExternalPod(others, spec, current?.spec)
       const clash = routeClash(spec, current?.spec, () => others.list('service'), routeReader(view))
       if (clash) throw invalidArgument(clash)
       // An import changes the cluster, for example the ingress network, before its steps run.

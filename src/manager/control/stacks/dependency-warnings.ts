@@ -1,6 +1,7 @@
 // Says in a plan what becomes of a service whose dependency wants no task.
 
 import { dependenciesOf } from '../../../api/depends-on.ts'
+import { outsideHost } from '../../../api/external/outside-host.ts'
 import { networkOwnerName } from '../../../api/service-labels.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import type { StackPlan, WantedStack } from '../../../api/stack-plan.ts'
@@ -16,7 +17,14 @@ export function dependencyWarnings(view: StoreView, { Services }: WantedStack, p
     dependenciesOf(Labels).flatMap(({ service, condition }) => {
       const other = idle.get(service)
       // A joiner needs its owner's task, whatever the condition.
-      if (!other || idle.has(Name) || condition !== 'started' || service === networkOwnerName(Labels)) return []
+      if (
+        !other ||
+        outsideHost(other) ||
+        idle.has(Name) ||
+        condition !== 'started' ||
+        service === networkOwnerName(Labels)
+      )
+        return []
       return `service ${Name} does not wait for ${service}, which has ${isGlobal(other) ? 'no node to run on' : '0 replicas'}`
     }),
   )

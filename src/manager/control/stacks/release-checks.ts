@@ -18,6 +18,7 @@ import { withHiddenValues } from '../../rbac/hidden-values.ts'
 import { wholeView } from '../../rbac/scoped-view.ts'
 import { lastingRevisions, releasedServices } from '../../releases/history.ts'
 import { plannedSteps } from '../../releases/release-steps.ts'
+import { checkExternalRollback } from '../../specs/external-checks.ts'
 import { checkRouteLabels } from '../../specs/route-checks.ts'
 import { checkDeployedRoutes, checkStayingRoutes, type Views } from '../../specs/route-contents.ts'
 import { acceptedSpec, requireSameMode } from '../../specs/service-changes.ts'
@@ -146,6 +147,7 @@ export function checkSteps(
     naming(current, name, () => {
       referenceChecks(current ? whole : view, spec)
       if (current) requireSameMode(current, spec)
+      checkExternalRollback(view, spec, current)
       if (runsPreStart) checkPreStart(whole, spec, current)
     })
     if (isRestricted) authorizeWanted(whole, asker, { kind: 'service', spec }, current)

@@ -13,6 +13,7 @@ import { CodedError } from '../../../lib/errors.ts'
 import { TemplateBudget } from '../../../lib/go-text/template/template-budget.ts'
 import { withReferences } from '../../../planner/plan-stack.ts'
 import { checkIngress } from '../../addresses/port-checks.ts'
+import { checkExternal } from '../../specs/external-checks.ts'
 import { validateServiceRequest, validateServiceSpec } from '../../specs/service-spec.ts'
 import { checkStart } from '../../specs/start-checks.ts'
 import type { StoreView } from '../../store/types.ts'
@@ -32,6 +33,10 @@ export function checkSteps(view: StoreView, wanted: WantedStack, actions: readon
   const byName = (payloads: WantedStack['Secrets']) => new Map(payloads.map((payload) => [payload.Name, payload]))
   const payloads = { secret: byName(wanted.Secrets), config: byName(wanted.Configs) }
   const specs = new Map(wanted.Services.map((service) => [service.Spec.Name, sentSpec(service)]))
+  const newNetworks = actions
+    .filter(({ Kind, Action }) => Kind === 'network' && Action === 'create')
+    .flatMap(({ Name }) => naming('network', Name, () => networkCreateDecoder(networks.get(Name), '')) ?? [])
+    .map(networkSpecOf)
   const budget = new TemplateBudget(LIMITS.serviceTemplateCharacters)
   for (const { Kind, Name, Action, Base = '' } of actions) {
     naming(Kind, Name, () => {
@@ -42,6 +47,7 @@ export function checkSteps(view: StoreView, wanted: WantedStack, actions: readon
         const [stored, before] = [storedServiceSpec(spec, Name), view.byName('service', Name)?.spec]
         validateServiceSpec(stored, { budget, before })
         checkStart(view, stored, before)
+        checkExternal(view, stored, view.byName('service', Name), newNetworks)
         checkIngress(view, spec)
       } else if (Action !== 'create' && Action !== 'rotate') return
       else if (Kind === 'network') {
@@ -65,9 +71,9 @@ function sentSpec({ Spec, Secrets, Configs }: WantedStack['Services'][number]): 
 }
 
 /** Runs `check`, and prefixes its refusal with the object's kind and name. */
-export function naming(kind: string, name: string | undefined, check: () => void): void {
+export function naming<T>(kind: string, name: string | undefined, check: () => T): T {
   try {
-    check()
+    return check()
   } catch (error) {
     if (!(error instanceof CodedError)) throw error
     throw invalidArgument(`${kind} ${name}: ${withoutGrpcPrefix(error.message)}`)

@@ -1,5 +1,6 @@
 // Rules for a deployer's route labels. Traefik's labels are checked even if the cluster ignores them, because a real Traefik may not.
 
+import { outsideHost } from '../../../api/external/outside-host.ts'
 import { labelRoutes } from '../../../api/http/route-labels.ts'
 import { specsInUse } from '../../../api/object-facts.ts'
 import type { Service } from '../../../api/objects.ts'
@@ -175,6 +176,10 @@ function peersIn(steps: readonly RouteStep[]): readonly PeerStep[] {
 function peerViolations(step: PeerStep, spec: ServiceSpec, outside: Outside, scope: Scope): readonly Violation[] {
   const { peer } = step
   const name = peer.kind === 'url' ? shortName(peer.host) : peer.name
+  // The admin has chosen which ports and paths of an outside host the proxy reaches.
+  const externals = scope.view.list('service').filter((service) => outsideHost(service.spec))
+  if (peerCandidates(externals, peer, spec).length > 0)
+    return [{ rule: 'route', does: `lets the proxy ask ${name}, which is outside the cluster`, detail: step }]
   const found = peerCandidates(outside.services, peer, spec)
   const isOwnName = !name.includes('.') && (!name.includes('_') || ownsName(scope, name))
   const isOwn = peer.kind !== 'url' || (isOwnName && !outside.hosts.has(peer.host))

@@ -17,6 +17,7 @@ import type {
 import { STACK_LABEL } from '../../../api/stack-plan.ts'
 import { ownerOf } from '../../tasks/pods.ts'
 import { ANY, checkFields, type Fields, only } from './check-fields.ts'
+import { externalViolations } from './external-rules.ts'
 import { settingViolations } from './label-rules.ts'
 import { mountViolations, volumeViolations } from './mount-rules.ts'
 import { ATTACHMENT, isNeighbour, portViolations, sharedNetworkViolations } from './network-rules.ts'
@@ -196,6 +197,7 @@ function ownViolations(spec: ServiceSpec, scope: Scope): readonly Violation[] {
     ...volumeViolations(spec, scope),
     ...sharedNetworkViolations(spec, scope),
     ...routeViolations(spec, scope),
+    ...externalViolations(spec),
     ...dependencyViolations(spec, scope),
   ]
 }

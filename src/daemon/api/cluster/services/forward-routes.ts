@@ -1,6 +1,7 @@
 // The requests of `swarmctl port-forward`. For each connection, a manager chooses a task of the service, and the task's node connects to the
 // port.
 
+import { standsForText } from '../../../../api/external/outside-host.ts'
 import { LEVELS } from '../../../../api/feature-levels.ts'
 import type { Service, Task } from '../../../../api/objects.ts'
 import { refusal } from '../../../../api/validation/refusal.ts'
@@ -100,7 +101,8 @@ export function taskToReach(view: StoreView, { id, spec }: Service): Task {
     .filter((one) => isLive(one) && !isDown(view.get('node', one.nodeId)))
     .sort((a, b) => rankOf(a) - rankOf(b) || a.slot - b.slot)
   if (task) return task
-  throw new CodedError('UNAVAILABLE', `no task of ${spec.Name} is running: \`swarmctl why ${spec.Name}\` says why`)
+  const reason = standsForText(spec) ?? `\`swarmctl why ${spec.Name}\` says why`
+  throw new CodedError('UNAVAILABLE', `no task of ${spec.Name} is running: ${reason}`)
 }
 
 function portOf({ target, trail }: AuthorizedRequest): number {

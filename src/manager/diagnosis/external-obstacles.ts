@@ -1,0 +1,48 @@
+// Says what keeps the names and routes of a service from leading to its outside host, for `why` and `status`.
+
+import { outsideHost } from '../../api/external/outside-host.ts'
+import type { Service } from '../../api/objects.ts'
+import type { HintJson } from '../../api/observe/problems.ts'
+import { countText } from '../../lib/text/count-text.ts'
+import { redactedText, wholeView } from '../rbac/scoped-view.ts'
+import { refusedHost } from '../specs/external-checks.ts'
+import { nodeNames, nodesWithoutExternal } from '../specs/required-level.ts'
+import type { StoreView } from '../store/types.ts'
+import { hasEndpoints } from '../tasks/serving.ts'
+import { isDown } from '../tasks/slots.ts'
+
+export type Obstacle = Omit<HintJson, 'Command'>
+
+export function externalObstacles(view: StoreView, service: Service): readonly Obstacle[] {
+  const host = outsideHost(service.spec)
+  if (host === undefined) return []
+  const { Name } = service.spec
+  const whole = wholeView(view)
+  const obstacles: Obstacle[] = []
+  const tasks = whole.tasksOfService(service.id).filter(hasEndpoints)
+  const lost = whole.list('node').filter((node) => isDown(node) && tasks.some(({ nodeId }) => nodeId === node.id))
+  const waits = `the name of ${Name} leads to ${host} only after its last task has ended`
+  if (lost.length > 0)
+    obstacles.push({
+      Summary: `${waits}, and a task may still run on ${nodeNames(lost)}`,
+      Advice: `The wait ends when the node returns, or after 24 hours. If the machine is off, \`swarmctl node rm --force ${lost[0]!.description.Hostname || lost[0]!.id}\` ends it now.`,
+    })
+  else if (tasks.length > 0)
+    obstacles.push({
+      Summary: `${waits}; it still has ${countText(tasks.length, 'task')}`,
+      Advice: 'A task is killed at the end of its grace period.',
+    })
+  const refused = refusedHost(whole, host)
+  if (refused)
+    obstacles.push({
+      Summary: redactedText(view, `${Name} cannot lead to its host: ${refused}`),
+      Advice: 'Give the label another host, or the network another subnet.',
+    })
+  const older = nodesWithoutExternal(whole)
+  if (older.length > 0)
+    obstacles.push({
+      Summary: `the name and routes of ${Name} do not lead to ${host} on ${nodeNames(older)}, whose swarmd is too old`,
+      Advice: 'Upgrade swarmd there, or drain the node.',
+    })
+  return obstacles
+}
