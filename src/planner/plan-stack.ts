@@ -3,6 +3,7 @@
 // plans itself.
 
 import { storedServiceSpec } from '../api/defaults.ts'
+import { outsideHost } from '../api/external/outside-host.ts'
 import { PROJECT_PATH_LABEL } from '../api/project-files.ts'
 import type { ConfigReference, Labels, SecretReference, ServiceSpec } from '../api/spec.ts'
 import { diffSpecs } from '../api/spec-diff.ts'
@@ -323,7 +324,9 @@ function keptOf({ Spec, KeepImage, KeepScale }: WantedService, current: ServiceS
   const isSameImage = Spec.Labels?.[STACK_IMAGE_LABEL] === (current.Labels?.[STACK_IMAGE_LABEL] ?? '')
   const keepsImage = KeepImage && isSameImage && image
   const isReplicated = Object.keys(Spec.Mode ?? {}).every((mode) => mode === 'Replicated')
-  const Replicas = KeepScale && isReplicated ? current.Mode?.Replicated?.Replicas : undefined
+  // A service that moves out of the cluster or back gets the scale of its file.
+  const isMoving = outsideHost(Spec) !== undefined || outsideHost(current) !== undefined
+  const Replicas = KeepScale && isReplicated && !isMoving ? current.Mode?.Replicated?.Replicas : undefined
   return {
     ...integerOf(current.TaskTemplate, 'ForceUpdate'),
     ...(keepsImage ? { Image: image } : {}),

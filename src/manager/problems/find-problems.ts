@@ -13,6 +13,7 @@ import { channelProblems } from './channels.ts'
 import { composeWriterProblems } from './compose-writers.ts'
 import { emptyReplicaHints } from './empty-replica-hints.ts'
 import { encryptionHints, encryptionProblems } from './encryption.ts'
+import { externalHints } from './external-hints.ts'
 import { jobProblem } from './jobs.ts'
 import { lateWriteHints } from './late-write-hints.ts'
 import { leftDataHints } from './left-data-hints.ts'
@@ -62,6 +63,7 @@ export function* clusterStatus(view: StoreView, facts: ProblemFacts, stacks?: re
   const problems = listed(view, facts, evaluated, stacks)
   const hints = facts.hasLeader
     ? [
+        ...externalHints(view, services),
         ...leftDataHints(view, stacks),
         ...lateWriteHints(view, stacks),
         ...emptyReplicaHints(view, counts),

@@ -13,6 +13,7 @@ import { certificateWarnings } from '../../http/overruled-certificates.ts'
 import { withHiddenValues } from '../../rbac/hidden-values.ts'
 import { redactedText, wholeView } from '../../rbac/scoped-view.ts'
 import { checkContainerOptions } from '../../specs/container-options.ts'
+import { checkExternalPod, checkExternalRollback } from '../../specs/external-checks.ts'
 import { keepingOpenUpdate, lastOldTasksWarning } from '../../specs/open-update.ts'
 import { oldValuesOf } from '../../specs/payload-versions.ts'
 import { skippedStepsWarning } from '../../specs/pre-start-warnings.ts'
@@ -65,6 +66,7 @@ export async function createService(
     if (view.get('service', id) !== undefined) return undefined
     const name = spec.Name ?? randomName(random, (one) => view.byName('service', one) !== undefined)
     const stored = acceptedSpec(view, withHiddenValues(spec, undefined, rights), name)
+    checkExternalPod(view, stored, undefined)
     const creation = creationOf(view, newService({ wallMs: clock.wallMs(), rights }, id, stored, registryAuth))
     return [...givingWay(wholeView(view), [stored]).map(updateTo), ...creation]
   })
@@ -117,7 +119,11 @@ export async function updateService(context: ControlContext, request: ServiceUpd
           keepingIdle(current, updatedService(writer, current, spec, request)),
           writer.wallMs,
         )
-    if (rollback) checkContainerOptions(view, next.spec)
+    if (rollback) {
+      checkContainerOptions(view, next.spec)
+      checkExternalRollback(view, next.spec, current)
+    }
+    checkExternalPod(view, next.spec, current.spec)
     const transaction = replacementOf(view, current, withScaleNoted(current, withoutStop(next, writer.wallMs)))
     id = current.id
     warnings = [

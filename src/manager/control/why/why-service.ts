@@ -3,6 +3,7 @@
 
 import { failureHint, taskWait } from '../../../api/convergence/slot-condition.ts'
 import { hasEarlyTraffic } from '../../../api/early-health.ts'
+import { outsideHost } from '../../../api/external/outside-host.ts'
 import { closedText, isClosed, listenWarning, portsText } from '../../../api/listening.ts'
 import type { Service, Task } from '../../../api/objects.ts'
 import { restartsText } from '../../../api/observe/own-restarts.ts'
@@ -12,6 +13,7 @@ import type { WhyJson, WhyWaitJson } from '../../../api/why.ts'
 import { formatTime } from '../../../lib/time/clock.ts'
 import { scheduleProblem, scheduleWarnings } from '../../cron/schedule-checks.ts'
 import { closedPortLines } from '../../diagnosis/closed-ports.ts'
+import { externalObstacles } from '../../diagnosis/external-obstacles.ts'
 import { forcedStops } from '../../diagnosis/forced-stops.ts'
 import { limitKills } from '../../diagnosis/limit-kills.ts'
 import { isStopOverdue, overdueStopText } from '../../diagnosis/overdue-stop.ts'
@@ -63,6 +65,7 @@ export function whyService(
   const toldByError = waiting.filter((task) => !replacesError(startWait(view, task, nowMs)))
   const because = [
     ...(service.problem ? [service.problem.message] : []),
+    ...externalObstacles(view, service).map(({ Summary, Advice }) => `${Summary}. ${Advice}`),
     ...(placement
       ? [
           `${waiting.length} of its tasks ${waiting.length === 1 ? 'waits' : 'wait'} for a node; ${placementSummary(placement)}`,
@@ -130,6 +133,8 @@ function nowText(service: Service, tasks: readonly Task[], slots: readonly Evalu
   const running = slots.filter(({ serving }) => serving).length
   const { updateStatus } = service
   const update = updateStatus ? `; ${updateStatus.Message || updateStatus.State}` : ''
+  const host = outsideHost(service.spec)
+  if (host) return `stands for ${host} outside the cluster`
   if (service.stopped) return `stopped since ${service.stopped.since}; \`swarmctl compose start\` starts it${update}`
   if (isJob(service.spec)) {
     const iteration = service.jobStatus?.iteration ?? 0
