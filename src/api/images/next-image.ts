@@ -1,9 +1,9 @@
 // During an update, the nodes of a service's outdated tasks fetch the new image before those tasks are replaced.
 
-import { outsideHost } from '../external/outside-host.ts'
 import { LEVELS } from '../feature-levels.ts'
 import type { ProjectService } from '../moved-image-volumes.ts'
 import type { Node, Service, Task } from '../objects.ts'
+import { outsideHost } from '../outside-host.ts'
 import { paddedLogin } from '../registry-login.ts'
 import { type PullPolicy, pullPolicy } from '../service-labels.ts'
 import { isToRun } from '../spec.ts'

@@ -1,4 +1,4 @@
-import { outsideHost } from '../../api/external/outside-host.ts'
+import { outsideHost } from '../../api/outside-host.ts'
 import type { ServiceModel } from './model.ts'
 import { stackLabels } from './names.ts'
 

@@ -1,7 +1,7 @@
 // Lists the images that the cluster's services, and rollbacks of them, may need.
 
-import { outsideHost } from '../../api/external/outside-host.ts'
 import { preStartSteps } from '../../api/hooks/pre-start.ts'
+import { outsideHost } from '../../api/outside-host.ts'
 import { pullPolicy } from '../../api/service-labels.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'

@@ -1,8 +1,8 @@
 // The lines of `GET /swarmd/overview`: first all nodes, services and tasks, then what has changed since the last line.
 
-import { outsideHost } from '../../api/external/outside-host.ts'
 import type { Node, Service, Task } from '../../api/objects.ts'
 import type { OverviewJson, OverviewNode, OverviewService, OverviewTask } from '../../api/observe/overview.ts'
+import { outsideHost } from '../../api/outside-host.ts'
 import { isTerminal, type PortConfig } from '../../api/spec.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { servingCount } from '../problems/slot-conditions.ts'

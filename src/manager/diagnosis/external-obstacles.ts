@@ -1,8 +1,8 @@
 // Says what keeps the names and routes of a service from leading to its outside host, for `why` and `status`.
 
-import { outsideHost } from '../../api/external/outside-host.ts'
 import type { Service } from '../../api/objects.ts'
 import type { HintJson } from '../../api/observe/problems.ts'
+import { outsideHost } from '../../api/outside-host.ts'
 import { countText } from '../../lib/text/count-text.ts'
 import { redactedText, wholeView } from '../rbac/scoped-view.ts'
 import { refusedHost } from '../specs/external-checks.ts'

@@ -4,9 +4,9 @@
 // every task of a joiner waits for a task of the owner.
 
 import { type Dependency, dependenciesOf } from '../../api/depends-on.ts'
-import { outsideHost } from '../../api/external/outside-host.ts'
 import type { Service, Task } from '../../api/objects.ts'
 import { type AwaitedService, awaitedText, type TaskWait } from '../../api/observe/task-wait.ts'
+import { outsideHost } from '../../api/outside-host.ts'
 import { networkOwnerName } from '../../api/service-labels.ts'
 import { compareTaskStates, type Labels, type ServiceSpec } from '../../api/spec.ts'
 import type { StoreView } from '../store/types.ts'

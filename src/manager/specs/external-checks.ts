@@ -1,11 +1,11 @@
 // Checks a service that stands for a host outside the cluster.
 
 import { CRONJOB_SCHEDULE_LABEL, cronjobOf } from '../../api/cron/swarm-cronjob.ts'
-import { outsideHost, standsForText } from '../../api/external/outside-host.ts'
 import { type NamedSubnet, networkSubnet, ownSubnets, refusedAddress } from '../../api/external/refused-address.ts'
 import { nodeRangesOf } from '../../api/node-ranges.ts'
 import { hasJobMode } from '../../api/object-facts.ts'
 import type { Service } from '../../api/objects.ts'
+import { outsideHost, standsForText } from '../../api/outside-host.ts'
 import { externalHost, networkOwnerName } from '../../api/service-labels.ts'
 import { HTTP_LABEL } from '../../api/settings/routes.ts'
 import { SCHEDULE } from '../../api/settings/schedules.ts'

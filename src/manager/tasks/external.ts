@@ -1,7 +1,7 @@
 // When the names and routes of a service lead to the host outside the cluster that its label names.
 
-import { outsideHost } from '../../api/external/outside-host.ts'
 import type { Service } from '../../api/objects.ts'
+import { outsideHost } from '../../api/outside-host.ts'
 import type { StoreView } from '../store/types.ts'
 import { hasEndpoints } from './serving.ts'
 

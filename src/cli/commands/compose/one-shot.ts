@@ -3,7 +3,7 @@
 import { newestFirst } from '../../../api/convergence/slot-state.ts'
 import { dependenciesOf } from '../../../api/depends-on.ts'
 import type { ServiceJson, TaskJson } from '../../../api/docker-json.ts'
-import { outsideHost } from '../../../api/external/outside-host.ts'
+import { outsideHost } from '../../../api/outside-host.ts'
 import { isTerminal, type ServiceSpec } from '../../../api/spec.ts'
 import { poll } from '../../../lib/async/poll.ts'
 import type { Context } from '../../command.ts'

@@ -2,7 +2,7 @@
 
 import { newestFirst } from '../../../api/convergence/slot-state.ts'
 import type { NodeJson, ServiceJson, TaskJson } from '../../../api/docker-json.ts'
-import { outsideHost } from '../../../api/external/outside-host.ts'
+import { outsideHost } from '../../../api/outside-host.ts'
 import { addressAndPort, addressesOfOpenPort } from '../../../api/publish-addresses.ts'
 import { isTerminal } from '../../../api/spec.ts'
 import { STACK_IMAGE_LABEL } from '../../../api/stack-plan.ts'

@@ -36,7 +36,9 @@ export async function start(context: Context, flags: Flags, names: readonly stri
     const what = names.find((name) => !services.some(({ key }) => key === name)) ?? stack
     throw new CliError(`${quote(what)} has no container to start: use \`${PROGRAM} compose up -d\``)
   }
-  const named = inCluster(context, services).map(({ service }) => service.Spec.Name ?? '')
+  // A rollback may have moved a stopped service out of the cluster.
+  const startable = services.flatMap((one) => (one.service.StoppedAt ? one : inCluster(context, [one])))
+  const named = startable.map(({ service }) => service.Spec.Name ?? '')
   // As under Compose, standard output stays empty.
   const aside = Object.create(context, { stdout: { value: context.stderr } }) as Context
   await startStopped(aside, stack, named, { quiet: false, timeoutMs: seconds * 1000, awaits: 'all' })

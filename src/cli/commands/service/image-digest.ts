@@ -1,6 +1,5 @@
 // Pins a service's image to the registry's current digest, so that all nodes run the same image.
 
-import { outsideHost } from '../../../api/external/outside-host.ts'
 import { parseBuiltImage } from '../../../api/images/built-image.ts'
 import {
   type ImageDigests,
@@ -10,6 +9,7 @@ import {
 } from '../../../api/images/deployed-digest.ts'
 import { isImageId } from '../../../api/images/image-id.ts'
 import { LIMITS } from '../../../api/limits.ts'
+import { outsideHost } from '../../../api/outside-host.ts'
 import { pullPolicy } from '../../../api/service-labels.ts'
 import type { Platform, ServiceSpec } from '../../../api/spec.ts'
 import { registryOfImage } from '../../../api/validation/image-reference.ts'

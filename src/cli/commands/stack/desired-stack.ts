@@ -3,9 +3,9 @@
 
 import { createHash } from 'node:crypto'
 import type { ServiceJson } from '../../../api/docker-json.ts'
-import { outsideHost } from '../../../api/external/outside-host.ts'
 import { PRE_START_LABEL, type PreStartJson, preStartSteps } from '../../../api/hooks/pre-start.ts'
 import { namesInLabels } from '../../../api/http/route-uses.ts'
+import { outsideHost } from '../../../api/outside-host.ts'
 import { hasCredentials } from '../../../api/registry-login.ts'
 import type { ConfigSpec, SecretSpec, ServiceSpec } from '../../../api/spec.ts'
 import { STACK_IMAGE_LABEL, type WantedPayload, type WantedService, type WantedStack } from '../../../api/stack-plan.ts'

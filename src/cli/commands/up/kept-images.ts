@@ -3,9 +3,9 @@
 // after `down SERVICE` keeps its image even without data, because it may convert that of another service. But it follows
 // the services with the same tag that have changed meanwhile.
 
-import { outsideHost } from '../../../api/external/outside-host.ts'
 import { parseBuiltImage } from '../../../api/images/built-image.ts'
 import { isImageId } from '../../../api/images/image-id.ts'
+import { outsideHost } from '../../../api/outside-host.ts'
 import type { ReleaseJson } from '../../../api/releases/json.ts'
 import { pullPolicy } from '../../../api/service-labels.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'

@@ -1,7 +1,7 @@
 // States in one line whether a service counts as a database, who has said so, and what follows from it.
 
 import { DATABASE_LABEL, type DatabaseRole, databaseLabel } from '../../../api/database/role.ts'
-import { outsideHost } from '../../../api/external/outside-host.ts'
+import { outsideHost } from '../../../api/outside-host.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import { BINDS_LABEL, labelledToStay } from '../../../api/volumes/labels.ts'
 import { writtenData } from '../../../api/written-places.ts'

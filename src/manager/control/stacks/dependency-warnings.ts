@@ -1,7 +1,7 @@
 // Says in a plan what becomes of a service whose dependency wants no task.
 
 import { dependenciesOf } from '../../../api/depends-on.ts'
-import { outsideHost } from '../../../api/external/outside-host.ts'
+import { outsideHost } from '../../../api/outside-host.ts'
 import { networkOwnerName } from '../../../api/service-labels.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import type { StackPlan, WantedStack } from '../../../api/stack-plan.ts'

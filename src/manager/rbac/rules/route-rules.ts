@@ -1,9 +1,9 @@
 // Rules for a deployer's route labels. Traefik's labels are checked even if the cluster ignores them, because a real Traefik may not.
 
-import { outsideHost } from '../../../api/external/outside-host.ts'
 import { labelRoutes } from '../../../api/http/route-labels.ts'
 import { specsInUse } from '../../../api/object-facts.ts'
 import type { Service } from '../../../api/objects.ts'
+import { outsideHost } from '../../../api/outside-host.ts'
 import type { PeerName, Route, RouteStep } from '../../../api/routes/route.ts'
 import { orElse } from '../../../api/routes/route-values.ts'
 import type { Labels, ServiceSpec } from '../../../api/spec.ts'

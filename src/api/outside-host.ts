@@ -1,7 +1,7 @@
 // Whether a service stands for a host outside the cluster. The label alone does not say so, because older versions stored it on any service.
 
-import { externalHost } from '../service-labels.ts'
-import type { ServiceSpec } from '../spec.ts'
+import { externalHost } from './service-labels.ts'
+import type { ServiceSpec } from './spec.ts'
 
 /** The host that the spec stands for; undefined for a service that runs in the cluster. */
 export function outsideHost({ Labels, Mode, EndpointSpec }: ServiceSpec = {}): string | undefined {
