@@ -3,7 +3,7 @@
 // plans itself.
 
 import { storedServiceSpec } from '../api/defaults.ts'
-import { outsideHost } from '../api/external/outside-host.ts'
+import { outsideHost } from '../api/outside-host.ts'
 import { PROJECT_PATH_LABEL } from '../api/project-files.ts'
 import type { ConfigReference, Labels, SecretReference, ServiceSpec } from '../api/spec.ts'
 import { diffSpecs } from '../api/spec-diff.ts'

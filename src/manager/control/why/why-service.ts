@@ -3,12 +3,12 @@
 
 import { failureHint, taskWait } from '../../../api/convergence/slot-condition.ts'
 import { hasEarlyTraffic } from '../../../api/early-health.ts'
-import { outsideHost } from '../../../api/external/outside-host.ts'
 import { closedText, isClosed, listenWarning, portsText } from '../../../api/listening.ts'
 import type { Service, Task } from '../../../api/objects.ts'
 import { restartsText } from '../../../api/observe/own-restarts.ts'
 import { causeLine } from '../../../api/observe/task-cause.ts'
 import { replacesError, waitText } from '../../../api/observe/task-wait.ts'
+import { outsideHost } from '../../../api/outside-host.ts'
 import type { WhyJson, WhyWaitJson } from '../../../api/why.ts'
 import { formatTime } from '../../../lib/time/clock.ts'
 import { scheduleProblem, scheduleWarnings } from '../../cron/schedule-checks.ts'
