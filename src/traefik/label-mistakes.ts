@@ -49,13 +49,15 @@ export function misplacedLabels({ Labels = {}, TaskTemplate }: ServiceSpec, read
 /**
  * Warns if the route's port looks like the proxy's port instead of the container's, or does not fit the protocol.
  * @param ports the ports that the container is known to have
+ * @param external the host outside the cluster that takes the container's place
  */
-export function portMistakes(route: Route, ports: readonly number[]): readonly string[] {
+export function portMistakes(route: Route, ports: readonly number[], external?: string): readonly string[] {
   const { port, options } = route
-  const taken = `${routeUrl(route)} leads to port ${port} of the container`
+  const server = external ? 'the outside host' : 'the container'
+  const taken = `${routeUrl(route)} leads to port ${port} of ${server}`
   if (port === 443 && options.protocol !== 'https' && !options.proxyProtocol)
     return [
-      `${taken}, in plain HTTP: the port in a route is the container's, so remove it, or set ${HTTP_LABEL}.protocol=https if the container speaks HTTPS`,
+      `${taken}, in plain HTTP: the port in a route is ${server}'s, so remove it, or set ${HTTP_LABEL}.protocol=https if ${server} speaks HTTPS`,
     ]
   // Only routes from `io.swarmctl` labels match by `folder`, and only those labels write a port into a URL.
   if (port === 80 && route.match === 'folder' && ports.length > 0 && !ports.includes(80))

@@ -13,6 +13,7 @@ import {
 } from '../api/routes/route.ts'
 import { itemsOf, numberOf, orElse, switchOf } from '../api/routes/route-values.ts'
 import { HTTP_LABEL } from '../api/settings/routes.ts'
+import { SERVICE } from '../api/settings/services.ts'
 import { settingOf } from '../api/settings/table.ts'
 import type { Labels } from '../api/spec.ts'
 import { ValueError } from '../lib/go-text/strconv.ts'
@@ -45,6 +46,10 @@ const GUARDING =
 const HINTS: readonly (readonly [RegExp, string])[] = [
   [/^traefik\.http\.services\..*healthcheck/i, "the service's own health check decides which tasks get requests"],
   [/\.serverstransport$/i, `use ${HTTP_LABEL}.tls-ca, tls-name or tls-verify`],
+  [
+    /^traefik\.http\.services\..*\.server\.url$/i,
+    `for a server outside the cluster, set ${SERVICE.external.label} to its host on a service with 0 replicas, and use server.port and server.scheme`,
+  ],
   [/^traefik\.(tcp|udp)\./i, 'publish the port instead'],
 ]
 const SECURE_WORD = /https|(?<!in|un)secured?|ssl|tls|443/i

@@ -19,6 +19,8 @@ export interface AccessEntry {
   /** the URL of the route; empty if no route matched, or the request was redirected to HTTPS */
   readonly Route: string
   readonly Service: string
+  /** the host outside the cluster that the service stood for */
+  readonly External?: string
   /** the user name from basic authentication */
   readonly User: string
   readonly UserAgent: string

@@ -9,6 +9,8 @@ export interface RouteJson {
   readonly Options: readonly string[]
   /** number of tasks that take requests */
   readonly Tasks: number
+  /** the host outside the cluster that takes the requests in place of tasks */
+  readonly External?: string
   /** the host's certificate; undefined for a plain HTTP route */
   readonly Certificate?: CertificateJson
   /** only while the route keeps answering with 5xx */

@@ -17,6 +17,8 @@ export interface Backend
   readonly serviceId: string
   /** the service's name, for the access log; undefined from older leaders */
   readonly service?: string
+  /** the host outside the cluster that gets the requests in place of tasks */
+  readonly external?: string | undefined
   readonly port: number
   /** how the proxy verifies the tasks' certificates; undefined if the tasks speak plain HTTP */
   readonly tls?: Trust | undefined

@@ -103,6 +103,8 @@ export interface PeerUrl {
 export interface Peer {
   /** the service that runs the server; undefined if the server is outside the cluster, at the host in `origin` */
   readonly serviceId?: string | undefined
+  /** the host outside the cluster that this service stands for */
+  readonly external?: string | undefined
   /** the server's scheme, host and port as the label gives them, such as http://authelia:9091; empty if the label gives no URL */
   readonly origin: string
   readonly port: number

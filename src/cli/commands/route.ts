@@ -8,6 +8,7 @@ import type { RouteJson } from '../../api/http/route-json.ts'
 import { labelRoutes } from '../../api/http/route-labels.ts'
 import { routeFeatures, routeUrl } from '../../api/routes/route.ts'
 import { wordOf } from '../../api/routes/route-values.ts'
+import { externalHost } from '../../api/service-labels.ts'
 import { HTTP_LABEL } from '../../api/settings/routes.ts'
 import { compareNatural } from '../../lib/go-text/natural-order.ts'
 import { escapeUnits, printable } from '../../lib/text/escape-units.ts'
@@ -36,6 +37,7 @@ const SHAPE = struct('route.Route', {
   Port: int,
   Options: strings,
   Tasks: int,
+  'External?': string,
   'Certificate?': pointer(
     struct('route.Certificate', { Issuer: string, Expires: string, 'Renews?': string, 'Due?': bool, Failures: int }),
   ),
@@ -48,23 +50,26 @@ async function allRoutes(context: Context): Promise<readonly RouteJson[]> {
 }
 
 async function list(context: Context, flags: Flags): Promise<void> {
-  const rows = (await allRoutes(context)).map(({ URL, Service, Port, Tasks, Options, Certificate, Problems }) =>
+  const routes = await allRoutes(context)
+  const rows = routes.map(({ URL, Service, Port, Tasks, External = '', Options, Certificate, Problems }) =>
     row('*route.routeContext', {
       URL,
       Service,
       Port: String(Port),
       Tasks: String(Tasks),
+      External,
       Options: Options.join(' '),
       Issuer: Certificate?.Issuer.replace(/^https:\/\/([^/]+).*/, '$1') ?? '',
       Expires: Certificate?.Expires.split('T')[0] ?? '',
       Problem: Problems[0] ?? '',
     }),
   )
-  const columns = ['URL', 'Service', 'Port', 'Tasks', 'Issuer', 'Expires', 'Problem']
+  const outside = routes.some(({ External }) => External) ? ['External'] : []
+  const columns = ['URL', 'Service', 'Port', 'Tasks', ...outside, 'Issuer', 'Expires', 'Problem']
   printListing(context, {
     format: flags.text('format') || (flags.on('quiet') ? '{{.URL}}' : ''),
     table: columns.map((name) => `{{.${name}}}`).join('\t'),
-    headers: Object.fromEntries([...columns, 'Options'].map((name) => [name, name.toUpperCase()])),
+    headers: Object.fromEntries([...columns, 'External', 'Options'].map((name) => [name, name.toUpperCase()])),
     rows,
   })
 }
@@ -129,9 +134,9 @@ async function printLogs(context: Context, flags: Flags, [of = '']: readonly str
 }
 
 function textLine(entry: AccessEntry & { readonly Node: string }): string {
-  const { Time, Node, Client, User, Method, Host, URI, Status, Bytes, DurationMs, Service, UserAgent } = entry
+  const { Time, Node, Client, User, Method, Host, URI, Status, Bytes, DurationMs, Service, External, UserAgent } = entry
   const time = Time.replace(/(\.\d{3})\d+/, '$1')
-  const request = [time, Node, Service, Client, User, Method, Host, URI]
+  const request = [time, Node, External ? `${Service}(${External})` : Service, Client, User, Method, Host, URI]
   const words = [...request, `${Status}`, `${Bytes}B`, `${DurationMs.toFixed(1)}ms`]
   return `${words.map((word) => word.replace(/[\s"\\]/g, escapeUnits) || '-').join(' ')} ${JSON.stringify(UserAgent)}`
 }
@@ -189,7 +194,7 @@ async function importRoutes(context: Context, flags: Flags): Promise<void> {
     const mistakes = [
       ...misplacedLabels(spec, true),
       ...unread,
-      ...found.routes.flatMap((route) => portMistakes(route, [])),
+      ...found.routes.flatMap((route) => portMistakes(route, [], externalHost(Labels))),
     ]
     problems.push(...[...found.problems, ...new Set(mistakes)].map((problem) => `service ${name}: ${problem}`))
     return found.routes.map((route) =>

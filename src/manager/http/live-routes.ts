@@ -11,6 +11,7 @@ import { blocksClients, isGuard, type Route, routeUrl } from '../../api/routes/r
 import type { ServiceSpec } from '../../api/spec.ts'
 import { groupBy } from '../../lib/collections/group-by.ts'
 import type { StoreView } from '../store/types.ts'
+import { servingHost } from '../tasks/external.ts'
 import { liveSpecOf } from '../tasks/live-specs.ts'
 import { getsTraffic } from '../tasks/serving.ts'
 import { isOlder, newest } from '../tasks/slots.ts'
@@ -25,11 +26,14 @@ export interface SpecRoute {
 export interface LiveRoute extends SpecRoute {
   /** the route in the service's current spec; undefined if only outdated tasks have it */
   readonly wanted: SpecRoute | undefined
-  /** whether a serving task has the route in its own spec */
+  /** whether a serving task has the route in its own spec, or a host outside the cluster serves it */
   readonly serves: boolean
 }
 
 export function liveRoutes(view: StoreView, service: Service, read: RouteReader): readonly LiveRoute[] {
+  // The ports of ended tasks say nothing about the outside host, and the route would change when their history is pruned.
+  if (servingHost(view, service) !== undefined)
+    return read(service.spec).routes.map((route) => ({ route, ports: [], wanted: { route, ports: [] }, serves: true }))
   const tasks = view.tasksOfService(service.id)
   const routesOf = (spec: ServiceSpec): readonly SpecRoute[] => {
     const own = tasks.filter((task) => specOf(service, task) === spec)

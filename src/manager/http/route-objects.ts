@@ -89,8 +89,14 @@ export function resolvedSteps(view: StoreView, spec: ServiceSpec, { host, steps 
  * How the proxy verifies the TLS certificates of the route's tasks; undefined if the tasks speak plain HTTP.
  * @throws {ValueError}
  */
-export function taskTrust(view: StoreView, spec: ServiceSpec, { host, options }: Route): Trust | undefined {
-  const { protocol, tlsCa, tlsName = host, tlsVerify = true } = options
+export function taskTrust(
+  view: StoreView,
+  spec: ServiceSpec,
+  { host, options }: Route,
+  external: string | undefined,
+): Trust | undefined {
+  // The name follows the Host header, because servers refuse a request in which the two differ.
+  const { protocol, hidesHost, tlsCa, tlsName = (hidesHost && external) || host, tlsVerify = true } = options
   if (protocol !== 'https') return undefined
   const roots = tlsCa === undefined ? undefined : read(view, spec, { option: 'tls-ca', name: tlsCa, host })
   return { name: tlsName.startsWith('*') ? '' : tlsName, roots, verifies: tlsVerify }

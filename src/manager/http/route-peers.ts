@@ -1,6 +1,7 @@
 // Finds the servers that the proxy calls besides a route's own tasks: for forward auth and for error pages. The proxy is not on any
 // service's network, so a service that it calls becomes a back end, like a service with routes.
 
+import { urlHost } from '../../api/http/url-host.ts'
 import { specsInUse } from '../../api/object-facts.ts'
 import type { Service } from '../../api/objects.ts'
 import { type Peer, type PeerName, type PeerUrl, type Route, routeUrl } from '../../api/routes/route.ts'
@@ -11,6 +12,7 @@ import { ValueError } from '../../lib/go-text/strconv.ts'
 import { sectionsOf } from '../../traefik/traefik-middlewares.ts'
 import { traefikService } from '../../traefik/traefik-services.ts'
 import type { StoreView } from '../store/types.ts'
+import { servingHost } from '../tasks/external.ts'
 import { type RouteReader, usesHostOrNoNetwork } from './service-routes.ts'
 
 /** Matches hosts that mean the proxy itself (localhost, 127.x, 0.x) or the tasks behind it (240.x, the default back-end subnet). */
@@ -19,7 +21,7 @@ const OWN_ADDRESS = /^(127|0|240)\.[\d.]+$|(^|\.)localhost$/
 const PASSABLE: readonly string[] = ['allow', 'allow-hosts', 'headers', 'cors', 'cookie', 'max-body', 'error-pages']
 
 /** A route, and how the proxy reaches its tasks. */
-export interface Served extends Pick<Peer, 'port' | 'tls'> {
+export interface Served extends Pick<Peer, 'external' | 'port' | 'tls'> {
   readonly service: Service
   readonly route: Route
 }
@@ -63,24 +65,28 @@ export class RoutePeers {
    */
   resolve(name: PeerName, uri: string, user: ServiceSpec, served: ReadonlyMap<string, readonly Served[]>): Peer {
     const service = this.#service(name, user)
+    const external = service && servingHost(this.#view, service)
     if (name.kind === 'traefik-service') {
       if (!service) throw new ValueError(`no label defines the service ${name.name}`)
       const { port = 80, options } = traefikService(sectionsOf(service.spec.Labels, 'services').get(name.name)!)
       const tls = options.protocol === 'https' ? { name: '', verifies: true } : undefined
-      return { serviceId: service.id, port, protocol: options.protocol, tls, origin: '' }
+      return { serviceId: service.id, ...(external && { external }), port, protocol: options.protocol, tls, origin: '' }
     }
-    const { isSecure, host, port, verifies } = name
+    const { isSecure, port, verifies } = name
+    // A server outside the cluster knows no service's short name, and has no certificate for it.
+    const host = external && !shortName(name.host).includes('.') ? external : name.host
     const direct: Peer = {
       port: port ?? (isSecure ? 443 : 80),
       tls: isSecure ? { name: host, verifies } : undefined,
-      origin: `${isSecure ? 'https' : 'http'}://${host}${port ? `:${port}` : ''}`,
+      origin: `${isSecure ? 'https' : 'http'}://${host === external ? urlHost(host) : host}${port ? `:${port}` : ''}`,
     }
-    if (service) return { ...direct, serviceId: service.id }
+    if (service) return { ...direct, serviceId: service.id, ...(external && { external }) }
     const own = [80, 443].includes(direct.port) ? ownRoute(name, uri, served.get(host) ?? []) : undefined
     if (own)
       return {
         ...direct,
         serviceId: own.service.id,
+        ...(own.external && { external: own.external }),
         port: own.port,
         protocol: own.route.options.protocol,
         tls: own.tls,

@@ -22,6 +22,7 @@ import { guardGaps } from '../../traefik/guard-gaps.ts'
 import { portMistakes } from '../../traefik/label-mistakes.ts'
 import type { StoreView } from '../store/types.ts'
 import { rankOf } from '../tasks/contests.ts'
+import { servingHost } from '../tasks/external.ts'
 import { getsTraffic } from '../tasks/serving.ts'
 import { exposedPorts, type LiveRoute, liveRoutes } from './live-routes.ts'
 import { chooseVersion, givenCertificate, resolvedSteps, taskTrust } from './route-objects.ts'
@@ -32,6 +33,8 @@ export interface RouteEntry<Server = Peer> extends Pick<LiveRoute, 'wanted'> {
   readonly service: Service
   readonly route: Route
   readonly steps: readonly Step<Server>[]
+  /** the host outside the cluster that gets the requests in place of tasks */
+  readonly external: string | undefined
   readonly port: number
   readonly tls: Trust | undefined
   /** Whether the route gets requests; false if an older service has the same route. */
@@ -124,19 +127,19 @@ function entryOf(
 ): RouteEntry<PeerName> {
   const problems = owner === service ? [] : [`service ${owner.spec.Name} has the same route, and gets its requests`]
   const failed = (message: string): undefined => void problems.push(message)
-  const resolve = () => ({ steps: resolvedSteps(view, service.spec, route), tls: taskTrust(view, service.spec, route) })
+  const external = servingHost(view, service)
+  const resolve = () => ({
+    steps: resolvedSteps(view, service.spec, route),
+    tls: taskTrust(view, service.spec, route, external),
+  })
   const { steps, tls } = orElse(resolve, failed) ?? { steps: [UNAVAILABLE], tls: undefined }
   const port = portOfRoute(route, ports)
-  problems.push(
-    ...portMistakes(
-      route,
-      route.port === DEFAULT_PORT ? [...new Set([...ports, ...exposedPorts(view.tasksOfService(service.id))])] : ports,
-    ),
-  )
+  const exposed = route.port === DEFAULT_PORT && !external ? exposedPorts(view.tasksOfService(service.id)) : []
+  problems.push(...portMistakes(route, [...new Set([...ports, ...exposed])], external))
   const given = orElse(() => givenCertificate(view, service.spec, route), failed)
   if (route.port === undefined && ports.length > 1 && !ports.includes(port))
     problems.push(`the container has the ports ${ports.join(', ')}: name one of them in the route`)
-  return { service, route, wanted, steps, port, tls, isActive: owner === service, given, problems }
+  return { service, route, wanted, steps, external, port, tls, isActive: owner === service, given, problems }
 }
 
 /**
@@ -160,7 +163,11 @@ function withPeers(
     if (!peer) return isAuth ? [UNAVAILABLE] : []
     const service = view.get('service', peer.serviceId ?? '')
     // If the server has no serving task, report that but keep the step: the proxy notices by itself when a task starts serving.
-    if (service && !view.tasksOfService(service.id).some((task) => task.httpRole && getsTraffic(task)))
+    if (
+      service &&
+      !peer.external &&
+      !view.tasksOfService(service.id).some((task) => task.httpRole && getsTraffic(task))
+    )
       report(`no task of ${service.spec.Name} takes requests of the proxy yet: see "swarmctl why ${service.spec.Name}"`)
     return [{ ...step, peer }]
   })

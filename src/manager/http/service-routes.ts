@@ -6,6 +6,7 @@ import { httpSettings } from '../../api/http/proxy-settings.ts'
 import { labelRoutes } from '../../api/http/route-labels.ts'
 import type { PublicPorts, Service } from '../../api/objects.ts'
 import { isFallback, type Route, type ServiceRoutes } from '../../api/routes/route.ts'
+import { externalHost } from '../../api/service-labels.ts'
 import { HTTP_LABEL } from '../../api/settings/routes.ts'
 import type { Labels, ServiceSpec } from '../../api/spec.ts'
 import { traefikRoutes } from '../../traefik/traefik-labels.ts'
@@ -89,7 +90,8 @@ export function changesRoutes({ objectKind, old, new: next }: StoreEvent, view: 
   } else if (old?.kind === 'service' && old.httpRole && old.liveSpecs) return true
   // Forward auth names its server by a service's name or alias, so changing a service without routes can change routes too.
   const asNamed = (one: StoreEvent['new']): string | false =>
-    one?.kind === 'service' && JSON.stringify([one.spec.Name, one.spec.TaskTemplate?.Networks, one.httpRole])
+    one?.kind === 'service' &&
+    JSON.stringify([one.spec.Name, one.spec.TaskTemplate?.Networks, one.httpRole, externalHost(one.spec.Labels)])
   const hasRole = [old, next].some((one) => one?.kind === 'service' && one.httpRole)
   const backends = view.httpBackends()
   if (backends.length > 0 && (hasRole || mayNameOthers(backends)) && asNamed(old) !== asNamed(next)) return true

@@ -55,7 +55,7 @@ function siteRoute(view: StoreView, entry: RouteEntry, all: readonly RouteEntry[
     backend: backendOf(entry),
   }
   const percent = other?.route.options.weight
-  if (!percent || !view.tasksOfService(other.service.id).some(getsTraffic)) return route
+  if (!percent || !(other.external || view.tasksOfService(other.service.id).some(getsTraffic))) return route
   return { ...route, canary: { percent, backend: backendOf(other) } }
 }
 
@@ -70,11 +70,12 @@ function isCanary({ route }: RouteEntry): boolean {
   return route.options.weight !== undefined
 }
 
-function backendOf({ service, port, tls, route }: RouteEntry): Backend {
+function backendOf({ service, external, port, tls, route }: RouteEntry): Backend {
   const { sticky, timeoutMs, protocol, proxyProtocol, hidesHost, compress } = route.options
   return {
     serviceId: service.id,
     service: service.spec.Name ?? '',
+    ...(external && { external }),
     port,
     sticky,
     compress,

@@ -9,6 +9,7 @@ import { olderSite } from '../../api/http/older-site.ts'
 import { DEFAULT_PROXY_SETTINGS, hasUpstreamProxy, proxySettings } from '../../api/http/proxy-settings.ts'
 import type { Site, SitesMessage } from '../../api/http/site.ts'
 import type { Task } from '../../api/objects.ts'
+import { externalHost } from '../../api/service-labels.ts'
 import type { Timer } from '../../lib/time/clock.ts'
 import type { Session } from '../dispatcher/session.ts'
 import type { SiteFeed, SiteFeedOptions } from '../dispatcher/site-feed.ts'
@@ -18,7 +19,7 @@ import { routeTable } from '../http/route-table.ts'
 import { changesRoutes } from '../http/service-routes.ts'
 import { siteOf } from '../http/sites.ts'
 import { ACCOUNT_ID, thumbprintOf } from '../http/web-certificates.ts'
-import type { StoreEvent } from '../store/types.ts'
+import type { StoreEvent, StoreView } from '../store/types.ts'
 import { getsTraffic, hasEndpoints } from '../tasks/serving.ts'
 
 /** Changes are collected for this long and then sent together, because finding the changed sites means deriving all of them. */
@@ -46,7 +47,9 @@ export class SiteDispatch implements SiteFeed {
   }
 
   observe(events: readonly StoreEvent[]): void {
-    if (events.some((event) => changesTasks(event) || changesRoutes(event, this.#options.view))) this.#flushSoon()
+    const { view } = this.#options
+    if (events.some((event) => changesTasks(event) || changesRoutes(event, view) || changesServingHost(event, view)))
+      this.#flushSoon()
   }
 
   routePortsOf(task: Task): OverlayEndpoint['routePorts'] {
@@ -137,4 +140,12 @@ function changesTasks({ old, new: next }: StoreEvent): boolean {
     return task.httpRole === 'proxy' ? hasEndpoints(task) : getsTraffic(task)
   })
   return before !== after
+}
+
+/** Whether a task of an external service has begun or ended. The task may be older than the service's routes, and so have no role. */
+function changesServingHost({ old, new: next }: StoreEvent, view: StoreView): boolean {
+  const [before, after] = [old, next].map((task) => task?.kind === 'task' && hasEndpoints(task))
+  const task = next ?? old
+  if (before === after || task?.kind !== 'task') return false
+  return externalHost(view.get('service', task.serviceId)?.spec.Labels) !== undefined
 }

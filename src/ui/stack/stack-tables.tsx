@@ -23,7 +23,7 @@ export function RouteTable({
 }): VNode {
   return (
     <Table label="routes" columns={['Address', 'Service', 'Port', 'Served by', 'Errors', 'Certificate']}>
-      {routes.map(({ URL, Service, ServiceID, Port, Tasks, Certificate, Errors, Problems }, index) => (
+      {routes.map(({ URL, Service, ServiceID, Port, Tasks, External, Certificate, Errors, Problems }, index) => (
         <tr key={`${ServiceID} ${index}`}>
           <th scope="row">
             {URL}
@@ -37,9 +37,7 @@ export function RouteTable({
             <a href={linkTo('service', Service)}>{shortName(Service, stack)}</a>
           </td>
           <td>{Port > 0 ? Port : '–'}</td>
-          <td>
-            <Badge word={countText(Tasks, 'task')} tone={Tasks > 0 ? 'good' : 'critical'} />
-          </td>
+          <td>{External ?? <Badge word={countText(Tasks, 'task')} tone={Tasks > 0 ? 'good' : 'critical'} />}</td>
           <td>
             {Errors ? (
               <>

@@ -74,7 +74,7 @@ export async function* answerCountStream(
       const counts = new Map<string, Answers>()
       for await (const lines of log.read(signal)) {
         for (const logged of lines.map(parseLogLine)) {
-          if (logged?.service !== service || logged.ts * 1e3 < sinceMs) continue
+          if (logged?.service !== service || logged.external || logged.ts * 1e3 < sinceMs) continue
           // Skip responses from the proxy itself, such as redirects: no task was involved.
           const address = typeof logged.upstream === 'string' ? addressKey(logged.upstream) : undefined
           if (address === undefined) continue

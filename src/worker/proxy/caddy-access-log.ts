@@ -1,6 +1,7 @@
 // Configures and parses Caddy's access log. Caddy writes and rotates the files itself, so it never waits for swarmd or the engine.
 
 import { type AccessEntry, CLIENT_LEFT } from '../../api/http/access-log.ts'
+import type { Backend } from '../../api/http/site.ts'
 import { tryJson } from '../../lib/encoding/try-json.ts'
 import { formatTime } from '../../lib/time/clock.ts'
 import type { CaddyRoute } from './caddy-routes.ts'
@@ -43,9 +44,16 @@ export const LOG_FIELDS: CaddyRoute = {
   handle: Object.entries(APPENDED).map(([key, value]) => ({ handler: 'log_append', key, value })),
 }
 
-/** A handler that tells the log which route and service have taken the request. */
-export function logAs(names: { readonly route?: string; readonly service: string }): object {
-  return { handler: 'vars', ...names }
+/**
+ * A handler that tells the log which route and service have taken the request. An outside host follows the service's name after a space,
+ * because a field of its own would cost every request of every route one more handler.
+ */
+export function logAs({ service = '', external }: Backend, route?: string): object {
+  return {
+    handler: 'vars',
+    ...(route !== undefined && { route }),
+    service: external ? `${service} ${external}` : service,
+  }
 }
 
 export interface LoggedRequest extends Partial<Record<keyof typeof APPENDED | 'user_id', unknown>> {
@@ -55,6 +63,8 @@ export interface LoggedRequest extends Partial<Record<keyof typeof APPENDED | 'u
   readonly duration: number
   readonly status: number
   readonly size: unknown
+  /** the host outside the cluster that the service stood for */
+  readonly external?: string | undefined
   readonly request: Partial<Record<'client_ip' | 'method' | 'host' | 'uri' | 'proto', unknown>>
 }
 
@@ -65,7 +75,10 @@ const MAX_SECONDS = 1e11
 export function parseLogLine(line: string): LoggedRequest | undefined {
   const logged = tryJson(line) as LoggedRequest | undefined
   const isWhole = logged?.request && [logged.ts, logged.duration, logged.status].every(isAmount)
-  return isWhole ? logged : undefined
+  if (!isWhole) return undefined
+  if (typeof logged.service !== 'string' || !logged.service.includes(' ')) return logged
+  const [service, external] = logged.service.split(' ')
+  return { ...logged, service, external }
 }
 
 export function statusOf({ status }: LoggedRequest): number {
@@ -86,6 +99,7 @@ export function accessEntry(logged: LoggedRequest): AccessEntry {
     DurationMs: Math.round(logged.duration * 1e6) / 1e3,
     Route: textOf(logged.route),
     Service: textOf(logged.service),
+    ...(logged.external && { External: textOf(logged.external) }),
     User: textOf(logged.user_id),
     UserAgent: textOf(logged.agent),
     Referer: textOf(logged.referer),

@@ -1,9 +1,10 @@
 // How Caddy passes a request to a task: which task it chooses, when it tries another one, and which responses it compresses.
 
 import { HOLD_MAX_MS } from '../../api/data-plane.ts'
-import { BACKEND_SUFFIX, HELD_PREFIX } from '../../api/http/backend-address.ts'
+import { BACKEND_SUFFIX, externalBackend, HELD_PREFIX } from '../../api/http/backend-address.ts'
 import { STICKY_COOKIE } from '../../api/http/route-labels.ts'
 import type { Backend } from '../../api/http/site.ts'
+import { urlHost } from '../../api/http/url-host.ts'
 import { quoted } from '../../api/routes/go-regex.ts'
 import { type Peer, type Trust, UNAVAILABLE } from '../../api/routes/route.ts'
 import { ONLY_CLIENT } from './caddy-front.ts'
@@ -65,6 +66,8 @@ export const UNPOOLED = { enabled: false } as const
 const NOT_CONNECTED = '^dial |no upstreams available$'
 /** A `retry_match` that matches no request. Without it, Caddy retries every failed GET, even one that a task has already received. */
 const ONLY_UNSENT: readonly object[] = [{ not: [{}] }]
+/** The `try_duration` of a single attempt. Caddy keeps the body for another handler only if some duration is set. */
+const ONCE = '1ns'
 
 /**
  * Restores the client's Via header, because the entry that Caddy adds to it stops nginx from compressing. The name in `delete` expands to
@@ -93,8 +96,7 @@ export interface Forwarding {
 export function forward(to: Backend, dialect: Dialect, { changes, isLastServer }: Forwarding): readonly object[] {
   const backend = { ...to, changes }
   if (backend.proxyProtocol && dialect === '2.6') return page(UNAVAILABLE.html)
-  // Caddy keeps the body for another attempt only if `try_duration` is set, so the first attempt gets 1 ns.
-  const first = reverseProxy(backend, dialect, isLastServer ? POOLED : UNPOOLED, '1ns')
+  const first = reverseProxy(backend, dialect, isLastServer ? POOLED : UNPOOLED, ONCE)
   const tryFor = (mostMs: number): object =>
     reverseProxy(backend, dialect, UNPOOLED, `${Math.min(backend.timeoutMs ?? mostMs, mostMs)}ms`)
   const later = onError(holdQuestion(backend, dialect), 'held', '^dial ', tryFor(HOLD_MAX_MS), tryFor(RETRY_MS))
@@ -116,13 +118,13 @@ function holdQuestion({ serviceId }: Backend, dialect: Dialect): object {
   return {
     handler: 'reverse_proxy',
     dynamic_upstreams: upstreamsNamed(`${HELD_PREFIX}${serviceId}`, 0, dialect),
-    load_balancing: { try_duration: '1ns', retry_match: ONLY_UNSENT },
+    load_balancing: { try_duration: ONCE, retry_match: ONLY_UNSENT },
   }
 }
 
 /** The common fields of a handler that sends a request to a server other than the route's tasks. */
-export function forwardToPeer({ serviceId = '', origin, port, protocol, tls }: Peer): object {
-  const backend = { serviceId, port, protocol, tls, timeoutMs: PEER_TIMEOUT_MS, compress: false, changes: {} }
+export function forwardToPeer({ serviceId = '', external, origin, port, protocol, tls }: Peer): object {
+  const backend = { serviceId, external, port, protocol, tls, timeoutMs: PEER_TIMEOUT_MS, compress: false, changes: {} }
   const proxy = reverseProxy(backend, 'current', UNPOOLED, `${RETRY_MS}ms`)
   if (serviceId) return proxy
   return { ...proxy, dynamic_upstreams: undefined, upstreams: [{ dial: `${new URL(origin).hostname}:${port}` }] }
@@ -138,14 +140,14 @@ function reverseProxy(
   keepAlive: object,
   tryDuration: string,
 ): object {
-  const { serviceId, port, timeoutMs, protocol, proxyProtocol, compress = true, tls, hidesHost, changes } = backend
+  const { timeoutMs, protocol, proxyProtocol, compress = true, tls, hidesHost, changes } = backend
   // Over TLS, Caddy would otherwise set Host to the task's address.
-  const host = hidesHost ? '{http.reverse_proxy.upstream.hostport}' : tls && '{http.request.hostport}'
+  const host = hidesHost ? ownHost(backend) : tls && '{http.request.hostport}'
   return {
     handler: 'reverse_proxy',
-    dynamic_upstreams: upstreamsNamed(serviceId, port, dialect),
+    dynamic_upstreams: upstreamsOf(backend, dialect),
     load_balancing: {
-      selection_policy: selectionPolicy(backend),
+      selection_policy: selectionPolicy(backend, tryDuration === ONCE),
       try_duration: tryDuration,
       try_interval: '100ms',
       retry_match: ONLY_UNSENT,
@@ -174,7 +176,22 @@ function reverseProxy(
   }
 }
 
-/** Back ends have only IPv4 addresses (see `backendAddress`), whatever their own networks have. Caddy 2.6 always asks for both families. */
+/** The Host header that names the server itself. */
+function ownHost({ external, port, tls }: Backend): string {
+  if (!external) return '{http.reverse_proxy.upstream.hostport}'
+  return port === (tls ? 443 : 80) ? urlHost(external) : `${urlHost(external)}:${port}`
+}
+
+/**
+ * Caddy never resolves an outside host itself, and dials no address from the label: the node's name server leaves out the addresses that
+ * would lead into the node or another stack. Such a host may have addresses of both families.
+ */
+function upstreamsOf({ serviceId, external, port }: Backend, dialect: Dialect): object {
+  if (!external) return upstreamsNamed(serviceId, port, dialect)
+  return { ...upstreamsNamed(externalBackend(serviceId, port), port, dialect), versions: undefined }
+}
+
+/** Tasks have only IPv4 addresses (see `backendAddress`), whatever their own networks have. Caddy 2.6 always asks for both families. */
 function upstreamsNamed(name: string, port: number, dialect: Dialect): object {
   const versions = dialect === 'current' ? { ipv4: true, ipv6: false } : undefined
   return { source: 'a', name: `${name}${BACKEND_SUFFIX}.`, port: String(port), refresh: '100ms', versions }
@@ -190,12 +207,11 @@ function tlsOf({ name, roots, verifies }: Trust): object {
 
 /**
  * How Caddy chooses a task. For a sticky service, a cookie keeps each client on one task. The cookie's value is a hash of the task's
- * address, the same on every node.
+ * address, the same on every node. An outside host is first tried at its first address, because Go sorts those last that it has no route to.
  */
-function selectionPolicy(backend: Backend): object {
-  return backend.sticky
-    ? { policy: 'cookie', name: cookieOf(backend), secret: backend.serviceId }
-    : { policy: 'random' }
+function selectionPolicy(backend: Backend, isFirstAttempt: boolean): object {
+  if (backend.sticky) return { policy: 'cookie', name: cookieOf(backend), secret: backend.serviceId }
+  return { policy: backend.external && isFirstAttempt ? 'first' : 'random' }
 }
 
 /** A matcher for the clients that this sticky service has served. */

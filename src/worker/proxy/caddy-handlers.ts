@@ -13,7 +13,7 @@ export function routeHandlers({ url, steps, backend, canary }: SiteRoute, dialec
   const main = { ...backend, sticky: backend.sticky ?? canary?.backend.sticky }
   const forwarding = { changes: lateChanges(steps), isLastServer: !steps.some(({ kind }) => kind === 'error-pages') }
   return [
-    { handle: [logAs({ route: url ?? '', service: backend.service ?? '' })] },
+    { handle: [logAs(backend, url ?? '')] },
     ...steps.flatMap((step, index) => stepRoutes(step, index, dialect)),
     ...adoptSharedCookie(main),
     ...plainStickyCookie(main),
@@ -44,7 +44,7 @@ function canaryRoutes(
     ...(main.sticky && percent < 100 ? byCookie : []),
     {
       match: [{ vars: { canary: ['yes'] } }],
-      handle: [logAs({ service: backend.service ?? '' }), ...forward(canary, dialect, forwarding)],
+      handle: [logAs(backend), ...forward(canary, dialect, forwarding)],
     },
   ]
 }

@@ -51,7 +51,7 @@ function allRoutes(view: StoreView, nowMs: number, verbosity: Verbosity): readon
     const state = told(certificateState(view, host, routes, nowMs), verbosity)
     const overruled = new Map(overruledCertificates(view, routes).map(({ loser, text }) => [loser, [text]]))
     return routes.entries.map((entry): RouteJson => {
-      const { service, route, steps, port, tls, problems } = entry
+      const { service, route, steps, external, port, tls, problems } = entry
       const outcome = older && olderOutcome({ when: route.when, steps, tls })
       const secure = route.scheme === 'https' ? state : undefined
       // If the route restricts access, the warning about proxies on down nodes comes early in `Problems`, because `route ls` shows only the
@@ -66,6 +66,7 @@ function allRoutes(view: StoreView, nowMs: number, verbosity: Verbosity): readon
         Port: port,
         Options: routeFeatures(route),
         Tasks: view.tasksOfService(service.id).filter((task) => task.httpRole && getsTraffic(task)).length,
+        ...(external && { External: external }),
         ...(secure && { Certificate: secure.json }),
         ...(errors && { Errors: errors.json }),
         Problems: [
@@ -96,11 +97,11 @@ export function whyRoutes(view: StoreView, service: Service, nowMs: number): rea
     ]
   const routes = service.httpRole ? listRoutes(view, nowMs).filter(({ ServiceID }) => ServiceID === service.id) : []
   const problems = [...new Set(routes.flatMap(({ Problems }) => Problems))].slice(0, MAX_LINES)
-  const lines = routes.slice(0, MAX_LINES).map(({ URL, Port, Certificate }) => {
+  const lines = routes.slice(0, MAX_LINES).map(({ URL, Port, External, Certificate }) => {
     const certificate = Certificate
       ? `; its certificate (${Certificate.Issuer}) is valid until ${Certificate.Expires}`
       : ''
-    return `${URL} leads to port ${Port}${certificate}`
+    return `${URL} leads to port ${Port}${External ? ` of ${External}` : ''}${certificate}`
   })
   const { spec } = storedObject(view, service)
   const misplaced = misplacedLabels(spec, httpSettings(whole.cluster()?.spec).readsTraefik)
