@@ -63,7 +63,14 @@ const POOLED = { idle_timeout: '750ms', max_idle_conns_per_host: 64 } as const
  * application's 200 could be mistaken for a successful login.
  */
 export const UNPOOLED = { enabled: false } as const
-const NOT_CONNECTED = '^dial |no upstreams available$'
+const NO_UPSTREAMS = 'no upstreams available$'
+const NOT_CONNECTED = `^dial |${NO_UPSTREAMS}`
+/** The error for an outside host. Caddy's own 503 would tell the client that the service has no running task. */
+const NO_ADDRESS = {
+  handler: 'error',
+  status_code: 502,
+  error: '{http.vars.service}: the host has no address, or only refused ones',
+} as const
 /** A `retry_match` that matches no request. Without it, Caddy retries every failed GET, even one that a task has already received. */
 const ONLY_UNSENT: readonly object[] = [{ not: [{}] }]
 /** The `try_duration` of a single attempt. Caddy keeps the body for another handler only if some duration is set. */
@@ -99,8 +106,10 @@ export function forward(to: Backend, dialect: Dialect, { changes, isLastServer }
   const first = reverseProxy(backend, dialect, isLastServer ? POOLED : UNPOOLED, ONCE)
   const tryFor = (mostMs: number): object =>
     reverseProxy(backend, dialect, UNPOOLED, `${Math.min(backend.timeoutMs ?? mostMs, mostMs)}ms`)
-  const later = onError(holdQuestion(backend, dialect), 'held', '^dial ', tryFor(HOLD_MAX_MS), tryFor(RETRY_MS))
   const fail = { handler: 'error', status_code: '{http.error.status_code}', error: '{http.error.message}' }
+  const later = backend.external
+    ? onError(tryFor(RETRY_MS), 'unresolved', NO_UPSTREAMS, NO_ADDRESS, fail)
+    : onError(holdQuestion(backend, dialect), 'held', '^dial ', tryFor(HOLD_MAX_MS), tryFor(RETRY_MS))
   return [onError(first, 'unsent', NOT_CONNECTED, later, fail)]
 }
 
