@@ -11,6 +11,9 @@ import { newHostCertificate, newWebRoot } from '../../src/manager/http/web-certi
 import { Cluster } from '../e2e/support/cluster.ts'
 import { Web } from '../e2e/support/web.ts'
 
+/** On loopback, so that the node asks no registry outside. */
+const PROXY_IMAGE = '127.0.0.1:5000/caddy:lab'
+
 const name = 'e2eoutside'
 const dir = defaultLabDir(name)
 t.setTimeout(1_200_000)
@@ -20,7 +23,8 @@ const n1 = lab.host('n1')
 await n1.exec(['sh', '-c', `rm -f /etc/resolv.conf; echo nameserver ${lab.clientAddress} >/etc/resolv.conf`])
 await n1.startSwarmd()
 const web = new Web(await Cluster.form(lab))
-await web.set('image=caddy:lab', 'traefik-labels=on')
+await n1.docker(['tag', 'caddy:lab', PROXY_IMAGE])
+await web.set(`image=${PROXY_IMAGE}`, 'traefik-labels=on')
 
 const context = { nowMs: Date.now(), random: new SeededRandom(1) }
 const root = newWebRoot('outside', context)
@@ -108,7 +112,7 @@ t.test("with Traefik's passhostheader=false, the server is called by its own nam
 t.test('a program on the node takes over from a task, and serves as an auth server', async (t) => {
   const run = ['run', '-d', '--pull=never', '--network=host', '-e', 'NAME=on the node', 'echo:1']
   t.equal((await n1.docker(run)).code, 0)
-  await web.create('app', ...labels('io.swarmctl.http=app.test:8080'))
+  await web.create('app', ...labels('io.swarmctl.pull-policy=never', 'io.swarmctl.http=app.test:8080'))
   t.equal((await web.echo('https://app.test')).name, 'app')
   await web.swarmctl('service', 'update', '-d', '--replicas=0', `--label-add=io.swarmctl.external=${n1.address}`, 'app')
   await web.waitFor('the program answers', async () => (await web.echo('https://app.test')).name === 'on the node')
@@ -133,8 +137,8 @@ async function untilRefused(url: string, service: string): Promise<void> {
 t.test(
   'the proxy does not follow a name to a refused address, and serves again when the name is repaired',
   async (t) => {
-    await web.swarmctl('network', 'create', '-d', 'overlay', '--subnet=10.77.0.0/24', 'private')
-    for (const refused of ['127.0.0.1', '10.77.0.5']) {
+    await web.swarmctl('network', 'create', '-d', 'overlay', '--subnet=10.201.0.0/24', 'private')
+    for (const refused of ['127.0.0.1', '10.201.0.5']) {
       await resolveTo(refused)
       await untilRefused('https://nas.shop.test', 'nas box.shop.test')
       await resolveTo(lab.clientAddress)
