@@ -2,13 +2,15 @@
 // period counts at once. Failures after that period count only from the second one on, because a single one may have nothing to do with the
 // new version.
 
+import type { ServiceSpec } from '../../api/spec.ts'
+import { SERVICE } from '../../api/settings/services.ts'
 import { endsWithExit, exitMeaning, exitsOnPurpose } from '../../api/convergence/exit-meaning.ts'
 import { isBeforeTurn, serves } from '../../api/convergence/slot-task.ts'
 import { checkWaitMs } from '../../api/early-health.ts'
 import { closedText, isClosed } from '../../api/listening.ts'
 import type { Service, Task, TaskOrigin, UpdateProgress } from '../../api/objects.ts'
 import { withCause } from '../../api/observe/task-cause.ts'
-import { progressDeadlineMs } from '../../api/service-labels.ts'
+import { externalHost, progressDeadlineMs } from '../../api/service-labels.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import { parseTime } from '../../lib/time/clock.ts'
 import { endOfWatch, isFromTheFuture } from '../loop/waits.ts'
@@ -148,8 +150,8 @@ export function actOnFailure(plan: ServicePlan, cause: string, updateProgress: U
   // Never roll back a migration, because that would run the old migration again.
   const rollsBack = plan.settings.failureAction === 'rollback' && !plan.isMigration
   const target = rollsBack && !isRollingBack(service) ? service.previousSpec : undefined
-  const loss = plan.lossOf(target)
-  if (target && !loss) {
+  const obstacle = target && obstacleToRollback(plan, target)
+  if (target && !obstacle) {
     const rolledBack: Partial<Service> = {
       spec: target,
       // `Store.apply` replaces 0 with a new version, so that earlier failures of tasks with the same spec do not count.
@@ -165,8 +167,15 @@ export function actOnFailure(plan: ServicePlan, cause: string, updateProgress: U
     return
   }
   const what = rollsBack && isRollingBack(service) ? 'rollback' : 'update'
-  const why = loss ? `; it is not rolled back, because the previous spec needs ${loss}` : ''
+  const why = obstacle ? `; it is not rolled back, because ${obstacle}` : ''
   pause(plan, `${what} paused ${cause}${why}`, updateProgress)
+}
+
+function obstacleToRollback(plan: ServicePlan, target: ServiceSpec): string | undefined {
+  if (externalHost(target.Labels) !== externalHost(plan.service.spec.Labels))
+    return `only a manual rollback changes ${SERVICE.external.label}: writes since the move would be left behind`
+  const loss = plan.lossOf(target)
+  return loss && `the previous spec needs ${loss}`
 }
 
 function pause(plan: ServicePlan, Message: string, updateProgress: UpdateProgress | undefined): void {

@@ -1,6 +1,8 @@
 // Rolls back a failed release. The rollback changes only the release's services, and keeps numbers of replicas that a user or an autoscaler
-// has chosen.
+// has chosen. It never leads a service's names into or out of the cluster, because the side that they lead to may have taken writes.
 
+import { SERVICE } from '../../api/settings/services.ts'
+import { externalHost } from '../../api/service-labels.ts'
 import type { Release, Revision, Service } from '../../api/objects.ts'
 import type { ReleaseStep } from '../../api/releases/records.ts'
 import type { ServiceMode } from '../../api/spec.ts'
@@ -14,6 +16,7 @@ import { type Draft, nextTransaction } from './new-release.ts'
 import { restoringSteps } from './release-steps.ts'
 
 const MAX_NAMED = 3
+const WHY_UNCHANGED = `because only a manual rollback changes ${SERVICE.external.label}: writes since the move would be left behind`
 
 /**
  * One transaction ends the failed release and stores the next one.
@@ -27,30 +30,47 @@ export function startAutomaticRollback(
 ): Decision {
   const { stack, number, user, asker, isDetached } = failed
   const named = new Set(failed.steps.flatMap((step) => (isHotfixed(view, failed, step) ? [] : step.service)))
-  const revisions = new Map([...returnPoints(view, failed, base)].filter(([name]) => named.has(name)))
-  const others = [...lastingServices(view, stack)].flatMap(([name, service]) => (named.has(name) ? [] : [service]))
+  const services = lastingServices(view, stack)
+  const points = returnPoints(view, failed, base)
+  const moved = [...named].filter((name) => services.has(name) && hasOtherHost(services.get(name), points.get(name)))
+  const isReturned = (name: string): boolean => named.has(name) && !moved.includes(name)
+  const revisions = new Map([...points].filter(([name]) => isReturned(name)))
+  const others = [...services].flatMap(([name, service]) => (isReturned(name) ? [] : [service]))
   const contents = [...revisions.values(), ...others]
   const newer = contents.filter(({ spec }) => {
     const old = lastingRevisions(view, base).get(spec.Name ?? '')
     return !old || !isSameVersion(old.spec, spec)
   })
-  const kept = newer.map(({ spec }) => spec.Name ?? '')
+  const kept = newer.map(({ spec }) => spec.Name ?? '').filter((name) => !moved.includes(name))
+  const message = [
+    ...(kept.length > 0 ? [`keeps later changes of ${someOf(kept, MAX_NAMED)}`] : []),
+    ...(moved.length > 0 ? [`leaves ${someOf(moved, MAX_NAMED)} unchanged, ${WHY_UNCHANGED}`] : []),
+  ].join(', and ')
   const draft: Draft = {
     id: context.random.id(),
     stack,
     cause: 'take-back',
     restores: base.number,
-    ...(kept.length > 0 && { message: `keeps later changes of ${someOf(kept, MAX_NAMED)}` }),
+    message,
     user,
     ...(asker && { asker }),
     isDetached,
-    steps: restoringSteps(view, stack, revisions).filter(({ service }) => named.has(service)),
+    steps: [
+      ...restoringSteps(view, stack, revisions).filter(({ service }) => isReturned(service)),
+      // Without a step, the rollback would become a good release although such a service fails.
+      ...moved.map((service): ReleaseStep => ({ service, action: 'keep', state: 'applied' })),
+    ],
     contents,
   }
   return {
     transactions: [nextTransaction(view, draft, context, failed)],
     done: { message: 'release is taken back', fields: { stack, number, to: base.number } },
   }
+}
+
+/** Whether the two differ in the host outside the cluster. A missing one has none. */
+function hasOtherHost(one: Service | Revision | undefined, other: Revision | undefined): boolean {
+  return externalHost(one?.spec.Labels) !== externalHost(other?.spec.Labels)
 }
 
 /** Whether a service that the release does not change was updated from outside during the release. */
@@ -72,7 +92,10 @@ function returnPoints(view: StoreView, failed: Release, base: Release): Readonly
         returnPoint(view, base, since, name, service),
         isScaled ? service.spec.Mode : undefined,
       )
-      return revision ? [[name, revision] as const] : []
+      // A service that the release has removed returns on the side on which it was last.
+      const last = service ? undefined : lastingRevisions(view, since.at(-1) ?? base).get(name)
+      const point = last && hasOtherHost(last, revision) ? last : revision
+      return point ? [[name, point] as const] : []
     }),
   )
 }
@@ -125,7 +148,7 @@ function returnPoint(
  */
 function withScale(revision: Revision | undefined, Mode: ServiceMode | undefined): Revision | undefined {
   if (!revision?.spec.Mode?.Replicated || !Mode?.Replicated || specsEqual(Mode, revision.spec.Mode)) return revision
-  return { ...revision, spec: { ...revision.spec, Mode } }
+  return externalHost(revision.spec.Labels) ? revision : { ...revision, spec: { ...revision.spec, Mode } }
 }
 
 /**

@@ -1,5 +1,6 @@
 // Reads from the services and their tasks how far each step of a release has come.
 
+import { isMoveOverdue, movingOut } from './moving-out.ts'
 import { failedDependency, type Stage } from '../../api/convergence/service-watch.ts'
 import type { Release, Service, Task } from '../../api/objects.ts'
 import { withCause } from '../../api/observe/task-cause.ts'
@@ -73,6 +74,12 @@ export function evaluateSteps(observation: Observation, watches: StepWatches, no
     if (awaited) {
       nextLookMs = Math.min(nextLookMs, nowMs + POLL_MS)
       return inState(step, 'applied', `stopped until the step ${awaited.serviceName} has ended`)
+    }
+    const move = movingOut(view, service)
+    if (move) {
+      if (step.state === 'failed') return step
+      nextLookMs = Math.min(nextLookMs, nowMs + POLL_MS)
+      return inState(step, isMoveOverdue(view, release, service, nowMs) ? 'failed' : 'applied', move)
     }
     if (step.recheckedAt) {
       const next = recheckedStep(observation, step, service, nowMs)
@@ -159,7 +166,8 @@ export function lateStep({ view, services }: Observation, step: ReleaseStep, rea
   const service = step.state === 'applied' ? services.get(step.service) : undefined
   const task =
     service && newest(view.tasksOfService(service.id).filter(step.recheckedAt ? isInTrouble : failsItsFirstCheck))
-  return { ...inState(step, 'failed', reason), timedOut: true, ...(task && { taskId: task.id }) }
+  const move = service && movingOut(view, service)
+  return { ...inState(step, 'failed', move ? `${reason}: ${move}` : reason), timedOut: true, ...(task && { taskId: task.id }) }
 }
 
 /** The state `failed` does not tell whether the step has created its service, so note that while the service exists. */

@@ -1,5 +1,6 @@
 // Decides what a release does with each service.
 
+import { externalHost } from '../../api/service-labels.ts'
 import { releaseSteps } from '../../api/hooks/pre-start.ts'
 import type { Release, Revision, Service } from '../../api/objects.ts'
 import type { ReleaseStep } from '../../api/releases/records.ts'
@@ -50,7 +51,9 @@ export function plannedSteps(
   const own = specs.map((spec): ReleaseStep => {
     const name = spec.Name ?? ''
     const service = services.get(name)
-    if (runsPreStart(spec, service) || (service && hasSkippedPreStart(view, stack, service)))
+    const hasPreStart = runsPreStart(spec, service) || (service && hasSkippedPreStart(view, stack, service))
+    // A service that stands for a host outside the cluster starts nothing, and its image may not exist.
+    if (hasPreStart && !externalHost(spec.Labels))
       return { ...step(name, service ? 'update' : 'create'), runsPreStart: true }
     if (!service) return step(name, 'create')
     return step(name, isRetried(service) || !isSameSpec(service.spec, spec) ? 'update' : 'keep')

@@ -1,6 +1,7 @@
 // Decides which steps of a release wait for others (depends_on). The scheduler delays only a service's first tasks, and only until a
 // dependency runs in any version. In a release, a service must also wait for the dependency's new version.
 
+import { externalHost } from '../../api/service-labels.ts'
 import { dependenciesOf } from '../../api/depends-on.ts'
 import type { ReleaseStep } from '../../api/releases/records.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
@@ -39,7 +40,9 @@ export function holdersIn(
     const isPlain = dependenciesOf(specOf(step.service)?.Labels).every(
       ({ service, condition }) => service !== other.service || condition === 'started',
     )
-    return isPlain && !other.runsPreStart && spec !== undefined && wantsNoTask(view, spec)
+    // A client's new version expects the name to lead to the outside already.
+    if (spec === undefined || externalHost(spec.Labels)) return false
+    return isPlain && !other.runsPreStart && wantsNoTask(view, spec)
   }
   const heldBy = (step: ReleaseStep, other: ReleaseStep): readonly ReleaseStep[] => {
     // Ignore dependencies within a cycle, which would deadlock.

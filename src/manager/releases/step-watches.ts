@@ -1,6 +1,7 @@
 // Evaluates the services of releases with the same code and texts that swarmctl uses while it waits for a service to converge. A new leader
 // starts its watches anew, which may delay a step's result but does not change it.
 
+import { movingOut } from './moving-out.ts'
 import { ServiceWatch, type Stage } from '../../api/convergence/service-watch.ts'
 import type { NodeJson, TaskJson } from '../../api/docker-json.ts'
 import type { Release, Service, Task } from '../../api/objects.ts'
@@ -117,6 +118,7 @@ export class StepWatches {
 
 /** Whether the service runs as its spec says, and no update is under way. */
 export function isSteady(view: StoreView, service: Service, wallMs: number): boolean {
+  if (movingOut(view, service)) return false
   const json = serviceJson(service)
   const watch = new ServiceWatch({ before: json.Spec, rollbackWanted: true, isGlance: true })
   return (

@@ -1,6 +1,8 @@
 // Waits until a service has converged and its tasks have stayed up for the monitor period (--update-monitor). The
 // commands `service create`, `update`, `scale` and `rollback` wait unless the user gives --detach.
 
+import { externalHost } from '../../../api/service-labels.ts'
+import { waitForMoveOut } from './wait-for-move-out.ts'
 import { ServiceWatch, type WatchOptions } from '../../../api/convergence/service-watch.ts'
 import type { NodeJson, ServiceJson, TaskJson } from '../../../api/docker-json.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
@@ -146,6 +148,8 @@ async function waitUntilStopped(
   service: ServiceJson,
   display: ProgressDisplay | undefined,
 ): Promise<boolean> {
+  const host = externalHost(service.Spec.Labels)
+  if (host !== undefined) return await waitForMoveOut(context, service, host, display)
   const filters = { service: { [service.ID]: true } } as const
   const end = await waitForStop(context, { of: 'service', services: [service], filters }, display)
   if (end.kind !== 'stuck') return end.kind === 'stopped'

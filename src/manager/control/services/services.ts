@@ -1,5 +1,6 @@
 // Creates, updates, rolls back, removes and lists services.
 
+import { externalMoveWarnings } from './external-move-warnings.ts'
 import { hasFeature } from '../../../api/feature-levels.ts'
 import type { Service } from '../../../api/objects.ts'
 import { ADMIN, type Rights } from '../../../api/rbac/rights.ts'
@@ -163,6 +164,7 @@ export function specWarnings(
       ...engineWarnings(view, spec),
       ...scaleDownWarnings(view, spec),
       ...scaleUpWarnings(view, spec),
+      ...externalMoveWarnings(view, spec),
       ...ofRoutes,
     ]),
   ]

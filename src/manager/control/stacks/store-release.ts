@@ -1,5 +1,6 @@
 // The requests that store a release: deploy and rollback. They check everything first, and leave the rest to the release controller.
 
+import { externalMoveWarnings } from '../services/external-move-warnings.ts'
 import { userName } from '../../../api/audit.ts'
 import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
 import { LIMITS } from '../../../api/limits.ts'
@@ -106,7 +107,7 @@ export async function rollBackRelease(
   const isRepeated = view.get('release', context.objectId) !== undefined
   if (checkOnNodes && !isRepeated) await checkOnNodes(rollbackTarget(view, view.releasesOf(stack), request.Number))
   const asker: Asker = { caller, rights: rightsFor('rollback', rights) }
-  let ofScale: readonly string[] = []
+  let ofChanges: readonly string[] = []
   const stored = await store(context, caller, stack, (now): Intent => {
     const history = now.releasesOf(stack)
     const target = rollbackTarget(now, history, request.Number)
@@ -118,7 +119,7 @@ export async function rollBackRelease(
     const contents = [...lastingRevisions(now, target).values()]
     const specs = contents.map(({ spec }) => spec)
     checkSteps(now, asker, stack, steps, specs)
-    ofScale = specs.flatMap((spec) => scaleDownWarnings(now, spec))
+    ofChanges = specs.flatMap((spec) => [...scaleDownWarnings(now, spec), ...externalMoveWarnings(now, spec)])
     return {
       cause: 'rollback',
       restores: target.number,
@@ -132,7 +133,7 @@ export async function rollBackRelease(
   const stopped = specs.flatMap(({ Name = '' }) => (view.byName('service', Name)?.stopped ? Name : []))
   const ofStop =
     stopped.length > 0 ? [`these services stay stopped until \`swarmctl compose start\`: ${stopped.join(', ')}`] : []
-  const warnings = [...rollbackWarnings(view, stack, specs), ...ofScale, ...ofStop]
+  const warnings = [...rollbackWarnings(view, stack, specs), ...ofChanges, ...ofStop]
   return { ...stored, warnings: new Map([[specs[0]?.Name ?? '', warnings]]) }
 }
 

@@ -149,9 +149,10 @@ async function followAutomaticRollback(
         ...(await runningJobs(context, release)),
       ],
     }
-  if (release.State === 'running') return { lines: [`The rollback to ${target} continues in the background.`, ...note] }
+  const notes = [...(release.Message ? [`The rollback ${printable(release.Message)}.`] : []), ...note]
+  if (release.State === 'running') return { lines: [`The rollback to ${target} continues in the background.`, ...notes] }
   const end = `The rollback to ${target} has ${release.State === 'failed' ? 'failed too' : 'not ended'}: \`${PROGRAM} stack ps ${release.Stack}\` shows what runs.`
-  return { lines: [end, ...note], failure: failureOf(watched, 0) }
+  return { lines: [end, ...notes], failure: failureOf(watched, 0) }
 }
 
 /** Describes the stack's jobs that are still running, because an automatic rollback lets a migration finish. */

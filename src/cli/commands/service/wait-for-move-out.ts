@@ -1,0 +1,67 @@
+// Waits until the names of a service lead to the host outside the cluster. Unlike a scale to 0, this also waits for a task on a node that
+// is down, because the names do.
+
+import type { NodeJson, ServiceJson, TaskJson } from '../../../api/docker-json.ts'
+import { LAST_TASK_MS, type LastTask, lastTaskText } from '../../../api/external/last-task-text.ts'
+import { isTerminal } from '../../../api/spec.ts'
+import { poll } from '../../../lib/async/poll.ts'
+import { printable } from '../../../lib/text/escape-units.ts'
+import { NoProgressTimer, noProgressText } from '../../../lib/time/no-progress.ts'
+import type { Context } from '../../command.ts'
+import type { ApiClient } from '../../docker/client.ts'
+import { RetryingReader } from '../../docker/retrying-reader.ts'
+import { CliError } from '../../line/cli-error.ts'
+import type { ProgressDisplay } from '../../output/progress-display.ts'
+import { stopMs } from '../wait-for-stop.ts'
+
+const POLL_MS = 200
+
+/**
+ * @returns false after Ctrl-C
+ * @throws {CliError} if a task does not end
+ */
+export async function waitForMoveOut(
+  context: Context,
+  { ID, Spec, PreviousSpec = Spec }: ServiceJson,
+  host: string,
+  display: ProgressDisplay | undefined,
+): Promise<boolean> {
+  const client = await context.client()
+  const reader = new RetryingReader(context.clock)
+  const noProgress = new NoProgressTimer()
+  const limitMs = LAST_TASK_MS + stopMs(PreviousSpec.TaskTemplate, PreviousSpec.Labels)
+  let awaited: ReadonlySet<string> | undefined
+  let isShown = false
+  const hasMoved = await poll(context.clock, { everyMs: POLL_MS, signal: context.interrupted() }, async () => {
+    const all = await reader.read(() => tasksThatMayRun(client, ID, Spec.Name ?? ID))
+    if (!all) return undefined
+    // Later tasks are those of somebody else's update, which has removed the label again.
+    awaited ??= new Set(all.map(({ id }) => id))
+    const left = all.filter(({ id }) => awaited?.has(id))
+    const wait = lastTaskText(host, left)
+    if (wait === undefined) {
+      if (isShown) display?.update({ id: 'tasks', action: 'all stopped' })
+      return true
+    }
+    display?.update({ id: 'tasks', action: printable(wait) })
+    isShown = true
+    if (noProgress.lastedMs(String(left.length), reader.nowMs()) < limitMs) return undefined
+    throw new CliError(`${noProgressText(limitMs)}: ${printable(wait)}`)
+  })
+  return hasMoved === true
+}
+
+async function tasksThatMayRun(
+  client: ApiClient,
+  serviceId: string,
+  service: string,
+): Promise<readonly (LastTask & { readonly id: string })[]> {
+  const tasks = await client.json<TaskJson[]>('GET', '/tasks', { filters: { service: { [serviceId]: true } } })
+  const nodes = await client.json<NodeJson[]>('GET', '/nodes')
+  return tasks.flatMap(({ ID: id, NodeID, Slot, Status }) => {
+    if (!NodeID || isTerminal(Status.State)) return []
+    const node = nodes.find(({ ID }) => ID === NodeID)
+    const isNodeDown = node?.Status?.State === 'down'
+    return { id, name: `${service}.${Slot}`, node: node?.Description?.Hostname ?? NodeID, isNodeDown }
+  })
+}
