@@ -1,5 +1,6 @@
 // Releases and rollbacks of a service that moves out of the cluster, and back.
 
+import { aNetwork } from '../support/objects.ts'
 import t from 'tap'
 import { externalHost } from '../../src/api/service-labels.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
@@ -113,6 +114,8 @@ t.test('a manual rollback brings the tasks back after an automatic one has left 
 
 t.test('a service that the failed release has pruned returns on the side on which it was last', async (t) => {
   const stack = await ReleasedStack.start(t)
+  const ingress = aNetwork('ingress', { spec: { Name: 'ingress', Ingress: true } })
+  await stack.cluster.write([{ kind: 'create', object: ingress }])
   const routed = (spec: ServiceSpec): ServiceSpec => ({ ...spec, Labels: { ...spec.Labels, 'io.swarmctl.http': 'http://db.test:80' } })
   await stack.deploy([routed(inside()), shopService('web', 'ok:v1')])
   await stack.deploy([routed(outside()), shopService('web', 'broken')], ROLLS_BACK)

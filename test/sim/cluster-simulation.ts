@@ -1,6 +1,7 @@
 // A whole simulated cluster: production's managers and workers on simulated machines, network and time, with users and faults, all from
 // one seed. A phase without faults is followed by one with faults. Then all faults end, and the cluster has to converge.
 
+import { ExternalWatch } from './checks/cluster-external.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import { AvailabilityWatch } from './checks/cluster-availability.ts'
 import { CauseWatch } from './checks/cluster-causes.ts'
@@ -149,6 +150,7 @@ class ClusterSimulation {
     this.#starting = new StartingTasksWatch(cluster)
     if (profile.hasHooks) new HookWatch(cluster).begin()
     if (profile.hasCauses) new CauseWatch(cluster).begin()
+    if (profile.movesOut) new ExternalWatch(cluster, this.#client).begin()
     new KillWatch(cluster).begin(profile.hasCauses === true)
     this.#rbacRandom = random.fork()
     if (Number.isFinite(profile.rbacEveryMs)) this.#rbacUsers = new RbacUsers(cluster, requests, random.fork())

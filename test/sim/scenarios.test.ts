@@ -108,6 +108,7 @@ const OF_STACKS: Cases = {
   'a database stops for a one-shot service that may start a server': { name: 'server step', migration: 'one-shot' },
   'and for such a pre_start step': { name: 'server step', migration: 'pre_start' },
   'volumes that a service joins come together, and stay so in a drain': { name: 'joined volumes' },
+  'a database moves out, and only a manual rollback returns it to its volume': { name: 'move out and back' },
   'an automatic rollback keeps a hotfix': { name: 'automatic rollback after a hotfix', order: 'start-first' },
 }
 
@@ -139,6 +140,7 @@ for (const [fact, given] of Object.entries(CASES)) {
       ...ONLY_THE_SCENARIO,
       scenario,
       ...(fact in OF_STACKS && { releaseEveryMs: 60_000 }),
+      ...(scenario.name === 'move out and back' && { movesOut: true as const }),
       ...(needsFollowers && scenario.victim !== 'leader' && { managers: 3, workers: 1 }),
     }
     const { failure, lastEvents, marks } = await simulateCluster({ seed: 1, profile })

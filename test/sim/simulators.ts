@@ -47,6 +47,7 @@ const BY_KIND = {
   causes: (options) => simulateCluster({ ...options, profile: { hasCauses: true, badImageRate: 0.6 } }),
   clocks: (options) => simulateCluster({ ...options, profile: { setsClocks: true, volumeOperationShare: 0 } }),
   releases: (options) => simulateCluster({ ...options, drawProfile: drawReleaseProfile }),
+  external: (options) => simulateCluster({ ...options, drawProfile: drawReleaseProfile, profile: { movesOut: true } }),
   resume: (options) => simulateCluster({ ...options, drawProfile: drawResumeProfile }),
   certificates: simulateCertificates,
   routes: simulateRoutes,

@@ -20,6 +20,7 @@ const RUNS: Readonly<Record<Kind, number>> = {
   clocks: 2,
   resume: 2,
   releases: 10,
+  external: 4,
   certificates: 2,
   routes: 2,
   paths: 8,
@@ -39,6 +40,7 @@ const LIKE_CLUSTER: readonly Kind[] = [
   'causes',
   'clocks',
   'releases',
+  'external',
   'resume',
 ]
 

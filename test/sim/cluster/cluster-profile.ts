@@ -18,6 +18,8 @@ export interface ClusterProfile {
   readonly scenario?: Readonly<Record<string, unknown>>
   /** average time between the commands of a stack's pipelines; undefined means that there are none */
   readonly releaseEveryMs?: number
+  /** the pipelines also move a service out of the cluster and back */
+  readonly movesOut?: true
   /** average time between the commands about backups, and the faults of their store; undefined means that there are none */
   readonly backupEveryMs?: number
   readonly managers: number

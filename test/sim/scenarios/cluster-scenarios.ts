@@ -1,6 +1,8 @@
 // Scenarios: one command at a time on a service that has settled, and time for all its consequences. Random users are too hasty for that.
 // A scenario only sets the stage; the watches of the client check it, as they check everything else.
 
+import type { ClusterProfile } from '../cluster/cluster-profile.ts'
+import { EXTERNAL_SCENARIOS } from './scenario-external.ts'
 import type { SeededRandom } from '../../../src/lib/random.ts'
 import type { Program } from '../cluster/cluster-programs.ts'
 import { BIND_SCENARIOS } from './scenario-binds.ts'
@@ -28,7 +30,7 @@ const WITHOUT_RELEASES = {
   ...HOSTNAME_SCENARIOS,
 }
 const WITH_RELEASES = { ...RELEASE_SCENARIOS, ...SERVER_STEP_SCENARIOS }
-const SCENARIOS = { ...WITHOUT_RELEASES, ...WITH_RELEASES }
+const SCENARIOS = { ...WITHOUT_RELEASES, ...WITH_RELEASES, ...EXTERNAL_SCENARIOS }
 
 export interface Settings {
   /** a sound one */
@@ -50,8 +52,8 @@ export interface Scenario extends Settings {
 
 /** Plays the seed's scenario, and leaves the cluster as it was. @throws {ClusterViolation} */
 export async function playScenario(options: StageOptions & { readonly random: SeededRandom }): Promise<void> {
-  const { cluster, random, pipelines } = options
-  const { name, ...settings } = { ...drawScenario(random, pipelines !== undefined), ...cluster.profile.scenario }
+  const { cluster, random } = options
+  const { name, ...settings } = { ...drawScenario(random, cluster.profile), ...cluster.profile.scenario }
   if (!name) return
   cluster.trace('', `scenario: ${name} ${JSON.stringify(settings)}`)
   const stage = new Stage(options, settings)
@@ -60,9 +62,11 @@ export async function playScenario(options: StageOptions & { readonly random: Se
   cluster.mark(`scenario: ${name}`)
 }
 
-function drawScenario(random: SeededRandom, hasReleases: boolean): Scenario {
+function drawScenario(random: SeededRandom, { releaseEveryMs, movesOut }: ClusterProfile): Scenario {
+  const hasReleases = Boolean(releaseEveryMs)
+  const ofReleases = movesOut ? EXTERNAL_SCENARIOS : WITH_RELEASES
   const pick = <const T>(items: readonly T[]): T => items[random.below(items.length)]!
-  const names = Object.keys(hasReleases ? WITH_RELEASES : WITHOUT_RELEASES) as (keyof typeof SCENARIOS)[]
+  const names = Object.keys(hasReleases ? ofReleases : WITHOUT_RELEASES) as (keyof typeof SCENARIOS)[]
   return {
     name: random.float() < (hasReleases ? 0.25 : 0.5) ? pick(names) : undefined,
     program: pick(['good', 'late', 'late', 'big', 'stubborn']),

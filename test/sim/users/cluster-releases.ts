@@ -1,6 +1,8 @@
 // Pipelines and people who share one stack: they deploy it, overtake each other, roll it back, change it by hand and remove it, at any
 // moment. Each deployment has a version of its own, which is the tag of the images that it changes.
 
+import { createNetwork } from '../../../src/manager/control/networks/networks.ts'
+import { drawStore, moveByHand, STORE, STORE_NETWORK } from './cluster-moves-out.ts'
 import { PRE_START_LABEL } from '../../../src/api/hooks/pre-start.ts'
 import type { Caller } from '../../../src/api/rbac/caller.ts'
 import type { DeployRequest } from '../../../src/api/releases/json.ts'
@@ -19,7 +21,7 @@ import type { Operation } from './cluster-operator.ts'
 import { ObjectWatch, withConfig } from './cluster-release-objects.ts'
 import type { Requests } from './cluster-requests.ts'
 
-const CALLER: Caller = { identity: { kind: 'machine', name: 'ci' }, from: 'swarmd.sock', node: 'm1' }
+export const CALLER: Caller = { identity: { kind: 'machine', name: 'ci' }, from: 'swarmd.sock', node: 'm1' }
 const SECOND_NS = 1e9
 
 export type Command = Pick<Operation, 'text' | 'perform'>
@@ -77,6 +79,8 @@ export class Pipelines {
       text: `stack deploy ${images.join(' ')} ${JSON.stringify(options)}`,
       perform: async (context) => {
         this.watch.asked(context.objectId, specs)
+        const lacksNetwork = specs.some(({ Name }) => Name === STORE) && !context.view.byName('network', STORE_NETWORK.Name)
+        if (lacksNetwork) await createNetwork({ ...context, objectId: context.random.id() }, STORE_NETWORK)
         const sent = withConfig(context.view, request)
         this.objects.asked(context.objectId, sent)
         const { outcome, release } = await deployWithObjects(context, CALLER, STACK, sent)
@@ -118,6 +122,8 @@ export class Pipelines {
     for (const name of ['db', 'migrate', 'web', 'worker', 'extra']) {
       if (isFirst || this.#happens(name === 'db' ? 0.1 : 0.4)) this.#files.set(name, this.#spec(name))
     }
+    if (this.#cluster.profile.movesOut && (isFirst || this.#happens(0.7)))
+      this.#files.set('store', drawStore(this.#random, this.#version))
     const only = !isFirst && this.#happens(0.2) ? this.#pick(['web', 'worker']) : undefined
     const Prune = only === undefined && this.#happens(0.3)
     const specs = [...this.#files]
@@ -137,6 +143,7 @@ export class Pipelines {
   }
 
   #changeByHand(): Command {
+    if (this.#cluster.profile.movesOut && this.#happens(0.5)) return moveByHand(this.#random)
     const name = `${STACK}_${this.#pick(['web', 'worker'])}`
     const image = this.#happens(0.5) ? `good:hand${this.#version}` : undefined
     const Replicas = 1 + this.#random.below(3)

@@ -1,6 +1,10 @@
 // Warns when a change leads a service's names to other data: out of the cluster, back into it, or to another host. The cluster copies no
 // data and restarts no client.
 
+import { lineageOf } from '../../volumes/records/volume-users.ts'
+import { revisionsIn } from '../../releases/history.ts'
+import { STACK_LABEL } from '../../../api/stack-plan.ts'
+import { isFolder, pathOfFolder } from '../../../api/stored-folders.ts'
 import { dataMounts } from '../../../api/data-mounts.ts'
 import type { Service, Volume } from '../../../api/objects.ts'
 import { externalHost } from '../../../api/service-labels.ts'
@@ -33,20 +37,31 @@ function moveSentences(
   from: string | undefined,
   to: string | undefined,
 ): readonly string[] {
+  const dated = (volume: Volume): string => {
+    const time = lastUse(view, current, volume)
+    return `${titleOf(volume)}${time && ` (last known use ${time.slice(0, 19)}Z)`}`
+  }
   if (to === undefined) {
-    const old = volumesOf(view, current, spec).map(({ spec: { Name }, usedAt }) => {
-      const age = usedAt ? `was last used ${dateText(usedAt)}, and lacks` : 'lacks'
-      return `Its volume ${Name} ${age} what was written to ${from}`
-    })
+    const old = volumesOf(view, current, spec).map((volume) => `${dated(volume)} lacks what was written to ${from}`)
     return [`service ${spec.Name} no longer stands for ${from}`, ...old]
   }
   if (from !== undefined) return [`service ${spec.Name} now stands for ${to} instead of ${from}`]
-  const isInUse = view.tasksOfService(current.id).some(mayRun)
-  const left = volumesOf(view, current, current.spec).map(({ spec: { Name }, usedAt }) => {
-    const age = isInUse ? ' with the data up to now' : usedAt && `, last used ${dateText(usedAt)}`
-    return `Its volume ${Name} stays${age}, and is not copied to ${to}`
-  })
+  const describe = view.tasksOfService(current.id).some(mayRun) ? titleOf : dated
+  const left = volumesOf(view, current, current.spec).map((volume) => `${describe(volume)} stays, and is not copied`)
   return [`service ${spec.Name} stands for ${to} as soon as its last task has ended`, ...left]
+}
+
+function titleOf({ spec: { Name } }: Volume): string {
+  return isFolder(Name) ? `Its folder ${pathOfFolder(Name)}` : `Its volume ${Name}`
+}
+
+/** RFC 3339; empty if unknown. A volume's record may miss the end of a task that was scaled away, which the stack's history has. */
+function lastUse(view: StoreView, { spec: { Name = '', Labels } }: Service, volume: Volume): string {
+  const history = view.releasesOf(Labels?.[STACK_LABEL] ?? '')
+  const specs = history.map((release) => revisionsIn(view, release).get(Name)?.spec)
+  const ranAt = history.findLastIndex(({ state }, at) => state === 'live' && specs[at] && replicas(specs[at]) > 0)
+  const move = ranAt < 0 ? undefined : history.find((_, at) => at > ranAt && !(specs[at] && replicas(specs[at]) > 0))
+  return [volume.usedAt, lineageOf(volume)?.writtenAt ?? '', move?.meta.createdAt ?? ''].sort(compareText).at(-1)!
 }
 
 /** The volumes and folders to which the replicas of `spec` write. */
@@ -76,9 +91,4 @@ function clientsOf(view: StoreView, service: Service): readonly string[] {
 
 function networksOf({ spec }: Service): readonly string[] {
   return (spec.TaskTemplate?.Networks ?? []).map(({ Target = '' }) => Target)
-}
-
-/** "on 2027-01-04 at 21:30 UTC" */
-function dateText(time: string): string {
-  return `on ${time.slice(0, 10)} at ${time.slice(11, 16)} UTC`
 }
