@@ -1,11 +1,11 @@
 // Releases and rollbacks of a service that moves out of the cluster, and back.
 
-import { aNetwork } from '../support/objects.ts'
 import t from 'tap'
 import { externalHost } from '../../src/api/service-labels.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
 import { servingHost } from '../../src/manager/tasks/external.ts'
 import { hasEndpoints } from '../../src/manager/tasks/serving.ts'
+import { aNetwork } from '../support/objects.ts'
 import { after, ReleasedStack, shopService } from './support/released-stack.ts'
 
 const HOST = 'db.example.net'
@@ -14,10 +14,14 @@ const ONE = { Mode: { Replicated: { Replicas: 1 } } }
 
 const inside = (image = 'ok:v1'): ServiceSpec => shopService('db', image, ONE)
 const outside = (host = HOST, Labels = {}): ServiceSpec =>
-  shopService('db', 'unused', { Mode: { Replicated: { Replicas: 0 } }, Labels: { 'io.swarmctl.external': host, ...Labels } })
+  shopService('db', 'unused', {
+    Mode: { Replicated: { Replicas: 0 } },
+    Labels: { 'io.swarmctl.external': host, ...Labels },
+  })
 const web = (image: string): ServiceSpec => shopService('web', image, after('db:started'))
 const hostOf = (stack: ReleasedStack): string | undefined => servingHost(stack.cluster.store, stack.service('db'))
-const stepOf = (stack: ReleasedStack, name = 'db') => stack.history.at(-1)?.steps.find(({ service }) => service === name)
+const stepOf = (stack: ReleasedStack, name = 'db') =>
+  stack.history.at(-1)?.steps.find(({ service }) => service === name)
 
 t.test('the step ends after the last task, and the clients of the release get their new version then', async (t) => {
   const stack = await ReleasedStack.start(t)
@@ -69,7 +73,8 @@ t.test('an automatic rollback returns the others, and leaves the side on which d
       await stack.deploy([next, web('broken')], ROLLS_BACK)
       const back = await stack.untilRelease(number)
       t.match(back, { cause: 'take-back', state: 'live' }, name)
-      if (number === 3) t.match(back.message, /^leaves db unchanged, because only a manual rollback changes io.swarmctl.external/)
+      if (number === 3)
+        t.match(back.message, /^leaves db unchanged, because only a manual rollback changes io.swarmctl.external/)
       t.equal(stack.images.web, 'ok:v1')
       t.equal(hostOf(stack), externalHost(next.Labels))
       t.same(stack.service('db').spec.Mode, next.Mode)
@@ -91,16 +96,19 @@ t.test('it returns the rest of a service whose host stays, and one whose step ha
   t.equal(hostOf(stack), HOST)
 })
 
-t.test('if the returning tasks fail, the rollback is no good release, and a manual one leads outside again', async (t) => {
-  const stack = await ReleasedStack.start(t)
-  await stack.deploy([outside(), shopService('web', 'ok:v1')])
-  await stack.deploy([inside('broken'), shopService('web', 'ok:v2')], ROLLS_BACK)
-  await stack.untilRelease(3)
-  t.same(stack.summary, ['1 deploy live', '2 deploy failed', '3 take-back failed'])
-  t.same(stack.images, { db: 'broken', web: 'ok:v1' })
-  t.match(await stack.rollBack(), { state: 'live', restores: 1 })
-  t.equal(hostOf(stack), HOST)
-})
+t.test(
+  'if the returning tasks fail, the rollback is no good release, and a manual one leads outside again',
+  async (t) => {
+    const stack = await ReleasedStack.start(t)
+    await stack.deploy([outside(), shopService('web', 'ok:v1')])
+    await stack.deploy([inside('broken'), shopService('web', 'ok:v2')], ROLLS_BACK)
+    await stack.untilRelease(3)
+    t.same(stack.summary, ['1 deploy live', '2 deploy failed', '3 take-back failed'])
+    t.same(stack.images, { db: 'broken', web: 'ok:v1' })
+    t.match(await stack.rollBack(), { state: 'live', restores: 1 })
+    t.equal(hostOf(stack), HOST)
+  },
+)
 
 t.test('a manual rollback brings the tasks back after an automatic one has left the label', async (t) => {
   const stack = await ReleasedStack.start(t)
@@ -116,7 +124,10 @@ t.test('a service that the failed release has pruned returns on the side on whic
   const stack = await ReleasedStack.start(t)
   const ingress = aNetwork('ingress', { spec: { Name: 'ingress', Ingress: true } })
   await stack.cluster.write([{ kind: 'create', object: ingress }])
-  const routed = (spec: ServiceSpec): ServiceSpec => ({ ...spec, Labels: { ...spec.Labels, 'io.swarmctl.http': 'http://db.test:80' } })
+  const routed = (spec: ServiceSpec): ServiceSpec => ({
+    ...spec,
+    Labels: { ...spec.Labels, 'io.swarmctl.http': 'http://db.test:80' },
+  })
   await stack.deploy([routed(inside()), shopService('web', 'ok:v1')])
   await stack.deploy([routed(outside()), shopService('web', 'broken')], ROLLS_BACK)
   await stack.untilRelease(3)
@@ -137,7 +148,10 @@ t.test('failure_action: rollback pauses instead of adding the label', async (t) 
     previousSpec: outside(),
   }))
   await cluster.until(() => /paused|rollback/.test(stack.service('db').updateStatus?.State ?? ''), 'the update fails')
-  t.match(stack.service('db').updateStatus, { State: /^paused/, Message: /not rolled back, because only a manual rollback/ })
+  t.match(stack.service('db').updateStatus, {
+    State: /^paused/,
+    Message: /not rolled back, because only a manual rollback/,
+  })
   t.equal(externalHost(stack.service('db').spec.Labels), undefined)
 })
 

@@ -1,12 +1,12 @@
 // A whole simulated cluster: production's managers and workers on simulated machines, network and time, with users and faults, all from
 // one seed. A phase without faults is followed by one with faults. Then all faults end, and the cluster has to converge.
 
-import { ExternalWatch } from './checks/cluster-external.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import { AvailabilityWatch } from './checks/cluster-availability.ts'
 import { CauseWatch } from './checks/cluster-causes.ts'
 import { Client } from './checks/cluster-client.ts'
 import { complaints } from './checks/cluster-convergence.ts'
+import { ExternalWatch } from './checks/cluster-external.ts'
 import { HoldWatch } from './checks/cluster-holds.ts'
 import { HookWatch } from './checks/cluster-hooks.ts'
 import { KillWatch } from './checks/cluster-kills.ts'

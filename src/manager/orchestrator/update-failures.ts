@@ -2,8 +2,6 @@
 // period counts at once. Failures after that period count only from the second one on, because a single one may have nothing to do with the
 // new version.
 
-import type { ServiceSpec } from '../../api/spec.ts'
-import { SERVICE } from '../../api/settings/services.ts'
 import { endsWithExit, exitMeaning, exitsOnPurpose } from '../../api/convergence/exit-meaning.ts'
 import { isBeforeTurn, serves } from '../../api/convergence/slot-task.ts'
 import { checkWaitMs } from '../../api/early-health.ts'
@@ -11,6 +9,8 @@ import { closedText, isClosed } from '../../api/listening.ts'
 import type { Service, Task, TaskOrigin, UpdateProgress } from '../../api/objects.ts'
 import { withCause } from '../../api/observe/task-cause.ts'
 import { externalHost, progressDeadlineMs } from '../../api/service-labels.ts'
+import { SERVICE } from '../../api/settings/services.ts'
+import type { ServiceSpec } from '../../api/spec.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import { parseTime } from '../../lib/time/clock.ts'
 import { endOfWatch, isFromTheFuture } from '../loop/waits.ts'

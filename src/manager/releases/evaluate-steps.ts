@@ -1,6 +1,5 @@
 // Reads from the services and their tasks how far each step of a release has come.
 
-import { isMoveOverdue, movingOut } from './moving-out.ts'
 import { failedDependency, type Stage } from '../../api/convergence/service-watch.ts'
 import type { Release, Service, Task } from '../../api/objects.ts'
 import { withCause } from '../../api/observe/task-cause.ts'
@@ -13,6 +12,7 @@ import { isPaused } from '../tasks/update-run.ts'
 import { gatedStep } from './gated-step.ts'
 import { handOverIn } from './hand-over.ts'
 import { changeSince, differenceOf, hasRolledBackItself, revisionsIn } from './history.ts'
+import { isMoveOverdue, movingOut } from './moving-out.ts'
 import { hasCompletedLate } from './pre-start.ts'
 import { recheck } from './recheck.ts'
 import { migrationStage } from './running-migration.ts'
@@ -167,7 +167,11 @@ export function lateStep({ view, services }: Observation, step: ReleaseStep, rea
   const task =
     service && newest(view.tasksOfService(service.id).filter(step.recheckedAt ? isInTrouble : failsItsFirstCheck))
   const move = service && movingOut(view, service)
-  return { ...inState(step, 'failed', move ? `${reason}: ${move}` : reason), timedOut: true, ...(task && { taskId: task.id }) }
+  return {
+    ...inState(step, 'failed', move ? `${reason}: ${move}` : reason),
+    timedOut: true,
+    ...(task && { taskId: task.id }),
+  }
 }
 
 /** The state `failed` does not tell whether the step has created its service, so note that while the service exists. */

@@ -1,9 +1,9 @@
 // Decides what a release does with each service.
 
-import { externalHost } from '../../api/service-labels.ts'
 import { releaseSteps } from '../../api/hooks/pre-start.ts'
 import type { Release, Revision, Service } from '../../api/objects.ts'
 import type { ReleaseStep } from '../../api/releases/records.ts'
+import { externalHost } from '../../api/service-labels.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import { isSameSpec } from '../../api/spec-equality.ts'
 import { compareText } from '../../lib/text/compare-text.ts'

@@ -1,7 +1,6 @@
 // Evaluates the services of releases with the same code and texts that swarmctl uses while it waits for a service to converge. A new leader
 // starts its watches anew, which may delay a step's result but does not change it.
 
-import { movingOut } from './moving-out.ts'
 import { ServiceWatch, type Stage } from '../../api/convergence/service-watch.ts'
 import type { NodeJson, TaskJson } from '../../api/docker-json.ts'
 import type { Release, Service, Task } from '../../api/objects.ts'
@@ -15,6 +14,7 @@ import { isGlobal } from '../tasks/service-settings.ts'
 import { isDown, isLive, mayRun, newest, slotsOf } from '../tasks/slots.ts'
 import { withoutTasksBeforeStop } from '../tasks/stopped-service.ts'
 import { differenceOf, revisionsIn } from './history.ts'
+import { movingOut } from './moving-out.ts'
 
 /** Polling interval, because some time limits of a watch expire without an event. */
 export const POLL_MS = 1_000

@@ -31,7 +31,11 @@ export const EXTERNAL_SCENARIOS = {
     const inside = storeSpec(stage.image('stubborn'))
     const ContainerSpec = { ...inside.TaskTemplate?.ContainerSpec, Mounts: [{ Source: VOLUME, Target: '/data' }] }
     await deploy([{ ...inside, TaskTemplate: { ...inside.TaskTemplate, ContainerSpec } }, web('good')], 1)
-    const place = (): string => stage.view.volumesNamed(VOLUME).map(({ id, nodeId }) => `${id} ${nodeId}`).join()
+    const place = (): string =>
+      stage.view
+        .volumesNamed(VOLUME)
+        .map(({ id, nodeId }) => `${id} ${nodeId}`)
+        .join()
     const [before, { nodeId }] = [place(), client.answering(STORE)[0]!.task]
     await cluster.advance(60_000)
     const movedMs = cluster.clock.wallMs()
@@ -39,7 +43,9 @@ export const EXTERNAL_SCENARIOS = {
     const leadsOutside = (): boolean =>
       client
         .answering(WEB)
-        .every(({ machine }) => [...machine.dataPlane.state.services.values()].some(({ external }) => external === HOST))
+        .every(({ machine }) =>
+          [...machine.dataPlane.state.services.values()].some(({ external }) => external === HOST),
+        )
     await stage.expect('a good change succeeds', 'the name leads outside', 1_000, leadsOutside)
     await cluster.advance(120_000)
     let warning = ''
@@ -59,6 +65,7 @@ export const EXTERNAL_SCENARIOS = {
 }
 
 function expectLive(stage: Stage, number: number): Promise<void> {
-  const isLive = (): boolean => stage.view.releasesOf(STACK).some((one) => one.number === number && one.state === 'live')
+  const isLive = (): boolean =>
+    stage.view.releasesOf(STACK).some((one) => one.number === number && one.state === 'live')
   return stage.expect('a good change succeeds', `release ${number} is live`, TIMEOUT_MS, isLive)
 }

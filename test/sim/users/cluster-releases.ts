@@ -1,14 +1,13 @@
 // Pipelines and people who share one stack: they deploy it, overtake each other, roll it back, change it by hand and remove it, at any
 // moment. Each deployment has a version of its own, which is the tag of the images that it changes.
 
-import { createNetwork } from '../../../src/manager/control/networks/networks.ts'
-import { drawStore, moveByHand, STORE, STORE_NETWORK } from './cluster-moves-out.ts'
 import { PRE_START_LABEL } from '../../../src/api/hooks/pre-start.ts'
 import type { Caller } from '../../../src/api/rbac/caller.ts'
 import type { DeployRequest } from '../../../src/api/releases/json.ts'
 import type { ServiceSpec } from '../../../src/api/spec.ts'
 import { STACK_LABEL } from '../../../src/api/stack-plan.ts'
 import type { SeededRandom } from '../../../src/lib/random.ts'
+import { createNetwork } from '../../../src/manager/control/networks/networks.ts'
 import { removeService, updateService } from '../../../src/manager/control/services/services.ts'
 import { deployWithObjects } from '../../../src/manager/control/stacks/release-objects.ts'
 import { removeHistory, rollBackRelease } from '../../../src/manager/control/stacks/store-release.ts'
@@ -16,6 +15,7 @@ import { find } from '../../../src/manager/store/lookup.ts'
 import type { Client } from '../checks/cluster-client.ts'
 import { ReleaseWatch, STACK } from '../checks/cluster-release-watch.ts'
 import type { SimulatedCluster } from '../cluster/simulated-cluster.ts'
+import { drawStore, moveByHand, STORE, STORE_NETWORK } from './cluster-moves-out.ts'
 import { OneOffUsers } from './cluster-one-offs.ts'
 import type { Operation } from './cluster-operator.ts'
 import { ObjectWatch, withConfig } from './cluster-release-objects.ts'
@@ -79,7 +79,8 @@ export class Pipelines {
       text: `stack deploy ${images.join(' ')} ${JSON.stringify(options)}`,
       perform: async (context) => {
         this.watch.asked(context.objectId, specs)
-        const lacksNetwork = specs.some(({ Name }) => Name === STORE) && !context.view.byName('network', STORE_NETWORK.Name)
+        const lacksNetwork =
+          specs.some(({ Name }) => Name === STORE) && !context.view.byName('network', STORE_NETWORK.Name)
         if (lacksNetwork) await createNetwork({ ...context, objectId: context.random.id() }, STORE_NETWORK)
         const sent = withConfig(context.view, request)
         this.objects.asked(context.objectId, sent)

@@ -1,10 +1,9 @@
 // Waits until a service has converged and its tasks have stayed up for the monitor period (--update-monitor). The
 // commands `service create`, `update`, `scale` and `rollback` wait unless the user gives --detach.
 
-import { externalHost } from '../../../api/service-labels.ts'
-import { waitForMoveOut } from './wait-for-move-out.ts'
 import { ServiceWatch, type WatchOptions } from '../../../api/convergence/service-watch.ts'
 import type { NodeJson, ServiceJson, TaskJson } from '../../../api/docker-json.ts'
+import { externalHost } from '../../../api/service-labels.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import { sleep } from '../../../lib/time/clock.ts'
 import type { Context } from '../../command.ts'
@@ -18,6 +17,7 @@ import { FailureReport } from '../failure/failure-report.ts'
 import { checkWaitText, WaitNotice } from '../failure/wait-notice.ts'
 import { noteKills } from '../kill-notice.ts'
 import { waitForStop } from '../wait-for-stop.ts'
+import { waitForMoveOut } from './wait-for-move-out.ts'
 
 const POLL_MS = 200
 /**

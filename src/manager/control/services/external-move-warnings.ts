@@ -1,19 +1,19 @@
 // Warns when a change leads a service's names to other data: out of the cluster, back into it, or to another host. The cluster copies no
 // data and restarts no client.
 
-import { lineageOf } from '../../volumes/records/volume-users.ts'
-import { revisionsIn } from '../../releases/history.ts'
-import { STACK_LABEL } from '../../../api/stack-plan.ts'
-import { isFolder, pathOfFolder } from '../../../api/stored-folders.ts'
 import { dataMounts } from '../../../api/data-mounts.ts'
 import type { Service, Volume } from '../../../api/objects.ts'
 import { externalHost } from '../../../api/service-labels.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
+import { STACK_LABEL } from '../../../api/stack-plan.ts'
+import { isFolder, pathOfFolder } from '../../../api/stored-folders.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
 import { someOf } from '../../../lib/text/some-of.ts'
+import { revisionsIn } from '../../releases/history.ts'
 import type { StoreView } from '../../store/types.ts'
 import { replicas } from '../../tasks/service-settings.ts'
 import { mayRun } from '../../tasks/slots.ts'
+import { lineageOf } from '../../volumes/records/volume-users.ts'
 
 const MAX_NAMES = 10
 
@@ -25,7 +25,9 @@ export function externalMoveWarnings(view: StoreView, spec: ServiceSpec): readon
   const clients = clientsOf(view, current)
   const restart =
     clients.length > 0
-      ? [`These services may keep the old address or connections, and may need a restart: ${someOf(clients, MAX_NAMES)}`]
+      ? [
+          `These services may keep the old address or connections, and may need a restart: ${someOf(clients, MAX_NAMES)}`,
+        ]
       : []
   return [[...moveSentences(view, current, spec, from, to), ...restart].join('. ')]
 }
@@ -69,7 +71,9 @@ function volumesOf(view: StoreView, { id }: Service, spec: ServiceSpec): readonl
   const { Name = '', Labels = {}, TaskTemplate = {} } = spec
   const slots = Array.from({ length: Math.min(MAX_NAMES, Math.max(1, replicas(spec))) }, (_, at) => at + 1)
   const names = slots
-    .flatMap((slot) => dataMounts({ spec: TaskTemplate, serviceId: id, serviceName: Name, serviceLabels: Labels, slot }))
+    .flatMap((slot) =>
+      dataMounts({ spec: TaskTemplate, serviceId: id, serviceName: Name, serviceLabels: Labels, slot }),
+    )
     .flatMap(({ name, writes }) => (writes ? name : []))
   return [...new Set(names)].flatMap((name) => {
     const named = view.volumesNamed(name)

@@ -1,6 +1,5 @@
 // Creates, updates, rolls back, removes and lists services.
 
-import { externalMoveWarnings } from './external-move-warnings.ts'
 import { hasFeature } from '../../../api/feature-levels.ts'
 import type { Service } from '../../../api/objects.ts'
 import { ADMIN, type Rights } from '../../../api/rbac/rights.ts'
@@ -43,6 +42,7 @@ import { isDown } from '../../tasks/slots.ts'
 import { withoutStop } from '../../tasks/stopped-service.ts'
 import { type ControlContext, proposeRemoval } from '../context.ts'
 import { beginsWithOne, equalsOne, type Filters, hasLabels } from '../filters.ts'
+import { externalMoveWarnings } from './external-move-warnings.ts'
 import { freshStartWarnings } from './fresh-start-warnings.ts'
 import { leftVolumeWarnings } from './left-volume-warnings.ts'
 import { randomName } from './random-name.ts'

@@ -1,6 +1,5 @@
 // The requests that store a release: deploy and rollback. They check everything first, and leave the rest to the release controller.
 
-import { externalMoveWarnings } from '../services/external-move-warnings.ts'
 import { userName } from '../../../api/audit.ts'
 import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
 import { LIMITS } from '../../../api/limits.ts'
@@ -29,6 +28,7 @@ import { type StoreView, type Transaction, updateTo } from '../../store/types.ts
 import { hasZeroReplicas } from '../../tasks/service-settings.ts'
 import { withoutStop } from '../../tasks/stopped-service.ts'
 import type { ControlContext } from '../context.ts'
+import { externalMoveWarnings } from '../services/external-move-warnings.ts'
 import { scaleDownWarnings } from '../services/scale-down-warnings.ts'
 import { loginWarnings, specWarnings } from '../services/services.ts'
 import { deployOutcome } from './deploy-outcome.ts'

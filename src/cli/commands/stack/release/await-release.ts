@@ -150,7 +150,8 @@ async function followAutomaticRollback(
       ],
     }
   const notes = [...(release.Message ? [`The rollback ${printable(release.Message)}.`] : []), ...note]
-  if (release.State === 'running') return { lines: [`The rollback to ${target} continues in the background.`, ...notes] }
+  if (release.State === 'running')
+    return { lines: [`The rollback to ${target} continues in the background.`, ...notes] }
   const end = `The rollback to ${target} has ${release.State === 'failed' ? 'failed too' : 'not ended'}: \`${PROGRAM} stack ps ${release.Stack}\` shows what runs.`
   return { lines: [end, ...notes], failure: failureOf(watched, 0) }
 }
