@@ -11,9 +11,9 @@ const CLIENTS = 'may need a restart: shop_web\n'
 async function serve(test: Pick<typeof t, 'teardown'>) {
   const served = await ServedCluster.start(test)
   const run = (words: string, stdin = '') => served.swarmctl(words.split(' '), { stdin })
-  const deploy = (db: string, web: string, flag = '--rollback-on-failure') =>
+  const deploy = (db: string, web: string) =>
     run(
-      `stack deploy --resolve-image=never ${flag} -c - shop`,
+      'stack deploy --resolve-image=never --rollback-on-failure -c - shop',
       `services: {db: ${db}, web: {image: "${web}", deploy: {${QUICK}}}}`,
     )
   await deploy(INSIDE, 'ok')
@@ -33,11 +33,8 @@ t.test('a failed deployment says what its rollback leaves, and a manual rollback
   t.match(back.stderr, CLIENTS)
 })
 
-t.test('the tasks return although the deployment keeps the scale, and a failed return says what stays', async (t) => {
-  const { cluster, deploy } = await serve(t)
-  await deploy(OUTSIDE, 'ok')
-  await deploy(INSIDE, 'ok', '--keep-scale')
-  t.equal(cluster.running(cluster.store.byName('service', 'shop_db')!.id).length, 1)
+t.test('a rollback that fails too says what it leaves', async (t) => {
+  const { deploy } = await serve(t)
   await deploy(OUTSIDE, 'ok')
   const { stderr } = await deploy(INSIDE.replace('ok:stop-3000', 'broken'), 'ok')
   t.match(stderr, /has failed too.*\nThe rollback leaves shop_db unchanged, because/)

@@ -15,7 +15,7 @@ import { find } from '../../../src/manager/store/lookup.ts'
 import type { Client } from '../checks/cluster-client.ts'
 import { ReleaseWatch, STACK } from '../checks/cluster-release-watch.ts'
 import type { SimulatedCluster } from '../cluster/simulated-cluster.ts'
-import { drawStore, moveByHand, STORE, STORE_NETWORK } from './cluster-moves-out.ts'
+import { drawStore, moveByHand, STORE_NETWORK } from './cluster-moves-out.ts'
 import { OneOffUsers } from './cluster-one-offs.ts'
 import type { Operation } from './cluster-operator.ts'
 import { ObjectWatch, withConfig } from './cluster-release-objects.ts'
@@ -79,8 +79,7 @@ export class Pipelines {
       text: `stack deploy ${images.join(' ')} ${JSON.stringify(options)}`,
       perform: async (context) => {
         this.watch.asked(context.objectId, specs)
-        const lacksNetwork =
-          specs.some(({ Name }) => Name === STORE) && !context.view.byName('network', STORE_NETWORK.Name)
+        const lacksNetwork = this.#cluster.profile.movesOut && !context.view.byName('network', STORE_NETWORK.Name)
         if (lacksNetwork) await createNetwork({ ...context, objectId: context.random.id() }, STORE_NETWORK)
         const sent = withConfig(context.view, request)
         this.objects.asked(context.objectId, sent)
@@ -184,6 +183,7 @@ export class Pipelines {
       TaskTemplate: {
         ContainerSpec: { Image: image(this.#pick(programs)) },
         RestartPolicy: { Delay: SECOND_NS / 2 },
+        ...(this.#cluster.profile.movesOut && { Networks: [{ Target: STORE_NETWORK.Name }] }),
       },
       UpdateConfig: {
         Parallelism: this.#random.below(2),
