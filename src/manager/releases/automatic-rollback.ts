@@ -2,8 +2,8 @@
 // has chosen. It never leads a service's names into or out of the cluster, because the side that they lead to may have taken writes.
 
 import type { Release, Revision, Service } from '../../api/objects.ts'
+import { outsideHost } from '../../api/outside-host.ts'
 import type { ReleaseStep } from '../../api/releases/records.ts'
-import { externalHost } from '../../api/service-labels.ts'
 import { SERVICE } from '../../api/settings/services.ts'
 import type { ServiceMode } from '../../api/spec.ts'
 import { specsEqual } from '../../api/spec-equality.ts'
@@ -70,7 +70,7 @@ export function startAutomaticRollback(
 
 /** Whether the two differ in the host outside the cluster. A missing one has none. */
 function hasOtherHost(one: Service | Revision | undefined, other: Revision | undefined): boolean {
-  return externalHost(one?.spec.Labels) !== externalHost(other?.spec.Labels)
+  return outsideHost(one?.spec) !== outsideHost(other?.spec)
 }
 
 /** Whether a service that the release does not change was updated from outside during the release. */
@@ -148,7 +148,7 @@ function returnPoint(
  */
 function withScale(revision: Revision | undefined, Mode: ServiceMode | undefined): Revision | undefined {
   if (!revision?.spec.Mode?.Replicated || !Mode?.Replicated || specsEqual(Mode, revision.spec.Mode)) return revision
-  return externalHost(revision.spec.Labels) ? revision : { ...revision, spec: { ...revision.spec, Mode } }
+  return outsideHost(revision.spec) ? revision : { ...revision, spec: { ...revision.spec, Mode } }
 }
 
 /**

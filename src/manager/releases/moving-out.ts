@@ -3,7 +3,7 @@
 
 import { LAST_TASK_MS, lastTaskText } from '../../api/external/last-task-text.ts'
 import type { Release, Service } from '../../api/objects.ts'
-import { externalHost } from '../../api/service-labels.ts'
+import { outsideHost } from '../../api/outside-host.ts'
 import { parseTime } from '../../lib/time/clock.ts'
 import { endOfWait } from '../loop/waits.ts'
 import type { StoreView } from '../store/types.ts'
@@ -13,7 +13,7 @@ import { stopTimeMs } from '../tasks/stop-time.ts'
 
 /** What the service waits for before it stands for its host; undefined if it does already, or has no such host. */
 export function movingOut(view: StoreView, service: Service): string | undefined {
-  const host = externalHost(service.spec.Labels)
+  const host = outsideHost(service.spec)
   if (host === undefined) return undefined
   const tasks = view.tasksOfService(service.id).filter(hasEndpoints)
   return lastTaskText(

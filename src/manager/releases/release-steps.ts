@@ -2,8 +2,8 @@
 
 import { releaseSteps } from '../../api/hooks/pre-start.ts'
 import type { Release, Revision, Service } from '../../api/objects.ts'
+import { outsideHost } from '../../api/outside-host.ts'
 import type { ReleaseStep } from '../../api/releases/records.ts'
-import { externalHost } from '../../api/service-labels.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import { isSameSpec } from '../../api/spec-equality.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
@@ -53,8 +53,7 @@ export function plannedSteps(
     const service = services.get(name)
     const hasPreStart = runsPreStart(spec, service) || (service && hasSkippedPreStart(view, stack, service))
     // A service that stands for a host outside the cluster starts nothing, and its image may not exist.
-    if (hasPreStart && !externalHost(spec.Labels))
-      return { ...step(name, service ? 'update' : 'create'), runsPreStart: true }
+    if (hasPreStart && !outsideHost(spec)) return { ...step(name, service ? 'update' : 'create'), runsPreStart: true }
     if (!service) return step(name, 'create')
     return step(name, isRetried(service) || !isSameSpec(service.spec, spec) ? 'update' : 'keep')
   })

@@ -2,8 +2,8 @@
 // dependency runs in any version. In a release, a service must also wait for the dependency's new version.
 
 import { dependenciesOf } from '../../api/depends-on.ts'
+import { outsideHost } from '../../api/outside-host.ts'
 import type { ReleaseStep } from '../../api/releases/records.ts'
-import { externalHost } from '../../api/service-labels.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import { strongComponents } from '../../lib/collections/strong-components.ts'
 import { neededNames, wantsNoTask } from '../placement/dependencies.ts'
@@ -41,7 +41,7 @@ export function holdersIn(
       ({ service, condition }) => service !== other.service || condition === 'started',
     )
     // A client's new version expects the name to lead to the outside already.
-    if (spec === undefined || externalHost(spec.Labels)) return false
+    if (spec === undefined || outsideHost(spec)) return false
     return isPlain && !other.runsPreStart && wantsNoTask(view, spec)
   }
   const heldBy = (step: ReleaseStep, other: ReleaseStep): readonly ReleaseStep[] => {

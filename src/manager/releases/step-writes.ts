@@ -3,9 +3,9 @@
 
 import { hasFeature } from '../../api/feature-levels.ts'
 import type { Release, Revision, Service } from '../../api/objects.ts'
+import { outsideHost } from '../../api/outside-host.ts'
 import { ADMIN, type Rights } from '../../api/rbac/rights.ts'
 import type { ReleaseCause, ReleaseStep } from '../../api/releases/records.ts'
-import { externalHost } from '../../api/service-labels.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import { isSameSpec } from '../../api/spec-equality.ts'
 import { integerOf } from '../../lib/encoding/exact-json.ts'
@@ -148,7 +148,7 @@ function withoutOldRun(view: StoreView, release: Release, service: Service): Ser
 
 /** Returns `spec` with the service's current number of replicas, if a user has scaled the service after the release was requested. */
 function withLaterScale(release: Release, current: Service, spec: ServiceSpec): ServiceSpec {
-  if (externalHost(spec.Labels)) return spec
+  if (outsideHost(spec)) return spec
   const { Mode } = current.spec
   return Mode?.Replicated && changeSince(release, current) === 'scale' ? { ...spec, Mode } : spec
 }
