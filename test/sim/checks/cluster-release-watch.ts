@@ -179,7 +179,7 @@ export class ReleaseWatch {
       const wrong = (why: string): never =>
         violate('a live release is what was asked for', `${release.number}: ${spec.Name} ${why}`)
       if (imageOf(service.spec) !== imageOf(spec)) wrong(`has the image ${imageOf(service.spec)}`)
-      if (failsEarly(spec.TaskTemplate)) wrong('cannot run')
+      if (failsEarly(spec.TaskTemplate) && service.spec.Mode?.Replicated?.Replicas !== 0) wrong('cannot run')
       if (release.cause === 'deploy' && service.jobStatus && !completes(spec.TaskTemplate)) wrong('cannot complete')
     }
   }
