@@ -41,11 +41,6 @@ export function formerNodeName(labels: Labels | undefined): string | undefined {
   return settingValue(SERVICE.formerNode, labels)
 }
 
-/** The DNS name or address outside the cluster that the service stands for; undefined for a service that runs in the cluster. */
-export function externalHost(labels: Labels | undefined): string | undefined {
-  return settingValue(SERVICE.external, labels)
-}
-
 export function pullPolicy(labels: Labels | undefined): PullPolicy {
   return settingValue(SERVICE.pullPolicy, labels)
 }

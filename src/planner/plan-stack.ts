@@ -3,7 +3,7 @@
 // plans itself.
 
 import { storedServiceSpec } from '../api/defaults.ts'
-import { outsideHost } from '../api/outside-host.ts'
+import { externalHost } from '../api/external-host.ts'
 import { PROJECT_PATH_LABEL } from '../api/project-files.ts'
 import type { ConfigReference, Labels, SecretReference, ServiceSpec } from '../api/spec.ts'
 import { diffSpecs } from '../api/spec-diff.ts'
@@ -325,7 +325,7 @@ function keptOf({ Spec, KeepImage, KeepScale }: WantedService, current: ServiceS
   const keepsImage = KeepImage && isSameImage && image
   const isReplicated = Object.keys(Spec.Mode ?? {}).every((mode) => mode === 'Replicated')
   // A service that moves out of the cluster or back gets the scale of its file.
-  const isMoving = outsideHost(Spec) !== undefined || outsideHost(current) !== undefined
+  const isMoving = externalHost(Spec) !== undefined || externalHost(current) !== undefined
   const Replicas = KeepScale && isReplicated && !isMoving ? current.Mode?.Replicated?.Replicas : undefined
   return {
     ...integerOf(current.TaskTemplate, 'ForceUpdate'),

@@ -1,7 +1,7 @@
 // Releases and rollbacks of a service that moves out of the cluster, and back.
 
 import t from 'tap'
-import { externalHost } from '../../src/api/service-labels.ts'
+import { externalHost } from '../../src/api/external-host.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
 import { servingHost } from '../../src/manager/tasks/external.ts'
 import { hasEndpoints } from '../../src/manager/tasks/serving.ts'
@@ -76,7 +76,7 @@ t.test('an automatic rollback returns the others, and leaves the side on which d
       if (number === 3)
         t.match(back.message, /^leaves db unchanged, because only a manual rollback changes io.swarmctl.external/)
       t.equal(stack.images.web, 'ok:v1')
-      t.equal(hostOf(stack), externalHost(next.Labels))
+      t.equal(hostOf(stack), externalHost(next))
       t.same(stack.service('db').spec.Mode, next.Mode)
     }
     await stack.pass(10_000)
@@ -152,7 +152,7 @@ t.test('failure_action: rollback pauses instead of adding the label', async (t) 
     State: /^paused/,
     Message: /not rolled back, because only a manual rollback/,
   })
-  t.equal(externalHost(stack.service('db').spec.Labels), undefined)
+  t.equal(stack.service('db').spec.Labels?.['io.swarmctl.external'], undefined)
 })
 
 t.test('a service that moves out takes no later scale, and runs no pre_start step', async (t) => {

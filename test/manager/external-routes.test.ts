@@ -20,7 +20,8 @@ const EXTERNAL = 'io.swarmctl.external'
 const NAS: Labels = { [EXTERNAL]: 'box.lan', [HTTP]: 'http://nas.test' }
 
 function service(name: string, Labels: Labels): Service {
-  return aService(name, { spec: { ...aService(name).spec, Labels }, httpRole: 'backend' })
+  const scale = Labels[EXTERNAL] && { Mode: { Replicated: { Replicas: 0 } } }
+  return aService(name, { spec: { ...aService(name).spec, Labels, ...scale }, httpRole: 'backend' })
 }
 
 const running = (serviceId: string, over: Partial<Task> = {}): Task =>

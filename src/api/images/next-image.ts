@@ -1,9 +1,9 @@
 // During an update, the nodes of a service's outdated tasks fetch the new image before those tasks are replaced.
 
+import { externalHost } from '../external-host.ts'
 import { LEVELS } from '../feature-levels.ts'
 import type { ProjectService } from '../moved-image-volumes.ts'
 import type { Node, Service, Task } from '../objects.ts'
-import { outsideHost } from '../outside-host.ts'
 import { paddedLogin } from '../registry-login.ts'
 import { type PullPolicy, pullPolicy } from '../service-labels.ts'
 import { isToRun } from '../spec.ts'
@@ -58,7 +58,7 @@ export function nextImageOn(oldTask: Task, service: Service, node: Node | undefi
 /** The image that will replace that of the running task; undefined if it is the same, or no update is under way. */
 export function nextImageOf({ spec, status, desiredState }: Task, service: Service): string | undefined {
   if (!isBeingUpdated(service) || status.state !== 'running' || !isToRun(desiredState)) return undefined
-  if (outsideHost(service.spec)) return undefined
+  if (externalHost(service.spec)) return undefined
   const image = service.spec.TaskTemplate?.ContainerSpec?.Image
   return image === spec.ContainerSpec?.Image ? undefined : image
 }

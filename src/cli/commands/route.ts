@@ -3,12 +3,12 @@
 import { once } from 'node:events'
 import { createInterface } from 'node:readline'
 import { domainToASCII } from 'node:url'
+import { externalHost } from '../../api/external-host.ts'
 import { type AccessEntry, type AccessLogLine, statusRangesOf } from '../../api/http/access-log.ts'
 import type { RouteJson } from '../../api/http/route-json.ts'
 import { labelRoutes } from '../../api/http/route-labels.ts'
 import { routeFeatures, routeUrl } from '../../api/routes/route.ts'
 import { wordOf } from '../../api/routes/route-values.ts'
-import { externalHost } from '../../api/service-labels.ts'
 import { HTTP_LABEL } from '../../api/settings/routes.ts'
 import { compareNatural } from '../../lib/go-text/natural-order.ts'
 import { escapeUnits, printable } from '../../lib/text/escape-units.ts'
@@ -194,7 +194,7 @@ async function importRoutes(context: Context, flags: Flags): Promise<void> {
     const mistakes = [
       ...misplacedLabels(spec, true),
       ...unread,
-      ...found.routes.flatMap((route) => portMistakes(route, [], externalHost(Labels))),
+      ...found.routes.flatMap((route) => portMistakes(route, [], externalHost(spec))),
     ]
     problems.push(...[...found.problems, ...new Set(mistakes)].map((problem) => `service ${name}: ${problem}`))
     return found.routes.map((route) =>

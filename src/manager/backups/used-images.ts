@@ -1,7 +1,7 @@
 // Lists the images that the cluster's services, and rollbacks of them, may need.
 
+import { externalHost } from '../../api/external-host.ts'
 import { preStartSteps } from '../../api/hooks/pre-start.ts'
-import { outsideHost } from '../../api/outside-host.ts'
 import { pullPolicy } from '../../api/service-labels.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
@@ -29,7 +29,7 @@ export function usedImages(view: StoreView): readonly ImageUse[] {
 }
 
 function usesOf(spec: ServiceSpec, id: string, isCurrent: boolean): readonly ImageUse[] {
-  if (outsideHost(spec)) return []
+  if (externalHost(spec)) return []
   const { Labels, TaskTemplate } = spec
   const names = [TaskTemplate?.ContainerSpec?.Image, ...preStartSteps(Labels).map(({ image }) => image)]
   const use = { owner: Labels?.[STACK_LABEL] || id, isCurrent, isNeverPulled: pullPolicy(Labels) === 'never' }

@@ -1,8 +1,8 @@
 // The lines of `GET /swarmd/overview`: first all nodes, services and tasks, then what has changed since the last line.
 
+import { externalHost } from '../../api/external-host.ts'
 import type { Node, Service, Task } from '../../api/objects.ts'
 import type { OverviewJson, OverviewNode, OverviewService, OverviewTask } from '../../api/observe/overview.ts'
-import { outsideHost } from '../../api/outside-host.ts'
 import { isTerminal, type PortConfig } from '../../api/spec.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { servingCount } from '../problems/slot-conditions.ts'
@@ -115,7 +115,7 @@ function overviewNode({ id, spec, role, description, status }: Node, leaderId: s
 function overviewService(view: StoreView, service: Service): OverviewService {
   const { id, spec, meta, endpoint, updateStatus } = service
   const { DesiredTasks, CompletedTasks = 0 } = serviceStatus(view, service)
-  const External = outsideHost(spec)
+  const External = externalHost(spec)
   const networks = (spec.TaskTemplate?.Networks ?? []).map(({ Target = '' }) => view.get('network', Target))
   return {
     ID: id,

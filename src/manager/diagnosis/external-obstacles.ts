@@ -1,8 +1,8 @@
 // Says what keeps the names and routes of a service from leading to its outside host, for `why` and `status`.
 
+import { externalHost } from '../../api/external-host.ts'
 import type { Service } from '../../api/objects.ts'
 import type { HintJson } from '../../api/observe/problems.ts'
-import { outsideHost } from '../../api/outside-host.ts'
 import { countText } from '../../lib/text/count-text.ts'
 import { redactedText, wholeView } from '../rbac/scoped-view.ts'
 import { refusedHost } from '../specs/external-checks.ts'
@@ -14,7 +14,7 @@ import { isDown } from '../tasks/slots.ts'
 export type Obstacle = Omit<HintJson, 'Command'>
 
 export function externalObstacles(view: StoreView, service: Service): readonly Obstacle[] {
-  const host = outsideHost(service.spec)
+  const host = externalHost(service.spec)
   if (host === undefined) return []
   const { Name } = service.spec
   const whole = wholeView(view)

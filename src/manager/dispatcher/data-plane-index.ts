@@ -5,11 +5,11 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import type { ConnectionHold, DataPlaneKey } from '../../api/data-plane.ts'
+import { externalHost } from '../../api/external-host.ts'
 import { isBypassed } from '../../api/missing-node.ts'
 import { isUnknown } from '../../api/object-facts.ts'
 import type { Node, StoreObject, Task } from '../../api/objects.ts'
 import { withMember } from '../../api/resumption.ts'
-import { externalHost } from '../../api/service-labels.ts'
 import { SetMap } from '../../lib/collections/set-map.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
 import { type Concession, concessions } from '../tasks/contests.ts'
@@ -364,7 +364,7 @@ function siblingState(task: StoreObject | undefined): string {
 }
 
 function isExternal(object: StoreObject | undefined): boolean {
-  return object?.kind === 'service' && externalHost(object.spec.Labels) !== undefined
+  return object?.kind === 'service' && externalHost(object.spec) !== undefined
 }
 
 function isReachable(object: StoreObject | undefined): boolean {

@@ -1,12 +1,12 @@
 // The routes that the labels of services ask for.
 
 import { isDeepStrictEqual } from 'node:util'
+import { externalHost } from '../../api/external-host.ts'
 import { hasFeature } from '../../api/feature-levels.ts'
 import { httpSettings } from '../../api/http/proxy-settings.ts'
 import { labelRoutes } from '../../api/http/route-labels.ts'
 import type { PublicPorts, Service } from '../../api/objects.ts'
 import { isFallback, type Route, type ServiceRoutes } from '../../api/routes/route.ts'
-import { externalHost } from '../../api/service-labels.ts'
 import { HTTP_LABEL } from '../../api/settings/routes.ts'
 import type { Labels, ServiceSpec } from '../../api/spec.ts'
 import { traefikRoutes } from '../../traefik/traefik-labels.ts'
@@ -91,7 +91,7 @@ export function changesRoutes({ objectKind, old, new: next }: StoreEvent, view: 
   // Forward auth names its server by a service's name or alias, so changing a service without routes can change routes too.
   const asNamed = (one: StoreEvent['new']): string | false =>
     one?.kind === 'service' &&
-    JSON.stringify([one.spec.Name, one.spec.TaskTemplate?.Networks, one.httpRole, externalHost(one.spec.Labels)])
+    JSON.stringify([one.spec.Name, one.spec.TaskTemplate?.Networks, one.httpRole, externalHost(one.spec)])
   const hasRole = [old, next].some((one) => one?.kind === 'service' && one.httpRole)
   const backends = view.httpBackends()
   if (backends.length > 0 && (hasRole || mayNameOthers(backends)) && asNamed(old) !== asNamed(next)) return true

@@ -5,10 +5,10 @@
 import { endsWithExit, exitMeaning, exitsOnPurpose } from '../../api/convergence/exit-meaning.ts'
 import { isBeforeTurn, serves } from '../../api/convergence/slot-task.ts'
 import { checkWaitMs } from '../../api/early-health.ts'
+import { externalHost } from '../../api/external-host.ts'
 import { closedText, isClosed } from '../../api/listening.ts'
 import type { Service, Task, TaskOrigin, UpdateProgress } from '../../api/objects.ts'
 import { withCause } from '../../api/observe/task-cause.ts'
-import { outsideHost } from '../../api/outside-host.ts'
 import { progressDeadlineMs } from '../../api/service-labels.ts'
 import { SERVICE } from '../../api/settings/services.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
@@ -173,7 +173,7 @@ export function actOnFailure(plan: ServicePlan, cause: string, updateProgress: U
 }
 
 function obstacleToRollback(plan: ServicePlan, target: ServiceSpec): string | undefined {
-  if (outsideHost(target) !== outsideHost(plan.service.spec))
+  if (externalHost(target) !== externalHost(plan.service.spec))
     return `only a manual rollback changes ${SERVICE.external.label}: writes since the move would be left behind`
   const loss = plan.lossOf(target)
   return loss && `the previous spec needs ${loss}`

@@ -4,9 +4,9 @@
 // every task of a joiner waits for a task of the owner.
 
 import { type Dependency, dependenciesOf } from '../../api/depends-on.ts'
+import { externalHost } from '../../api/external-host.ts'
 import type { Service, Task } from '../../api/objects.ts'
 import { type AwaitedService, awaitedText, type TaskWait } from '../../api/observe/task-wait.ts'
-import { outsideHost } from '../../api/outside-host.ts'
 import { networkOwnerName } from '../../api/service-labels.ts'
 import { compareTaskStates, type Labels, type ServiceSpec } from '../../api/spec.ts'
 import type { StoreView } from '../store/types.ts'
@@ -91,7 +91,7 @@ function awaited(view: StoreView, Name: string, Until: AwaitedService['Until']):
   return {
     Name,
     Until,
-    ...(service && hasZeroReplicas(service.spec) && !outsideHost(service.spec) && { HasNoReplicas: true }),
+    ...(service && hasZeroReplicas(service.spec) && !externalHost(service.spec) && { HasNoReplicas: true }),
   }
 }
 
@@ -118,7 +118,7 @@ function missingOf(
 ): AwaitedService['Until'] | undefined {
   const service = view.byName('service', name)
   if (!service) return 'created'
-  if (outsideHost(service.spec)) return servingHost(view, service) ? undefined : 'started'
+  if (externalHost(service.spec)) return servingHost(view, service) ? undefined : 'started'
   if (service.jobStatus?.isIdle || service.schedule) return undefined
   const tasks = view.tasksOfService(service.id)
   if (service.stopped && condition === 'started') return undefined

@@ -2,6 +2,7 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import type { OverlayEndpoint } from '../../api/data-plane.ts'
+import { externalHost } from '../../api/external-host.ts'
 import { hasFeature, LEVELS } from '../../api/feature-levels.ts'
 import { clusterDirectory } from '../../api/http/acme-settings.ts'
 import { withClosedAllowLists } from '../../api/http/blind-site.ts'
@@ -9,7 +10,6 @@ import { olderSite } from '../../api/http/older-site.ts'
 import { DEFAULT_PROXY_SETTINGS, hasUpstreamProxy, proxySettings } from '../../api/http/proxy-settings.ts'
 import type { Site, SitesMessage } from '../../api/http/site.ts'
 import type { Task } from '../../api/objects.ts'
-import { externalHost } from '../../api/service-labels.ts'
 import type { Timer } from '../../lib/time/clock.ts'
 import type { Session } from '../dispatcher/session.ts'
 import type { SiteFeed, SiteFeedOptions } from '../dispatcher/site-feed.ts'
@@ -147,5 +147,5 @@ function changesServingHost({ old, new: next }: StoreEvent, view: StoreView): bo
   const [before, after] = [old, next].map((task) => task?.kind === 'task' && hasEndpoints(task))
   const task = next ?? old
   if (before === after || task?.kind !== 'task') return false
-  return externalHost(view.get('service', task.serviceId)?.spec.Labels) !== undefined
+  return externalHost(view.get('service', task.serviceId)?.spec) !== undefined
 }

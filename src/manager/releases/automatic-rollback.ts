@@ -1,8 +1,8 @@
 // Rolls back a failed release. The rollback changes only the release's services, and keeps numbers of replicas that a user or an autoscaler
 // has chosen. It never leads a service's names into or out of the cluster, because the side that they lead to may have taken writes.
 
+import { externalHost } from '../../api/external-host.ts'
 import type { Release, Revision, Service } from '../../api/objects.ts'
-import { outsideHost } from '../../api/outside-host.ts'
 import type { ReleaseStep } from '../../api/releases/records.ts'
 import { SERVICE } from '../../api/settings/services.ts'
 import type { ServiceMode } from '../../api/spec.ts'
@@ -70,7 +70,7 @@ export function startAutomaticRollback(
 
 /** Whether the two differ in the host outside the cluster. A missing one has none. */
 function hasOtherHost(one: Service | Revision | undefined, other: Revision | undefined): boolean {
-  return outsideHost(one?.spec) !== outsideHost(other?.spec)
+  return externalHost(one?.spec) !== externalHost(other?.spec)
 }
 
 /** Whether a service that the release does not change was updated from outside during the release. */
@@ -148,7 +148,7 @@ function returnPoint(
  */
 function withScale(revision: Revision | undefined, Mode: ServiceMode | undefined): Revision | undefined {
   if (!revision?.spec.Mode?.Replicated || !Mode?.Replicated || specsEqual(Mode, revision.spec.Mode)) return revision
-  return outsideHost(revision.spec) ? revision : { ...revision, spec: { ...revision.spec, Mode } }
+  return externalHost(revision.spec) ? revision : { ...revision, spec: { ...revision.spec, Mode } }
 }
 
 /**

@@ -2,8 +2,8 @@
 // converged at once, although its tasks still run.
 
 import { LAST_TASK_MS, lastTaskText } from '../../api/external/last-task-text.ts'
+import { externalHost } from '../../api/external-host.ts'
 import type { Release, Service } from '../../api/objects.ts'
-import { outsideHost } from '../../api/outside-host.ts'
 import { parseTime } from '../../lib/time/clock.ts'
 import { endOfWait } from '../loop/waits.ts'
 import type { StoreView } from '../store/types.ts'
@@ -13,7 +13,7 @@ import { stopTimeMs } from '../tasks/stop-time.ts'
 
 /** What the service waits for before it stands for its host; undefined if it does already, or has no such host. */
 export function movingOut(view: StoreView, service: Service): string | undefined {
-  const host = outsideHost(service.spec)
+  const host = externalHost(service.spec)
   if (host === undefined) return undefined
   const tasks = view.tasksOfService(service.id).filter(hasEndpoints)
   return lastTaskText(

@@ -1,8 +1,8 @@
 // Decides what a release does with each service.
 
+import { externalHost } from '../../api/external-host.ts'
 import { releaseSteps } from '../../api/hooks/pre-start.ts'
 import type { Release, Revision, Service } from '../../api/objects.ts'
-import { outsideHost } from '../../api/outside-host.ts'
 import type { ReleaseStep } from '../../api/releases/records.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import { isSameSpec } from '../../api/spec-equality.ts'
@@ -53,7 +53,7 @@ export function plannedSteps(
     const service = services.get(name)
     const hasPreStart = runsPreStart(spec, service) || (service && hasSkippedPreStart(view, stack, service))
     // A service that stands for a host outside the cluster starts nothing, and its image may not exist.
-    if (hasPreStart && !outsideHost(spec)) return { ...step(name, service ? 'update' : 'create'), runsPreStart: true }
+    if (hasPreStart && !externalHost(spec)) return { ...step(name, service ? 'update' : 'create'), runsPreStart: true }
     if (!service) return step(name, 'create')
     return step(name, isRetried(service) || !isSameSpec(service.spec, spec) ? 'update' : 'keep')
   })

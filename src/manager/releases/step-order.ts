@@ -2,7 +2,7 @@
 // dependency runs in any version. In a release, a service must also wait for the dependency's new version.
 
 import { dependenciesOf } from '../../api/depends-on.ts'
-import { outsideHost } from '../../api/outside-host.ts'
+import { externalHost } from '../../api/external-host.ts'
 import type { ReleaseStep } from '../../api/releases/records.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import { strongComponents } from '../../lib/collections/strong-components.ts'
@@ -41,7 +41,7 @@ export function holdersIn(
       ({ service, condition }) => service !== other.service || condition === 'started',
     )
     // A client's new version expects the name to lead to the outside already.
-    if (spec === undefined || outsideHost(spec)) return false
+    if (spec === undefined || externalHost(spec)) return false
     return isPlain && !other.runsPreStart && wantsNoTask(view, spec)
   }
   const heldBy = (step: ReleaseStep, other: ReleaseStep): readonly ReleaseStep[] => {

@@ -1,9 +1,9 @@
 // Builds the transaction with which a step gives a service its spec, or removes it. The leader acts for the user who asked for the
 // release, so the step passes the same checks and rules as that user's own request would.
 
+import { externalHost } from '../../api/external-host.ts'
 import { hasFeature } from '../../api/feature-levels.ts'
 import type { Release, Revision, Service } from '../../api/objects.ts'
-import { outsideHost } from '../../api/outside-host.ts'
 import { ADMIN, type Rights } from '../../api/rbac/rights.ts'
 import type { ReleaseCause, ReleaseStep } from '../../api/releases/records.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
@@ -148,7 +148,7 @@ function withoutOldRun(view: StoreView, release: Release, service: Service): Ser
 
 /** Returns `spec` with the service's current number of replicas, if a user has scaled the service after the release was requested. */
 function withLaterScale(release: Release, current: Service, spec: ServiceSpec): ServiceSpec {
-  if (outsideHost(spec)) return spec
+  if (externalHost(spec)) return spec
   const { Mode } = current.spec
   return Mode?.Replicated && changeSince(release, current) === 'scale' ? { ...spec, Mode } : spec
 }

@@ -2,14 +2,15 @@
 
 import { CRONJOB_SCHEDULE_LABEL, cronjobOf } from '../../api/cron/swarm-cronjob.ts'
 import { type NamedSubnet, networkSubnet, ownSubnets, refusedAddress } from '../../api/external/refused-address.ts'
+import { externalHost, standsForText } from '../../api/external-host.ts'
 import { nodeRangesOf } from '../../api/node-ranges.ts'
 import { hasJobMode } from '../../api/object-facts.ts'
 import type { Service } from '../../api/objects.ts'
-import { outsideHost, standsForText } from '../../api/outside-host.ts'
-import { externalHost, networkOwnerName } from '../../api/service-labels.ts'
+import { networkOwnerName } from '../../api/service-labels.ts'
 import { HTTP_LABEL } from '../../api/settings/routes.ts'
 import { SCHEDULE } from '../../api/settings/schedules.ts'
 import { SERVICE } from '../../api/settings/services.ts'
+import { settingValue } from '../../api/settings/setting.ts'
 import type { NetworkSpec, ServiceSpec } from '../../api/spec.ts'
 import { invalidArgument } from '../../api/validation/refusal.ts'
 import { parseAddress, widthOf } from '../../lib/ip/cidr.ts'
@@ -36,11 +37,11 @@ export function checkExternal(
   current: Service | undefined,
   planned: readonly NetworkSpec[] = [],
 ): void {
-  const host = externalHost(spec.Labels)
+  const host = settingValue(SERVICE.external, spec.Labels)
   if (host === undefined) return
   checkInWhole(view, (whole) => {
     if (hasOldLabel(whole, spec, current)) return
-    const isSameHost = host === outsideHost(current?.spec)
+    const isSameHost = host === externalHost(current?.spec)
     const conflict = conflictOf(spec)
     if (conflict) refuse(isSameHost ? `${conflict}. To run it in the cluster, remove the label` : conflict)
     const refused = isSameHost ? undefined : refusedHost(whole, host, planned)
@@ -57,7 +58,7 @@ export function checkExternal(
 
 /** A rollback that brings the label back needs what a new label needs. @throws {CodedError} */
 export function checkExternalRollback(view: StoreView, spec: ServiceSpec, current: Service | undefined): void {
-  if (outsideHost(spec) === undefined) return
+  if (externalHost(spec) === undefined) return
   requireServiceLabelLevels(view, spec, current?.spec)
   checkExternal(view, spec, current)
 }
@@ -72,7 +73,7 @@ export function checkExternalPod(view: StoreView, spec: ServiceSpec, before: Ser
     view.list('service').find((one) => !one.oneOff && isMeant(one.spec))?.spec
   const advice = `remove network_mode or the label ${SERVICE.networkOf.label}`
   const joiner =
-    outsideHost(spec) && !outsideHost(before) && other(({ Labels }) => networkOwnerName(Labels) === spec.Name)
+    externalHost(spec) && !externalHost(before) && other(({ Labels }) => networkOwnerName(Labels) === spec.Name)
   if (joiner) refuse(`${joiner.Name} shares the network of this service, which would have no task: ${advice} there`)
   const name = networkOwnerName(spec.Labels)
   const owner = name && name !== networkOwnerName(before?.Labels) && standsForText(other(({ Name }) => Name === name))

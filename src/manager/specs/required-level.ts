@@ -1,9 +1,9 @@
 // Refuses a setting while a manager is too old for it. Only new and changed labels are checked, so that a stored label never blocks a
 // command.
 
+import { externalHost } from '../../api/external-host.ts'
 import { LEVELS, requireLevel } from '../../api/feature-levels.ts'
 import type { Cluster, Node } from '../../api/objects.ts'
-import { outsideHost } from '../../api/outside-host.ts'
 import { hasProjectFiles } from '../../api/project-files.ts'
 import { hasSecretVariables } from '../../api/secret-variables.ts'
 import { labelsOfService, levelFor, type ScopedLabels } from '../../api/settings/needs.ts'
@@ -25,7 +25,7 @@ export function requireServiceLabelLevels(view: StoreView, wanted: ServiceSpec, 
   const cluster = view.cluster()
   if (!cluster) return
   const { label } = SERVICE.external
-  if (wanted.Labels?.[label] !== stored?.Labels?.[label] && outsideHost(wanted) && !outsideHost(stored))
+  if (wanted.Labels?.[label] !== stored?.Labels?.[label] && externalHost(wanted) && !externalHost(stored))
     requireExternalOnNodes(view)
   requireLevels(cluster, labelsOfService(wanted), stored ? labelsOfService(stored) : [])
   if (

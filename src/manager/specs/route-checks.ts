@@ -1,11 +1,12 @@
 // Checks the routes of a new or updated service against the store.
 
+import { externalHost } from '../../api/external-host.ts'
 import { httpSettings } from '../../api/http/proxy-settings.ts'
 import { isSameUse, kindOf } from '../../api/http/route-uses.ts'
 import { specsInUse } from '../../api/object-facts.ts'
 import type { Service } from '../../api/objects.ts'
 import { routeUrl } from '../../api/routes/route.ts'
-import { externalHost, networkOwnerName } from '../../api/service-labels.ts'
+import { networkOwnerName } from '../../api/service-labels.ts'
 import { HTTP_LABEL } from '../../api/settings/routes.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import { invalidArgument } from '../../api/validation/refusal.ts'
@@ -83,7 +84,7 @@ export function routeWarnings(view: StoreView, spec: ServiceSpec): readonly stri
     ...routeFaults(view, spec, routes).map(({ effect, cause }) => `${effect}: ${cause}`),
     ...(routes.length > 0 ? unreadLabels(spec.Labels, middlewareFinder(view)) : []),
     ...gapWarnings(view, spec),
-    ...routes.flatMap((route) => portMistakes(route, published, externalHost(spec.Labels))).slice(0, 1),
+    ...routes.flatMap((route) => portMistakes(route, published, externalHost(spec))).slice(0, 1),
     ...(obstacle ? [obstacle] : []),
   ]
 }

@@ -1,7 +1,7 @@
 // When the names and routes of a service lead to the host outside the cluster that its label names.
 
+import { externalHost } from '../../api/external-host.ts'
 import type { Service } from '../../api/objects.ts'
-import { outsideHost } from '../../api/outside-host.ts'
 import type { StoreView } from '../store/types.ts'
 import { hasEndpoints } from './serving.ts'
 
@@ -10,6 +10,6 @@ import { hasEndpoints } from './serving.ts'
  * to two databases at once.
  */
 export function servingHost(view: Pick<StoreView, 'tasksOfService'>, service: Service): string | undefined {
-  const host = outsideHost(service.spec)
+  const host = externalHost(service.spec)
   return host === undefined || view.tasksOfService(service.id).some(hasEndpoints) ? undefined : host
 }

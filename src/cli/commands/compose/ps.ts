@@ -2,7 +2,7 @@
 
 import { newestFirst } from '../../../api/convergence/slot-state.ts'
 import type { NodeJson, ServiceJson, TaskJson } from '../../../api/docker-json.ts'
-import { outsideHost } from '../../../api/outside-host.ts'
+import { externalHost } from '../../../api/external-host.ts'
 import { addressAndPort, addressesOfOpenPort } from '../../../api/publish-addresses.ts'
 import { isTerminal } from '../../../api/spec.ts'
 import { STACK_IMAGE_LABEL } from '../../../api/stack-plan.ts'
@@ -72,7 +72,7 @@ export async function ps(context: Context, flags: Flags, names: readonly string[
 
 /** Counts as running, so that a script which looks for stopped services does not find it. */
 function outsideRow(Project: string, { key: Service, service: { Spec } }: ProjectService): readonly Replica[] {
-  const host = outsideHost(Spec)
+  const host = externalHost(Spec)
   if (host === undefined) return []
   const names = { ID: '', Name: Spec.Name ?? '', Image: Spec.Labels?.[STACK_IMAGE_LABEL] ?? '', Project, Service }
   return [{ ...names, Node: '', Ports: '', State: 'running', Health: '', Status: `External: ${host}`, ExitCode: 0 }]

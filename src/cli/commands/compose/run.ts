@@ -1,8 +1,8 @@
 // `swarmctl compose exec` and `run`.
 
 import type { TaskJson } from '../../../api/docker-json.ts'
+import { standsForText } from '../../../api/external-host.ts'
 import { withoutImageVolumes } from '../../../api/image-volumes.ts'
-import { standsForText } from '../../../api/outside-host.ts'
 import { runServiceName } from '../../../api/run-service.ts'
 import { SERVICE } from '../../../api/settings/services.ts'
 import { SETTING_PREFIX } from '../../../api/settings/setting.ts'

@@ -1,5 +1,6 @@
 // Pins a service's image to the registry's current digest, so that all nodes run the same image.
 
+import { externalHost } from '../../../api/external-host.ts'
 import { parseBuiltImage } from '../../../api/images/built-image.ts'
 import {
   type ImageDigests,
@@ -9,7 +10,6 @@ import {
 } from '../../../api/images/deployed-digest.ts'
 import { isImageId } from '../../../api/images/image-id.ts'
 import { LIMITS } from '../../../api/limits.ts'
-import { outsideHost } from '../../../api/outside-host.ts'
 import { pullPolicy } from '../../../api/service-labels.ts'
 import type { Platform, ServiceSpec } from '../../../api/spec.ts'
 import { registryOfImage } from '../../../api/validation/image-reference.ts'
@@ -65,7 +65,7 @@ export async function resolveImage(
   // content.
   if (!options.query || pullPolicy(spec.Labels) !== 'always' || parseBuiltImage(image) || isImageId(image))
     return { spec: withImage(image), warning: undefined }
-  if (outsideHost(spec)) return { spec: withImage(image), warning: undefined }
+  if (externalHost(spec)) return { spec: withImage(image), warning: undefined }
   const kept = withDeployedDigest(withImage(image), options.deployed)
   const found = await (kept ? lookUpInTime : lookUp)(context, client, image, options)
   if (found.kind === 'found') {

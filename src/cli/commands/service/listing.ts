@@ -1,7 +1,7 @@
 // The tables of `service ls` and `service ps`.
 
 import type { NodeJson, ServiceJson, TaskJson } from '../../../api/docker-json.ts'
-import { outsideHost } from '../../../api/outside-host.ts'
+import { externalHost } from '../../../api/external-host.ts'
 import { addressAndPort, addressesOfOpenPort } from '../../../api/publish-addresses.ts'
 import type { PortConfig, ServiceSpec } from '../../../api/spec.ts'
 import { compareNatural } from '../../../lib/go-text/natural-order.ts'
@@ -47,7 +47,7 @@ export async function printServices(
   const chosen = format || (quiet ? '' : (context.config.servicesFormat ?? ''))
   // Scripts compare the two counts, so only the default table names an outside host.
   const hostNote = ({ Spec }: ServiceJson): string =>
-    ['', 'table'].includes(chosen) && outsideHost(Spec) ? ` (external: ${outsideHost(Spec)})` : ''
+    ['', 'table'].includes(chosen) && externalHost(Spec) ? ` (external: ${externalHost(Spec)})` : ''
   printListing(context, {
     format: chosen,
     quiet,

@@ -3,7 +3,7 @@
 
 import { ServiceWatch, type WatchOptions } from '../../../api/convergence/service-watch.ts'
 import type { NodeJson, ServiceJson, TaskJson } from '../../../api/docker-json.ts'
-import { outsideHost } from '../../../api/outside-host.ts'
+import { externalHost } from '../../../api/external-host.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import { sleep } from '../../../lib/time/clock.ts'
 import type { Context } from '../../command.ts'
@@ -148,7 +148,7 @@ async function waitUntilStopped(
   service: ServiceJson,
   display: ProgressDisplay | undefined,
 ): Promise<boolean> {
-  const host = outsideHost(service.Spec)
+  const host = externalHost(service.Spec)
   if (host !== undefined) return await waitForMoveOut(context, service, host, display)
   const filters = { service: { [service.ID]: true } } as const
   const end = await waitForStop(context, { of: 'service', services: [service], filters }, display)

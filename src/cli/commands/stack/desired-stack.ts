@@ -3,9 +3,9 @@
 
 import { createHash } from 'node:crypto'
 import type { ServiceJson } from '../../../api/docker-json.ts'
+import { externalHost } from '../../../api/external-host.ts'
 import { PRE_START_LABEL, type PreStartJson, preStartSteps } from '../../../api/hooks/pre-start.ts'
 import { namesInLabels } from '../../../api/http/route-uses.ts'
-import { outsideHost } from '../../../api/outside-host.ts'
 import { hasCredentials } from '../../../api/registry-login.ts'
 import type { ConfigSpec, SecretSpec, ServiceSpec } from '../../../api/spec.ts'
 import { STACK_IMAGE_LABEL, type WantedPayload, type WantedService, type WantedStack } from '../../../api/stack-plan.ts'
@@ -164,7 +164,7 @@ export async function pinImages(
       isMovingIn(known.deployed) ||
       desired.alwaysResolved?.includes(name) === true ||
       (hasCredentials(registryAuth) && (await awaitsBareTag(client, known.deployed)))
-    const query = !outsideHost(service.Spec) && (resolve === 'always' || (resolve === 'changed' && (await isDue())))
+    const query = !externalHost(service.Spec) && (resolve === 'always' || (resolve === 'changed' && (await isDue())))
     const { spec, warning } = await resolveImage(context, client, service.Spec, { query, registryAuth, ...known })
     const steps = await pinStepImages(context, client, spec, { resolve, sendAuth, ...known })
     if (warning || steps.warning) warnings.set(name, (warning ?? '') + steps.warning)
@@ -175,7 +175,7 @@ export async function pinImages(
 
 /** A service that has always stood for an outside host has no digest yet. One that has run before keeps the image of its data. */
 function isMovingIn(deployed: ServiceSpec | undefined): boolean {
-  return outsideHost(deployed) !== undefined && !deployed?.TaskTemplate?.ContainerSpec?.Image?.includes('@')
+  return externalHost(deployed) !== undefined && !deployed?.TaskTemplate?.ContainerSpec?.Image?.includes('@')
 }
 
 /**
@@ -202,7 +202,7 @@ async function pinStepImages(
 ): Promise<{ readonly spec: ServiceSpec; readonly warning: string }> {
   const { Labels: labels = {}, TaskTemplate: task } = spec
   const images = new Set(preStartSteps(labels).flatMap(({ image }) => image ?? []))
-  if (images.size === 0 || outsideHost(spec)) return { spec, warning: '' }
+  if (images.size === 0 || externalHost(spec)) return { spec, warning: '' }
   const deployed = preStartSteps(current?.Labels).flatMap(({ image }) => image ?? [])
   const pinned = new Map<string | undefined, string>()
   let warning = ''

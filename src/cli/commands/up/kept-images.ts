@@ -3,9 +3,9 @@
 // after `down SERVICE` keeps its image even without data, because it may convert that of another service. But it follows
 // the services with the same tag that have changed meanwhile.
 
+import { externalHost } from '../../../api/external-host.ts'
 import { parseBuiltImage } from '../../../api/images/built-image.ts'
 import { isImageId } from '../../../api/images/image-id.ts'
-import { outsideHost } from '../../../api/outside-host.ts'
 import type { ReleaseJson } from '../../../api/releases/json.ts'
 import { pullPolicy } from '../../../api/service-labels.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
@@ -54,7 +54,7 @@ const SHOWN_DIGEST = 'sha256:'.length + 12
  * @param isPulled whether the user has asked for the registry's image
  */
 export async function imageFate(site: ImageSite, spec: ServiceSpec, isPulled: boolean): Promise<ImageFate> {
-  if (outsideHost(spec)) return {}
+  if (externalHost(spec)) return {}
   const wanted = imageOf(spec)
   const tag = withDefaultTag(spec.Labels?.[STACK_IMAGE_LABEL] ?? '')
   if (parseBuiltImage(wanted) || parseReference(tag)?.digest !== '' || pullPolicy(spec.Labels) === 'never') return {}

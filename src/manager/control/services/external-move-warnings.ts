@@ -2,8 +2,8 @@
 // data and restarts no client.
 
 import { dataMounts } from '../../../api/data-mounts.ts'
+import { externalHost } from '../../../api/external-host.ts'
 import type { Service, Volume } from '../../../api/objects.ts'
-import { outsideHost } from '../../../api/outside-host.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import { STACK_LABEL } from '../../../api/stack-plan.ts'
 import { isFolder, pathOfFolder } from '../../../api/stored-folders.ts'
@@ -20,7 +20,7 @@ const MAX_NAMES = 10
 /** @param view what the caller may see, before the service gets `spec` */
 export function externalMoveWarnings(view: StoreView, spec: ServiceSpec): readonly string[] {
   const current = view.byName('service', spec.Name ?? '')
-  const [from, to] = [outsideHost(current?.spec), outsideHost(spec)]
+  const [from, to] = [externalHost(current?.spec), externalHost(spec)]
   if (!current || from === to) return []
   const clients = clientsOf(view, current)
   const restart =

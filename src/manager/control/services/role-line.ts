@@ -1,7 +1,7 @@
 // States in one line whether a service counts as a database, who has said so, and what follows from it.
 
 import { DATABASE_LABEL, type DatabaseRole, databaseLabel } from '../../../api/database/role.ts'
-import { outsideHost } from '../../../api/outside-host.ts'
+import { externalHost } from '../../../api/external-host.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import { BINDS_LABEL, labelledToStay } from '../../../api/volumes/labels.ts'
 import { writtenData } from '../../../api/written-places.ts'
@@ -22,7 +22,7 @@ export function roleLine(
   spec: ServiceSpec,
   deployed: readonly ServiceSpec[] = [],
 ): string | undefined {
-  if (outsideHost(spec)) return undefined
+  if (externalHost(spec)) return undefined
   const name = spec.Name ?? 'the service'
   if (databaseLabel(spec.Labels) === 'none') return `${name} is no database, says its label ${DATABASE_LABEL}`
   const role = serviceRole(view, spec, { deployed })

@@ -1,7 +1,7 @@
 // Says in a plan what becomes of a service whose dependency wants no task.
 
 import { dependenciesOf } from '../../../api/depends-on.ts'
-import { outsideHost } from '../../../api/outside-host.ts'
+import { externalHost } from '../../../api/external-host.ts'
 import { networkOwnerName } from '../../../api/service-labels.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import type { StackPlan, WantedStack } from '../../../api/stack-plan.ts'
@@ -19,7 +19,7 @@ export function dependencyWarnings(view: StoreView, { Services }: WantedStack, p
       // A joiner needs its owner's task, whatever the condition.
       if (
         !other ||
-        outsideHost(other) ||
+        externalHost(other) ||
         idle.has(Name) ||
         condition !== 'started' ||
         service === networkOwnerName(Labels)

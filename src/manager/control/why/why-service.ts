@@ -3,12 +3,12 @@
 
 import { failureHint, taskWait } from '../../../api/convergence/slot-condition.ts'
 import { hasEarlyTraffic } from '../../../api/early-health.ts'
+import { externalHost } from '../../../api/external-host.ts'
 import { closedText, isClosed, listenWarning, portsText } from '../../../api/listening.ts'
 import type { Service, Task } from '../../../api/objects.ts'
 import { restartsText } from '../../../api/observe/own-restarts.ts'
 import { causeLine } from '../../../api/observe/task-cause.ts'
 import { replacesError, waitText } from '../../../api/observe/task-wait.ts'
-import { outsideHost } from '../../../api/outside-host.ts'
 import type { WhyJson, WhyWaitJson } from '../../../api/why.ts'
 import { formatTime } from '../../../lib/time/clock.ts'
 import { scheduleProblem, scheduleWarnings } from '../../cron/schedule-checks.ts'
@@ -133,7 +133,7 @@ function nowText(service: Service, tasks: readonly Task[], slots: readonly Evalu
   const running = slots.filter(({ serving }) => serving).length
   const { updateStatus } = service
   const update = updateStatus ? `; ${updateStatus.Message || updateStatus.State}` : ''
-  const host = outsideHost(service.spec)
+  const host = externalHost(service.spec)
   if (host) return `stands for ${host} outside the cluster`
   if (service.stopped) return `stopped since ${service.stopped.since}; \`swarmctl compose start\` starts it${update}`
   if (isJob(service.spec)) {

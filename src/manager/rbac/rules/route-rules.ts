@@ -1,9 +1,9 @@
 // Rules for a deployer's route labels. Traefik's labels are checked even if the cluster ignores them, because a real Traefik may not.
 
+import { externalHost } from '../../../api/external-host.ts'
 import { labelRoutes } from '../../../api/http/route-labels.ts'
 import { specsInUse } from '../../../api/object-facts.ts'
 import type { Service } from '../../../api/objects.ts'
-import { outsideHost } from '../../../api/outside-host.ts'
 import type { PeerName, Route, RouteStep } from '../../../api/routes/route.ts'
 import { orElse } from '../../../api/routes/route-values.ts'
 import type { Labels, ServiceSpec } from '../../../api/spec.ts'
@@ -177,7 +177,7 @@ function peerViolations(step: PeerStep, spec: ServiceSpec, outside: Outside, sco
   const { peer } = step
   const name = peer.kind === 'url' ? shortName(peer.host) : peer.name
   // The admin has chosen which ports and paths of an outside host the proxy reaches.
-  const externals = scope.view.list('service').filter((service) => outsideHost(service.spec))
+  const externals = scope.view.list('service').filter((service) => externalHost(service.spec))
   if (peerCandidates(externals, peer, spec).length > 0)
     return [{ rule: 'route', does: `lets the proxy ask ${name}, which is outside the cluster`, detail: step }]
   const found = peerCandidates(outside.services, peer, spec)
