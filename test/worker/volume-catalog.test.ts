@@ -20,17 +20,19 @@ async function node(t: Test) {
   const volume = { Name: 'data', Driver: 'local', Mountpoint: directory, Scope: 'local', Labels: null, Options: null }
   const docker = {
     listVolumes: async () => ({ Volumes: [volume] }),
-    getVolume: () => ({ inspect: async () => volume }),
+    getVolume: () => ({ inspect: async () => volume, remove: async () => {} }),
   }
   const [clock, random] = [new VirtualClock(), new SeededRandom(1)]
   const marks = new VolumeMarks(random, clock)
   const engine = { docker: () => docker } as unknown as EngineClient
-  const containers = {} as VolumeContainers
+  const containers = { requireUnwritten: async () => {} } as unknown as VolumeContainers
   const catalog = new VolumeCatalog({ engine, containers, marks, root: async () => root, clock, random })
   await marks.write(directory, KNOWN)
   return {
     directory,
     marks,
+    catalog,
+    clock,
     listed: async () => (await catalog.list(new AbortController().signal)).map(({ stamp }) => stamp),
     read: () => catalog.directoryOf({ name: 'data', stamp: 'stamp', reached: KNOWN }).then(() => 'read', errorMessage),
   }
@@ -54,4 +56,21 @@ t.test('older or other data is not read, and is not called removed', async (t) =
   t.match(await read(), older)
   await rm(join(directory, '../swarmd-stamp'))
   t.match(await read(), /was replaced by another one on this node, or has lost its file swarmd-stamp$/)
+})
+
+t.test('a renaming gives up the search for the last write after three seconds', async (t) => {
+  const { directory, marks, catalog, clock } = await node(t)
+  await rm(join(directory, 'rows'))
+  await marks.write(directory, { ...KNOWN, grants: 1 })
+  const search = marks.noteLastWrite.bind(marks)
+  let ending = ''
+  marks.noteLastWrite = async (...given) => {
+    await clock.advance(3_000)
+    const found = search(...given)
+    ending = await found.then(() => 'searched to the end', errorMessage)
+    return await found
+  }
+  await catalog.rename({ name: 'data', stamp: 'stamp' }, 'data.kept')
+  t.match(ending, 'aborted')
+  t.equal(await marks.stampOf(directory), '', 'the volume has given up its name')
 })

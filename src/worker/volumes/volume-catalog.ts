@@ -18,6 +18,7 @@ import { type RequiredVolume, stampsMatch, type VolumeStorage } from '../../api/
 import { CodedError } from '../../lib/errors.ts'
 import type { Random } from '../../lib/random.ts'
 import { type Clock, formatTime } from '../../lib/time/clock.ts'
+import { tryWithin } from '../../lib/time/time-limit.ts'
 import { TASK_ID_LABEL } from '../docker/container-body.ts'
 import { isEngineError, unlessGone } from '../docker/docker-over.ts'
 import type { EngineClient } from '../docker/engine-client.ts'
@@ -26,6 +27,9 @@ import { existingFolder } from './host-folders.ts'
 import { type Absence, volumeGone } from './node-volumes.ts'
 import type { VolumeContainers } from './volume-containers.ts'
 import type { MarkedVolume, VolumeMarks } from './volume-marks.ts'
+
+/** The time limit for finding a volume's last write. That takes minutes with millions of files, and other changes of volumes wait. */
+const LAST_WRITE_WITHIN_MS = 3_000
 
 interface EngineVolume {
   readonly Name: string
@@ -134,7 +138,10 @@ export class VolumeCatalog {
     await this.#containers.requireUnwritten([plain(volume).Name])
     // A task may have run here without a leader. The time serves only a hint, so a failure to find it must not stop the renaming.
     const lineage = await this.#marks.read(marked(volume))
-    if (lineage?.grants) await this.#marks.noteLastWrite(marked(volume), lineage).catch(() => {})
+    if (lineage?.grants)
+      await tryWithin(this.#options.clock, LAST_WRITE_WITHIN_MS, (signal) =>
+        this.#marks.noteLastWrite(marked(volume), lineage, signal),
+      )
     await this.#vacate(volume, keepAs)
   }
 
