@@ -51,8 +51,8 @@ export async function exec(context: Context, flags: Flags, operands: readonly st
     context,
     () => execInService(context, flags, operands),
     async () => {
-      const [name, command] = commandOf(context, operands)
-      const wordsFor = execWords(context, execFlags(context, flags), command)
+      const [name] = commandOf(context, operands)
+      const wordsFor = execWords(context, execFlags(context, flags))
       return { isMeant: await isOfServices(context, flags, [name]), wordsFor }
     },
   )
