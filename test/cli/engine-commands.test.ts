@@ -1,7 +1,14 @@
 // On a worker without a leader, `logs`, `exec` and `status` print the docker commands for that node's containers.
 
-import t from 'tap'
+import { once } from 'node:events'
+import { mkdtemp } from 'node:fs/promises'
+import { createServer, request } from 'node:http'
+import { join } from 'node:path'
+import { PassThrough, Readable } from 'node:stream'
+import t, { type Test } from 'tap'
 import { STACK_LABEL } from '../../src/api/stack-plan.ts'
+import { run } from '../../src/cli/run.ts'
+import { VirtualClock } from '../sim/world/virtual-clock.ts'
 import { ServedCluster } from '../support/served-cluster.ts'
 
 const served = await ServedCluster.start(t)
@@ -38,9 +45,9 @@ t.test('each form prints the same request for the engine', async (t) => {
     ['service logs -f -n 5 agent', 'logs --follow --tail=5 agent.n1.task3'],
     ['compose -p shop logs', 'logs shop_db.1.task1', 'logs shop_web.2.task2'],
     ['compose -p shop logs -t db', 'logs --timestamps shop_db.1.task1'],
-    ['exec -u 0 shop_web.2 -- echo a;b', "exec --user=0 shop_web.2.task2 echo 'a;b'"],
-    ['exec -e PASSWORD -e A=1 agent env', 'exec --env PASSWORD --env A=1 agent.n1.task3 env'],
-    ['compose -p shop exec web ls', 'exec --interactive shop_web.2.task2 ls'],
+    ['exec -u 0 shop_web.2 -- echo a;b', 'exec --user=0 shop_web.2.task2 COMMAND'],
+    ['exec -e PASSWORD -e A=1 agent env', 'exec --env PASSWORD --env A=VALUE agent.n1.task3 COMMAND'],
+    ['compose -p shop exec -e A=secret web ls -psecret', 'exec --interactive --env A=VALUE shop_web.2.task2 COMMAND'],
     ['status', 'ps --all', 'logs agent.n1.task3', 'exec -it agent.n1.task3 sh'],
     ['status --format json'],
   ])
@@ -54,6 +61,74 @@ t.test('for a container that is elsewhere or has ended, it prints how to list th
     (await served.swarmctl(['logs', 'other'])).stderr,
     /^Error response .* not a swarm manager.*no such container/s,
   )
+})
+
+interface Changes {
+  /** paths that get no answer */
+  readonly hanging?: readonly string[]
+  readonly answers?: Readonly<Record<string, readonly [status: number, body: object]>>
+}
+
+/** Runs swarmctl through a proxy that changes some answers. Two virtual seconds pass whenever a request hangs. */
+async function proxied(t: Test, line: string, { hanging = [], answers = {} }: Changes) {
+  const clock = new VirtualClock()
+  const paths: string[] = []
+  const closings: Promise<unknown>[] = []
+  const proxy = createServer((asked, response) => {
+    const { method, url = '', headers } = asked
+    const path = url.replace(/^\/v[\d.]+|\?.*/g, '')
+    paths.push(path)
+    const answer = answers[path]
+    if (answer) response.writeHead(answer[0]).end(JSON.stringify(answer[1]))
+    else if (hanging.includes(path)) closings.push(once(response, 'close'), clock.advance(2_000))
+    else
+      asked.pipe(
+        request({ socketPath: served.socket, method, path: url, headers }, (real) =>
+          real.pipe(response.writeHead(real.statusCode!, real.headers)),
+        ),
+      )
+  })
+  const socket = join(await mkdtemp(join(served.folder, 'p')), 'sock')
+  await once(proxy.listen(socket), 'listening')
+  let text = ''
+  const output = new PassThrough().on('data', (chunk: Buffer) => {
+    text += chunk.toString()
+  })
+  const environment = { HOME: served.folder, DOCKER_HOST: `unix://${socket}` }
+  t.equal(
+    await run(line.split(' '), environment, { stdin: Readable.from([]), stdout: output, stderr: output, clock }),
+    1,
+  )
+  // An open request would keep the process alive.
+  await Promise.all(closings)
+  await once(proxy.close(), 'close')
+  return { text, paths }
+}
+
+t.test('if the engine hangs, the error or the table comes without the advice', async (t) => {
+  for (const [line, expected] of [
+    ['logs shop_web', /not a swarm manager/],
+    ['compose -p shop logs', /not a swarm manager/],
+    ['status', /^TASK .*this node is a worker/ms],
+  ] as const) {
+    const { text } = await proxied(t, line, { hanging: ['/containers/json', '/info'] })
+    t.match(text, expected, line)
+    t.notMatch(text, 'docker -H', line)
+  }
+})
+
+t.test("the node's status is not asked for after another error, nor for a user who would be refused", async (t) => {
+  const asks = async (line: string, answers: NonNullable<Changes['answers']>) => {
+    const { text, paths } = await proxied(t, line, { answers })
+    t.match(text, /No such container|not a swarm manager|this node is a worker/, line)
+    return paths.includes('/swarmd/node-status')
+  }
+  t.notOk(await asks('exec typo ls', { '/containers/typo/exec': [404, { message: 'No such container' }] }))
+  for (const line of ['exec shop_web ls', 'logs shop_web', 'status']) {
+    t.ok(await asks(line, {}), line)
+    t.notOk(await asks(line, { '/swarmd/whoami': [200, { Role: 'deployer' }] }), line)
+    t.notOk(await asks(line, { '/swarmd/whoami': [503, { message: 'no leader' }] }), line)
+  }
 })
 
 t.test('a worker with a leader only refers to the managers', async (t) => {

@@ -74,7 +74,8 @@ t.test('logs, exec and status print docker commands that work without a manager'
     const { code, stdout, stderr } = await n2.swarmctl(words)
     t.equal(code, 1)
     const [, printed = ''] = /^ {2}docker (.*)/m.exec(stdout + stderr) ?? []
-    const ran = await n2.docker(printed.split(' '))
+    const command = words.slice(words.indexOf('--') + 1)
+    const ran = await n2.docker(printed.split(' ').flatMap((word) => (word === 'COMMAND' ? command : word)))
     return ran.stdout + ran.stderr
   }
   t.equal(await follow('exec', 'pod_web', '--', 'head', '-1', '/tmp/hooks'), 'started\n')

@@ -2,14 +2,16 @@
 // of these commands, and `status`, print the docker commands for that node's containers.
 
 import type { NodeStatusJson, NodeTaskJson } from '../../api/observe/own-restarts.ts'
+import type { WhoamiJson } from '../../api/rbac/user-json.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { compareNatural } from '../../lib/go-text/natural-order.ts'
 import { printable } from '../../lib/text/escape-units.ts'
 import { shellText } from '../../lib/text/shell-text.ts'
+import { tryWithin } from '../../lib/time/time-limit.ts'
 import type { Context } from '../command.ts'
 import { CLUSTER_SOCKET, resolveAddress, SWARMD_SOCKET } from '../docker/address.ts'
-import { DaemonError } from '../docker/client.ts'
-import { CliError, ignoreCliError } from '../line/cli-error.ts'
+import { type ApiClient, DaemonError } from '../docker/client.ts'
+import { CliError } from '../line/cli-error.ts'
 import type { Flags } from '../line/flags.ts'
 
 /** The container of a task that the node was to run. */
@@ -36,11 +38,17 @@ interface ListedContainer {
   readonly Labels?: Readonly<Record<string, string>> | null
 }
 
+/** The time limit of a request that serves only advice. The node's engine may hang. */
+export const ADVICE_WITHIN_MS = 2_000
+
+/** The HTTP status of the errors "no leader" and "not a manager". */
+const UNAVAILABLE = 503
 const COMMANDS_MAX = 10
 const LIST = ['ps', '--all']
 
 /** undefined if the node's swarmd is older, or if the caller is no admin. */
 export async function ownStatus(context: Context): Promise<NodeStatusJson | undefined> {
+  if (!(await isAdmin(context))) return undefined
   const client = await context.client()
   return await client.json<NodeStatusJson>('GET', '/swarmd/node-status').catch(() => undefined)
 }
@@ -54,8 +62,10 @@ export async function orEngineCommands(
   try {
     await work()
   } catch (error) {
-    if (!(error instanceof DaemonError)) throw error
-    const containers = await ownContainers(context, await ownStatus(context))
+    if (!(error instanceof DaemonError) || error.status !== UNAVAILABLE || !(await isAdmin(context))) throw error
+    const containers = await ownContainers(context, (client, signal) =>
+      client.json<NodeStatusJson>('GET', '/swarmd/node-status', { signal }),
+    )
     if (!containers) throw error
     const { isMeant, wordsFor } = await request()
     const meant = containers.filter(isMeant).map(wordsFor)
@@ -74,7 +84,8 @@ export async function orEngineCommands(
 
 /** The end of `status` on a node without a leader, with one container as the example; empty on other nodes. */
 export async function engineCommandsText(context: Context, own: NodeStatusJson | undefined): Promise<string> {
-  const containers = (await ownContainers(context, own)) ?? []
+  if (own?.NoLeaderSince === undefined) return ''
+  const containers = (await ownContainers(context, () => Promise.resolve(own))) ?? []
   const example = containers.find(({ isRunning }) => isRunning) ?? containers[0]
   if (!example) return ''
   const exec = example.isRunning ? [['exec', '-it', example.name, 'sh']] : []
@@ -94,22 +105,20 @@ export function logsWords(flags: Flags): EngineRequest['wordsFor'] {
   return ({ name }) => ['logs', ...options, name]
 }
 
-export function execWords(
-  { environment }: Context,
-  flags: Flags,
-  command: readonly string[],
-): EngineRequest['wordsFor'] {
-  // A value from the environment may be a password, and docker reads it there too.
+/** The command and the values of variables may hold passwords, and errors end up in logs. So the words have placeholders for them. */
+export function execWords({ environment }: Context, flags: Flags): EngineRequest['wordsFor'] {
   const variables = flags.list('env').flatMap((pair) => {
     const [name = ''] = pair.split('=')
-    return ['--env', pair === `${name}=${environment[name]}` ? name : pair]
+    // docker takes the value of a bare name from the environment too.
+    const isBare = [name, `${name}=${environment[name]}`].includes(pair)
+    return ['--env', isBare ? name : `${name}=VALUE`]
   })
   const options = [
     ...switches(flags, 'detach', 'interactive', 'tty', 'privileged'),
     ...values(flags, 'user', 'workdir'),
     ...variables,
   ]
-  return ({ name, isRunning }) => (isRunning ? ['exec', ...options, name, ...command] : undefined)
+  return ({ name, isRunning }) => (isRunning ? ['exec', ...options, name, 'COMMAND'] : undefined)
 }
 
 function switches(flags: Flags, ...names: readonly string[]): readonly string[] {
@@ -120,17 +129,33 @@ function values(flags: Flags, ...names: readonly string[]): readonly string[] {
   return names.filter((name) => flags.text(name) !== '').map((name) => `--${name}=${flags.text(name)}`)
 }
 
-/** undefined if the node has a leader, or if its engine does not answer either. */
+/** Only an admin may ask for the node's status. For anyone else, the audit log would show a refused request that they have not made. */
+async function isAdmin(context: Context): Promise<boolean> {
+  const client = await context.client()
+  const who = await tryWithin(context.clock, ADVICE_WITHIN_MS, (signal) =>
+    client.json<WhoamiJson>('GET', '/swarmd/whoami', { signal }),
+  )
+  return who?.Role === 'admin'
+}
+
+/** undefined if the node has a leader, or if its engine does not answer in time. */
 async function ownContainers(
   context: Context,
-  own: NodeStatusJson | undefined,
+  status: (client: ApiClient, signal: AbortSignal) => Promise<NodeStatusJson>,
 ): Promise<readonly OwnContainer[] | undefined> {
-  if (own?.NoLeaderSince === undefined) return undefined
   const client = await context.client()
-  const listed = await client
-    .json<readonly ListedContainer[]>('GET', '/containers/json', { query: { all: '1' } })
-    .catch(ignoreCliError)
-  if (!listed) return undefined
+  return await tryWithin(context.clock, ADVICE_WITHIN_MS, async (signal) => {
+    // Both requests go out together, because a manager without a leader holds each request of a user for a second.
+    const listing = client
+      .json<readonly ListedContainer[]>('GET', '/containers/json', { query: { all: '1' }, signal })
+      .catch(() => undefined)
+    const own = await status(client, signal)
+    const listed = own.NoLeaderSince === undefined ? undefined : await listing
+    return listed && containersOf(own, listed)
+  })
+}
+
+function containersOf(own: NodeStatusJson, listed: readonly ListedContainer[]): readonly OwnContainer[] {
   return own.Tasks.toSorted((a, b) => compareNatural(a.Name, b.Name)).flatMap((task) => {
     // The containers of a task's hooks have its labels, but longer names.
     const isOwn = (name: string): boolean => name.endsWith(`.${task.ID}`)

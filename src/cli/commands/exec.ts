@@ -10,7 +10,7 @@ import { execWords, isNamed, orEngineCommands } from './engine-commands.ts'
 
 async function run(context: Context, flags: Flags, operands: readonly string[]): Promise<void> {
   const [target, command] = commandOf(context, operands)
-  const request = () => ({ isMeant: isNamed(target), wordsFor: execWords(context, flags, command) })
+  const request = () => ({ isMeant: isNamed(target), wordsFor: execWords(context, flags) })
   await orEngineCommands(context, () => exec(context, flags, target, command), request)
 }
 

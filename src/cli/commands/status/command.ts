@@ -7,14 +7,15 @@ import { humanDuration } from '../../../lib/go-text/units.ts'
 import { countText } from '../../../lib/text/count-text.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import { parseTime } from '../../../lib/time/clock.ts'
+import { tryWithin } from '../../../lib/time/time-limit.ts'
 import type { Command, Context } from '../../command.ts'
-import { type ApiClient, DaemonError, isDockerEngine, isUnknownRoute } from '../../docker/client.ts'
+import { DaemonError, isDockerEngine, isUnknownRoute } from '../../docker/client.ts'
 import { readAll } from '../../docker/daemon-link.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { type Flags, formatFlag, switchType } from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'
 import { formatAnswer } from '../../output/inspect.ts'
-import { engineCommandsText, ownStatus } from '../engine-commands.ts'
+import { ADVICE_WITHIN_MS, engineCommandsText, ownStatus } from '../engine-commands.ts'
 import { nodeText } from './node-text.ts'
 
 async function run(context: Context, flags: Flags, stacks: readonly string[]): Promise<void> {
@@ -24,7 +25,10 @@ async function run(context: Context, flags: Flags, stacks: readonly string[]): P
   const mayBeOwn = isText && status.Problems.some(({ Kind }) => Kind === 'no-leader' || Kind === 'node-down')
   const own = mayBeOwn ? await ownStatus(context) : undefined
   const ownText = own ? nodeText(own, context.clock.wallMs()) : ''
-  if (ownText !== '') context.stdout.write(`\n${ownText}${await engineCommandsText(context, own)}`)
+  if (ownText !== '') {
+    context.stdout.write(`\n${ownText}`)
+    context.stdout.write(await engineCommandsText(context, own))
+  }
   if (own?.WaitsFor) throw stillStarting(own.WaitsFor)
   if (status.Problems.length > 0) throw new CliError('')
 }
@@ -67,9 +71,11 @@ async function explained(context: Context, error: DaemonError, isText: boolean):
     return new CliError(`the daemon is a Docker Engine, and status needs swarmd: select a manager with -H or --context`)
   if (ping.headers.swarm === 'active/worker') {
     const own = await ownStatus(context)
-    if (isText && own)
-      context.stdout.write(nodeText(own, context.clock.wallMs()) + (await engineCommandsText(context, own)))
-    return own?.WaitsFor ? stillStarting(own.WaitsFor) : await onWorker(client)
+    if (isText && own) {
+      context.stdout.write(nodeText(own, context.clock.wallMs()))
+      context.stdout.write(await engineCommandsText(context, own))
+    }
+    return own?.WaitsFor ? stillStarting(own.WaitsFor) : await onWorker(context)
   }
   if (isUnknownRoute(error))
     return new CliError(
@@ -78,10 +84,13 @@ async function explained(context: Context, error: DaemonError, isText: boolean):
   return error
 }
 
-async function onWorker(client: ApiClient): Promise<CliError> {
+async function onWorker(context: Context): Promise<CliError> {
   type Info = { readonly Swarm?: { readonly RemoteManagers?: readonly { readonly Addr?: string }[] | null } }
-  const info = await client.json<Info>('GET', '/info').catch((): Info => ({}))
-  const addresses = (info.Swarm?.RemoteManagers ?? []).map(({ Addr = '' }) => printable(Addr.replace(/:\d+$/, '')))
+  const client = await context.client()
+  const info = await tryWithin(context.clock, ADVICE_WITHIN_MS, (signal) =>
+    client.json<Info>('GET', '/info', { signal }),
+  )
+  const addresses = (info?.Swarm?.RemoteManagers ?? []).map(({ Addr = '' }) => printable(Addr.replace(/:\d+$/, '')))
   const managers = addresses.length > 0 ? ` (${addresses.join(', ')})` : ''
   return new CliError(
     `this node is a worker, and only managers know the status: run the command on one${managers}, or use "${PROGRAM} -H ssh://MANAGER status"`,
