@@ -36,9 +36,23 @@ t.test('exactly two managers get a hint with the way to a third, and no problem'
   await c.bringBack('n3')
   await c.create('db', replicatedSpec(1, { TaskTemplate: { Placement: { Constraints: ['node.role==worker'] } } }))
   await c.untilRunning('db', 1)
-  t.match(status().Hints, [{ Advice: 'would stop the replicas', Command: 'join-token' }], 'db needs the only worker')
+  t.match(
+    status().Hints,
+    [{ Advice: 'could no longer run the services', Command: 'join-token' }],
+    'db needs the only worker',
+  )
   await c.addNode('n4')
   t.same(commands(), ['swarmctl node promote n4'])
+
+  const onN4 = { TaskTemplate: { Placement: { Constraints: ['node.role==worker', 'node.id==n4'] } } }
+  await c.create('stopped', replicatedSpec(0, onN4))
+  t.same(commands(), ['swarmctl swarm join-token manager'], 'a service without a task needs n4')
+  await c.addNode('n5')
+  t.same(commands(), ['swarmctl node promote n5'])
+  const onWorkers = { TaskTemplate: { Placement: { Constraints: ['node.role==worker'] } } }
+  await c.create('agent', { ...replicatedSpec(1, onWorkers), Mode: { Global: {} } })
+  await c.untilRunning('agent', 3)
+  t.same(commands(), ['swarmctl swarm join-token manager'], 'a global service needs every worker')
 
   await setRole('n3', 'manager', false)
   t.equal(commands(), undefined, 'a promotion is under way')

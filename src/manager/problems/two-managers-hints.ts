@@ -1,6 +1,6 @@
 // Reports that the cluster has exactly two managers, which both must run. This is only a hint, because nothing has failed yet.
 
-import type { Node } from '../../api/objects.ts'
+import type { Node, Service } from '../../api/objects.ts'
 import type { HintJson } from '../../api/observe/problems.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import type { StoreView } from '../store/types.ts'
@@ -17,10 +17,10 @@ export function twoManagersHints(view: StoreView): readonly HintJson[] {
   if (managers.length !== 2 || isChanging) return []
   const names = managers.map(({ id }) => nodeName(view, id)).join(' and ')
   const workers = nodes.filter(mayBePromoted)
-  const worker = workers.find((one) => keepsReplicas(view, one))
+  const worker = workers.find((one) => !view.list('service').some((service) => needsAsWorker(view, service, one)))
   const remedy = worker ? 'Promote a worker' : 'Join a third server as a manager'
   const caution =
-    !worker && workers.length > 0 ? ' A promoted worker would stop the replicas that must run on workers.' : ''
+    !worker && workers.length > 0 ? ' A promoted worker could no longer run the services that must run on workers.' : ''
   return [
     {
       Summary: `the cluster has two managers, ${names}, and survives the loss of neither`,
@@ -37,13 +37,13 @@ function mayBePromoted({ manager, spec, status }: Node): boolean {
   return !manager && status.state === 'ready' && spec.Availability === 'active'
 }
 
-/** A database with the constraint `node.role==worker` would go down with the promotion of its node. */
-function keepsReplicas(view: StoreView, worker: Node): boolean {
-  const promoted: Node = { ...worker, role: 'manager' }
-  return view
-    .tasksOfNode(worker.id)
-    .filter((task) => isLive(task) && task.slot > 0)
-    .every(({ serviceId }) =>
-      nodeMeetsExpressions(promoted, view.get('service', serviceId)?.spec.TaskTemplate?.Placement?.Constraints),
-    )
+/**
+ * A database with the constraint `node.role==worker` would go down with the promotion of its node. A service whose tasks have no node now
+ * may return to this one, for example to its volume.
+ */
+function needsAsWorker(view: StoreView, { id, spec }: Service, worker: Node): boolean {
+  const meets = (node: Node): boolean => nodeMeetsExpressions(node, spec.TaskTemplate?.Placement?.Constraints)
+  if (!meets(worker) || meets({ ...worker, role: 'manager' })) return false
+  const live = view.tasksOfService(id).filter(isLive)
+  return live.length === 0 || live.some(({ slot, nodeId }) => slot === 0 || !nodeId || nodeId === worker.id)
 }
