@@ -75,6 +75,11 @@ const CASES: readonly (readonly [string, Partial<Volume>, readonly string[]])[] 
     [fromCopy('n3'), RESTORE, fromCopy('n2')],
   ],
   ['an empty backup', { copies: [copy('n2', 20)], backup: backup(at(30), 0) }, [fromCopy('n2')]],
+  [
+    'a backup that has become empty',
+    { backup: { ...backup(at(30)), stored: { ...backup(at(30), 0).stored!, isEmptied: true } } },
+    ['backup ls data', `${RESTORE} --at ID`],
+  ],
   ['a backup in a former repository', { backup: { ...backup(at(30)), repositoryId: 'former' } }, []],
   [
     'a backup that a restore has rejected',
@@ -91,7 +96,10 @@ for (const [name, facts, ways] of CASES)
     t.same(commandsIn(whyLost(c)), [...ways, EMPTY, 'node rm n1'])
     for (const text of [waitText(c), drainText(c), whyLost(c)])
       t.match(text, /^[^`]*if node n1 comes back, nothing else is needed/i)
-    t.equal(drainText(c).includes('would lose all of this data'), ways.length === 0)
+    t.equal(
+      drainText(c).includes('would lose all of this data'),
+      ways.length === 0 || facts.backup?.stored?.isEmptied === true,
+    )
   })
 
 t.test('the drain names the time of the newest place', async (t) => {

@@ -11,6 +11,7 @@ import { groupOf, isKept, isLost, type VolumeGroup } from '../records/volume-use
 import { stoppedRestoreAdvice } from '../restores/stopped-restore.ts'
 import { RESTORE_ADVICE } from './choice-texts.ts'
 import { constraintAdvice } from './constraint-advice.ts'
+import { emptiedAdvice } from './emptied-advice.ts'
 import { type CopyWay, type WayBack, waysBack } from './ways-back.ts'
 
 /**
@@ -22,8 +23,12 @@ export function waysBackTexts(view: StoreView, volumes: VolumeGroup, nowMs?: num
   const has = (kind: WayBack['kind']): boolean => ways.some((way) => way.kind === kind)
   // Without the constraint, a copy may take over at once. So a newer backup comes before that advice.
   const blockedAt = ways.findIndex(({ kind }) => kind === 'copy' || kind === 'empty')
-  const constraints = has('copy') || has('backup') ? constraintAdvice(view, volumes[0]) : []
-  const texts = ways.map((way) => wayText(view, way, volumes, nowMs)).toSpliced(blockedAt, 0, ...constraints)
+  const emptied = volumes.flatMap((volume) => emptiedAdvice(view, volume))
+  const constraints = has('copy') || has('backup') || emptied.length > 0 ? constraintAdvice(view, volumes[0]) : []
+  const texts = ways
+    .map((way) => wayText(view, way, volumes, nowMs))
+    .toSpliced(-1, 0, ...emptied)
+    .toSpliced(blockedAt, 0, ...constraints)
   const notes = has('copy') && nowMs !== undefined ? takeoverTexts(view, volumes, ways, nowMs) : []
   if (has('node')) return texts.toSpliced(1, 0, ...notes)
   if (has('backup')) return ['choose from what is left of the data', ...notes, ...texts]
