@@ -55,6 +55,8 @@ export interface ProblemJson {
    * users who may not read logs, and is sent to chat rooms.
    */
   readonly Cause: string
+  /** only for a task that waits for a lost volume: the cause, and then a line for each way back to the data */
+  readonly CauseLines?: readonly string[]
   /** what to do, in one sentence */
   readonly Advice: string
   /** a command that helps, quoted for a shell; may be empty */

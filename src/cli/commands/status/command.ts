@@ -122,11 +122,13 @@ function firstOfEach(groups: readonly (readonly ProblemJson[])[]): readonly Prob
   return turns.flat().slice(0, IN_FULL)
 }
 
-type Entry = HintJson & Readonly<Record<'Severity' | 'Since' | 'Cause', string>>
+type Entry = HintJson & Readonly<Record<'Severity' | 'Since' | 'Cause', string>> & Pick<ProblemJson, 'CauseLines'>
 
-function inFull({ Severity, Summary, Since, Cause, Advice, Command }: Entry, nowMs: number): readonly string[] {
+function inFull(entry: Entry, nowMs: number): readonly string[] {
+  const { Severity, Summary, Since, Cause, CauseLines = [Cause], Advice, Command } = entry
+  const causes = CauseLines.map((line, at) => (at === 0 ? line : `  ${line}`))
   const age = Since === '' ? '' : ` (${humanDuration(Math.max(nowMs - parseTime(Since), 0)).toLowerCase()})`
-  const details = [Cause, Advice, Command && `$ ${Command}`].filter((line) => line !== '')
+  const details = [...causes, Advice, Command && `$ ${Command}`].filter((line) => line !== '')
   return [`${label(Severity)}${Summary}${age}`, ...details.map((line) => `${INDENT}${line}`)]
 }
 
