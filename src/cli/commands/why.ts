@@ -61,7 +61,7 @@ async function withSuggestion(client: ApiClient, name: string, error: DaemonErro
 function text(answer: WhyJson, nowMs: number): string {
   const { Kind, Name, ID, Now, Because, Waits, Placement, History } = answer
   const lines = [`${Kind} ${Name}${Name === ID ? '' : ` (${ID})`}: ${readable(Now)}`]
-  for (const one of Because) lines.push(`  - ${readable(one)}`)
+  for (const one of Because) lines.push(`  - ${readable(one).replaceAll('\n', '\n    ')}`)
   if (Waits.length > 0) lines.push('', 'Waits for:')
   for (const { For, Until } of Waits) lines.push(`  - ${For}: until ${readable(Until)}${left(Until, nowMs)}`)
   return [`${lines.join('\n')}\n`, nodes(Placement), history(History)].join('')

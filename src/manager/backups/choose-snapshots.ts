@@ -61,7 +61,8 @@ export function chooseSnapshots(
   if (!isVolume && !isStack)
     throw new CodedError(
       'NO_SUCH_OBJECT',
-      `no snapshot belongs to a ${wanted.isStack ? 'stack' : 'stack or volume'} named ${name}: see \`${commandOf('ls', wanted)}\``,
+      elsewhereText(view, runs.flat(), wanted, isKnown) ??
+        `no snapshot belongs to a ${wanted.isStack ? 'stack' : 'stack or volume'} named ${name}: see \`${commandOf('ls', wanted)}\``,
     )
   if (isVolume && isStack)
     throw new CodedError('AMBIGUOUS', `${name} is a stack and a volume: use --stack, or write NODE/${name}`)
@@ -133,6 +134,23 @@ function isOfVolume(view: StoreView, { snapshot, volume }: Match, name: string):
   return volume
     ? isNamed(view, volume, name) || (isAsListed && view.nodesNamed(snapshot.node).length === 0)
     : isAsListed
+}
+
+/** For `node/volume` with a node that the volume has left, as after a restore: the names under which its snapshots are found. */
+function elsewhereText(
+  view: StoreView,
+  matches: readonly Match[],
+  wanted: Wanted,
+  isKnown: (volume: Volume) => boolean,
+): string | undefined {
+  const slash = wanted.name.indexOf('/')
+  if (wanted.isStack || slash <= 0) return undefined
+  const name = wanted.name.slice(slash + 1)
+  const known = matches.filter((match) => isOfVolume(view, match, name) && (!match.volume || isKnown(match.volume)))
+  if (known.length === 0) return undefined
+  const present = known.filter(({ volume }) => volume)
+  const labels = new Set((present.length > 0 ? present : known).map((match) => labelOf(view, match)))
+  return `${wanted.name} has no snapshot, but the backup has ${name}, which is now named ${someOf([...labels].sort(compareText), MAX_NAMED)}: see \`${commandOf('ls', wanted)} ${name}\``
 }
 
 function isOfStack(view: StoreView, { snapshot, volume }: Match, name: string): boolean {

@@ -25,6 +25,8 @@ import { type EvaluatedSlot, failureText } from './slot-conditions.ts'
 export interface LateSlot {
   readonly since: string
   readonly cause: () => string
+  /** the task whose own wait is the cause */
+  readonly waiting?: Task
 }
 
 /** A slot counts as late after its task has waited this long for a node, a volume or an address. */
@@ -54,13 +56,13 @@ export function lateSlot(
     ? task.meta.updatedAt
     : (followsExit0(task) && task.startAfter) || (first.turnAt ?? first.meta.createdAt)
   if (isStillListed || isStrandedDatabase(view, task) || hadGivenUp(service, slot, predecessorOf(view, first)))
-    return { since, cause }
+    return { since, cause, waiting: task }
   // Count from the task's placement, because a task that has waited long for its node or its volume still needs time to start.
   const placedAt = task.failures ? since : ((first.placement ?? task.placement)?.at ?? since)
   const isMisdated = isFromTheFuture(parseTime(first.meta.createdAt), nowMs)
   const waitedMs = isMisdated ? Infinity : nowMs - Math.max(parseTime(since), parseTime(placedAt))
   if (waitedMs < STALLED_TIMEOUT_MS || waitedMs < timeoutMs(view, service, task, nowMs)) return undefined
-  return { since, cause }
+  return { since, cause, waiting: task }
 }
 
 /** No timeout helps a database server whose data is on a node that it may not use. A node that is only down may be rebooting. */

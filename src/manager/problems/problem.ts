@@ -53,13 +53,18 @@ export function ofService(view: StoreView, service: Service, finding: Finding): 
   const { Name = '', Labels } = service.spec
   // Find the values to redact in the stored spec, because a restricted caller's view has already hidden them in `service.spec`.
   const { spec, previousSpec = {} } = storedObject(view, service)
-  const cause = [spec, previousSpec].reduce((text, each) => withoutValues(text, each, VIEWER), finding.Cause)
+  const redacted = (cause: string): string =>
+    redactedText(
+      view,
+      [spec, previousSpec].reduce((text, each) => withoutValues(text, each, VIEWER), cause),
+    )
   return {
     Key: serviceKey(Name),
     Object: { Type: 'service', ID: service.id, Name },
     Stack: Labels?.[STACK_LABEL] ?? '',
     ...finding,
-    Cause: redactedText(view, cause),
+    Cause: redacted(finding.Cause),
+    ...(finding.CauseLines && { CauseLines: finding.CauseLines.map((line) => oneLine(redacted(line))) }),
   }
 }
 

@@ -16,6 +16,7 @@ import type { StoreView } from '../store/types.ts'
 import { isShortLived } from '../tasks/restart-policy.ts'
 import { hasNoNode } from '../tasks/slots.ts'
 import { isPaused } from '../tasks/update-run.ts'
+import { lostVolumeLines } from '../volumes/advice/task-wait-lines.ts'
 import { type LateSlot, lateSlot, STALLED_TIMEOUT_MS, STARTING_TIMEOUT_MS } from './late-slot.ts'
 import { migrationAdvice } from './migration-advice.ts'
 import { longOutageSince } from './outage.ts'
@@ -108,11 +109,13 @@ function missingReplicas(
   if (!late) return undefined
   const hasExited = lacking.length > 0 && lacking.every(({ kind }) => kind === 'complete')
   const [hint] = lacking.flatMap(({ ended }) => failureHint(ended) ?? [])
+  const CauseLines = late.waiting && lostVolumeLines(view, late.waiting, nowMs)
   return {
     Kind: 'replicas-missing',
     Severity: running === 0 && !(hasExited && lacking.every(({ task }) => mayBeOneShot(task))) ? 'critical' : 'warning',
     Summary: `${Name} runs ${running} of ${countText(desired, 'replica')}`,
     Cause: late.cause(),
+    ...(CauseLines && { CauseLines }),
     Advice: hasExited ? AFTER_EXIT_0 : (hint ?? 'Remove the cause, or change the service.'),
     Command: command('why', '--type', 'service', Name),
     Since: late.since,

@@ -70,12 +70,22 @@ export function matchingVolumes(view: StoreView, input: string): readonly Volume
 export function findVolume(view: StoreView, input: string): Volume {
   const found = matchingVolumes(view, input)
   if (found.length === 1) return found[0]!
-  if (found.length === 0) throw new CodedError('NO_SUCH_OBJECT', `get ${input}: no such volume`)
+  if (found.length === 0)
+    throw new CodedError('NO_SUCH_OBJECT', `get ${input}: no such volume${elsewhere(view, input)}`)
   const examples = found.slice(0, 5).map((volume) => volumeReference(view, volume))
   throw new CodedError(
     'AMBIGUOUS',
     `${found.length} nodes have a volume ${input}: name one, such as ${examples.sort().join(' or ')}`,
   )
+}
+
+/** A command from an earlier message names the node that the volume has left since. */
+function elsewhere(view: StoreView, input: string): string {
+  const slash = input.indexOf('/')
+  const others = slash > 0 ? view.volumesNamed(input.slice(slash + 1)) : []
+  if (others.length === 0) return ''
+  const references = others.map((volume) => volumeReference(view, volume)).sort()
+  return `; ${others.length > 1 ? 'the volumes of that name are' : 'the volume of that name is'} now ${someOf(references, NAMED_NODES)}`
 }
 
 function refused(action: string, [{ spec }]: VolumeGroup, reason: string): CodedError {

@@ -86,7 +86,7 @@ export function volumeLines(view: StoreView, volume: Volume, nowMs: number): rea
   ]
 }
 
-/** What `swarmctl why` says about the volumes that services need, and that are out of reach on this node. One line for each group. */
+/** What `swarmctl why` says about the volumes that services need, and that are out of reach on this node. One text for each group, with a line for each way back. */
 export function strandedLines(view: StoreView, nodeId: string, nowMs: number): readonly string[] {
   const needed = view.volumesOfNode(nodeId).filter((volume) => usersOf(view, volume).length > 0)
   const groups = new Map(needed.map((volume) => groupOf(view, volume)).map((group) => [group[0].id, group]))
@@ -99,5 +99,5 @@ function unreachableLines(view: StoreView, volumes: VolumeGroup, nowMs: number):
     isLost(view, volume) && volume.presence !== 'missing' && !volume.move && !volume.restore
   if (!volumes.some(isStranded) || volumes.some((volume) => rivalsOf(view, volume).length > 0)) return []
   const names = namesOf(volumes).toSorted().join(' with ')
-  return [[`volume ${names} is out of reach`, ...waysBackTexts(view, volumes, nowMs)].join('; ')]
+  return [[`volume ${names} is out of reach`, ...waysBackTexts(view, volumes, nowMs)].join(';\n')]
 }

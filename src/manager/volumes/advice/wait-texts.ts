@@ -10,6 +10,7 @@ import { isUnheard, nodesInDoubt } from '../records/history.ts'
 import { rivalsOf } from '../records/lines.ts'
 import {
   ago,
+  distinctNodeName,
   lastUsedAt,
   nodeName,
   nodeReference,
@@ -22,24 +23,37 @@ import { isUnplaced, placeRestore } from '../restores/restore-places.ts'
 import { restoreText } from '../restores/restore-step.ts'
 import { isRestoring, type Restoring } from '../restores/restores.ts'
 import { choiceText, divergenceText } from './choice-texts.ts'
+import { activationCommand } from './closed-home.ts'
 import { constraintAdvice } from './constraint-advice.ts'
+import { lostPartners } from './lost-partners.ts'
 import { waysBackTexts } from './way-texts.ts'
+import { emptyWay } from './ways-back.ts'
 
-export function waitText(view: StoreView, volume: Volume, { obstacle, writer }: HomeRefusal, nowMs: number): string {
+export function waitText(view: StoreView, volume: Volume, refusal: HomeRefusal, nowMs: number): string {
+  return waitClauses(view, volume, refusal, nowMs).join('; ')
+}
+
+/** The cause of the wait, then its remedies. */
+export function waitClauses(
+  view: StoreView,
+  volume: Volume,
+  { obstacle, writer }: HomeRefusal,
+  nowMs: number,
+): readonly string[] {
   const { nodeId, spec, move, presence, awaits, isReplaced } = volume
-  const node = nodeName(view, nodeId)
+  const node = distinctNodeName(view, nodeId)
   const what = `the ${isFolder(spec.Name) ? 'directory' : 'volume'} ${spec.Name}`
-  if (isRestoring(volume) && (move || isLost(view, volume))) return restoreWaitText(view, volume)
-  if (move) return `waiting for ${what} to move to node ${nodeName(view, move.toNodeId)}`
-  if (rivalsOf(view, volume).length > 0) return `waiting for a choice: ${divergenceText(view, volume)}`
+  if (isRestoring(volume) && (move || isLost(view, volume))) return [restoreWaitText(view, volume)]
+  if (move) return [`waiting for ${what} to move to node ${nodeName(view, move.toNodeId)}`]
+  if (rivalsOf(view, volume).length > 0) return [`waiting for a choice: ${divergenceText(view, volume)}`]
   const [silent] = nodesInDoubt(view, volume).filter((id) => id !== nodeId)
   if (silent && !isUnheard(view, nodeId)) {
     const own = `\`swarmctl volume use ${volumeReference(view, volume)}\` starts on this node's data`
     const without = isLost(view, volume) ? remediesFor(view, volume, nowMs) : [own]
-    return [unheardText(view, silent, spec.Name), ...without].join('; ')
+    return [unheardText(view, silent, spec.Name), ...without]
   }
   // The data is sound and within reach, so every remedy below would do harm.
-  if (writer && presence !== 'missing') return writer
+  if (writer && presence !== 'missing') return [writer]
   const usedAt = lastUsedAt(view, volume, tasksMounting(view, nodeId, [spec.Name]).length > 0, nowMs)
   const cause =
     awaits === 'copies'
@@ -47,7 +61,7 @@ export function waitText(view: StoreView, volume: Volume, { obstacle, writer }: 
       : presence === 'missing'
         ? `waiting for ${what}, which ${isReplaced ? `has a damaged file swarmd-lineage on node ${node}, or was replaced by other or older data` : `was removed from node ${node}`}`
         : `waiting for node ${node}, which has ${what}${usedAt && ` (last used ${ago(usedAt, nowMs)})`}${obstacle && `: ${obstacle}`}`
-  return [cause, ...remediesFor(view, volume, nowMs)].join('; ')
+  return [cause, ...remediesFor(view, volume, nowMs)]
 }
 
 export function restoreWaitText(view: StoreView, volume: Restoring): string {
@@ -67,11 +81,13 @@ export function unplacedRemedy(view: StoreView, volume: Restoring): string {
   if (paused && !nodes.some(isReadyAndActive))
     return `; let a machine join, or run \`swarmctl node update --availability active ${nodeReference(view, paused.id)}\``
   const constraints = constraintAdvice(view, volume).map((advice) => `; ${advice}`)
-  return `${constraints.join('')}; let a suitable machine join, or end the wait without the data: \`swarmctl volume rm --force ${volumeReference(view, volume)}\``
+  const stop = `stop the restore with \`swarmctl backup restore --stop ${volumeReference(view, volume)}\``
+  const { command } = emptyWay(view, [volume, ...lostPartners(view, volume).filter(isUnplaced)])
+  return `${constraints.join('')}; let a suitable machine join, ${stop}, or end the wait without the data: \`${command}\``
 }
 
 export function unheardText(view: StoreView, nodeId: string, name: string): string {
-  const node = nodeName(view, nodeId)
+  const node = distinctNodeName(view, nodeId)
   const text = `waiting for node ${node}, which has not reported its volumes since the restore and may have newer data of ${name}`
   return view.get('node', nodeId)
     ? `${text}: start it, or let it rejoin; \`swarmctl node rm --force ${nodeReference(view, nodeId)}\` gives the node up`
@@ -101,7 +117,9 @@ export function remediesFor(view: StoreView, volume: Volume, nowMs: number): rea
     const move = isStuck
       ? 'no other node can take the volume with its tasks'
       : `\`swarmctl volume move ${reference} NODE\` moves the volume`
+    const activate = activationCommand(view, volume)
     return [
+      ...(activate ? [`\`${activate}\` lets the task start on its data`] : []),
       ...(stray
         ? [
             `\`swarmctl volume move ${volumeReference(view, stray)} ${nodeReference(view, node.id)}\` brings the slot's volumes together`,

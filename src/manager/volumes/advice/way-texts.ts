@@ -1,18 +1,21 @@
 // Puts the ways back to a lost volume's data into words.
 
 import type { Volume } from '../../../api/objects.ts'
+import type { VolumeCopy } from '../../../api/volumes/record.ts'
 import { formatTime, parseTime } from '../../../lib/time/clock.ts'
 import type { StoreView } from '../../store/types.ts'
 import { takeoverOf } from '../moves/recovery.ts'
 import { unheardNodes } from '../records/history.ts'
 import { isContested } from '../records/lines.ts'
-import { ago, nodeName, toSecond, volumeReference, writtenText } from '../records/volume-texts.ts'
+import { ago, distinctNodeName, toSecond, volumeReference, writtenText } from '../records/volume-texts.ts'
 import { groupOf, isKept, isLost, type VolumeGroup } from '../records/volume-users.ts'
 import { stoppedRestoreAdvice } from '../restores/stopped-restore.ts'
 import { RESTORE_ADVICE } from './choice-texts.ts'
+import { activationCommand } from './closed-home.ts'
 import { constraintAdvice } from './constraint-advice.ts'
 import { emptiedAdvice } from './emptied-advice.ts'
-import { type CopyWay, type WayBack, waysBack } from './ways-back.ts'
+import { lostPartners } from './lost-partners.ts'
+import { type CopyWay, emptyWay, type WayBack, waysBack } from './ways-back.ts'
 
 /**
  * A clause for each way back, in the order of `waysBack`. One about a copy that takes over by itself comes before the commands.
@@ -37,12 +40,16 @@ export function waysBackTexts(view: StoreView, volumes: VolumeGroup, nowMs?: num
   return has('copy') || !volumes[0].isReplaced ? [own, ...notes, ...texts] : texts.toSpliced(-1, 0, own)
 }
 
+/** The newest way that has writes which the copy lacks, and that the user can choose instead. */
+export function newerWay(ways: readonly WayBack[], { takenAt }: VolumeCopy): WayBack | undefined {
+  const isOpen = (way: WayBack): boolean => way.command !== '' && !(way.kind === 'copy' && way.obstacle)
+  return ways.find((way) => isOpen(way) && parseTime(way.at) > parseTime(takenAt))
+}
+
 function wayText(view: StoreView, way: WayBack, volumes: VolumeGroup, nowMs?: number): string {
   switch (way.kind) {
     case 'node':
-      return view.get('node', way.nodeId)
-        ? `if node ${nodeName(view, way.nodeId)} comes back, nothing else is needed: start it to keep all data`
-        : 'let its machine join again to keep all data'
+      return returnText(view, volumes[0])
     case 'copy':
       return copyText(way, nowMs)
     case 'backup': {
@@ -56,10 +63,22 @@ function wayText(view: StoreView, way: WayBack, volumes: VolumeGroup, nowMs?: nu
         : `data of it is kept as ${volumeReference(view, way.volume)}${writtenText(way.volume)}, where another replica has its volume`
     case 'empty': {
       const when = unheardNodes(view).length > 0 ? ' once every node has reported or was removed' : ''
-      const copies = volumes.some((volume) => volume.copies.length > 0) ? ', and deletes its copies' : ''
-      return `\`${way.command}\` starts without ${volumes[0].isReplaced ? 'the missing' : 'the'} data${when}${copies}`
+      // The task starts only when it lacks none of its volumes.
+      const partners = lostPartners(view, volumes[0]).filter((other) => !other.restore && !volumes.includes(other))
+      const all: VolumeGroup = [...volumes, ...partners]
+      const copies = all.some((volume) => volume.copies.length > 0) ? ', and deletes its copies' : ''
+      return `\`${emptyWay(view, all).command}\` starts without ${volumes[0].isReplaced ? 'the missing' : 'the'} data${when}${copies}`
     }
   }
+}
+
+function returnText(view: StoreView, volume: Volume): string {
+  if (!view.get('node', volume.nodeId)) return 'let its machine join again to keep all data'
+  const back = `if node ${distinctNodeName(view, volume.nodeId)} comes back`
+  const activate = activationCommand(view, volume)
+  return activate
+    ? `${back}, it must be active to run the task: start it and run \`${activate}\` to keep all data`
+    : `${back}, nothing else is needed: start it to keep all data`
 }
 
 function copyText({ before, command, at, isAlone, obstacle }: CopyWay, nowMs?: number): string {
@@ -74,7 +93,7 @@ function restoreCaveat(view: StoreView, volume: Volume): string {
   if (isContested(view, volume)) return ', but only after a choice with `swarmctl volume use`'
   // A restore goes to the volume's own node for as long as that node may be alive.
   const isSilent = !isLost(view, volume) && view.get('node', volume.nodeId)?.status.state !== 'ready'
-  return isSilent ? `, but only once node ${nodeName(view, volume.nodeId)} is down or removed` : ''
+  return isSilent ? `, but only once node ${distinctNodeName(view, volume.nodeId)} is down or removed` : ''
 }
 
 function takeoverTexts(
@@ -89,8 +108,7 @@ function takeoverTexts(
   const copy = `copy of ${volume.spec.Name}`
   if (takeover.kind === 'never') return takeover.reason ? [`no ${copy} takes over by itself: ${takeover.reason}`] : []
   if (takeover.atMs <= nowMs) return []
-  const isOlder = ways.some(({ kind, at }) => kind === 'backup' && parseTime(at) > parseTime(takeover.copy.takenAt))
-  const unless = isOlder ? ', unless you restore the newer backup before then' : ''
+  const unless = newerWay(ways, takeover.copy) ? ', unless you choose the newer data before then' : ''
   return [`a ${copy} takes over at ${toSecond(formatTime(takeover.atMs))}${unless}`]
 }
 

@@ -43,10 +43,12 @@ export type Takeover =
    */
   | { readonly kind: 'never'; readonly reason: string }
 
+/** @param isRemoved whether to decide as if the volume's node had just been removed */
 export function takeoverOf(
   view: StoreView,
   group: VolumeGroup,
   context: Pick<KeeperContext, 'nowMs' | 'stalls' | 'steadySinceMs' | 'leadsSinceMs'>,
+  isRemoved = false,
 ): Takeover {
   const [{ nodeId, awaits }] = group
   const { copies, waitMs, maxAgeMs } = settingsOf(view, group)
@@ -61,7 +63,7 @@ export function takeoverOf(
   const kept = group.flatMap((volume) => keptAfter(view, volume, copy))[0]
   if (kept)
     return never(`\`swarmctl volume use ${volumeReference(view, kept)}\` starts on newer data than the copy has`)
-  const holder = view.get('node', nodeId)
+  const holder = isRemoved ? undefined : view.get('node', nodeId)
   const lostMs = holder ? parseTime(holder.downSince || holder.meta.updatedAt) : context.nowMs
   if (ageAtLossMs(copy, lostMs, context.nowMs) > maxAgeMs)
     return never(`the copy is older than ${COPY_MAX_AGE_LABEL} allows`)

@@ -17,6 +17,12 @@ export function nodeReference(view: StoreView, nodeId: string): string {
   return view.nodesNamed(name).some(({ id }) => id !== nodeId) ? nodeId : name
 }
 
+/** The node's name in a sentence. It has the short id too if another node has the same host name. */
+export function distinctNodeName(view: StoreView, nodeId: string): string {
+  const name = nodeName(view, nodeId)
+  return nodeReference(view, nodeId) === name ? name : `${name} (${nodeId.slice(0, 12)})`
+}
+
 /** The name that selects the volume in commands, such as `n3/shop_data`. */
 export function volumeReference(view: StoreView, { nodeId, spec }: Volume): string {
   return `${nodeReference(view, nodeId)}/${spec.Name}`

@@ -10,15 +10,24 @@ import { type DatabaseFolder, databaseAdvice, serversNeeding } from '../../tasks
 import { isDown, isRunning } from '../../tasks/slots.ts'
 import { divergenceText } from '../advice/choice-texts.ts'
 import { noTargetText } from '../advice/no-target-text.ts'
-import { waysBackTexts } from '../advice/way-texts.ts'
+import { newerWay, waysBackTexts } from '../advice/way-texts.ts'
 import { backupWay, emptyWay, waysBack } from '../advice/ways-back.ts'
 import { hasReaders } from '../claims/misplaced-tasks.ts'
 import { isFromCopy } from '../moves/moves.ts'
+import { takeoverOf } from '../moves/recovery.ts'
 import { hasTarget, sourceObstacle } from '../moves/targets.ts'
 import { isUnheard, nodesInDoubt } from '../records/history.ts'
 import { rivalsOf } from '../records/lines.ts'
 import { nodeName, nodeReference, toSecond, volumeReference } from '../records/volume-texts.ts'
-import { groupOf, namesOf, tasksMounting, usersOf, type VolumeGroup, wholeCopies } from '../records/volume-users.ts'
+import {
+  groupOf,
+  isLost,
+  namesOf,
+  tasksMounting,
+  usersOf,
+  type VolumeGroup,
+  wholeCopies,
+} from '../records/volume-users.ts'
 import { restoreText } from '../restores/restore-step.ts'
 import { isRestoring } from '../restores/restores.ts'
 
@@ -102,8 +111,8 @@ function asHolder(view: StoreView, group: VolumeGroup, node: Node, nowMs: number
     return { Passes: false, State: 'it has diverged from other data', Loss, Advice: [divergenceText(view, diverged)] }
   }
   if (!move && !isUsed(view, group)) return undefined
-  const Loss = lossOf(view, group, node.id)
-  if (move && isFromCopy(move)) return recovering(view, group, move, Loss)
+  if (move && isFromCopy(move)) return recovering(view, group, move, lossOf(view, group, node.id))
+  const Loss = takeoverLoss(view, group, nowMs) ?? lossOf(view, group, node.id)
   // From the phase `installing` on, a move does not need its source.
   if (isAway(node, nowMs) && move?.phase !== 'installing') {
     const State = `its node ${isDown(node) ? 'is down' : 'does not answer'}`
@@ -111,8 +120,8 @@ function asHolder(view: StoreView, group: VolumeGroup, node: Node, nowMs: number
   }
   if (move) return { Passes: true, State: moveText(view, move), Loss }
   const obstacle = sourceObstacle(view, group)
-  if (node.spec.Availability === 'drain') return whileDrained(view, group, node, obstacle)
-  if (obstacle) return stuck(view, group, obstacle)
+  if (node.spec.Availability === 'drain') return whileDrained(view, group, obstacle, Loss)
+  if (obstacle) return stuck(view, group, obstacle, Loss)
   const drain = `swarmctl node update --availability drain --detach=false ${nodeReference(view, node.id)}`
   return { Passes: false, State: 'its node is not drained', Loss, Advice: [`\`${drain}\` moves the node's volumes`] }
 }
@@ -137,9 +146,8 @@ function asDatabaseHolder(view: StoreView, volume: Volume, node: Node): Finding 
   }
 }
 
-function whileDrained(view: StoreView, group: VolumeGroup, node: Node, obstacle: string): Finding {
-  const Loss = lossOf(view, group, node.id)
-  if (obstacle || !hasTarget(view, group)) return stuck(view, group, obstacle)
+function whileDrained(view: StoreView, group: VolumeGroup, obstacle: string, Loss: string): Finding {
+  if (obstacle || !hasTarget(view, group)) return stuck(view, group, obstacle, Loss)
   const [{ problem }] = group
   if (problem?.action !== 'move' || problem.nodeId === '') return { Passes: true, State: 'about to move', Loss }
   const Advice = ['The managers repeat a failed move; `swarmctl volume check` shows the problems of nodes and volumes']
@@ -147,7 +155,7 @@ function whileDrained(view: StoreView, group: VolumeGroup, node: Node, obstacle:
 }
 
 /** @param obstacle why the volumes cannot leave their node; empty if the only problem is that no other node can take them */
-function stuck(view: StoreView, group: VolumeGroup, obstacle: string): Finding {
+function stuck(view: StoreView, group: VolumeGroup, obstacle: string, Loss: string): Finding {
   const [first] = group
   const fixed = group.find(({ storage }) => storage !== 'plain')
   const label = fixed && isFolder(fixed.spec.Name) ? 'binds' : 'volumes'
@@ -159,7 +167,7 @@ function stuck(view: StoreView, group: VolumeGroup, obstacle: string): Finding {
   return {
     Passes: false,
     State: `it cannot move: ${obstacle || noTargetText(view, group)}`,
-    Loss: lossOf(view, group, first.nodeId),
+    Loss,
     Advice: [remedy, `\`${emptyWay(view, group).command}\` gives the data up`],
   }
 }
@@ -254,9 +262,26 @@ function moveText(view: StoreView, { toNodeId, phase }: VolumeMove): string {
   return `moving to node ${nodeName(view, toNodeId)}, ${PHASES[phase]}`
 }
 
-function lossOf(view: StoreView, group: VolumeGroup, nodeId: string): string {
+function whoLoses(view: StoreView, group: VolumeGroup): string {
   const services = new Set(group.flatMap((volume) => usersOf(view, volume)).map(({ service }) => service.spec.Name))
-  const loses = services.size === 0 ? 'the cluster loses' : `${[...services].join(' and ')} would lose`
+  return services.size === 0 ? 'the cluster loses' : `${[...services].join(' and ')} would lose`
+}
+
+/** The loss if the removal of the volumes' node would start a copy although newer data exists; otherwise undefined. */
+function takeoverLoss(view: StoreView, group: VolumeGroup, nowMs: number): string | undefined {
+  const takeover = takeoverOf(view, group, { nowMs }, true)
+  if (takeover.kind === 'never') return undefined
+  const { copy } = takeover
+  const newer = newerWay(waysBack(view, group), copy)
+  if (!newer) return undefined
+  const loss = `${whoLoses(view, group)} the writes after ${toSecond(copy.takenAt)}, because a removal with --force starts the copy of that time on node ${nodeName(view, copy.nodeId)} at once`
+  // While the node is up, it has the newest data itself.
+  if (!isLost(view, group[0])) return loss
+  return `${loss}. First ${newer.kind === 'backup' ? 'restore the newer backup' : 'choose the newer data'} of ${toSecond(newer.at)}`
+}
+
+function lossOf(view: StoreView, group: VolumeGroup, nodeId: string): string {
+  const loses = whoLoses(view, group)
   const rest = waysBack(view, group).find(
     (way) => way.kind === 'backup' || (way.kind === 'copy' && way.nodeId !== nodeId && !way.isAlone),
   )
