@@ -39,6 +39,7 @@ import { shouldRestart } from '../../tasks/restart-policy.ts'
 import { isGlobal, isJob, jobSize, replicas } from '../../tasks/service-settings.ts'
 import { hasEnded, hasNoNode, isLive, isOlder, isRunning, newest } from '../../tasks/slots.ts'
 import { volumeLines } from '../../volumes/advice/problems.ts'
+import { volumeWaitReason } from '../../volumes/advice/task-wait-lines.ts'
 import { whyRoutes } from '../routes/routes.ts'
 import { jobSummaryJson } from '../services/job-json.ts'
 import { rebalanceStatus } from '../services/rebalance.ts'
@@ -74,8 +75,8 @@ export function whyService(
       : []),
     ...toldByError
       .filter((task) => ['volume', 'volume-move'].includes(taskWait(task, nowMs)?.For ?? ''))
-      .map(({ status }) => status.error)
-      .slice(0, MAX_LINES),
+      .slice(0, MAX_LINES)
+      .map((task) => volumeWaitReason(view, task, nowMs)),
     ...toldByError
       .filter((task) => taskWait(task, nowMs)?.For === 'services')
       .slice(0, 1)
