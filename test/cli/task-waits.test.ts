@@ -145,3 +145,16 @@ t.test('while a release waits for a crashing service, the command advises no new
 t.test('a reason that only a newer manager knows is left out', async (t) => {
   t.equal(waitLine({ For: 'constructor', Until: '2026-01-01T00:00:00Z' } as unknown as TaskWait), '')
 })
+
+t.test('`status` and `why` indent each way back to a lost volume', async (t) => {
+  const { served, type, create } = await withVolumes(t)
+  await create('db', '--mount src=data,dst=/d ok')
+  const { nodeId } = served.cluster.store.volumesNamed('data')[0]!
+  await served.cluster.takeDown(nodeId)
+  await served.pass(60_000)
+  const ways = (indent: number): RegExp =>
+    new RegExp(`\\n {${indent}}if node \\S+ comes back.*\\n {${indent}}\`swarmctl volume rm --force .*\\n`)
+  t.match((await type('status')).stdout, ways(12))
+  t.match((await type('why db')).stdout, ways(4))
+  t.match((await type(`why --type node ${nodeId}`)).stdout, ways(4))
+})

@@ -10,7 +10,10 @@ import type { VolumeCopy } from '../../src/api/volumes/record.ts'
 import { formatTime } from '../../src/lib/time/clock.ts'
 import { volumeTurn } from '../../src/manager/backups/volume-turn.ts'
 import { drainOf } from '../../src/manager/control/cluster/drain.ts'
+import { findVolume } from '../../src/manager/control/volumes/volumes.ts'
 import { whyNode } from '../../src/manager/control/why/why-node.ts'
+import { whyService } from '../../src/manager/control/why/why-service.ts'
+import { findProblems } from '../../src/manager/problems/find-problems.ts'
 import { absentNodes } from '../../src/manager/problems/nodes.ts'
 import { scopedView } from '../../src/manager/rbac/scoped-view.ts'
 import { volumeLines } from '../../src/manager/volumes/advice/problems.ts'
@@ -20,7 +23,7 @@ import { volumeHolds } from '../../src/manager/volumes/removal/retirement.ts'
 import { aRepository } from '../support/objects.ts'
 import { RestoreCluster } from './support/restore-cluster.ts'
 import type { SmallCluster } from './support/small-cluster.ts'
-import { COPIED, DATA, places, record, spec, start, waitText } from './support/volume-cluster.ts'
+import { COPIED, DATA, keep, places, record, spec, start, waitText } from './support/volume-cluster.ts'
 
 const LOG: MountSpec = { Type: 'volume', Source: 'log', Target: '/log' }
 const RESTORE = 'backup restore n1/data'
@@ -112,8 +115,118 @@ t.test('the time at which a copy takes over comes with a warning if the backup i
   for (const minute of [57, 59]) {
     const c = await lose(t, { copies: [copy('n2', 58)], backup: backup(at(minute)) }, [COPIED])
     t.match(waitText(c), 'a copy of data takes over at')
-    t.equal(waitText(c)?.includes('unless you restore the newer backup'), minute === 59)
+    t.equal(waitText(c)?.includes('unless you choose the newer data before then'), minute === 59)
   }
+})
+
+t.test('the refusal of a removal names the older copy that --force would start', async (t) => {
+  const c = await lose(t, { copies: [copy('n2', 58)], backup: backup(at(59)) }, [COPIED])
+  t.match(
+    holdsText(volumeHolds(c.store, 'n1', c.clock.wallMs())),
+    'db would lose the writes after 2025-12-31T23:58:00Z, because a removal with --force starts the copy of that time on node n2 at once. First restore the newer backup of 2025-12-31T23:59:00Z\n',
+  )
+  t.equal(commandsIn(drainText(c))[0], RESTORE)
+  await c.write([{ kind: 'remove', objectKind: 'node', id: 'n1' }])
+  await keep(c)
+  const { move, recovery } = findVolume(c.store, 'data')
+  t.equal((move?.copy ?? recovery)?.takenAt, at(58))
+})
+
+for (const [availability, Constraints, isNeeded] of [
+  ['drain', ['node.id==n1'], true],
+  ['pause', ['node.id==n1'], true],
+  ['pause', [], true],
+  ['drain', [], false],
+] as const)
+  t.test(
+    `after a ${availability} with ${Constraints.length} constraints, the texts say what a return needs`,
+    async (t) => {
+      const plain = spec([DATA])
+      const c = await start({ ...plain, TaskTemplate: { ...plain.TaskTemplate, Placement: { Constraints } } })
+      t.teardown(() => c.stop())
+      await c.takeDown('n1')
+      await c.setAvailability('n1', availability)
+      await c.clock.advance(90_000)
+      const activate = 'node update --availability active n1'
+      for (const text of [waitText(c), drainText(c), whyLost(c)]) {
+        t.equal(commandsIn(text).includes(activate), isNeeded)
+        t.equal(text?.includes('nothing else is needed'), !isNeeded)
+      }
+      await c.bringBack('n1')
+      await c.clock.advance(90_000)
+      t.equal(commandsIn(waitText(c))[0] === activate, isNeeded)
+      await keep(c)
+      t.equal(record(c).move?.cause, isNeeded ? undefined : 'drain')
+      if (!isNeeded) return
+      await c.setAvailability('n1', 'active')
+      t.equal(await places(c), 'n1')
+    },
+  )
+
+t.test('a waiting task gives up all of its lost volumes with one command, and no sound one', async (t) => {
+  const c = await lose(t, {}, [DATA, LOG])
+  t.same(commandsIn(waitText(c)), [`${EMPTY} n1/log`])
+  await c.changeNode('n1', ({ status }) => ({ status: { ...status, state: 'ready' } }))
+  const missing: Volume = { ...record(c), presence: 'missing' }
+  t.same(commandsIn(remediesFor(c.store, missing, c.clock.wallMs()).join()), [EMPTY])
+})
+
+t.test("`status` and `why` have a line for each way, and the task's error stays one line", async (t) => {
+  const c = await lose(t, { copies: [copy('n2', 20)], backup: backup(at(30)) })
+  await c.clock.advance(90_000)
+  const nowMs = c.clock.wallMs()
+  const byLine = (lines: readonly string[] = []): readonly string[] => lines.map((line) => commandsIn(line).join())
+  const expected = ['', '', RESTORE, fromCopy('n2'), EMPTY]
+  const steps = findProblems(c.store, { nowMs, hasLeader: true, reachability: () => 'unknown' })
+  let step = steps.next()
+  while (!step.done) step = steps.next()
+  const problem = step.value.find(({ Kind }) => Kind === 'replicas-missing')
+  t.same(byLine(problem?.CauseLines), expected)
+  t.equal(problem?.Cause, waitText(c))
+  const { Because } = whyService(c.store, c.service('db'), undefined, { nowMs, limit: 1 })
+  t.same(byLine(Because[0]?.split('\n')), expected)
+  t.same(byLine(whyLost(c).split('\n').slice(1, 6)), expected)
+  t.notMatch(waitText(c), /\n/)
+})
+
+t.test('a sentence has the id of a lost node whose host name a new node has', async (t) => {
+  const c = await lose(t, {})
+  for (const id of ['n1', 'n3'])
+    await c.changeNode(id, ({ description }) => ({ description: { ...description, Hostname: 'db' } }))
+  await c.clock.advance(90_000)
+  t.match(waitText(c), /^waiting for node db \(n1\), .*; if node db \(n1\) comes back/)
+})
+
+t.test('a restore that no node can take says how to stop it', async (t) => {
+  const r = await RestoreCluster.start(t)
+  const { c } = r
+  const plain = spec([DATA])
+  await c.create('db', {
+    ...plain,
+    TaskTemplate: { ...plain.TaskTemplate, Placement: { Constraints: ['node.id==n1'] } },
+  })
+  await r.backUp('a')
+  await c.takeDown('n1')
+  await r.begin({ Name: 'data' })
+  await places(c)
+  t.same(commandsIn(waitText(c)).slice(1), ['backup restore --stop n1/data', EMPTY])
+})
+
+t.test('a command with the former node of a volume says where the volume is now', async (t) => {
+  const r = await RestoreCluster.start(t)
+  const { c } = r
+  await c.create('db', spec([DATA]))
+  await r.backUp('a')
+  await c.takeDown('n1')
+  await r.restore({ Name: 'n1/data' })
+  const now = `${await places(c)}/data`
+  await t.rejects(r.begin({ Name: 'n1/data' }), {
+    code: 'NO_SUCH_OBJECT',
+    message: `n1/data has no snapshot, but the backup has data, which is now named ${now}:`,
+  })
+  await t.rejects(r.begin({ Name: 'n1/other' }), { message: 'no snapshot belongs to' })
+  t.throws(() => findVolume(c.store, 'n1/data'), { code: 'NO_SUCH_OBJECT', message: `that name is now ${now}` })
+  t.throws(() => findVolume(c.store, 'n1/other'), { message: /no such volume$/ })
 })
 
 t.test('a copy that cannot be used yet keeps its place, with what it needs', async (t) => {
@@ -137,10 +250,11 @@ t.test("the copy of a task's volumes does not come before the newer backup of on
   const c = await lose(t, { copies }, [DATA, LOG])
   await c.write([updated(record(c, 'n1', 'log'), { copies, backup: backup(at(30)) })])
   const remedies = (): readonly string[] => commandsIn(remediesFor(c.store, record(c), c.clock.wallMs()).join())
-  t.same(remedies(), ['backup restore n1/log', fromCopy('n2'), EMPTY])
+  const empty = `${EMPTY} n1/log`
+  t.same(remedies(), ['backup restore n1/log', fromCopy('n2'), empty])
   t.match(drainText(c), 'the time of the backup, which lacks data')
   await c.write([updated(record(c), { backup: backup(at(30)) })])
-  t.same(remedies(), [RESTORE, fromCopy('n2'), EMPTY], 'one restore takes both')
+  t.same(remedies(), [RESTORE, fromCopy('n2'), empty], 'one restore takes both')
 })
 
 t.test('`status` sends the operator to the data first, and `why` demotes a manager before it removes it', async (t) => {
