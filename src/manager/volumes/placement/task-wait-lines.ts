@@ -3,10 +3,10 @@
 import type { Task } from '../../../api/objects.ts'
 import { storedObject, wholeView } from '../../rbac/scoped-view.ts'
 import type { StoreView } from '../../store/types.ts'
+import { waitClauses } from '../advice/wait-texts.ts'
 import { apartText } from '../moves/gathering.ts'
-import { volumeFilter } from '../placement/volume-filter.ts'
 import { isLost } from '../records/volume-users.ts'
-import { waitClauses } from './wait-texts.ts'
+import { volumeFilter } from './volume-filter.ts'
 
 /** undefined if the task waits for something else. It reads the whole store like the scheduler, so redact the lines like the task's error. */
 export function lostVolumeLines(scoped: StoreView, shown: Task, nowMs: number): readonly string[] | undefined {
