@@ -77,6 +77,10 @@ export interface VolumeRecord {
   readonly stoppedRestore?: { readonly replacedId: string; readonly at: string } | undefined
   readonly problem?: VolumeProblem | undefined
   readonly backup?: VolumeBackup | undefined
+  /** The last snapshot of a record that this one has replaced. Only advice reads it, so a run still counts this data as not stored. */
+  readonly earlierBackup?: VolumeBackup | undefined
+  /** Only for a kept volume: set once the operator has ended the hint that it has writes which the service lacks. */
+  readonly isHintDismissed?: boolean | undefined
   readonly source?: VolumeSource | undefined
   /** the new volumes that `up` has made where the user may have expected this data, until the hint is dismissed */
   readonly passedOverFor?: readonly PassedOver[] | undefined
@@ -183,6 +187,10 @@ export interface LostBranch {
   readonly branch: string
   /** by the leader's clock (RFC 3339) */
   readonly replacedAt: string
+  /** the time of the copy or snapshot that has replaced it */
+  readonly takenAt: string
+  /** Whether a service used the data up to its loss. A node notes the time of the last write only once a minute. */
+  readonly wasInUse: boolean
 }
 
 export interface VolumeProblem {
