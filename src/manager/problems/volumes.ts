@@ -10,7 +10,7 @@ import { parseTime } from '../../lib/time/clock.ts'
 import { ageMs } from '../loop/waits.ts'
 import { withoutValues } from '../rbac/shown-texts.ts'
 import type { StoreView } from '../store/types.ts'
-import { passedOverBackup } from '../volumes/advice/newer-backup.ts'
+import { newerWayWords, passedOverWay } from '../volumes/advice/newer-way.ts'
 import { hasOutdatedCopy, volumeProblems } from '../volumes/advice/problems.ts'
 import { recoveredOver } from '../volumes/records/leftovers.ts'
 import { rivalsOf } from '../volumes/records/lines.ts'
@@ -156,23 +156,24 @@ function recovered(view: StoreView, volume: Volume, nowMs: number): Finding | un
 }
 
 function recoveryAdvice(view: StoreView, volume: Volume, { at }: VolumeRecovery): Pick<Finding, 'Advice' | 'Command'> {
-  const backup = passedOverBackup(view, volume)
+  const way = passedOverWay(view, volume)
   const dismiss = command('volume', 'dismiss', volumeReference(view, volume))
-  if (!backup)
+  if (!way)
     return {
       Advice: 'Check whether the application misses the last writes. Then dismiss this warning.',
       Command: dismiss,
     }
-  const newer = `The backup of ${toSecond(backup.at)} is newer than the copy`
-  // The advice is printed above the command, so it names the restore too, or the dismissal would be the first command offered.
-  const restore = `restore it with \`${backup.command}\``
+  const { data, verb, condition } = newerWayWords(view, way, volume.nodeId)
+  const newer = `The ${data} is newer than the copy`
+  // The advice is printed above the command, so it names that command too, or the dismissal would be the first command offered.
+  const step = `${verb} it with \`${way.command}\`${condition}`
   const keep = `To keep the copy instead, run \`${dismiss}\`.`
   const hasRun = parseTime(volume.usedAt) >= parseTime(at)
   return {
     Advice: hasRun
-      ? `A restore sets aside all writes since ${toSecond(at)}, when the copy took over. ${newer}: ${restore} if its writes matter more. ${keep}`
-      : `${newer}: ${restore}. ${keep}`,
-    Command: backup.command,
+      ? `A ${way.kind === 'backup' ? 'restore' : 'choice of other data'} sets aside all writes since ${toSecond(at)}, when the copy took over. ${newer}: ${step} if its writes matter more. ${keep}`
+      : `${newer}: ${step}. ${keep}`,
+    Command: way.command,
   }
 }
 

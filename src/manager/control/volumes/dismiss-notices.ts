@@ -2,17 +2,19 @@
 
 import { proposeCurrent } from '../../store/propose-current.ts'
 import { updated } from '../../volumes/claims/binding.ts'
+import { hasLateWrites } from '../../volumes/records/late-writes.ts'
 import type { ControlContext } from '../context.ts'
 import { findVolume } from './volumes.ts'
 
 /**
- * Ends the hint that a project has left the data, and the warning that a copy has replaced it. The volume keeper then removes the record
- * of a folder that nothing else needs.
+ * Ends the hints that a project has left the data or that it has newer writes, and the warning that a copy has replaced it. The volume
+ * keeper then removes the record of a folder that nothing else needs.
  * @throws {CodedError} NO_SUCH_OBJECT, AMBIGUOUS
  */
 export async function dismissNotices(context: ControlContext, id: string): Promise<void> {
   await proposeCurrent(context, (view) => {
     const volume = findVolume(view, id)
+    if (hasLateWrites(view, volume)) return [updated(volume, { isHintDismissed: true, passedOverFor: undefined })]
     const { passedOverFor, recovery } = volume
     if (!passedOverFor && (!recovery || recovery.isDismissed)) return undefined
     return [updated(volume, { passedOverFor: undefined, recovery: recovery && { ...recovery, isDismissed: true } })]

@@ -21,6 +21,7 @@ import {
 import { restoreText } from '../restores/restore-step.ts'
 import { isRestoring } from '../restores/restores.ts'
 import { divergenceText } from './choice-texts.ts'
+import { passedOverLines } from './newer-way.ts'
 import { remediesFor, unplacedRemedy } from './wait-texts.ts'
 import { waysBackTexts } from './way-texts.ts'
 import { backupWay } from './ways-back.ts'
@@ -80,6 +81,7 @@ export function volumeLines(view: StoreView, volume: Volume, nowMs: number): rea
       (text) => `volume ${spec.Name}: ${text}`,
     ),
     ...(recovery ? [`since ${toSecond(recovery.at)} it ${recoveryText(spec.Name, recovery)}`] : []),
+    ...passedOverLines(view, volume),
     facts.join('; '),
     // A task that waits for the volume says this already.
     ...(volume.slots.some((claim) => isInService(view, claim)) ? [] : unreachableLines(view, [volume], nowMs)),
