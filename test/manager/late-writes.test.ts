@@ -1,14 +1,16 @@
-// The hint about kept data that an old task has used after its replacement. test/soak/volume-copies.test.ts shows it with a real resume.
+// The hint about kept data with writes that its replacement lacks. test/soak/volume-copies.test.ts shows it with a real resume.
 
 import { PassThrough } from 'node:stream'
 import t, { type Test } from 'tap'
 import { STACK_LABEL } from '../../src/api/stack-plan.ts'
 import { atOnce } from '../../src/lib/async/slices.ts'
 import { formatTime } from '../../src/lib/time/clock.ts'
+import { dismissNotices } from '../../src/manager/control/volumes/dismiss-notices.ts'
 import { useVolume } from '../../src/manager/control/volumes/volume-choice.ts'
 import { removeVolume } from '../../src/manager/control/volumes/volume-maintenance.ts'
 import { whyService } from '../../src/manager/control/why/why-service.ts'
 import { clusterStatus } from '../../src/manager/problems/find-problems.ts'
+import { lateWriteLines } from '../../src/manager/problems/late-write-hints.ts'
 import { updated } from '../../src/manager/volumes/claims/binding.ts'
 import { lossyBeginning } from '../support/lossy-advice.ts'
 import { RestoreCluster } from './support/restore-cluster.ts'
@@ -102,10 +104,40 @@ t.test('choosing that data ends the hint, and the data that gives way gets none'
   t.same([await places(r.c), status(r).hints], ['n1', []])
 })
 
-t.test('there is no hint if the last write came before the restore', async (t) => {
+t.test('they name the data of a node that was off, until a dismissal that keeps it', async (t) => {
   const r = await start(t)
   await r.c.takeDown('n1')
-  writeOnN1(r)
+  await r.restore({ Name: 'data' })
+  await bringBackN1(r)
+  const { Name } = keptData(r)[0]!.spec
+  const { problems, hints } = status(r)
+  t.same([problems, hints.length], [[], 1])
+  t.match(hints[0], {
+    Summary: `node n1 is back with the old data; any later writes are only in n1/${Name}`,
+    Advice: `\`swarmctl volume dismiss n1/${Name}\` ends this hint`,
+  })
+  t.match(lateWriteLines(r.c.store, r.c.store.get('service', 'db')!), [hints[0]!.Summary])
+  await r.request((context) => dismissNotices(context, `n1/${Name}`))
+  await r.c.takeDown('n1')
+  await bringBackN1(r)
+  t.same([status(r).hints, r.disk('n1').volumes.has(Name)], [[], true])
+})
+
+t.test('so they do after a takeover', async (t) => {
+  const r = await start(t, COPIED)
+  await copyToN2(r)
+  await r.c.takeDown('n1')
+  await r.c.until(() => r.c.store.volumesNamed('data').some(({ recovery }) => recovery), 'the takeover', 600_000)
+  await bringBackN1(r)
+  t.match(status(r).hints, { length: 1, 0: { Summary: /any later writes are only in n1\/data\.lost-/ } })
+})
+
+t.test('there is no hint if no service has used the data since the snapshot', async (t) => {
+  const r = await start(t)
+  await r.c.write([{ kind: 'remove', objectKind: 'service', id: 'db' }])
+  await r.c.clock.advance(120_000)
+  await r.backUp('b')
+  await r.c.takeDown('n1')
   await r.restore({ Name: 'data' })
   await bringBackN1(r)
   t.same([keptData(r).length, status(r).hints], [1, []])

@@ -1,11 +1,12 @@
 // Notices that the repository has lost the last snapshot of a volume or of the state. Pruning never removes those, so somebody else has.
 
+import type { VolumeBackup } from '../../api/backups/records.ts'
 import type { Snapshot } from '../../api/backups/snapshot-tags.ts'
 import type { Volume } from '../../api/objects.ts'
 import { someOf } from '../../lib/text/some-of.ts'
 import { formatTime } from '../../lib/time/clock.ts'
 import { proposeCurrent } from '../store/propose-current.ts'
-import type { StoreView } from '../store/types.ts'
+import type { Change, StoreView } from '../store/types.ts'
 import { updated } from '../volumes/claims/binding.ts'
 import { lineageOf } from '../volumes/records/volume-users.ts'
 import { coverageOf } from './coverage.ts'
@@ -51,6 +52,27 @@ export async function recordLostSnapshots(context: StepContext, listed: readonly
     await proposeCurrent(context, (current) => {
       const some = signal.aborted ? [] : bereft(current).slice(0, VOLUMES_AT_ONCE)
       const changes = some.map((one) => updated(one, { backup: { ...one.backup!, stored: undefined, isLost: true } }))
+      return changes.length > 0 ? changes : undefined
+    })
+  }
+  await forgetAdvisedSnapshots(context, ids)
+}
+
+/** Advice may name a snapshot that is not a volume's last one, so its absence is no loss: pruning removes it in the end. */
+async function forgetAdvisedSnapshots(context: StepContext, ids: ReadonlySet<string>): Promise<void> {
+  const isGone = (backup: VolumeBackup | undefined): backup is VolumeBackup =>
+    backup?.stored !== undefined && !ids.has(backup.stored.snapshotId)
+  const changesOf = (volume: Volume): readonly Change[] => {
+    const { earlierBackup, recovery } = volume
+    if (isGone(earlierBackup)) return [updated(volume, { earlierBackup: undefined })]
+    return recovery && isGone(recovery.backup)
+      ? [updated(volume, { recovery: { ...recovery, backup: { repositoryId: recovery.backup.repositoryId } } })]
+      : []
+  }
+  while (context.view.list('volume').some((volume) => changesOf(volume).length > 0)) {
+    context.signal.throwIfAborted()
+    await proposeCurrent(context, (current) => {
+      const changes = context.signal.aborted ? [] : current.list('volume').flatMap(changesOf).slice(0, VOLUMES_AT_ONCE)
       return changes.length > 0 ? changes : undefined
     })
   }

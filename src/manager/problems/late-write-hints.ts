@@ -1,9 +1,10 @@
-// Names kept data on which an old task has run after its replacement. This is only a hint, because the service runs, and only the user
-// knows whether those writes matter.
+// Names kept data with writes that the copy or snapshot which has replaced it lacks. This is only a hint, because the service runs, and
+// only the user knows whether those writes matter.
 
 import type { Service, Volume } from '../../api/objects.ts'
 import type { HintJson } from '../../api/observe/problems.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
+import { parseTime } from '../../lib/time/clock.ts'
 import type { StoreView } from '../store/types.ts'
 import { lateWritesOf } from '../volumes/records/late-writes.ts'
 import { nodeName, toSecond, volumeReference } from '../volumes/records/volume-texts.ts'
@@ -28,13 +29,17 @@ export function lateWriteLines(view: StoreView, { spec }: Service): readonly str
 }
 
 function hintsOf(view: StoreView, volume: Volume): readonly HintJson[] {
-  return lateWritesOf(view, volume).map(({ kept, replacedAt, writtenAt }) => {
+  return lateWritesOf(view, volume).map(({ kept, replacedAt, takenAt, writtenAt }) => {
     const reference = volumeReference(view, kept)
-    const use = `node ${nodeName(view, kept.nodeId)} used the old data until ${toSecond(writtenAt)}`
+    const node = `node ${nodeName(view, kept.nodeId)}`
+    const isLate = parseTime(writtenAt) > parseTime(replacedAt)
+    const replaced = `volume ${volume.spec.Name} was replaced at ${toSecond(replacedAt)} by data of ${toSecond(takenAt)}`
+    const use = isLate ? `${node} used the old data until ${toSecond(writtenAt)}` : `${node} is back with the old data`
+    const dismiss = command('volume', 'dismiss', reference)
     const removal = command('volume', 'rm', '--force', reference)
     return {
-      Summary: `volume ${volume.spec.Name} was replaced at ${toSecond(replacedAt)}, but ${use}; those writes are only in ${reference}`,
-      Advice: `Look at that data in an export. If you do not need it, \`${removal}\` deletes it and ends this hint.`,
+      Summary: `${replaced}, but ${use}; ${isLate ? 'those writes' : 'any later writes'} are only in ${reference}`,
+      Advice: `Look at that data in an export. \`${dismiss}\` ends this hint and keeps the data. If you do not need it, \`${removal}\` deletes it.`,
       Command: command('volume', 'backup', '-o', `${kept.spec.Name}.tar`, reference),
     }
   })

@@ -11,7 +11,7 @@ import { takeoverOf } from '../moves/recovery.ts'
 import { nodeName, toSecond } from '../records/volume-texts.ts'
 import { groupOf, namesOf, usersOf, type VolumeGroup } from '../records/volume-users.ts'
 import { isRestoring } from '../restores/restores.ts'
-import { newerBackup } from './newer-backup.ts'
+import { type NewerWay, newerWays, newerWayWords } from './newer-way.ts'
 import { restoreWaitText } from './wait-texts.ts'
 import { waysBackTexts } from './way-texts.ts'
 
@@ -50,7 +50,7 @@ function noteOf(view: StoreView, group: VolumeGroup, nowMs: number): string {
     return `${starts} on node ${nodeName(view, move.toNodeId)}, which has all data of ${volumesText(group)}.`
   const takeover = takeoverOf(view, group, { nowMs })
   const copy = move && isFromCopy(move) ? move.copy : takeover.kind === 'due' ? takeover.copy : undefined
-  if (copy) return [`${starts} ${copyText(view, group, copy)}`, ...backupLines(view, group, copy)].join('\n')
+  if (copy) return [`${starts} ${copyText(view, group, copy)}`, ...newerLines(view, group, copy)].join('\n')
   const ways = waysBackTexts(view, group, nowMs).map((text) => `  ${text}`)
   return [`${subject('waits', 'wait')} for ${volumesText(group)}:`, ...ways].join('\n')
 }
@@ -60,15 +60,16 @@ function copyText(view: StoreView, group: VolumeGroup, { nodeId, takenAt }: Volu
 }
 
 /** A restore is refused until the copy has taken over, so the commands name the volumes on the copy's node. */
-function backupLines(view: StoreView, group: VolumeGroup, { nodeId, takenAt }: VolumeCopy): readonly string[] {
-  const ways = group.flatMap((volume) => newerBackup(view, { ...volume, nodeId }, takenAt) ?? [])
-  // One restore takes all snapshots of a moment.
+function newerLines(view: StoreView, group: VolumeGroup, { nodeId, takenAt }: VolumeCopy): readonly string[] {
+  const ways = group.flatMap((volume) => newerWays(view, { ...volume, nodeId }, takenAt).slice(0, 1))
+  // One restore takes all snapshots of a moment, and one choice takes all of the task's volumes on a node.
+  const keyOf = (way: NewerWay): string => (way.kind === 'backup' ? way.at : way.volume.nodeId)
   return ways
-    .filter((way) => way === ways.find(({ at }) => at === way.at))
-    .map(
-      ({ at, command }) =>
-        `  The backup of ${toSecond(at)} is newer. Once the copy has taken over, \`${command}\` restores it, and sets aside what was written to the copy.`,
-    )
+    .filter((way) => way === ways.find((other) => keyOf(other) === keyOf(way)))
+    .map((way) => {
+      const { data, verb, condition } = newerWayWords(view, way, nodeId)
+      return `  The ${data} is newer. Once the copy has taken over, \`${way.command}\` ${verb}s it${condition}, and sets aside what was written to the copy.`
+    })
 }
 
 function servicesOf(view: StoreView, group: VolumeGroup): readonly string[] {

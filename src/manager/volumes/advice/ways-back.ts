@@ -9,6 +9,7 @@ import { wholeView } from '../../rbac/scoped-view.ts'
 import type { StoreView } from '../../store/types.ts'
 import { isDown } from '../../tasks/slots.ts'
 import { targetObstacle, tasksObstacle } from '../moves/targets.ts'
+import { newestBackup } from '../records/earlier-backup.ts'
 import { relativesOf } from '../records/lines.ts'
 import { nodeReference, volumeReference } from '../records/volume-texts.ts'
 import {
@@ -92,17 +93,19 @@ export function backupWay(view: StoreView, volume: Volume): BackupWay | undefine
     const command = `swarmctl backup restore ${volumeReference(view, volume)}${snapshotId && ` --at ${snapshotId.slice(0, 8)}`}`
     return { kind: 'backup', volume, at, command, isOfStoppedRestore }
   }
-  const { stoppedRestore, restored, stamp, backup } = volume
+  const { stoppedRestore, restored, stamp } = volume
   const savedId = newestReplacedId(volume)
   if (stoppedRestore && savedId) return way(stoppedRestore.at, savedId, true)
   // Whoever sees a volume may know of its last snapshot, but only an admin sees the repository.
   const repository = wholeView(view).get('repository', REPOSITORY_ID)
+  const backup = newestBackup(volume)
   if (!backup?.stored || backup.repositoryId !== repository?.access.id) return undefined
   const { stored } = backup
   // The user has gone back to an earlier snapshot since, so the last one has the data that they have rejected.
   const isRejected = restored?.stamp === stamp && parseTime(restored.at) > parseTime(stored.takenAt)
   if (isRejected && restored.snapshotId !== stored.snapshotId) return way(restored.takenAt, restored.snapshotId)
-  return stored.sizeBytes === 0 ? undefined : way(stored.takenAt)
+  if (stored.sizeBytes === 0) return undefined
+  return backup === volume.backup ? way(stored.takenAt) : way(stored.takenAt, stored.snapshotId)
 }
 
 export function emptyWay(view: StoreView, volumes: VolumeGroup): EmptyWay {
@@ -178,6 +181,7 @@ function otherData(view: StoreView, volume: Volume): readonly Volume[] {
     !volume.lineage && lineage !== undefined && nodeId === volume.nodeId
   const kept = view
     .volumesKeptFrom(volume.spec.Name)
+    .filter((one) => !isLost(view, one))
     .filter((one) => mayBeOwn(one) || (line !== undefined && lineageOf(one)?.line === line))
     .sort((a, b) => compareText(lineageOf(a)?.writtenAt ?? '', lineageOf(b)?.writtenAt ?? ''))
   const related = [...relativesOf(view, volume).map(({ other }) => other), ...kept.slice(-1)]

@@ -13,9 +13,10 @@ import { unchanged } from '../../store/unchanged.ts'
 import { askToLeave } from '../../tasks/leaving.ts'
 import { isDown, isLive } from '../../tasks/slots.ts'
 import { removed, updated } from '../claims/binding.ts'
+import { withEarlierBackup } from '../records/earlier-backup.ts'
 import { withLostBranch } from '../records/late-writes.ts'
 import { nodeName } from '../records/volume-texts.ts'
-import type { VolumeGroup } from '../records/volume-users.ts'
+import { lineageOf, type VolumeGroup } from '../records/volume-users.ts'
 import { NOT_REPLACED, uncovered } from '../survey/found-data.ts'
 
 /** The most tasks that one transaction asks to leave. */
@@ -96,7 +97,8 @@ export function completeMove(
       leftBehind: [...volume.leftBehind, { nodeId, stamp, keepAs }, ...(replaced?.leftBehind ?? [])],
       move: undefined,
       problem: undefined,
-      ...(isFromCopy(move) && { recovery, ...withLostBranch(view, volume, at) }),
+      ...(isFromCopy(move) && { recovery, ...withLostBranch(view, volume, { replacedAt: at, takenAt }) }),
+      ...(replaced && lineageOf(replaced)?.line === lineageOf(volume)?.line && withEarlierBackup(volume, replaced)),
     })
     return [...(replaced ? [removed(replaced)] : []), change, ...uncovered(view, volume, random)]
   })

@@ -144,7 +144,7 @@ export function completeRestore(
     recovery: undefined,
     restore: undefined,
     stoppedRestore: undefined,
-    ...withLostBranch(view, volume, formatTime(nowMs)),
+    ...withLostBranch(view, volume, { replacedAt: formatTime(nowMs), takenAt }),
     restored: {
       id,
       snapshotId,

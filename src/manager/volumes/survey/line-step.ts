@@ -9,7 +9,9 @@ import type { ReconcileContext } from '../../loop/controller.ts'
 import type { StoreView, Transaction } from '../../store/types.ts'
 import { unchanged } from '../../store/unchanged.ts'
 import { removed, updated } from '../claims/binding.ts'
+import { withEarlierBackup } from '../records/earlier-backup.ts'
 import { isUnheard } from '../records/history.ts'
+import { withLostBranchesOf } from '../records/late-writes.ts'
 import { relativesOf, rivalsOf } from '../records/lines.ts'
 import { volumeReference } from '../records/volume-texts.ts'
 import { lineageOf } from '../records/volume-users.ts'
@@ -60,6 +62,8 @@ function giveWay(view: StoreView, volume: Volume, valid: Volume, { nowMs, random
     formerHolders: formerHolders.length > 0 ? formerHolders : undefined,
     slots: [...valid.slots, ...slots.filter((slot) => !isOwn(slot))],
     usedAt: valid.usedAt || volume.usedAt,
+    ...withEarlierBackup(valid, volume),
+    ...withLostBranchesOf(valid, volume),
   }
   const left = [...valid.leftBehind, ...leftBehind].filter(
     (one) => one.nodeId !== valid.nodeId || one.stamp !== valid.stamp,
