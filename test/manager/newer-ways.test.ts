@@ -101,7 +101,7 @@ t.test('they name a backup that is newer still, and `why` does until the dismiss
   const r = await start(t, COPIED)
   await loseAfterMove(r, () => backUp(r, 'newest'))
   const command = `swarmctl backup restore n2/data --at ${data(r).backup!.stored!.snapshotId.slice(0, 8)}`
-  t.match(waysBackTexts(r.c.store, [data(r)], now(r)).join('; '), 'unless you restore the newer backup before then')
+  t.match(waysBackTexts(r.c.store, [data(r)], now(r)).join('; '), 'unless you choose the newer data before then')
   t.match(await removeN3(r), command)
   t.equal(warning(r)?.Command, command)
   t.match(why(r), command)

@@ -158,7 +158,8 @@ t.test('status and why name the old data that a resumed task has written to afte
   const said = async (line: string): Promise<string> => (await n1.swarmctl(line.split(' '))).stdout
   const kept = await lab.until('the hint', async () => /n2\/written\.replaced-[\d-]+/.exec(await said('status'))?.[0])
   await lab.volume(/^idle\.replaced-/)
-  t.notMatch(await said('status'), 'idle.replaced-', 'no task has run on that data')
+  t.match(await said('status'), 'any later writes are only in n2/idle.replaced-', 'no task has run since the restore')
+  t.match(await said('status'), `those writes are only in ${kept}`)
   t.match(await said('why written'), kept)
   t.match(await lab.swarmctl(`volume backup ${kept}`), '1\nlate\n')
   await lab.swarmctl(`volume rm --force ${kept}`)

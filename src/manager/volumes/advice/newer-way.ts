@@ -6,21 +6,16 @@ import { parseTime } from '../../../lib/time/clock.ts'
 import type { StoreView } from '../../store/types.ts'
 import { toSecond, volumeReference, writtenText } from '../records/volume-texts.ts'
 import { lineageOf } from '../records/volume-users.ts'
-import { type BackupWay, type VolumeWay, type WayBack, waysBack } from './ways-back.ts'
+import { type BackupWay, type VolumeWay, waysBack } from './ways-back.ts'
 
 export type NewerWay = BackupWay | VolumeWay
-
-/** @returns in the order of `ways` */
-export function newerThanCopy(ways: readonly WayBack[], copyTakenAt: string): readonly NewerWay[] {
-  return ways
-    .filter((way) => way.kind === 'backup' || way.kind === 'volume')
-    .filter(({ at, command }) => command !== '' && parseTime(at) > parseTime(copyTakenAt))
-}
 
 /** The newest first. A command names its snapshot, because the next run stores the copy's data, which is then the latest. */
 export function newerWays(view: StoreView, volume: Volume, copyTakenAt: string): readonly NewerWay[] {
   const stored = volume.backup?.stored
-  return newerThanCopy(waysBack(view, [volume]), copyTakenAt)
+  return waysBack(view, [volume])
+    .filter((way) => way.kind === 'backup' || way.kind === 'volume')
+    .filter(({ at, command }) => command !== '' && parseTime(at) > parseTime(copyTakenAt))
     .filter((way) => way.kind === 'volume' || way.volume === volume)
     .map((way) =>
       way.kind === 'backup' && stored?.takenAt === way.at
