@@ -15,11 +15,12 @@ import type { ManagerAddress } from './manager-address.ts'
 import type { ProbeRequest } from './network-check.ts'
 import type { CommandNote, NodeCommand } from './node-command.ts'
 import type { NodeRanges } from './node-ranges.ts'
-import type { Config, Network, Secret, Task, TaskStatus } from './objects.ts'
+import type { Config, Network, Secret, TaskStatus } from './objects.ts'
 import type { UsageQuery } from './observe/usage-report.ts'
 import type { Holdings, UpdateSummary } from './resumption.ts'
 import type { NodeDescription } from './spec.ts'
 import type { WitnessReport } from './witness.ts'
+import type { AssignedTask } from './worker-task.ts'
 
 export const DISPATCHER_PROTOCOL_VERSION = 1
 
@@ -35,7 +36,7 @@ export interface HeartbeatPace {
 
 /** An object that a manager sends to a worker. The worker keeps the contents of secrets in memory only, unless it `resumes`. */
 export type Assigned =
-  | { readonly kind: 'task'; readonly task: Task }
+  | { readonly kind: 'task'; readonly task: AssignedTask }
   | { readonly kind: 'secret'; readonly secret: Secret }
   | { readonly kind: 'config'; readonly config: Config }
   | { readonly kind: 'network'; readonly network: Network }
@@ -156,7 +157,7 @@ export type WorkerMessage =
     }
   /**
    * The newest state of each task whose state has changed. One message contains at most 500 tasks. The manager answers
-   * with `status-ack` when the states are committed in the Raft log.
+   * with `status-ack` when the states are committed in the Raft log. A status may also carry `WorkerNotes`, which no manager reads.
    */
   | {
       readonly kind: 'status'

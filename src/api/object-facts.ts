@@ -5,6 +5,7 @@ import { isSystemPath } from './bind-sources.ts'
 import { ENCRYPTED_OPTION } from './object-checks.ts'
 import type { Network, Service, Task, VirtualIp } from './objects.ts'
 import { isTerminal, isToRun, type PortConfig, type ServiceSpec, TASK_STATES } from './spec.ts'
+import type { AssignedTask } from './worker-task.ts'
 
 export function portKey(protocol: string, port: number): string {
   return `${protocol}/${port}`
@@ -124,6 +125,6 @@ export function subnetsOf(network: Network): readonly Cidr[] {
 }
 
 /** Whether a worker's task is a job, a step, a one-off command, or a service whose completion another one awaits. */
-export function isOneShotAssignment(task: Task): boolean {
+export function isOneShotAssignment(task: AssignedTask): boolean {
   return task.jobIteration !== undefined || task.isAwaitedToComplete === true
 }

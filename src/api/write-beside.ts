@@ -6,6 +6,7 @@ import { overlaps } from './bind-sources.ts'
 import { databaseRole } from './database/role.ts'
 import type { Task } from './objects.ts'
 import { copySettings } from './volumes/labels.ts'
+import type { AssignedTask } from './worker-task.ts'
 import { writtenData } from './written-places.ts'
 
 /** Whether the task's slot has already run beside the other task, so that a wait would no longer keep them apart. */
@@ -15,10 +16,10 @@ export function hasRunBeside(task: Task, other: Task): boolean {
 
 /**
  * Whether the task may start although the stopping one still writes to `place`.
- * @param stopping as it is assigned to its node, with `sharedPlaces`
+ * @param stopping must have its `sharedPlaces`, which a task from the store lacks
  * @param place one of the stopping task's, as `writtenData` names it
  */
-export function mayWriteBeside(task: Task, stopping: Task, place: string): boolean {
+export function mayWriteBeside(task: Task, stopping: AssignedTask, place: string): boolean {
   const isExcepted =
     stopping.serviceId === task.serviceId ? hasRunBeside(task, stopping) : stopping.sharedPlaces?.includes(place)
   if (!isExcepted || isSoleWriter(task, place) || isSoleWriter(stopping, place)) return false

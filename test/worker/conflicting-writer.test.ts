@@ -1,8 +1,8 @@
 // Which stopping tasks hold back a task on their node.
 
 import t from 'tap'
-import type { Task } from '../../src/api/objects.ts'
 import type { ContainerSpec, MountSpec } from '../../src/api/spec.ts'
+import type { AssignedTask } from '../../src/api/worker-task.ts'
 import { conflictingWriters } from '../../src/worker/volumes/conflicting-writer.ts'
 import { makeTask } from './task-factory.ts'
 
@@ -14,11 +14,11 @@ const ONE_WRITER = { serviceLabels: { 'io.swarmctl.writers': '1' } }
 
 for (const mount of MOUNTS) {
   const places = [mount.Source!]
-  const running = (container: ContainerSpec): Partial<Task> => ({
+  const running = (container: ContainerSpec): Partial<AssignedTask> => ({
     spec: { ContainerSpec: { Mounts: [mount], ...container } },
   })
-  const server = (directory: string): Partial<Task> => running({ Args: ['postgres', '-D', directory] })
-  const waits = (next: Partial<Task>, old: Partial<Task>, isAssigned = true): boolean => {
+  const server = (directory: string): Partial<AssignedTask> => running({ Args: ['postgres', '-D', directory] })
+  const waits = (next: Partial<AssignedTask>, old: Partial<AssignedTask>, isAssigned = true): boolean => {
     const task = { ...makeTask({ id: 'next' }), ...running({}), ...next }
     const other = { ...makeTask({ id: 'old', desiredState: 'remove' }), ...running({}), ...old }
     return conflictingWriters(task, () => [{ task: other, isStopping: true, isAssigned }]).length > 0

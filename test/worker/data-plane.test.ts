@@ -4,6 +4,7 @@ import t from 'tap'
 import type { OverlayEndpoint } from '../../src/api/data-plane.ts'
 import type { Assigned } from '../../src/api/dispatcher.ts'
 import type { Task } from '../../src/api/objects.ts'
+import type { AssignedTask } from '../../src/api/worker-task.ts'
 import { errorCode } from '../../src/lib/errors.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
@@ -336,7 +337,7 @@ t.test(
     const m1 = manager('m1')
     const signals = stopSignals(engine, clock)
     const ids = ['awaited', 'reading', 'alone', 'awaited-later', 'no-longer-awaited']
-    const task = (id: string, over: Partial<Task> = {}): Assigned => ({
+    const task = (id: string, over: Partial<AssignedTask> = {}): Assigned => ({
       kind: 'task',
       task: {
         ...makeTask({ id, serviceLabels: label('40s') }),

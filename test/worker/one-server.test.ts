@@ -3,6 +3,7 @@
 import t from 'tap'
 import type { Task } from '../../src/api/objects.ts'
 import type { ContainerSpec } from '../../src/api/spec.ts'
+import type { AssignedTask } from '../../src/api/worker-task.ts'
 import { world } from './agent-world.ts'
 import { makeTask, type TaskFacts } from './task-factory.ts'
 
@@ -36,7 +37,7 @@ async function node() {
     engine,
     manager,
     after,
-    assign: (...tasks: readonly Task[]) =>
+    assign: (...tasks: readonly AssignedTask[]) =>
       after(() => manager.assign(tasks.map((one) => ({ kind: 'task', task: one })))),
     stopOld: () => after(() => engine.stopByHand('old')),
     startOld: () => engine.restart(engine.containers()[0]!.containerId),
@@ -127,7 +128,7 @@ t.test('a worker that finds both running kills the old one too', async (t) => {
 })
 
 const PREPARES: ContainerSpec = { ...SERVER, Args: ['sh', '-c', 'test -e PG_VERSION || postgres --single'] }
-const of = (serviceName: string, one: Task, more: Partial<Task> = {}): Task => ({
+const of = (serviceName: string, one: Task, more: Partial<AssignedTask> = {}): AssignedTask => ({
   ...one,
   serviceName,
   serviceId: serviceName,

@@ -11,12 +11,13 @@ import { paddedLogin } from '../../api/registry-login.ts'
 import { type Digests, digestOf, type Holdings, OBJECTS, statusDigest, withMember } from '../../api/resumption.ts'
 import { compareTaskStates, isTerminal, isToRun, type PortConfig, type TaskState } from '../../api/spec.ts'
 import { workerNeed } from '../../api/worker-needs.ts'
+import type { AssignmentMarks } from '../../api/worker-task.ts'
 import type { StoreView } from '../store/types.ts'
 import { loginOfTasks } from '../tasks/job-runs.ts'
 import { isAwaitedToComplete } from '../tasks/migrations.ts'
 import { withPresentRole } from '../tasks/service-role.ts'
-import { withSharedPlaces } from '../tasks/shared-places.ts'
-import { withWaitingSuccessor } from '../tasks/waiting-successor.ts'
+import { sharedPlacesOf } from '../tasks/shared-places.ts'
+import { hasWaitingSuccessor } from '../tasks/waiting-successor.ts'
 import { awaitsSecrets, type DriverSecrets, driverSecretId } from './driver-secrets.ts'
 
 export interface AssignmentDifference {
@@ -131,6 +132,15 @@ function isAwaitedWriter(view: StoreView, task: Task): boolean {
   return !!service && isAwaitedToComplete(view, service.spec, task.specVersion)
 }
 
+function marksOf(view: StoreView, task: Task): AssignmentMarks {
+  const sharedPlaces = sharedPlacesOf(view, task)
+  return {
+    ...(sharedPlaces.length > 0 && { sharedPlaces }),
+    ...(hasWaitingSuccessor(view, task) && { hasWaitingSuccessor: true }),
+    ...(isAwaitedWriter(view, task) && { isAwaitedToComplete: true }),
+  }
+}
+
 /** A text that identifies this version of the object. It includes the time, because after a restore the store reuses version numbers. */
 function versionOf({ meta }: StoreObject): string {
   return `${meta.version} ${meta.updatedAt}`
@@ -204,13 +214,7 @@ export class AssignmentSet {
       const task = view.get('task', id)
       const sent = this.#tasks.get(id)
       if (sent) released.push(...sent.needs)
-      if (task && isAssigned(task, this.#nodeId))
-        this.#give(
-          view,
-          withWaitingSuccessor(view, withSharedPlaces(view, keptIfUnknown(task, this.#featureLevel))),
-          sent,
-          set,
-        )
+      if (task && isAssigned(task, this.#nodeId)) this.#give(view, keptIfUnknown(task, this.#featureLevel), sent, set)
       else if (sent) {
         this.#tasks.delete(id)
         this.#sum = withMember(this.#sum, 0, sent.digest)
@@ -242,11 +246,16 @@ export class AssignmentSet {
     const { id, desiredState, meta } = task
     const level = this.#featureLevel
     const needs = dependencies(view, task, level).map((key) => this.#use(view, key, set))
-    const isAwaited = isAwaitedWriter(view, task)
+    const added = marksOf(view, task)
     const { serviceLabels } = withPresentRole(view, task)
     const role = serviceLabels === task.serviceLabels ? [] : [`database=${serviceLabels[DATABASE_LABEL] ?? ''}`]
-    const successor = task.hasWaitingSuccessor ? ['successor'] : []
-    const marks = [...(isAwaited ? ['awaited'] : []), ...successor, ...role, ...(task.sharedPlaces ?? [])]
+    const successor = added.hasWaitingSuccessor ? ['successor'] : []
+    const marks = [
+      ...(added.isAwaitedToComplete ? ['awaited'] : []),
+      ...successor,
+      ...role,
+      ...(added.sharedPlaces ?? []),
+    ]
       .map((mark) => ` ${mark}`)
       .join('')
     if (sent?.version === meta.version && sent.desiredState === desiredState && sent.marks === marks) {
@@ -257,7 +266,7 @@ export class AssignmentSet {
     this.#sum = withMember(this.#sum, digest, sent?.digest)
     this.#tasks.set(id, { version: meta.version, desiredState, marks, digest, needs })
     const given = { ...refusingIfTooOld(withoutUnsupportedPorts(withHostname(task), level), level), serviceLabels }
-    set.push({ kind: 'task', task: isAwaited ? { ...given, isAwaitedToComplete: true } : given })
+    set.push({ kind: 'task', task: { ...given, ...added } })
   }
 
   #use(view: StoreView, key: DependencyKey, set: Assigned[]): Dependency {

@@ -14,18 +14,17 @@ export function isStoppingWriter(task: Task): boolean {
   return !isLive(task) && mayRun(task) && writesToMount(task)
 }
 
-/** The task with its `sharedPlaces`, if it has any. */
-export function withSharedPlaces(view: StoreView, task: Task): Task {
+/** The value of `AssignmentMarks.sharedPlaces`; empty if the task shares nothing. */
+export function sharedPlacesOf(view: StoreView, task: Task): readonly string[] {
   // A `pre_start` step or a one-off command has a service of its own, but uses the data as the replica that it stands for.
   const service = isStoppingWriter(task) && !task.standsFor && view.get('service', task.serviceId)
-  if (!service || !hasReplicas(view, service)) return task
+  if (!service || !hasReplicas(view, service)) return []
   const kept = writtenData({ ...task, ...slotOf(service, task.slot) }).map(({ place }) => place)
-  const sharedPlaces = writtenData(task).flatMap(({ mount, place }) => {
+  return writtenData(task).flatMap(({ mount, place }) => {
     if (!kept.includes(place)) return []
     const labels = mount.VolumeOptions?.Labels ?? {}
     return mountSettings(view, service.id, { labels }, view.volumeAt(task.nodeId, place)).hasOneWriter ? [] : place
   })
-  return sharedPlaces.length > 0 ? { ...task, sharedPlaces } : task
 }
 
 /** A constraint that no node meets is the only way to scale a global service to 0. */

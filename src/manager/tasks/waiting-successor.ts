@@ -5,10 +5,8 @@ import { hasRunBeside } from '../../api/write-beside.ts'
 import type { StoreView } from '../store/types.ts'
 import { hasEnded, isLive, mayRun } from './slots.ts'
 
-/** The task with `hasWaitingSuccessor`, if that is true. */
-export function withWaitingSuccessor(view: StoreView, task: Task): Task {
-  const isAwaited = isStopping(task) && slotTasks(view, task).some((other) => waitsFor(other, task))
-  return isAwaited ? { ...task, hasWaitingSuccessor: true } : task
+export function hasWaitingSuccessor(view: StoreView, task: Task): boolean {
+  return isStopping(task) && slotTasks(view, task).some((other) => waitsFor(other, task))
 }
 
 /** The stopping tasks of the task's slot, for whose end it waits. */

@@ -8,6 +8,7 @@ import { isFenced } from '../../api/object-facts.ts'
 import type { Config, Network, Secret, Task } from '../../api/objects.ts'
 import { type Digests, OBJECTS, type UpdateSummary } from '../../api/resumption.ts'
 import type { NodeDescription } from '../../api/spec.ts'
+import type { AssignedTask } from '../../api/worker-task.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import type { ResolvedTask } from '../executor.ts'
 
@@ -161,12 +162,12 @@ export class AssignmentSet {
     return [...this.#objects.values()]
   }
 
-  task(id: string): Task | undefined {
+  task(id: string): AssignedTask | undefined {
     const object = this.get({ kind: 'task', id })
     return object?.kind === 'task' ? object.task : undefined
   }
 
-  tasks(): readonly Task[] {
+  tasks(): readonly AssignedTask[] {
     const tasks = this.objects().flatMap((object) => (object.kind === 'task' ? [object.task] : []))
     return tasks.sort((a, b) => compareText(a.id, b.id))
   }

@@ -3,13 +3,13 @@
 
 import type { Assigned, AssignedKey } from '../../api/dispatcher.ts'
 import type { ManagerAddress } from '../../api/manager-address.ts'
-import type { TaskStatus } from '../../api/objects.ts'
 import type { NodeDescription } from '../../api/spec.ts'
+import type { WorkerStatus } from '../../api/worker-task.ts'
 import { decode, encode } from '../../lib/encoding/codec.ts'
 import { CodedError } from '../../lib/errors.ts'
 
 export interface KnownStatus {
-  readonly status: TaskStatus
+  readonly status: WorkerStatus
   readonly unhealthy: boolean
 }
 

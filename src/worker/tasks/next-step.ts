@@ -7,6 +7,7 @@ import type { RestartPhase } from '../../api/observe/own-restarts.ts'
 import { exitText } from '../../api/observe/task-cause.ts'
 import type { WorkerWait } from '../../api/observe/task-wait.ts'
 import { compareTaskStates, isTerminal, type TaskState } from '../../api/spec.ts'
+import type { WorkerStatus } from '../../api/worker-task.ts'
 import type { ObservedContainer } from '../executor.ts'
 import type { Contact } from '../session/leader-contact.ts'
 import { passesCheck } from './listen-wait.ts'
@@ -16,7 +17,7 @@ export interface TaskView {
   /** False if the managers do not list the task any more. The task is then stopped like any other, and its container is removed. */
   readonly assigned: boolean
   readonly desired: TaskState
-  readonly status: TaskStatus
+  readonly status: WorkerStatus
   /** the task's container; `unknown` if the engine has not answered yet, or does not answer now */
   readonly container: ObservedContainer | 'absent' | 'unknown'
   /** whether the task's secrets, configs and networks have arrived */

@@ -1,18 +1,19 @@
 // What a node knows about its own tasks, for `swarmctl status` while it has no leader.
 
-import type { Task, TaskStatus } from '../../api/objects.ts'
+import type { Task } from '../../api/objects.ts'
 import type { NodeTaskJson } from '../../api/observe/own-restarts.ts'
 import { withCause } from '../../api/observe/task-cause.ts'
 import { EXCLUSIONS, type Exclusion } from '../../api/restart-exclusions.ts'
 import { isTerminal } from '../../api/spec.ts'
 import { TIMES } from '../../api/times.ts'
+import type { WorkerStatus } from '../../api/worker-task.ts'
 import { HOLDS, type Hold } from './may-restart.ts'
 import type { ResumeWait } from './restart-step.ts'
 
 /** @param exclusion why the worker does not restart the task, if that is known */
 export function nodeTaskJson(
   task: Task,
-  status: TaskStatus,
+  status: WorkerStatus,
   exclusion: Exclusion | undefined,
   hold: Hold | undefined,
   wait: ResumeWait | undefined,

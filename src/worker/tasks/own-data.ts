@@ -4,10 +4,10 @@
 import { dataMounts } from '../../api/data-mounts.ts'
 import { databaseRole } from '../../api/database/role.ts'
 import { isOneShotAssignment } from '../../api/object-facts.ts'
-import type { Task } from '../../api/objects.ts'
 import { isFolder } from '../../api/stored-folders.ts'
 import type { FoundVolume } from '../../api/volumes/commands.ts'
 import { labelledToStay } from '../../api/volumes/labels.ts'
+import type { AssignedTask } from '../../api/worker-task.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 
 export interface OwnData {
@@ -22,14 +22,14 @@ export interface OwnData {
  * @param volumes the engine's volumes; undefined if the engine does not answer, in which case every volume counts as present
  */
 export function ownData(
-  tasks: readonly Task[],
+  tasks: readonly AssignedTask[],
   volumes: readonly Pick<FoundVolume, 'name' | 'storage' | 'isEmpty'>[] | undefined,
 ): readonly OwnData[] {
   const filled = new Set(
     volumes?.filter(({ storage, isEmpty }) => storage !== 'shared' && !isEmpty).map(({ name }) => name),
   )
   const isHere = (name: string): boolean => !volumes || isFolder(name) || filled.has(name)
-  const lastOfSlot = new Map<string, Task>()
+  const lastOfSlot = new Map<string, AssignedTask>()
   for (const task of tasks.toSorted((a, b) => compareText(a.meta.createdAt, b.meta.createdAt))) {
     const isReplica = task.slot > 0 && task.jobIteration === undefined
     if (isReplica) lastOfSlot.set(`${task.serviceId}.${task.slot}`, task)

@@ -9,6 +9,7 @@ import type { OtherServer } from '../../api/observe/task-cause.ts'
 import { SERVICE } from '../../api/settings/services.ts'
 import { settingValue } from '../../api/settings/setting.ts'
 import { allowsAnyWriters } from '../../api/volumes/labels.ts'
+import type { AssignedTask } from '../../api/worker-task.ts'
 import { CodedError, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import type { Clock, Timer } from '../../lib/time/clock.ts'
@@ -19,11 +20,11 @@ import type { KeyedMutex } from '../volumes/keyed-mutex.ts'
 export interface NodeServers {
   readonly databases: Databases
   /** the task as it is assigned now; undefined if the node no longer knows it */
-  readonly taskOf: (taskId: string) => Task | undefined
+  readonly taskOf: (taskId: string) => AssignedTask | undefined
 }
 
 export interface ServerWatchOptions extends NodeServers {
-  readonly task: Task
+  readonly task: AssignedTask
   readonly container: ObservedContainer
   /** what an earlier worker has found */
   readonly reported: OtherServer | undefined
@@ -161,12 +162,12 @@ export async function isSecondServer(
 }
 
 /** A step that the server awaits keeps off the directory like a second server, whatever its conditions. */
-function isServer(directory: DataDirectory, task: Task | undefined): boolean {
+function isServer(directory: DataDirectory, task: AssignedTask | undefined): boolean {
   return task?.serverStep !== undefined || !onlyPrepares(directory, task)
 }
 
 /** The container alone does not show whether it is one-shot work. */
-function onlyPrepares({ isConditional }: DataDirectory, task: Task | undefined): boolean {
+function onlyPrepares({ isConditional }: DataDirectory, task: AssignedTask | undefined): boolean {
   return isConditional && task !== undefined && isOneShotAssignment(task)
 }
 

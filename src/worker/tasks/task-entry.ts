@@ -3,6 +3,7 @@
 import type { HookPhase } from '../../api/hooks/task-hooks.ts'
 import type { Task, TaskStatus } from '../../api/objects.ts'
 import type { WorkerWait } from '../../api/observe/task-wait.ts'
+import type { AssignedTask, WorkerStatus } from '../../api/worker-task.ts'
 import type { Timer } from '../../lib/time/clock.ts'
 import type { ObservedContainer, ResolvedTask } from '../executor.ts'
 import type { Step, TaskView } from './next-step.ts'
@@ -19,10 +20,10 @@ export interface TaskEntry {
    * The task as the managers have assigned it. undefined for a container that was found on this node without an assignment; after a restart
    * of the worker, the assignment may still arrive.
    */
-  task: Task | undefined
+  task: AssignedTask | undefined
   /** false once the managers do not list the task any more */
   assigned: boolean
-  status: TaskStatus
+  status: WorkerStatus
   /** true if the container is being stopped because its health check has failed */
   unhealthy: boolean
 

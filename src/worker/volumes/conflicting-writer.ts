@@ -6,12 +6,13 @@ import { overlaps } from '../../api/bind-sources.ts'
 import { dataMounts } from '../../api/data-mounts.ts'
 import type { Task } from '../../api/objects.ts'
 import { allowsAnyWriters } from '../../api/volumes/labels.ts'
+import type { AssignedTask } from '../../api/worker-task.ts'
 import { mayWriteBeside } from '../../api/write-beside.ts'
 import { writtenData, writtenPlaces } from '../../api/written-places.ts'
 
 export interface RunningTask {
   /** the assigned task; undefined for a container whose assignment this node has lost, so that its mounts are unknown */
-  readonly task: Task | undefined
+  readonly task: AssignedTask | undefined
   readonly isStopping: boolean
   readonly isAssigned: boolean
 }

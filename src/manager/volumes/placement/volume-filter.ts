@@ -14,7 +14,7 @@ import type { VolumeFilter } from '../../scheduler/volume-placement.ts'
 import type { StoreView } from '../../store/types.ts'
 import { mountSettings } from '../../tasks/mount-settings.ts'
 import { isOfGlobalService } from '../../tasks/service-settings.ts'
-import { withSharedPlaces } from '../../tasks/shared-places.ts'
+import { sharedPlacesOf } from '../../tasks/shared-places.ts'
 import { isLive, mayRun } from '../../tasks/slots.ts'
 import { usesFolder } from '../../tasks/stored-folders.ts'
 import { ambiguityText, restoreWaitText, unheardText } from '../advice/wait-texts.ts'
@@ -229,7 +229,7 @@ function rivalWriters(view: StoreView, task: Task, mounts: readonly DataMount[])
           isStopping &&
           (!isOwnService || other.slot === task.slot || other.desiredState === 'remove') &&
           stays(view, task.serviceId, mount, volume) &&
-          !mayWriteBeside(task, withSharedPlaces(view, other), mount.name)
+          !mayWriteBeside(task, { ...other, sharedPlaces: sharedPlacesOf(view, other) }, mount.name)
         )
       }
       const writes = (other: Task): boolean => dataMounts(other).some((one) => one.writes && one.name === mount.name)

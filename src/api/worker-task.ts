@@ -1,0 +1,39 @@
+// A task and its status as a worker has them. Each has a few fields that the replicated store must never contain (`Storable` in
+// manager/store/types.ts). The worker writes all of them to its own disk.
+
+import type { Task, TaskStatus } from './objects.ts'
+
+/**
+ * What the leader adds to a task when it sends the task to its node (manager/dispatcher/assignment-set.ts). Each mark follows from other
+ * objects, which the worker does not see. A stored mark would stay after those objects have changed.
+ */
+export interface AssignmentMarks {
+  /**
+   * Another service waits for this task to complete, so the worker takes it for one-shot work and not for a database server. Only set on a
+   * task that writes to a mount.
+   */
+  readonly isAwaitedToComplete?: true
+  /**
+   * Where tasks of other services may write while this one stops (manager/tasks/shared-places.ts). With an older leader or worker, those
+   * tasks wait for its end.
+   */
+  readonly sharedPlaces?: readonly string[]
+  /** The task is stopping, and its successor starts only after its end. A client that reads nothing then delays the stop only briefly. */
+  readonly hasWaitingSuccessor?: true
+}
+
+/** A task in an assignment. */
+export interface AssignedTask extends Task, AssignmentMarks {}
+
+/**
+ * What a worker notes in a task's status for itself, so that it still knows it after its own restart. The notes travel with each report,
+ * and the leader drops them when it parses the report (manager/dispatcher/worker-message.ts).
+ */
+export interface WorkerNotes {
+  /** Somebody has stopped the container, so the worker does not restart it. */
+  readonly isStoppedByHand?: true
+  /** When the worker has last started the container after a boot, without a leader (RFC 3339). */
+  readonly resumedAt?: string
+}
+
+export interface WorkerStatus extends TaskStatus, WorkerNotes {}
