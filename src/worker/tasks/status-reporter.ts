@@ -6,6 +6,7 @@ import type { Task, TaskStatus } from '../../api/objects.ts'
 import type { WorkerWait } from '../../api/observe/task-wait.ts'
 import { checksReadiness } from '../../api/service-labels.ts'
 import { isTerminal } from '../../api/spec.ts'
+import type { WorkerStatus } from '../../api/worker-task.ts'
 import type { Log } from '../../lib/log.ts'
 import { type Clock, formatTime, parseTime } from '../../lib/time/clock.ts'
 import type { ResolvedTask } from '../executor.ts'
@@ -91,7 +92,7 @@ export class StatusReporter {
   }
 
   /** Changes parts of a status whose state stays. */
-  amend(entry: TaskEntry, change: Partial<TaskStatus>): void {
+  amend(entry: TaskEntry, change: Partial<WorkerStatus>): void {
     if (!entry.task) return
     entry.status = later({ ...entry.status, ...change })
     this.#options.onStatus(entry.task, entry.status, entry.unhealthy)
