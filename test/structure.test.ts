@@ -244,6 +244,12 @@ t.test('only the orchestrator stops and creates the tasks of services', async (t
   )
 })
 
+// A value of these types passes as a `Task` or a `TaskStatus`, and `Storable` would then no longer refuse it.
+t.test('managers never declare a task or a status as a worker has it', async (t) => {
+  const declaring = source.filter(({ code }) => /\b(AssignedTask|WorkerStatus)\b/.test(code))
+  t.same([...new Set(declaring.map(({ path }) => layerOf(path)))], ['api', 'worker'])
+})
+
 t.test('time, chance and locale come from src/lib only', async (t) => {
   // The command line runs on a person's machine, but also gets its clock from src/lib.
   const found = source

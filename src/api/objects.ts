@@ -412,10 +412,6 @@ export interface TaskStatus {
   /** Set once the worker has restarted the container without a leader. An older leader drops this field and the next. */
   readonly restarts?: OwnRestarts
   readonly restartPhase?: RestartPhase
-  /** Somebody has stopped the container, so the worker does not restart it. Only the worker stores this field. */
-  readonly isStoppedByHand?: true
-  /** When the worker has last started the container after a boot, without a leader (RFC 3339). Only the worker stores this field. */
-  readonly resumedAt?: string
   /** The task has ended, and somebody has started its container again. An older leader drops this field. */
   readonly isStartedAgain?: true
   /** The grace period, if the task has outlasted it and was killed. An older leader drops this field. */
@@ -486,20 +482,11 @@ export interface Task extends Base {
   readonly hasRoleSocket?: true
   /** only on the task of a `pre_start` step or a one-off command: the replica whose volumes and template values the task uses */
   readonly standsFor?: StandsFor
-  /** Another service waits for the task's completion. The store lacks this: the leader adds it to the assignment of a task that writes to a mount. */
-  readonly isAwaitedToComplete?: true
   /**
    * Set if the task may start a database server on the data of one that awaits it (manager/tasks/server-steps.ts). `stops` names the
    * services that stop for the task, and is empty outside a release. From feature level 17 on.
    */
   readonly serverStep?: { readonly stops: readonly string[] }
-  /**
-   * Where tasks of other services may write while this one stops (manager/tasks/shared-places.ts). The store lacks this: the leader adds it
-   * to the assignment. With an older leader or worker, those tasks wait.
-   */
-  readonly sharedPlaces?: readonly string[]
-  /** The task is stopping, and its successor starts only after its end. The store lacks this: the leader adds it to the assignment. */
-  readonly hasWaitingSuccessor?: true
   /** only on the task of a one-off command */
   readonly oneOff?: OneOffTask
   /** The task on the same node in whose network namespace this task runs (manager/tasks/pods.ts). It never changes. */

@@ -23,6 +23,7 @@ import { MAX_STOPPING_TASKS, type WitnessReport } from '../../api/witness.ts'
 import { decode } from '../../lib/encoding/codec.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { parseCidr } from '../../lib/ip/cidr.ts'
+import type { StorableStatus } from '../store/types.ts'
 
 const MAX_STATUS_UPDATES = 500
 const MAX_TEXT = 4096
@@ -111,7 +112,7 @@ function isPort(value: unknown): value is number {
   return typeof value === 'number' && Number.isInteger(value) && value >= 1 && value <= 65_535
 }
 
-function parseStatus(value: unknown): TaskStatus {
+function parseStatus(value: unknown): StorableStatus {
   const status = fields(value, 'status')
   const state = text(status.state, 'state')
   if (!Object.hasOwn(TASK_STATES, state)) throw malformed(`state '${state}'`)

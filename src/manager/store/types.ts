@@ -1,8 +1,22 @@
 // The store's vocabulary: changes, refusals, views and events.
 
 import type { ClaimCode, NamedKind } from '../../api/kinds/claims.ts'
-import type { Audit, ObjectKind, ObjectsByKind, StoreObject, TaskStatus } from '../../api/objects.ts'
+import type { Audit, ObjectKind, ObjectsByKind, StoreObject, Task, TaskStatus } from '../../api/objects.ts'
+import type { AssignmentMarks, WorkerNotes } from '../../api/worker-task.ts'
 import type { ReadonlyCidrTree } from '../../lib/ip/cidr-tree.ts'
+
+/** Forbids the fields of `T`. To leave them out is not enough, because a value may have more fields than its type. */
+type Without<T> = { readonly [Field in keyof T]?: never }
+
+export type StorableStatus = TaskStatus & Without<WorkerNotes>
+
+/**
+ * An object that may be written to the store. The compiler refuses a task with a field of api/worker-task.ts. It cannot see such a field in
+ * a value that is declared as a plain `Task`, so managers compute those fields apart from the task, and add them only where they use them.
+ */
+export type Storable =
+  | Exclude<StoreObject, Task>
+  | (Task & Without<AssignmentMarks> & { readonly status: StorableStatus })
 
 /**
  * One change of one object. `expectedVersion` is the `meta.version` that the proposer has read; the transaction is refused if the object
@@ -13,15 +27,15 @@ export type Change =
    * Refused if an object with this id exists (EXISTS), or if another object already has something that must be unique,
    * such as the name. `apply` sets `meta.version`.
    */
-  | { readonly kind: 'create'; readonly object: StoreObject }
+  | { readonly kind: 'create'; readonly object: Storable }
   /** Replaces the object, except a task's `status`, which only `task-status` changes. */
-  | { readonly kind: 'update'; readonly object: StoreObject; readonly expectedVersion: number }
+  | { readonly kind: 'update'; readonly object: Storable; readonly expectedVersion: number }
   | { readonly kind: 'remove'; readonly objectKind: ObjectKind; readonly id: string; readonly expectedVersion?: number }
   /**
    * Sets a task's observed state, which can only advance. A status with an earlier state is ignored without an error,
    * and so is the status of a removed task.
    */
-  | { readonly kind: 'task-status'; readonly taskId: string; readonly status: TaskStatus }
+  | { readonly kind: 'task-status'; readonly taskId: string; readonly status: StorableStatus }
   /**
    * Changes nothing. Refuses the transaction if the object was changed or removed since `expectedVersion`, for example
    * a network that a new service uses.
@@ -34,7 +48,7 @@ export type Transaction = readonly Change[]
 export const MAX_CHANGES_PER_ENTRY = 200
 
 /** The change that stores `object`, an edited copy of a stored object. It is refused if the stored object has changed since it was read. */
-export function updateTo(object: StoreObject): Change {
+export function updateTo(object: Storable): Change {
   return { kind: 'update', object, expectedVersion: object.meta.version }
 }
 
