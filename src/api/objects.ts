@@ -1,5 +1,6 @@
 // The objects of the replicated store. They are immutable: an update replaces the whole object. `spec` is what the user
-// requested, and only the API writes it. Managers write all other fields, some of them from workers' reports.
+// requested, and only the API writes it. Managers write all other fields, some of them from workers' reports. Fields that
+// exist only in a message or on a worker do not belong here (worker-task.ts).
 
 import type { StoredRecord } from './audit.ts'
 import type { RepositoryRecord } from './backups/records.ts'
@@ -100,8 +101,9 @@ export interface Cluster extends Base {
   /** How far the cluster is in encrypting all traffic between nodes; undefined means `off`. Only the leader's controller writes it. */
   readonly encryption?: EncryptionStage
   /**
-   * Identifies the time since the last restore or `--force-new-cluster`, after which the nodes' disks may be newer than the store. Each
-   * such event sets a new `id`. `nodeIds` are the nodes that the store contained at that moment.
+   * Identifies the time since the last restore or `--force-new-cluster`. Each such event sets a new `id`, and `nodeIds` are the nodes that
+   * the store contained at that moment. Their disks may be newer than the store, so its records of their volumes may be wrong until they
+   * have reported again (`Node.surveyedIn`).
    */
   readonly history?: { readonly id: string; readonly nodeIds: readonly string[] }
 }
@@ -138,7 +140,10 @@ export interface Node extends Base {
   readonly privateRanges?: readonly string[]
   /** When the node went down (RFC 3339); some time later, its tasks are orphaned. Empty while the node is up. */
   readonly downSince: string
-  /** The `downSince` with which the node has last registered. An older leader does not write it. */
+  /**
+   * When the node's last outage began (RFC 3339). Its return clears `downSince`, but the leader must then still tell which nodes were
+   * silent at the same time (manager/orchestrator/was-cut-off.ts). An older leader does not write it.
+   */
   readonly lastDownSince?: string
   /**
    * Since when the leader has been in uninterrupted contact with the node (RFC 3339, the leader's wall clock): the start of its session, or
@@ -150,7 +155,10 @@ export interface Node extends Base {
    * the time (RFC 3339) by which the node should be back if it only reboots. The node may be marked down before that time.
    */
   readonly awayUntil?: string
-  /** When a manager has last returned from a planned stop (RFC 3339). An older leader does not write it. */
+  /**
+   * When this manager has last returned from a planned stop (RFC 3339). For a moment after that, it is not reported as unreachable. A crash
+   * does not set the field, or a swarmd that keeps crashing would never be reported. An older leader does not write it.
+   */
   readonly returnedAt?: string
   /** How far the node's clock is ahead of the leader's clock; only set while the two clocks differ. */
   readonly clockAheadMs?: number
@@ -166,7 +174,10 @@ export interface Node extends Base {
    * clock. An older swarmd does not set this field.
    */
   readonly awaitedMs?: number
-  /** The value that `Cluster.history.id` had when the node last reported its volumes. It shows whether it has reported since a restore. */
+  /**
+   * The value that `Cluster.history.id` had when the node last reported its volumes. While the two differ for a node of `history.nodeIds`,
+   * that node has not reported since the restore, and may have newer data than the store knows.
+   */
   readonly surveyedIn?: string
   /**
    * Marks a node onto which the cluster will rebalance; only set if it does so for nodes that join or return. While the node takes no
@@ -194,7 +205,10 @@ export interface Endpoint {
   readonly virtualIps: readonly VirtualIp[]
 }
 
-/** What clients use of an earlier spec, for as long as tasks of that spec are meant to run (manager/tasks/live-specs.ts). */
+/**
+ * The names, ports, virtual addresses and routes of an earlier spec. The service keeps them for as long as tasks of that spec are meant to
+ * run (manager/tasks/live-specs.ts). Otherwise an update that changes a port and then fails would cut clients off from the old tasks.
+ */
 export interface LiveSpec extends Pick<Endpoint, 'ports' | 'virtualIps'> {
   /** the `specVersion` of those tasks */
   readonly specVersions: readonly number[]
@@ -212,7 +226,16 @@ export interface Service extends Base {
   readonly specVersion: number
   readonly previousSpec: ServiceSpec | undefined
   readonly previousSpecVersion: number | undefined
-  /** The `previousSpecVersion` that a scale has kept, because the update from it had not succeeded. It counts only while the two are equal. */
+  /**
+   * Remembers that `previousSpec` is still the last version that worked (manager/specs/open-update.ts).
+   *
+   * Say the update from v1 to v2 fails, and the user then scales the service. The scale keeps v1 as `previousSpec`, but may clear
+   * `updateStatus`, which showed the failure. So it copies `previousSpecVersion` to this field. Without that, the next change would take v2
+   * for a working version, and a rollback would lead to v2 instead of v1.
+   *
+   * The field counts only while it equals `previousSpecVersion`, so a change that replaces `previousSpec` need not clear it. The
+   * orchestrator clears it once a task of v2 has served for a while.
+   */
   readonly keptSpecVersion?: number | undefined
   /** undefined before the allocator has processed the service */
   readonly endpoint: Endpoint | undefined
@@ -247,9 +270,16 @@ export interface Service extends Base {
   readonly httpRole?: HttpRole
   /** the last release that wrote the spec; a new leader uses it to tell which steps are already applied */
   readonly releaseId?: string
-  /** Set if a user has scaled the service to or from 0 replicas since its last deployment. It decides whether `depends_on` waits. */
+  /**
+   * Set if a user has scaled the service to or from 0 replicas since its last deployment. `depends_on` normally skips a dependency without
+   * replicas. But a service with `from-zero` waits for a dependency with `to-zero`: the user is scaling both up again, and the service
+   * would otherwise start before its dependency.
+   */
   readonly scaled?: 'to-zero' | 'from-zero' | undefined
-  /** Set once the service has gone from one replica to another number. */
+  /**
+   * Set once the service has gone from one replica to another number. Only such a service gets the hint that its further replicas start
+   * with empty volumes: one that has had several replicas from its start was meant that way.
+   */
   readonly wasSingle?: true
   /** The `pre_start` step that this job runs; undefined for any other service. Such a job is not part of its stack's releases. */
   readonly preStartOf?: StepJob
@@ -264,7 +294,10 @@ export interface Service extends Base {
 export interface ServiceStop {
   /** RFC 3339 */
   readonly since: string
-  /** the store's index at the request, which tells earlier releases from later ones */
+  /**
+   * The store's index at the request, which tells earlier releases from later ones. An earlier deployment that has yet to finish with the
+   * service fails, or it would start the service again (manager/releases/cut-by-stop.ts).
+   */
   readonly index: number
   /** replaces the grace period of the tasks; 0 kills them */
   readonly graceMs?: number
@@ -325,7 +358,10 @@ export interface UpdateProgress {
   readonly failedTaskIds: readonly string[]
   /** the keys of the failed tasks' slots, so that each slot counts only once towards the failure ratio; undefined from older leaders */
   readonly failedSlots?: readonly string[]
-  /** The first task that failed after its monitor period. It counts as a failure of the update only if a second such failure follows. */
+  /**
+   * The first task that failed after its monitor period. One such failure may have nothing to do with the new version, so it does not count
+   * yet. If a second one follows, both count as failures of the update.
+   */
   readonly lateFailure?: { readonly taskId: string; readonly slot: string }
   readonly totalSlots: number
   /**
@@ -337,9 +373,12 @@ export interface UpdateProgress {
   readonly waitsSince?: string
   /** What the update has been waiting for since `waitsSince`. Older leaders do not set it, and wait only for a node. */
   readonly waitsFor?: 'node' | 'image' | 'new-task' | 'port' | 'replica' | 'listener'
-  /** with `port`: the key of the slot whose new task has not opened it */
+  /** Only while `waitsFor` is `port`: the key of the slot whose new task has not opened its port. */
   readonly waitsForSlot?: string
-  /** with `port`: its time is over, but the task may be migrating data (tasks/may-be-migrating.ts) */
+  /**
+   * Only while `waitsFor` is `port`: the time for opening the port is over, but the update waits on, because the task may be migrating
+   * data. A rollback would start the old version on half-migrated data (manager/tasks/may-be-migrating.ts).
+   */
   readonly isOverdue?: true
 }
 
@@ -360,6 +399,7 @@ export interface NextImageReport {
   readonly error: string
 }
 
+/** A task's observed state, as the store has it. On the task's worker, it has further fields (`WorkerStatus` in worker-task.ts). */
 export interface TaskStatus {
   readonly state: TaskState
   /** the time of this status (RFC 3339) */
@@ -374,17 +414,24 @@ export interface TaskStatus {
   /** Details of the task's failure, from its worker. An older follower stores this field without reading it; an older leader drops it. */
   readonly cause?: TaskCause
   /**
-   * Why the task is pending, as a structured form of `error`; or what holds it back on its node, unless `impliedWait` says so. Read it with
-   * `startWait`. Older leaders write only `error`, and drop a worker's wait.
+   * What the task waits for. For a pending task, this is a structured form of `error`. For a task on a node, it is what its worker waits
+   * for, unless `impliedWait` can tell that from other fields. So read it with `startWait`. Older leaders write only `error`, and drop a
+   * worker's wait.
    */
   readonly wait?: TaskWait
   /** Set if an older leader has rejected the task because the task's node no longer satisfies its requirements. */
   readonly isMisplaced?: true
   /** The task runs but gets no traffic: its health check fails, and the service uses that check for readiness instead of restarts. */
   readonly isNotReady?: true
-  /** The starting task has passed its node's early health check, and lacks only the engine's. */
+  /**
+   * The task has passed its node's early health check, but not yet the engine's. It may get traffic (`Task.mayServeEarly`), but it stays
+   * `starting`, because only the engine's check proves that it works.
+   */
   readonly isUnconfirmed?: true
-  /** Set if the node checks the container early: how long a ready program may wait for the check that counts. An older leader drops it. */
+  /**
+   * Set if the node checks the container early: how long it may take from the moment the program is ready until the engine's check says so.
+   * Time limits grow by this much, or they would fail a task that only waits for its next check. An older leader drops it.
+   */
   readonly checkWaitMs?: number
   /** the start period of the image's health check, if the spec sets none */
   readonly imageStartPeriodMs?: number
@@ -395,24 +442,37 @@ export interface TaskStatus {
    * earlier if the task waits only for its ports, and stay in the status when the task ends. undefined for jobs, and from older workers.
    */
   readonly listeningPorts?: readonly number[]
-  /** Those of `listeningPorts` on which the task answered within HOLD_MAX_MS after its container's start. Empty only if it has missed `heldPorts`. */
+  /**
+   * Those of `listeningPorts` on which the task answered within HOLD_MAX_MS after its container's start. They become the `heldPorts` of its
+   * successor, so that clients wait only for a port that is likely to open in time. The list is empty only if the task had `heldPorts`
+   * itself and opened no port in that time. Clients then do not wait for its successor.
+   */
   readonly quickPorts?: readonly number[]
   /** Set if the task has a published or routed port, but listens only on a loopback address. */
   readonly isOnLoopback?: true
   /** the awaited or public ports on which the task was still not listening after LISTEN_MAX_MS */
   readonly missedPorts?: readonly number[]
-  /** Set if the node has found the container to be a database server: the target of the mount with its data. It stays when the task ends. */
+  /**
+   * The target of the mount that holds the data, if the node has found the container to be a database server. It stays when the task ends.
+   */
   readonly databaseTarget?: string
   /** the data directory below that mount's source, unless it is the source itself */
   readonly databasePath?: string
   /** whether the node has the image of the task's successor; read it with `nextImageOn` */
   readonly nextImage?: NextImageReport
-  /** The task's `unknownSince`, once its worker has looked at the container again. Until then, this status may be from before the silence. */
+  /**
+   * The worker copies the task's `unknownSince` to this field once it has looked at the container again. Until the two are equal, this
+   * status may be from before the node fell silent, and the leader does not decide whether the task stays. It could otherwise remove the
+   * successor in favour of a container that has ended meanwhile.
+   */
   readonly seenAfter?: string
   /** Set once the worker has restarted the container without a leader. An older leader drops this field and the next. */
   readonly restarts?: OwnRestarts
   readonly restartPhase?: RestartPhase
-  /** The task has ended, and somebody has started its container again. An older leader drops this field. */
+  /**
+   * The task has ended, and somebody has started its container again, as `docker restart` does. That container gets no clients, so a server
+   * needs a new task although it has exited with 0 (manager/tasks/restart-policy.ts). An older leader drops this field.
+   */
   readonly isStartedAgain?: true
   /** The grace period, if the task has outlasted it and was killed. An older leader drops this field. */
   readonly killedAfterMs?: number
@@ -421,11 +481,17 @@ export interface TaskStatus {
 /** The container's TCP ports that a spec publishes or routes. */
 export interface PublicPorts {
   readonly ports: readonly number[]
-  /** A route names no port, so it leads to the one that the image exposes, if that is a single one. */
+  /** A route names no port. If the image exposes exactly one port, the route leads to it, and it counts as one of `ports`. */
   readonly orExposed?: true
-  /** The task starts beside its predecessor, so a program that listens nowhere may be waiting for that one's lock. */
+  /**
+   * The task starts beside its predecessor, so a program that listens nowhere may be waiting for a lock that the predecessor holds. The
+   * worker then does not wait for the port. Otherwise the predecessor would never be stopped, and each would wait for the other.
+   */
   readonly mayAwaitLock?: true
-  /** Only some replicas of the old version listened, so it suffices that any replica does. */
+  /**
+   * Only some replicas of the old version listened, as when one is active and the others stand by. So it suffices that any replica listens.
+   * Otherwise the update would wait for a standby that never opens the port.
+   */
   readonly mayStandBy?: true
 }
 
@@ -439,16 +505,21 @@ export interface Attachment {
 }
 
 /**
- * One attempt to run a container. Managers write everything except `status`, which the worker reports. A reported
- * status replaces the stored one only if its state comes later in TASK_STATES, or if the states are equal and its time
- * is later.
+ * One attempt to run a container, as the store has it. The leader adds further fields when it sends the task to its node (`AssignedTask` in
+ * worker-task.ts).
+ *
+ * Managers write everything except `status`, which the worker reports. A reported status replaces the stored one only if its state comes
+ * later in TASK_STATES, or if the states are equal and its time is later. So a report that arrives late or twice cannot undo a newer one.
  */
 export interface Task extends Base {
   readonly kind: 'task'
   readonly spec: TaskSpec
-  /** the service's `specVersion` when the task was created, or with `hasKeptVersion` that of the task before it */
+  /** The service's `specVersion` when the task was created. A task with `hasKeptVersion` has that of its predecessor instead. */
   readonly specVersion: number
-  /** The task was created during a paused or held update, with the spec, labels and ports of the task before it. */
+  /**
+   * The task has the spec, labels and ports of its predecessor instead of the service's, because it was created while an update was paused
+   * or waiting (manager/orchestrator/kept-version.ts). Otherwise each crash, reboot or drain would spread the version that has just failed.
+   */
   readonly hasKeptVersion?: true
   readonly serviceId: string
   /**
@@ -483,8 +554,9 @@ export interface Task extends Base {
   /** only on the task of a `pre_start` step or a one-off command: the replica whose volumes and template values the task uses */
   readonly standsFor?: StandsFor
   /**
-   * Set if the task may start a database server on the data of one that awaits it (manager/tasks/server-steps.ts). `stops` names the
-   * services that stop for the task, and is empty outside a release. From feature level 17 on.
+   * Set on one-shot work, such as a migration, that may start a database server on the data of a service that waits for it. Two servers on
+   * one directory would corrupt it, so the two never run at once (manager/tasks/server-steps.ts). `stops` names the services that stop for
+   * the task, and is empty outside a release. From feature level 17 on.
    */
   readonly serverStep?: { readonly stops: readonly string[] }
   /** only on the task of a one-off command */
@@ -494,19 +566,33 @@ export interface Task extends Base {
   /** why the task was created */
   readonly origin?: TaskOrigin
   /**
-   * The TCP ports on which a task without a health check must listen before it counts as running: those of the replicas that serve. The
-   * leader removes a port when they no longer offer it.
+   * The TCP ports on which all serving replicas listen. A task without a health check counts as running only when it listens on them too,
+   * or it would get clients before its program accepts them. The ports are a guess, so the leader removes one when the replicas no longer
+   * offer it (manager/orchestrator/awaited-ports.ts).
    */
   readonly awaitedPorts?: readonly number[]
-  /** `awaitedPorts` is empty only because the other replicas had lost their nodes, so the task may run before it listens. */
+  /**
+   * `awaitedPorts` is empty only because the other replicas had lost their nodes, so that none could show which ports to expect. The task
+   * may therefore be `running` before its program listens. Until it listens, the leader must not conclude from it that the program has no
+   * ports, or the next tasks would wait for none either.
+   */
   readonly hasNoModel?: true
-  /** From `turnAt` on, new connections to these TCP ports wait for this task (dispatcher/planned-gaps.ts). From feature level 13 on. */
+  /**
+   * From `turnAt` on, if no other task serves, new connections to these TCP ports wait for this task instead of being refused
+   * (manager/dispatcher/planned-gaps.ts). They come from the `quickPorts` of an earlier task. From feature level 13 on.
+   */
   readonly heldPorts?: readonly number[]
   /** Set if the task replaces a version that listened on a published or routed port. Its update waits until it listens on one too. */
   readonly publicPorts?: PublicPorts
-  /** Set if the task's predecessor listened on a TCP port. It then settles only when it listens too, or after LISTEN_MAX_MS. */
+  /**
+   * Set if the task's predecessor listened on a TCP port. An update then counts the task as started (`settledAt`) only when it listens too,
+   * or after LISTEN_MAX_MS. Otherwise the update could stop the next replica while this one does not answer yet.
+   */
   readonly followsListener?: true
-  /** The task has passed its early health check while no other replica served. Read it with `hasEarlyTraffic`. */
+  /**
+   * The task may get traffic while it is still `starting`, because it has passed its early health check while no other replica served. This
+   * is stored, so that the task keeps its clients when another replica comes up. Read it with `hasEarlyTraffic`.
+   */
   readonly mayServeEarly?: true
   /**
    * For tasks of an update: when the leader saw that the task had started or ended (RFC 3339). The update's delay and monitor period
@@ -517,13 +603,24 @@ export interface Task extends Base {
   readonly createdIndex?: number
   /** The task was created while the old task of its slot still ran, and starts only after that one has ended. */
   readonly followsPredecessor?: true
-  /** The tasks beside which the slot had run before this one was created. It does not wait for them, except with an older leader or worker. */
+  /**
+   * The tasks beside which the slot had already run when this task was created. This task does not wait for their end. Say an old task
+   * needs an hour to stop, and its start-first successor crashes: without this field, the slot would stay down for the rest of that hour
+   * (manager/orchestrator/tasks-beside.ts). With an older leader or worker, the task waits.
+   */
   readonly besideTaskIds?: readonly string[]
-  /** The turn that the slot has got for this task. An older leader ignores it, and stores none. */
+  /**
+   * Set if the slot has got a turn for this task: the permission to stop its old task. A service has only as many turns as its update
+   * parallelism (manager/orchestrator/budget.ts). The turn is stored, or a new leader could stop further replicas while this one still
+   * starts. An older leader ignores it, and stores none.
+   */
   readonly turn?: Turn
   /** When the old task was told to stop for this one (RFC 3339). This task's start-up timeouts count from then. */
   readonly turnAt?: string
-  /** When this task was first told to stop (RFC 3339), if it may have been running. An older leader stores none. */
+  /**
+   * When this task was first told to stop (RFC 3339), if it may have been running. Its time to stop counts from then, so a second order
+   * does not extend it. An older leader stores none.
+   */
   readonly stopAt?: string
   /** The slot had this task when its service was stopped, and returns with the service (manager/tasks/stopped-service.ts). */
   readonly isStoppedWithService?: true
@@ -532,8 +629,9 @@ export interface Task extends Base {
   /** Why the task should leave, unless it is only outdated. An older leader ignores this, and replaces the task by its own rules. */
   readonly leaving?: Leaving
   /**
-   * When the task was given up only because its node was silent (RFC 3339). Its desired state is `shutdown`, but its worker keeps the
-   * container until the leader has decided (orchestrator/unknown-tasks.ts). From feature level 13 on.
+   * When the leader gave the task up only because its node was silent (RFC 3339). The stored desired state is `shutdown`, but the
+   * assignment does not say so. The worker thus keeps the container when the node returns, and the leader can then choose between this task
+   * and its successor (manager/orchestrator/unknown-tasks.ts). From feature level 13 on.
    */
   readonly unknownSince?: string
   /** The task was rejected and immediately retried on another node, so it does not count as a failure. */
@@ -569,8 +667,8 @@ export interface Task extends Base {
   /** a notice for users, set if the task starts with data that is not the newest data of its slot */
   readonly volumeNotice?: string
   /**
-   * The worker stops the task when no leader has answered it for this long, because managers then start a successor
-   * elsewhere. undefined: the task continues without a leader.
+   * The worker stops the task when no leader has answered it for this long, because managers then start a successor on a copy of its
+   * volume. Otherwise both would write, each to its own copy. undefined: the task continues without a leader.
    */
   readonly stopAloneAfterMs?: number
 }
@@ -591,15 +689,25 @@ export interface TaskPlacement {
   readonly there: number
 }
 
-/** A turn lasts while its task starts. With `while-placed`, other slots go on as long as the task finds no node. */
+/**
+ * How long a slot uses up one of its service's turns (`Task.turn`).
+ * - `until-up`: until the new task is up, even if it finds no node. Otherwise an update would stop one running replica after another for
+ *   tasks that cannot be placed.
+ * - `while-placed`: only while the new task starts on a node. As long as it finds none, other slots may go on. This is for a replica that
+ *   had to go anyway, or was down already.
+ */
 export type Turn = 'until-up' | 'while-placed'
 
 /** Why a task should leave, apart from an update. `detail` says it in words. */
 export type MoveReason = { readonly detail: string } & (
   | {
       /**
-       * `room`: its node has lost resources. `joiner`: its pod needs another node. `release`: it has ended for good, and starts again.
-       * `step`: a step needs its data.
+       * - `drain`: its node is drained.
+       * - `label`: its node no longer meets its constraints.
+       * - `room`: its node no longer has the resources that the task has reserved.
+       * - `joiner`: a service that shares its network namespace cannot run on its node.
+       * - `release`: it has ended and would not be restarted, but a release starts its slot again.
+       * - `step`: a step may start a database server on its data (`Task.serverStep`).
        */
       readonly kind: 'drain' | 'label' | 'room' | 'joiner' | 'release' | 'step'
     }
@@ -607,7 +715,10 @@ export type MoveReason = { readonly detail: string } & (
       readonly kind: 'volume'
       /** the move or restore that waits for the task's end; undefined if the data is elsewhere already */
       readonly moveId?: string
-      /** The task waits for no turn, and neither do the others of its move. */
+      /**
+       * The task stops without waiting for a turn, and so do the other tasks of its move. The data moves only when all of them have ended,
+       * so a replica that is already down for the move would otherwise hold the turn that the others wait for.
+       */
       readonly isUrgent?: true
     }
   | { readonly kind: 'rebalance'; readonly rebalanceId: string; readonly toNodeId: string }
@@ -616,7 +727,7 @@ export type MoveReason = { readonly detail: string } & (
 export type Leaving = MoveReason & {
   /** RFC 3339 */
   readonly since: string
-  /** undefined until the orchestrator has looked at it */
+  /** What keeps the task from stopping; undefined until the orchestrator has looked at it. */
   readonly waitsFor?: 'successor' | 'node' | 'turn'
 }
 
@@ -632,11 +743,17 @@ export interface TaskOrigin {
   readonly updateId?: string
   /** id of the rebalancing that created this task; the task replaces one on another node */
   readonly rebalanceId?: string
-  /** The predecessor's node is down, drained or removed. */
+  /**
+   * The predecessor had to go without a fault of its own, for example because its node is down, drained or removed. Except in a job, this
+   * task is then no attempt of the restart policy, or reboots and drains would use up a service's attempts.
+   */
   readonly isAfterLostNode?: true
-  /** The task may be one-shot work, and the slot's previous version had ended by itself or was failing. */
+  /**
+   * The task may be one-shot work, and the slot's previous version had ended by itself or was failing. An exit with 0 then does not fail
+   * the update. This is stored here, because a short task history deletes the predecessor as soon as it has a successor.
+   */
   readonly followsEndedVersion?: true
-  /** The predecessor is a database server that has stopped for a step. */
+  /** The predecessor is a database server that has stopped for a step (`Task.serverStep`). This task brings the server back. */
   readonly followsStep?: true
   /** why the task was created, as a text for users of at most 200 characters */
   readonly detail?: string
