@@ -33,11 +33,12 @@ import { type PartsCopy, viewOf } from '../volumes/busy-parts.ts'
 import { digHoles, measureTree, orIfAbsent, type Room, restoreRoomBytes } from '../volumes/directories.ts'
 import type { EngineVolumes } from '../volumes/engine-volumes.ts'
 import type { NodeBackups } from './node-backups.ts'
-import { type NewSnapshot, ResticRepository, type ResticRepositoryOptions, type Saved } from './restic-repository.ts'
+import { type NewSnapshot, ResticRepository, type Saved } from './restic-repository.ts'
+import type { ResticRunnerOptions } from './restic-runner.ts'
 import { type Place, placeOf, requireWayBack } from './restore-room.ts'
 import { type Copier, type Reading, storeTogether, type Tree, type TreeSnapshot } from './store-together.ts'
 
-export interface ResticBackupsOptions extends Omit<ResticRepositoryOptions, 'cacheDirectory'> {
+export interface ResticBackupsOptions extends Omit<ResticRunnerOptions, 'cacheDirectory'> {
   readonly volumes: Pick<
     EngineVolumes,
     | 'localCopies'

@@ -4,37 +4,22 @@
 import { existsSync } from 'node:fs'
 import { hostname } from 'node:os'
 import { join } from 'node:path'
-import { type Readable, Writable } from 'node:stream'
+import type { Readable, Writable } from 'node:stream'
 import type { BackupCommandOf, OpenedRepository } from '../../api/backup-commands.ts'
 import { type KnownRepository, parseAccess, type RepositoryAccess } from '../../api/backups/repository-access.ts'
 import { repositoryError } from '../../api/backups/repository-errors.ts'
 import { FORMAT_TAG, type ListedSnapshot, SNAPSHOT_ID } from '../../api/backups/snapshot-tags.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import { compareNatural } from '../../lib/go-text/natural-order.ts'
-import type { Random } from '../../lib/random.ts'
-import { type Clock, formatTime, parseTime } from '../../lib/time/clock.ts'
+import { formatTime, parseTime } from '../../lib/time/clock.ts'
 import { namesIn } from '../volumes/directories.ts'
-import { moveStoredFile } from './move-stored-file.ts'
 import { type ResticAccess, withAccess } from './restic-access.ts'
-import { ResticCache } from './restic-cache.ts'
-import { causeIn, keepsLock, type ResticEnd, repositoryFailure, resticFailure } from './restic-failure.ts'
+import { keepsLock, type ResticEnd, repositoryFailure, resticFailure } from './restic-failure.ts'
 import { keyOfPassword, keysBefore, keysOfUsers, NODES_OWNER, removeKey } from './restic-keys.ts'
-import { type ResticRun, runRestic } from './restic-process.ts'
+import type { ResticRun } from './restic-process.ts'
 import { brokenSnapshots, removeDamagedPacks } from './restic-repair.ts'
-import type { ResticCall, ResticSession } from './restic-session.ts'
-import { ResticVersion } from './restic-version.ts'
+import { jsonIn, mayBeTheCache, ResticRunner, type ResticRunnerOptions } from './restic-runner.ts'
 import { restoreReadable } from './restore-readable.ts'
-
-export interface ResticRepositoryOptions {
-  /** a folder in memory, for files with secrets */
-  readonly runDirectory: string
-  /** the folder for restic's cache of encrypted metadata; undefined: no cache */
-  readonly cacheDirectory?: () => Promise<string>
-  /** How long restic may make no progress while a user waits for an answer, and during a transfer. Default: 20 s and 2 minutes. */
-  readonly timeouts?: { readonly answerMs: number; readonly transferMs: number }
-  readonly clock: Clock
-  readonly random: Random
-}
 
 export interface NewSnapshot {
   readonly host: string
@@ -64,28 +49,23 @@ interface Summary {
   readonly data_added: number
 }
 
-const TIMEOUTS = { answerMs: 20_000, transferMs: 120_000 }
-const MAX_OUTPUT_BYTES = 128 * 1024 * 1024
 const MAX_FORGOTTEN = 10_000
 /** restic's limit for `--read-data-subset` */
 const MAX_PARTS = 256
 const FIRST_SPARSE_VERSION = '0.15.0'
 const FIRST_VERSION_THAT_LOCKS_TAGS = '0.17.0'
-/** A power cut can damage the cache, and restic 0.14 would then fail each time. */
-const MAY_BE_THE_CACHE: ReadonlySet<string> = new Set(['REPOSITORY_DAMAGED', 'SNAPSHOT_INCOMPLETE', 'RESTIC_FAILED'])
 
 export class ResticRepository {
-  readonly #options: ResticRepositoryOptions
-  readonly #version = new ResticVersion()
-  readonly #cache: ResticCache | undefined
+  readonly #options: ResticRunnerOptions
+  readonly #restic: ResticRunner
 
-  constructor(options: ResticRepositoryOptions) {
+  constructor(options: ResticRunnerOptions) {
     this.#options = options
-    this.#cache = options.cacheDirectory && new ResticCache(options.cacheDirectory, options.random)
+    this.#restic = new ResticRunner(options)
   }
 
   problem(): Promise<string> {
-    return this.#version.require().then(() => '', errorMessage)
+    return this.#restic.version().then(() => '', errorMessage)
   }
 
   async open(command: BackupCommandOf<'open-repository'>, signal: AbortSignal): Promise<OpenedRepository> {
@@ -94,33 +74,42 @@ export class ResticRepository {
     if (creates || namesKey || addedPassword !== undefined) requireWritable(access)
     return withAccess(access, this.#options, async (given) => {
       let isNew = false
-      const id = await this.#idOf(access, given, signal).catch(async (error: unknown) => {
+      const id = await this.#restic.idOf(access, given, signal).catch(async (error: unknown) => {
         if (!creates || errorCode(error) !== 'REPOSITORY_MISSING') throw error
-        await this.#call(access, given, { args: ['init'] }, signal)
+        await this.#restic.call(access, given, { args: ['init'] }, signal)
         isNew = true
-        return this.#idOf(access, given, signal)
+        return this.#restic.idOf(access, given, signal)
       })
-      const passwordKeyId = namesKey ? await keyOfPassword(this.#session({ ...access, id }, given, signal)) : undefined
+      const passwordKeyId = namesKey
+        ? await keyOfPassword(this.#restic.session({ ...access, id }, given, signal))
+        : undefined
       const opened = { id, isNew, passwordKeyId, sshHostKeys: await given.sshHostKeys() }
       if (addedPassword === undefined) return opened
-      // `key list` would name the new key, but restic 0.14 takes a lock for it.
-      const known = await this.#ids(access, given, 'keys', signal)
+      // The new key's id is found by comparing the ids before and after. `key list` would name it, but restic 0.14 takes a lock for that.
+      const known = await this.#restic.ids(access, given, 'keys', signal)
       const owner = command.isForUser ? [] : ['--user', NODES_OWNER.userName, '--host', NODES_OWNER.hostName]
       const args = ['key', 'add', ...owner, '--new-password-file', await given.file(addedPassword)]
-      const end = await this.#run(given, { args, isOver: keepsLock }, signal)
+      const end = await this.#restic.run(given, { args, isOver: keepsLock }, signal)
       // If only the removal of the lock has failed, the next step shows whether the key was added.
       if (end.code !== 0 && !end.complaints.some(keepsLock)) throw resticFailure(end, access)
       const asNode = { ...given, env: { ...given.env, RESTIC_PASSWORD: addedPassword } }
-      return { ...opened, keyId: (await this.#ids(access, asNode, 'keys', signal)).find((key) => !known.includes(key)) }
+      return {
+        ...opened,
+        keyId: (await this.#restic.ids(access, asNode, 'keys', signal)).find((key) => !known.includes(key)),
+      }
     })
   }
 
   probe({ repository }: BackupCommandOf<'probe-repository'>, signal: AbortSignal): Promise<void> {
-    return this.#with(repository, signal, (given) => this.#requireSame(repository, given, signal))
+    return this.#restic.withSharedCache(repository, signal, (given) =>
+      this.#restic.requireSame(repository, given, signal),
+    )
   }
 
   list({ repository }: BackupCommandOf<'list-snapshots'>, signal: AbortSignal): Promise<readonly ListedSnapshot[]> {
-    return this.#with(repository, signal, (given) => this.#snapshots(repository, given, ['--tag', FORMAT_TAG], signal))
+    return this.#restic.withSharedCache(repository, signal, (given) =>
+      this.#snapshots(repository, given, ['--tag', FORMAT_TAG], signal),
+    )
   }
 
   /** Succeeds only for a complete snapshot, unless it `allowsGaps`. */
@@ -141,20 +130,25 @@ export class ResticRepository {
       'input' in source
         ? { args: [...flags, '--stdin', `--stdin-filename=${source.name}`], input: source.input }
         : { args: [...flags, '--', ...source.names], cwd: source.directory, view: source.view, allowsGaps }
-    return this.#with(repository, signal, async (given) => {
+    return this.#restic.withSharedCache(repository, signal, async (given) => {
       let summary: Summary | undefined
       const onLine = (line: string): void => {
         if (line.startsWith('{"message_type":"summary"')) summary = JSON.parse(line) as Summary
       }
       // restic 0.14 would try for a minute to remove its lock from a store that keeps locks.
-      const end = await this.#run(given, { ...what, onLine, isOver: (line) => !!summary && keepsLock(line) }, signal)
+      const end = await this.#restic.run(
+        given,
+        { ...what, onLine, isOver: (line) => !!summary && keepsLock(line) },
+        signal,
+      )
       const isWhole = end.code !== 3 && end.stoppedFor !== 'unreadable'
       if (summary?.snapshot_id && (isWhole || allowsGaps)) {
         const snapshotId = await this.#wholeId(repository, given, summary.snapshot_id, signal)
         const gap = !isWhole && { gap: resticFailure(end, repository) }
         return { snapshotId, sizeBytes: summary.total_bytes_processed, addedBytes: summary.data_added, ...gap }
       }
-      // restic is stopped at the first file that it cannot read, but may have been faster.
+      // restic is stopped at the first file that it cannot read, but may have stored the snapshot before that. Remove it, or it would be
+      // listed like a complete backup.
       if (summary?.snapshot_id) await this.#forget(repository, given, [summary.snapshot_id], signal).catch(() => {})
       throw resticFailure(end, repository)
     })
@@ -172,10 +166,10 @@ export class ResticRepository {
   ): Promise<string> {
     requireWritable(repository)
     const args = ['tag', '--json', '--no-lock', `--set=${tags.join(',')}`, ...requireIds([snapshotId])]
-    return this.#with(repository, signal, async (given) => {
+    return this.#restic.withSharedCache(repository, signal, async (given) => {
       const known = new Set([snapshotId, ...(await cachedSnapshots(repository, given))])
       const output: string[] = []
-      const end = await this.#run(given, { args, onLine: (line) => void output.push(line) }, signal)
+      const end = await this.#restic.run(given, { args, onLine: (line) => void output.push(line) }, signal)
       // restic does not print the new id, and its exit code does not say whether there is one. Reading its cache avoids a second restic
       // run.
       const [added, other] = (await cachedSnapshots(repository, given)).filter((id) => !known.has(id))
@@ -186,7 +180,7 @@ export class ResticRepository {
 
   /** Whether restic changes tags while other nodes are storing. From 0.17 on, it takes its exclusive lock although it is told not to. */
   async canRetag(): Promise<boolean> {
-    return compareNatural(await this.#version.require(), FIRST_VERSION_THAT_LOCKS_TAGS) < 0
+    return compareNatural(await this.#restic.version(), FIRST_VERSION_THAT_LOCKS_TAGS) < 0
   }
 
   /** Stores a snapshot again with another host and time, and returns the new id. The old one stays, so a shared lock is enough. */
@@ -199,12 +193,12 @@ export class ResticRepository {
     requireWritable(repository)
     const changes = [`--new-host=${wanted.host}`, `--new-time=${resticTime(wanted.timeMs)}`]
     const args = ['rewrite', ...changes, ...requireIds([snapshotId])]
-    return this.#with(repository, signal, async (given) => {
+    return this.#restic.withSharedCache(repository, signal, async (given) => {
       let named: string | undefined
       const onLine = (line: string): void => {
         named ??= /^saved new snapshot ([0-9a-f]{8,64})$/.exec(line)?.[1]
       }
-      const end = await this.#run(given, { args, onLine, isOver: (line) => !!named && keepsLock(line) }, signal)
+      const end = await this.#restic.run(given, { args, onLine, isOver: (line) => !!named && keepsLock(line) }, signal)
       return named
         ? this.#wholeId(repository, given, named, signal)
         : this.#changedId(repository, given, wanted, end, signal)
@@ -227,7 +221,7 @@ export class ResticRepository {
 
   /** Undefined if the repository lacks the snapshot. */
   find(repository: KnownRepository, id: string, signal: AbortSignal): Promise<ListedSnapshot | undefined> {
-    return this.#with(
+    return this.#restic.withSharedCache(
       repository,
       signal,
       async (given) => (await this.#snapshots(repository, given, requireIds([id]), signal))[0],
@@ -235,14 +229,16 @@ export class ResticRepository {
   }
 
   async keepsHoles(): Promise<boolean> {
-    return compareNatural(await this.#version.require(), FIRST_SPARSE_VERSION) >= 0
+    return compareNatural(await this.#restic.version(), FIRST_SPARSE_VERSION) >= 0
   }
 
   /** Leaves `output` open. */
   async fetchFile(command: BackupCommandOf<'fetch-file'>, output: Writable, signal: AbortSignal): Promise<void> {
     const { repository, snapshotId, name } = command
     const args = ['dump', '--no-lock', '--', ...requireIds([snapshotId]), `/${name}`]
-    await this.#alone(repository, signal, (given) => this.#call(repository, given, { args, output }, signal))
+    await this.#restic.withEmptyCache(repository, signal, (given) =>
+      this.#restic.call(repository, given, { args, output }, signal),
+    )
   }
 
   /** Writes a snapshot's files into `target`, and returns whether restic has left holes for their zeros. */
@@ -264,9 +260,14 @@ export class ResticRepository {
       ...(isSparse ? ['--sparse'] : []),
       ...requireIds([snapshotId]),
     ]
-    await this.#alone(repository, signal, async (given) => {
-      if (!isPartial) await this.#call(repository, given, { args, onWritten }, signal)
-      else await restoreReadable(this.#session(repository, given, signal), { args, onWritten }, { snapshotId, target })
+    await this.#restic.withEmptyCache(repository, signal, async (given) => {
+      if (!isPartial) await this.#restic.call(repository, given, { args, onWritten }, signal)
+      else
+        await restoreReadable(
+          this.#restic.session(repository, given, signal),
+          { args, onWritten },
+          { snapshotId, target },
+        )
     })
     return isSparse
   }
@@ -276,12 +277,14 @@ export class ResticRepository {
     if (ids.length > MAX_FORGOTTEN)
       throw new CodedError('MALFORMED', `one command forgets at most ${MAX_FORGOTTEN} snapshots`)
     if (requireIds(ids).length > 0)
-      await this.#with(repository, signal, (given) => this.#forget(repository, given, ids, signal))
+      await this.#restic.withSharedCache(repository, signal, (given) => this.#forget(repository, given, ids, signal))
   }
 
   async prune({ repository }: BackupCommandOf<'prune-repository'>, signal: AbortSignal): Promise<void> {
     requireWritable(repository)
-    await this.#with(repository, signal, (given) => this.#delete(repository, given, { args: ['prune'] }, signal))
+    await this.#restic.withSharedCache(repository, signal, (given) =>
+      this.#restic.delete(repository, given, { args: ['prune'] }, signal),
+    )
   }
 
   async check({ repository, part, parts }: BackupCommandOf<'check-repository'>, signal: AbortSignal): Promise<void> {
@@ -289,24 +292,28 @@ export class ResticRepository {
     if (![part, parts].every(Number.isInteger) || part < 1 || part > parts || parts > MAX_PARTS)
       throw new CodedError('MALFORMED', `a check reads one of at most ${MAX_PARTS} parts`)
     const args = ['check', '--no-lock', `--read-data-subset=${part}/${parts}`]
-    await this.#alone(repository, signal, (given) => this.#call(repository, given, { args }, signal))
+    await this.#restic.withEmptyCache(repository, signal, (given) =>
+      this.#restic.call(repository, given, { args }, signal),
+    )
   }
 
   async repair({ repository }: BackupCommandOf<'repair-repository'>, signal: AbortSignal): Promise<void> {
     requireWritable(repository)
-    const version = await this.#version.require()
-    await this.#alone(repository, signal, (given) =>
-      removeDamagedPacks(this.#session(repository, given, signal), version, given.cache),
+    const version = await this.#restic.version()
+    await this.#restic.withEmptyCache(repository, signal, (given) =>
+      removeDamagedPacks(this.#restic.session(repository, given, signal), version, given.cache),
     )
   }
 
   broken({ repository }: BackupCommandOf<'list-broken-snapshots'>, signal: AbortSignal): Promise<readonly string[]> {
-    return this.#alone(repository, signal, (given) => brokenSnapshots(this.#session(repository, given, signal)))
+    return this.#restic.withEmptyCache(repository, signal, (given) =>
+      brokenSnapshots(this.#restic.session(repository, given, signal)),
+    )
   }
 
   keys({ repository, before, ofUsers }: BackupCommandOf<'list-keys'>, signal: AbortSignal): Promise<readonly string[]> {
-    return this.#with(repository, signal, (given) => {
-      const session = this.#session(repository, given, signal)
+    return this.#restic.withSharedCache(repository, signal, (given) => {
+      const session = this.#restic.session(repository, given, signal)
       if (ofUsers) return keysOfUsers(session)
       return before === undefined ? session.ids('keys') : keysBefore(session, before)
     })
@@ -315,35 +322,43 @@ export class ResticRepository {
   async removeKey({ repository, id }: BackupCommandOf<'remove-key'>, signal: AbortSignal): Promise<void> {
     requireWritable(repository)
     requireIds([id])
-    await this.#with(repository, signal, (given) => removeKey(this.#session(repository, given, signal), id))
+    await this.#restic.withSharedCache(repository, signal, (given) =>
+      removeKey(this.#restic.session(repository, given, signal), id),
+    )
   }
 
   locks({ repository }: BackupCommandOf<'list-locks'>, signal: AbortSignal): Promise<readonly string[]> {
-    return this.#with(repository, signal, (given) => this.#ids(repository, given, 'locks', signal))
+    return this.#restic.withSharedCache(repository, signal, (given) =>
+      this.#restic.ids(repository, given, 'locks', signal),
+    )
   }
 
   async unlock({ repository, all }: BackupCommandOf<'unlock-repository'>, signal: AbortSignal): Promise<void> {
     requireWritable(repository)
-    await this.#with(repository, signal, async (given) => {
-      if (all) return this.#removing(repository, given, { args: ['unlock', '--remove-all'] }, signal)
-      // restic also removes the locks that seem old, which would hit live ones if a clock is wrong.
-      const ids = await this.#ids(repository, given, 'locks', signal)
+    await this.#restic.withSharedCache(repository, signal, async (given) => {
+      if (all) return this.#restic.removing(repository, given, { args: ['unlock', '--remove-all'] }, signal)
+      // `restic unlock` also removes locks that seem old, and with a wrong clock a running backup's lock does. So it runs only if every
+      // lock belongs to an ended process of this host.
+      const ids = await this.#restic.ids(repository, given, 'locks', signal)
       for (const id of ids) {
-        const lock = await this.#output(repository, given, ['cat', 'lock', id], signal)
+        const lock = await this.#restic.output(repository, given, ['cat', 'lock', id], signal)
         const { hostname: host, pid } = jsonIn(lock, '{') as { readonly hostname: string; readonly pid: number }
         if (host !== hostname() || existsSync(`/proc/${Number(pid)}`)) return
       }
-      if (ids.length > 0) await this.#removing(repository, given, { args: ['unlock'] }, signal)
+      if (ids.length > 0) await this.#restic.removing(repository, given, { args: ['unlock'] }, signal)
     })
   }
 
-  /** restic asks the store for the names and sizes of the packs also when it has a cache. */
+  /**
+   * The shared cache hides no missing pack, since restic still asks the store for the packs' names and sizes. But a damaged cache looks
+   * like a damaged repository, so such a failure counts only if it recurs with an empty cache.
+   */
   async #checkStructure(repository: KnownRepository, signal: AbortSignal): Promise<void> {
     const check = (given: ResticAccess): Promise<ResticEnd> =>
-      this.#call(repository, given, { args: ['check', '--no-lock', '--with-cache'] }, signal)
-    await this.#with(repository, signal, check).catch((error: unknown) => {
-      if (!MAY_BE_THE_CACHE.has(errorCode(error) ?? '')) throw error
-      return this.#alone(repository, signal, check)
+      this.#restic.call(repository, given, { args: ['check', '--no-lock', '--with-cache'] }, signal)
+    await this.#restic.withSharedCache(repository, signal, check).catch((error: unknown) => {
+      if (!mayBeTheCache(error)) throw error
+      return this.#restic.withEmptyCache(repository, signal, check)
     })
   }
 
@@ -353,24 +368,11 @@ export class ResticRepository {
     ids: readonly string[],
     signal: AbortSignal,
   ): Promise<void> {
-    await this.#delete(repository, given, { args: ['forget', '--', ...ids] }, signal)
+    await this.#restic.delete(repository, given, { args: ['forget', '--', ...ids] }, signal)
     // restic ends with 0 even if it has removed nothing.
-    const left = await this.#ids(repository, given, 'snapshots', signal)
+    const left = await this.#restic.ids(repository, given, 'snapshots', signal)
     const gone = new Set(ids)
     if (left.some((id) => gone.has(id))) throw repositoryFailure('REPOSITORY_APPEND_ONLY', repository)
-  }
-
-  /** Runs a command that takes an exclusive lock. If the store kept that lock, no backup would work again, so a shared one goes first. */
-  async #delete(access: RepositoryAccess, given: ResticAccess, call: ResticCall, signal: AbortSignal): Promise<void> {
-    await this.#removing(access, given, { args: ['cat', 'config'] }, signal)
-    await this.#removing(access, given, call, signal)
-  }
-
-  /** Runs a command, and fails if the store has refused to remove a file. */
-  async #removing(access: RepositoryAccess, given: ResticAccess, call: ResticCall, signal: AbortSignal): Promise<void> {
-    const end = await this.#run(given, { ...call, isOver: keepsLock }, signal)
-    if (end.code !== 0 || end.stoppedFor || causeIn(end.complaints)?.[0] === 'REPOSITORY_APPEND_ONLY')
-      throw resticFailure(end, access)
   }
 
   /** restic 0.14 tells only the first digits of a new snapshot's id. Its cache has the rest, which saves another start. */
@@ -380,7 +382,7 @@ export class ResticRepository {
     const cached = cache ? await namesIn(join(cache, repository.id, 'snapshots', id.slice(0, 2))) : []
     const matches = (ids: readonly string[]) => ids.filter((one) => SNAPSHOT_ID.test(one) && one.startsWith(id))
     const [whole, other] = matches(
-      matches(cached).length > 0 ? cached : await this.#ids(repository, given, 'snapshots', signal),
+      matches(cached).length > 0 ? cached : await this.#restic.ids(repository, given, 'snapshots', signal),
     )
     if (whole === undefined || other !== undefined)
       throw repositoryFailure('RESTIC_FAILED', repository, `no single snapshot ${id}`)
@@ -393,124 +395,8 @@ export class ResticRepository {
     filter: readonly string[],
     signal: AbortSignal,
   ): Promise<readonly ListedSnapshot[]> {
-    const text = await this.#output(access, given, ['snapshots', '--json', ...filter], signal)
+    const text = await this.#restic.output(access, given, ['snapshots', '--json', ...filter], signal)
     return (jsonIn(text, '[') as readonly ListedSnapshot[]).map(({ id, time, tags }) => ({ id, time, tags }))
-  }
-
-  async #ids(
-    access: RepositoryAccess,
-    given: ResticAccess,
-    kind: 'keys' | 'locks' | 'snapshots',
-    signal: AbortSignal,
-  ): Promise<readonly string[]> {
-    return (await this.#output(access, given, ['list', kind], signal))
-      .split('\n')
-      .filter((line) => SNAPSHOT_ID.test(line))
-  }
-
-  async #idOf(access: RepositoryAccess, given: ResticAccess, signal: AbortSignal): Promise<string> {
-    return (jsonIn(await this.#output(access, given, ['cat', 'config'], signal), '{') as { readonly id: string }).id
-  }
-
-  async #requireSame(repository: KnownRepository, given: ResticAccess, signal: AbortSignal): Promise<void> {
-    if ((await this.#idOf(repository, given, signal)) !== repository.id)
-      throw repositoryFailure('REPOSITORY_OTHER', repository)
-  }
-
-  #session(repository: KnownRepository, given: ResticAccess, signal: AbortSignal): ResticSession {
-    return {
-      repository,
-      run: (call) => this.#run(given, call, signal),
-      delete: (call) => this.#delete(repository, given, call, signal),
-      move: (from, to) => moveStoredFile(repository, { from, to }, { ...given, clock: this.#options.clock, signal }),
-      ids: (kind) => this.#ids(repository, given, kind, signal),
-    }
-  }
-
-  #with<T>(repository: KnownRepository, signal: AbortSignal, work: (given: ResticAccess) => Promise<T>): Promise<T> {
-    if (!this.#cache) return this.#opened(repository, signal, work)
-    return this.#cache.shared(
-      (cache) => this.#opened(repository, signal, (given) => work({ ...given, cache })),
-      (error) => MAY_BE_THE_CACHE.has(errorCode(error) ?? ''),
-    )
-  }
-
-  /** Like `#with`, but with an empty cache of its own. */
-  #alone<T>(repository: KnownRepository, signal: AbortSignal, work: (given: ResticAccess) => Promise<T>): Promise<T> {
-    if (!this.#cache) return this.#opened(repository, signal, work)
-    return this.#cache.empty((cache) => this.#opened(repository, signal, (given) => work({ ...given, cache })))
-  }
-
-  async #opened<T>(
-    repository: KnownRepository,
-    signal: AbortSignal,
-    work: (given: ResticAccess) => Promise<T>,
-  ): Promise<T> {
-    const { keyId } = repository
-    return withAccess(parseAccess(repository), this.#options, async (given) => {
-      if (keyId === undefined) await this.#requireSame(repository, given, signal)
-      return work(keyId === undefined ? given : { ...given, env: { ...given.env, RESTIC_KEY_HINT: keyId } })
-    }).catch((error: unknown) => {
-      throw keyId !== undefined && errorCode(error) === 'REPOSITORY_PASSWORD'
-        ? repositoryFailure('REPOSITORY_OTHER', repository)
-        : error
-    })
-  }
-
-  /** The output of a command that only reads. */
-  async #output(
-    access: RepositoryAccess,
-    given: ResticAccess,
-    args: readonly string[],
-    signal: AbortSignal,
-  ): Promise<string> {
-    const chunks: Buffer[] = []
-    let sizeBytes = 0
-    const tooLong = new AbortController()
-    const output = new Writable({
-      write: (chunk: Buffer, _encoding, done) => {
-        sizeBytes += chunk.length
-        if (sizeBytes <= MAX_OUTPUT_BYTES) chunks.push(chunk)
-        else
-          tooLong.abort(
-            repositoryError('RESTIC_FAILED', 'the list of snapshots exceeds 128 MiB: remove some with "restic forget"'),
-          )
-        done()
-      },
-    })
-    const call = { args: [...args, '--no-lock'], output, isQuick: true }
-    const end = await this.#call(access, given, call, AbortSignal.any([signal, tooLong.signal]))
-    // restic leaves out the snapshots that it cannot load, and ends with 0. That is right only for a damaged or removed one.
-    const skipped = end.complaints.filter((line) => /^(could not load|Ignoring)/.test(line))
-    const isGone = (line: string): boolean => /^(SNAPSHOT_MISSING|REPOSITORY_DAMAGED)$/.test(causeIn([line])?.[0] ?? '')
-    if (skipped.some((line) => line.startsWith('could not load snapshots') || !isGone(line)))
-      throw resticFailure(end, access)
-    return Buffer.concat(chunks).toString()
-  }
-
-  async #call(
-    access: RepositoryAccess,
-    given: ResticAccess,
-    call: ResticCall,
-    signal: AbortSignal,
-  ): Promise<ResticEnd> {
-    const end = await this.#run(given, call, signal)
-    if (end.code !== 0 || end.stoppedFor) throw resticFailure(end, access)
-    return end
-  }
-
-  async #run(given: ResticAccess, call: ResticCall, signal: AbortSignal): Promise<ResticEnd> {
-    const { timeouts = TIMEOUTS, clock } = this.#options
-    await this.#version.require()
-    const cache = given.cache ? [`--cache-dir=${given.cache}`, '--cleanup-cache'] : ['--no-cache']
-    const [name = '', ...rest] = call.args
-    const timeoutMs = call.isQuick ? timeouts.answerMs : timeouts.transferMs
-    const end = await runRestic(
-      { ...call, args: [name, ...given.args, ...cache, ...rest], env: given.env, timeoutMs },
-      clock,
-      signal,
-    )
-    return end.code === 0 ? end : { ...end, complaints: [...(await given.sshLog()), ...end.complaints] }
   }
 }
 
@@ -536,10 +422,4 @@ function requireWritable({ isReadOnly }: RepositoryAccess): void {
 function requireIds(ids: readonly string[]): readonly string[] {
   if (!ids.every((id) => SNAPSHOT_ID.test(id))) throw new CodedError('MALFORMED', 'invalid id of a snapshot')
   return ids
-}
-
-/** restic may print a remark about its cache before the JSON, and prints `null` for an empty list. */
-function jsonIn(text: string, first: '[' | '{'): unknown {
-  const start = `\n${text}`.indexOf(`\n${first}`)
-  return start < 0 && first === '[' ? [] : JSON.parse(text.slice(start))
 }

@@ -1,4 +1,4 @@
-// What the longer procedures on a repository need from ResticRepository.
+// What the longer procedures on a repository need from ResticRunner.
 
 import type { KnownRepository } from '../../api/backups/repository-access.ts'
 import type { CodedError } from '../../lib/errors.ts'
