@@ -3,20 +3,15 @@
 // again.
 
 import { isDeepStrictEqual } from 'node:util'
-import {
-  type DataPlaneKey,
-  mayServe,
-  type OverlayEndpoint,
-  type OverlayNetwork,
-  type OverlayService,
-} from '../../api/data-plane.ts'
+import type { DataPlaneKey, OverlayEndpoint, OverlayNetwork, OverlayService } from '../../api/data-plane.ts'
 import { atOnce, type Steps } from '../../lib/async/slices.ts'
 import { SetMap } from '../../lib/collections/set-map.ts'
 import { type DataPlaneConfig, gatewayIpv6, gatewayNetwork } from '../records/data-plane-config.ts'
 import type { DesiredState, LocalAttachment } from '../records/desired-state.ts'
 import { clientsFragment } from './client-rules.ts'
 import { dataPlaneTables } from './data-plane-tables.ts'
-import { type Ending, endingOf, endsMore, isGone, isSilent } from './ending.ts'
+import { endingOf, isGone } from './ending.ts'
+import { endedFlows, flowsAfterChange, staleFlows, targets } from './flows-to-flush.ts'
 import { additions, addressFragment, difference, EMPTY_FRAGMENT, type Fragment, type Scripts } from './fragment.ts'
 import { type FragmentId, FragmentMap } from './fragment-map.ts'
 import { type HostLinks, hostLinksFragment, hostTable, NO_HOST_LINKS } from './host-table.ts'
@@ -25,14 +20,8 @@ import { networksFragment } from './network-rules.ts'
 import { peerFragment, peersFragment, sealedFragment, unusedPortFragment } from './peer-rules.ts'
 import { portSecurityFragment } from './port-security.ts'
 import { proxyFragment } from './proxy-rules.ts'
-import {
-  ALL_PORTS_SERVED,
-  hostPortsFragment,
-  isPublishedElement,
-  publishedUdpPort,
-  type ServedPorts,
-} from './published-ports.ts'
-import { endpointAddresses, serviceFragment } from './service-rules.ts'
+import { ALL_PORTS_SERVED, hostPortsFragment, isPublishedElement, type ServedPorts } from './published-ports.ts'
+import { addressesIn, serviceFragment } from './service-rules.ts'
 import type { FlowFlush } from './stale-flows.ts'
 import { type TunnelWay, trackingFragment } from './tunnel-tracking.ts'
 
@@ -47,8 +36,9 @@ export interface RuleSetOptions {
 /** Scripts for `nft -f`, and the connections to delete from conntrack after the scripts have run. */
 export interface RuleChange extends Scripts {
   /**
-   * The script that must have ended before the other begins. The host may redirect a port only while the data plane forwards it, or it
-   * would refuse connections that a container with this port in host mode can take.
+   * The script that must have ended before the other begins. The host may redirect a port only while the data plane forwards it, so a new
+   * port goes to the data plane first, and a removed one leaves the host first. In the other order, the data plane would for a moment
+   * refuse connections that a container with this port in host mode can take.
    */
   readonly first?: keyof Scripts
   readonly flows: readonly FlowFlush[]
@@ -137,7 +127,7 @@ export class RuleSet {
           known: [...this.#knownAddresses(state), ...host],
           virtualIps: [...state.services.values()].flatMap(({ virtualIps }) => virtualIps),
         },
-        ...[...this.#endpoints.values()].flatMap((endpoint) => this.#endedFlows(state, endpoint, endingOf(endpoint))),
+        ...[...this.#endpoints.values()].flatMap((endpoint) => endedFlows(config, state, endpoint, endingOf(endpoint))),
       ],
     }
   }
@@ -151,10 +141,9 @@ export class RuleSet {
     const known = keys.flatMap(({ kind, id }) => (kind === 'end-point' ? (this.#endpoints.get(id) ?? []) : []))
     for (const key of keys) for (const id of this.#concerned(state, key)) ids.add(id)
     if (ids.has('peers')) for (const id of this.#followIpv4Only(state)) ids.add(id)
-    const unreachable = known.flatMap((before) => [
-      ...this.#unreachableFlows(state, before),
-      ...this.#newlyEnded(state, before),
-    ])
+    const unreachable = known.flatMap((before) =>
+      flowsAfterChange(this.#options.config, state, before, this.#endpoints.get(endpointKey(before))),
+    )
     const change = this.#update(state, ids)
     return unreachable.length === 0 ? change : { ...change, flows: [...change.flows, ...unreachable] }
   }
@@ -239,34 +228,6 @@ export class RuleSet {
     this.#locals.clear()
     for (const index of [this.#endpointsOfService, this.#endpointsOfTask, this.#servicesOfNetwork]) index.clear()
     for (const local of locals) this.#locals.set(local.endpointId, local)
-  }
-
-  /**
-   * The connections to delete if the change has made an end point gone, has marked its node as down, or has brought a new doubt.
-   * @param before the end point before the change
-   */
-  #unreachableFlows({ networks }: DesiredState, before: OverlayEndpoint): readonly FlowFlush[] {
-    const now = this.#endpoints.get(endpointKey(before))
-    const isOver = !now || isGone(now)
-    const isDoubted = now?.doubt !== undefined && now.doubt !== before.doubt
-    const isGivenUp = now?.lost === true && !mayServe(now) && (!before.lost || mayServe(before))
-    if (isGone(before) || !(isOver || isDoubted || isGivenUp)) return []
-    const addresses = addressesIn(this.#options.config, before, networks.get(before.networkId) ?? { ingress: false })
-    return addresses.map((address) => ({ kind: isOver ? 'gone' : 'doubted', address }))
-  }
-
-  #newlyEnded(state: DesiredState, before: OverlayEndpoint): readonly FlowFlush[] {
-    const now = this.#endpoints.get(endpointKey(before))
-    // A task whose record is removed does not return, and another one may get its address.
-    const ending = now ? endingOf(now) : isSilent(before) ? 'all' : 'none'
-    return endsMore(ending, endingOf(before)) ? this.#endedFlows(state, before, ending) : []
-  }
-
-  #endedFlows({ networks }: DesiredState, endpoint: OverlayEndpoint, ending: Ending): readonly FlowFlush[] {
-    if (ending === 'none') return []
-    const { networkId, nodeNumber } = endpoint
-    const addresses = addressesIn(this.#options.config, endpoint, networks.get(networkId) ?? { ingress: false })
-    return addresses.map((address) => ({ kind: 'replaced', address, networkId, nodeNumber, ending }))
   }
 
   /** Addresses of all end points to which connections may exist. */
@@ -460,50 +421,10 @@ const serviceId = (key: string): FragmentId => `service ${key}`
 const localId = (endpointId: string): FragmentId => `local ${endpointId}`
 const drainId = (taskId: string): FragmentId => `drain ${taskId}`
 
-/**
- * UDP flows that must be deleted: those to end points that were withdrawn, and those to ports that are newly published
- * or not published any more.
- */
-function staleFlows(before: readonly Fragment[], after: readonly Fragment[]): readonly FlowFlush[] {
-  const now = targets(after)
-  const gone = [...targets(before)].filter((address) => !now.has(address))
-  const [oldPorts, newPorts] = [udpPorts(before), udpPorts(after)]
-  const changed = [...oldPorts, ...newPorts].filter(([key]) => oldPorts.has(key) !== newPorts.has(key))
-  return [
-    ...gone.map((address): FlowFlush => ({ kind: 'back-end', address })),
-    ...[...new Set(changed.map(([, port]) => port))].map((port): FlowFlush => ({ kind: 'port', port })),
-  ]
-}
-
 function orderOf(before: readonly Fragment[], after: readonly Fragment[]): Pick<RuleChange, 'first'> {
   const published = (fragments: readonly Fragment[]): ReadonlySet<string> =>
     new Set(fragments.flatMap(({ elements }) => elements.filter(isPublishedElement).map(({ key }) => key)))
   const [old, now] = [published(before), published(after)]
   if ([...old].some((key) => !now.has(key))) return { first: 'host' }
   return now.size > old.size ? { first: 'dataPlane' } : {}
-}
-
-/** Addresses of all end points between which the chains of these fragments balance connections. */
-function targets(fragments: readonly Fragment[]): ReadonlySet<string> {
-  return new Set(fragments.flatMap(({ members }) => [...members.values()].flatMap(({ addresses }) => addresses)))
-}
-
-/** Published UDP ports, by the key of their set element. */
-function udpPorts(fragments: readonly Fragment[]): ReadonlyMap<string, number> {
-  return new Map(
-    fragments.flatMap(({ elements }) =>
-      elements.flatMap((element) => {
-        const port = publishedUdpPort(element)
-        return port === undefined ? [] : [[element.key, port] as const]
-      }),
-    ),
-  )
-}
-
-function addressesIn(
-  config: DataPlaneConfig,
-  endpoint: OverlayEndpoint,
-  network: Pick<OverlayNetwork, 'ingress'>,
-): readonly string[] {
-  return ([4, 6] as const).flatMap((family) => endpointAddresses(config, endpoint, network, family))
 }

@@ -178,3 +178,12 @@ function membersOf(view: ServiceView, chain: string, family: IpFamily, addresses
   const same = old?.addresses.length === addresses.length && old.addresses.every((one, at) => one === addresses[at])
   return same ? old : { family, addresses, numbers: view.numbers.take(addresses.length) }
 }
+
+/** The end point's addresses of both families. */
+export function addressesIn(
+  config: WithPrefix,
+  endpoint: OverlayEndpoint,
+  network: Pick<OverlayNetwork, 'ingress'>,
+): readonly string[] {
+  return ([4, 6] as const).flatMap((family) => endpointAddresses(config, endpoint, network, family))
+}
