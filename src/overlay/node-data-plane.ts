@@ -5,14 +5,7 @@ import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import type { EncryptionStage } from '../api/cluster-encryption.ts'
-import {
-  type AddressedPort,
-  type DataPlaneKey,
-  type DataPlaneProblem,
-  HOLD_MAX_MS,
-  MAX_REPORTED,
-  type PublishedPort,
-} from '../api/data-plane.ts'
+import { type DataPlaneKey, type DataPlaneProblem, MAX_REPORTED } from '../api/data-plane.ts'
 import { DEFAULT_DATA_PATH_PORT } from '../api/defaults.ts'
 import { completeRanges, DEFAULT_NODE_RANGES, halvesOf } from '../api/node-ranges.ts'
 import { Mutex } from '../lib/async/mutex.ts'
@@ -20,9 +13,8 @@ import { poll } from '../lib/async/poll.ts'
 import { CodedError, errorCode, errorMessage } from '../lib/errors.ts'
 import type { Log } from '../lib/log.ts'
 import type { Random } from '../lib/random.ts'
-import { compareText } from '../lib/text/compare-text.ts'
 import { realClock } from '../lib/time/awake-clock.ts'
-import { type Clock, sleep, type Timer, untilMultipleMs } from '../lib/time/clock.ts'
+import { type Clock, type Timer, untilMultipleMs } from '../lib/time/clock.ts'
 import type { DataPlaneStatistics, DrainOptions } from './control/client.ts'
 import type { EngineView } from './dns/dns-clients.ts'
 import { dnsSockets, NameService } from './dns/name-service.ts'
@@ -32,37 +24,32 @@ import { EngineState, Leftovers } from './driver/engine-state.ts'
 import type { OnEnded } from './kernel/connection-ender.ts'
 import { KernelDataPlane } from './kernel/kernel-data-plane.ts'
 import { containerLinks } from './kernel/namespace.ts'
-import { PausedClients } from './kernel/paused-clients.ts'
 import { sctpEndpoints } from './ports/port-sockets.ts'
-import { type HostPort, ReservedPorts } from './ports/reserved-ports.ts'
+import { ReservedPorts } from './ports/reserved-ports.ts'
+import { hostPortsOf, ingressPorts } from './ports/wanted-ports.ts'
 import { PathKeeper, probeSocket } from './probe/path-keeper.ts'
 import type { HolderLink } from './process/holder-link.ts'
 import { driverName } from './process/instance.ts'
-import {
-  bridgePort,
-  type DataPlaneConfig,
-  dataPlaneConfig,
-  gatewayNetwork,
-  namespacePath,
-} from './records/data-plane-config.ts'
+import { bridgePort, type DataPlaneConfig, dataPlaneConfig, namespacePath } from './records/data-plane-config.ts'
 import {
   type DesiredChange,
   type DesiredState,
   DesiredStore,
   EGRESS_NETWORK_ID,
-  type HostModePort,
   type LocalAttachment,
   settledStage,
 } from './records/desired-state.ts'
 import { HoldLimit } from './records/hold-limit.ts'
 import { StateFile } from './records/state-file.ts'
 import { DataPlaneReporter, type ReportBoard } from './report/data-plane-reporter.ts'
+import { formerSubnetProblem } from './report/former-subnet.ts'
 import { forwardProblems } from './report/forward-policy.ts'
 import { hostAddresses, ownerOfPort } from './report/host-facts.ts'
 import { SpareWatch } from './report/spare-watch.ts'
 import { type KernelCounters, kernelCounters } from './report/statistics.ts'
 import { StepQueue } from './report/step-queue.ts'
 import { wireguardTunnels } from './report/wireguard-tunnels.ts'
+import { type DrainView, untilDrained } from './until-drained.ts'
 import { Encryption } from './wireguard/encryption.ts'
 
 export interface NodeDataPlaneOptions {
@@ -78,21 +65,10 @@ export interface NodeDataPlaneOptions {
 const AUDIT_EVERY_MS = 5000
 /** The tunnels of encrypted networks are checked once in this many audits. */
 const TUNNEL_AUDITS = 6
-/** The same for the conntrack table. No event tells that it is full, and a look starts two programs. */
+/** The conntrack table is read once in this many audits: no event tells that it is full, and each read starts two programs. */
 const TABLE_AUDITS = 3
 const NETWORK_TIMEOUT_MS = 8000
 const RECALL_TIMEOUT_MS = 5000
-/** How often `drained` checks a task's connections. Each check starts about five programs, so it should not run more often. */
-const DRAIN_POLL_MS = 250
-/**
- * While the task has not begun to answer a request, `drained` waits up to this time, even if the caller's limit is
- * shorter. It equals Docker's default stop timeout.
- */
-const UNSERVED_MAX_MS = 10_000
-/** The same limit while new clients wait for the task's successor. A long poll must leave the successor time to start. */
-const UNSERVED_IN_GAP_MS = HOLD_MAX_MS / 2
-/** Maximum number of container names in a problem's message. */
-const NAMED_MAX = 20
 /** If several nodes share a host's network namespace, their VXLAN port numbers are this far apart. */
 const PORTS_PER_INSTANCE = 10
 const NOTHING_COUNTED = { masquerades: 0, isolatedPackets: 0, spoofedPackets: 0, guardedPackets: 0 }
@@ -165,7 +141,7 @@ export class NodeDataPlane {
     this.#spares = new SpareWatch({
       state: () => this.#store.state,
       hasClients: async (taskId) => {
-        // The kernel counts packets only for end points that have been applied.
+        // The kernel counts packets only for end points that have been applied. Without this wait, a task with clients could count none.
         await this.#queue.settled()
         return (await this.#kernel?.clientPackets(taskId)) !== 0
       },
@@ -281,7 +257,7 @@ export class NodeDataPlane {
     if (!same) await this.refresh()
   }
 
-  /** What swarmd has sent, without the marks of this node's probes. */
+  /** The records as swarmd has sent them. Unlike `state`, they do not show which end points this node's probes have failed to reach. */
   records(): DesiredChange {
     return this.#store.whole()
   }
@@ -339,35 +315,13 @@ export class NodeDataPlane {
   }
 
   /** Resolves when the task's connections are idle, with all requests answered and all data delivered, or after the time limit. */
-  async drained({ taskId, quietMs, maxMs, pauseMaxMs }: DrainOptions, signal: AbortSignal): Promise<void> {
-    const { clock } = this.#options
-    const startMs = clock.nowMs()
-    const paused = pauseMaxMs === undefined ? undefined : new PausedClients(clock, pauseMaxMs)
-    let lastPackets: number | undefined
-    let quietSinceMs = startMs
-    let servedSinceMs = Number.NEGATIVE_INFINITY
-    while (!signal.aborted && this.#kernel) {
-      const traffic = await this.#kernel.traffic(taskId, paused)
-      const nowMs = clock.nowMs()
-      if (traffic.connections === 0 && traffic.undelivered === 0) return
-      // A client that reads slowly closes its window, and then no packet flows for seconds.
-      if (traffic.packets !== lastPackets || traffic.unanswered > 0 || traffic.undelivered > 0) quietSinceMs = nowMs
-      if (traffic.unserved > 0) servedSinceMs = nowMs
-      lastPackets = traffic.packets
-      const isServed = nowMs - servedSinceMs >= quietMs
-      const longestMs = isServed
-        ? maxMs
-        : Math.max(maxMs, this.#holdsFor(taskId) ? UNSERVED_IN_GAP_MS : UNSERVED_MAX_MS)
-      if (nowMs - quietSinceMs >= quietMs || nowMs - startMs >= longestMs) return
-      await sleep(clock, DRAIN_POLL_MS, signal)
+  drained(options: DrainOptions, signal: AbortSignal): Promise<void> {
+    const view: DrainView = {
+      traffic: (taskId, paused) => this.#kernel?.traffic(taskId, paused),
+      state: () => this.state,
+      clock: this.#options.clock,
     }
-  }
-
-  /** Whether the connections of the task's service are held. */
-  #holdsFor(taskId: string): boolean {
-    const { services, endpoints } = this.state
-    const held = [...services.values()].filter(({ hold }) => hold)
-    return held.some(({ serviceId, networkId }) => endpoints.get(`${taskId}/${networkId}`)?.serviceId === serviceId)
+    return untilDrained(view, options, signal)
   }
 
   after(delayMs: number): AbortSignal {
@@ -465,7 +419,7 @@ export class NodeDataPlane {
       const { clock, log } = this.#options
       this.#config = config
       for (const local of this.engine.locals()) await this.#claimAgain(local)
-      await this.#ports.set(this.#publishedPorts())
+      await this.#ports.set(ingressPorts(this.state))
       await this.#encryption.apply(this.state)
       const onDrift = (): void => void this.#afterDrift()
       const onEnded: OnEnded = (nodeNumber, connections) => this.#paths.tellEnded(nodeNumber, connections)
@@ -518,30 +472,11 @@ export class NodeDataPlane {
 
   #egressProblems(): readonly DataPlaneProblem[] {
     if (!this.isEgressFormer) return []
-    const plain = [...this.engine.locals()]
-      .filter(({ networkId }) => networkId === EGRESS_NETWORK_ID)
-      .flatMap(({ endpointId }) => this.#options.containers.names.containerOf(endpointId) ?? [])
-      .flatMap(({ isTask, attachments: [first] }) => (isTask ? [] : (first?.names[0] ?? [])))
-      .sort(compareText)
-    const names = `${plain.slice(0, NAMED_MAX).join(' ')}${plain.length > NAMED_MAX ? ' ...' : ''}`
-    const remedy = plain.length > 0 ? `, then run "docker stop ${names}" there and start them again` : ' to move them'
-    const message = `containers on this node still have addresses in ${this.config.egressSubnet}, from the former node subnet: drain the node${remedy}`
-    return [{ code: 'OLD_NODE_SUBNET', message, subject: '' }]
-  }
-
-  /** All ports that services publish through the ingress network. */
-  #publishedPorts(): readonly HostPort[] {
-    const gateway = gatewayNetwork(this.state.networks.values())
-    return [...this.state.services.values()]
-      .filter(({ networkId }) => networkId === gateway?.id)
-      .flatMap(({ ports, portsAt = [], sharedPorts = [] }) => [
-        ...[...ports, ...portsAt].map(hostPortOf),
-        ...sharedPorts.map((port) => ({ ...hostPortOf(port), isShared: true })),
-      ])
+    return [formerSubnetProblem(this.config.egressSubnet, this.engine.locals(), this.#options.containers)]
   }
 
   async #reservePorts(kernel: KernelDataPlane): Promise<void> {
-    if (!(await this.#ports.set(this.#publishedPorts()))) return
+    if (!(await this.#ports.set(ingressPorts(this.state)))) return
     await kernel.setServedPorts(this.#ports.served)
     this.#report.post()
   }
@@ -654,13 +589,4 @@ export class NodeDataPlane {
   #reportRefusals(): void {
     this.#report.refused(this.#kernel?.problems ?? [])
   }
-}
-
-function hostPortsOf({ ports = [] }: LocalAttachment): readonly HostPort[] {
-  return ports.map(hostPortOf)
-}
-
-function hostPortOf(port: PublishedPort | AddressedPort | HostModePort): HostPort {
-  const { protocol, published } = port
-  return { protocol, port: published, ...('addresses' in port && port.addresses && { addresses: port.addresses }) }
 }
