@@ -281,7 +281,7 @@ export class ClusterNode {
       clock,
       log,
     })
-    const parts = { agent: this.#agent, executor: this.#executor, log }
+    const parts = { agent: this.#agent, leases: this.#executor.networks, log }
     this.#networkKeeper = new NetworkKeeper({ ...parts, engine: new EngineClient(engine), clock })
     this.attachments = new ContainerAttachments({ ...parts, keeper: this.#networkKeeper })
   }

@@ -1,5 +1,5 @@
 // Attaches plain containers (`docker run --network`) to the cluster's attachable networks. The agent asks the managers for an attachment,
-// and the executor creates the network on the engine. While the container exists, `tidy` keeps the attachment's DNS names equal to the
+// and a lease creates the network on the engine. While the container exists, `tidy` keeps the attachment's DNS names equal to the
 // container's names, and tells the leader whether the container has stopped. When the container is gone, `tidy` releases the attachment.
 
 import type { AttachmentRequest } from '../api/dispatcher.ts'
@@ -20,8 +20,8 @@ export interface ContainerAttachmentsOptions {
     attachments(): readonly Task[]
     attachedNetworks(): ReadonlyMap<string, Network>
   }
-  readonly executor: {
-    hold(holder: string, needs: NetworkNeeds): Promise<ContainerNetworks>
+  readonly leases: {
+    lease(holder: string, needs: NetworkNeeds): Promise<ContainerNetworks>
     release(holder: string): void
     attachmentsInUse(
       attachments: readonly Task[],
@@ -77,12 +77,12 @@ export class ContainerAttachments implements AttachmentAccess {
     })
   }
 
-  hold(holder: string, needs: NetworkNeeds): Promise<ContainerNetworks> {
-    return this.#options.executor.hold(holder, needs)
+  lease(holder: string, needs: NetworkNeeds): Promise<ContainerNetworks> {
+    return this.#options.leases.lease(holder, needs)
   }
 
   release(holder: string): void {
-    this.#options.executor.release(holder)
+    this.#options.leases.release(holder)
   }
 
   async prepareStart(containerId: string): Promise<void> {
@@ -107,7 +107,7 @@ export class ContainerAttachments implements AttachmentAccess {
 
   /** Until `signal` aborts: releases attachments as soon as their containers are gone. */
   run(signal: AbortSignal): Promise<void> {
-    return this.#options.executor.watchDepartures(() => void this.tidy(), signal)
+    return this.#options.leases.watchDepartures(() => void this.tidy(), signal)
   }
 
   /**
@@ -128,8 +128,8 @@ export class ContainerAttachments implements AttachmentAccess {
   }
 
   #containersOf(attachments: readonly Task[]): Promise<ReadonlyMap<string, AttachedContainer>> {
-    const { executor, agent } = this.#options
-    return executor.attachmentsInUse(attachments, agent.attachedNetworks())
+    const { leases, agent } = this.#options
+    return leases.attachmentsInUse(attachments, agent.attachedNetworks())
   }
 
   async #releaseUnused(): Promise<void> {

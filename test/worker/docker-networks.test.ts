@@ -387,7 +387,7 @@ t.test('the part of a network whose block of addresses has changed is created ag
     options: {},
   })
   for (const octet of [2, 4]) {
-    await parts.hold('task', [block(octet)])
+    await parts.lease('task', [block(octet)])
     t.match(networks.get('ingress'), { IPAM: { Config: [{ Subnet: `100.64.${octet}.0/23` }] } })
   }
 })
@@ -403,15 +403,15 @@ t.test('another engine network with the same name stays, and the part gets anoth
     subnets: [{ subnet: '10.0.1.0/24', gateway: '10.0.1.1' }],
     options: {},
   }
-  t.same([...(await parts.hold('a', [front]))], [['front', 'front.f1']])
+  t.same([...(await parts.lease('a', [front]))], [['front', 'front.f1']])
   t.equal(networks.get('front'), own)
   t.match(networks.get('front.f1'), { Driver: 'swarmctl' })
   networks.delete('front')
   parts.forget()
-  t.same([...(await parts.hold('b', [front]))], [['front', 'front.f1']], 'also when its name is free again')
+  t.same([...(await parts.lease('b', [front]))], [['front', 'front.f1']], 'also when its name is free again')
   parts.release('a')
   await sweepLater()
-  t.same([...networks.keys()], ['front.f1'], 'it stays while somebody holds it')
+  t.same([...networks.keys()], ['front.f1'], 'it stays while somebody has a lease on it')
   parts.release('b')
   await sweepLater()
   t.same([...networks.keys()], [])
@@ -426,9 +426,9 @@ t.test('the part of a removed network with the same name is replaced', async (t)
     subnets: [{ subnet, gateway: '' }],
     options: {},
   })
-  await parts.hold('a', [network('old', '10.0.1.0/24')])
+  await parts.lease('a', [network('old', '10.0.1.0/24')])
   parts.release('a')
-  t.same([...(await parts.hold('b', [network('new', '10.0.2.0/24')]))], [['front', 'front']])
+  t.same([...(await parts.lease('b', [network('new', '10.0.2.0/24')]))], [['front', 'front']])
   t.match([...networks.values()], [{ IPAM: { Config: [{ Subnet: '10.0.2.0/24' }] } }])
 })
 
@@ -459,15 +459,15 @@ t.test('a network without IPv4 is created if the engine supports it, and refused
   }
   const both = { ...six, id: 'both', name: 'both', subnets: [...six.subnets, { subnet: '10.0.6.0/24', gateway: '' }] }
   const able = await networksOn(t, '1.48')
-  await able.parts.hold('task', [six, both])
+  await able.parts.lease('task', [six, both])
   t.match(able.networks.get('six'), { EnableIPv4: false, EnableIPv6: true })
   t.notOk('EnableIPv4' in (able.networks.get('both') ?? {}))
   const old = await networksOn(t, '1.41')
-  await t.rejects(old.parts.hold('task', [six]), {
+  await t.rejects(old.parts.lease('task', [six]), {
     code: 'TASK_FAILED',
     message: "network six has no IPv4 subnet: it needs a Docker Engine with API 1.48 or later: this node's has 1.41",
   })
-  await old.parts.hold('task', [both])
+  await old.parts.lease('task', [both])
   t.same([...old.networks.keys()], ['both'])
 })
 
@@ -486,7 +486,7 @@ function ofProject() {
 t.test("a project's networks have their own names, and the first gives the host name its address", async (t) => {
   const { parts } = await networksOn(t, '1.44')
   const { networks } = ofProject()
-  t.strictSame([...(await parts.hold('task', networks)).values()], ['app-db', 'app', 'swarmctl_egress'])
+  t.strictSame([...(await parts.lease('task', networks)).values()], ['app-db', 'app', 'swarmctl_egress'])
   t.equal(ownAddresses(ofProject())[0], '10.0.1.9')
 })
 
@@ -500,7 +500,7 @@ t.test("the host name's addresses follow the engine's names of the networks, as 
 
 t.test('a network that is named NAME.ID serves new tasks too, and gets its name after the last', async (t) => {
   const { networks, parts, sweepLater } = await networksOn(t, '1.44')
-  const nameFor = async (task: string) => (await parts.hold(task, ofProject().networks)).get('app')
+  const nameFor = async (task: string) => (await parts.lease(task, ofProject().networks)).get('app')
   networks.set('app', { Name: 'app', Driver: 'bridge', IPAM: {}, Labels: {} })
   t.equal(await nameFor('first'), 'app.front')
   networks.delete('app')

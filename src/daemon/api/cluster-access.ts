@@ -123,7 +123,7 @@ export interface AttachmentAccess {
    * more, but never before `release` is called with the same `holder`.
    * @throws {CodedError} TASK_FAILED with the reason
    */
-  hold(holder: string, needs: NetworkNeeds): Promise<ContainerNetworks>
+  lease(holder: string, needs: NetworkNeeds): Promise<ContainerNetworks>
   release(holder: string): void
   /** Recreates those networks of a stopped container that the engine has pruned. Never throws. */
   prepareStart(containerId: string): Promise<void>

@@ -1,6 +1,6 @@
 // Manages the engine networks that represent cluster networks on this node; each is called the "part" of its cluster network. A part is
-// created for the first container that needs it, and removed some time after the last has left, since another often follows soon. `hold`
-// keeps a part from being removed between a container's creation and its start.
+// created for the first container that needs it, and removed some time after the last has left, since another often follows soon. A
+// lease keeps a part from being removed between a container's creation and its start.
 
 import { isDeepStrictEqual } from 'node:util'
 import type Docker from 'dockerode'
@@ -48,14 +48,14 @@ export class LocalNetworks {
   readonly #log: Log
   /** By id of the cluster network: the settings and name of its engine network, if that is known to exist with these settings. */
   readonly #ready = new Map<string, { readonly network: LocalNetwork; readonly partName: string }>()
-  /** by id of the cluster network: the tasks and plain containers that hold it */
-  readonly #holders = new Map<string, Set<string>>()
+  /** by id of the cluster network: the tasks and plain containers that have a lease on it */
+  readonly #leases = new Map<string, Set<string>>()
   /**
    * The last queued operation on each network, for which the next operation waits. The key is the name of the cluster network, or
    * `configuration NAME` for a config-only network.
    */
   readonly #work = new Map<string, Promise<unknown>>()
-  /** by id of an engine network: since when it has had no containers and no holders */
+  /** by id of an engine network: since when it has had no containers and no leases */
   #unusedSinceMs = new Map<string, number>()
 
   constructor(engine: EngineClient, { clock, log }: { readonly clock: Clock; readonly log: Log }) {
@@ -65,14 +65,14 @@ export class LocalNetworks {
   }
 
   /**
-   * Creates the networks if necessary. They stay until the same holder calls `release`.
+   * Creates the networks if necessary, and leases them to `holder`: they stay until it calls `release`.
    * @returns the engine's name of each network, by its name in the cluster
    * @throws {CodedError} TASK_FAILED with the engine's text if a network cannot be created; ENGINE_UNAVAILABLE
    */
-  async hold(holder: string, networks: readonly LocalNetwork[]): Promise<ReadonlyMap<string, string>> {
+  async lease(holder: string, networks: readonly LocalNetwork[]): Promise<ReadonlyMap<string, string>> {
     for (const { id } of networks) {
-      const holders = this.#holders.get(id) ?? new Set()
-      this.#holders.set(id, holders.add(holder))
+      const holders = this.#leases.get(id) ?? new Set()
+      this.#leases.set(id, holders.add(holder))
     }
     const named = networks.map(async (network) => {
       const partName = await this.#after(network.name, () => this.#ensure(network))
@@ -81,12 +81,12 @@ export class LocalNetworks {
     return new Map(await Promise.all(named))
   }
 
-  /** Releases all networks of a holder. @returns whether a network may be unused now */
+  /** Ends all leases of a holder. @returns whether a network may be unused now */
   release(holder: string): boolean {
     let freed = false
-    for (const [id, holders] of this.#holders) {
+    for (const [id, holders] of this.#leases) {
       if (!holders.delete(holder) || holders.size > 0) continue
-      this.#holders.delete(id)
+      this.#leases.delete(id)
       // Check the network again at its next use: `docker system prune` removes networks without containers.
       this.#ready.delete(id)
       freed = true
@@ -100,7 +100,7 @@ export class LocalNetworks {
   }
 
   /**
-   * Removes networks that have been without containers and holders for KEEP_MS, counted from the first sweep that found them unused. Never
+   * Removes networks that have been without containers and leases for KEEP_MS, counted from the first sweep that found them unused. Never
    * throws.
    * @param mayRestart whether a task's ended container may start again
    * @returns whether another sweep may be necessary later
@@ -122,13 +122,13 @@ export class LocalNetworks {
           .flatMap(neededNetworks),
       )
       const nowMs = this.#clock.nowMs()
-      const unused = networks.filter((network) => !used.has(network.Name) && !this.#holders.has(clusterIdOf(network)))
+      const unused = networks.filter((network) => !used.has(network.Name) && !this.#leases.has(clusterIdOf(network)))
       this.#unusedSinceMs = new Map(unused.map(({ Id }) => [Id, this.#unusedSinceMs.get(Id) ?? nowMs]))
       const over = unused.filter(({ Id }) => nowMs - (this.#unusedSinceMs.get(Id) ?? nowMs) >= KEEP_MS)
       await Promise.all(
         over.map((network) => {
           const name = clusterNameOf(network.Name, clusterIdOf(network))
-          return this.#after(name, () => this.#removeUnheld(network))
+          return this.#after(name, () => this.#removeUnleased(network))
         }),
       )
       return over.length < unused.length || waiting.length > 0
@@ -142,12 +142,12 @@ export class LocalNetworks {
   }
 
   /**
-   * Removes the engine network of a cluster network at once, unless it is held or a running container uses it.
+   * Removes the engine network of a cluster network at once, unless it is leased or a running container uses it.
    * @returns whether it was removed
    */
   async removeIdle(id: string): Promise<boolean> {
     const [part] = await this.#ours(id)
-    return part !== undefined && this.#after(clusterNameOf(part.Name, id), () => this.#removeUnheld(part))
+    return part !== undefined && this.#after(clusterNameOf(part.Name, id), () => this.#removeUnleased(part))
   }
 
   /**
@@ -236,10 +236,10 @@ export class LocalNetworks {
 
   async #make(network: LocalNetwork): Promise<string> {
     const { id, name } = network
-    const [holder] = (await this.#ours()).filter(({ Name }) => Name === name)
+    const [namesake] = (await this.#ours()).filter(({ Name }) => Name === name)
     // The name may still be taken by the engine network of a removed cluster network, if a task still used it or this node was down. Remove
     // that old network, unless containers on it are still stopping; the new network then gets another name.
-    if (holder) await this.#removeUnused(holder.Id)
+    if (namesake) await this.#removeUnused(namesake.Id)
     if (await this.#create(network, name)) return name
     const beside = fallbackPartName(name, id)
     if (await this.#create(network, beside)) return beside
@@ -276,9 +276,9 @@ export class LocalNetworks {
     )
   }
 
-  async #removeUnheld(network: Docker.NetworkInspectInfo): Promise<boolean> {
+  async #removeUnleased(network: Docker.NetworkInspectInfo): Promise<boolean> {
     const id = clusterIdOf(network)
-    if (this.#holders.has(id)) return false
+    if (this.#leases.has(id)) return false
     this.#ready.delete(id)
     return this.#removeUnused(network.Id)
   }

@@ -10,14 +10,14 @@ import { type Clock, sleep } from '../../lib/time/clock.ts'
 import { ENGINE_GATEWAY_BRIDGE } from '../../overlay/records/data-plane-config.ts'
 import { NETWORK_ID_KEY } from '../../overlay/records/driver-options.ts'
 import { TASK_ID_LABEL } from './container-body.ts'
-import type { DockerExecutor } from './docker-executor.ts'
 import { isEngineError } from './docker-over.ts'
 import { type EngineClient, type EventFilters, lines } from './engine-client.ts'
+import type { NetworkLeases } from './network-leases.ts'
 import { belongsTo, type EngineNetworks, hasStoppedRestarting, lostNetworks, networkNeedsFor } from './stranded.ts'
 
 export interface NetworkKeeperOptions {
   readonly engine: EngineClient
-  readonly executor: Pick<DockerExecutor, 'hold' | 'release' | 'removeFormerEgress'>
+  readonly leases: Pick<NetworkLeases, 'lease' | 'release' | 'removeFormerEgress'>
   readonly agent: {
     attachments(): readonly Task[]
     attachedNetworks(): ReadonlyMap<string, Network>
@@ -135,9 +135,9 @@ export class NetworkKeeper {
     failed: (error: unknown) => boolean,
     signal: AbortSignal,
   ): Promise<boolean> {
-    const { engine, executor, agent } = this.#options
+    const { engine, leases, agent } = this.#options
     if (agent.attachments().length === 0) return true
-    const concernsAll = (await executor.removeFormerEgress()) || only === undefined
+    const concernsAll = (await leases.removeFormerEgress()) || only === undefined
     const query = { all: true, ...(!concernsAll && { filters: { id: [only] } }) }
     const listed: readonly ListedContainer[] = await engine.docker(signal).listContainers(query)
     const networks = await engine.docker(signal).listNetworks()
@@ -164,7 +164,7 @@ export class NetworkKeeper {
     present: EngineNetworks,
     signal: AbortSignal,
   ): Promise<boolean> {
-    const { engine, executor, agent, log } = this.#options
+    const { engine, leases, agent, log } = this.#options
     const container = (await engine.docker(signal).getContainer(id).inspect()) as InspectedContainer
     if (container.State.Running) return false
     const lost = lostNetworks(container.NetworkSettings?.Networks ?? {}, present)
@@ -173,7 +173,7 @@ export class NetworkKeeper {
     try {
       for (const name of lost) {
         const needs = networkNeedsFor(name, attachments, agent.attachedNetworks())
-        const [part] = needs ? (await executor.hold(holder, needs)).networks : []
+        const [part] = needs ? (await leases.lease(holder, needs)).networks : []
         if (!part) continue
         await this.#reconnect(container, name, part.name)
         log.info(
@@ -186,7 +186,7 @@ export class NetworkKeeper {
       if (isWhole && hasStoppedRestarting(container.State.Error, container.HostConfig.RestartPolicy.Name))
         await engine.docker(signal).getContainer(id).start()
     } finally {
-      executor.release(holder)
+      leases.release(holder)
     }
     return true
   }

@@ -127,7 +127,7 @@ export class Daemon {
       attachmentsInUse: () => this.attachments.inUse(),
       onAssigned: () => this.attachments.resendStates(),
     })
-    this.attachments = new ContainerAttachments({ agent: this.#agent, executor: options.guests, log })
+    this.attachments = new ContainerAttachments({ agent: this.#agent, leases: options.guests, log })
   }
 
   get manager(): ManagerPart['manager'] | undefined {

@@ -14,7 +14,7 @@ export interface Guest {
   readonly isStopped: boolean
 }
 
-type Executor = ContainerAttachmentsOptions['executor']
+type Executor = ContainerAttachmentsOptions['leases']
 
 export class SimulatedGuests implements Executor {
   /** by the id of their attachment */
@@ -36,7 +36,7 @@ export class SimulatedGuests implements Executor {
     for (const listener of this.#listeners) listener()
   }
 
-  hold(): never {
+  lease(): never {
     throw new Error('simulated containers need no network of the engine')
   }
 

@@ -69,7 +69,7 @@ export class ContainerEgress {
     if (present) return this.#post(`/networks/${present.name}/disconnect`, { Container: id })
     const holder = `way out of ${id}`
     try {
-      const { endpoints } = await attachments.hold(holder, {
+      const { endpoints } = await attachments.lease(holder, {
         attachments: [],
         networks: new Map(),
         others: [],

@@ -80,7 +80,7 @@ async function create(server: Server, spares: SpareNameServers, call: Call): Pro
   }
   await withAttachments(attachments, granted, async () => {
     const own = [...found.own, ...(ENGINES_OWN.has(mode) ? [mode] : [])]
-    const networks = await attachments.hold(holderOf(granted), networkNeedsOf(granted, { endpoints, host, own }))
+    const networks = await attachments.lease(holderOf(granted), networkNeedsOf(granted, { endpoints, host, own }))
     const settings = new Map(
       networks.endpoints.map(([network, ours]) => [network, merged(userSettings(granted, endpoints, network), ours)]),
     )
@@ -183,10 +183,10 @@ async function connectToCluster(
   if (attachments === undefined || first === undefined) return undefined
   let answer: EngineAnswer | undefined
   await withAttachments(attachments, granted, async () => {
-    // `bridge` is a placeholder for the container's existing networks. It keeps `hold` from adding the egress network, which is left to
+    // `bridge` is a placeholder for the container's existing networks. It keeps `lease` from adding the egress network, which is left to
     // ContainerEgress.
     const own = ['bridge']
-    const networks = await attachments.hold(holderOf(granted), networkNeedsOf(granted, { endpoints, host: {}, own }))
+    const networks = await attachments.lease(holderOf(granted), networkNeedsOf(granted, { endpoints, host: {}, own }))
     const [network = '', ours = {}] = networks.endpoints[0] ?? []
     const EndpointConfig = merged(userSettings(granted, endpoints, network), ours)
     // Connecting a stopped container again must replace its old settings for the network. The engine does that only for networks of its own
