@@ -1,9 +1,9 @@
 // Tells the operator which containers keep this node's former subnet in use after the cluster's address ranges have changed.
 
-import type { DataPlaneProblem } from '../../api/data-plane.ts'
-import { compareText } from '../../lib/text/compare-text.ts'
-import type { EngineView } from '../dns/dns-clients.ts'
-import { EGRESS_NETWORK_ID, type LocalAttachment } from '../records/desired-state.ts'
+import type { DataPlaneProblem } from '../api/data-plane.ts'
+import { compareText } from '../lib/text/compare-text.ts'
+import type { EngineView } from './dns/dns-clients.ts'
+import { EGRESS_NETWORK_ID, type LocalAttachment } from './records/desired-state.ts'
 
 /** Maximum number of container names in a problem's message. */
 const NAMED_MAX = 20
