@@ -1,22 +1,19 @@
-// The worker: holds a session with the leader, turns assignments into containers through the task manager, and reports statuses. Containers
-// keep running while no manager can be reached. A restart of the worker does not touch healthy containers.
+// The worker: builds its parts, starts and stops them in order, and is what the rest of swarmd calls. The parts keep a session with the
+// leader, turn assignments into containers, and report statuses. Containers keep running while no manager can be reached. A restart of the
+// worker does not touch healthy containers.
 
 import { setMaxListeners } from 'node:events'
 import type { Duplex } from 'node:stream'
-import { isDeepStrictEqual } from 'node:util'
-import { bindSources, type DigestFolder, isSystemPath, MAX_BIND_SOURCES } from '../api/bind-sources.ts'
 import type { DataPlaneProblem } from '../api/data-plane.ts'
 import { DEFAULT_DATA_PATH_PORT } from '../api/defaults.ts'
 import type { AttachmentRequest, ImageRequest, ManagerMessage } from '../api/dispatcher.ts'
-import { LEVELS } from '../api/feature-levels.ts'
 import { copyName } from '../api/images/copy-name.ts'
 import type { ManagerAddress } from '../api/manager-address.ts'
 import { completeRanges } from '../api/node-ranges.ts'
 import { isAttachment, isStoppedAttachment } from '../api/object-facts.ts'
-import type { Network, Task, TaskStatus } from '../api/objects.ts'
+import type { Network, Task } from '../api/objects.ts'
 import type { NodeStatusJson } from '../api/observe/own-restarts.ts'
-import type { Holdings } from '../api/resumption.ts'
-import { type BindSourceStates, compareTaskStates, type NodeDescription } from '../api/spec.ts'
+import type { NodeDescription } from '../api/spec.ts'
 import { Scope, untilAborted } from '../lib/async/scope.ts'
 import { Histogram } from '../lib/collections/histogram.ts'
 import type { Log } from '../lib/log.ts'
@@ -30,7 +27,7 @@ import type { DesiredState } from '../overlay/records/desired-state.ts'
 import { AssignmentReceiver } from './assignments/assignment-receiver.ts'
 import { type AssignedObject, AssignmentSet } from './assignments/assignment-set.ts'
 import type { NodeBackups } from './backups/node-backups.ts'
-import type { ContainerWatcher, Executor, ObservedContainer } from './executor.ts'
+import type { Executor } from './executor.ts'
 import { ImagePrefetcher } from './images/image-prefetcher.ts'
 import { ImageRequests } from './images/image-requests.ts'
 import { NodeLinks } from './links/node-links.ts'
@@ -41,12 +38,13 @@ import { DataPlaneReporter } from './network/data-plane-reporter.ts'
 import { ProxyKeeper } from './proxy/proxy-keeper.ts'
 import { RequestCounter } from './proxy/request-counter.ts'
 import { StoredSites } from './proxy/stored-sites.ts'
+import { type MessageRecipients, routeMessage } from './route-message.ts'
 import { reportClone, requireNotCloned } from './session/clone-checks.ts'
 import { LeaderContact } from './session/leader-contact.ts'
 import { ManagerPicker } from './session/manager-picker.ts'
-import type { AgentMessage, SessionOptions, Welcome } from './session/session.ts'
-import { type ManagerSession, SessionKeeper } from './session/session-keeper.ts'
+import { SessionKeeper } from './session/session-keeper.ts'
 import { StatusSender } from './session/status-sender.ts'
+import { SessionLifecycle } from './session-lifecycle.ts'
 import { PlannedStop, type WitnessHost } from './shutdown/planned-stop.ts'
 import { FolderRecords } from './storage/folder-records.ts'
 import { ResumeRecords } from './storage/resume-records.ts'
@@ -55,10 +53,11 @@ import { StorageWriter } from './storage/storage-writer.ts'
 import type { WorkerState, WorkerStorage } from './storage/worker-storage.ts'
 import type { NodeImages } from './streams/serve-command.ts'
 import { StreamServer } from './streams/stream-server.ts'
+import { TaskEvents } from './task-events.ts'
 import { removeAllTasks, removeTaskFiles } from './tasks/cleanup.ts'
-import { CopyDigests } from './tasks/copy-digests.ts'
 import { EngineWatch } from './tasks/engine-watch.ts'
 import { NodeDescriber } from './tasks/node-describer.ts'
+import { SourceDescriber, type SourceReaders } from './tasks/source-describer.ts'
 import { TaskManager } from './tasks/task-manager.ts'
 import type { AssignedTasks, UsageMonitor } from './usage/usage-monitor.ts'
 import { describeComposeWriters } from './volumes/compose-writers.ts'
@@ -66,7 +65,7 @@ import type { NodeVolumes } from './volumes/node-volumes.ts'
 
 export type ClusterMessage = Extract<ManagerMessage, { kind: 'cluster' }>
 
-export interface AgentOptions {
+export interface AgentOptions extends SourceReaders {
   readonly nodeId: string
   readonly dialer: Dialer
   readonly executor: Executor
@@ -78,17 +77,6 @@ export interface AgentOptions {
   readonly images?: NodeImages
   /** executes the leader's commands about a restic repository; undefined if the node does not support them */
   readonly backups?: NodeBackups
-  /** tells what this node has at the paths that services bind; undefined if the node cannot tell */
-  readonly lookAtSources?: (paths: readonly string[]) => Promise<BindSourceStates>
-  /** returns the node's `LargeFolders`, as `digestSources` has last found them */
-  readonly largeFolders?: () => Readonly<Record<string, string>>
-  /** returns the node's `BindContents`; undefined if the node cannot tell */
-  readonly digestSources?: (
-    read: readonly string[],
-    unread: readonly string[],
-  ) => Promise<Readonly<Record<string, string>>>
-  /** undefined if the node cannot tell a database's folder from an outdated copy */
-  readonly digestFolder?: DigestFolder
   /** sockets for direct connections to other nodes; undefined: all transfers of this node pass through the leader */
   readonly peerSockets?: PeerSockets | undefined
   /** Measures what the tasks use, such as CPU and memory. The agent runs it. undefined if the node measures no usage. */
@@ -102,7 +90,7 @@ export interface AgentOptions {
   readonly witness?: WitnessHost
   /** The agent's `run` opens and closes this storage. */
   readonly storage: WorkerStorage
-  /** holds what the node needs to resume its tasks after a boot without a leader; undefined if the node never does */
+  /** stores what the node needs to resume its tasks after a boot without a leader; undefined if the node never does */
   readonly sealedFiles?: SealedFiles | undefined
   readonly clock: Clock
   readonly random: Random
@@ -112,7 +100,10 @@ export interface AgentOptions {
   /** address at which other nodes reach this node; empty: managers use the connection's source address */
   readonly address: string
   readonly dataPathAddress: string
-  /** Reads `Node.privateRanges`. The data plane's report comes too late for a network that is created right after a join. */
+  /**
+   * Reads `Node.privateRanges` for the `hello`. The leader must know them from the join on: the data plane's report comes later, and a
+   * network that is created in between could get a subnet that this machine uses already.
+   */
   readonly privateRanges?: () => Promise<readonly string[]>
   readonly featureLevel: number
   /** Returns the node's description: the engine's own, with labels, generic resources and certificates added. */
@@ -136,14 +127,6 @@ export interface AgentRun {
   readonly startManager?: (() => void) | undefined
 }
 
-/** The parts that exist only while the worker runs. */
-interface Running {
-  readonly scope: Scope
-  readonly tasks: TaskManager
-  readonly receiver: AssignmentReceiver
-  readonly streams: StreamServer
-}
-
 /** Bucket limits of the heartbeat latency histogram. One is at 200 ms, because other traffic may delay a heartbeat by that much. */
 const HEARTBEAT_BUCKETS_MS = [1, 2.5, 5, 10, 25, 50, 100, 200, 500, 1000, 2500, 5000]
 
@@ -158,31 +141,19 @@ export class Agent {
   readonly #sealed: SealedStore
   readonly #resumeRecords: ResumeRecords
   readonly #folderRecords: FolderRecords
-  readonly #copies: CopyDigests | undefined
+  readonly #sources: SourceDescriber
   readonly #contact: LeaderContact
   readonly #sessions: SessionKeeper
   readonly #attachments: Attachments
   readonly #images = new ImageRequests()
   readonly #reporter: DataPlaneReporter
-  #privateRanges: readonly string[] | undefined
   readonly #stop: PlannedStop
-  #previousSessionId = ''
-  /** the bind sources on which the leader wants reports */
-  #watchedSources: readonly string[] = []
-  #comparedSources: readonly string[] = []
-  #soughtFolders: readonly string[] = []
-  /**
-   * True if the node's description changed while there was no session. The description is then sent after the next `welcome`, because that
-   * session's `hello` may have been sent before the change.
-   */
-  #hasUnsentDescription = false
-  /** whether the manager of the last session is new enough to support data planes */
-  #managerKnowsDataPlane = false
   /** the task manager; undefined while the worker does not run */
   #tasks: TaskManager | undefined
   #proxies: ProxyKeeper | undefined
   #link: DataPlaneLink | undefined
   #prefetcher: ImagePrefetcher | undefined
+  #lifecycle: SessionLifecycle | undefined
   /** Counts the proxy's requests. The agent does not call its `run`, so the agent's owner must. */
   readonly requests: RequestCounter
   /** Time from sending a heartbeat to its answer. It shows delays of the manager, the network and this node. */
@@ -197,7 +168,12 @@ export class Agent {
     this.#sealed = new SealedStore(options)
     this.#resumeRecords = new ResumeRecords(this.#sealed, this.#assignments)
     this.#folderRecords = new FolderRecords(this.#writer, () => this.#describer.changed())
-    this.#copies = options.digestFolder && new CopyDigests(options.digestFolder, () => this.#describer.changed())
+    this.#sources = new SourceDescriber({
+      ...options,
+      tasks: () => this.#assignments.tasks(),
+      onLook: () => this.#tasks?.refreshFolders(),
+      onFacts: () => this.#describer.changed(),
+    })
     this.#attachments = new Attachments(options)
     this.#statuses = new StatusSender(options.clock)
     this.#stop = new PlannedStop(options)
@@ -210,7 +186,7 @@ export class Agent {
       onHeartbeat: (latencyMs) => this.heartbeats.observe(latencyMs),
     })
     this.#reporter = new DataPlaneReporter((report) => {
-      const current = this.#managerKnowsDataPlane ? this.#sessions.current : undefined
+      const current = this.#lifecycle?.managerKnowsDataPlane ? this.#sessions.current : undefined
       current?.session.send({ kind: 'data-path', report })
       return current !== undefined
     })
@@ -235,10 +211,10 @@ export class Agent {
       describe: async () => ({
         ...options.describe(await this.#engine.describe()),
         ...(this.#proxies?.report && { Proxy: this.#proxies.report }),
-        ...(await this.#describeSources()),
+        ...(await this.#sources.describe()),
       }),
-      onChange: () => this.#sendDescription(),
-      facts: () => ({ ...this.#engine.facts, ...this.#folderRecords.facts, ...this.#copies?.facts }),
+      onChange: () => this.#lifecycle?.sendDescription(),
+      facts: () => ({ ...this.#engine.facts, ...this.#folderRecords.facts, ...this.#sources.facts }),
     })
     const runs = ({ id, httpRole }: Task): boolean =>
       httpRole === 'proxy' && this.#tasks?.container(id)?.state === 'running'
@@ -349,7 +325,8 @@ export class Agent {
    */
   depart(): Promise<void> {
     if (!this.#tasks) return Promise.resolve()
-    // Also without a session since the start: an exit that a shutdown causes must not end a task that is to be resumed.
+    // The machine's shutdown stops the containers. If the worker recorded those exits, the tasks would have ended, and the node would not
+    // resume them after the boot. So it stops recording here, even if it has had no session since its start.
     if (this.#sealed.isOn) this.#tasks.hold()
     const { current } = this.#sessions
     return this.#stop.depart({ taskManager: this.#tasks, tasks: this.tasks(), managers: this.managers, current })
@@ -378,7 +355,7 @@ export class Agent {
       bindSources: () => this.#describer.description?.BindSources,
       folders: digestFolder && { records: this.#folderRecords, digestFolder },
       resolve: (task) => this.#resolve(task),
-      onStatus: (task, status, unhealthy) => this.#onStatus(task, status, unhealthy),
+      onStatus: (task, status, unhealthy) => events.onStatus(task, status, unhealthy),
       resumes: {
         records: this.#resumeRecords,
         resolve: (task) => {
@@ -422,7 +399,7 @@ export class Agent {
       clock,
       log,
     })
-    const receiver = new AssignmentReceiver({
+    const receiver: AssignmentReceiver = new AssignmentReceiver({
       assignments: this.#assignments,
       tasks,
       link,
@@ -431,7 +408,7 @@ export class Agent {
       resumeRecords: this.#resumeRecords,
       contact: this.#contact,
       log,
-      sendsRecords: () => this.#managerKnowsDataPlane,
+      sendsRecords: () => lifecycle.managerKnowsDataPlane,
       onComplete: () => {
         scope.spawn('sweep', () => removeTaskFiles(this.#options, (id) => tasks.taskIds().has(id)))
         this.#options.onAssigned?.()
@@ -453,6 +430,43 @@ export class Agent {
       clock,
       log,
     })
+    const parts = {
+      tasks,
+      receiver,
+      proxies,
+      assignments: this.#assignments,
+      statuses: this.#statuses,
+      describer: this.#describer,
+      writer: this.#writer,
+      attachments: this.#attachments,
+      images: this.#images,
+      prefetcher: this.#prefetcher,
+      stop: this.#stop,
+    }
+    const events: TaskEvents = new TaskEvents({
+      ...parts,
+      isRunning: () => this.#tasks !== undefined,
+      engine: this.#engine,
+      sealed: this.#sealed,
+      link,
+      usage,
+      logs: this.#options.logs,
+    })
+    const recipients: MessageRecipients = { ...parts, streams, scope, onCluster: (message) => this.#onCluster(message) }
+    const lifecycle: SessionLifecycle = new SessionLifecycle({
+      ...parts,
+      sessions: this.#sessions,
+      onMessage: (message, from) => routeMessage(recipients, message, from),
+      storedSessionId: known.sessionId,
+      node: this.#options,
+      privateRanges: this.#options.privateRanges,
+      folderRecords: this.#folderRecords,
+      resumeRecords: this.#resumeRecords,
+      reporter: this.#reporter,
+      picker: this.#picker,
+      log,
+    })
+    this.#lifecycle = lifecycle
     const writing = new AbortController()
     const written = this.#writer.run(writing.signal)
     try {
@@ -468,9 +482,9 @@ export class Agent {
       scope.spawn('storage', () => written)
       scope.spawn('tasks', (signal) => tasks.run(signal))
       scope.spawn('proxies', (signal) => proxies.run(signal))
-      scope.spawn('engine', (signal) => executor.watch(this.#watcher(tasks), signal))
+      scope.spawn('engine', (signal) => executor.watch(events.watcher(), signal))
       scope.spawn('engine watch', (signal) => this.#engine.run(tasks, signal))
-      scope.spawn('session', (signal) => this.#runSessions({ scope, tasks, receiver, streams }, signal))
+      scope.spawn('session', (signal) => lifecycle.run(scope, signal))
       if (usage) scope.spawn('usage', (signal) => usage.run(() => this.#assigned(tasks), signal))
       const { attachmentsInUse } = this.#options
       if (attachmentsInUse)
@@ -487,7 +501,7 @@ export class Agent {
       this.#tasks = undefined
       this.#prefetcher.set([])
       this.#statuses.close()
-      this.#copies?.close()
+      this.#sources.close()
       await tasks.close()
       storage.giveUp?.()
       writing.abort()
@@ -520,7 +534,6 @@ export class Agent {
 
   #restore(known: WorkerState, tasks: TaskManager): void {
     this.#assignments.restore(this.#resumeRecords.withPayloads(known.assigned))
-    this.#previousSessionId = known.sessionId
     this.#engine.restore(known.engine)
     this.#folderRecords.restore(known)
     for (const task of this.#assignments.tasks())
@@ -539,209 +552,17 @@ export class Agent {
     return description && this.#assignments.resolve(task, { id: this.#options.nodeId, description })
   }
 
-  #watcher(tasks: TaskManager): ContainerWatcher {
-    const { logs } = this.#options
-    return {
-      onList: (containers, withSteps) => {
-        this.#engine.onList()
-        logs?.onList(
-          containers.map((container) => this.#forLogs(container)),
-          (taskId) => this.#assignments.task(taskId),
-        )
-        tasks.onList(containers, withSteps)
-        this.#proxies?.poke()
-        this.#options.usage?.poke()
-        // The engine may have restarted as another version or with other plugins.
-        this.#describer.refresh()
-      },
-      onChange: (container) => {
-        logs?.onChange(this.#forLogs(container), this.#assignments.task(container.taskId))
-        tasks.onChange(container)
-      },
-      onGone: (container) => {
-        logs?.onGone(container)
-        tasks.onGone(container)
-      },
-      onLost: (error, loss) => {
-        tasks.onLost()
-        this.#engine.onLost(error, loss)
-      },
-      mayRestart: (taskId) => tasks.mayRestart(taskId),
-    }
-  }
-
-  /** The log keeper copies a log only once, so hide a container's exit from it while a restart may follow. */
-  #forLogs(container: ObservedContainer): ObservedContainer {
-    const mayGoOn = container.state === 'exited' && this.#tasks?.mayRestart(container.taskId)
-    return mayGoOn ? { ...container, state: 'running' } : container
-  }
-
-  #onStatus(task: Task, status: TaskStatus, unhealthy: boolean): void {
-    const changes = [{ kind: 'status', taskId: task.id, known: { status, unhealthy } }] as const
-    // After a power cut, only the stored status tells whether a task was running.
-    if (this.#sealed.isOn && compareTaskStates(status.state, 'running') >= 0) this.#writer.addDurable(changes, () => {})
-    else this.#writer.add(changes)
-    if (task.httpRole === 'proxy') this.#proxies?.poke()
-    if (status.state === 'starting' || status.restartPhase === 'starting') this.#options.usage?.poke()
-    // The watcher gets no events for containers that this process creates and starts, so the log keeper is told here.
-    const container = this.#tasks?.container(task.id)
-    if (container) this.#options.logs?.onChange(this.#forLogs(container), task)
-    this.#statuses.add(task.id, status)
-    this.#link?.statusChanged(task, status)
-  }
-
-  async #runSessions(running: Running, signal: AbortSignal): Promise<void> {
-    await this.#describer.first(signal)
-    running.tasks.pokeAll()
-    if (this.#options.privateRanges) this.#privateRanges = await this.#options.privateRanges()
-    running.scope.spawn('describe', (inner) => this.#describer.follow(inner))
-    await this.#sessions.run(
-      {
-        onConnected: () => this.#hello(running.receiver.beginSession()),
-        onWelcome: (welcome, from) => this.#onWelcome(welcome, from, running),
-        onMessage: (message, from) => this.#onMessage(message, from, running),
-        onStopping: () => this.#statuses.flushAll(),
-        onEnded: () => {
-          this.#attachments.sessionEnded()
-          this.#images.sessionEnded()
-          this.#prefetcher?.set([])
-          this.#statuses.sessionEnded()
-          running.tasks.sessionEnded()
-        },
-      },
-      signal,
-    )
-  }
-
-  #hello(holdings: Holdings): ReturnType<SessionOptions['hello']> {
-    const { address, dataPathAddress, featureLevel } = this.#options
-    const dataPath = this.#reporter.takeForHello()
-    return {
-      kind: 'hello',
-      description: this.#describer.description ?? {},
-      address,
-      dataPathAddress,
-      ...(this.#privateRanges && { privateRanges: this.#privateRanges }),
-      previousSessionId: this.#previousSessionId,
-      featureLevel,
-      ...(dataPath && { dataPath }),
-      awaitsWithdrawals: true,
-      takesRows: true,
-      holdings,
-      mayWait: holdings.digests.length > 0 && !this.#assignments.hasFencedTask(),
-    }
-  }
-
-  #onWelcome(welcome: Welcome, { session, manager, via }: ManagerSession, { tasks }: Running): void {
-    tasks.sessionBegan(welcome)
-    this.#stop.sessionBegan(welcome, session)
-    this.#managerKnowsDataPlane = (welcome.featureLevel ?? 1) >= LEVELS.dataPlane
-    if (this.#managerKnowsDataPlane) this.#attachments.sessionBegan((message) => session.send(message))
-    this.#images.sessionBegan((message) => session.send(message), welcome.featureLevel ?? 1)
-    this.#previousSessionId = welcome.sessionId
-    this.#picker.connected(welcome.nodes, welcome.heartbeatMs)
-    this.#picker.update(welcome.managers)
-    this.#writer.add([
-      { kind: 'session', sessionId: welcome.sessionId },
-      { kind: 'managers', managers: this.#picker.managers },
-    ])
-    this.#folderRecords.sessionBegan(welcome.sessionId)
-    this.#options.log.info(
-      { manager: manager.address, ...(via && { via: via.address }), sessionId: welcome.sessionId },
-      'session established',
-    )
-    this.#resumeRecords.sessionBegan(this.#describer.description?.BindSources)
-    this.#reporter.flush()
-    if (this.#hasUnsentDescription) this.#sendDescription(session)
-    this.#statuses.sessionBegan((message) => session.send(message))
-  }
-
-  async #describeSources(): Promise<Pick<NodeDescription, 'BindSources' | 'BindContents' | 'LargeFolders'>> {
-    const { lookAtSources, digestSources, largeFolders } = this.#options
-    if (!lookAtSources) return {}
-    const BindSources = await lookAtSources(this.#bindSources())
-    const local = Object.keys(BindSources).filter((path) => BindSources[path] === 'local')
-    this.#tasks?.refreshFolders()
-    this.#copies?.lookAt(local.filter((path) => this.#soughtFolders.includes(path)))
-    const BindContents = await digestSources?.(
-      local.filter((path) => this.#comparedSources.includes(path)),
-      local.filter((path) => !this.#comparedSources.includes(path) && !isSystemPath(path)),
-    )
-    return {
-      BindSources,
-      ...(BindContents && Object.keys(BindContents).length > 0 && { BindContents }),
-      ...(largeFolders && Object.keys(BindSources).length > 0 && { LargeFolders: largeFolders() }),
-    }
-  }
-
-  /** The paths of this node's tasks count too, because the leader's list has no path that comes from a template. */
-  #bindSources(): readonly string[] {
-    const own = this.#assignments.tasks().flatMap(bindSources)
-    return [...new Set([...this.#watchedSources, ...own.map(({ path }) => path).sort()])].slice(0, MAX_BIND_SOURCES)
-  }
-
-  #watchSources({ bindSources: paths = [], comparedSources = [], soughtFolders = [] }: ClusterMessage): void {
-    const before = [this.#watchedSources, this.#comparedSources, this.#soughtFolders]
-    if (isDeepStrictEqual(before, [paths, comparedSources, soughtFolders])) return
-    this.#watchedSources = paths
-    this.#comparedSources = comparedSources
-    this.#soughtFolders = soughtFolders
-    this.#describer.refresh()
-  }
-
-  #sendDescription(session = this.#sessions.current?.session): void {
-    this.#hasUnsentDescription = session === undefined
-    if (session) this.#resumeRecords.setSources(this.#describer.description?.BindSources)
-    session?.send({ kind: 'describe', description: this.#describer.description ?? {} })
-  }
-
-  #onMessage(message: AgentMessage, { session, ...leader }: ManagerSession, running: Running): void {
-    switch (message.kind) {
-      case 'assignments':
-        running.receiver.receive(message, session)
-        if (!message.quiet) this.#proxies?.poke()
-        return
-      case 'status-ack':
-        for (const { taskId, status } of this.#statuses.acknowledged(message.sequence))
-          running.tasks.acknowledged(taskId, status)
-        return
-      case 'attachment':
-        this.#attachments.answered(message.requestId, message.answer)
-        return
-      case 'image':
-        this.#images.answered(message.taskId, message.problem)
-        return
-      case 'next-images':
-        this.#prefetcher?.set(message.images)
-        return
-      case 'sites':
-        this.#proxies?.accept(message)
-        return
-      case 'withdrawn':
-        running.tasks.withdrawn(message.taskIds)
-        return
-      case 'bypassed':
-        this.#stop.bypassed(message.taskIds)
-        return
-      case 'cluster':
-        this.#resumeRecords.setLabel(message.resumes === true, message.unresumedServices ?? [])
-        this.#proxies?.poke()
-        this.#link?.setSettings({
-          dataPathPort: message.dataPathPort ?? DEFAULT_DATA_PATH_PORT,
-          ranges: completeRanges(message.nodeRanges),
-          resumes: this.#sealed.isOn,
-        })
-        this.#picker.update(message.managers)
-        this.#writer.add([{ kind: 'managers', managers: this.#picker.managers }])
-        this.#watchSources(message)
-        this.#options.onClusterChange(message)
-        return
-      case 'open-stream':
-        // A volume command is aborted when its session ends, because the next leader sends its own commands.
-        running.scope.spawn('stream', (signal) =>
-          running.streams.serve(message, leader, message.request.kind === 'volume' ? session.signal : signal),
-        )
-        return
-    }
+  #onCluster(message: ClusterMessage): void {
+    this.#resumeRecords.setLabel(message.resumes === true, message.unresumedServices ?? [])
+    this.#proxies?.poke()
+    this.#link?.setSettings({
+      dataPathPort: message.dataPathPort ?? DEFAULT_DATA_PATH_PORT,
+      ranges: completeRanges(message.nodeRanges),
+      resumes: this.#sealed.isOn,
+    })
+    this.#picker.update(message.managers)
+    this.#writer.add([{ kind: 'managers', managers: this.#picker.managers }])
+    if (this.#sources.watch(message)) this.#describer.refresh()
+    this.#options.onClusterChange(message)
   }
 }

@@ -1,0 +1,94 @@
+// Describes what this node has at the paths that services bind. The leader needs that to place a task where its files are.
+
+import { isDeepStrictEqual } from 'node:util'
+import { bindSources, type DigestFolder, isSystemPath, MAX_BIND_SOURCES } from '../../api/bind-sources.ts'
+import type { ManagerMessage } from '../../api/dispatcher.ts'
+import type { Task } from '../../api/objects.ts'
+import type { BindSourceStates, NodeDescription } from '../../api/spec.ts'
+import { CopyDigests } from './copy-digests.ts'
+
+export interface SourceReaders {
+  /** tells what this node has at the paths that services bind; undefined if the node cannot tell */
+  readonly lookAtSources?: (paths: readonly string[]) => Promise<BindSourceStates>
+  /** returns the node's `LargeFolders`, as `digestSources` has last found them */
+  readonly largeFolders?: () => Readonly<Record<string, string>>
+  /** returns the node's `BindContents`; undefined if the node cannot tell */
+  readonly digestSources?: (
+    read: readonly string[],
+    unread: readonly string[],
+  ) => Promise<Readonly<Record<string, string>>>
+  /** undefined if the node cannot tell a database's folder from an outdated copy */
+  readonly digestFolder?: DigestFolder
+}
+
+export interface SourceDescriberOptions extends SourceReaders {
+  /** the tasks of this node */
+  readonly tasks: () => readonly Task[]
+  /** Called after each look at the paths. */
+  readonly onLook: () => void
+  /** Called when `facts` has changed. */
+  readonly onFacts: () => void
+}
+
+/** The paths about which the leader wants to know. */
+type WantedSources = Pick<
+  Extract<ManagerMessage, { kind: 'cluster' }>,
+  'bindSources' | 'comparedSources' | 'soughtFolders'
+>
+
+export class SourceDescriber {
+  readonly #options: SourceDescriberOptions
+  readonly #copies: CopyDigests | undefined
+  /** the bind sources on which the leader wants reports */
+  #watchedSources: readonly string[] = []
+  #comparedSources: readonly string[] = []
+  #soughtFolders: readonly string[] = []
+
+  constructor(options: SourceDescriberOptions) {
+    this.#options = options
+    this.#copies = options.digestFolder && new CopyDigests(options.digestFolder, options.onFacts)
+  }
+
+  /** The part of the description that is computed in the background. */
+  get facts(): CopyDigests['facts'] | undefined {
+    return this.#copies?.facts
+  }
+
+  /** Takes over the leader's lists of paths, and returns whether they have changed. */
+  watch({ bindSources: paths = [], comparedSources = [], soughtFolders = [] }: WantedSources): boolean {
+    const before = [this.#watchedSources, this.#comparedSources, this.#soughtFolders]
+    if (isDeepStrictEqual(before, [paths, comparedSources, soughtFolders])) return false
+    this.#watchedSources = paths
+    this.#comparedSources = comparedSources
+    this.#soughtFolders = soughtFolders
+    return true
+  }
+
+  async describe(): Promise<Pick<NodeDescription, 'BindSources' | 'BindContents' | 'LargeFolders'>> {
+    const { lookAtSources, digestSources, largeFolders } = this.#options
+    if (!lookAtSources) return {}
+    const BindSources = await lookAtSources(this.#bindSources())
+    const local = Object.keys(BindSources).filter((path) => BindSources[path] === 'local')
+    this.#options.onLook()
+    this.#copies?.lookAt(local.filter((path) => this.#soughtFolders.includes(path)))
+    const BindContents = await digestSources?.(
+      local.filter((path) => this.#comparedSources.includes(path)),
+      local.filter((path) => !this.#comparedSources.includes(path) && !isSystemPath(path)),
+    )
+    return {
+      BindSources,
+      ...(BindContents && Object.keys(BindContents).length > 0 && { BindContents }),
+      ...(largeFolders && Object.keys(BindSources).length > 0 && { LargeFolders: largeFolders() }),
+    }
+  }
+
+  close(): void {
+    this.#copies?.close()
+  }
+
+  /** The leader's list lacks the paths that come from a template, so the paths of this node's own tasks are added. */
+  #bindSources(): readonly string[] {
+    const own = this.#options.tasks().flatMap(bindSources)
+    return [...new Set([...this.#watchedSources, ...own.map(({ path }) => path).sort()])].slice(0, MAX_BIND_SOURCES)
+  }
+}
