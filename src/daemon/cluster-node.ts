@@ -185,7 +185,7 @@ export class ClusterNode {
       log,
     })
     this.backups = new ResticBackups({
-      volumes: this.volumes,
+      volumes: this.volumes.forRepository,
       saveImage: (name) => saveWholeImage(new Engine(engineAddress, clock), name),
       runDirectory: join(options.execRoot, 'backups'),
       clock,

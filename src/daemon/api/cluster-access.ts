@@ -174,7 +174,7 @@ export interface VolumeAccess {
   /** @throws {CodedError} NOT_LEADER */
   volumeLoops(): VolumeLoops
   /** @throws {CodedError} NOT_IN_SWARM */
-  nodeVolumes(): Pick<EngineVolumes, 'backUp' | 'restore' | 'edit' | 'directoryOf'>
+  nodeVolumes(): EngineVolumes['archives']
   /** undefined on a machine that is in no cluster */
   pauseGate?(): EngineVolumes['pauseGate'] | undefined
   /** undefined on a machine that is in no cluster */

@@ -31,7 +31,7 @@ import type { Log } from '../../lib/log.ts'
 import { type Clock, formatTime } from '../../lib/time/clock.ts'
 import { type PartsCopy, viewOf } from '../volumes/busy-parts.ts'
 import { digHoles, measureTree, orIfAbsent, type Room, restoreRoomBytes } from '../volumes/directories.ts'
-import type { EngineVolumes } from '../volumes/engine-volumes.ts'
+import type { RepositoryVolumes } from '../volumes/repository-volumes.ts'
 import type { NodeBackups } from './node-backups.ts'
 import { type NewSnapshot, ResticRepository, type Saved } from './restic-repository.ts'
 import type { ResticRunnerOptions } from './restic-runner.ts'
@@ -40,7 +40,7 @@ import { type Copier, type Reading, storeTogether, type Tree, type TreeSnapshot 
 
 export interface ResticBackupsOptions extends Omit<ResticRunnerOptions, 'cacheDirectory'> {
   readonly volumes: Pick<
-    EngineVolumes,
+    RepositoryVolumes,
     | 'localCopies'
     | 'hook'
     | 'directoryOf'
