@@ -125,8 +125,8 @@ export class LocalClusterAccess implements ClusterAccess {
     return new ResticRepository({ runDirectory: join(execRoot, 'recovery'), clock, random })
   }
 
-  nodeVolumes(): EngineVolumes {
-    return this.#node().volumes
+  nodeVolumes(): EngineVolumes['archives'] {
+    return this.#node().volumes.archives
   }
 
   pauseGate(): EngineVolumes['pauseGate'] | undefined {

@@ -27,9 +27,9 @@ export type VolumeCommand =
   /** Runs a shell command in one container that writes to the volume. */
   | { readonly kind: 'hook'; readonly name: string; readonly command: string }
   /**
-   * Keeps the volumes unchanged from the node's `held` note until the leader's `release` note, and returns the length of the pause in
-   * milliseconds. If `maxPauseMs` is 0, no container may be writing to the volumes; otherwise writers are paused until `send` has read all
-   * volumes. `holders` and `history` are recorded in the lineages.
+   * Freezes the volumes: their files do not change from the node's `held` note until the leader's `release` note. Returns the length of the
+   * pause in milliseconds. If `maxPauseMs` is 0, no container may be writing to the volumes; otherwise writers are paused until `send` has
+   * read all volumes. `holders` and `history` are recorded in the lineages.
    */
   | {
       readonly kind: 'hold'
@@ -124,7 +124,7 @@ export interface Changes {
   readonly blocksFormat?: number
   /** the time up to which this transfer covers changes; it becomes the `sinceMs` of the next transfer */
   readonly untilMs: number
-  /** the lineage that the copy gets; only set while a `hold` command keeps the volume unchanged */
+  /** the lineage that the copy gets; only set while the volume is frozen */
   readonly lineage?: Lineage | undefined
 }
 

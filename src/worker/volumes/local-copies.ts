@@ -27,11 +27,11 @@ export interface LocalCopiesOptions {
   readonly hasReflinks: boolean
   readonly source: Pick<NodeVolumes, 'send'> & {
     directoryOf(volume: RequiredVolume): Promise<string>
-    /** As the command `hold`, but leaves the lineages alone. `whileHeld` gets the folders with the unchanging files. */
-    hold(
+    /** As `NodeVolumes.freeze`, but leaves the lineages alone. `whileFrozen` gets the folders with the frozen files. */
+    freeze(
       volumes: readonly SourceVolume[],
       maxPauseMs: number,
-      whileHeld: (folders: readonly string[]) => Promise<unknown>,
+      whileFrozen: (folders: readonly string[]) => Promise<unknown>,
       signal: AbortSignal,
     ): Promise<number>
   }
@@ -76,7 +76,7 @@ export class LocalCopies {
 
   /** Reads the volumes, and calls `work` after all containers have resumed. */
   async during<T>(request: MomentRequest, signal: AbortSignal, work: (moment: Moment) => Promise<T>): Promise<T> {
-    // The ids differ from those of the records, so that a transfer to another node never takes this hold for its own.
+    // The ids differ from those of the records, so that a transfer to another node never takes this freeze for its own.
     const volumes = request.volumes.map((source) => ({ ...source, id: idOf(source.name) }))
     const ids = volumes.map(({ id }) => id)
     const directories = ids.map((id) => this.#store.filesOf(id, 'incoming'))
@@ -206,8 +206,8 @@ export class LocalCopies {
         await rename(clones[at]!, files)
       }
     }
-    // Without a pause, `hold` would give the volumes' own folders.
-    const pauseMs = await source.hold(volumes, Math.max(1, maxPauseMs), keep, signal)
+    // Without a pause, `freeze` would give the volumes' own folders.
+    const pauseMs = await source.freeze(volumes, Math.max(1, maxPauseMs), keep, signal)
     return { pauseMs, stillMs }
   }
 
@@ -233,7 +233,7 @@ export class LocalCopies {
         return Promise.all(senders.map((one) => one()))
       }
       if (isLive) await send()
-      else moment.pauseMs = await source.hold(volumes, maxPauseMs, send, running)
+      else moment.pauseMs = await source.freeze(volumes, maxPauseMs, send, running)
     })
     try {
       await scope.wait()

@@ -35,7 +35,8 @@ export interface NodeVolumes {
   hasCopies(task: Task): Promise<boolean>
   list(command: Command<'list'>): Promise<Inventory>
   hook(command: Command<'hook'>, signal: AbortSignal): Promise<void>
-  hold(command: Command<'hold'>, whileHeld: () => Promise<unknown>, signal: AbortSignal): Promise<number>
+  /** Executes the command `hold`: freezes the volumes until `whileFrozen` resolves. */
+  freeze(command: Command<'hold'>, whileFrozen: () => Promise<unknown>, signal: AbortSignal): Promise<number>
   send(command: Command<'send'>, receiver: Receiver, signal: AbortSignal): Promise<void>
   receive(command: Command<'receive'>, sender: Sender, signal: AbortSignal): Promise<void>
   seal(command: Command<'seal'>): Promise<boolean>
@@ -90,7 +91,7 @@ export function applyVolumeCommand(
     case 'hook':
       return volumes.hook(command, signal)
     case 'hold':
-      return volumes.hold(command, () => ask({ kind: 'held' }), signal)
+      return volumes.freeze(command, () => ask({ kind: 'held' }), signal)
     case 'send':
       return volumes.send(
         command,

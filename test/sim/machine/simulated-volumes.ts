@@ -82,10 +82,10 @@ export class SimulatedVolumes implements NodeVolumes {
   /** called when a download has become a volume */
   onRestore: (downloadId: string) => void = () => {}
   readonly #copies = new Map<string, Map<number | 'incoming', Copy>>()
-  /** by name of a held volume: the lineage of its copy */
+  /** by name of a frozen volume: the lineage of its copy */
   readonly #captured = new Map<string, Lineage | undefined>()
-  readonly #holds = new Set<readonly string[]>()
-  /** by name of a held volume, if its containers go on before all is sent */
+  readonly #freezes = new Set<readonly string[]>()
+  /** by name of a frozen volume, if its containers go on before all is sent */
   readonly #readers = new Map<string, PauseReaders>()
   readonly #engine: SimulatedEngine
   readonly #clock: Clock
@@ -124,12 +124,12 @@ export class SimulatedVolumes implements NodeVolumes {
 
   /** Each running container that is not paused writes once. */
   work(): void {
-    const held = [...this.#holds].flat()
+    const frozen = [...this.#freezes].flat()
     for (const task of this.running.values())
-      if (!writtenBy(task).some((name) => held.includes(name))) this.#write(task)
+      if (!writtenBy(task).some((name) => frozen.includes(name))) this.#write(task)
   }
 
-  /** Creates a volume from a data folder, as `EngineVolumes.restore` does for a fill. */
+  /** Creates a volume from a data folder, as `VolumeArchives.restore` does for a fill. */
   fill(name: string, labels: Labels): void {
     if (!this.#engine.up) throw engineDown()
     if (this.volumes.get(name)?.writes.length) throw new CodedError('CONFLICT', `the volume ${name} has data already`)
@@ -145,9 +145,9 @@ export class SimulatedVolumes implements NodeVolumes {
     if (names.some((name) => this.tooLarge.has(name) && this.writersOf(name).length > 0))
       throw new CodedError('PAUSE_TOO_LONG', 'the copy needs a longer pause than io.swarmctl.copy-max-pause allows')
     const contents = names.map((name) => [...(this.volumes.get(name)?.writes ?? [])])
-    this.#holds.add(names)
+    this.#freezes.add(names)
     await sleep(this.#clock, this.#random.float() * Math.min(TRANSFER_MS, maxPauseMs), signal)
-    this.#holds.delete(names)
+    this.#freezes.delete(names)
     signal.throwIfAborted()
     if (names.some((name, at) => this.volumes.get(name)?.writes.length !== contents[at]!.length))
       throw new CodedError('WRITERS_CHANGED', 'a container started or stopped during the copy')
@@ -155,7 +155,7 @@ export class SimulatedVolumes implements NodeVolumes {
   }
 
   get isPaused(): boolean {
-    return this.#holds.size > 0
+    return this.#freezes.size > 0
   }
 
   hasCopy(id: string, generation: number): boolean {
@@ -216,9 +216,9 @@ export class SimulatedVolumes implements NodeVolumes {
     for (const task of this.writersOf(name)) this.#write(task)
   }
 
-  async hold(
+  async freeze(
     { volumes, maxPauseMs, holders = [], history = '' }: Command<'hold'>,
-    whileHeld: () => Promise<unknown>,
+    whileFrozen: () => Promise<unknown>,
   ): Promise<number> {
     const names = volumes.map(({ name }) => name)
     for (const volume of volumes) await this.#require(volume)
@@ -230,12 +230,12 @@ export class SimulatedVolumes implements NodeVolumes {
     }
     const lengths = (): string => names.map((name) => this.volumes.get(name)?.writes.length).join()
     const before = lengths()
-    this.#holds.add(names)
+    this.#freezes.add(names)
     const readers = maxPauseMs > 0 && !this.isOld ? new PauseReaders(volumes.map(({ id }) => id)) : undefined
     for (const name of names) if (readers) this.#readers.set(name, readers)
     try {
-      const released = whileHeld()
-      await Promise.race([released, ...(readers ? [readers.finished] : [])]).finally(() => this.#holds.delete(names))
+      const released = whileFrozen()
+      await Promise.race([released, ...(readers ? [readers.finished] : [])]).finally(() => this.#freezes.delete(names))
       if (lengths() !== before)
         throw new CodedError('WRITERS_CHANGED', 'a container started or stopped during the copy')
       if (readers) this.work()
@@ -247,14 +247,14 @@ export class SimulatedVolumes implements NodeVolumes {
   }
 
   async send({ volume }: Command<'send'>, { bytes, onChanges }: Receiver, signal: AbortSignal): Promise<void> {
-    const lineage = [...this.#holds].flat().includes(volume.name) ? this.#captured.get(volume.name) : undefined
+    const lineage = [...this.#freezes].flat().includes(volume.name) ? this.#captured.get(volume.name) : undefined
     const onRead = this.#readers.get(volume.name)?.begin(volume.id)
     onChanges({ paths: undefined, untilMs: this.#clock.wallMs(), lineage })
     await sleep(this.#clock, this.#random.float() * TRANSFER_MS, signal)
     await this.#require(volume)
     signal.throwIfAborted()
     const read = JSON.stringify(this.volumes.get(volume.name)?.writes)
-    if (![...this.#holds].flat().includes(volume.name))
+    if (![...this.#freezes].flat().includes(volume.name))
       for (const task of this.writersOf(volume.name)) this.#write(task)
     if (onRead) {
       onRead()

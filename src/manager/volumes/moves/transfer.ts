@@ -82,14 +82,14 @@ export class Transfer {
           history,
         },
         signal,
-        async (hold) => {
-          await hold.expect('held')
+        async (freeze) => {
+          await freeze.expect('held')
           let unsent = receivers.length
           const onSent = (): void => {
-            if (--unsent === 0) hold.tunnel.sendNote({ kind: 'release' })
+            if (--unsent === 0) freeze.tunnel.sendNote({ kind: 'release' })
           }
           const [{ result }] = await Promise.all([
-            hold.expect('done'),
+            freeze.expect('done'),
             ...receivers.map((one) => this.#send(one, onSent)),
           ])
           return Number(result) || 0

@@ -156,7 +156,7 @@ async function check(job: RestoreJob, context: RestoreContext): Promise<void> {
     .flatMap(({ id }) => context.view.get('volume', id) ?? [])
     .filter(({ nodeId, presence, spec }) => nodeId === job.nodeId && presence === 'present' && !isFolder(spec.Name))
     .map(({ id, spec, stamp }) => ({ id, name: spec.Name, stamp }))
-  if (volumes.length > 0) await hold(job.nodeId, volumes, context)
+  if (volumes.length > 0) await freeze(job.nodeId, volumes, context)
 }
 
 /** Returns the names of the folders that exist. A node's inventory does not list folders. */
@@ -164,7 +164,7 @@ async function checkFolders({ nodeId, volumes }: RestoreJob, context: RestoreCon
   const found: string[] = []
   for (const { id, spec } of volumes.filter((volume) => isFolder(volume.spec.Name))) {
     try {
-      await hold(nodeId, [{ id, name: spec.Name, stamp: '' }], context)
+      await freeze(nodeId, [{ id, name: spec.Name, stamp: '' }], context)
       found.push(spec.Name)
     } catch (error) {
       if (errorCode(error) !== 'VOLUME_MISSING') throw error
@@ -173,8 +173,8 @@ async function checkFolders({ nodeId, volumes }: RestoreJob, context: RestoreCon
   return found
 }
 
-/** The node refuses to hold a volume without a pause while a container outside the cluster writes to it. */
-async function hold(
+/** The node refuses to freeze a volume without a pause while a container outside the cluster writes to it. */
+async function freeze(
   nodeId: string,
   volumes: readonly SourceVolume[],
   { commands, signal }: RestoreContext,

@@ -30,7 +30,7 @@ const XARGS_COMMAND_FAILED = 123
 
 export interface BlockReceiverOptions extends ReceiveOptions {
   readonly directory: string
-  /** The directory of the last complete copy, from which blocks are reused. undefined if there is no time for that: the volume is held. */
+  /** The directory of the last complete copy, whose blocks are reused. undefined if there is no time for that: the volume is frozen. */
   readonly lastCopy: string | undefined
   readonly digests: CopyDigests
   /** a temporary file that saves a patched file's attributes; it must be outside of `directory`, but on the same file system */

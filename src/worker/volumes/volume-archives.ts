@@ -1,0 +1,143 @@
+// Reads and writes a volume's files as a tar stream, for the requests of users.
+
+import { mkdir } from 'node:fs/promises'
+import { join } from 'node:path'
+import type { Readable, Writable } from 'node:stream'
+import type { Labels } from '../../api/spec.ts'
+import { keptName } from '../../api/volumes/commands.ts'
+import type { CopySettings } from '../../api/volumes/labels.ts'
+import { firstLineage, type Lineage, unpacked } from '../../api/volumes/lineage.ts'
+import type { RequiredVolume } from '../../api/volumes/record.ts'
+import { CodedError } from '../../lib/errors.ts'
+import type { Random } from '../../lib/random.ts'
+import { type Clock, formatTime } from '../../lib/time/clock.ts'
+import { readArchive, writeArchive } from './archive.ts'
+import { isEmpty, syncDisk, withDiskReserve } from './directories.ts'
+import { editedPaths, keepReplaced, writeEdits } from './edited-files.ts'
+import type { VolumeCatalog } from './volume-catalog.ts'
+import type { VolumeContainers } from './volume-containers.ts'
+import type { VolumeDisk } from './volume-disk.ts'
+import type { VolumeFreezer } from './volume-freezer.ts'
+import type { VolumeLocks } from './volume-locks.ts'
+import type { WriterPauses } from './writer-pauses.ts'
+
+export interface VolumeArchivesOptions {
+  readonly catalog: Pick<VolumeCatalog, 'directoryOf' | 'hasData' | 'install' | 'update'>
+  readonly containers: Pick<VolumeContainers, 'isWritten' | 'requireUnwritten'>
+  readonly freezer: Pick<VolumeFreezer, 'hook' | 'freezeLocally' | 'localCopiesIn'>
+  readonly pauses: Pick<WriterPauses, 'whilePaused'>
+  readonly disk: Pick<VolumeDisk, 'open' | 'withScratch'>
+  readonly locks: Pick<VolumeLocks, 'volumes' | 'catalog'>
+  readonly clock: Clock
+  readonly random: Random
+}
+
+const EDIT_PAUSE_MS = 30_000
+
+export class VolumeArchives {
+  readonly #options: VolumeArchivesOptions
+
+  constructor(options: VolumeArchivesOptions) {
+    this.#options = options
+  }
+
+  /** Writes a snapshot of the volume as a tar stream. A slow reader does not lengthen the pause of containers. */
+  async backUp(
+    source: RequiredVolume,
+    settings: Pick<CopySettings, 'hook' | 'maxPauseMs'>,
+    output: Writable,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const { hook, maxPauseMs } = settings
+    const isWritten = await this.#options.containers.isWritten(source.name)
+    if (hook) await this.#options.freezer.hook({ kind: 'hook', name: source.name, command: hook }, signal)
+    if (!isWritten || (await this.#options.disk.open()).hasReflinks) {
+      const volumes = [{ ...source, id: this.#options.random.id() }]
+      const write = ([files]: readonly string[]): Promise<void> => writeArchive(files!, output, signal)
+      await this.#options.freezer.freezeLocally(volumes, isWritten ? maxPauseMs : 0, write, signal)
+      return
+    }
+    await this.#options.disk.withScratch((scratch) =>
+      this.#options.freezer
+        .localCopiesIn(scratch, false)
+        .during({ volumes: [source], maxPauseMs }, signal, (moment) =>
+          writeArchive(moment.directories[0]!, output, signal),
+        ),
+    )
+  }
+
+  /** @throws {CodedError} VOLUME_MISSING; CONFLICT if the volume is no plain directory */
+  directoryOf(volume: RequiredVolume): Promise<string> {
+    return this.#options.catalog.directoryOf(volume)
+  }
+
+  /**
+   * Replaces the volume's data with a tar stream, once the whole stream is on the disk.
+   * @param lost the lineage of a lost volume that this one replaces
+   * @param isFill if true, the restore fails when the volume has data already
+   * @returns the name under which the previous data is kept; empty if there was none
+   */
+  async restore(
+    { name, stamp }: RequiredVolume,
+    {
+      labels,
+      lost,
+      isFill,
+    }: { readonly labels: Labels; readonly lost: Lineage | undefined; readonly isFill?: boolean },
+    input: Readable,
+    signal: AbortSignal,
+  ): Promise<string> {
+    const { clock, random } = this.#options
+    await this.#options.containers.requireUnwritten([name])
+    return this.#options.disk.withScratch(async (scratch, disk) => {
+      const files = join(scratch, 'data')
+      await mkdir(files, { mode: 0o755 })
+      await withDiskReserve(disk.scratch, clock, signal, (sparing) => readArchive(files, input, sparing))
+      await syncDisk(files)
+      const keepAs = keptName(name, 'replaced', formatTime(clock.wallMs()))
+      const install = async (): Promise<boolean> => {
+        if (isFill && (await this.#options.catalog.hasData(name)))
+          throw new CodedError(
+            'CONFLICT',
+            `the volume ${name} has data already, and stays as it is: repeat the command`,
+          )
+        const replaces = [lost, await this.#options.catalog.update(name, (own) => own)].filter(
+          (one) => one !== undefined,
+        )
+        const branch = random.id()
+        const branching = { branch, stamp: stamp || branch, replaces, history: '', stillAt: formatTime(clock.wallMs()) }
+        return this.#options.catalog.install(name, unpacked(name, branching), files, labels, keepAs)
+      }
+      return (await this.#options.locks.volumes([name], () => this.#options.locks.catalog(install))) ? keepAs : ''
+    })
+  }
+
+  /**
+   * Writes the files of a tar stream into the volume, while its containers are paused. It first saves all files that it will replace in
+   * a new volume, so that an edit which fails halfway loses no data.
+   * @returns the name of that volume; empty if no file was replaced
+   */
+  edit(volume: RequiredVolume, input: Readable, signal: AbortSignal): Promise<string> {
+    const { name } = volume
+    const { clock, random } = this.#options
+    return this.#options.disk.withScratch(async (scratch, disk) => {
+      const [edits, replaced] = [join(scratch, 'edits'), join(scratch, 'replaced')]
+      for (const folder of [edits, replaced]) await mkdir(folder, { mode: 0o755 })
+      await withDiskReserve(disk.scratch, clock, signal, (sparing) => readArchive(edits, input, sparing))
+      const paths = await editedPaths(edits)
+      const paused = (work: () => Promise<void>): Promise<number> =>
+        this.#options.pauses.whilePaused([volume], EDIT_PAUSE_MS, work)
+      return this.#options.locks.volumes([name], async () => {
+        const directory = await this.directoryOf(volume)
+        await paused(() => keepReplaced(directory, paths, replaced))
+        const keptAs = (await isEmpty(replaced)) ? '' : keptName(name, 'replaced', formatTime(clock.wallMs()))
+        const keep = (): Promise<boolean> =>
+          this.#options.catalog.install(keptAs, firstLineage(keptAs, random.id()), replaced, {}, `${keptAs}-earlier`)
+        if (keptAs) await this.#options.locks.catalog(keep)
+        await paused(() => writeEdits(directory, paths, edits))
+        await syncDisk(directory)
+        return keptAs
+      })
+    })
+  }
+}

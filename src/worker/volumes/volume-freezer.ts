@@ -1,0 +1,174 @@
+// Freezes volumes and sends their files. The files of a frozen volume do not change, so a reader gets all of them as they were at one
+// moment. A copy of files from different moments could be one that no database opens. On the wire, the command to freeze is `hold`.
+
+import { join } from 'node:path'
+import { isFolder } from '../../api/stored-folders.ts'
+import type { Command, SourceVolume } from '../../api/volumes/commands.ts'
+import { captured, type Lineage } from '../../api/volumes/lineage.ts'
+import type { Random } from '../../lib/random.ts'
+import { type Clock, formatTime } from '../../lib/time/clock.ts'
+import { BLOCKS_FORMAT } from './blocks/frames.ts'
+import { sendFiles } from './blocks/send-files.ts'
+import { ChangedFiles, markTime } from './changed-files.ts'
+import { LocalCopies, type LocalCopiesOptions } from './local-copies.ts'
+import { newRunFile } from './new-run-file.ts'
+import type { Receiver } from './node-volumes.ts'
+import { PauseReaders } from './pause-readers.ts'
+import { runProgram } from './program.ts'
+import type { VolumeCatalog } from './volume-catalog.ts'
+import type { VolumeContainers } from './volume-containers.ts'
+import type { VolumeDisk } from './volume-disk.ts'
+import type { VolumeLocks } from './volume-locks.ts'
+import type { WriterPauses } from './writer-pauses.ts'
+
+export interface VolumeFreezerOptions {
+  readonly catalog: Pick<VolumeCatalog, 'directoryOf' | 'update'>
+  readonly containers: Pick<VolumeContainers, 'isWritten' | 'requireUnwritten' | 'runHook'>
+  readonly pauses: Pick<WriterPauses, 'whilePaused' | 'whileUnwritten'>
+  readonly disk: Pick<VolumeDisk, 'open' | 'withScratch'>
+  readonly locks: Pick<VolumeLocks, 'volumes'>
+  readonly runDirectory: string
+  readonly clock: Clock
+  readonly random: Random
+}
+
+interface Frozen {
+  /** path of the files, which do not change while the volume is frozen */
+  readonly files: string
+  readonly untilMs: number
+  readonly lineage?: Lineage | undefined
+  /** tells when all frozen volumes have been read; set only if containers stay paused while the files are read */
+  readonly readers?: PauseReaders | undefined
+}
+
+export class VolumeFreezer {
+  readonly #options: VolumeFreezerOptions
+  /** the volumes that are frozen now, by id */
+  readonly #frozen = new Map<string, Frozen>()
+  readonly #changedFiles = new ChangedFiles()
+
+  constructor(options: VolumeFreezerOptions) {
+    this.#options = options
+  }
+
+  /** Runs the user's command that prepares a volume for a copy, in a container that writes to the volume. */
+  hook({ name, command }: Command<'hook'>, signal: AbortSignal): Promise<void> {
+    // Takes the same lock as `freeze`, because a paused container cannot run a command.
+    return this.#options.locks.volumes([name], () => this.#options.containers.runHook(name, command, signal))
+  }
+
+  /**
+   * Freezes the volumes until `whileFrozen` resolves, and returns the length of the pause in milliseconds. With reflinks, the writers are
+   * paused only while the files are cloned. Without, they stay paused until `send` has read all volumes.
+   * @param isCopy false if the files go to no other node, so that the lineages stay as they are
+   */
+  freeze(
+    { volumes, maxPauseMs, holders, history }: Command<'hold'>,
+    whileFrozen: () => Promise<unknown>,
+    signal: AbortSignal,
+    isCopy = true,
+  ): Promise<number> {
+    const names = volumes.map(({ name }) => name)
+    return this.#options.locks.volumes(names, () =>
+      this.#options.disk.withScratch(async (scratch, { hasReflinks }) => {
+        const directories = await Promise.all(volumes.map((volume) => this.#options.catalog.directoryOf(volume)))
+        const untilMs = await markTime(directories[0]!, this.#options.clock)
+        const clones = hasReflinks && maxPauseMs > 0 && !volumes.some(({ name }) => isFolder(name))
+        const files = directories.map((directory, at) => (clones ? join(scratch, String(at)) : directory))
+        const clone = async (paused: AbortSignal): Promise<void> => {
+          for (const [at, directory] of directories.entries()) {
+            await runProgram('cp', ['-a', '--reflink=always', '--', directory, files[at]!], { signal: paused })
+          }
+        }
+        const readers = maxPauseMs > 0 && !clones ? new PauseReaders(volumes.map(({ id }) => id)) : undefined
+        signal.throwIfAborted()
+        try {
+          for (const [at, { id, name }] of volumes.entries()) {
+            const lineage = isCopy ? await this.#capture(name, { holders, history }, untilMs) : undefined
+            this.#frozen.set(id, { files: files[at]!, untilMs, lineage, readers })
+          }
+          let released: Promise<unknown> | undefined
+          const read = (): Promise<unknown> => {
+            released = whileFrozen()
+            return readers ? Promise.race([released, readers.finished]) : released
+          }
+          const { pauses } = this.#options
+          const work = clones ? clone : read
+          const pauseMs = await (maxPauseMs > 0
+            ? pauses.whilePaused(volumes, maxPauseMs, work)
+            : pauses.whileUnwritten(volumes, work))
+          await (released ?? whileFrozen())
+          // Check that the volumes still exist: one that was removed meanwhile was copied only in part.
+          for (const volume of volumes) await this.#options.catalog.directoryOf(volume)
+          return pauseMs
+        } finally {
+          for (const { id } of volumes) this.#frozen.delete(id)
+        }
+      }),
+    )
+  }
+
+  /** Sends the frozen files if the volume is frozen, and otherwise the files that its containers are using. */
+  async send({ volume, sinceMs, isMove }: Command<'send'>, receiver: Receiver, signal: AbortSignal): Promise<void> {
+    const { clock, random } = this.#options
+    // Refuse a move now if a container outside any task writes to the volume. Otherwise the move would stop the tasks, and only then fail.
+    if (isMove) await this.#options.containers.requireUnwritten([volume.name], 'except by tasks')
+    const directory = await this.#options.catalog.directoryOf(volume)
+    const frozen = this.#frozen.get(volume.id)
+    const { files, untilMs, lineage, readers }: Frozen = frozen ?? {
+      files: directory,
+      untilMs: await markTime(directory, clock),
+    }
+    const reads = files !== directory ? 'clone' : frozen ? 'still' : 'live'
+    const onRead = readers?.begin(volume.id) ?? (() => {})
+    const spoolFile = readers && join((await this.#options.disk.open()).scratch, random.id())
+    await this.#changedFiles.during({ directory, sinceMs, untilMs, reads }, signal, async ({ paths, largeFiles }) => {
+      const offer = largeFiles.length > 0 && { blocksFormat: BLOCKS_FORMAT }
+      receiver.onChanges({ paths, seesRenames: true, ...offer, untilMs, lineage })
+      const configFile = await newRunFile(this.#options, 'rsync-')
+      await sendFiles({ directory: files, largeFiles, configFile, spoolFile, onRead }, receiver.bytes, signal)
+    })
+  }
+
+  /** Freezes volumes for a reader on this node. `whileFrozen` gets the folders with the frozen files. */
+  freezeLocally(
+    volumes: readonly SourceVolume[],
+    maxPauseMs: number,
+    whileFrozen: (folders: readonly string[]) => Promise<unknown>,
+    signal: AbortSignal,
+  ): Promise<number> {
+    const read = (): Promise<unknown> => whileFrozen(volumes.map(({ id }) => this.#frozen.get(id)!.files))
+    return this.freeze({ kind: 'hold', volumes, maxPauseMs }, read, signal, false)
+  }
+
+  /** Local copies in `root`, which take their files from this freezer. */
+  localCopiesIn(root: string, hasReflinks: boolean): LocalCopies {
+    const source: LocalCopiesOptions['source'] = {
+      send: (command, receiver, signal) => this.send(command, receiver, signal),
+      freeze: (volumes, maxPauseMs, whileFrozen, signal) =>
+        this.freezeLocally(volumes, maxPauseMs, whileFrozen, signal),
+      directoryOf: (volume) => this.#options.catalog.directoryOf(volume),
+    }
+    return new LocalCopies({ ...this.#options, root, hasReflinks, source })
+  }
+
+  /**
+   * Records in the volume's lineage that a copy is taken, and returns the lineage for that copy. Call this before containers are paused,
+   * so that the write to the disk does not lengthen the pause.
+   */
+  async #capture(
+    name: string,
+    { holders, history }: { readonly holders: Lineage['holders'] | undefined; readonly history: string | undefined },
+    untilMs: number,
+  ): Promise<Lineage | undefined> {
+    const isWritten = await this.#options.containers.isWritten(name)
+    let copy: Lineage | undefined
+    const stored = await this.#options.catalog.update(name, (lineage) => {
+      const given = { name, holders: holders ?? lineage.holders, history: history ?? lineage.history }
+      const both = captured(lineage, { ...given, stillAt: formatTime(untilMs) }, isWritten)
+      copy = both.copy
+      return both.own
+    })
+    return stored && copy
+  }
+}
