@@ -33,14 +33,24 @@ export function newHistory(view: StoreView, id: string): readonly Transaction[] 
   return packChanges(changes.map((change) => [change]))
 }
 
-/** Notes the first history after `backup recover`, which tells the cluster's data from leftovers (volumes/records/leftovers.ts). */
+/**
+ * Records the id of the first history after `backup recover`. Data on the nodes that was written in neither this nor the current history
+ * is a leftover, such as that of a rehearsal (volumes/records/leftovers.ts). A later restore must not change the id: the data that the
+ * recovered cluster has written would then count as a leftover too.
+ */
 function beginRecovery(view: StoreView, history: string): readonly Change[] {
   const repository = view.get('repository', REPOSITORY_ID)
   if (!repository?.recovery || repository.recovery.history !== undefined) return []
   return [updateTo({ ...repository, recovery: { ...repository.recovery, history } })]
 }
 
-/** A user's restore may have ended since, and must not replace the data again. One for lost data ends by itself if that data is found. */
+/**
+ * Cancels the volume's move, or the restore that a user has asked for. The stored state may be older than the disks, so either may have
+ * finished long ago, and tasks may have written since. If it ran again, it would replace those writes with older data.
+ *
+ * A restore that stands in for lost data begins again instead, because the volume's tasks may have nothing else to run on. That is safe:
+ * the leader cancels such a restore when a node reports the lost data.
+ */
 function withoutTransfer(volume: Volume): readonly Change[] {
   if (isRestoring(volume) && volume.restore.isForLoss) return [updated(unplaced(volume), {})]
   return volume.move || volume.restore ? [updated(volume, { move: undefined, restore: undefined })] : []
@@ -73,7 +83,10 @@ export function endedReleases(store: StoreView, wallMs: number, why: string): re
   ])
 }
 
-/** Makes scheduled jobs idle, so that they start no task for a run that the store does not know has already happened. */
+/**
+ * Makes scheduled jobs idle. A run that is unfinished in the stored state may have finished since. If the job stayed active, the
+ * orchestrator would start that run's tasks a second time.
+ */
 function schedulesAfterRestore(view: StoreView): readonly Change[] {
   return view.list('service').flatMap((service): readonly Change[] => {
     const { schedule, jobStatus } = service
