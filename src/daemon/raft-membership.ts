@@ -43,13 +43,13 @@ export function serveMembers(port: ControlPort, manager: Manager): void {
         } else {
           const request = parseRequest(await readBody(message, MAX_BODY_BYTES))
           const member = { ...request, nodeId: client?.nodeId ?? '' }
-          if (message.url === `${PREFIX}add`) await manager.addMember(member)
-          else if (message.url === `${PREFIX}leave`) await manager.releaseMember(member)
+          if (message.url === `${PREFIX}add`) await manager.members.add(member)
+          else if (message.url === `${PREFIX}leave`) await manager.members.release(member)
           else {
             // The leader confirms its quorum first, because a manager with damaged state takes this answer as proof that the others have a
             // majority.
             await manager.raft.readIndex()
-            await manager.refreshMember(member)
+            await manager.members.refresh(member)
           }
         }
       } catch (error) {

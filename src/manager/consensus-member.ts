@@ -6,8 +6,9 @@ import type { ManagerAddress } from '../api/manager-address.ts'
 import { CodedError, errorCode, errorMessage } from '../lib/errors.ts'
 import type { Log } from '../lib/log.ts'
 import { type Clock, sleep } from '../lib/time/clock.ts'
-import type { Manager, MemberRequest } from './manager.ts'
+import type { Manager } from './manager.ts'
 import { levelToRecord } from './membership/feature-level.ts'
+import type { MemberRequest } from './membership/raft-members.ts'
 
 /** `add` joins the consensus, `refresh` reports the address and feature level, `leave` leaves the cluster. */
 export type MemberCall = 'add' | 'refresh' | 'leave'
@@ -174,10 +175,10 @@ export class ConsensusMember {
       try {
         // A leader handles the request itself: it may be the only manager, and cannot reach itself at an outdated stored address.
         if (what === 'refresh' && manager.isLeader)
-          return await manager.refreshMember({ ...request, nodeId: manager.nodeId })
+          return await manager.members.refresh({ ...request, nodeId: manager.nodeId })
         // This manager leads and knows no other manager. So it is already a member, and has only lost its local record of the join.
         if (what === 'add' && !target && manager.isLeader)
-          return await manager.addMember({ ...request, nodeId: manager.nodeId })
+          return await manager.members.add({ ...request, nodeId: manager.nodeId })
         if (target) {
           await this.#options.ask(target, what, request, signal)
           return

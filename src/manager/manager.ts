@@ -6,12 +6,11 @@ import type { AccessQuery } from '../api/http/access-log.ts'
 import type { LogOptions } from '../api/logs/log-options.ts'
 import type { ManagerAddress } from '../api/manager-address.ts'
 import type { ProbeAnswer, ProbeRequest } from '../api/network-check.ts'
-import type { Node, Task } from '../api/objects.ts'
+import type { Task } from '../api/objects.ts'
 import type { SwarmSpec } from '../api/spec.ts'
-import { poll } from '../lib/async/poll.ts'
 import { Scope } from '../lib/async/scope.ts'
 import type { Histogram } from '../lib/collections/histogram.ts'
-import { CodedError, errorCode, errorMessage } from '../lib/errors.ts'
+import { CodedError, errorCode } from '../lib/errors.ts'
 import type { Log } from '../lib/log.ts'
 import type { Connection, PeerIdentity } from '../lib/net/connection.ts'
 import type { Refusal } from '../lib/net/ws-connection.ts'
@@ -26,23 +25,24 @@ import { RUN_STEPS } from './backups/run-steps.ts'
 import { AbsentNodes, type Access, authorizeNode } from './ca/authorize.ts'
 import type { VolumeLoops } from './control/volumes/volume-maintenance.ts'
 import { DiskGuard, type ManagerDisk } from './disk-guard.ts'
-import { Dispatcher, redirect } from './dispatcher/dispatcher.ts'
+import { Dispatcher } from './dispatcher/dispatcher.ts'
 import type { ImageCopier } from './dispatcher/image-supply.ts'
+import { redirect } from './dispatcher/redirect.ts'
 import type { SecretDrivers } from './dispatcher/secret-request.ts'
 import { FailureCounts, type Failures } from './failure-counts.ts'
 import type { AcmeClient } from './http/acme-client.ts'
 import { Leadership } from './leadership.ts'
 import type { Problem } from './loop/controller.ts'
-import { admitLevel, levelToRecord } from './membership/feature-level.ts'
 import { forcedChanges } from './membership/forced-cluster.ts'
 import { endedReleases, newHistory } from './membership/new-history.ts'
+import { nodeOfRaftId } from './membership/node-of-raft-id.ts'
+import { RaftMembers } from './membership/raft-members.ts'
 import type { Sender } from './notify/sender.ts'
 import { SiteDispatch } from './proxy/site-dispatch.ts'
 import { SchedulingDelay } from './scheduling-delay.ts'
 import { SessionGate } from './session-gate.ts'
 import { imagesOfReleases } from './specs/release-needs.ts'
 import { Standbys } from './standbys.ts'
-import { updateNode } from './store/node-writer.ts'
 import { sizeLimited } from './store/size-limits.ts'
 import { Store } from './store/store.ts'
 import { StoreMachine } from './store/store-machine.ts'
@@ -50,12 +50,6 @@ import { type ProposerMetrics, StoreProposer } from './store/store-proposer.ts'
 import type { Proposer, StoreView, Transaction, TransactionResult } from './store/types.ts'
 import { changesTrust } from './trust/trusted-roots.ts'
 
-/**
- * How long a new member may take to catch up with the log. After this time its request to join fails, and it asks
- * again.
- */
-const CATCH_UP_TIMEOUT_MS = 60_000
-const CATCH_UP_POLL_MS = 20
 /**
  * Upper limit for the setting `LogEntriesForSlowFollowers`, because Raft keeps the size of each of these entries in
  * memory.
@@ -66,8 +60,6 @@ const MAX_KEPT_ENTRIES = 1_000_000
  * second, and a needless election costs a TLS handshake per worker.
  */
 const NODES_PER_ELECTION_TIMEOUT = 1_000
-/** A learner that is at most this many entries behind counts as caught up. */
-const CATCH_UP_ENTRIES = 100
 
 export interface ManagerOptions {
   readonly nodeId: string
@@ -97,15 +89,6 @@ export interface ManagerOptions {
   readonly log: Log
 }
 
-/** What a manager tells the leader about itself when it joins the consensus group or reconnects. */
-export interface MemberRequest {
-  readonly nodeId: string
-  readonly raftId: string
-  /** host:port */
-  readonly address: string
-  readonly featureLevel: number
-}
-
 /** Counters since the start of the process, and the current work load. */
 export interface ManagerMetrics {
   readonly raft: RaftMetrics
@@ -127,20 +110,6 @@ export interface ManagerMetrics {
   readonly addresses: readonly (AddressUse & { readonly networkId: string })[]
 }
 
-/** Runs `change`, which must be idempotent. If its outcome is unknown, the error is marked as retryable. */
-async function repeatable(change: () => Promise<void>): Promise<void> {
-  try {
-    await change()
-  } catch (error) {
-    if (errorCode(error) !== 'PROPOSAL_UNKNOWN') throw error
-    throw new CodedError('PROPOSAL_UNKNOWN', errorMessage(error), { retryable: true, cause: error })
-  }
-}
-
-export function nodeOfRaftId(raftId: string): string {
-  return raftId.slice(0, raftId.indexOf('-'))
-}
-
 export class Manager {
   readonly nodeId: string
   readonly store = new Store()
@@ -148,6 +117,7 @@ export class Manager {
   readonly dispatcher: Dispatcher
   readonly gate: SessionGate
   readonly proposer: StoreProposer
+  readonly members: RaftMembers
   /**
    * For users' requests: like `proposer`, but while the disk is nearly full, it throws RESOURCE_EXHAUSTED for changes
    * that make the store grow.
@@ -185,6 +155,7 @@ export class Manager {
       cluster: () => this.store.cluster(),
       clock: options.clock,
     })
+    this.members = new RaftMembers({ ...options, raft: this.raft, store: this.store, proposer: this.proposer })
     this.#disk = new DiskGuard({
       nodeId: options.nodeId,
       view: this.store,
@@ -232,7 +203,7 @@ export class Manager {
       consensus: {
         ownRaftId: options.raftId,
         members: () => this.status()?.conf.members.map(({ id }) => ({ raftId: id, nodeId: nodeOfRaftId(id) })) ?? [],
-        remove: (raftId) => this.#removeMember(raftId),
+        remove: (raftId) => this.members.remove(raftId),
         transferLeadership: () => this.raft.transferLeadership(),
       },
       clock: options.clock,
@@ -433,97 +404,6 @@ export class Manager {
     this.#standbys.accept(connection, this.isLeader)
   }
 
-  /**
-   * On the leader: makes the calling manager a voter of the consensus group, and resolves when it is one. The caller
-   * must have a manager's certificate and already run its Raft member.
-   * @throws {CodedError} NODE_FORBIDDEN, NO_LEADER …
-   */
-  addMember(member: MemberRequest): Promise<void> {
-    return repeatable(() => this.#addMember(member))
-  }
-
-  async #addMember(member: MemberRequest): Promise<void> {
-    const node = this.store.get('node', member.nodeId)
-    if (node?.role !== 'manager' || node.spec.Role !== 'manager' || nodeOfRaftId(member.raftId) !== member.nodeId) {
-      throw new CodedError('NODE_FORBIDDEN', `node ${member.nodeId} is not a manager`)
-    }
-    admitLevel(this.store, member.featureLevel)
-    const { raftId, address } = member
-    // The node may still have an old Raft member: from before it lost its disk or its role, or from an interrupted
-    // join.
-    const stale = this.raft.status().conf.members.filter(({ id }) => nodeOfRaftId(id) === node.id && id !== raftId)
-    for (const { id } of stale) await this.#removeMember(id)
-    const conf = this.raft.status().conf
-    if (!conf.voters.includes(raftId)) {
-      if (!conf.learners.includes(raftId)) {
-        await this.raft.changeMembership({ steps: [{ kind: 'add-learner', member: { id: raftId, address } }] })
-      }
-      await this.#caughtUp(raftId)
-      await this.raft.changeMembership({ steps: [{ kind: 'add-voter', member: { id: raftId, address } }] })
-    }
-    try {
-      await this.#recordMember(member, (current, manager) => ({ ...current, manager }))
-    } catch (error) {
-      // The cluster's feature level has risen while the member caught up.
-      if (errorCode(error) === 'FEATURE_LEVEL') await this.#removeMember(raftId)
-      throw error
-    }
-  }
-
-  /** On the leader: a running manager reports its address and feature level, which go into the node's record. */
-  refreshMember(member: MemberRequest): Promise<void> {
-    return repeatable(() => this.#refreshMember(member))
-  }
-
-  async #refreshMember(member: MemberRequest): Promise<void> {
-    const { raftId, address, featureLevel } = member
-    admitLevel(this.store, featureLevel)
-    const known = this.raft.status().conf.members.find((entry) => entry.id === raftId)
-    if (!known)
-      throw new CodedError('MEMBER_REMOVED', 'this manager was removed from the consensus group while it was offline')
-    if (known.address !== address) {
-      await this.raft.changeMembership({ steps: [{ kind: 'update', member: { id: raftId, address } }] })
-    }
-    await this.#recordMember(member, (node, manager) =>
-      node.manager?.raftId === raftId &&
-      (node.manager.address !== address || node.manager.featureLevel !== manager.featureLevel)
-        ? { ...node, manager }
-        : undefined,
-    )
-    this.#options.log.info({ nodeId: member.nodeId, address, featureLevel }, 'a manager has reconnected')
-  }
-
-  #recordMember(
-    { nodeId, raftId, address, featureLevel }: MemberRequest,
-    change: (node: Node, record: NonNullable<Node['manager']>) => Node | undefined,
-  ): Promise<void> {
-    const { store, proposer } = this
-    const withRecord = (node: Node): Node | undefined =>
-      change(node, { raftId, address, featureLevel: levelToRecord(store.cluster(), featureLevel) })
-    return updateNode(store, proposer, nodeId, withRecord, () => admitLevel(store, featureLevel))
-  }
-
-  /**
-   * On the leader: removes a node that leaves the cluster from the consensus group. The node's record stays in the store, with the role
-   * `worker`.
-   */
-  releaseMember(member: Pick<MemberRequest, 'nodeId' | 'raftId'>): Promise<void> {
-    return repeatable(() => this.#releaseMember(member))
-  }
-
-  async #releaseMember(member: Pick<MemberRequest, 'nodeId' | 'raftId'>): Promise<void> {
-    if (nodeOfRaftId(member.raftId) !== member.nodeId) {
-      throw new CodedError('NODE_FORBIDDEN', `node ${member.nodeId} must not act for another node`)
-    }
-    await this.#removeMember(member.raftId)
-    await updateNode(this.store, this.proposer, member.nodeId, (node) => ({
-      ...node,
-      manager: undefined,
-      role: 'worker',
-      spec: { ...node.spec, Role: 'worker' },
-    }))
-  }
-
   /** On the leader: reads the task's log from the Docker Engine of the task's node, in frames. */
   taskLogs(task: Task, options: LogOptions, signal: AbortSignal): AsyncIterable<Uint8Array> {
     const request: StreamRequest = { kind: 'task-logs', taskId: task.id, options }
@@ -563,30 +443,5 @@ export class Manager {
         MAX_KEPT_ENTRIES,
       ),
     })
-  }
-
-  async #removeMember(raftId: string): Promise<void> {
-    if (!this.raft.status().conf.members.some((member) => member.id === raftId)) return
-    await this.raft.changeMembership({ steps: [{ kind: 'remove', id: raftId }] })
-  }
-
-  async #caughtUp(raftId: string): Promise<void> {
-    const hasCaughtUp = await poll(
-      this.#options.clock,
-      { everyMs: CATCH_UP_POLL_MS, withinMs: CATCH_UP_TIMEOUT_MS },
-      () => {
-        const { role, peers, lastIndex } = this.raft.status()
-        if (role !== 'leader')
-          throw new CodedError('NOT_LEADER', 'this manager is no longer the leader', { retryable: true })
-        const peer = peers.find((entry) => entry.id === raftId)
-        return peer && peer.match > 0 && peer.match + CATCH_UP_ENTRIES >= lastIndex
-      },
-    )
-    if (hasCaughtUp) return
-    throw new CodedError(
-      'MEMBER_UNREACHABLE',
-      `the leader cannot reach the new manager ${nodeOfRaftId(raftId)}: is its control port open?`,
-      { retryable: true },
-    )
   }
 }

@@ -149,7 +149,7 @@ t.test('a manager that was removed from the consensus group is told so when it a
   const disk = new SimulatedDisk({ clock, random: new SeededRandom(2) })
   const { manager, stop } = await startManager(clock, disk, {})
   const stranger = { nodeId: 'n2', raftId: 'n2-1', address: '127.0.0.2:2377', featureLevel: 1 }
-  const answer = manager.refreshMember(stranger).then(() => undefined, errorCode)
+  const answer = manager.members.refresh(stranger).then(() => undefined, errorCode)
   t.equal(await clock.wait(answer, 1_000), 'MEMBER_REMOVED')
   t.ok(manager.mayRefuseNode('n2'), 'a leader knows who is a manager')
   await stop()
@@ -263,7 +263,7 @@ t.test('a manager reports its address again if an entry with another one arrives
   const kept = member.keep(abort.signal)
   const stored = () => manager.store.get('node', 'n1')?.manager?.address
   await clock.advance(100)
-  await clock.wait(manager.refreshMember({ ...own, nodeId: 'n1', address: '127.0.0.2:2377' }), 1_000, 'the entry')
+  await clock.wait(manager.members.refresh({ ...own, nodeId: 'n1', address: '127.0.0.2:2377' }), 1_000, 'the entry')
   t.equal(stored(), '127.0.0.2:2377')
   await clock.advance(6_000)
   t.equal(stored(), own.address)

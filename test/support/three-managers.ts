@@ -157,6 +157,6 @@ export async function threeManagers(
   for (const member of group) await member.start(t, engine.path)
   t.teardown(() => Promise.all(group.map((member) => member.stop())))
   await eventually(() => first.isLeader)
-  for (const place of places.slice(1)) await first.addMember(place)
+  for (const place of places.slice(1)) await first.members.add(place)
   return { members, engine }
 }

@@ -1,37 +1,26 @@
-// The leader's side of all worker sessions: accepts them, sends assignments and stores the reported statuses. Other managers only tell
-// workers where the leader is.
+// Keeps the leader's sessions with all workers: registers each, hands its messages to the parts of this folder, and tells it what has
+// changed in the store. Other managers only tell workers where the leader is (redirect.ts).
 
 import { isDeepStrictEqual } from 'node:util'
 import { sendsEncrypted } from '../../api/cluster-encryption.ts'
-import { DATABASE_LABEL } from '../../api/database/role.ts'
-import { DEPENDS_ON_LABEL, dependenciesOf } from '../../api/depends-on.ts'
-import {
-  DISPATCHER_PROTOCOL_VERSION,
-  SESSION_CLOSE,
-  type StreamRequest,
-  type WorkerMessage,
-} from '../../api/dispatcher.ts'
+import { SESSION_CLOSE, type StreamRequest, type WorkerMessage } from '../../api/dispatcher.ts'
 import { runsNothing } from '../../api/engine-outage.ts'
 import { LEVELS } from '../../api/feature-levels.ts'
 import type { ManagerAddress } from '../../api/manager-address.ts'
-import type { Node } from '../../api/objects.ts'
+import type { Node, Task } from '../../api/objects.ts'
 import { restMs, TIMES, timesAt } from '../../api/times.ts'
 import type { Tunnel } from '../../api/tunnel.ts'
 import { Scope, untilAborted } from '../../lib/async/scope.ts'
-import { SlicedQueue } from '../../lib/async/slices.ts'
-import { encode } from '../../lib/encoding/codec.ts'
-import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
+import { CodedError } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import type { Connection } from '../../lib/net/connection.ts'
 import { AwakeClock } from '../../lib/time/awake-clock.ts'
 import { formatTime, type Timer, untilMultipleMs } from '../../lib/time/clock.ts'
 import type { LoopOptions } from '../loop/loop-options.ts'
 import { OWN_FEATURE_LEVEL } from '../store/own-level.ts'
-import { type Change, objectsOf, type StoreEvent, type StoreView } from '../store/types.ts'
-import { loginOfTasks } from '../tasks/job-runs.ts'
-import { isStoppingWriter } from '../tasks/shared-places.ts'
-import { awaitedPredecessors } from '../tasks/waiting-successor.ts'
+import type { StoreEvent, StoreView } from '../store/types.ts'
 import { Attachments } from './attachments.ts'
+import { changedAssignments } from './changed-assignments.ts'
 import { ClockWatch } from './clock-watch.ts'
 import { CloneGuard } from './clone-guard.ts'
 import { clusterMessage, concernsWorkers, KeptImages, managerAddresses } from './cluster-message.ts'
@@ -39,33 +28,23 @@ import { DataPlaneDispatch, withDataPath } from './data-plane-dispatch.ts'
 import { Departures } from './departures.ts'
 import { describedNode } from './described-node.ts'
 import { DriverSecrets } from './driver-secrets.ts'
+import { type Goodbye, Handshakes, type Hello, hostOf, type SessionHost, type SessionMessage } from './handshakes.ts'
 import { heartbeatPace } from './heartbeat-pace.ts'
-import { explainedForOldWorker } from './image-sources.ts'
 import { type ImageCopier, ImageSupply } from './image-supply.ts'
 import { Liveness } from './liveness.ts'
 import { NextImageDispatch } from './next-image-dispatch.ts'
 import { NodeWatch } from './node-watch.ts'
 import { type NodeChange, NodeWrites } from './node-writes.ts'
-import { withoutEarlyRunning } from './older-early-check.ts'
 import { SMALL_UP_TO } from './peer-directory.ts'
 import { ReturningWorkers } from './returning-workers.ts'
 import type { SecretDrivers } from './secret-request.ts'
 import { Session, type SessionStart } from './session.ts'
 import type { SiteFeed, SiteFeedOptions } from './site-feed.ts'
+import { storeStatuses } from './store-statuses.ts'
 import { StreamBroker } from './stream-broker.ts'
 import { UnresumedServices } from './unresumed-services.ts'
 import { WatchedSources } from './watched-sources.ts'
-import { parseWorkerMessage } from './worker-message.ts'
 
-/**
- * A `hello` takes some milliseconds to handle, and hundreds may arrive at once. So they are queued and handled in slices of `sliceMs`.
- * While more than `crowdedAbove` are queued, the session gate admits no further workers.
- */
-const HELLOS = { sliceMs: 30, crowdedAbove: 32 } as const
-const CHANGES_PER_TRANSACTION = 100
-
-type Hello = Extract<WorkerMessage, { kind: 'hello' }>
-type Goodbye = Extract<WorkerMessage, { kind: 'goodbye' }>
 type Heartbeat = Extract<WorkerMessage, { kind: 'heartbeat' }>
 
 export interface DispatcherOptions extends LoopOptions {
@@ -103,9 +82,7 @@ export class Dispatcher {
   readonly #writes: NodeWrites
   readonly #watch: NodeWatch
   readonly clocks: ClockWatch
-  /** connections whose `hello` is not answered yet */
-  readonly #awaitingWelcome = new Set<Connection>()
-  readonly #hellos: SlicedQueue
+  readonly #handshakes: Handshakes
   readonly #returning: ReturningWorkers
   #scope: Scope | undefined
 
@@ -115,7 +92,6 @@ export class Dispatcher {
     this.#view = options.view
     this.#clock = options.clock
     this.#log = options.log
-    this.#hellos = new SlicedQueue(options.clock, HELLOS.sliceMs)
     this.#returning = new ReturningWorkers(options.clock)
     this.#writes = new NodeWrites(options)
     this.#liveness = new Liveness(() => this.heartbeatMs)
@@ -141,6 +117,7 @@ export class Dispatcher {
       heartbeatMs: () => this.heartbeatMs,
       write: (nodeId, change) => void this.#write(nodeId, change, () => {}),
     })
+    this.#handshakes = new Handshakes({ ...options, clones: this.#clones, departures: this.#departures })
     this.#watch = new NodeWatch({
       ...options,
       sessions: this.#sessions,
@@ -182,7 +159,7 @@ export class Dispatcher {
 
   /** Whether further workers should wait before they connect. */
   get isCrowded(): boolean {
-    return this.#hellos.size > HELLOS.crowdedAbove
+    return this.#handshakes.isCrowded
   }
 
   /**
@@ -231,9 +208,8 @@ export class Dispatcher {
       this.#clones.clear()
       const reason = 'this manager is no longer the leader'
       for (const session of this.#sessions.values()) session.close(SESSION_CLOSE.leadershipLost, reason)
-      for (const connection of this.#awaitingWelcome) connection.close(SESSION_CLOSE.leadershipLost, reason)
+      this.#handshakes.closeAll(reason)
       this.#sessions.clear()
-      this.#awaitingWelcome.clear()
       this.#returning.clear()
       this.#departures.clear()
       this.#dataPlane.clear()
@@ -265,72 +241,13 @@ export class Dispatcher {
       connection.close(SESSION_CLOSE.leadershipLost, 'this manager is not the leader')
       return
     }
-    let session: Session | undefined
-    let hello: Hello | undefined
-    let goodbye: Goodbye | undefined
-    let ended = false
-    const helloTimer = this.#clock.setTimer(TIMES.helloMs, () =>
-      connection.close(SESSION_CLOSE.malformed, 'no hello came'),
-    )
-    this.#awaitingWelcome.add(connection)
-    const handle = (work: () => void): void => {
-      // A closed connection may still deliver messages.
-      if (ended || scope !== this.#scope || (session && this.#sessions.get(nodeId) !== session)) return
-      try {
-        work()
-      } catch (error) {
-        this.#log.warn({ nodeId, error: errorMessage(error) }, 'session refused')
-        connection.close(SESSION_CLOSE.malformed, errorMessage(error).slice(0, 100))
-      }
+    const host: SessionHost = {
+      isCurrent: (session) => scope === this.#scope && (!session || this.#sessions.get(nodeId) === session),
+      register: (hello) => this.#register(nodeId, connection, hello),
+      receive: (session, message) => this.#receive(scope, session, message),
+      ended: (session, goodbye) => this.#ended(session, goodbye),
     }
-    const addressOr = (given: string): string => given || hostOf(connection.remoteAddress)
-    const admit = (): void =>
-      handle(() => {
-        this.#awaitingWelcome.delete(connection)
-        if (hello) session ??= this.#register(nodeId, connection, hello)
-        hello = undefined
-      })
-    const register = (): void =>
-      handle(() => {
-        if (hello && !session)
-          this.#clones.evaluate({ nodeId, connection, runId: hello.runId, address: addressOr(hello.address), admit })
-      })
-    const receive = (message: WorkerMessage): void => {
-      if (message.kind === 'hello') {
-        helloTimer.cancel()
-        hello ??= message
-        this.#hellos.add(register)
-      } else if (message.kind === 'witness') {
-        helloTimer.cancel()
-        this.#awaitingWelcome.delete(connection)
-        this.#departures.witnessReported(nodeId, connection, message.sequence, message.testimony)
-      } else if (message.kind === 'present') this.#clones.answered(connection, message)
-      else if (message.kind === 'clone') {
-        // A clone behind a NAT advertises the original machine's address. In that case, record the address that its connection comes from.
-        const isOwn = message.address !== this.#view.get('node', nodeId)?.status.address
-        this.#clones.reported(nodeId, addressOr(isOwn ? message.address : ''))
-      } else if (message.kind === 'managers') sendRedirect(connection, undefined, this.#view)
-      else if (!session) throw new CodedError('MALFORMED', 'a session begins with hello')
-      else if (message.kind === 'goodbye') goodbye = message
-      else this.#receive(scope, session, message)
-    }
-    const onMessage = (bytes: Uint8Array): void => {
-      if (this.#hellos.delete(register)) register()
-      handle(() => receive(parseWorkerMessage(bytes)))
-    }
-    connection.listen({
-      onMessage,
-      onClose: () => {
-        ended = true
-        this.#hellos.delete(register)
-        helloTimer.cancel()
-        this.#awaitingWelcome.delete(connection)
-        this.#departures.closed(nodeId, connection)
-        if (session) this.#ended(session, goodbye)
-        this.#clones.closed(nodeId, connection)
-      },
-    })
-    if (first) onMessage(first)
+    this.#handshakes.accept(nodeId, connection, host, first)
   }
 
   #ended(session: Session, goodbye: Goodbye | undefined): void {
@@ -418,8 +335,9 @@ export class Dispatcher {
       clock,
     })
     this.#sessions.set(nodeId, session)
-    // In a large cluster, the assignments of a returning worker may be sent later, but only if the node had no session before this one.
-    // Only for such a node do stopping tasks wait until it has its assignments and confirms their withdrawal (withdrawals.ts).
+    // In a large cluster, the assignments of a returning worker may be sent later, but only if the node was missing until now. Tasks that
+    // stop elsewhere wait for a missing node until it has its assignments and confirms their withdrawal (withdrawals.ts). They do not wait
+    // like that for other nodes, so a delay there could leave the node sending connections to a task that has stopped.
     const wasMissing = !before && this.#liveness.isMissing(nodeId) && !node.awayUntil
     const isResumed = this.#isLarge && hello.mayWait === true && wasMissing
     this.#liveness.heard(nodeId, clock.nowMs())
@@ -470,11 +388,7 @@ export class Dispatcher {
     this.#log.info({ nodeId, sessionId: session.id, address }, 'node registered')
   }
 
-  #receive(
-    scope: Scope,
-    session: Session,
-    message: Exclude<WorkerMessage, { kind: 'hello' | 'goodbye' | 'witness' | 'present' | 'clone' | 'managers' }>,
-  ): void {
+  #receive(scope: Scope, session: Session, message: SessionMessage): void {
     const { nodeId } = session
     const nowMs = this.#clock.nowMs()
     this.#watch.heard(nodeId, nowMs)
@@ -521,7 +435,7 @@ export class Dispatcher {
         void this.#write(nodeId, (node) => describedNode(node, message.description, formatTime(this.#clock.wallMs())))
         break
       case 'status':
-        scope.spawn('status', async () => this.#report(session, message))
+        scope.spawn('status', async () => storeStatuses(this.#options, session, message))
         break
     }
   }
@@ -535,32 +449,6 @@ export class Dispatcher {
     const pauseMs = isAnswered ? session.pace?.nextMs : session.pace?.quietMs
     if (pauseMs) this.#liveness.rests(session.nodeId, nowMs + restMs(pauseMs))
     this.#departures.beats(session)
-  }
-
-  /**
-   * Stores the statuses that a worker reports of its own tasks, then acknowledges the report. Without an
-   * acknowledgement, the worker repeats the report.
-   */
-  async #report(session: Session, message: Extract<WorkerMessage, { kind: 'status' }>): Promise<void> {
-    const level = this.#view.get('node', session.nodeId)?.olderLevel ?? OWN_FEATURE_LEVEL
-    const changes = message.updates.flatMap(({ taskId, status }): readonly Change[] => {
-      const task = this.#view.get('task', taskId)
-      if (task?.nodeId !== session.nodeId) return []
-      const told = level < LEVELS.builtImages ? explainedForOldWorker(task, status) : status
-      return [
-        { kind: 'task-status', taskId, status: level < LEVELS.earlyTraffic ? withoutEarlyRunning(task, told) : told },
-      ]
-    })
-    const parts: Change[][] = []
-    for (let at = 0; at < changes.length; at += CHANGES_PER_TRANSACTION) {
-      parts.push(changes.slice(at, at + CHANGES_PER_TRANSACTION))
-    }
-    try {
-      await Promise.all(parts.map((part) => this.#options.proposer.propose(part)))
-      session.send({ kind: 'status-ack', sequence: message.sequence })
-    } catch (error) {
-      this.#log.warn({ nodeId: session.nodeId, code: errorCode(error) }, 'could not store reported task statuses')
-    }
   }
 
   /**
@@ -582,20 +470,12 @@ export class Dispatcher {
     this.#dataPlane.observe(events)
     this.#sites.observe(events)
     this.#nextImages.observe(events)
+    const isDelayed = ({ nodeId, id }: Pick<Task, 'id' | 'nodeId'>): boolean => this.#dataPlane.holdsBack(nodeId, id)
     for (const event of events) {
-      for (const object of [event.old, event.new]) {
-        if (object?.kind !== 'task') continue
-        for (const { nodeId, id } of [object, ...awaitedPredecessors(this.#view, object)])
-          if (nodeId && !this.#dataPlane.holdsBack(nodeId, id)) this.#tell(nodeId, id)
-      }
+      for (const { nodeId, id } of changedAssignments(this.#view, event, isDelayed)) this.#tell(nodeId, id)
       if (event.objectKind === 'task') this.#secrets.taskChanged(event.id)
       if (event.objectKind === 'node') clusterChanged = this.#nodeChanged(event) || clusterChanged
       if (event.objectKind === 'cluster') clusterChanged = concernsWorkers(event) || clusterChanged
-      if (event.objectKind === 'service') {
-        this.#serviceChanged(event)
-        this.#dependenciesChanged(event)
-        this.#specChanged(event)
-      }
     }
     // A new ingress network may no longer overlap with a route of a node. Nodes do not report their routes again for that, so check the
     // stored reports again.
@@ -632,54 +512,9 @@ export class Dispatcher {
     return before?.manager?.address !== after?.manager?.address
   }
 
-  /** If the service's registry login has changed, sends it to the nodes with tasks of the service. */
-  #serviceChanged(event: StoreEvent): void {
-    const before = event.old?.kind === 'service' ? loginOfTasks(event.old) : ''
-    const after = event.new?.kind === 'service' ? loginOfTasks(event.new) : ''
-    if (before === after) return
-    for (const task of this.#view.tasksOfService(event.id)) this.#tell(task.nodeId, task.id)
-  }
-
-  /** An assignment says whether another service awaits the task's completion, and that service may come later than the task. */
-  #dependenciesChanged({ old, new: next }: StoreEvent): void {
-    const [before, after] = [old, next].map((one) => (one?.kind === 'service' ? one.spec.Labels : undefined))
-    if (before?.[DEPENDS_ON_LABEL] === after?.[DEPENDS_ON_LABEL]) return
-    for (const { service, condition } of [before, after].flatMap(dependenciesOf)) {
-      const awaited = condition === 'completed' && this.#view.byName('service', service)
-      for (const { nodeId, id } of awaited ? this.#view.tasksOfService(awaited.id) : [])
-        if (!this.#dataPlane.holdsBack(nodeId, id)) this.#tell(nodeId, id)
-    }
-  }
-
-  /** An assignment has the service's present database label. That of a stopping task also says which data it shares, which depends on the spec. */
-  #specChanged(event: StoreEvent): void {
-    const { old, next } = objectsOf(event, 'service')
-    if (old?.specVersion === next?.specVersion) return
-    const hasNewRole = old?.spec.Labels?.[DATABASE_LABEL] !== next?.spec.Labels?.[DATABASE_LABEL]
-    const tasks = this.#view.tasksOfService(event.id)
-    for (const { nodeId, id } of hasNewRole ? tasks : tasks.filter(isStoppingWriter))
-      if (!this.#dataPlane.holdsBack(nodeId, id)) this.#tell(nodeId, id)
-  }
-
   #sendCluster(session: Session, node: Node): void {
     session.send(clusterMessage(this.#view, node, this.#keptImages.names, this.#bindSources.lists, this.#unresumed.ids))
   }
-}
-
-function hostOf(remoteAddress: string): string {
-  return remoteAddress.slice(0, remoteAddress.lastIndexOf(':'))
-}
-
-/** Tells a worker that has connected to a follower where the leader is, and closes the connection. */
-export function redirect(connection: Connection, leader: ManagerAddress | undefined, view: StoreView): void {
-  connection.listen({ onMessage: () => {}, onClose: () => {} })
-  sendRedirect(connection, leader, view)
-  connection.close(SESSION_CLOSE.leadershipLost, 'this manager is not the leader')
-}
-
-function sendRedirect(connection: Connection, leader: ManagerAddress | undefined, view: StoreView): void {
-  const message = { kind: 'redirect', leader, managers: managerAddresses(view) } as const
-  connection.send(encode([DISPATCHER_PROTOCOL_VERSION, message]))
 }
 
 function withLevel({ olderLevel: _before, ...node }: Node, featureLevel: number): Node {

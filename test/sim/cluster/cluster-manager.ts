@@ -11,7 +11,8 @@ import type { SeededRandom } from '../../../src/lib/random.ts'
 import type { Clock } from '../../../src/lib/time/clock.ts'
 import type { Access, authorizeNode } from '../../../src/manager/ca/authorize.ts'
 import { ConsensusMember, type MemberCall, type MemberCallRequest } from '../../../src/manager/consensus-member.ts'
-import { Manager, nodeOfRaftId } from '../../../src/manager/manager.ts'
+import { Manager } from '../../../src/manager/manager.ts'
+import { nodeOfRaftId } from '../../../src/manager/membership/node-of-raft-id.ts'
 import { ConnectionRaftTransport, RAFT_PATH, RAFT_SNAPSHOT_PATH } from '../../../src/raft/connection-raft-transport.ts'
 import type { RaftConfig } from '../../../src/raft/raft-node-types.ts'
 import { RaftStorage } from '../../../src/raft/raft-storage.ts'
@@ -201,9 +202,9 @@ export class ManagerPart {
   async #serveMember(connection: Connection, request: unknown): Promise<unknown> {
     const { what, ...rest } = request as MemberQuestion
     const member = { ...rest, nodeId: connection.peer?.nodeId ?? '' }
-    if (what === 'add') await this.manager.addMember(member)
-    else if (what === 'leave') await this.manager.releaseMember(member)
-    else await this.manager.refreshMember(member)
+    if (what === 'add') await this.manager.members.add(member)
+    else if (what === 'leave') await this.manager.members.release(member)
+    else await this.manager.members.refresh(member)
     return {}
   }
 

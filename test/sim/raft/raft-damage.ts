@@ -23,7 +23,7 @@ export function damageOf(seed: number): DamageKind {
   return kinds[new SeededRandom(seed).fork().below(kinds.length)]!
 }
 
-/** The next step, in the order of `Manager.addMember`; undefined when `fresh` has taken the place of `damaged`. */
+/** The next step, in the order of `RaftMembers.add`; undefined when `fresh` has taken the place of `damaged`. */
 export function replacementStep(conf: ConfState, damaged: RaftId, fresh: Member): ConfChangeStep | undefined {
   if (conf.members.some(({ id }) => id === damaged)) return { kind: 'remove', id: damaged }
   if (conf.voters.includes(fresh.id)) return undefined
