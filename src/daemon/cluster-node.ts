@@ -10,9 +10,8 @@ import type { ManagerAddress } from '../api/manager-address.ts'
 import type { Task } from '../api/objects.ts'
 import type { NodeStatusJson } from '../api/observe/own-restarts.ts'
 import type { NodeDescription } from '../api/spec.ts'
-import { poll } from '../lib/async/poll.ts'
 import { Scope } from '../lib/async/scope.ts'
-import { CodedError, errorCode, errorMessage } from '../lib/errors.ts'
+import { errorCode, errorMessage } from '../lib/errors.ts'
 import type { Dialer } from '../lib/net/connection.ts'
 import { tlsPeerSockets } from '../lib/net/peer-sockets.ts'
 import { PeerClient } from '../lib/net/tls-request.ts'
@@ -66,6 +65,7 @@ import type { MembershipFacts } from './metrics/sampler.ts'
 import { parseEngineAddress } from './options.ts'
 import { imageCommands } from './peer-images.ts'
 import { DriverPlugins } from './plugins/driver-plugins.ts'
+import { Rejoin } from './rejoin.ts'
 import { swarmdProgram } from './resume-command.ts'
 
 export interface ClusterNodeOptions extends Machine {
@@ -80,10 +80,6 @@ export interface ClusterNodeOptions extends Machine {
 }
 
 const CLONE_CHECK_MS = 2000
-const REJOIN_CONNECT_MS = 5000
-const REJOIN_TIMEOUT_MS = 20_000
-const REJOIN_POLL_MS = 50
-const REJOIN_POLLS_PER_TRY = 40
 
 export class ClusterNode {
   readonly #options: ClusterNodeOptions
@@ -110,8 +106,7 @@ export class ClusterNode {
   /** the advertised IP address */
   readonly address: string
   #lostAddress: string | undefined
-  /** The manager that `rejoin` is connecting to; undefined while no rejoin is in progress. */
-  #rejoiningAt: ManagerAddress | undefined
+  readonly #rejoin: Rejoin
   #isRemoved = false
   #taskSocket: TaskSocketKind = 'swarmd'
   #hasLiveRestore = true
@@ -267,6 +262,13 @@ export class ClusterNode {
       attachmentsInUse: () => this.attachments.inUse(),
       onAssigned: () => this.attachments.resendStates(),
     })
+    this.#rejoin = new Rejoin({
+      node: this,
+      agent: this.#agent,
+      renewer: this.#renewer,
+      isRemoved: () => this.#isRemoved,
+      clock,
+    })
     this.#builtImages = new BuiltImageSweep({
       engine: new EngineClient(engine),
       needed: () => this.#keptImages && [...this.#keptImages, ...this.#agent.taskImages()],
@@ -306,7 +308,7 @@ export class ClusterNode {
 
   /** Addresses of managers. The manager that this node is connected to comes first. */
   get managers(): readonly ManagerAddress[] {
-    const first = this.#agent.connectedTo ?? this.#rejoiningAt
+    const first = this.#agent.connectedTo ?? this.#rejoin.target
     const known = this.#agent.managers
     const all = known.length > 0 ? known : this.#options.membership.managers
     return first ? [first, ...all.filter((manager) => manager.address !== first.address)] : all
@@ -351,49 +353,9 @@ export class ClusterNode {
     }
   }
 
-  /**
-   * Connects to a manager of this node's cluster at a new address.
-   * @throws {CodedError} MANAGER_KNOWN; CONNECTION_… if no manager of the cluster is there; NODE_REMOVED; JOIN_TIMEOUT
-   */
-  async rejoin(address: string): Promise<void> {
-    const { clock } = this.#options
-    const known = this.#agent.connectedTo
-    if (known) {
-      const isOnlyManager = this.managers.every(({ nodeId }) => nodeId === this.nodeId)
-      // The only manager is not made a worker here, because that would delete a state which may be newer than the backup.
-      const advice = isOnlyManager
-        ? `That is its own. If the cluster was restored at ${address}, this node runs a second one, with its own tasks. Save its state with "swarmctl swarm backup", run "swarmctl swarm leave --force" here and "swarmctl node rm --force ${this.nodeId}" there, and join again. Its volumes stay`
-        : 'If that is the wrong manager, stop it and try again'
-      throw new CodedError(
-        'MANAGER_KNOWN',
-        `this node is connected to the manager at ${known.address}, so it needs no rejoin. ${advice}`,
-      )
-    }
-    // The answer does not matter: the TLS handshake fails unless a manager of this cluster listens at the address.
-    const probe = { method: 'POST', path: '/ca/root', timeoutMs: REJOIN_CONNECT_MS }
-    const { message } = await this.client.request({ address }, probe)
-    message.resume()
-    this.#rejoiningAt = { nodeId: '', address }
-    try {
-      let looks = 0
-      const isAccepted = await poll(clock, { everyMs: REJOIN_POLL_MS, withinMs: REJOIN_TIMEOUT_MS }, () => {
-        if (this.#agent.connectedTo !== undefined) return true
-        if (this.#isRemoved)
-          throw new CodedError(
-            'NODE_REMOVED',
-            `the cluster at ${address} has removed this node, so its tasks have stopped. Its volumes stay. Run "swarmctl swarm leave", and join again`,
-          )
-        if (looks++ % REJOIN_POLLS_PER_TRY === 0) {
-          if (certificateOf(this.#identity.value).expiresMs <= clock.wallMs()) this.#renewer.requestRenewal()
-          this.#agent.tryManager(address)
-        }
-        return false
-      })
-      if (!isAccepted)
-        throw new CodedError('JOIN_TIMEOUT', `the manager at ${address} did not accept this node in time`)
-    } finally {
-      this.#rejoiningAt = undefined
-    }
+  /** See `Rejoin.run`. */
+  rejoin(address: string): Promise<void> {
+    return this.#rejoin.run(address)
   }
 
   /**
