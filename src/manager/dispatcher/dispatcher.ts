@@ -335,9 +335,9 @@ export class Dispatcher {
       clock,
     })
     this.#sessions.set(nodeId, session)
-    // In a large cluster, the assignments of a returning worker may be sent later, but only if the node was missing until now. Tasks that
-    // stop elsewhere wait for a missing node until it has its assignments and confirms their withdrawal (withdrawals.ts). They do not wait
-    // like that for other nodes, so a delay there could leave the node sending connections to a task that has stopped.
+    // In a large cluster, the assignments of a returning worker may be sent later, but only if its node had no session before this one.
+    // Stopping tasks wait for such a node until it has its assignments and confirms their withdrawal (withdrawals.ts). They do not wait
+    // like that for a node that replaces its session, so after a delay that node could send connections to a task that has stopped.
     const wasMissing = !before && this.#liveness.isMissing(nodeId) && !node.awayUntil
     const isResumed = this.#isLarge && hello.mayWait === true && wasMissing
     this.#liveness.heard(nodeId, clock.nowMs())
