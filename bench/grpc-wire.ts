@@ -3,7 +3,7 @@
  * own HTTP/2 client would take more processor time from etcd than the generator's HTTP/1 client takes from swarmd.
  */
 import type { Socket } from 'node:net'
-import type { Answer, Wire } from './load-generator.ts'
+import type { Answer, Wire } from './wire.ts'
 
 const TYPE = { data: 0, headers: 1, reset: 3, settings: 4, ping: 6, windowUpdate: 8 } as const
 const FLAG = { endStream: 1, ack: 1, endHeaders: 4 } as const

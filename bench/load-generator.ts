@@ -7,6 +7,7 @@
 import { connect, type Socket } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { GrpcWire, grpcMessage } from './grpc-wire.ts'
+import type { Answer, Wire } from './wire.ts'
 
 export interface LoadPlan {
   /** or an address, for a server without a unix socket */
@@ -37,18 +38,6 @@ export interface LoadResult {
   readonly firstError: string | undefined
   /** processor time of the generator itself */
   readonly cpuMs: number
-}
-
-export interface Answer {
-  readonly status: number
-  readonly body: Buffer
-}
-
-/** The protocol of one connection. */
-export interface Wire {
-  send(request: Buffer): void
-  /** Returns the answer if this chunk completes it, otherwise undefined. */
-  push(chunk: Buffer): Answer | undefined
 }
 
 function requestBytes({ method, path, body }: PlannedRequest): Buffer {
