@@ -2,6 +2,7 @@
 // connect`. The managers allocate the addresses, swarmd creates the networks on this node's engine, and then the engine gets the request
 // with these addresses and networks.
 
+import { tryJson } from '../../../lib/encoding/try-json.ts'
 import { CodedError, errorCode } from '../../../lib/errors.ts'
 import { randomName } from '../../../manager/control/services/random-name.ts'
 import { restoreOwnName } from '../../../overlay/driver/own-name.ts'
@@ -13,7 +14,7 @@ import { clusterNameOf } from '../../../worker/docker/part-names.ts'
 import type { EndpointSettings } from '../../../worker/docker/task-networks.ts'
 import type { Attached } from '../../../worker/network/attachments.ts'
 import type { EngineAnswer } from '../../engine/engine.ts'
-import { asList, asObject, asText, type JsonObject, parseJson } from '../../engine/engine-json.ts'
+import { asList, asObject, asText, type JsonObject } from '../../engine/engine-json.ts'
 import { type NetworkPart, networkPartOf, noSuchNetwork } from '../../engine/network-parts.ts'
 import type { AttachmentAccess, NetworkAccess } from '../cluster-access.ts'
 import { type Call, sendEmpty, sendJsonText, sendText } from '../http/call.ts'
@@ -61,7 +62,7 @@ function isUserDefined(mode: string): boolean {
 
 async function create(server: Server, spares: SpareNameServers, call: Call): Promise<void> {
   const attachments = server.cluster.attachments()
-  const sent = asObject(parseJson(call.body.toString('utf8')))
+  const sent = asObject(tryJson(call.body.toString('utf8')))
   const body = await withClusterSocket(sent, server.plainSocket)
   const host = asObject(body.HostConfig)
   const mode = asText(host.NetworkMode)
@@ -105,7 +106,7 @@ async function create(server: Server, spares: SpareNameServers, call: Call): Pro
       NetworkingConfig: { EndpointsConfig: { [first]: settings.get(first) ?? {} } },
     }
     const answer = await createNamed(server, call, { body: rewritten, name, isChosen: given === '' })
-    const id = asText(asObject(parseJson(answer.body)).Id)
+    const id = asText(asObject(tryJson(answer.body)).Id)
     for (const [network, value] of settings) {
       if (network === first || answer.status !== 201) continue
       const connected = await connectTo(server, network, { Container: id, EndpointConfig: value })
@@ -134,7 +135,7 @@ async function createNamed(
 }
 
 async function connect(server: Server, egress: ContainerEgress, call: Call): Promise<void> {
-  const answer = await connectToCluster(server, egress, call.id, asObject(parseJson(call.body.toString('utf8'))))
+  const answer = await connectToCluster(server, egress, call.id, asObject(tryJson(call.body.toString('utf8'))))
   if (answer) passOn(call, answer)
   else await passThrough(server.engine, call.request, call.response, call.body)
 }
@@ -219,7 +220,7 @@ async function disconnect(server: Server, egress: ContainerEgress, call: Call): 
     await passThrough(server.engine, call.request, call.response, call.body)
     return
   }
-  const body = asObject(parseJson(call.body.toString('utf8')))
+  const body = asObject(tryJson(call.body.toString('utf8')))
   const network = part?.engineId ?? encodeURIComponent(call.id)
   const answer = await server.engine.post(
     await server.engine.versionedPath(call.version, `/networks/${network}/disconnect`),
