@@ -5,9 +5,10 @@ import { taskSocketOf } from '../../api/cluster-settings.ts'
 import { type DiskPressure, pressureText } from '../../api/disk-pressure.ts'
 import { CLUSTER_HEADER, NO_LEADER_HEADER } from '../../api/rbac/api-address.ts'
 import { CLUSTER } from '../../api/settings/cluster.ts'
+import { tryJson } from '../../lib/encoding/try-json.ts'
 import { encodeClusterInfo } from '../../manager/render/render.ts'
 import { NEWEST_MINOR, OLDEST_MINOR, versionText } from '../engine/api-version.ts'
-import { asList, asObject, type JsonObject, parseJson } from '../engine/engine-json.ts'
+import { asList, asObject, type JsonObject } from '../engine/engine-json.ts'
 import { streamScopedEvents } from './cluster/status/scoped-events.ts'
 import { enginesSwarmProblem } from './cluster/swarm/swarm-routes.ts'
 import type { DiskAccess } from './cluster-access.ts'
@@ -61,7 +62,7 @@ async function fromEngine({ engine }: Server, call: Call, path: string) {
   const asked = async () => engine.get(await engine.versionedPath(call.version, path))
   const answer = await unlessAbsent(call.state(), asked)
   if (answer === undefined) return {}
-  const body = parseJson(answer.body)
+  const body = tryJson(answer.body)
   if (answer.status === 200 && body !== undefined) return asObject(body)
   sendAnswer(call, answer)
   return undefined

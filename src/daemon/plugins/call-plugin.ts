@@ -3,10 +3,11 @@
 import { readFile } from 'node:fs/promises'
 import { type RequestOptions, request } from 'node:http'
 import { request as requestTls } from 'node:https'
+import { tryJson } from '../../lib/encoding/try-json.ts'
 import { CodedError, errorMessage } from '../../lib/errors.ts'
 import { readAnswer, responseTo } from '../../lib/net/http-exchange.ts'
 import type { Clock } from '../../lib/time/clock.ts'
-import { asObject, asText, parseJson } from '../engine/engine-json.ts'
+import { asObject, asText } from '../engine/engine-json.ts'
 import type { PluginAddress } from './find-plugin.ts'
 
 const MEDIA_TYPE = 'application/vnd.docker.plugins.v1.2+json'
@@ -40,7 +41,7 @@ export async function callPlugin(
       signal: AbortSignal.any([signal, over.signal]),
     })
     const { status, body: text } = await readAnswer(await responseTo(outgoing, JSON.stringify(body)), MAX_ANSWER_BYTES)
-    const answer = parseJson(text)
+    const answer = tryJson(text)
     if (status !== 200) throw pluginError(asText(asObject(answer).Err) || `${path} answers ${status}: ${text.trim()}`)
     if (answer === undefined) throw pluginError(`${path} answered with invalid JSON`)
     return answer

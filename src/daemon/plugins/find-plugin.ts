@@ -2,10 +2,11 @@
 
 import { readdir, readFile, stat } from 'node:fs/promises'
 import { join } from 'node:path'
+import { tryJson } from '../../lib/encoding/try-json.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import { type Clock, sleep } from '../../lib/time/clock.ts'
 import type { Engine } from '../engine/engine.ts'
-import { asList, asObject, asText, type JsonObject, parseJson } from '../engine/engine-json.ts'
+import { asList, asObject, asText, type JsonObject } from '../engine/engine-json.ts'
 
 export interface PluginPlaces {
   /** folder with NAME.sock or NAME/NAME.sock; the socket of a managed plugin is in a subfolder with the plugin's id */
@@ -133,7 +134,7 @@ async function readIfThere(path: string): Promise<string | undefined> {
 }
 
 function fromJson(path: string, text: string): PluginAddress {
-  const { Addr, TLSConfig } = asObject(parseJson(text))
+  const { Addr, TLSConfig } = asObject(tryJson(text))
   const tls = asObject(TLSConfig)
   const caFile = asText(tls.CAFile)
   return {

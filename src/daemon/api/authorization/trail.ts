@@ -5,13 +5,13 @@
 import type { IncomingMessage } from 'node:http'
 import { type AuditedObject, type AuditRecord, storedRecord } from '../../../api/audit.ts'
 import { httpStatus } from '../../../api/error-status.ts'
+import { tryJson } from '../../../lib/encoding/try-json.ts'
 import { CodedError, errorCode } from '../../../lib/errors.ts'
 import type { Random } from '../../../lib/random.ts'
 import type { Clock } from '../../../lib/time/clock.ts'
 import { changedObjects } from '../../../manager/audit/audited-objects.ts'
 import { type AuditedRequest, auditedProposer, doneRecord } from '../../../manager/audit/audited-proposer.ts'
 import type { Proposer } from '../../../manager/store/types.ts'
-import { parseJson } from '../../engine/engine-json.ts'
 import type { Recorder } from '../audit/recorder.ts'
 import type { AuthorizedRequest, IncomingRequest, NamedRequest } from '../http/authorized-request.ts'
 import { asksForRetry, readBody } from '../http/call.ts'
@@ -176,6 +176,6 @@ export async function readExecBody(
 ): Promise<Buffer | undefined> {
   if (name.path !== '/containers/{id}/exec') return undefined
   const body = await readBody(request)
-  trail.runs(parseJson(body.toString('utf8')))
+  trail.runs(tryJson(body.toString('utf8')))
   return body
 }

@@ -1,11 +1,12 @@
 // Lists and inspects the engine's containers. Their networks are shown with the names and ids that they have in the cluster.
 
 import { SECRET_VARIABLES_LABEL } from '../../../api/secret-variables.ts'
+import { tryJson } from '../../../lib/encoding/try-json.ts'
 import { SecretMask } from '../../../lib/text/secret-mask.ts'
 import { filterText, parseFilters } from '../../../manager/control/filters.ts'
 import { HIDDEN } from '../../../manager/rbac/hidden-values.ts'
 import { TASK_ID_LABEL } from '../../../worker/docker/container-body.ts'
-import { asList, asObject, asText, type JsonObject, parseJson } from '../../engine/engine-json.ts'
+import { asList, asObject, asText, type JsonObject } from '../../engine/engine-json.ts'
 import type { NetworkParts } from '../../engine/network-parts.ts'
 import { type Call, sendAnswer, sendJson } from '../http/call.ts'
 import { nodeRoute, type Route } from '../http/router.ts'
@@ -33,7 +34,7 @@ async function list(server: ServerContext, exposed: ExposedPorts, call: Call): P
   const query = withTaskFilter(call.query)
   const search = await engineSearch(server.parts, { query, search: query === call.query ? call.search : `?${query}` })
   const answer = await server.engine.get(`${path}${search}`)
-  const containers = answer.status === 200 ? asList(parseJson(answer.body)).map(asObject) : []
+  const containers = answer.status === 200 ? asList(tryJson(answer.body)).map(asObject) : []
   const wanted = tasksExcluded(call.query) ? withoutTasks(containers, call.query) : containers
   const names = await namesOf(server, call, wanted.flatMap(networkIdsOf))
   const shown = await Promise.all(
@@ -94,7 +95,7 @@ function withoutTasks(containers: readonly JsonObject[], query: URLSearchParams)
 async function inspect(server: ServerContext, call: Call): Promise<void> {
   const path = await server.engine.versionedPath(call.version, `/containers/${encodeURIComponent(call.id)}/json`)
   const answer = await server.engine.get(`${path}${call.search}`)
-  const container = answer.status === 200 ? asObject(parseJson(answer.body)) : {}
+  const container = answer.status === 200 ? asObject(tryJson(answer.body)) : {}
   const names = await namesOf(server, call, networkIdsOf(container))
   const named = withoutSecretValues(shownContainer(container, names))
   const isExposed = asObject(container.State).Running === true && isOnCluster(container, names)

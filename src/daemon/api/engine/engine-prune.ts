@@ -1,12 +1,13 @@
 // Prunes the engine's own networks, but not the local networks that the engine has for cluster networks.
 
 import { refusal } from '../../../api/validation/refusal.ts'
+import { tryJson } from '../../../lib/encoding/try-json.ts'
 import { durationMs, hasDays } from '../../../lib/go-text/units.ts'
 import { parseTime } from '../../../lib/time/clock.ts'
 import { hasLabels, parseFilters } from '../../../manager/control/filters.ts'
 import { NETWORK_ID_KEY } from '../../../overlay/records/driver-options.ts'
 import type { EngineAnswer } from '../../engine/engine.ts'
-import { asList, asObject, asText, parseJson } from '../../engine/engine-json.ts'
+import { asList, asObject, asText } from '../../engine/engine-json.ts'
 import { type Call, parameter } from '../http/call.ts'
 import type { ServerContext } from '../server-context.ts'
 
@@ -30,7 +31,7 @@ export async function pruneEngineNetworks({ engine, clock }: ServerContext, call
   const listing = await engine.get(path)
   if (listing.status !== 200) return listing
   const removed: string[] = []
-  for (const { Id, Name, Labels, Created, ConfigOnly, Scope } of asList(parseJson(listing.body)).map(asObject)) {
+  for (const { Id, Name, Labels, Created, ConfigOnly, Scope } of asList(tryJson(listing.body)).map(asObject)) {
     const labels = Object.fromEntries(Object.entries(asObject(Labels)).map(([key, value]) => [key, asText(value)]))
     const isSpared = NETWORK_ID_KEY in labels || ConfigOnly === true || Scope === 'swarm'
     const isAsked = hasLabels(filters, 'label', labels) && !hasLabels(filters, 'label!', labels)

@@ -3,11 +3,12 @@
 import type { ClientRequest, IncomingMessage } from 'node:http'
 import { refusal } from '../../../api/validation/refusal.ts'
 import { untilAborted } from '../../../lib/async/scope.ts'
+import { tryJson } from '../../../lib/encoding/try-json.ts'
 import { sleep } from '../../../lib/time/clock.ts'
 import { type ClusterEvent, encodeEvent, matchesEvent } from '../../../manager/control/events/events.ts'
 import { type Filters, parseFilters } from '../../../manager/control/filters.ts'
 import type { Engine } from '../../engine/engine.ts'
-import { asObject, asText, parseJson } from '../../engine/engine-json.ts'
+import { asObject, asText } from '../../engine/engine-json.ts'
 import type { EventHub } from '../event-hub.ts'
 import { breakOff, type Call, parameter, sendAnswer } from '../http/call.ts'
 import { eventFormat } from '../http/event-format.ts'
@@ -153,7 +154,7 @@ export function opened(engine: Engine, outgoing: ClientRequest): Promise<Incomin
  * left out.
  */
 async function shownLines(server: ServerContext, call: Call, lines: readonly string[]): Promise<readonly string[]> {
-  const concerned = lines.map((line) => (OURS.test(line) ? asObject(parseJson(line)) : undefined))
+  const concerned = lines.map((line) => (OURS.test(line) ? asObject(tryJson(line)) : undefined))
   const ids = concerned.flatMap((event) => (event?.Type === 'network' ? [asText(asObject(event.Actor).ID)] : []))
   const names = await namesOf(server, call, ids)
   return lines.flatMap((line, at) => {

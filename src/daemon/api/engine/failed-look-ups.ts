@@ -4,10 +4,11 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { isOnlyLocal } from '../../../api/images/deployed-digest.ts'
 import { LOGIN_HEADER, paddedLogin } from '../../../api/registry-login.ts'
+import { tryJson } from '../../../lib/encoding/try-json.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import { unlessRefused } from '../../../worker/docker/docker-over.ts'
 import type { Engine } from '../../engine/engine.ts'
-import { asList, asObject, asText, parseJson } from '../../engine/engine-json.ts'
+import { asList, asObject, asText } from '../../engine/engine-json.ts'
 import type { AuthorizedRequest } from '../http/authorized-request.ts'
 import { type Call, sendText } from '../http/call.ts'
 
@@ -39,7 +40,7 @@ export class FailedLookUps {
     const sent = typeof login === 'string' ? { [LOGIN_HEADER]: paddedLogin(login) } : {}
     const { status, body } = await this.#engine.get(await this.#engine.versionedUrl(url), 'GET', gone.signal, sent)
     if (status >= 400 && !(await this.#hasOnlyLocal(image, gone.signal))) {
-      const cause = asText(asObject(parseJson(body)).message) || `status ${status}`
+      const cause = asText(asObject(tryJson(body)).message) || `status ${status}`
       this.#failures.set(socket, { image, cause: cause.slice(0, CAUSE_CHARACTERS) })
     }
     sendText({ response }, status, 'application/json', body)

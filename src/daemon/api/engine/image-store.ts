@@ -7,12 +7,13 @@ import { pipeline } from 'node:stream/promises'
 import { isDeepStrictEqual } from 'node:util'
 import type { FoundImage } from '../../../api/images/commands.ts'
 import { fingerprint, type ImageContent, inspectedContent } from '../../../api/images/image-content.ts'
+import { tryJson } from '../../../lib/encoding/try-json.ts'
 import { CodedError, errorMessage } from '../../../lib/errors.ts'
 import { responseTo } from '../../../lib/net/http-exchange.ts'
 import { parseTime } from '../../../lib/time/clock.ts'
 import { isEngineError, unlessRefused } from '../../../worker/docker/docker-over.ts'
 import type { Engine } from '../../engine/engine.ts'
-import { asList, asObject, asText, type JsonObject, parseJson } from '../../engine/engine-json.ts'
+import { asList, asObject, asText, type JsonObject } from '../../engine/engine-json.ts'
 
 export interface EngineImage extends ImageContent {
   readonly id: string
@@ -152,7 +153,7 @@ export async function loadImage(engine: Engine, archive: Readable): Promise<read
 
 async function loadedNames(incoming: IncomingMessage): Promise<readonly string[]> {
   const text = await textOf(incoming)
-  const lines = text.split('\n').map((line) => asObject(parseJson(line)))
+  const lines = text.split('\n').map((line) => asObject(tryJson(line)))
   const problem = lines
     // containerd's store reports a layer that it could not unpack, on a full disk for example, only as progress.
     .map(

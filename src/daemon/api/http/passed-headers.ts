@@ -2,8 +2,9 @@
 
 import type { IncomingHttpHeaders } from 'node:http'
 import type { Caller, Identity } from '../../../api/rbac/caller.ts'
+import { tryJson } from '../../../lib/encoding/try-json.ts'
 import { CodedError } from '../../../lib/errors.ts'
-import { asObject, parseJson } from '../../engine/engine-json.ts'
+import { asObject } from '../../engine/engine-json.ts'
 import { decodePart } from './router.ts'
 
 /**
@@ -23,7 +24,7 @@ export function managerCaller(from: string, node: string): Caller {
 
 /** @throws {CodedError} FORBIDDEN, also for a kind of identity that only a later version knows */
 export function parseCaller(header: string): Caller {
-  const { identity, from, node, as } = asObject(parseJson(decodePart(header)))
+  const { identity, from, node, as } = asObject(tryJson(decodePart(header)))
   const known = identityOf(identity)
   if (known && typeof from === 'string' && typeof node === 'string' && (as === undefined || typeof as === 'string')) {
     return { identity: known, from, node, ...(as !== undefined && { as }) }

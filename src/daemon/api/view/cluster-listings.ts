@@ -3,10 +3,11 @@
 
 import type { ServerResponse } from 'node:http'
 import type { Node } from '../../../api/objects.ts'
+import { tryJson } from '../../../lib/encoding/try-json.ts'
 import type { StoreView } from '../../../manager/store/types.ts'
 import { TASK_ID_LABEL } from '../../../worker/docker/container-body.ts'
 import { PEER_MINOR, type Target } from '../../engine/api-version.ts'
-import { asList, asObject, asText, type JsonObject, parseJson } from '../../engine/engine-json.ts'
+import { asList, asObject, asText, type JsonObject } from '../../engine/engine-json.ts'
 import { flagParameter } from '../http/call.ts'
 import {
   type ClusterEngines,
@@ -54,7 +55,7 @@ interface ParsedAnswer extends Pick<NodeAnswer, 'node' | 'status'> {
 }
 
 function parsed({ node, status, body }: NodeAnswer): ParsedAnswer {
-  return { node, status, json: parseJson(body) }
+  return { node, status, json: tryJson(body) }
 }
 
 function listingOf(kind: ListingPath, answers: readonly ParsedAnswer[], self: string, target: Target): unknown {

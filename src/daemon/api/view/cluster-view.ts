@@ -10,13 +10,14 @@ import { type Task, taskName } from '../../../api/objects.ts'
 import type { Labels } from '../../../api/spec.ts'
 import { refusal } from '../../../api/validation/refusal.ts'
 import { RecentMap } from '../../../lib/collections/recent-map.ts'
+import { tryJson } from '../../../lib/encoding/try-json.ts'
 import { CodedError, errorCode } from '../../../lib/errors.ts'
 import type { Clock } from '../../../lib/time/clock.ts'
 import type { StoreView } from '../../../manager/store/types.ts'
 import { isDown, isLive, newest, slotsOf } from '../../../manager/tasks/slots.ts'
 import { PEER_MINOR, versionPrefix } from '../../engine/api-version.ts'
 import type { Engine, EngineAnswer } from '../../engine/engine.ts'
-import { asObject, asText, parseJson } from '../../engine/engine-json.ts'
+import { asObject, asText } from '../../engine/engine-json.ts'
 import { passRaw } from '../engine/pass-raw.ts'
 import { passThrough } from '../engine/pass-through.ts'
 import type { EventHub } from '../event-hub.ts'
@@ -114,7 +115,7 @@ export class ClusterView {
     }
     const { engine, url, place } = await this.#find({ ...authorized, target })
     if (request.method === 'POST' && target.path.endsWith('/exec') && place) {
-      const body = parseJson((await readBody(request)).toString('utf8'))
+      const body = tryJson((await readBody(request)).toString('utf8'))
       authorized.trail.runs(body)
       const answer = await engine.post(await engine.versionedUrl(url), body, callerHeader(authorized.caller))
       this.#rememberExec(answer, place.nodeId)
@@ -185,7 +186,7 @@ export class ClusterView {
     const answers = await this.#askAll(view, question)
     // An engine also answers for a container whose id begins with the name, such as `db`.
     const namesakes = answers
-      .map((answer) => ({ answer, container: asObject(answer.status === 200 ? parseJson(answer.body) : undefined) }))
+      .map((answer) => ({ answer, container: asObject(answer.status === 200 ? tryJson(answer.body) : undefined) }))
       .filter(({ container }) => container.Name === `/${name}`)
     const running = namesakes.filter(({ container }) => asObject(container.State).Running === true)
     const labels = namesakes.map(({ container }) => asObject(asObject(container.Config).Labels) as Labels)
@@ -242,7 +243,7 @@ export class ClusterView {
 
   /** Remembers on which node an exec was created, because later requests for the exec contain only its id. */
   #rememberExec({ status, body }: EngineAnswer, nodeId: string): void {
-    const id = asText(asObject(parseJson(body)).Id)
+    const id = asText(asObject(tryJson(body)).Id)
     if (status === 201 && id !== '') this.#execs.set(id, nodeId)
   }
 }
@@ -265,7 +266,7 @@ function chosenPlace(
   const known = answers.filter(({ status }) => status === 200)
   const [first] = known
   const own = known.find(({ node }) => node.id === self)
-  const isSame = new Set(known.map(({ body }) => asText(asObject(parseJson(body)).Id))).size === 1
+  const isSame = new Set(known.map(({ body }) => asText(asObject(tryJson(body)).Id))).size === 1
   const one = image ? (own ?? (image.isRead && isSame ? first : undefined)) : undefined
   if (known.length > 1 && !one) {
     const names = known.map(({ node }) => `${nameOf(node)}/${reference}`).join(', ')

@@ -6,6 +6,7 @@ import type { Task } from '../../../api/objects.ts'
 import { type Decoder, decodeBody, flag, list, object, text, texts, uint32 } from '../../../api/validation/decode.ts'
 import { refusal } from '../../../api/validation/refusal.ts'
 import { RecentMap } from '../../../lib/collections/recent-map.ts'
+import { tryJson } from '../../../lib/encoding/try-json.ts'
 import { CodedError } from '../../../lib/errors.ts'
 import type { Clock } from '../../../lib/time/clock.ts'
 import { seesEnvironment } from '../../../manager/rbac/hidden-values.ts'
@@ -13,7 +14,7 @@ import { forbidden } from '../../../manager/rbac/rights-of.ts'
 import type { StoreView } from '../../../manager/store/types.ts'
 import { versionPrefix } from '../../engine/api-version.ts'
 import type { Engine } from '../../engine/engine.ts'
-import { asObject, asText, parseJson } from '../../engine/engine-json.ts'
+import { asObject, asText } from '../../engine/engine-json.ts'
 import { passRaw } from '../engine/pass-raw.ts'
 import { relay } from '../engine/pass-through.ts'
 import type { AuthorizedRequest } from '../http/authorized-request.ts'
@@ -172,8 +173,7 @@ export class OwnTasks {
     await authorized.trail.commit()
     const url = await engine.versionedPath(minor, `${path}/exec`)
     const { status, body } = await engine.post(url, config, callerHeader(authorized.caller))
-    if (status === 201)
-      this.#execs.set(asText(asObject(parseJson(body)).Id), { taskId, creator: creatorOf(authorized) })
+    if (status === 201) this.#execs.set(asText(asObject(tryJson(body)).Id), { taskId, creator: creatorOf(authorized) })
     sendText({ response }, status, 'application/json', body)
   }
 }

@@ -11,11 +11,12 @@ import { sees } from '../../../../api/rbac/rights.ts'
 import { isImageReference } from '../../../../api/validation/image-reference.ts'
 import { refusal } from '../../../../api/validation/refusal.ts'
 import { groupBy } from '../../../../lib/collections/group-by.ts'
+import { tryJson } from '../../../../lib/encoding/try-json.ts'
 import { CodedError, errorCode, errorMessage } from '../../../../lib/errors.ts'
 import { compareText } from '../../../../lib/text/compare-text.ts'
 import { forbidden } from '../../../../manager/rbac/rights-of.ts'
 import { platformArchitecture } from '../../../../manager/tasks/architecture.ts'
-import { asList, asObject, asText, parseJson } from '../../../engine/engine-json.ts'
+import { asList, asObject, asText } from '../../../engine/engine-json.ts'
 import type { StreamAccess } from '../../cluster-access.ts'
 import {
   commonLayers,
@@ -100,7 +101,7 @@ async function offer(server: Server, call: Call): Promise<void> {
     }
     others.push(image)
   }
-  const layers = asList(asObject(parseJson(call.body.toString())).Layers).map(asText)
+  const layers = asList(asObject(tryJson(call.body.toString())).Layers).map(asText)
   answer(false, await commonLayers(others, layers))
 }
 

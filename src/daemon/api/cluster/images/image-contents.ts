@@ -5,8 +5,9 @@ import type { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { extract } from 'tar-stream'
 import { type ImageContent, imageContent } from '../../../../api/images/image-content.ts'
+import { tryJson } from '../../../../lib/encoding/try-json.ts'
 import { CodedError } from '../../../../lib/errors.ts'
-import { asList, asObject, asText, type JsonObject, parseJson } from '../../../engine/engine-json.ts'
+import { asList, asObject, asText, type JsonObject } from '../../../engine/engine-json.ts'
 
 export interface ArchiveFile {
   readonly path: string
@@ -58,7 +59,7 @@ export async function listingText(archive: Readable): Promise<string> {
 
 /** Like `imageContents`, but from the result of `listingText` on another node. */
 export function listedContents(text: string, id: string): ImageContents {
-  const [sizes, links, documents] = asList(parseJson(text))
+  const [sizes, links, documents] = asList(tryJson(text))
   const mapOf = <T>(entries: unknown, read: (value: unknown) => T): Map<string, T> =>
     new Map(
       asList(entries)
@@ -142,7 +143,7 @@ async function listFiles(archive: Readable): Promise<Listing> {
       if (keptBytes > MAX_DOCUMENTS_BYTES) {
         return next(new CodedError('UNKNOWN', `the image has more than ${MAX_DOCUMENTS_BYTES} bytes of manifests`))
       }
-      listing.documents.set(name, parseJson(bytes.toString('utf8')))
+      listing.documents.set(name, tryJson(bytes.toString('utf8')))
       next()
     })
   })

@@ -12,9 +12,10 @@ import { UPLOAD_HEAD } from '../../../../api/images/json.ts'
 import { LIMITS } from '../../../../api/limits.ts'
 import { refusal } from '../../../../api/validation/refusal.ts'
 import { type StreamedEntry, tarEntries } from '../../../../lib/encoding/read-tar.ts'
+import { tryJson } from '../../../../lib/encoding/try-json.ts'
 import { type StreamedFile, type TarFile, tarStream } from '../../../../lib/encoding/write-tar.ts'
 import { CodedError, errorMessage } from '../../../../lib/errors.ts'
-import { asList, asObject, asText, parseJson } from '../../../engine/engine-json.ts'
+import { asList, asObject, asText } from '../../../engine/engine-json.ts'
 import { indexFiles, manifestFile } from './image-archive.ts'
 import { blobPath, type ImageVariant } from './image-contents.ts'
 
@@ -100,9 +101,9 @@ async function readHead(entry: StreamedEntry, rules: UploadRules): Promise<Head>
   if (name !== UPLOAD_HEAD || size > LIMITS.requestBytes) {
     throw refusal(`invalid image upload: it must begin with ${UPLOAD_HEAD}, of ${LIMITS.requestBytes} bytes at most`)
   }
-  const { Config, Layers } = asObject(parseJson(await text(entry.body)))
+  const { Config, Layers } = asObject(tryJson(await text(entry.body)))
   const config = Buffer.from(asText(Config), 'base64')
-  const content = imageContent(asObject(parseJson(config.toString())))
+  const content = imageContent(asObject(tryJson(config.toString())))
   if (fingerprint(content) !== rules.fingerprint) throw refusal('the name of the image does not match its content')
   const files = asList(Layers).map(asObject)
   const digests = files.map(({ Digest }) => asText(Digest))

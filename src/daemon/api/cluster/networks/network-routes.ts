@@ -5,6 +5,7 @@ import { isNodeLocal } from '../../../../api/node-local-network.ts'
 import type { Network } from '../../../../api/objects.ts'
 import { STACK_LABEL } from '../../../../api/stack-plan.ts'
 import { managerRefusal } from '../../../../api/validation/refusal.ts'
+import { tryJson } from '../../../../lib/encoding/try-json.ts'
 import { CodedError } from '../../../../lib/errors.ts'
 import { equalsOne, type Filters, parseFilters } from '../../../../manager/control/filters.ts'
 import { type NetworkDetails, networkDetails } from '../../../../manager/control/networks/network-details.ts'
@@ -20,7 +21,7 @@ import { encodeNetwork, encodeNetworkSummary } from '../../../../manager/render/
 import { findOptional } from '../../../../manager/store/lookup.ts'
 import { EGRESS_NETWORK_NAME, NETWORK_ID_KEY, PORTS_NETWORK_NAME } from '../../../../overlay/records/driver-options.ts'
 import { unlessRefused } from '../../../../worker/docker/docker-over.ts'
-import { asList, asObject, asText, type JsonObject, parseJson } from '../../../engine/engine-json.ts'
+import { asList, asObject, asText, type JsonObject } from '../../../engine/engine-json.ts'
 import { networkPartOf, noSuchNetwork } from '../../../engine/network-parts.ts'
 import type { NetworkAccess, StreamAccess } from '../../cluster-access.ts'
 import { parsePruneTime, pruneEngineNetworks } from '../../engine/engine-prune.ts'
@@ -76,7 +77,7 @@ function merged(network: Network, local: JsonObject | undefined): string {
   if (local === undefined) return encoded
   const { IPAM, Options, EnableIPv6, Containers } = local
   const own = isNodeLocal(network) && { IPAM, Options, EnableIPv6 }
-  return JSON.stringify({ ...asObject(parseJson(encoded)), ...own, Containers: Containers ?? {} })
+  return JSON.stringify({ ...asObject(tryJson(encoded)), ...own, Containers: Containers ?? {} })
 }
 
 /**
@@ -117,7 +118,7 @@ async function list(server: Server, call: Call): Promise<void> {
   if (answer.status !== 200) return sendAnswer(call, answer)
   const state = await managerState(server, call)
   const cluster = state === undefined ? [] : listNetworks(state.view, filters)
-  const local = asList(parseJson(answer.body)).map(asObject)
+  const local = asList(tryJson(answer.body)).map(asObject)
   // The engine's list (`local`) also has its local networks for cluster networks. These are skipped, so that no network appears twice.
   const here = [
     ...(state === undefined ? await partsHere(server, filters) : []).map((each) => JSON.stringify(each)),
@@ -181,7 +182,7 @@ async function inspect(server: Server, call: Call): Promise<void> {
     const verbose = booleanParameter(call, 'verbose')
     const details = state === undefined ? {} : networkDetails(state.view, cluster, verbose)
     const status = state !== undefined && call.version >= 52 && { Status: networkStatus(state.view, cluster) }
-    const shown = { ...asObject(parseJson(merged(cluster, local))), ...withEndpoints(details, local), ...status }
+    const shown = { ...asObject(tryJson(merged(cluster, local))), ...withEndpoints(details, local), ...status }
     sendJsonText(call, 200, JSON.stringify(shown))
     return
   }
@@ -225,7 +226,7 @@ async function prune(server: Server, call: Call): Promise<void> {
   if (!call.forwarded) {
     const answer = await pruneEngineNetworks(server, call)
     if (answer.status !== 200 || call.state().kind !== 'manager') return sendAnswer(call, answer)
-    own = asList(asObject(parseJson(answer.body)).NetworksDeleted)
+    own = asList(asObject(tryJson(answer.body)).NetworksDeleted)
   }
   await releaseAttachments(server, call)
   const filters = parseFilters(parameter(call, 'filters'), PRUNE_FILTERS)

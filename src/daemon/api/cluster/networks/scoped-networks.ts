@@ -3,6 +3,7 @@
 import { isNodeLocal } from '../../../../api/node-local-network.ts'
 import { sees } from '../../../../api/rbac/rights.ts'
 import { STACK_LABEL } from '../../../../api/stack-plan.ts'
+import { tryJson } from '../../../../lib/encoding/try-json.ts'
 import { CodedError } from '../../../../lib/errors.ts'
 import { parseFilters } from '../../../../manager/control/filters.ts'
 import { networkDetails } from '../../../../manager/control/networks/network-details.ts'
@@ -11,7 +12,7 @@ import { listNetworks, NETWORK_FILTERS } from '../../../../manager/control/netwo
 import { wholeView } from '../../../../manager/rbac/scoped-view.ts'
 import { encodeNetwork, encodeNetworkSummary } from '../../../../manager/render/render.ts'
 import { findOptional } from '../../../../manager/store/lookup.ts'
-import { asObject, parseJson } from '../../../engine/engine-json.ts'
+import { asObject } from '../../../engine/engine-json.ts'
 import { booleanParameter, type Call, parameter, sendJson, sendList } from '../../http/call.ts'
 import { requireManager } from '../../node-state.ts'
 import type { ServerContext } from '../../server-context.ts'
@@ -44,7 +45,7 @@ export async function inspectScopedNetwork(server: ServerContext, call: Call): P
     // stack see it.
     const hasStatus = isOverlay && call.version >= 52 && sees(call.rights, network.spec.Labels?.[STACK_LABEL])
     sendJson(call, 200, {
-      ...asObject(parseJson(encodeNetwork(network))),
+      ...asObject(tryJson(encodeNetwork(network))),
       ...(isOverlay && networkDetails(view, network, booleanParameter(call, 'verbose'))),
       ...(hasStatus && { Status: networkStatus(wholeView(view), network) }),
     })

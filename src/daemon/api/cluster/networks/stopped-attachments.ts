@@ -3,10 +3,11 @@
 
 import { isAttachment, isStoppedAttachment } from '../../../../api/object-facts.ts'
 import type { Task } from '../../../../api/objects.ts'
+import { tryJson } from '../../../../lib/encoding/try-json.ts'
 import type { StoreView } from '../../../../manager/store/types.ts'
 import { attachmentKeys } from '../../../../worker/docker/attachments-in-use.ts'
 import { TASK_ID_LABEL } from '../../../../worker/docker/container-body.ts'
-import { asList, asObject, asText, parseJson } from '../../../engine/engine-json.ts'
+import { asList, asObject, asText } from '../../../engine/engine-json.ts'
 import type { StreamAccess } from '../../cluster-access.ts'
 import type { ServerContext } from '../../server-context.ts'
 import { ClusterEngines, readyNodes } from '../../view/cluster-engines.ts'
@@ -27,7 +28,7 @@ export async function stoppedAttachments(
   const engines = new ClusterEngines(server.cluster, server.clock)
   const answers = await engines.ask(nodes, `/v1.41/containers/json?all=1&filters=${STOPPED_FILTER}`)
   const stopped = answers.flatMap(({ node, status, body }) => {
-    const containers = status === 200 ? asList(parseJson(body)).map(asObject) : []
+    const containers = status === 200 ? asList(tryJson(body)).map(asObject) : []
     const keys = new Set(containers.filter(({ State }) => State !== 'created').flatMap(plainKeys))
     const created = new Set(containers.filter(({ State }) => State === 'created').flatMap(({ Names }) => asList(Names)))
     const isStopped = (task: Task) => attachmentKeys(task).some((one) => keys.has(one)) || neverStarted(task, created)

@@ -22,6 +22,7 @@ import { checkCount } from '../../../../api/validation/sizes.ts'
 import type { CompareFilesRequest } from '../../../../api/volumes/json.ts'
 import { parseLineage } from '../../../../api/volumes/lineage.ts'
 import { isAnonymousName } from '../../../../api/volumes/project-names.ts'
+import { tryJson } from '../../../../lib/encoding/try-json.ts'
 import { CodedError } from '../../../../lib/errors.ts'
 import { findVolume, matchingVolumes, requireVolumeRecords } from '../../../../manager/control/volumes/volumes.ts'
 import { find } from '../../../../manager/store/lookup.ts'
@@ -31,7 +32,6 @@ import { nodeName } from '../../../../manager/volumes/records/volume-texts.ts'
 import { isLost, lineageOf, settingsOf } from '../../../../manager/volumes/records/volume-users.ts'
 import { compareFiles } from '../../../../worker/volumes/edited-files.ts'
 import { Engine } from '../../../engine/engine.ts'
-import { parseJson } from '../../../engine/engine-json.ts'
 import type { StreamAccess, VolumeAccess } from '../../cluster-access.ts'
 import { passThrough } from '../../engine/pass-through.ts'
 import { type Call, decodeJson, parameter, sendJson } from '../../http/call.ts'
@@ -285,7 +285,7 @@ function optionsOf(call: Call): ArchiveOptions {
 async function backUp(server: Server, call: Call): Promise<void> {
   const { response, signal } = call
   const { Stamp: stamp = '', Hook: hook = '', MaxPauseMs: maxPauseMs = 0, Lineage } = optionsOf(call)
-  const reached = parseLineage(parseJson(Lineage ?? 'null'))
+  const reached = parseLineage(tryJson(Lineage ?? 'null'))
   response.setHeader('Content-Type', 'application/x-tar')
   await server.cluster
     .nodeVolumes()
@@ -295,7 +295,7 @@ async function backUp(server: Server, call: Call): Promise<void> {
 
 async function restore(server: Server, call: Call): Promise<void> {
   const { Stamp: stamp = '', Labels = {}, Lineage, IsFill: isFill = false } = optionsOf(call)
-  const lost = parseLineage(parseJson(Lineage ?? 'null'))
+  const lost = parseLineage(tryJson(Lineage ?? 'null'))
   const KeptAs = await server.cluster
     .nodeVolumes()
     .restore({ name: checkedName(call.id), stamp }, { labels: Labels, lost, isFill }, call.request, call.signal)
