@@ -17,17 +17,12 @@ import { removedWriterWait } from '../placement/removed-writers.ts'
 import { slotKey, slotRoom, startsAfterOthers } from '../placement/slot-room.ts'
 import { isScoped, storedObject, wholeView } from '../rbac/scoped-view.ts'
 import type { StoreView } from '../store/types.ts'
-import { isLive, newest } from '../tasks/slots.ts'
+import { awaitsNode, newest } from '../tasks/slots.ts'
 import { arrivingTasks } from '../volumes/moves/targets.ts'
 import { filtersWithVolumes } from '../volumes/placement/volume-filter.ts'
 import { nodeName } from '../volumes/records/volume-texts.ts'
 
 const MAX_CANDIDATES = 50
-
-/** Whether the task should run, and waits for the scheduler to assign it. */
-export function awaitsNode(task: Task): boolean {
-  return task.status.state === 'pending' && isLive(task)
-}
 
 /**
  * Explains why the newest waiting task has no node; undefined if no task waits for a node. Tasks of a global service are created for

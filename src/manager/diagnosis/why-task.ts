@@ -19,7 +19,7 @@ import { backoffText, isBackingOff, ordinal, startsAtMs } from '../tasks/restart
 import { shouldRestart } from '../tasks/restart-policy.ts'
 import { stopsServers } from '../tasks/server-gap.ts'
 import { isJob } from '../tasks/service-settings.ts'
-import { hasEnded, hasNoNode, isDown, isLive, isRunning } from '../tasks/slots.ts'
+import { awaitsNode, hasEnded, hasNoNode, isDown, isLive, isRunning } from '../tasks/slots.ts'
 import { volumeLines } from '../volumes/advice/problems.ts'
 import { nodeName } from '../volumes/records/volume-texts.ts'
 import { forcedStops } from './forced-stops.ts'
@@ -39,7 +39,7 @@ import {
   whyLeaving,
   whyStopped,
 } from './why-history.ts'
-import { awaitsNode, placementOf, placementSummary, roomHolders } from './why-placement.ts'
+import { placementOf, placementSummary, roomHolders } from './why-placement.ts'
 
 export function whyTask(view: StoreView, task: Task, map: ClusterMap | undefined, options: WhyOptions): WhyJson {
   const service = view.get('service', task.serviceId)

@@ -2,12 +2,12 @@
 
 import type { Task } from '../../api/objects.ts'
 import { getsTraffic } from '../tasks/serving.ts'
-import { hasFailed } from '../tasks/slots.ts'
+import { awaitsNode, hasFailed } from '../tasks/slots.ts'
 import { Budget, havePartnersTurn } from './budget.ts'
 import { isDelayed } from './handover.ts'
 import { Moves } from './moves.ts'
 import type { ServicePlan } from './service-plan.ts'
-import { awaitsNode, isUpdate, type SlotRecord } from './slot-record.ts'
+import { isUpdate, type SlotRecord } from './slot-record.ts'
 import { createSuccessor, orderOf, takeTurn } from './successor.ts'
 import { stateOf } from './task-state.ts'
 import { type ClosedTask, closedTask, downTask } from './update-hold.ts'
@@ -56,7 +56,7 @@ export class Pass {
   }
 
   mayHaveTurn(slot: SlotRecord): boolean {
-    if (!slot.reason || awaitsNode(slot)) return false
+    if (!slot.reason || awaitsNode(slot.task)) return false
     return this.budget.hasTurn(slot) && !this.#isHeld(slot) && havePartnersTurn(this.plan, slot)
   }
 

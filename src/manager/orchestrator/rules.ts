@@ -2,11 +2,12 @@
 // this table, and defines its words.
 
 import { shouldRestart } from '../tasks/restart-policy.ts'
+import { awaitsNode } from '../tasks/slots.ts'
 import { dismiss } from './handover.ts'
 import { hasNodeOnlyWithNewVersion, takeBackSpare, versionBeforeSpare } from './other-version.ts'
 import type { Pass } from './pass.ts'
 import { needsRestart, restart } from './restart.ts'
-import { awaitsNode, isUpdate, mayRunOn, type SlotRecord } from './slot-record.ts'
+import { isUpdate, mayRunOn, type SlotRecord } from './slot-record.ts'
 import { startWhenDue } from './start.ts'
 import { obeysRestartPolicy, stopForSuccessor, unwantedTask } from './successor.ts'
 
@@ -83,7 +84,7 @@ export const RULES: readonly Rule[] = [
   {
     condition: 'the task is outdated and has no node, and it has data or no other slot wants the turn',
     action: 'give the slot a turn, but to few slots while the new version is untried',
-    applies: (slot, pass) => isUpdate(slot) && awaitsNode(slot) && pass.mayUpdateUnplaced(slot),
+    applies: (slot, pass) => isUpdate(slot) && awaitsNode(slot.task) && pass.mayUpdateUnplaced(slot),
     act: (slot, pass) => pass.grantTurn(slot),
   },
   {

@@ -4,17 +4,7 @@ import { isBeforeTurn } from '../../api/convergence/slot-task.ts'
 import { hasEarlyTraffic } from '../../api/early-health.ts'
 import type { Task, Turn } from '../../api/objects.ts'
 import { isRollingBack } from '../tasks/service-settings.ts'
-import {
-  hasEnded,
-  hasFailed,
-  isLive,
-  isOlder,
-  isOnTrial,
-  isStarting,
-  mayRun,
-  newest,
-  type Slot,
-} from '../tasks/slots.ts'
+import { hasEnded, hasFailed, isOlder, isOnTrial, isStarting, mayRun, newest, type Slot } from '../tasks/slots.ts'
 import type { Reason } from './reasons.ts'
 import type { ServicePlan } from './service-plan.ts'
 import { runs, type State, stateOf } from './task-state.ts'
@@ -76,10 +66,6 @@ function turnByOlderLeader({ origin, turnAt }: Task, old: Task): Turn | undefine
 
 export function isUpdate({ reason }: SlotRecord): boolean {
   return reason?.kind === 'update'
-}
-
-export function awaitsNode({ task }: SlotRecord): boolean {
-  return task.status.state === 'pending' && isLive(task)
 }
 
 /** Whether the task may run on until a successor can take its place. */

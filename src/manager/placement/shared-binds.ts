@@ -12,7 +12,7 @@ import type { StoreView } from '../store/types.ts'
 import { commonContents, hasDefaultBindRules } from '../tasks/bind-data.ts'
 import { nodeMeetsExpressions } from '../tasks/constraint.ts'
 import { slotOf } from '../tasks/mount-settings.ts'
-import { isGlobal, isJob } from '../tasks/service-settings.ts'
+import { isGlobal, isJobService } from '../tasks/service-settings.ts'
 import { isDown, isLive } from '../tasks/slots.ts'
 import { closedText } from './bind-home-filter.ts'
 import type { Filter } from './filter.ts'
@@ -139,10 +139,6 @@ function sourcesOf(service: Service): readonly BindSource[] {
 function runsAsJob(view: StoreView, task: Task): boolean {
   const service = view.byName('service', (task.standsFor ?? task).serviceName)
   return service !== undefined && isJobService(service)
-}
-
-function isJobService({ spec, schedule }: Service): boolean {
-  return isJob(spec) || schedule !== undefined
 }
 
 /** The nodes on which the other service keeps data in the directory or, if it has none, those on which it has left such data. */

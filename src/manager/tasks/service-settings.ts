@@ -28,6 +28,11 @@ export function isJob(spec: ServiceSpec): boolean {
   return kind === 'replicated-job' || kind === 'global-job'
 }
 
+/** Whether the service runs to completion: by its mode, or because it has a schedule. */
+export function isJobService({ spec, schedule }: Service): boolean {
+  return isJob(spec) || schedule !== undefined
+}
+
 export function replicas({ Mode }: ServiceSpec): number {
   return Mode?.Replicated?.Replicas ?? 1
 }

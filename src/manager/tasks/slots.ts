@@ -45,6 +45,11 @@ export function hasNoNode({ status }: Task): boolean {
   return status.state === 'pending' && status.error !== ''
 }
 
+/** Whether the task should run, and waits for the scheduler to assign it. */
+export function awaitsNode(task: Task): boolean {
+  return task.status.state === 'pending' && isLive(task)
+}
+
 /** Whether a worker may be running the task: it is assigned and has not ended. */
 export function mayRun(task: Task): boolean {
   return compareTaskStates(task.status.state, 'assigned') >= 0 && !hasEnded(task)

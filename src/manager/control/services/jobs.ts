@@ -11,17 +11,17 @@ import { find } from '../../store/lookup.ts'
 import { proposeCurrent } from '../../store/propose-current.ts'
 import type { StoreView } from '../../store/types.ts'
 import { openRun } from '../../tasks/job-runs.ts'
-import { isJob } from '../../tasks/service-settings.ts'
+import { isJobService } from '../../tasks/service-settings.ts'
 import type { ControlContext } from '../context.ts'
 
 export function listJobs(view: StoreView): readonly Service[] {
-  return view.list('service').filter((service) => hasRuns(service) && !standInOf(service))
+  return view.list('service').filter((service) => isJobService(service) && !standInOf(service))
 }
 
 /** @throws {CodedError} NO_SUCH_OBJECT, INVALID_ARGUMENT */
 export function findJob(view: StoreView, input: string): Service {
   const service = find(view, 'service', input)
-  if (hasRuns(service)) return service
+  if (isJobService(service)) return service
   const message = `service ${service.spec.Name} is not a job: its mode is neither replicated-job nor global-job`
   throw new CodedError('INVALID_ARGUMENT', message)
 }
@@ -67,10 +67,6 @@ export async function resumeJob(context: ControlContext, input: string): Promise
     if (pausedBy === undefined) return job
     return withState(job, { pausedBy: undefined, settledMs: Math.max(settledMs, context.clock.wallMs()) })
   })
-}
-
-function hasRuns({ spec, schedule }: Service): boolean {
-  return isJob(spec) || schedule !== undefined
 }
 
 function scheduled(job: Service): Service {

@@ -27,7 +27,7 @@ import {
   taskEvents,
   type WhyOptions,
 } from '../../diagnosis/why-history.ts'
-import { awaitsNode, placementOf, placementSummary, roomHolders } from '../../diagnosis/why-placement.ts'
+import { placementOf, placementSummary, roomHolders } from '../../diagnosis/why-placement.ts'
 import { noRestartText, taskObstacles, taskWaits } from '../../diagnosis/why-task.ts'
 import type { ClusterMap } from '../../placement/cluster-map.ts'
 import { lateWriteLines } from '../../problems/late-write-hints.ts'
@@ -37,7 +37,7 @@ import type { StoreView } from '../../store/types.ts'
 import { asJob } from '../../tasks/job-runs.ts'
 import { shouldRestart } from '../../tasks/restart-policy.ts'
 import { isGlobal, isJob, jobSize, replicas } from '../../tasks/service-settings.ts'
-import { hasEnded, hasNoNode, isLive, isOlder, isRunning, newest } from '../../tasks/slots.ts'
+import { awaitsNode, hasEnded, hasNoNode, isLive, isOlder, isRunning, newest } from '../../tasks/slots.ts'
 import { volumeLines } from '../../volumes/advice/problems.ts'
 import { volumeWaitReason } from '../../volumes/placement/task-wait-lines.ts'
 import { whyRoutes } from '../routes/routes.ts'
