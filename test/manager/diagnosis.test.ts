@@ -113,7 +113,7 @@ t.test('a task that is not ready does not count as running anywhere', async (t) 
   t.match(problemsOf(c), [
     { Summary: 'web runs 1 of 2 replicas', Cause: /exited with 1; web.\d runs, but is not ready/ },
   ])
-  t.match(why(c), { Now: '1 running of 2', Because: [/gets no traffic/] })
+  t.match(why(c), { Now: '1 running of 2', Because: { length: 1, 0: /gets no traffic/ } })
   t.match(new Overview(c.store).nextLine('n1').Services, [{ Running: 1 }])
 })
 

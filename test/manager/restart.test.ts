@@ -99,9 +99,7 @@ t.test('a waiting task shows its start time and the number of failures', async (
     limit: 8,
   })
   t.match(answer.Because.join('\n'), `next start at ${startsAt} (5th failure in a row)`)
-  t.match(answer.Waits, [
-    { For: 'the start of web.1 (restart delay, 5th failure in a row)', Until: waiting.startAfter },
-  ])
+  t.match(answer.Waits, [{ For: 'the start of web.1', Until: waiting.startAfter }])
   await cluster.until(() => cluster.store.get('task', waiting.id)?.desiredState === 'running', 'its start')
   t.notMatch(encodeTask(cluster.store, cluster.store.get('task', waiting.id)!), /next start/)
   await cluster.stop()
@@ -122,7 +120,8 @@ t.test('a missing image is tried less and less often', async (t) => {
     limit: 8,
   })
   await cluster.clock.advance(200)
-  t.match(answer.Waits, [{ For: /restart delay, 6th failure in a row/ }])
+  t.match(answer.Waits, [{ For: 'the start of web.1' }])
+  t.match(answer.Because.join('\n'), '6th failure in a row')
   await cluster.stop()
 })
 

@@ -111,7 +111,7 @@ t.test('a restart shows its cause and its delay; an exhausted policy is reported
   await cluster.until(() => cluster.tasks('web').length === 2, 'a restart')
   const waiting = ask(cluster, 'web')
   t.match(lines(waiting), /web\.1 is being restarted: task \w+ failed: task: non-zero exit \(1\)/)
-  t.match(waiting.Waits, [{ For: 'the start of web.1 (restart delay)', Until: /^2026-/ }])
+  t.match(waiting.Waits, [{ For: 'the start of web.1', Until: /^2026-/ }])
   const untilMs = Date.parse(waiting.Waits[0]!.Until.slice(0, 23)) - cluster.clock.wallMs()
   t.ok(untilMs > 18_000 && untilMs <= 20_000, `in ${untilMs} ms`)
   const first = cluster.tasks('web').find((task) => task.origin?.kind === 'replica')!
@@ -143,6 +143,7 @@ t.test('an update shows its changes, what its next step waits for, and why it pa
   t.match(delayed.Waits, [{ For: /^the update's next slot \(delay after web\.\d\)$/, Until: /^2026-/ }])
   t.match(told(delayed), /updater: web\.\d: created by the update for task \w+: Image ok:v=1 → ok:v=2/)
   t.match(told(delayed), /orchestrator: web\.\d: stopped: task \w+ takes over \(update\)/)
+  t.match(told(delayed), /^user: : service created$/m, 'without an audit record')
   t.match(told(delayed), /updater: : update started: the spec was changed/)
   await cluster.setImage('web', 'broken:v=3')
   await cluster.untilUpdate('web', 'paused')
@@ -161,6 +162,43 @@ t.test('an update shows its changes, what its next step waits for, and why it pa
   const late = ask(cluster, 'web')
   t.match(late.Now, /update paused as task \w+ did not run within 60s/)
   t.match(lines(late), /web\.\d \(task \w+\) starting on node/)
+  await cluster.stop()
+})
+
+t.test('the wait for an old task is said once, and the history does not show that task as started', async (t) => {
+  const cluster = await SmallCluster.start({ nodes: 1 })
+  await cluster.create('web', replicatedSpec(1, { image: 'ok:stop=8000' }))
+  await cluster.untilRunning('web', 1)
+  const [old] = cluster.running('web')
+  await cluster.setImage('web', 'ok:v=2')
+  await cluster.clock.advance(3_000)
+  const answer = ask(cluster, 'web', 20)
+  t.same(
+    answer.Because.filter((line) => line.includes('web.1')),
+    [`web.1 is waiting for the old task ${old!.id.slice(0, 12)} to finish and stop`],
+  )
+  t.same(
+    answer.Waits.map(({ For }) => For),
+    ['the start of web.1'],
+  )
+  t.match(told(answer), /web\.1: told to stop: task \w+ takes over/)
+  t.notMatch(told(answer), /web\.1: running/)
+  await cluster.stop()
+})
+
+t.test('a health check that holds an update up has one line', async (t) => {
+  const cluster = await SmallCluster.start({ nodes: 1 })
+  const about = () => ask(cluster, 'web').Because.filter((line) => line.includes('web.1'))
+  await cluster.create('web', replicatedSpec(1, { image: 'ok' }))
+  await cluster.untilRunning('web', 1)
+  for (const [image, line] of [
+    ['ok:early=60000', /^web\.1 is starting, and gets .*: it has passed an early health check/],
+    ['sick=60000', /^web\.1 is starting: health check/],
+  ] as const) {
+    await cluster.setImage('web', image)
+    await cluster.clock.advance(5_000)
+    t.match(about(), { length: 1, 0: line }, image)
+  }
   await cluster.stop()
 })
 

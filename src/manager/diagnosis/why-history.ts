@@ -68,6 +68,8 @@ export function taskEvents(view: StoreView, task: Task): readonly WhyEventJson[]
   if (toldToStop && !hasEnded(task)) {
     events.push(event(task.meta.updatedAt, 'orchestrator', `told to stop: ${whyStopped(view, task)}`))
   }
+  // A task reports `running` again when it begins to finish its connections. That report has replaced the time of its start.
+  if (toldToStop && state === 'running' && errorOf(task) === '') return events
   if (toldToStop && state === 'shutdown') {
     events.push(event(timestamp, 'orchestrator', `stopped: ${whyStopped(view, task)}`))
   } else if (compareTaskStates(state, 'assigned') > 0) {

@@ -15,7 +15,7 @@ import type { ClusterMap } from '../placement/cluster-map.ts'
 import type { StoreView } from '../store/types.ts'
 import { asJob } from '../tasks/job-runs.ts'
 import { leavingText } from '../tasks/leaving.ts'
-import { backoffText, isBackingOff, ordinal, startsAtMs } from '../tasks/restart-backoff.ts'
+import { backoffText, startsAtMs } from '../tasks/restart-backoff.ts'
 import { shouldRestart } from '../tasks/restart-policy.ts'
 import { stopsServers } from '../tasks/server-gap.ts'
 import { isJob } from '../tasks/service-settings.ts'
@@ -121,15 +121,13 @@ function waitDetails(service: Service | undefined, task: Task): readonly string[
   ]
 }
 
-/** The latest end of the task's wait, if it has one. */
+/** The latest end of the task's wait, if it has one. `Because` names the wait, so this adds only the time. */
 export function taskWaits(view: StoreView, task: Task, nowMs: number): readonly WhyWaitJson[] {
   const For = `the start of ${slotName(view, task)}`
   // A task without a node has a restart delay too.
   const delayMs = task.desiredState === 'ready' ? startsAtMs(view.get('service', task.serviceId), task) : 0
-  const inRow = isBackingOff(task) ? `, ${ordinal(task.failures ?? 0)} failure in a row` : ''
-  if (delayMs > nowMs) return [{ For: `${For} (restart delay${inRow})`, Until: formatTime(delayMs) }]
-  const Until = startWait(view, task, nowMs)?.Until
-  return Until ? [{ For: `${For} (the task before it stops, or this time passes)`, Until }] : []
+  const Until = delayMs > nowMs ? formatTime(delayMs) : startWait(view, task, nowMs)?.Until
+  return Until ? [{ For, Until }] : []
 }
 
 /** Which task has replaced or will replace the ended task, or why none will. */

@@ -4,11 +4,11 @@
 import { failureHint, taskWait } from '../../../api/convergence/slot-condition.ts'
 import { hasEarlyTraffic } from '../../../api/early-health.ts'
 import { externalHost } from '../../../api/external-host.ts'
-import { closedText, isClosed, listenWarning, portsText } from '../../../api/listening.ts'
+import { closedText, isClosed, listenWarning } from '../../../api/listening.ts'
 import type { Service, Task } from '../../../api/objects.ts'
 import { restartsText } from '../../../api/observe/own-restarts.ts'
 import { causeLine } from '../../../api/observe/task-cause.ts'
-import { replacesError, waitText } from '../../../api/observe/task-wait.ts'
+import { replacesError, type TaskWait, waitText } from '../../../api/observe/task-wait.ts'
 import type { WhyJson, WhyWaitJson } from '../../../api/why.ts'
 import { formatTime } from '../../../lib/time/clock.ts'
 import { scheduleProblem, scheduleWarnings } from '../../cron/schedule-checks.ts'
@@ -37,7 +37,7 @@ import type { StoreView } from '../../store/types.ts'
 import { asJob } from '../../tasks/job-runs.ts'
 import { shouldRestart } from '../../tasks/restart-policy.ts'
 import { isGlobal, isJob, jobSize, replicas } from '../../tasks/service-settings.ts'
-import { awaitsNode, hasEnded, hasNoNode, isLive, isOlder, isRunning, newest } from '../../tasks/slots.ts'
+import { awaitsNode, hasEnded, hasNoNode, isLive, isOlder, isRunning, isStarting, newest } from '../../tasks/slots.ts'
 import { volumeLines } from '../../volumes/advice/problems.ts'
 import { volumeWaitReason } from '../../volumes/placement/task-wait-lines.ts'
 import { whyRoutes } from '../routes/routes.ts'
@@ -49,6 +49,8 @@ import { updateAccount, updateEvents } from './why-update.ts'
 
 const MAX_WAITS = 4
 const MAX_LINES = 4
+/** The task's error, or the line about its traffic, names such a wait too, and with more detail. */
+const CONTAINER_WAITS: readonly TaskWait['For'][] = ['health-check', 'listener', 'database-server']
 
 export function whyService(
   view: StoreView,
@@ -90,7 +92,7 @@ export function whyService(
     ...update.because,
     ...rebalancing(view, service, nowMs),
     ...loops(view, slots),
-    ...heldBack(view, tasks, nowMs),
+    ...starting(view, tasks, nowMs),
     ...restarting(view, slots),
     ...few(
       tasks.filter((task) => isLive(task) && task.status.restarts),
@@ -99,9 +101,8 @@ export function whyService(
     ...few(limitKills(view, tasks), (line) => line),
     ...closedPortLines(tasks, nowMs),
     ...hints(slots),
-    ...unready(view, slots, nowMs),
+    ...restartedByNode(view, slots, nowMs),
     ...draining(view, slots, nowMs),
-    ...(update.because.length > 0 ? [] : unchecked(view, tasks)),
     ...whyTraffic(view, tasks).slice(0, MAX_LINES),
     ...resting(view, asJob(service), slots),
     ...whyRoutes(view, service, nowMs),
@@ -173,16 +174,26 @@ function rebalancing(view: StoreView, service: Service, nowMs: number): readonly
   return [[`it is being rebalanced as ${Cause}: ${Done} of ${Planned} tasks moved`, ...moves, ...waits].join('; ')]
 }
 
-/** What the tasks wait for, apart from those without a node, which have lines of their own. A wait for a turn only follows another. */
-function heldBack(view: StoreView, tasks: readonly Task[], nowMs: number): readonly string[] {
-  const waits = tasks.flatMap((task) => {
+/** One line for each task that is on its way to `running`. A wait for a turn only follows another, so it comes last. */
+function starting(view: StoreView, tasks: readonly Task[], nowMs: number): readonly string[] {
+  const starts = tasks.filter(isStarting).flatMap((task) => {
     const wait = startWait(view, task, nowMs)
-    return wait && (!hasNoNode(task) || replacesError(wait)) ? [{ task, wait }] : []
+    const text = startText(task, wait)
+    return text === '' ? [] : [{ task, text, isTurn: wait?.For === 'turn' }]
   })
   return few(
-    waits.sort((a, b) => Number(a.wait.For === 'turn') - Number(b.wait.For === 'turn') || a.task.slot - b.task.slot),
-    ({ task, wait }) => `${slotName(view, task)} is ${waitText(wait)}`,
+    starts.sort((a, b) => Number(a.isTurn) - Number(b.isTurn) || a.task.slot - b.task.slot),
+    ({ task, text }) => `${slotName(view, task)} is ${text}`,
   )
+}
+
+/** '' if other lines say it all: those about the tasks without a node, or about the task's traffic. */
+function startText(task: Task, wait: TaskWait | undefined): string {
+  if (hasNoNode(task)) return wait && replacesError(wait) ? waitText(wait) : ''
+  const error = errorOf(task)
+  if (!wait || (CONTAINER_WAITS.includes(wait.For) && (error || trafficText(task))))
+    return error && `${task.status.state}: ${error}`
+  return [waitText(wait), error].filter(Boolean).join(': ')
 }
 
 function loops(view: StoreView, slots: readonly EvaluatedSlot[]): readonly string[] {
@@ -206,8 +217,11 @@ function hints(slots: readonly EvaluatedSlot[]): ReadonlySet<string> {
   return new Set(open.flatMap(({ ended }) => failureHint(ended) ?? []))
 }
 
-function unready(view: StoreView, slots: readonly EvaluatedSlot[], nowMs: number): readonly string[] {
-  const tasks = slots.map(({ task }) => task).filter((task) => isRunning(task) && task.status.isNotReady)
+/** `whyTraffic` explains the other tasks that are not ready. */
+function restartedByNode(view: StoreView, slots: readonly EvaluatedSlot[], nowMs: number): readonly string[] {
+  const tasks = slots
+    .map(({ task }) => task)
+    .filter((task) => isRunning(task) && task.status.isNotReady && task.status.restartPhase)
   return few(
     tasks,
     (task) =>
@@ -220,12 +234,6 @@ function draining(view: StoreView, slots: readonly EvaluatedSlot[], nowMs: numbe
     .flatMap(({ serving }) => serving ?? [])
     .filter(({ nodeId, leaving }) => leaving?.waitsFor || view.get('node', nodeId)?.spec.Availability === 'drain')
   return few(tasks, (task) => `${slotName(view, task)}: ${taskObstacles(view, task, nowMs).join('; ')}`)
-}
-
-/** Lines about the tasks that do not count as running, because their health check has not succeeded yet. */
-function unchecked(view: StoreView, tasks: readonly Task[]): readonly string[] {
-  const starting = tasks.filter((task) => isLive(task) && task.status.state === 'starting' && task.status.cause)
-  return few(starting, (task) => `${slotName(view, task)} is starting: ${errorOf(task)}`)
 }
 
 /** Lines about the slots whose tasks the restart policy no longer restarts. */
@@ -253,7 +261,7 @@ export function whyTraffic(view: StoreView, tasks: readonly Task[]): readonly st
 }
 
 function trafficText(task: Task): string {
-  const { status, awaitedPorts = [] } = task
+  const { status } = task
   const { state, isNotReady, cause } = status
   const warning = isClosed(task) ? `the task ${closedText(task)}` : listenWarning(status)
   if (isNotReady && !status.restartPhase)
@@ -267,8 +275,6 @@ function trafficText(task: Task): string {
   if (warning !== '') return `${state}, and gets ${traffic}: ${warning}`
   if (state === 'starting' && !cause && status.isUnconfirmed)
     return `starting, and gets ${traffic}: it has passed an early health check, but waits for a regular one`
-  if (state === 'starting' && !cause && awaitedPorts.length > 0)
-    return `starting, and gets traffic when it is healthy or, without a health check, listens on ${portsText(awaitedPorts)}`
   return ''
 }
 

@@ -1,4 +1,5 @@
-// Explains the state of an update and what its next step waits for, with the updater's own rules.
+// Explains the state of an update and what its next step waits for, with the updater's own rules. What a new task itself waits for is the
+// same with and without an update, so `whyService` says that.
 
 import { isBeforeTurn } from '../../../api/convergence/slot-task.ts'
 import type { Service, Task, UpdateProgress } from '../../../api/objects.ts'
@@ -73,12 +74,6 @@ function underWay(
   const because = [
     `${dirtyText(view, service, tasks)}; ${startsFirst(view, service) ? 'start-first' : 'stop-first'}, ${Number.isFinite(settings.parallelism) ? `${settings.parallelism} at a time` : 'all at once'}`,
     ...(waitsSince ? [waitText(waitsFor, waitsSince)] : []),
-    ...starting.slice(0, MAX_LINES).map((task) => {
-      const { state, timestamp } = task.status
-      const error = errorOf(task)
-      return `it waits for ${slotName(view, task)} (task ${task.id}) to run: ${state} since ${timestamp}${error ? `: ${error}` : ''}`
-    }),
-    ...(starting.length > MAX_LINES ? [`and for ${starting.length - MAX_LINES} more`] : []),
     ...(failedTaskIds.length > 0
       ? [
           `${failedTaskIds.length} of its tasks failed; more than ${allowed} would ${actionText(settings.failureAction)}`,
@@ -115,7 +110,7 @@ function actionText(action: 'pause' | 'continue' | 'rollback'): string {
   return action === 'rollback' ? 'roll it back' : 'not stop it either'
 }
 
-export function updateEvents({ updateStatus, previousSpec, meta, problem }: Service): readonly WhyEventJson[] {
+export function updateEvents({ updateStatus, previousSpec, problem }: Service): readonly WhyEventJson[] {
   const event = (Time: string, By: string, What: string): WhyEventJson => ({ Time, By, Task: '', TaskID: '', What })
   const { StartedAt = '', CompletedAt = '', State = '', Message = '' } = updateStatus ?? {}
   // An automatic rollback leaves no previous spec, and keeps the start time of the update that it undoes.
@@ -123,7 +118,6 @@ export function updateEvents({ updateStatus, previousSpec, meta, problem }: Serv
     ? 'rollback started: the previous spec was restored'
     : 'update started: the spec was changed'
   return [
-    event(meta.createdAt, 'user', 'service created'),
     ...(updateStatus ? [event(StartedAt, 'updater', previousSpec ? started : 'update begun')] : []),
     ...(CompletedAt ? [event(CompletedAt, 'updater', Message || State.replace('_', ' '))] : []),
     ...(problem ? [event(problem.since, problem.source, `${problem.code}: ${problem.message}`)] : []),

@@ -62,8 +62,8 @@ function changeEvents(view: StoreView, subject: WhySubject, limit: number): read
     .filter(({ meta }) => subject.kind !== 'task' || meta.createdAt <= subject.meta.createdAt)
   // For a task, show only the last change of its service before the task was created.
   const newest = records.sort(compareRecords).slice(subject.kind === 'task' ? -1 : -limit)
-  return newest.flatMap(({ json }) => {
-    const record = JSON.parse(json) as AuditRecord
+  const shown = newest.map(({ json }) => JSON.parse(json) as AuditRecord)
+  const events = shown.flatMap((record) => {
     const { Time, User, As, Release, Objects } = record
     const { Change, Fields = [], MoreFields = 0 } = Objects.find(({ ID }) => ID === id) ?? {}
     if (Change === undefined) return []
@@ -76,4 +76,8 @@ function changeEvents(view: StoreView, subject: WhySubject, limit: number): read
       { Time, By: `user ${User}${As === undefined ? '' : ` as ${As}`}`, Task: '', TaskID: '', What: printable(What) },
     ]
   })
+  const hasCreation = shown.some(({ Objects }) => Objects.some(({ ID, Change }) => ID === id && Change === 'create'))
+  if (subject.kind !== 'service' || hasCreation) return events
+  // The audit log drops old records, but the service still knows when it was created.
+  return [{ Time: subject.meta.createdAt, By: 'user', Task: '', TaskID: '', What: 'service created' }, ...events]
 }
