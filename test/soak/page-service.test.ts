@@ -77,6 +77,16 @@ t.test('a task without a node has its reasons, node by node', async (t) => {
   await region(page, 'Why').waitFor({ state: 'detached' })
 })
 
+t.test('the table of tasks says what a task waits for', async (t) => {
+  await create('slow', ['--health-cmd=sleep 3600', '--health-timeout=2h'], 'pause')
+  t.teardown(() => swarmctl('service', 'rm', 'slow'))
+  const page = await open(t, 'slow')
+  await region(page, 'Tasks')
+    .getByRole('row', { name: /^slow\.1 .* waiting for its health check to pass/ })
+    .waitFor()
+  t.same(await violations(page), [])
+})
+
 t.test('a task that was killed for memory says so, and its log can be read alone', async (t) => {
   const flags = ['--limit-memory=16M', '--restart-delay=1h']
   await create('hungry', flags, 'echo eating; sleep 2; exec tail /dev/zero')

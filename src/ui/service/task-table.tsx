@@ -2,9 +2,11 @@
 
 import type { ComponentChildren, VNode } from 'preact'
 import { useState } from 'preact/hooks'
+import { unsaidWait } from '../../api/convergence/waiting-text.ts'
 import type { TaskJson } from '../../api/docker-json.ts'
 import type { OverviewService } from '../../api/observe/overview.ts'
 import { withCause } from '../../api/observe/task-cause.ts'
+import { waitLine } from '../../api/observe/task-wait.ts'
 import { specsEqual } from '../../api/spec-equality.ts'
 import { countText } from '../../lib/text/count-text.ts'
 import { TerminalButton } from '../actions/action-button.tsx'
@@ -136,10 +138,16 @@ function TaskRow({ task, name, isEarlier, remarks, children }: TaskRowProps): VN
 
 /** Shows the previous task's failure only if that task had the same spec. */
 function lastFailure(task: TaskJson, before: TaskJson | undefined): string {
-  const remark = before && specsEqual(before.Spec, task.Spec) ? remarkOf(before) : ''
+  const remark = before && specsEqual(before.Spec, task.Spec) ? errorOf(before) : ''
   return remark && `last failure: ${remark}`
 }
 
-function remarkOf({ Status: { Err = '', Cause } }: TaskJson): string {
+/** The task's wait or its error, as `service ps` shows them. */
+function remarkOf(task: TaskJson): string {
+  const wait = unsaidWait(task)
+  return wait ? waitLine(wait, clock.wallMs()) : errorOf(task)
+}
+
+function errorOf({ Status: { Err = '', Cause } }: TaskJson): string {
   return readable(withCause(Err, Cause, 'with-output'), clock.wallMs())
 }
