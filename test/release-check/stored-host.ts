@@ -16,6 +16,12 @@ import { storedFile } from '../support/stored-file.ts'
 const DATE = '2027-01-04T18:00:00Z'
 const WAIT_MS = 240_000
 
+/** The variables that shift a program's clock, so that it now shows the date of the samples. */
+export function atStoredDate(): Record<string, string> {
+  const seconds = Math.round((Date.parse(DATE) - Date.now()) / 1_000)
+  return withFakeTime({ FAKETIME: `+${seconds}`.replace('+-', '-') })
+}
+
 export class StoredHost {
   readonly host: LabHost
   /** a file with the samples' passphrase */
@@ -40,8 +46,7 @@ export class StoredHost {
       await must(['tar', '-xzf', storedFile(disk), '-C', host.paths.dir])
       await host.startEngine()
     }
-    const seconds = Math.round((Date.parse(DATE) - Date.now()) / 1_000)
-    await host.startSwarmd({ env: withFakeTime({ FAKETIME: `+${seconds}`.replace('+-', '-') }) })
+    await host.startSwarmd({ env: atStoredDate() })
     return new StoredHost(host)
   }
 
