@@ -113,9 +113,12 @@ const VOTING_APP: readonly Image[] = [
   POSTGRES,
 ]
 
+/** A name of `caddy:lab` for the setting `io.swarmctl.http.image`. Nodes try to pull the proxy's image, and with this name they ask only loopback. */
+export const PROXY_IMAGE = '127.0.0.1:1/caddy:lab'
+
 const HTTPS: readonly Image[] = [
   // The layer of node has the dynamic loader, which some builds of Caddy need although ldd does not list it.
-  { tags: ['caddy:lab'], layers: ['busybox', 'node', 'caddy'], command: ['caddy', 'run'] },
+  { tags: ['caddy:lab', PROXY_IMAGE], layers: ['busybox', 'node', 'caddy'], command: ['caddy', 'run'] },
   { tags: ['echo:1'], layers: ['busybox', 'node', 'echo'], command: ['node', '/srv/echo.cjs'], port: 8080 },
 ]
 

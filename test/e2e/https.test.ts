@@ -5,6 +5,7 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { join } from 'node:path'
 import t from 'tap'
+import { PROXY_IMAGE } from '../../lab/images.ts'
 import { projectRoot } from '../../lab/layout.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
@@ -19,7 +20,7 @@ const { lab } = cluster
 const one = cluster.manager()
 await lab.loadImages('https')
 const web = new Web(cluster)
-await web.set('image=caddy:lab', 'placement=node.hostname!=n3')
+await web.set(`image=${PROXY_IMAGE}`, 'placement=node.hostname!=n3')
 const env = web.file('web.env', 'HELLO_IMAGE=echo:1\nDOMAIN=shop.test\n')
 const example = join(projectRoot, 'compose-examples/https.yml')
 await web.swarmctl('stack', 'deploy', '-d', '--resolve-image=never', '--env-file', env, '-c', example, 'shop')

@@ -4,6 +4,7 @@
 import { mkdirSync, readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
+import { PROXY_IMAGE } from '../../lab/images.ts'
 import { Lab } from '../../lab/lab.ts'
 import type { LabHost } from '../../lab/lab-host.ts'
 import { defaultLabDir } from '../../lab/layout.ts'
@@ -110,7 +111,7 @@ t.test('stats names an older worker, and its own answer gives a clear message', 
 })
 
 t.test('an older worker closes the guarded routes, and serves the others', LONG, async (t) => {
-  await web.set('image=caddy:lab', 'traefik-labels=on')
+  await web.set(`image=${PROXY_IMAGE}`, 'traefik-labels=on')
   await web.create('auth', '--constraint=node.hostname==n1')
   await web.create('app', '-l', 'io.swarmctl.http=app.test', '-l', 'io.swarmctl.http.forward-auth=http://auth:8080/')
   await web.create(

@@ -5,6 +5,7 @@ import { once } from 'node:events'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
+import { PROXY_IMAGE } from '../../lab/images.ts'
 import { Lab } from '../../lab/lab.ts'
 import type { LabHost } from '../../lab/lab-host.ts'
 import { defaultLabDir } from '../../lab/layout.ts'
@@ -130,7 +131,7 @@ async function formCluster(client: Client): Promise<void> {
   await client.runs(`swarm init --advertise-addr ${n1.address}`, /Swarm initialized/)
   const token = await client.runs('swarm join-token -q worker', /^SWMTKN-/)
   await client.runs(`swarm join --token ${token} ${n1.address}:2377`, /as a worker/, { host: n2 })
-  await client.runs('swarm update --label-add io.swarmctl.http.image=caddy:lab --max-snapshots 2')
+  await client.runs(`swarm update --label-add io.swarmctl.http.image=${PROXY_IMAGE} --max-snapshots 2`)
   await client.awaits('node ls', /n2 +Ready/)
   await client.runs('node promote n2')
   await client.awaits('node ls', /n2 +Ready +Active +Reachable/)

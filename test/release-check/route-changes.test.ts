@@ -5,6 +5,7 @@ import { spawn } from 'node:child_process'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { httpsLoad } from '../../lab/https-load.ts'
+import { PROXY_IMAGE } from '../../lab/images.ts'
 import { Lab } from '../../lab/lab.ts'
 import { defaultLabDir } from '../../lab/layout.ts'
 import { readState } from '../../lab/state.ts'
@@ -25,7 +26,7 @@ const node = lab.host('n1')
 const current = readState(dir)?.hosts[0]?.swarmd ?? {}
 await node.restartSwarmd({ ...current, program: join(await releasedBuild(t, FROM), 'swarmd.mjs') })
 const web = new Web(await Cluster.form(lab))
-await web.set('image=caddy:lab')
+await web.set(`image=${PROXY_IMAGE}`)
 await web.create('shop', '--label=io.swarmctl.http=shop.test')
 await web.create('other', '--label=io.swarmctl.http=other.test')
 await web.tasks('swarmctl_proxy', 1)

@@ -4,6 +4,7 @@ import { spawn } from 'node:child_process'
 import { readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
+import { PROXY_IMAGE } from '../../lab/images.ts'
 import { Lab } from '../../lab/lab.ts'
 import { clientAddress, defaultLabDir, projectRoot } from '../../lab/layout.ts'
 import { must } from '../../lab/run.ts'
@@ -84,7 +85,7 @@ async function pointAt(address: string): Promise<void> {
 }
 
 await pointAt(lab.clientAddress)
-await swarmctl('swarm update --label-add io.swarmctl.http.image=caddy:lab')
+await swarmctl(`swarm update --label-add io.swarmctl.http.image=${PROXY_IMAGE}`)
 await swarmctl('network create -d overlay back')
 const create = 'service create -d --no-resolve-image --label io.swarmctl.pull-policy=never'
 await swarmctl(`${create} --name app --network back echo:1`)

@@ -4,15 +4,13 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { fileURLToPath } from 'node:url'
 import t from 'tap'
+import { PROXY_IMAGE } from '../../lab/images.ts'
 import { Lab } from '../../lab/lab.ts'
 import { defaultLabDir } from '../../lab/layout.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import { newHostCertificate, newWebRoot } from '../../src/manager/http/web-certificates.ts'
 import { Cluster } from '../e2e/support/cluster.ts'
 import { Web } from '../e2e/support/web.ts'
-
-/** On loopback, so that the node asks no registry outside. */
-const PROXY_IMAGE = '127.0.0.1:5000/caddy:lab'
 
 const name = 'e2eoutside'
 const dir = defaultLabDir(name)
@@ -23,7 +21,6 @@ const n1 = lab.host('n1')
 await n1.exec(['sh', '-c', `rm -f /etc/resolv.conf; echo nameserver ${lab.clientAddress} >/etc/resolv.conf`])
 await n1.startSwarmd()
 const web = new Web(await Cluster.form(lab))
-await n1.docker(['tag', 'caddy:lab', PROXY_IMAGE])
 await web.set(`image=${PROXY_IMAGE}`, 'traefik-labels=on')
 
 const context = { nowMs: Date.now(), random: new SeededRandom(1) }

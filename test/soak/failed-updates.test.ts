@@ -3,6 +3,7 @@
 
 import t, { type Test } from 'tap'
 import { httpsLoad } from '../../lab/https-load.ts'
+import { PROXY_IMAGE } from '../../lab/images.ts'
 import { Lab } from '../../lab/lab.ts'
 import { defaultLabDir } from '../../lab/layout.ts'
 import { Cluster } from '../e2e/support/cluster.ts'
@@ -76,7 +77,7 @@ async function byRoute(t: Test, work: () => Promise<unknown>): Promise<void> {
 }
 
 await swarmctl('swarm update --dispatcher-heartbeat 2m')
-await web.set('image=caddy:lab')
+await web.set(`image=${PROXY_IMAGE}`)
 for (const network of ['old', 'new']) await swarmctl(`network create -d overlay ${network}`)
 await create('shop', '--replicas 2 --network name=old,alias=api -p 8081:80 -l io.swarmctl.http=shop.test:80')
 await web.tasks('swarmctl_proxy', 2)

@@ -2,6 +2,7 @@
 
 import t from 'tap'
 import { fromConda } from '../../lab/image-sources.ts'
+import { PROXY_IMAGE } from '../../lab/images.ts'
 import { Lab } from '../../lab/lab.ts'
 import { defaultLabDir } from '../../lab/layout.ts'
 import { Cluster } from '../e2e/support/cluster.ts'
@@ -55,7 +56,7 @@ t.teardown(() => Lab.down({ name, dir }))
 const lab = await Lab.up({ name, dir, managers: 1, workers: 1, images: 'https' })
 const [n1, n2] = [lab.host('n1'), lab.host('n2')]
 const web = new Web(await Cluster.form(lab))
-await web.set('image=caddy:lab', 'traefik-labels=on')
+await web.set(`image=${PROXY_IMAGE}`, 'traefik-labels=on')
 web.file('users', `${ANN}\n`)
 await web.swarmctl('stack', 'deploy', '-d', '--resolve-image=never', '-c', web.file('stack.yml', STACK), 'shop')
 await web.tasks('swarmctl_proxy', 2)

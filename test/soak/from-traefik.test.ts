@@ -4,6 +4,7 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { fromConda } from '../../lab/image-sources.ts'
+import { PROXY_IMAGE } from '../../lab/images.ts'
 import { projectRoot } from '../../lab/layout.ts'
 import { Web } from '../e2e/support/web.ts'
 import { ownCluster } from './own-lab.ts'
@@ -16,7 +17,7 @@ const commands = [...guide.matchAll(/^swarmctl ([^#\n]+)/gm)].map(([, words = ''
 const cluster = await ownCluster(t, { workers: 2 })
 await cluster.lab.loadImages('https')
 const web = new Web(cluster)
-await web.set('image=caddy:lab')
+await web.set(`image=${PROXY_IMAGE}`)
 await web.swarmctl('network', 'create', '--driver=overlay', 'front')
 
 for (const mode of ['ingress', 'host'])

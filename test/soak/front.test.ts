@@ -6,6 +6,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t from 'tap'
+import { PROXY_IMAGE } from '../../lab/images.ts'
 import { Lab } from '../../lab/lab.ts'
 import { defaultLabDir, projectRoot } from '../../lab/layout.ts'
 import { must } from '../../lab/run.ts'
@@ -31,7 +32,7 @@ const [n1, n2] = [lab.host('n1'), lab.host('n2')]
 await n2.restartSwarmd({ args: ['--metrics-addr', '127.0.0.1:9323'] })
 const cluster = await Cluster.form(lab)
 const web = new Web(cluster)
-await web.set('image=caddy:lab', 'placement=node.hostname==n2')
+await web.set(`image=${PROXY_IMAGE}`, 'placement=node.hostname==n2')
 await web.create('web', '--label=io.swarmctl.http=shop.test')
 await web.tasks('swarmctl_proxy', 1)
 web.trust(await web.swarmctl('route', 'ca'))

@@ -4,6 +4,7 @@
 import { createHash } from 'node:crypto'
 import t, { type Test } from 'tap'
 import { httpsLoad } from '../../lab/https-load.ts'
+import { PROXY_IMAGE } from '../../lab/images.ts'
 import { Lab } from '../../lab/lab.ts'
 import { defaultLabDir } from '../../lab/layout.ts'
 import { readCertificate } from '../../src/lib/crypto/x509.ts'
@@ -24,7 +25,7 @@ const web = new Web(cluster)
 const acme = await startAcmeServer(lab, web, lab.host('n4').address, CERTIFICATE_SECONDS)
 t.teardown(() => acme.stop())
 web.trust(acme.rootPem)
-await web.set('image=caddy:lab', 'placement=node.hostname!=n4')
+await web.set(`image=${PROXY_IMAGE}`, 'placement=node.hostname!=n4')
 await web.swarmctl('network', 'create', '-d', 'overlay', '--opt', 'encrypted', 'front')
 const health = ['--health-cmd=wget -qO- 127.0.0.1:8080', '--health-interval=2s', '--health-start-period=60s']
 await web.create('web', '--replicas=2', '--network=front', ...health, '--label=io.swarmctl.http=shop.test')

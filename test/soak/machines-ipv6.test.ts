@@ -1,6 +1,7 @@
 // The data plane on machines with and without IPv6, with routes into our ranges, and with a firewall that is reloaded.
 
 import t, { type Test } from 'tap'
+import { PROXY_IMAGE } from '../../lab/images.ts'
 import type { LabHost } from '../../lab/lab-host.ts'
 import { addressesOf, fetchFrom, pings } from '../e2e/support/inside.ts'
 import { NetworkLab, shell } from '../e2e/support/network-lab.ts'
@@ -46,7 +47,7 @@ function routeIntoReservedRanges(host: LabHost): Promise<string> {
 async function behindProxy(net: NetworkLab): Promise<() => Promise<unknown>> {
   await lab.loadImages('https')
   const web = new Web(net.cluster)
-  await web.set('image=caddy:lab', 'placement=node.hostname==n1')
+  await web.set(`image=${PROXY_IMAGE}`, 'placement=node.hostname==n1')
   await web.create('app', '--constraint', 'node.hostname==n2', '-l', 'io.swarmctl.http=http://app.test:8080')
   return () => web.until(200, 'http://app.test/')
 }

@@ -5,6 +5,7 @@ import { execFileSync } from 'node:child_process'
 import { join } from 'node:path'
 import type { Page } from 'playwright-core'
 import t from 'tap'
+import { PROXY_IMAGE } from '../../lab/images.ts'
 import { swarmctlProgram } from '../../lab/lab-host.ts'
 import { Browser, violations } from '../support/browser.ts'
 import { startUi } from '../support/start-ui.ts'
@@ -13,7 +14,7 @@ import { ownCluster } from './own-lab.ts'
 const cluster = await ownCluster(t, { workers: 2 })
 const n1 = cluster.manager()
 await cluster.lab.loadImages('https')
-await cluster.swarmctl(n1, 'swarm', 'update', '--label-add', 'io.swarmctl.http.image=caddy:lab')
+await cluster.swarmctl(n1, 'swarm', 'update', '--label-add', `io.swarmctl.http.image=${PROXY_IMAGE}`)
 
 // With a context, the picture shows a name in place of the lab's path.
 const environment = { PATH: process.env.PATH, DOCKER_CONFIG: t.testdir(), DOCKER_CONTEXT: 'production' }

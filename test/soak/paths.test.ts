@@ -4,6 +4,7 @@
 import { spawn } from 'node:child_process'
 import { setTimeout as delay } from 'node:timers/promises'
 import t, { type Test } from 'tap'
+import { PROXY_IMAGE } from '../../lab/images.ts'
 import { Lab } from '../../lab/lab.ts'
 import type { LabHost } from '../../lab/lab-host.ts'
 import { defaultLabDir } from '../../lab/layout.ts'
@@ -27,7 +28,7 @@ await lab.loadImages('https')
 const cluster = await Cluster.form(lab)
 const [n1, n2, n3] = [lab.host('n1'), lab.host('n2'), lab.host('n3')]
 const web = new Web(cluster)
-await web.set('image=caddy:lab', 'placement=node.hostname==n2')
+await web.set(`image=${PROXY_IMAGE}`, 'placement=node.hostname==n2')
 await web.swarmctl('network', 'create', '-d', 'overlay', 'plain')
 await web.swarmctl('network', 'create', '-d', 'overlay', '--opt', 'encrypted', 'secret')
 const everywhere = ['--mode=global', '--hostname={{.Node.Hostname}}', '--init', '--restart-delay=1s']

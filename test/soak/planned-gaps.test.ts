@@ -3,6 +3,7 @@
 
 import t, { type Test } from 'tap'
 import { httpsLoad } from '../../lab/https-load.ts'
+import { PROXY_IMAGE } from '../../lab/images.ts'
 import { Lab } from '../../lab/lab.ts'
 import { defaultLabDir } from '../../lab/layout.ts'
 import { Cluster } from '../e2e/support/cluster.ts'
@@ -58,7 +59,7 @@ async function replace(service: string, flags = '--force'): Promise<void> {
 }
 
 await swarmctl('swarm update --dispatcher-heartbeat 2m')
-await web.set('image=caddy:lab')
+await web.set(`image=${PROXY_IMAGE}`)
 await swarmctl('network create -d overlay --ipv6 --subnet 10.9.0.0/24 --subnet fd00:9::/64 back')
 
 t.test('no request by name is lost, over IPv4 or IPv6', LONG, async (t) => {

@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import t from 'tap'
 import { loadImages } from '../../lab/engine-api.ts'
-import { buildImages } from '../../lab/images.ts'
+import { buildImages, PROXY_IMAGE } from '../../lab/images.ts'
 import { Lab } from '../../lab/lab.ts'
 import { type LabHost, swarmctlProgram } from '../../lab/lab-host.ts'
 import { defaultLabDir, projectRoot } from '../../lab/layout.ts'
@@ -188,7 +188,7 @@ let migrations = ''
 t.test('the cluster is backed up with its images, each of them once', LONG, async (t) => {
   await run(n1, `config create acme ${acme.trustFile}`)
   await run(n1, 'node update --label-add disk=ssd n3')
-  await web.set('image=caddy:lab', `acme=${acme.directory}`, 'acme.trust=acme')
+  await web.set(`image=${PROXY_IMAGE}`, `acme=${acme.directory}`, 'acme.trust=acme')
   const stackFile = join(projectRoot, 'compose-examples/voting-app/docker-stack.yml')
   const create = 'service create --detach --no-resolve-image'
   const never = '--label io.swarmctl.pull-policy=never'

@@ -5,6 +5,7 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { setTimeout as delay } from 'node:timers/promises'
 import t, { type Test } from 'tap'
+import { PROXY_IMAGE } from '../../lab/images.ts'
 import type { LabHost } from '../../lab/lab-host.ts'
 import { Web } from '../e2e/support/web.ts'
 import { ownCluster } from './own-lab.ts'
@@ -47,7 +48,7 @@ const [n1, n2, n3] = [lab.host('n1'), lab.host('n2'), lab.host('n3')]
 const web = new Web(cluster)
 const on = ({ name }: LabHost): string => `--constraint=node.hostname==${name}`
 await web.swarmctl('node', 'update', '--availability=drain', 'n1')
-await web.set('image=caddy:lab', 'placement=node.hostname==n2')
+await web.set(`image=${PROXY_IMAGE}`, 'placement=node.hostname==n2')
 await web.swarmctl('network', 'create', '-d', 'overlay', 'net')
 // The route keeps the proxy running between the cases.
 await web.create('near', on(n2), '--network=net', '--label=io.swarmctl.http=http://near.test:8080')

@@ -1,6 +1,7 @@
 // What clients get from real programs that listen late, move their port, answer with 500 or are not ready, through the real proxy.
 
 import t from 'tap'
+import { PROXY_IMAGE } from '../../lab/images.ts'
 import type { TaskJson } from '../../src/api/docker-json.ts'
 import { freshCluster } from '../e2e/support/fresh-cluster.ts'
 import { Web } from '../e2e/support/web.ts'
@@ -10,7 +11,7 @@ const { lab } = cluster
 const one = cluster.manager()
 await lab.loadImages('https')
 const web = new Web(cluster)
-await web.set('image=caddy:lab', 'placement=node.hostname==n1')
+await web.set(`image=${PROXY_IMAGE}`, 'placement=node.hostname==n1')
 
 interface Shop {
   readonly listensAfterS?: number

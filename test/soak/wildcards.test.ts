@@ -4,6 +4,7 @@ import { spawn } from 'node:child_process'
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
+import { PROXY_IMAGE } from '../../lab/images.ts'
 import { Lab } from '../../lab/lab.ts'
 import { defaultLabDir, projectRoot } from '../../lab/layout.ts'
 import { must } from '../../lab/run.ts'
@@ -80,7 +81,7 @@ const acme = await startAcmeServer(lab, web, host.address, CERTIFICATE_SECONDS, 
 t.teardown(() => acme.stop())
 web.trust(acme.rootPem)
 await web.swarmctl('config', 'create', 'acme', acme.trustFile)
-await web.set('image=caddy:lab', `acme=${acme.directory}`, 'acme.trust=acme')
+await web.set(`image=${PROXY_IMAGE}`, `acme=${acme.directory}`, 'acme.trust=acme')
 await web.create('web', '--update-monitor=1s', '--stop-grace-period=1s', '--label=io.swarmctl.http=http://plain.test')
 await web.until(200, 'http://plain.test')
 
