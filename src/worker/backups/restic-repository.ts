@@ -10,9 +10,10 @@ import { type KnownRepository, parseAccess, type RepositoryAccess } from '../../
 import { repositoryError } from '../../api/backups/repository-errors.ts'
 import { FORMAT_TAG, type ListedSnapshot, SNAPSHOT_ID } from '../../api/backups/snapshot-tags.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
+import { namesIn } from '../../lib/files/names-in.ts'
 import { compareNatural } from '../../lib/go-text/natural-order.ts'
 import { formatTime, parseTime } from '../../lib/time/clock.ts'
-import { namesIn } from '../volumes/directories.ts'
+import { orIfAbsent } from '../volumes/directories.ts'
 import { type ResticAccess, withAccess } from './restic-access.ts'
 import { keepsLock, type ResticEnd, repositoryFailure, resticFailure } from './restic-failure.ts'
 import { keyOfPassword, keysBefore, keysOfUsers, NODES_OWNER, removeKey } from './restic-keys.ts'
@@ -403,7 +404,9 @@ export class ResticRepository {
 async function cachedSnapshots({ id }: KnownRepository, { cache }: ResticAccess): Promise<readonly string[]> {
   if (!cache) return []
   const folder = join(cache, id, 'snapshots')
-  const names = await Promise.all((await namesIn(folder)).map((prefix) => namesIn(join(folder, prefix))))
+  const names = await Promise.all(
+    (await namesIn(folder)).map((prefix) => orIfAbsent(namesIn(join(folder, prefix)), [])),
+  )
   return names.flat().filter((name) => SNAPSHOT_ID.test(name))
 }
 

@@ -10,12 +10,13 @@ import { covers, type Lineage, parseLineage, reusableGenerations } from '../../a
 import { checked, withChecksum } from '../../lib/encoding/checksum.ts'
 import { CodedError, errorCode } from '../../lib/errors.ts'
 import { writeFileDurably } from '../../lib/files/durable-file.ts'
+import { namesIn } from '../../lib/files/names-in.ts'
 import type { Random } from '../../lib/random.ts'
 import { type Clock, formatTime } from '../../lib/time/clock.ts'
 import { BlockReceiver } from './blocks/block-receiver.ts'
 import { CopyDigests } from './blocks/copy-digests.ts'
 import { BLOCKS_FORMAT } from './blocks/frames.ts'
-import { isEmpty, namesIn, removeTree, syncDisk, textIn, withDiskReserve } from './directories.ts'
+import { isEmpty, orIfAbsent, removeTree, syncDisk, textIn, withDiskReserve } from './directories.ts'
 import { readLineage, writeLineage } from './lineage-file.ts'
 import type { Sender } from './node-volumes.ts'
 import { markOutdated, receiveTree } from './rsync.ts'
@@ -181,7 +182,7 @@ export class CopyStore {
 
   /** The complete copies, newest first. Skips a copy that has become a volume, since its directory has no files any more. */
   async #generations(id: string): Promise<readonly number[]> {
-    const numbers = (await namesIn(this.#directory(id))).map(Number).filter(Number.isInteger)
+    const numbers = (await orIfAbsent(namesIn(this.#directory(id)), [])).map(Number).filter(Number.isInteger)
     return numbers.filter((generation) => existsSync(this.filesOf(id, generation))).sort((a, b) => b - a)
   }
 

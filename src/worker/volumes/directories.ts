@@ -2,7 +2,7 @@
 // directory, because a rename of the volume changes it.
 
 import { existsSync, type StatsFs } from 'node:fs'
-import { opendir, readdir, readFile, rename, statfs } from 'node:fs/promises'
+import { opendir, readFile, rename, statfs } from 'node:fs/promises'
 import { createInterface } from 'node:readline'
 import { CodedError, errorCode } from '../../lib/errors.ts'
 import { bytesSize } from '../../lib/go-text/units.ts'
@@ -44,10 +44,6 @@ export async function orIfAbsent<T>(operation: Promise<T>, absent: T): Promise<T
     if (errorCode(error) === 'ENOENT' || errorCode(error) === 'ENOTDIR') return absent
     throw error
   }
-}
-
-export function namesIn(path: string): Promise<readonly string[]> {
-  return orIfAbsent(readdir(path), [])
 }
 
 export function textIn(path: string): Promise<string> {

@@ -12,9 +12,9 @@ import type { FoundCopies } from '../../api/volumes/commands.ts'
 import { isDownloadId } from '../../api/volumes/restore.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { writeFileDurably } from '../../lib/files/durable-file.ts'
+import { namesIn } from '../../lib/files/names-in.ts'
 import type { Clock } from '../../lib/time/clock.ts'
 import {
-  namesIn,
   orIfAbsent,
   type Room,
   removeTree,
