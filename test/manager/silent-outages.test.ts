@@ -70,6 +70,20 @@ t.test('a route that keeps answering 5xx is one problem of its service, for thos
   t.same(ofWeb(), [], 'what a lost node has said is outdated')
 })
 
+t.test('the failing route of an external service is listed with advice about its host', async (t) => {
+  const c = await started(t)
+  const Labels = { 'io.swarmctl.external': 'old.lan', 'io.swarmctl.http': 'http://old.test:8080' }
+  await c.create('old', replicatedSpec(0, { Labels }), { httpRole: 'backend' })
+  const ofOld = () => problemsOf(c).filter(({ Key }) => Key === 'service/old')
+  t.same(ofOld(), [])
+  for (const Status of [499, 500, 502, 503, 504]) {
+    const failing = { Route: 'http://old.test', Service: 'old', Status, Percent: 100, Since: formatTime(5_000) }
+    await report(c, 'n1', { FailingRoutes: [failing] })
+    t.match(ofOld(), [{ Kind: 'route-failing', Advice: /old\.lan/ }])
+    t.notMatch(JSON.stringify(ofOld()), /task|replica/)
+  }
+})
+
 async function scheduled(t: Test, image: string, schedule: string, overlap = 'forbid') {
   const stack = await ReleasedStack.start(t)
   const Labels = { 'io.swarmctl.schedule': schedule, 'io.swarmctl.schedule.overlap': overlap }

@@ -13,6 +13,7 @@ import { ageMs } from '../loop/waits.ts'
 import { wholeView } from '../rbac/scoped-view.ts'
 import { lossAdvice } from '../specs/way-back.ts'
 import type { StoreView } from '../store/types.ts'
+import { servingHost } from '../tasks/external.ts'
 import { isShortLived } from '../tasks/restart-policy.ts'
 import { hasNoNode } from '../tasks/slots.ts'
 import { isPaused } from '../tasks/update-run.ts'
@@ -170,11 +171,20 @@ const ADVICE_BY_STATUS: Readonly<Record<number, string>> = {
   504: 'Check why its tasks answer so late, and that the nodes reach each other.',
 }
 
+function hostAdvice(host: string, status: number): string {
+  if (status === 502)
+    return `Check that ${host} resolves and is up, that the nodes reach it on the port of the route, and with HTTPS its certificate.`
+  if (status === CLIENT_LEFT || status === 504) return `Check why ${host} answers so late, and that the nodes reach it.`
+  return `Read the log of the server at ${host}.`
+}
+
 export function routeProblems(view: StoreView): readonly ProblemJson[] {
   return [...routeErrors(wholeView(view))].flatMap(([name, [worst, ...others]]) => {
     const service = view.byName('service', name)
+    if (!worst || !service?.httpRole) return []
+    const host = servingHost(view, service)
     // A service that is stopped or scaled to 0 is not reported, because its user knows that it does not answer.
-    if (!worst || !service?.httpRole || service.stopped || service.spec.Mode?.Replicated?.Replicas === 0) return []
+    if (!host && (service.stopped || service.spec.Mode?.Replicated?.Replicas === 0)) return []
     const { Status, Since } = worst.json
     const hangs = Status === CLIENT_LEFT
     return ofService(view, service, {
@@ -183,6 +193,7 @@ export function routeProblems(view: StoreView): readonly ProblemJson[] {
       Summary: `${name} ${hangs ? 'does not answer' : `keeps answering with ${Status}`}${others.length > 0 ? ` on ${countText(others.length + 1, 'route')}` : ''}`,
       Cause: routeErrorsText(worst),
       Advice:
+        (host && hostAdvice(host, Status)) ??
         ADVICE_BY_STATUS[Status] ??
         `Read what its tasks print, with \`${command('service', 'logs', '--tail', '20', name)}\`.`,
       Command: command('route', 'logs', '--status', hangs ? String(Status) : '5xx', '--tail', '20', name),
