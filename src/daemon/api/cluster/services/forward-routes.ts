@@ -30,7 +30,7 @@ export function forwardRoutes(server: ServerContext<StreamAccess>): readonly Rou
   const engines = new ClusterEngines(server.cluster, server.clock)
   const ports = new ContainerPorts(server.engine, server.clock)
   return [
-    // Lets the client find a wrong name or a missing right before it listens.
+    // Lets the client find a wrong name, a missing right or an external service before it listens.
     managerRoute(
       'GET',
       FORWARD,
@@ -42,6 +42,8 @@ export function forwardRoutes(server: ServerContext<StreamAccess>): readonly Rou
       async (call, { view }) => {
         const service = find(view, 'service', call.id)
         if (call.rights.role !== 'admin') requireConfined(wholeView(view), slotOf(service, 0))
+        const outside = standsForText(service.spec)
+        if (outside) throw refusal(`${outside}, so it has no task to forward to: connect to that host`)
         sendEmpty(call, 204)
       },
     ),
