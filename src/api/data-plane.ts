@@ -329,6 +329,8 @@ export const CONNTRACK_FULL = 'CONNTRACK_FULL'
 export const UPSTREAM_DNS_DEAD = 'UPSTREAM_DNS_DEAD'
 /** Problem code: the host of an external service has only refused addresses. The subject is the service's id. */
 export const EXTERNAL_REFUSED = 'EXTERNAL_REFUSED'
+/** Problem code: the name servers have no address for the host of an external service. The subject is the service's id. */
+export const EXTERNAL_UNKNOWN = 'EXTERNAL_UNKNOWN'
 /** Problem code: another program has removed the Docker Engine's own firewall rules. */
 export const ENGINE_RULES_LOST = 'ENGINE_RULES_LOST'
 

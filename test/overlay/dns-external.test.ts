@@ -4,6 +4,7 @@ import type { Answer } from 'dns-packet'
 import t, { type Test } from 'tap'
 import type { DataPlaneRecord, OverlayService } from '../../src/api/data-plane.ts'
 import { BACKEND_SUFFIX, externalBackend } from '../../src/api/http/backend-address.ts'
+import { PROXY_WAIT_MS } from '../../src/overlay/dns/host-lookups.ts'
 import { REFUSAL_CHECK_MS } from '../../src/overlay/dns/refusal-watch.ts'
 import { closedSubnets } from '../../src/overlay/driver/engine-containers.ts'
 import { EngineNames } from '../../src/overlay/driver/engine-names.ts'
@@ -187,6 +188,47 @@ t.test('a refusal is reported without a query, and ends with its cause', async (
   await reported(`${refused} in 198.51.100.0/24, the subnet of the network far`)
   world.change([], [{ kind: 'overlay-service', id: 'nas/ingress' }])
   t.same(world.problems, [])
+})
+
+t.test('a host that the name server does not know is reported, but not a fault of the name server', async (t) => {
+  const { world, outside, zone } = await start(t)
+  const reported = async (): Promise<string> => {
+    const before = world.problems
+    await world.clock.advance(REFUSAL_CHECK_MS)
+    await until(() => world.problems !== before)
+    return world.problems.map(({ code, subject, message }) => `${code} ${subject}: ${message}`).join()
+  }
+  const unknown = (host: string): string =>
+    `EXTERNAL_UNKNOWN db: the host ${host} of the service shop_db does not resolve: the name server knows no`
+  zone.addresses = []
+  world.change([db('empty.example.com')])
+  t.equal(await reported(), `${unknown('empty.example.com')} address for that name`)
+  outside.script = () => ({ flags: NXDOMAIN })
+  world.change([db('typo.example.com')])
+  t.equal(await reported(), `${unknown('typo.example.com')} such name`)
+  outside.script = () => ({ flags: SERVFAIL })
+  world.change([db(HOST)])
+  t.equal(await reported(), '')
+  world.change([db('nas')])
+  t.equal(await reported(), `${unknown('nas')} such name`)
+  world.hostServers = []
+  t.equal(await reported(), '', 'nobody was asked')
+})
+
+t.test('the last addresses outlast the name server, and can still be refused', async (t) => {
+  const { world, outside, data } = await start(t)
+  world.change([db(HOST), routed(HOST)])
+  t.same(await data(backend(5001), PROXY), ['192.0.2.1'])
+  outside.script = () => undefined
+  const before = outside.asked.length
+  const waiting = data(backend(5001), PROXY)
+  await until(() => outside.asked.length > before)
+  await world.clock.advance(PROXY_WAIT_MS)
+  t.same(await waiting, ['192.0.2.1'])
+  world.change([routed(HOST, 5001, '192.0.2.0/24')])
+  t.same(await data(backend(5001), PROXY), [])
+  // The lookup gives up, and closes its sockets.
+  await world.clock.advance(4500)
 })
 
 t.test("the subnet of a macvlan stays open, because the node's neighbours are in it", async (t) => {

@@ -1,6 +1,12 @@
 // Faults of nodes that are present: engine, network, proxy, disks, certificate, backups, address family, memory and clock.
 
-import { ADDRESS_NOT_HERE, ENGINE_RULES_LOST, EXTERNAL_REFUSED, FATAL_PROBLEMS } from '../../api/data-plane.ts'
+import {
+  ADDRESS_NOT_HERE,
+  ENGINE_RULES_LOST,
+  EXTERNAL_REFUSED,
+  EXTERNAL_UNKNOWN,
+  FATAL_PROBLEMS,
+} from '../../api/data-plane.ts'
 import { bytesText, spaceLeftText } from '../../api/disk-pressure.ts'
 import { MEMORY_KILL_NOTICE_MS } from '../../api/node-troubles.ts'
 import type { Node } from '../../api/objects.ts'
@@ -36,7 +42,7 @@ const FAULTS: Readonly<Record<string, (node: Node, nowMs: number, view: StoreVie
 }
 
 /** Codes of data plane problems that are reported for the service that they concern, not for the node. */
-const OF_SERVICES: ReadonlySet<string> = new Set(['PORT_IN_USE', ADDRESS_NOT_HERE, EXTERNAL_REFUSED])
+const OF_SERVICES: ReadonlySet<string> = new Set(['PORT_IN_USE', ADDRESS_NOT_HERE, EXTERNAL_REFUSED, EXTERNAL_UNKNOWN])
 
 export function nodeFaults(view: StoreView, nowMs: number): readonly ProblemJson[] {
   // The last report of a node whose swarmd was stopped on purpose is outdated. Only its engine fault is still listed, because stopping

@@ -3,18 +3,13 @@
 import { EXTERNAL_REFUSED } from '../../api/data-plane.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'
 import { SERVICE } from '../../api/settings/services.ts'
+import { hostReports } from '../diagnosis/host-reports.ts'
 import type { StoreView } from '../store/types.ts'
 import { command, ofService } from './problem.ts'
 
-/** The first reported cause for each service, by its id. The report of a node that is down is outdated. */
+/** The reported cause for each service, by its id. */
 export function refusedHosts(view: StoreView): ReadonlyMap<string, string> {
-  const causes = new Map<string, string>()
-  for (const { id, status, description, dataPath } of view.list('node')) {
-    for (const { code, subject, message } of status.state === 'down' ? [] : (dataPath?.problems ?? []))
-      if (code === EXTERNAL_REFUSED && !causes.has(subject))
-        causes.set(subject, `on node ${description.Hostname || id}, ${message}`)
-  }
-  return causes
+  return hostReports(view, EXTERNAL_REFUSED)
 }
 
 export function refusedHostProblems(view: StoreView): readonly ProblemJson[] {

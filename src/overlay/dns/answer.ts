@@ -1,6 +1,6 @@
 // Answers a container's DNS query if the name belongs to one of the container's networks. The caller forwards all other queries.
 
-import { formatAddress, parseAddress } from '../../lib/ip/cidr.ts'
+import { formatAddress, type IpAddress, parseAddress } from '../../lib/ip/cidr.ts'
 import type { EngineNames } from '../driver/engine-names.ts'
 import {
   CLASS_ANY,
@@ -28,10 +28,17 @@ export interface OwnAnswer extends Pick<Reply, 'rcode' | 'records'> {
   readonly external?: ExternalHost
 }
 
-/** What the host of an external service has resolved to. */
-export interface Resolved {
+/** What the name servers say about the host of an external service. */
+export interface HostAnswer {
   readonly rcode: number
   readonly ttlSeconds: number
+  readonly addresses: readonly IpAddress[]
+  /** Set if no name server has given this answer. */
+  readonly isUnanswered?: true
+}
+
+/** That answer without the refused addresses. */
+export interface Resolved extends Omit<HostAnswer, 'addresses'> {
   readonly allowed: readonly string[]
   /** For each address that was left out: a text such as "127.0.0.1 is a loopback address". */
   readonly refusals: readonly string[]

@@ -15,6 +15,7 @@ import { ContainerTransport, type OpenSockets } from './container-transport.ts'
 import { type DnsClient, DnsClients, type EngineView, type KeptAnswer, Shares } from './dns-clients.ts'
 import { ExternalNames } from './external-names.ts'
 import { type Cached, Forwarder, type OnOutcome } from './forwarder.ts'
+import { HostLookups } from './host-lookups.ts'
 import { GatewayTransport, type NameServer, type Transport, tcpTransport, udpTransport } from './lookup.ts'
 import {
   encodeFault,
@@ -116,7 +117,8 @@ export class DnsServer {
       onOutcome: options.onOutcome,
     })
     const { ownAddresses, onProblems: onChange = (): void => {} } = options
-    this.#externals = new ExternalNames({ state, engine, forwarder: this.#forwarder, ownAddresses })
+    const lookups = new HostLookups({ forwarder: this.#forwarder, clock })
+    this.#externals = new ExternalNames({ state, engine, lookups, ownAddresses })
     this.#refusals = new RefusalWatch({ uses: () => this.#hostUses(), names: this.#externals, onChange, clock })
     this.changed(undefined)
     const onError = (error: Error): void =>

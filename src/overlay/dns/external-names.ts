@@ -3,19 +3,19 @@
 
 import { type NamedSubnet, networkSubnet, ownSubnets, refusedAddress } from '../../api/external/refused-address.ts'
 import { completeRanges } from '../../api/node-ranges.ts'
-import { formatAddress, type IpAddress, parseAddress, widthOf } from '../../lib/ip/cidr.ts'
+import { formatAddress, parseAddress, widthOf } from '../../lib/ip/cidr.ts'
 import type { EngineNames } from '../driver/engine-names.ts'
 import type { DesiredState } from '../records/desired-state.ts'
-import type { Resolved } from './answer.ts'
-import type { Forwarder } from './forwarder.ts'
+import type { HostAnswer, Resolved } from './answer.ts'
+import type { HostLookups } from './host-lookups.ts'
 import type { NameServer } from './lookup.ts'
-import { addressesIn, encodeQuery, RCODE, TYPE } from './message.ts'
+import { RCODE, TYPE } from './message.ts'
 import type { ExternalHost } from './name-table.ts'
 
 export interface ExternalNamesOptions {
   readonly state: () => DesiredState
   readonly engine: { readonly names: EngineNames }
-  readonly forwarder: Pick<Forwarder, 'known' | 'resolve'>
+  readonly lookups: Pick<HostLookups, 'lookUp'>
   /** All addresses of this machine. */
   readonly ownAddresses: () => Promise<readonly string[]>
 }
@@ -37,7 +37,7 @@ export class ExternalNames {
 
   /** Never rejects. @param type TYPE.A or TYPE.AAAA */
   async resolve(target: ExternalHost, type: number, { client, servers }: Asker): Promise<Resolved> {
-    const { addresses, ...outcome } = await this.#lookUp(target.host, type, servers)
+    const { addresses, ...outcome } = await this.#lookUp(target, type, servers)
     const closed = [
       ...ownSubnets(completeRanges(this.#options.state().self?.ranges)),
       ...(target.port === undefined ? this.#subnetsOf(client) : await this.#closedToProxy(target, target.port, client)),
@@ -52,23 +52,13 @@ export class ExternalNames {
     return { ...outcome, allowed, refusals }
   }
 
-  async #lookUp(
-    host: string,
-    type: number,
-    servers: readonly NameServer[],
-  ): Promise<Pick<Resolved, 'rcode' | 'ttlSeconds'> & { readonly addresses: readonly IpAddress[] }> {
+  async #lookUp({ host, port }: ExternalHost, type: number, servers: readonly NameServer[]): Promise<HostAnswer> {
     const literal = parseAddress(host)
     if (literal) {
       const addresses = (literal.family === 4) === (type === TYPE.A) ? [literal] : []
       return { rcode: RCODE.NOERROR, ttlSeconds: Number.POSITIVE_INFINITY, addresses }
     }
-    const { forwarder } = this.#options
-    const asked = encodeQuery(host, type)
-    const cached =
-      asked && (forwarder.known(asked.query, servers) ?? (await forwarder.resolve(asked.query, asked.message, servers)))
-    if (!cached || cached.response.truncated) return { rcode: RCODE.SERVFAIL, ttlSeconds: 0, addresses: [] }
-    const { addresses, ttlSeconds } = addressesIn(cached.response, asked.query)
-    return { rcode: cached.response.rcode, ttlSeconds: Math.max(0, ttlSeconds - cached.ageSeconds), addresses }
+    return this.#options.lookups.lookUp({ host, type, servers, isForProxy: port !== undefined })
   }
 
   /** At such an address, the client would reach a container in place of the host. Other networks are closed to it anyway. */
