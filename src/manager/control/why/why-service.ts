@@ -15,6 +15,7 @@ import { scheduleProblem, scheduleWarnings } from '../../cron/schedule-checks.ts
 import { closedPortLines } from '../../diagnosis/closed-ports.ts'
 import { externalObstacles } from '../../diagnosis/external-obstacles.ts'
 import { forcedStops } from '../../diagnosis/forced-stops.ts'
+import { unknownHost } from '../../diagnosis/host-reports.ts'
 import { limitKills } from '../../diagnosis/limit-kills.ts'
 import { isStopOverdue, overdueStopText } from '../../diagnosis/overdue-stop.ts'
 import { startWait } from '../../diagnosis/start-wait.ts'
@@ -87,6 +88,7 @@ export function whyService(
       tasks.filter((task) => isStopOverdue(view, task, nowMs)),
       (task) => overdueStopText(view, task),
     ),
+    ...unknownHost(view, service).map(({ Summary, Advice }) => `${Summary}. ${Advice}`),
     ...[refusedHosts(view).get(service.id) ?? []].flat(),
     ...job.because,
     ...update.because,
