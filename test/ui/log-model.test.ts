@@ -11,9 +11,9 @@ import { gapsOf, linePieces, literalPattern } from '../../src/ui/model/log-text.
 
 fc.configureGlobal({ seed: Number(process.env.SEED ?? 1) })
 
-const stampOf = (second: number): string => `2030-01-01T00:00:${String(second).padStart(2, '0')}.000000000Z`
+const timestampOf = (second: number): string => `2030-01-01T00:00:${String(second).padStart(2, '0')}.000000000Z`
 const line = (text: string, fields: Partial<LogLine> = {}): LogLine => ({
-  stamp: stampOf(0),
+  timestamp: timestampOf(0),
   taskId: 'a',
   kind: 'stdout',
   text,
@@ -21,7 +21,7 @@ const line = (text: string, fields: Partial<LogLine> = {}): LogLine => ({
   ...fields,
 })
 /** as the leader sends it */
-const styled = ({ stamp, taskId, text, kept }: LogLine, ending = '\n'): Buffer =>
+const styled = ({ timestamp, taskId, text, kept }: LogLine, ending = '\n'): Buffer =>
   lineStyler({
     timestamps: true,
     details: {
@@ -30,7 +30,7 @@ const styled = ({ stamp, taskId, text, kept }: LogLine, ending = '\n'): Buffer =
       zone: 'a b',
       ...(kept && { [KEPT_DETAILS.slot]: String(kept.slot) }),
     },
-  })(Buffer.from(`${stamp} ${text}${ending}`), false)
+  })(Buffer.from(`${timestamp} ${text}${ending}`), false)
 const framed = (one: LogLine, ending?: string): Buffer =>
   encodeFrame(one.kind === 'stderr' ? STREAM.stderr : STREAM.stdout, styled(one, ending))
 
@@ -102,12 +102,12 @@ t.test('streams that break anywhere add each line once, also among equal timesta
     (all, breaks) => {
       const log = all.map(({ taskId, kind }, index) => {
         const second = all.slice(0, index).reduce((sum, { pause }) => sum + pause, 0)
-        return line(String(index), { taskId, kind, stamp: stampOf(second) })
+        return line(String(index), { taskId, kind, timestamp: timestampOf(second) })
       })
       const buffer = new LogBuffer()
       for (const count of [...breaks, Infinity]) {
         const sinceMs = Number(buffer.resume()) * 1000
-        buffer.add(log.filter(({ stamp }) => Date.parse(stamp) >= sinceMs).slice(0, count))
+        buffer.add(log.filter(({ timestamp }) => Date.parse(timestamp) >= sinceMs).slice(0, count))
       }
       return buffer.lines.map(({ text }) => text).join() === log.map(({ text }) => text).join()
     },
@@ -117,14 +117,14 @@ t.test('streams that break anywhere add each line once, also among equal timesta
 
 t.test('lines after a clock was set back are kept', async (t) => {
   const buffer = new LogBuffer()
-  buffer.add([5, 6, 7, 8, 1, 2].map((second) => line(String(second), { stamp: stampOf(second) })))
+  buffer.add([5, 6, 7, 8, 1, 2].map((second) => line(String(second), { timestamp: timestampOf(second) })))
   t.equal(buffer.lines.map(({ text }) => text).join(), '5,6,7,8,1,2')
 })
 
 t.test('a task that has long been silent does not make a stream repeat the whole log', async (t) => {
   const buffer = new LogBuffer()
-  buffer.add([line('old'), line('new', { taskId: 'b', stamp: stampOf(50) })])
-  t.equal(Number(buffer.resume()) * 1000, Date.parse(stampOf(40)))
+  buffer.add([line('old'), line('new', { taskId: 'b', timestamp: timestampOf(50) })])
+  t.equal(Number(buffer.resume()) * 1000, Date.parse(timestampOf(40)))
 })
 
 t.test('a search means its text, on the nodes and in the marks', async (t) => {

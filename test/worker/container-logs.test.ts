@@ -5,7 +5,7 @@ import { DETAILS_FRAME } from '../../src/api/dispatcher.ts'
 import { encodeFrame, FrameReader, lineStyler, STREAM } from '../../src/api/logs/log-frames.ts'
 import { ttyMessages } from '../../src/worker/docker/container-logs.ts'
 
-const stamp = (number: number) => `2026-12-18T23:56:10.14362642${number}Z `
+const timestamp = (number: number) => `2026-12-18T23:56:10.14362642${number}Z `
 
 async function messagesOf(stream: string, chunkBytes: number): Promise<readonly string[]> {
   const bytes = Buffer.from(stream)
@@ -20,13 +20,13 @@ async function messagesOf(stream: string, chunkBytes: number): Promise<readonly 
 t.test('the output of a terminal is split into messages, wherever the engine’s chunks begin and end', async (t) => {
   const long = 'x'.repeat(16_384)
   const messages = [
-    `${stamp(1)}first\r\n`,
-    `${stamp(2)}a\rb\u001b[0m äöü\r\n`,
-    `${stamp(3)}\n`,
-    `${stamp(4)}${long}`, // the engine splits a longer line and repeats its time
-    `${stamp(4)}${long}`,
-    `${stamp(4)}rest 2026-12-18T23:56:10Z of it\r\n`,
-    `${stamp(5)}half a line`,
+    `${timestamp(1)}first\r\n`,
+    `${timestamp(2)}a\rb\u001b[0m äöü\r\n`,
+    `${timestamp(3)}\n`,
+    `${timestamp(4)}${long}`, // the engine splits a longer line and repeats its time
+    `${timestamp(4)}${long}`,
+    `${timestamp(4)}rest 2026-12-18T23:56:10Z of it\r\n`,
+    `${timestamp(5)}half a line`,
   ]
   for (const chunkBytes of [1, 7, 31, 4_096, 1_000_000])
     t.same(await messagesOf(messages.join(''), chunkBytes), messages, `${chunkBytes} bytes at once`)
@@ -39,11 +39,11 @@ t.test('details are those of the log driver and the task, sorted; the task’s t
     lineStyler({ timestamps, details })(Buffer.from(line), hasDetails).toString()
   const own = 'com.docker.swarm.node.id=n1,com.docker.swarm.task.id=t1'
   t.equal(
-    style(`${stamp(1)}ZONE=a%2Cb+c,com.docker.swarm.task.id=forged,app=x a line\n`, true),
+    style(`${timestamp(1)}ZONE=a%2Cb+c,com.docker.swarm.task.id=forged,app=x a line\n`, true),
     `ZONE=a%2Cb+c,app=x,${own} a line\n`,
   )
-  t.equal(style(`${stamp(1)} a line\n`, true, true), `${stamp(1)}${own} a line\n`, 'the driver keeps none')
-  t.equal(style(`${stamp(1)}a=b line\n`, false), `${own} a=b line\n`, 'of a worker that does not send them')
+  t.equal(style(`${timestamp(1)} a line\n`, true, true), `${timestamp(1)}${own} a line\n`, 'the driver keeps none')
+  t.equal(style(`${timestamp(1)}a=b line\n`, false), `${own} a=b line\n`, 'of a worker that does not send them')
   t.end()
 })
 

@@ -9,8 +9,8 @@ import { parseTime } from '../../lib/time/clock.ts'
  */
 export const STREAM = { details: 0, stdout: 1, stderr: 2, systemError: 3 } as const
 
-const STAMP = /^(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(?:\.(\d+))?(Z|[+-]\d\d:\d\d) /
-const STAMP_BYTES_MAX = 36
+const TIMESTAMP = /^(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(?:\.(\d+))?(Z|[+-]\d\d:\d\d) /
+const TIMESTAMP_BYTES_MAX = 36
 const HEADER_BYTES = 8
 const MAX_FRAME_BYTES = 16 * 1024 * 1024
 
@@ -94,43 +94,47 @@ export function lineStyler({ timestamps, details }: LineStyle): (payload: Buffer
   // Cached, because all lines of a task have the same details, and encoding them costs more than the rest of a line.
   let last: { readonly engines: string; readonly text: string } | undefined
   return (payload, hasDetails) => {
-    const [stamp, afterStamp] = splitAtSpace(payload)
-    const isStamped = /^\d{4}-\d\d-\d\dT/.test(stamp)
-    const [engines, line] = isStamped && hasDetails ? splitAtSpace(afterStamp) : ['', isStamped ? afterStamp : payload]
+    const [timestamp, afterTimestamp] = splitAtSpace(payload)
+    const isTimestamped = /^\d{4}-\d\d-\d\dT/.test(timestamp)
+    const [engines, line] =
+      isTimestamped && hasDetails ? splitAtSpace(afterTimestamp) : ['', isTimestamped ? afterTimestamp : payload]
     if (engines !== last?.engines)
       last = { engines, text: details ? `${encodeDetails({ ...decodeDetails(engines), ...details })} ` : '' }
-    return Buffer.concat([Buffer.from(timestamps && isStamped ? `${stamp} ${last.text}` : last.text), line])
+    return Buffer.concat([Buffer.from(timestamps && isTimestamped ? `${timestamp} ${last.text}` : last.text), line])
   }
 }
 
 /** The timestamp of a worker's line, in microseconds since 1970; NaN if it has none. */
 export function timeOfLine(payload: Buffer): number {
-  const [, seconds, fraction = '', zone] = STAMP.exec(payload.toString('latin1', 0, STAMP_BYTES_MAX)) ?? []
+  const [, seconds, fraction = '', zone] = TIMESTAMP.exec(payload.toString('latin1', 0, TIMESTAMP_BYTES_MAX)) ?? []
   return parseTime(`${seconds}${zone}`) * 1000 + Number(fraction.padEnd(6, '0').slice(0, 6))
 }
 
 /** The timestamp of a worker's line as unparsed text; '' if it has none. */
-export function stampOfLine(payload: Buffer): string {
-  return STAMP.exec(payload.toString('latin1', 0, STAMP_BYTES_MAX))?.[0].trimEnd() ?? ''
+export function timestampOfLine(payload: Buffer): string {
+  return TIMESTAMP.exec(payload.toString('latin1', 0, TIMESTAMP_BYTES_MAX))?.[0].trimEnd() ?? ''
 }
 
 /** Converts a timestamp to the format of `LogOptions.since`, without losing precision. */
-export function unixTimeOfStamp(stamp: string): string {
-  const [, seconds, fraction = '0', zone] = STAMP.exec(`${stamp} `) ?? []
+export function unixTimeOfTimestamp(timestamp: string): string {
+  const [, seconds, fraction = '0', zone] = TIMESTAMP.exec(`${timestamp} `) ?? []
   return `${parseTime(`${seconds}${zone}`) / 1000}.${fraction}`
 }
 
 /** What the program has written, without timestamp, details and the end of the line. */
 export function messageOf(payload: Buffer, hasDetails: boolean): string {
-  const afterStamp = payload.indexOf(0x20) + 1
-  const start = hasDetails ? payload.indexOf(0x20, afterStamp) + 1 : afterStamp
+  const afterTimestamp = payload.indexOf(0x20) + 1
+  const start = hasDetails ? payload.indexOf(0x20, afterTimestamp) + 1 : afterTimestamp
   const ending = payload.at(-1) !== 0x0a ? 0 : payload.at(-2) === 0x0d ? 2 : 1
   return payload.toString('utf8', start, payload.length - ending)
 }
 
 export function withoutDetails(payload: Buffer): Buffer {
-  const afterStamp = payload.indexOf(0x20) + 1
-  return Buffer.concat([payload.subarray(0, afterStamp), payload.subarray(payload.indexOf(0x20, afterStamp) + 1)])
+  const afterTimestamp = payload.indexOf(0x20) + 1
+  return Buffer.concat([
+    payload.subarray(0, afterTimestamp),
+    payload.subarray(payload.indexOf(0x20, afterTimestamp) + 1),
+  ])
 }
 
 function splitAtSpace(bytes: Buffer): readonly [string, Buffer] {

@@ -14,8 +14,8 @@ import {
   joinFrames,
   messageOf,
   STREAM,
-  stampOfLine,
-  unixTimeOfStamp,
+  timestampOfLine,
+  unixTimeOfTimestamp,
 } from './log-frames.ts'
 import type { Grep, LogOptions } from './log-options.ts'
 
@@ -119,28 +119,28 @@ export class LogSearch {
  * gets the lines with that timestamp again; `beyond` drops these duplicates.
  */
 class ResumePoint {
-  #stamp = ''
+  #timestamp = ''
   #repeated = 0
 
   get since(): string | undefined {
-    return this.#stamp === '' ? undefined : unixTimeOfStamp(this.#stamp)
+    return this.#timestamp === '' ? undefined : unixTimeOfTimestamp(this.#timestamp)
   }
 
   pass(frames: readonly Frame[]): void {
     for (const { payload } of frames) {
-      const stamp = stampOfLine(payload)
-      if (stamp === '' || stamp < this.#stamp) continue
-      this.#repeated = stamp === this.#stamp ? this.#repeated + 1 : 1
-      this.#stamp = stamp
+      const timestamp = timestampOfLine(payload)
+      if (timestamp === '' || timestamp < this.#timestamp) continue
+      this.#repeated = timestamp === this.#timestamp ? this.#repeated + 1 : 1
+      this.#timestamp = timestamp
     }
   }
 
   beyond(frames: readonly Frame[]): readonly Frame[] {
-    if (this.#stamp === '') return frames
+    if (this.#timestamp === '') return frames
     return frames.filter(({ payload }) => {
-      const stamp = stampOfLine(payload)
-      if (stamp > this.#stamp) this.#stamp = ''
-      return this.#stamp === '' || stamp === '' || (stamp === this.#stamp && this.#repeated-- <= 0)
+      const timestamp = timestampOfLine(payload)
+      if (timestamp > this.#timestamp) this.#timestamp = ''
+      return this.#timestamp === '' || timestamp === '' || (timestamp === this.#timestamp && this.#repeated-- <= 0)
     })
   }
 }

@@ -8,7 +8,7 @@ import { BROKEN_PIPE, CliError } from '../line/cli-error.ts'
 import { type Flags, textType } from '../line/flags.ts'
 
 async function run(context: Context, flags: Flags): Promise<void> {
-  const path = flags.text('output') || `swarmctl-support-${stamp(context.clock.wallMs())}.tar.gz`
+  const path = flags.text('output') || `swarmctl-support-${timestamp(context.clock.wallMs())}.tar.gz`
   if (path === '-' && context.stdout.isTTY) {
     throw new CliError('cowardly refusing to write an archive to a terminal: use -o FILE, or redirect')
   }
@@ -30,7 +30,7 @@ async function run(context: Context, flags: Flags): Promise<void> {
 }
 
 /** The time for the file name, such as 20261121T115600Z. */
-function stamp(wallMs: number): string {
+function timestamp(wallMs: number): string {
   return formatTime(wallMs).replace(/\.\d+/, '').replaceAll(/[-:]/g, '')
 }
 

@@ -188,8 +188,8 @@ function surplus(
 
 /** The name of a backup's file, such as swarm-20261222T160000Z-NODE.age. */
 function fileName(wallMs: number, nodeId: string): string {
-  const stamp = formatTime(wallMs).replace(/\.\d+/, '').replaceAll(/[-:]/g, '')
-  return `swarm-${stamp}-${nodeId}.age`
+  const timestamp = formatTime(wallMs).replace(/\.\d+/, '').replaceAll(/[-:]/g, '')
+  return `swarm-${timestamp}-${nodeId}.age`
 }
 
 function timeOf(name: string, nodeId: string): number | undefined {

@@ -28,7 +28,7 @@ export interface AuditedProposerOptions {
   readonly applied?: (record: IdentifiedRecord, isStored: boolean) => void
 }
 
-const UNSTAMPED: Audit['meta'] = { version: 0, createdAt: '', updatedAt: '' }
+const NO_META: Audit['meta'] = { version: 0, createdAt: '', updatedAt: '' }
 
 export function auditedProposer(
   proposer: Proposer,
@@ -79,5 +79,5 @@ export function doneRecord(
 }
 
 export function creationOf({ id, user, topic, json }: IdentifiedRecord): Change {
-  return { kind: 'create', object: { kind: 'audit', id, meta: UNSTAMPED, user, topic, json } }
+  return { kind: 'create', object: { kind: 'audit', id, meta: NO_META, user, topic, json } }
 }

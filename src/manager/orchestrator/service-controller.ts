@@ -10,7 +10,7 @@ import type { Scheduler } from '../scheduler/scheduler.ts'
 import { type Change, objectsOf, type StoreEvent, type StoreView, type Transaction, updateTo } from '../store/types.ts'
 import { asJob } from '../tasks/job-runs.ts'
 import { isGlobal, isJob, type ServiceKind, serviceKind } from '../tasks/service-settings.ts'
-import { stopStamp } from '../tasks/stop-time.ts'
+import { stopAtField } from '../tasks/stop-time.ts'
 import { concernedServices } from './concerned-services.ts'
 import { grantEarlyTraffic } from './early-traffic.ts'
 import { reconcileGlobal } from './global.ts'
@@ -122,7 +122,7 @@ export class ServiceController implements Controller {
 
 /** Only for a task whose service or job is gone. */
 export function removal(task: Task, nowMs: number): Change {
-  return updateTo({ ...task, ...stopStamp(task, nowMs), desiredState: 'remove' })
+  return updateTo({ ...task, ...stopAtField(task, nowMs), desiredState: 'remove' })
 }
 
 function removeTasks(tasks: readonly Task[], nowMs: number): Decision {

@@ -32,7 +32,7 @@ import { serverStepOf } from '../tasks/server-steps.ts'
 import { currentUpdateSettings, isJob, serviceKind, type UpdateSettings } from '../tasks/service-settings.ts'
 import { hasClients } from '../tasks/serving.ts'
 import { isDown, isLive, isOlder, isOnTrial, isRunning, keepsUnknownTasks, mayRun, type Slot } from '../tasks/slots.ts'
-import { stopStamp } from '../tasks/stop-time.ts'
+import { stopAtField } from '../tasks/stop-time.ts'
 import { DirtyTasks } from '../tasks/task-dirty.ts'
 import { isPaused, isUnderWay, progressOf, startsFirst, waitsForPort } from '../tasks/update-run.ts'
 import { AwaitedPorts, type ExpectedPorts } from './awaited-ports.ts'
@@ -412,7 +412,7 @@ export class ServicePlan {
     if (desiredState === 'shutdown' && this.isRunningMigration(task)) return []
     if (hasClients(task)) this.#isIrreversible = true
     const unknown = desiredState === 'shutdown' && this.#mayReturn(task) && { unknownSince: formatTime(this.nowMs) }
-    const update = this.update(task, { ...change, ...(unknown || stopStamp(task, this.nowMs)), desiredState })
+    const update = this.update(task, { ...change, ...(unknown || stopAtField(task, this.nowMs)), desiredState })
     if (desiredState === 'remove' || compareTaskStates(task.status.state, 'assigned') >= 0) return [update]
     const status = statusAfter(task, { state: 'shutdown', message: 'shutdown' }, this.nowMs)
     return [update, { kind: 'task-status', taskId: task.id, status }]

@@ -299,7 +299,7 @@ export class Store implements StoreView {
     if (this.get(object.kind, object.id)) {
       return { code: 'EXISTS', message: `${object.kind} ${object.id} exists`, objectKind: object.kind, id: object.id }
     }
-    const created = stamped(object, { version: index, createdAt: object.meta.createdAt || time, updatedAt: time })
+    const created = withMeta(object, { version: index, createdAt: object.meta.createdAt || time, updatedAt: time })
     return this.#replace(index, undefined, this.#state.sharing(created), events)
   }
 
@@ -318,7 +318,7 @@ export class Store implements StoreView {
       object.kind === 'task' && old.kind === 'task'
         ? { ...object, status: old.status, statusVersion: old.statusVersion }
         : object
-    const updated = stamped(merged, { version: index, createdAt: old.meta.createdAt, updatedAt: time })
+    const updated = withMeta(merged, { version: index, createdAt: old.meta.createdAt, updatedAt: time })
     if (old.kind === 'node' && updated.kind === 'node' && isDeepStrictEqual(old.spec, updated.spec))
       this.#specUnchangedSince.set(updated, this.specUnchangedSince(old))
     return this.#replace(index, old, this.#state.sharing(updated, old), events, all)
@@ -470,7 +470,7 @@ function isSameVersion(a: StoreObject, b: StoreObject): boolean {
 }
 
 /** Returns the object with its new times and version. A spec version of 0 is replaced with the index of the current entry. */
-function stamped(object: StoreObject, meta: StoreObject['meta']): StoreObject {
+function withMeta(object: StoreObject, meta: StoreObject['meta']): StoreObject {
   if (object.kind === 'service' && object.specVersion === 0) return { ...object, meta, specVersion: meta.version }
   return { ...object, meta }
 }

@@ -13,11 +13,11 @@ export function stopTimeMs({ serviceLabels, spec, stopGraceMs: givenMs }: Task):
 }
 
 /** What to store with a task that is told to stop now. A second order does not give it more time. */
-export function stopStamp(task: Task, nowMs: number): Pick<Task, 'stopAt'> {
+export function stopAtField(task: Task, nowMs: number): Pick<Task, 'stopAt'> {
   return isLive(task) && mayRun(task) ? { stopAt: formatTime(nowMs) } : {}
 }
 
-/** When the task was told to stop. Without a stamp, its last change is the best guess. */
+/** When the task was told to stop. Without `stopAt`, its last change is the best guess. */
 export function stopAtMs({ stopAt, meta }: Task): number {
   return parseTime(stopAt ?? meta.updatedAt)
 }

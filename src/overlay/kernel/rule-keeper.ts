@@ -11,7 +11,7 @@ import { DATA_PLANE_TABLE, type DataPlaneConfig } from '../records/data-plane-co
 import type { DesiredState, LocalAttachment } from '../records/desired-state.ts'
 import { PRESENCE_QUERIES } from '../rules/data-plane-tables.ts'
 import { connectionListing, DRAINING_QUERIES, drainingPackets, hasConnections } from '../rules/draining.ts'
-import { hasStamp, hostTable, hostTableDamage, NO_HOST_LINKS, rulesByChain, stampLines } from '../rules/host-table.ts'
+import { hasSerial, hostTable, hostTableDamage, NO_HOST_LINKS, rulesByChain, serialLines } from '../rules/host-table.ts'
 import type { Connection } from '../rules/open-connections.ts'
 import type { ServedPorts } from '../rules/published-ports.ts'
 import { type RuleChange, RuleSet, type TaskAddresses } from '../rules/rule-set.ts'
@@ -77,8 +77,8 @@ export class RuleKeeper {
   #counting: Promise<ReadonlyMap<string, number>> | undefined
   /** Listing of the host's table from the last check; `undefined`: this process has changed the table since then. */
   #hostSeen: string | undefined
-  /** See STAMP_SET. It begins at the time of day, so that it differs from the stamps of earlier processes. */
-  #stamp: number
+  /** See SERIAL_SET. It begins at the time of day, so that it differs from the serials of earlier processes. */
+  #serial: number
 
   constructor(options: RuleKeeperOptions) {
     const { commands, config, controlPorts, servedPorts, locals, clock, log } = options
@@ -90,7 +90,7 @@ export class RuleKeeper {
     this.#rules = new RuleSet({ config, controlPorts, servedPorts })
     this.#flows = new FlowKeeper(options, (script) => this.#innerScript(script))
     this.#hostRules = rulesByChain(hostTable(config))
-    this.#stamp = clock.wallMs() >>> 0
+    this.#serial = clock.wallMs() >>> 0
   }
 
   get generations(): number {
@@ -132,7 +132,7 @@ export class RuleKeeper {
     if (host.status !== 0) return [...missing, `table inet ${table} of the host`]
     const holes = hostTableDamage(host.stdout, this.#hostRules, this.#rules.hostElements())
     if (holes.length > 0) return [...missing, `table inet ${table} of the host: ${holes.join(', ')}`]
-    if (!hasStamp(host.stdout, this.#stamp) || (this.#hostSeen !== undefined && this.#hostSeen !== host.stdout)) {
+    if (!hasSerial(host.stdout, this.#serial) || (this.#hostSeen !== undefined && this.#hostSeen !== host.stdout)) {
       return [...missing, `table inet ${table} of the host: changed by another program`]
     }
     this.#hostSeen = host.stdout
@@ -267,10 +267,10 @@ export class RuleKeeper {
   }
 
   #hostScript(script: string, isWhole: boolean): Promise<CommandResult> {
-    const former = isWhole ? undefined : this.#stamp
-    this.#stamp = (this.#stamp + 1) >>> 0
+    const former = isWhole ? undefined : this.#serial
+    this.#serial = (this.#serial + 1) >>> 0
     this.#hostSeen = undefined
-    return this.#commands.hostScript(`${script}${stampLines(this.#config, former, this.#stamp)}`)
+    return this.#commands.hostScript(`${script}${serialLines(this.#config, former, this.#serial)}`)
   }
 
   async #innerScript(script: string): Promise<CommandResult> {

@@ -6,7 +6,7 @@ import { createInterface } from 'node:readline'
 import { backoffMs } from '../../lib/async/backoff.ts'
 import type { Log } from '../../lib/log.ts'
 import { type Clock, sleep, type Timer } from '../../lib/time/clock.ts'
-import { STAMP_SET } from '../rules/host-table.ts'
+import { SERIAL_SET } from '../rules/host-table.ts'
 import type { EntryMap } from './entry.ts'
 import { MAIN_TABLE } from './entry.ts'
 
@@ -42,11 +42,11 @@ export function reportsLoss(line: string, desired: EntryMap, dataPlaneLink: stri
 
 /**
  * Whether a line of `nft monitor` in the host's namespace reports a deletion in the table `hostTable`, or a new rule there: a saved ruleset
- * without `flush` only adds. The stamp does not count, since each change replaces it.
+ * without `flush` only adds. The serial does not count, since each change replaces it.
  */
 export function reportsHostLoss(line: string, hostTable: string): boolean {
   const [, table, name] = HOST_LOSS.exec(line) ?? []
-  return table === hostTable && name !== STAMP_SET
+  return table === hostTable && name !== SERIAL_SET
 }
 
 /**

@@ -19,11 +19,11 @@ export async function buildOf(program: string): Promise<string> {
 
 /** Returns a `buildOf` that reads the file again only after it has changed. swarmd asks before each call to swarmd-net. */
 export function cachedBuildOf(program: string): () => Promise<string> {
-  let last = { stamp: '', build: '' }
+  let last = { fingerprint: '', build: '' }
   return async () => {
     const { ino, size, ctimeMs } = await stat(program)
-    const stamp = `${ino} ${size} ${ctimeMs}`
-    if (stamp !== last.stamp) last = { stamp, build: await buildOf(program) }
+    const fingerprint = `${ino} ${size} ${ctimeMs}`
+    if (fingerprint !== last.fingerprint) last = { fingerprint, build: await buildOf(program) }
     return last.build
   }
 }

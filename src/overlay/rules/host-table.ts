@@ -9,8 +9,11 @@ import { BEFORE_CONNTRACK, TRACK_TUNNEL, tunnelTrackingChains, tunnelVerdict } f
 export const HOST_MASQUERADED_COUNTER = 'masqueraded'
 /** Counter for dropped packets to protected ports and networks. */
 export const GUARDED_COUNTER = 'guarded'
-/** A set with one number, which changes with each change of the table. It distinguishes the table from an older copy in a saved ruleset. */
-export const STAMP_SET = 'stamp'
+/**
+ * A set with one serial number, which changes with each change of the table. It distinguishes the table from an older copy in a saved
+ * ruleset. Its name in the kernel keeps an older word.
+ */
+export const SERIAL_SET = 'stamp'
 
 /**
  * Pattern for the WireGuard devices of all nodes on this host. The rules below also allow `lo`, through which these
@@ -38,7 +41,7 @@ delete table inet ${name}
 table inet ${name} {
   counter ${HOST_MASQUERADED_COUNTER} { }
   counter ${GUARDED_COUNTER} { }
-  set ${STAMP_SET} { type mark; }
+  set ${SERIAL_SET} { type mark; }
   # published ports that this node serves on all addresses
   set ports { type inet_proto . inet_service; }
   # published ports that it serves on some of its addresses
@@ -217,17 +220,17 @@ export function hostTableDamage(
 }
 
 /**
- * Lines of an nft script that replace the stamp. The script fails if the kernel's table is not the one with the stamp `former`.
+ * Lines of an nft script that replace the serial. The script fails if the kernel's table is not the one with the serial `former`.
  * @param former `undefined`: the script creates the table
  */
-export function stampLines({ hostTable: table }: DataPlaneConfig, former: number | undefined, stamp: number): string {
-  const line = (verb: string, value: number): string => `${verb} element inet ${table} ${STAMP_SET} { ${value} }\n`
-  return `${former === undefined ? '' : line('delete', former)}${line('add', stamp)}`
+export function serialLines({ hostTable: table }: DataPlaneConfig, former: number | undefined, serial: number): string {
+  const line = (verb: string, value: number): string => `${verb} element inet ${table} ${SERIAL_SET} { ${value} }\n`
+  return `${former === undefined ? '' : line('delete', former)}${line('add', serial)}`
 }
 
-/** Whether the listed table has this stamp and no other. */
-export function hasStamp(listing: string, stamp: number): boolean {
-  return Number(new RegExp(`set ${STAMP_SET} \\{[^}]*elements = \\{([^}]*)\\}`).exec(listing)?.[1]) === stamp
+/** Whether the listed table has this serial and no other. */
+export function hasSerial(listing: string, serial: number): boolean {
+  return Number(new RegExp(`set ${SERIAL_SET} \\{[^}]*elements = \\{([^}]*)\\}`).exec(listing)?.[1]) === serial
 }
 
 /** Number of elements in each set of a listed table. */

@@ -7,7 +7,7 @@ export const LOG_LIMITS = { lines: 200_000, characters: 20_000_000 } as const
 
 /** How far a task's stdout or stderr has been read: the timestamp of the newest line, and the number of lines with that timestamp. */
 interface Mark {
-  readonly stamp: string
+  readonly timestamp: string
   count: number
 }
 
@@ -44,12 +44,12 @@ export class LogBuffer {
 
   add(lines: readonly LogLine[]): void {
     for (const line of lines) {
-      const { stamp, taskId, kind, text } = line
+      const { timestamp, taskId, kind, text } = line
       const source = kind + taskId
       const mark = this.#marks.get(source)
-      if (this.#isRepeated(source, stamp)) continue
-      if (mark?.stamp === stamp) mark.count++
-      else if (stamp !== '') this.#marks.set(source, { stamp, count: 1 })
+      if (this.#isRepeated(source, timestamp)) continue
+      if (mark?.timestamp === timestamp) mark.count++
+      else if (timestamp !== '') this.#marks.set(source, { timestamp, count: 1 })
       const counted = line.kept ? '' : taskId
       this.#counts.set(counted, (this.#counts.get(counted) ?? 0) + 1)
       this.#lines.push(line)
@@ -64,14 +64,14 @@ export class LogBuffer {
    */
   resume(): string {
     this.#repeated = new Map([...this.#marks].map(([source, mark]) => [source, { ...mark }]))
-    const times = [...this.#marks.values()].map(({ stamp }) => parseTime(stamp)).sort((a, b) => a - b)
+    const times = [...this.#marks.values()].map(({ timestamp }) => parseTime(timestamp)).sort((a, b) => a - b)
     return times.length === 0 ? '' : (Math.max(times[0]!, times.at(-1)! - OVERLAP_MS) / 1000).toFixed(3)
   }
 
-  #isRepeated(source: string, stamp: string): boolean {
+  #isRepeated(source: string, timestamp: string): boolean {
     const mark = this.#repeated.get(source)
     if (!mark) return false
-    if (stamp < mark.stamp || (stamp === mark.stamp && mark.count-- > 0)) return true
+    if (timestamp < mark.timestamp || (timestamp === mark.timestamp && mark.count-- > 0)) return true
     this.#repeated.delete(source)
     return false
   }

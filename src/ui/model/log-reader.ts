@@ -4,7 +4,7 @@ import { KEPT_DETAILS } from '../../api/logs/log-headers.ts'
 
 export interface LogLine {
   /** RFC 3339 with nine decimal places, so that sorting the strings sorts by time */
-  readonly stamp: string
+  readonly timestamp: string
   readonly taskId: string
   /** `notice` is the manager's report of logs that it could not read */
   readonly kind: 'stdout' | 'stderr' | 'notice'
@@ -71,14 +71,14 @@ export class LogReader {
     const kind = KINDS[this.#header[0]!] ?? 'notice'
     this.#headerBytes = 0
     this.#lineBytes = 0
-    const [prefix = '', stamp = '', taskId = ''] = PREFIX.exec(whole) ?? []
+    const [prefix = '', timestamp = '', taskId = ''] = PREFIX.exec(whole) ?? []
     const source = kind + taskId
-    const isRest = stamp !== '' && this.#unfinished.get(source) === stamp
+    const isRest = timestamp !== '' && this.#unfinished.get(source) === timestamp
     if (hasNewline) this.#unfinished.delete(source)
-    else this.#unfinished.set(source, stamp)
+    else this.#unfinished.set(source, timestamp)
     if (whole !== '' && !isRest)
       lines.push({
-        stamp,
+        timestamp,
         taskId,
         kind,
         text: whole.slice(prefix.length).replace(/\r?\n$/, ''),

@@ -42,10 +42,10 @@ export function LogLines({ buffer, nameOf, search, emptyText }: LogLinesProps): 
   useLayoutEffect(() => {
     const element = scroller.current!
     if (held && buffer && held.buffer !== buffer) {
-      const { stamp, taskId } = held.lines[topRow] ?? {}
+      const { timestamp, taskId } = held.lines[topRow] ?? {}
       rowToKeep.current = Math.max(
         0,
-        buffer.lines.findIndex((line) => line.stamp === stamp && line.taskId === taskId),
+        buffer.lines.findIndex((line) => line.timestamp === timestamp && line.taskId === taskId),
       )
       setTopRow(rowToKeep.current)
       return setHeld(hold(buffer))
@@ -127,11 +127,11 @@ function Row({
   readonly name: string
   readonly search: string
 }): VNode {
-  const { stamp, taskId, kind, text, isCut } = line
+  const { timestamp, taskId, kind, text, isCut } = line
   return (
     <p class={kind} style={{ height: pixels(1) }}>
-      <span class="muted" title={stamp}>
-        {momentText(parseTime(stamp), clock.wallMs())}
+      <span class="muted" title={timestamp}>
+        {momentText(parseTime(timestamp), clock.wallMs())}
       </span>{' '}
       <span class="source">
         {name} <span class="muted">{shortId(taskId)}</span>

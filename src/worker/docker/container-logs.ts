@@ -52,8 +52,8 @@ async function* framesOfTerminal(body: AsyncIterable<Uint8Array>): AsyncIterable
   for await (const message of ttyMessages(body)) yield encodeFrame(STREAM.stdout, message)
 }
 
-const STAMP = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{9}Z $/
-const TTY_STAMP_BYTES = '2026-01-02T03:04:05.000000006Z '.length
+const TIMESTAMP = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{9}Z $/
+const TTY_TIMESTAMP_BYTES = '2026-01-02T03:04:05.000000006Z '.length
 const NEWLINE = 0x0a
 /** Maximum size of a message, far above what any log driver of the engine keeps in one message. */
 const MESSAGE_BYTES_MAX = 1024 * 1024
@@ -78,8 +78,8 @@ export async function* ttyMessages(body: AsyncIterable<Uint8Array>): AsyncIterab
 /** Size of the first message in `bytes`; 0 while its end has not arrived. */
 function messageSize(bytes: Buffer): number {
   const line = bytes.indexOf(NEWLINE) + 1
-  const stamp = bytes.subarray(0, TTY_STAMP_BYTES)
-  const next = STAMP.test(stamp.toString('latin1')) ? bytes.indexOf(stamp, TTY_STAMP_BYTES) : -1
+  const timestamp = bytes.subarray(0, TTY_TIMESTAMP_BYTES)
+  const next = TIMESTAMP.test(timestamp.toString('latin1')) ? bytes.indexOf(timestamp, TTY_TIMESTAMP_BYTES) : -1
   if (next > 0 && (line === 0 || next < line)) return next
   return line === 0 && bytes.length > MESSAGE_BYTES_MAX ? bytes.length : line
 }
@@ -87,7 +87,7 @@ function messageSize(bytes: Buffer): number {
 /** The most lines whose fingerprints are remembered, at 8 bytes each. At this limit, the older half is forgotten. */
 const REMEMBERED_LINES = 2 ** 18
 /** Length of a line's timestamp. The engine pads timestamps to this length, so they can be compared as text. */
-const STAMP_BYTES = '2026-01-02T03:04:05.000000006'.length
+const TIMESTAMP_BYTES = '2026-01-02T03:04:05.000000006'.length
 
 /**
  * Drops repeated log lines: when Engine 20.10 rotates a log file, it may send the new file twice. A repeat starts with a line that is older
@@ -105,19 +105,19 @@ export async function* withoutRepeats(chunks: AsyncIterable<Uint8Array>): AsyncI
 
 class SentLines {
   readonly #fingerprints: number[] = []
-  /** the timestamp of the last line of each stream; the engine stamps stdout and stderr independently */
-  readonly #lastStamps = new Map<number, string>()
+  /** the timestamp of the last line of each stream; the engine dates stdout and stderr independently */
+  readonly #lastTimestamps = new Map<number, string>()
   /** during a repeat, the index in `#fingerprints` of the line that is expected next */
   #next: number | undefined
 
   /** @returns false for a repeated line */
   add({ stream, payload }: Frame): boolean {
-    const stamp = payload.toString('latin1', 0, STAMP_BYTES)
-    const fingerprint = crc32(payload, stream) * 1e6 + Number(stamp.slice(-6))
-    const index = this.#indexOfRepeated(fingerprint, stamp < (this.#lastStamps.get(stream) ?? ''))
+    const timestamp = payload.toString('latin1', 0, TIMESTAMP_BYTES)
+    const fingerprint = crc32(payload, stream) * 1e6 + Number(timestamp.slice(-6))
+    const index = this.#indexOfRepeated(fingerprint, timestamp < (this.#lastTimestamps.get(stream) ?? ''))
     this.#next = index < 0 ? undefined : index + 1
     if (index >= 0) return false
-    this.#lastStamps.set(stream, stamp)
+    this.#lastTimestamps.set(stream, timestamp)
     if (this.#fingerprints.push(fingerprint) > REMEMBERED_LINES) this.#fingerprints.splice(0, REMEMBERED_LINES / 2)
     return true
   }

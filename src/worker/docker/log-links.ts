@@ -150,9 +150,9 @@ function noteOf({ LogPath: path, HostConfig: { LogConfig } }: Docker.ContainerIn
 function frameOf(text: string): Buffer | undefined {
   const line = tryJson(text) as JsonLine | undefined
   if (typeof line?.time !== 'string') return undefined
-  const stamp = line.time.replace(/(?:\.(\d+))?Z$/, (_, fraction: string = '') => `.${fraction.padEnd(9, '0')}Z`)
+  const timestamp = line.time.replace(/(?:\.(\d+))?Z$/, (_, fraction: string = '') => `.${fraction.padEnd(9, '0')}Z`)
   const stream = line.stream === 'stderr' ? STREAM.stderr : STREAM.stdout
-  return encodeFrame(stream, Buffer.from(`${stamp} ${encodeDetails(line.attrs ?? {})} ${line.log}`))
+  return encodeFrame(stream, Buffer.from(`${timestamp} ${encodeDetails(line.attrs ?? {})} ${line.log}`))
 }
 
 /** What LogKeeper needs from the engine besides the executor's `logs`. */

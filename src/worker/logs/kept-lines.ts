@@ -1,7 +1,14 @@
 // Merges the kept logs of any number of ended tasks into one stream, sorted by time. Each log consists of compressed blocks (log-file.ts).
 // Blocks are unpacked in the order of their first lines, so memory holds only one block for each task that ran at the time being read.
 
-import { type Frame, messageOf, STREAM, stampOfLine, timeOfLine, unixTimeOfStamp } from '../../api/logs/log-frames.ts'
+import {
+  type Frame,
+  messageOf,
+  STREAM,
+  timeOfLine,
+  timestampOfLine,
+  unixTimeOfTimestamp,
+} from '../../api/logs/log-frames.ts'
 import type { LogOptions } from '../../api/logs/log-options.ts'
 import { compileGrep, type LogSearch, type Pattern } from '../../api/logs/log-search.ts'
 import type { Block, KeptLog } from './log-file.ts'
@@ -124,7 +131,7 @@ class TimeLimit {
 
   /** Negative if the line is earlier than the limit. */
   compare({ timeUs, payload }: KeptLine): number {
-    return timeUs - this.us || Number(nanosecondsOf(unixTimeOfStamp(stampOfLine(payload))) - this.#ns)
+    return timeUs - this.us || Number(nanosecondsOf(unixTimeOfTimestamp(timestampOfLine(payload))) - this.#ns)
   }
 }
 

@@ -501,9 +501,9 @@ class NodeSimulation {
   }
 
   #trace(line: string): void {
-    const stamped = `${this.#clock.nowMs().toFixed(1)} ${line}`
-    this.#digest.update(stamped)
-    this.#onTrace(stamped)
+    const timed = `${this.#clock.nowMs().toFixed(1)} ${line}`
+    this.#digest.update(timed)
+    this.#onTrace(timed)
   }
 }
 

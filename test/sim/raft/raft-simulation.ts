@@ -416,9 +416,9 @@ class Simulation {
   }
 
   #trace(line: string): void {
-    const stamped = `${this.#events.nowMs.toFixed(1)} ${line}`
-    this.#digest.update(stamped)
-    this.#options.onTrace?.(stamped)
+    const timed = `${this.#events.nowMs.toFixed(1)} ${line}`
+    this.#digest.update(timed)
+    this.#options.onTrace?.(timed)
   }
 }
 

@@ -30,16 +30,19 @@ export interface BackupOptions {
   readonly swarm: SwarmJson
   readonly kind: RolloutKind
   /** the present time, in a form that sorts */
-  readonly stamp: string
+  readonly timestamp: string
   readonly managers: readonly HostShell[]
 }
 
 /** @returns a text that says where the backup and its key are @throws {CliError} */
-export async function firstBackup(context: Context, { swarm, kind, stamp, managers }: BackupOptions): Promise<string> {
+export async function firstBackup(
+  context: Context,
+  { swarm, kind, timestamp, managers }: BackupOptions,
+): Promise<string> {
   const key = await keyOf(context, swarm)
   const sealed = await fetchBackup(await context.client(), key.recipient)
   if (key.identity !== undefined) await openAgeFile(sealed, key.identity)
-  const path = `${BACKUP_FOLDER}/before-${kind}-${stamp}.age`
+  const path = `${BACKUP_FOLDER}/before-${kind}-${timestamp}.age`
   await inParallel(managers, async (shell) => {
     await shell.run(`install -d -m 700 ${BACKUP_FOLDER}`)
     await upload(shell, path, [sealed])

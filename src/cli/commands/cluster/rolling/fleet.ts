@@ -53,7 +53,7 @@ export class Fleet {
   readonly state: ClusterState
   readonly managers: ManagerAccess
   /** the present time, for names of files */
-  readonly stamp: string
+  readonly timestamp: string
   /** the same command's rollout that has not ended */
   readonly interrupted: Rollout | undefined
   readonly #context: Context
@@ -69,7 +69,7 @@ export class Fleet {
     const stored = rolloutOf(state.swarm.Spec)
     this.state = state
     this.managers = managers
-    this.stamp = `${formatTime(context.clock.wallMs()).slice(0, 19).replace(/[-:]/g, '')}Z`
+    this.timestamp = `${formatTime(context.clock.wallMs()).slice(0, 19).replace(/[-:]/g, '')}Z`
     this.interrupted = stored?.kind === kind ? stored : undefined
     this.#context = context
     this.#flags = flags
@@ -177,7 +177,7 @@ export class Fleet {
     if (failure !== undefined) throw new CliError(failure)
     if (!this.interrupted?.turn) {
       const managers = this.#managerShells()
-      this.say(`Backup: ${await firstBackup(context, { swarm, kind, stamp: this.stamp, managers })}`)
+      this.say(`Backup: ${await firstBackup(context, { swarm, kind, timestamp: this.timestamp, managers })}`)
     }
     const hosts: Hosts = {
       look: (nodeId) => this.look(nodeId, work.needs(nodeId)),

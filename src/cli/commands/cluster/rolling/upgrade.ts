@@ -40,7 +40,7 @@ async function run(context: Context, flags: Flags): Promise<void> {
 
 async function upgrade(context: Context, flags: Flags, fleet: Fleet, heldId: string | undefined): Promise<void> {
   await fleet.logIn()
-  const holdId = heldId ?? fleet.stamp
+  const holdId = heldId ?? fleet.timestamp
   const hosts = await inParallel(fleet.nodes, async (node) => ({
     node,
     facts: await checkedFacts(context, fleet, node),

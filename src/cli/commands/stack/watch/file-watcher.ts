@@ -29,8 +29,8 @@ export interface FileWatcherOptions {
 
 interface Folder {
   watcher: FSWatcher | undefined
-  /** the stamp of each entry, by its name: FOLDER for a folder, or a string that changes whenever the file changes */
-  readonly stamps: Map<string, string>
+  /** the fingerprint of each entry, by its name: FOLDER for a folder, or a string that changes whenever the file changes */
+  readonly fingerprints: Map<string, string>
 }
 
 const FOLDER = 'folder'
@@ -95,16 +95,16 @@ export class FileWatcher {
   }
 
   #look(path: string): void {
-    const stamps = this.#folders.get(dirname(path))?.stamps
+    const fingerprints = this.#folders.get(dirname(path))?.fingerprints
     const name = basename(path)
-    // A file system event for the path counts as a change even if the file's stamp is unchanged, because two writes within one kernel tick
+    // A file system event for the path counts as a change even if the file's fingerprint is unchanged, because two writes within one kernel tick
     // get the same timestamp.
     const isNamed = this.#named.delete(path)
-    if (!stamps) return
-    const [before, now] = [stamps.get(name), this.#stampOf(path)]
+    if (!fingerprints) return
+    const [before, now] = [fingerprints.get(name), this.#fingerprintOf(path)]
     if (before === FOLDER && now !== FOLDER) this.#forget(path)
-    if (now === undefined) stamps.delete(name)
-    else stamps.set(name, now)
+    if (now === undefined) fingerprints.delete(name)
+    else fingerprints.set(name, now)
     this.#files += Number(now !== undefined) - Number(before !== undefined)
     if (this.#files > this.#options.maxFiles) {
       throw new CliError(
@@ -116,7 +116,7 @@ export class FileWatcher {
     if (now === FOLDER) this.#read(path)
   }
 
-  #stampOf(path: string): string | undefined {
+  #fingerprintOf(path: string): string | undefined {
     let stats: BigIntStats
     try {
       stats = lstatSync(path, { bigint: true })
@@ -133,10 +133,10 @@ export class FileWatcher {
    * read after the watch has begun, so that no file is missed.
    */
   #read(path: string): void {
-    const folder = this.#folders.get(path) ?? { watcher: undefined, stamps: new Map<string, string>() }
+    const folder = this.#folders.get(path) ?? { watcher: undefined, fingerprints: new Map<string, string>() }
     this.#folders.set(path, folder)
     folder.watcher?.close()
-    const names = new Set(folder.stamps.keys())
+    const names = new Set(folder.fingerprints.keys())
     try {
       folder.watcher = watch(path, (_, name) => this.#notice(name === null ? path : join(path, name)))
       folder.watcher.on('error', () => this.#notice(path))
@@ -157,9 +157,9 @@ export class FileWatcher {
     const folder = this.#folders.get(path)
     this.#folders.delete(path)
     folder?.watcher?.close()
-    for (const [name, stamp] of folder?.stamps ?? []) {
-      if (stamp === FOLDER) this.#forget(join(path, name))
-      this.#changes.push({ path: join(path, name), isFolder: stamp === FOLDER })
+    for (const [name, fingerprint] of folder?.fingerprints ?? []) {
+      if (fingerprint === FOLDER) this.#forget(join(path, name))
+      this.#changes.push({ path: join(path, name), isFolder: fingerprint === FOLDER })
       this.#files--
     }
   }
