@@ -1,7 +1,7 @@
 // Decides whether this machine still has an address that its node advertises, for example after DHCP has given the machine a new one.
 
 import { isIP } from 'node:net'
-import { deviceWith, type HostAddress } from '../overlay/kernel/host-survey.ts'
+import { deviceWith, type HostAddress } from '../overlay/kernel/host-interfaces.ts'
 
 /**
  * Where one of the node's IP addresses was configured when the node first saw it: the network device, and that device's other addresses.

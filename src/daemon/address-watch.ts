@@ -10,7 +10,7 @@ import type { Log } from '../lib/log.ts'
 import { ownAddresses } from '../lib/net/own-addresses.ts'
 import { type Clock, sleep, untilMultipleMs } from '../lib/time/clock.ts'
 import { hostCommand } from '../overlay/kernel/commands.ts'
-import { hostSurvey, SURVEY_ARGS } from '../overlay/kernel/host-survey.ts'
+import { hostInterfaces, INTERFACE_LIST_ARGS } from '../overlay/kernel/host-interfaces.ts'
 import { type AddressPlace, addressStatusOf } from './address-status.ts'
 import { hostOf, isLinkLocal, joinHostPort, portOf } from './addresses.ts'
 import type { Membership } from './identity/membership-file.ts'
@@ -65,9 +65,9 @@ export class AddressWatch {
   /** Compares the node's addresses with those that the machine has now. Returns undefined if the machine's addresses cannot be read. */
   async look(): Promise<AddressChange | undefined> {
     const { listenAddress, advertiseAddress, dataPathAddress } = this.#options.membership
-    const [before, listing] = await Promise.all([this.#read(), hostCommand('')(['ip', ...SURVEY_ARGS])])
+    const [before, listing] = await Promise.all([this.#read(), hostCommand('')(['ip', ...INTERFACE_LIST_ARGS])])
     if (listing.status !== 0) return undefined
-    const present = hostSurvey(listing.stdout).addresses
+    const present = hostInterfaces(listing.stdout).addresses
     const own = new Set([hostOf(listenAddress), hostOf(advertiseAddress), dataPathAddress])
     const places: Record<string, AddressPlace> = {}
     const replaced = new Map<string, string>()

@@ -2,7 +2,7 @@
 
 import t from 'tap'
 import { addressStatusOf } from '../../src/daemon/address-status.ts'
-import { hostSurvey } from '../../src/overlay/kernel/host-survey.ts'
+import { hostInterfaces } from '../../src/overlay/kernel/host-interfaces.ts'
 
 /** @param links addresses by device; `~` marks a temporary one, and `*` one with a lease */
 function present(links: Readonly<Record<string, string>>) {
@@ -14,7 +14,7 @@ function present(links: Readonly<Record<string, string>>) {
     temporary: text.startsWith('~'),
   })
   const listed = Object.entries(links).map(([ifname, texts]) => ({ ifname, addr_info: texts.split(' ').map(info) }))
-  return hostSurvey(JSON.stringify(listed)).addresses
+  return hostInterfaces(JSON.stringify(listed)).addresses
 }
 
 const place = { device: 'eth0', beside: ['10.0.0.9'] }

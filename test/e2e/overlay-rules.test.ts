@@ -8,8 +8,8 @@ import { dataPlaneKey, endpointMac } from '../../src/api/data-plane.ts'
 import { DEFAULT_NODE_RANGES } from '../../src/api/node-ranges.ts'
 import { Commands } from '../../src/overlay/kernel/commands.ts'
 import { inboundOf, socketListing } from '../../src/overlay/kernel/container-sockets.ts'
+import { hostInterfaces } from '../../src/overlay/kernel/host-interfaces.ts'
 import { HostLink } from '../../src/overlay/kernel/host-link.ts'
-import { hostSurvey } from '../../src/overlay/kernel/host-survey.ts'
 import { gatewayIpv6 } from '../../src/overlay/records/data-plane-config.ts'
 import { BALANCED_TABLE } from '../../src/overlay/rules/balanced-replies.ts'
 import {
@@ -912,7 +912,7 @@ soakTest("the administrator's firewall rules close published ports, whichever we
   startEngine()
   // rules of an earlier release
   for (const way of ['-i', '-o']) both('-I', 'FORWARD', way, config.hostLink, '-j', 'ACCEPT')
-  await link.openFirewalls(hostSurvey(''))
+  await link.openFirewalls(hostInterfaces(''))
   await isOpen('nobody has a rule')
   for (const rule of [
     '-i eth0 -p tcp --dport 8080 -j DROP',
@@ -921,10 +921,10 @@ soakTest("the administrator's firewall rules close published ports, whichever we
     both('-I', 'DOCKER-USER', ...rule.split(' '))
     await isClosed(rule)
     startEngine()
-    await link.openFirewalls(hostSurvey(''))
+    await link.openFirewalls(hostInterfaces(''))
     await isClosed(`${rule}, after a start of the engine`)
     both('-F', 'FORWARD')
-    await link.openFirewalls(hostSurvey(''))
+    await link.openFirewalls(hostInterfaces(''))
     await isClosed(`${rule}, after somebody flushed the chain`)
     both('-D', 'DOCKER-USER', ...rule.split(' '))
     await isOpen(`${rule} is gone`)
@@ -954,14 +954,14 @@ soakTest("the administrator's firewall rules close published ports, whichever we
   both('-F', 'FORWARD')
 
   host.nft('table inet firewalld {\n}\n')
-  await link.openFirewalls(hostSurvey(''))
+  await link.openFirewalls(hostInterfaces(''))
   t.match(
     link.firewallProblem,
     /"firewall-cmd --zone=trusted --change-interface=fab0" failed: \S/,
     'a refusal is reported',
   )
   host.nft('delete table inet firewalld\n')
-  await link.openFirewalls(hostSurvey(''))
+  await link.openFirewalls(hostInterfaces(''))
   t.equal(link.firewallProblem, '')
 })
 

@@ -23,7 +23,7 @@ import type { ServiceTies } from './service-ties.ts'
 export type ExpectedPorts = Pick<Task, 'awaitedPorts' | 'publicPorts' | 'heldPorts' | 'hasNoModel' | 'followsListener'>
 
 /** What the serving replicas show about the service's program. */
-interface Survey {
+interface Evidence {
   /** whether any replica serves, apart from those that may just not listen yet */
   readonly hasModels: boolean
   /** the ports on which all of them listen */
@@ -45,7 +45,7 @@ export class AwaitedPorts {
   readonly #routePorts: ServiceTies['routePorts']
   readonly #dirty: DirtyTasks
   readonly #byVersion = new Map<number, { readonly isSameProgram: boolean; readonly named: PublicPorts }>()
-  #surveyed: Survey | undefined
+  #knownEvidence: Evidence | undefined
   #isSilent: boolean | undefined
   #current: PublicPorts | undefined
 
@@ -60,7 +60,7 @@ export class AwaitedPorts {
   of({ predecessorId = '' }: TaskOrigin): ExpectedPorts {
     const { spec, httpRole } = this.#service
     if (isJob(spec) || httpRole === 'proxy') return {}
-    const { common, quick, open, areAllOpen, hasOldOpen } = this.#survey()
+    const { common, quick, open, areAllOpen, hasOldOpen } = this.#evidence()
     const predecessor = this.#view.get('task', predecessorId)
     // In a new pod, the program that listens may wait for this joiner.
     const owner = this.#view.get('task', predecessor?.joinedTaskId ?? '')
@@ -91,7 +91,7 @@ export class AwaitedPorts {
     const { awaitedPorts = [], publicPorts } = task
     const waits = isRunning(task) ? isClosed(task) : awaitedPorts.length > 0 || publicPorts !== undefined
     if (!waits) return this.#firstPorts(task)
-    const { common, open } = this.#survey()
+    const { common, open } = this.#evidence()
     const awaited = awaitedPorts.filter((port) => common.includes(port))
     const mayStandBy = publicPorts?.mayStandBy === true
     const isStandby = mayStandBy && open.length > 0
@@ -106,7 +106,7 @@ export class AwaitedPorts {
 
   /** Marks a task if no replica serves because of their nodes: these are silent, or have rebooted during an update. */
   #silence(): Pick<Task, 'hasNoModel'> {
-    if (this.#survey().hasModels) return {}
+    if (this.#evidence().hasModels) return {}
     const isLost = (task: Task): boolean =>
       isUnknown(task) ||
       (isRunning(task) && isDown(this.#view.get('node', task.nodeId))) ||
@@ -117,7 +117,7 @@ export class AwaitedPorts {
 
   /** A task that was created during a silence learns its ports when a replica serves again. */
   #firstPorts({ hasNoModel, status }: Task): ExpectedPorts | undefined {
-    const common = hasNoModel && compareTaskStates(status.state, 'starting') < 0 ? this.#survey().common : []
+    const common = hasNoModel && compareTaskStates(status.state, 'starting') < 0 ? this.#evidence().common : []
     return common.length > 0 ? { awaitedPorts: common } : undefined
   }
 
@@ -129,8 +129,8 @@ export class AwaitedPorts {
     return { ...named, ...(mayAwaitLock && { mayAwaitLock }), ...(mayStandBy && { mayStandBy }) }
   }
 
-  #survey(): Survey {
-    if (this.#surveyed) return this.#surveyed
+  #evidence(): Evidence {
+    if (this.#knownEvidence) return this.#knownEvidence
     const models = this.#view.tasksOfService(this.#service.id).filter((task) => this.#isModel(task))
     const same = models.filter((task) => this.#versionOf(task).isSameProgram)
     const older = models.filter((task) => !this.#versionOf(task).isSameProgram)
@@ -139,7 +139,7 @@ export class AwaitedPorts {
     )
     const open = models.filter((task) => this.#isOpen(task))
     const last = newest(models)
-    this.#surveyed = {
+    this.#knownEvidence = {
       hasModels: !models.every(isUnproven),
       common: first.filter((port) => others.every((ports) => ports.includes(port))),
       quick: last ? this.#followingSpec(last, quickPortsOf(last)) : [],
@@ -147,7 +147,7 @@ export class AwaitedPorts {
       areAllOpen: open.length === models.length,
       hasOldOpen: open.some((task) => this.#isOld(task)),
     }
-    return this.#surveyed
+    return this.#knownEvidence
   }
 
   /** Whether the task answers clients, as far as its ports tell. One that is still expected to listen shows nothing about the program. */

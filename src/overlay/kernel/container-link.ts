@@ -8,7 +8,7 @@ import type { Log } from '../../lib/log.ts'
 import { attachmentMac, containerPort } from '../records/data-plane-config.ts'
 import type { LocalAttachment } from '../records/desired-state.ts'
 import { type Commands, succeed } from './commands.ts'
-import type { ListedLink } from './host-survey.ts'
+import type { ListedLink } from './host-interfaces.ts'
 import type { CommandResult } from './launcher.ts'
 
 export interface Placement {

@@ -7,7 +7,7 @@ import type { Clock } from '../../lib/time/clock.ts'
 import { runningEngines } from '../engine-settings.ts'
 import { ENGINE_GATEWAY_BRIDGE } from '../records/data-plane-config.ts'
 import type { Command } from './commands.ts'
-import type { HostSurvey } from './host-survey.ts'
+import type { HostInterfaces } from './host-interfaces.ts'
 
 export interface EngineChains {
   /** Output of `iptables -S` for FORWARD, and for PREROUTING and POSTROUTING of the table nat. */
@@ -66,7 +66,7 @@ export class EngineRules {
   }
 
   /** Checks whether the engine's firewall rules exist, and updates `problems` and `isInDoubt`. Never throws. */
-  async look({ addresses }: HostSurvey): Promise<void> {
+  async look({ addresses }: HostInterfaces): Promise<void> {
     const bridge = KNOWN_BRIDGES.find((name) => addresses.some(({ device }) => device === name))
     const isMissing = bridge !== undefined && (await this.#isMissing(bridge))
     const nowMs = this.#clock.nowMs()

@@ -7,7 +7,7 @@ import { formatAddress, type IpFamily, parseAddress } from '../../lib/ip/cidr.ts
 import { type DataPlaneConfig, LINK_PREFIX, LINK_PREFIX_V6, wireguardSubnetV6 } from '../records/data-plane-config.ts'
 import { type Commands, problemOf, succeed } from './commands.ts'
 import { engineBridges, forwardChanges, GUARD_CHAIN, guardChanges, USER_CHAIN } from './forward-chain.ts'
-import type { HostSurvey, ListedLink } from './host-survey.ts'
+import type { HostInterfaces, ListedLink } from './host-interfaces.ts'
 
 /** Runs a command that changes a firewall. Returns a list with the command's text, or an empty list if the command failed. */
 type Change = (tool: string, args: readonly string[]) => Promise<readonly string[]>
@@ -157,7 +157,7 @@ export class HostLink {
    * `firewallProblem` returns the errors.
    * @param unforwarded the families for which the data plane is about to enable forwarding; see forward-chain.ts
    */
-  async openFirewalls(survey: HostSurvey, unforwarded: readonly IpFamily[] = []): Promise<readonly string[]> {
+  async openFirewalls(interfaces: HostInterfaces, unforwarded: readonly IpFamily[] = []): Promise<readonly string[]> {
     for (const family of unforwarded) this.#guarded.add(family)
     const refusals: string[] = []
     const change = async (tool: string, args: readonly string[]): Promise<readonly string[]> => {
@@ -169,10 +169,10 @@ export class HostLink {
     }
     const [four, six] = await Promise.all([this.#list(4, 'FORWARD'), this.#list(6, 'FORWARD')])
     const named = engineBridges(`${four ?? ''}${six ?? ''}`)
-    this.#engineBridges = survey.bridges.filter((name) => ENGINE_BRIDGE.test(name) || named.includes(name))
+    this.#engineBridges = interfaces.bridges.filter((name) => ENGINE_BRIDGE.test(name) || named.includes(name))
     const opened = await Promise.all([
-      this.#openIptables(4, four, survey, change),
-      this.#openIptables(6, six, survey, change),
+      this.#openIptables(4, four, interfaces, change),
+      this.#openIptables(6, six, interfaces, change),
       this.#openFirewalld(change),
     ])
     this.#firewallProblem =
@@ -202,7 +202,7 @@ export class HostLink {
   async #openIptables(
     family: IpFamily,
     listing: string | undefined,
-    survey: HostSurvey,
+    interfaces: HostInterfaces,
     change: Change,
   ): Promise<readonly string[]> {
     if (listing === undefined) return []
@@ -214,10 +214,10 @@ export class HostLink {
     const guard = await this.#list(family, GUARD_CHAIN)
     if (guard !== undefined) this.#guarded.add(family)
     if (this.#guarded.has(family)) {
-      const bridges = survey.bridges.map((name) => ({
+      const bridges = interfaces.bridges.map((name) => ({
         name,
         isEngines: this.#engineBridges.includes(name),
-        hasAddress: survey.addresses.some(
+        hasAddress: interfaces.addresses.some(
           (one) => one.device === name && one.isLasting && isIP(one.address) === family,
         ),
       }))

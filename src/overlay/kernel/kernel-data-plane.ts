@@ -184,7 +184,7 @@ export class KernelDataPlane {
       const mtuBefore = this.#desired.surroundings.underlayMtu
       const encryptedBefore = this.#hostLink.encryptsAll
       this.#hostLink.encryptsAll = encryptionStage(state) !== 'off'
-      if (this.#hostLink.encryptsAll && !encryptedBefore) await this.#hostLink.openFirewalls(this.#repairer.survey)
+      if (this.#hostLink.encryptsAll && !encryptedBefore) await this.#hostLink.openFirewalls(this.#repairer.interfaces)
       this.#state = state
       const change = await inSlices(this.#desired.applySteps(state, changed), this.#clock)
       const wide = changed === undefined || JSON.stringify(before) !== JSON.stringify(state.self)

@@ -15,8 +15,8 @@ import type { DesiredKernel } from './desired-kernel.ts'
 import { EngineRules } from './engine-rules.ts'
 import type { Drift, EntryKeeper } from './entry-keeper.ts'
 import { hostFingerprint } from './host-fingerprint.ts'
+import { deviceWith, type HostInterfaces, hostInterfaces, INTERFACE_LIST_ARGS } from './host-interfaces.ts'
 import type { HostLink } from './host-link.ts'
-import { deviceWith, type HostSurvey, hostSurvey, SURVEY_ARGS } from './host-survey.ts'
 import type { DataPlaneNamespace } from './namespace.ts'
 import type { RuleKeeper } from './rule-keeper.ts'
 import { KernelSettings } from './settings.ts'
@@ -72,7 +72,7 @@ export class KernelRepairer {
   #auditedAtMs = Number.NEGATIVE_INFINITY
   /** The result of `hostFingerprint` before the last audit, to detect later changes of the host's network. */
   #hostFingerprint: string | undefined
-  #survey = hostSurvey('')
+  #interfaces = hostInterfaces('')
   /** The node's address, set once it has been seen on a link of the host. */
   #seenAddress = ''
   /** Whether the next repair must compare all entries, even if the last comparison was less than THOROUGH_EVERY_MS ago. */
@@ -108,7 +108,7 @@ export class KernelRepairer {
         void this.#checkAgain(
           () => true,
           async (repair) => {
-            await this.#surveyHost()
+            await this.#readInterfaces()
             await repair.host()
           },
         ),
@@ -118,8 +118,8 @@ export class KernelRepairer {
   }
 
   /** The host's links and addresses as the last repair has read them. */
-  get survey(): HostSurvey {
-    return this.#survey
+  get interfaces(): HostInterfaces {
+    return this.#interfaces
   }
 
   get hostRuleChanges(): number {
@@ -237,14 +237,14 @@ export class KernelRepairer {
     const base = async () => {
       renamed = await this.#options.namespace.ensure()
       if (renamed) notes.push(`namespace ${this.#options.config.namespace}`)
-      const looked = this.#surveyHost().then(() => this.#settings.look(this.#survey))
+      const looked = this.#readInterfaces().then(() => this.#settings.look(this.#interfaces))
       const [damage] = await Promise.all([load ? [] : this.#damage(), looked])
       notes.push(...(await this.#settings.dataPlane()), ...damage)
       if (load) await this.#hostLink.renew()
       // the rules are loaded before the links exist, so that no packet passes unfiltered
       if (load || damage.length > 0) await this.#rules.load(this.#options.state())
       const link = await this.#hostLink.ensure(this.#settings.hostIpv6)
-      if (link.length > 0) await this.#settings.look(this.#survey)
+      if (link.length > 0) await this.#settings.look(this.#interfaces)
       notes.push(...link)
     }
     const entries = async () => {
@@ -257,11 +257,11 @@ export class KernelRepairer {
     }
     const host = async () => {
       const [opened] = await Promise.all([
-        this.#hostLink.openFirewalls(this.#survey, this.#settings.hostUnforwarded),
-        this.#engineRules.look(this.#survey),
+        this.#hostLink.openFirewalls(this.#interfaces, this.#settings.hostUnforwarded),
+        this.#engineRules.look(this.#interfaces),
       ])
       notes.push(...(await this.#settings.host(this.#hostLink.ownsIpv6Forwarding)), ...opened)
-      await this.#rules.followHostLinks(this.#options.state(), this.#hostLink.engineBridges, this.#survey)
+      await this.#rules.followHostLinks(this.#options.state(), this.#hostLink.engineBridges, this.#interfaces)
       notes.push(...(await this.#settings.forwarding()))
       // The namespace was created or named again. Restart the watcher, since its monitors may still run in the old namespace.
       if (renamed && this.#watching) await this.#watcher.start()
@@ -275,12 +275,12 @@ export class KernelRepairer {
   }
 
   /** Reads the host's links and addresses. If the tunnels need another source address now, the next repair recreates the tunnels. */
-  async #surveyHost(): Promise<void> {
-    this.#survey = hostSurvey(
-      succeed(await this.#options.commands.host('ip', SURVEY_ARGS), "cannot read the host's addresses"),
+  async #readInterfaces(): Promise<void> {
+    this.#interfaces = hostInterfaces(
+      succeed(await this.#options.commands.host('ip', INTERFACE_LIST_ARGS), "cannot read the host's addresses"),
     )
     const { self } = this.#options.state()
-    if (self && deviceWith(this.#survey.addresses, self.address) !== undefined) this.#seenAddress = self.address
+    if (self && deviceWith(this.#interfaces.addresses, self.address) !== undefined) this.#seenAddress = self.address
     // Once the host has had the node's address, it stays the tunnels' source address even if it disappears. It may belong to a VPN that is
     // down, and tunnel packets must not take another route then.
     const hasAddress = !self || self.address === this.#seenAddress

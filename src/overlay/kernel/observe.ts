@@ -5,7 +5,7 @@ import type { Steps } from '../../lib/async/slices.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { BRIDGE_LINK_LOCAL, BRIDGE_PORT_PREFIX, containerPort } from '../records/data-plane-config.ts'
 import { type EntryMap, entryKey, type KernelEntry, type LinkMake, tableNumber } from './entry.ts'
-import type { ListedLink } from './host-survey.ts'
+import type { ListedLink } from './host-interfaces.ts'
 
 /** Outputs of the commands in OBSERVE_BATCHES, in the same order. */
 export type ObservedTexts = readonly string[]

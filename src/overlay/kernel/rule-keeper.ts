@@ -20,7 +20,7 @@ import { type Commands, succeed } from './commands.ts'
 import type { OnEnded } from './connection-ender.ts'
 import { inboundOf, socketListing } from './container-sockets.ts'
 import { FlowKeeper } from './flow-keeper.ts'
-import type { HostSurvey } from './host-survey.ts'
+import type { HostInterfaces } from './host-interfaces.ts'
 import type { CommandResult } from './launcher.ts'
 import type { PausedClients } from './paused-clients.ts'
 
@@ -168,7 +168,7 @@ export class RuleKeeper {
   async followHostLinks(
     state: DesiredState,
     engineBridges: readonly string[],
-    { gatewayBridgeAddress, hasTailscale, hasIpv6 }: HostSurvey,
+    { gatewayBridgeAddress, hasTailscale, hasIpv6 }: HostInterfaces,
   ): Promise<void> {
     const links = { engineBridges, gatewayBridgeAddress, hasTailscale, lacksIpv6: !hasIpv6 }
     if (isDeepStrictEqual(links, this.#hostLinks)) return

@@ -4,7 +4,7 @@ import type { IpFamily } from '../../lib/ip/cidr.ts'
 import type { Log } from '../../lib/log.ts'
 import { type DataPlaneConfig, wireguardDevices } from '../records/data-plane-config.ts'
 import { type Commands, succeed } from './commands.ts'
-import type { HostSurvey } from './host-survey.ts'
+import type { HostInterfaces } from './host-interfaces.ts'
 
 type Settings = Readonly<Record<string, string>>
 
@@ -124,7 +124,7 @@ export class KernelSettings {
   }
 
   /** Reads the current values. The other methods change only settings whose value is wrong. */
-  async look({ hasIpv6 }: HostSurvey): Promise<void> {
+  async look({ hasIpv6 }: HostInterfaces): Promise<void> {
     this.#hasIpv6Address = hasIpv6
     const [host, dataPlane] = await Promise.all([
       this.#read('host', this.hostNames),

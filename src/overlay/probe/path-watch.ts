@@ -12,7 +12,6 @@ import type { DesiredState, LocalAttachment } from '../records/desired-state.ts'
 import type { Connection } from '../rules/open-connections.ts'
 import { EndedConnections } from './ended-connections.ts'
 import { type Echo, encodeNotice, encodeProbe, LISTED_MAX, type Notice, parseDatagram } from './path-messages.ts'
-import { attachedTasksOf, deadTasksOf, type Path, pathsOf, servingTasksOf } from './path-survey.ts'
 import {
   afterProbe,
   brokenAt,
@@ -25,6 +24,7 @@ import {
   WHOLE,
   WHOLE_PATH,
 } from './path-verdict.ts'
+import { attachedTasksOf, deadTasksOf, type Path, pathsOf, servingTasksOf } from './watched-paths.ts'
 
 export interface Findings {
   readonly paths: readonly FoundPath[]
@@ -141,7 +141,7 @@ export class PathWatch {
   start(earlier: Findings): void {
     const { state, clock } = this.#options
     for (const { nodeId, taskIds } of earlier.deadTasks) this.#deadOfPeers.set(nodeId, taskIds)
-    this.#survey()
+    this.#derivePaths()
     for (const { nodeId, encrypted, carriedBytes: bytes, reportedMtu } of earlier.paths) {
       const watched = this.#watched.get(keyOf(state().peers.get(nodeId)?.number ?? 0, encrypted))
       if (!watched) continue
@@ -200,7 +200,7 @@ export class PathWatch {
     const isRound = !this.#isHurried || nowMs >= this.#roundAtMs
     if (isRound) this.#roundAtMs = nowMs + untilMultipleMs(nowMs, TIMES.probeRoundMs)
     const suspects = this.#evaluateUnanswered()
-    if (this.#isOutdated) this.#survey()
+    if (this.#isOutdated) this.#derivePaths()
     const isAble = this.#peers.length > 0 && this.#options.canSend()
     if (isAble) {
       this.#probe(isRound)
@@ -253,7 +253,7 @@ export class PathWatch {
     else if (returnedBytes === WHOLE) watched.contact = 'answers'
     if (watched.contact === before) return
     watched.contactSinceMs = nowMs
-    // The records may be newer than the last survey.
+    // The records may be newer than the paths that were derived from them.
     this.#hasContactChanged ||= this.#options.state().peers.get(path.peer.nodeId)?.mayAnswerProbes === true
   }
 
@@ -338,13 +338,13 @@ export class PathWatch {
   #noteGoneTasks(nodeId: string, expected: readonly string[]): void {
     const goneNow = () => expected.filter((id) => !this.#ownAttached.has(id) && !this.#ownDead.includes(id))
     // A task that has started since the last step must not count as gone.
-    if (this.#isOutdated && goneNow().length > 0) this.#survey()
+    if (this.#isOutdated && goneNow().length > 0) this.#derivePaths()
     const gone = goneNow()
     if (gone.length > 0) this.#goneForPeers.set(nodeId, gone)
     else this.#goneForPeers.delete(nodeId)
   }
 
-  #survey(): void {
+  #derivePaths(): void {
     const state = this.#options.state()
     const before = this.#watched
     this.#isOutdated = false

@@ -5,7 +5,7 @@ import type { ProbeAnswer, ProbeResult } from '../../api/network-check.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { nodeProgram } from '../../lib/process/node-program.ts'
 import { hostCommand } from '../kernel/commands.ts'
-import { deviceWith, hostSurvey, OWN_LINK, SURVEY_ARGS } from '../kernel/host-survey.ts'
+import { deviceWith, hostInterfaces, INTERFACE_LIST_ARGS, OWN_LINK } from '../kernel/host-interfaces.ts'
 import { type ProbePlanInput, type ProbeSpace, planProbes } from './probe-plan.ts'
 
 const PARALLEL = 4
@@ -27,8 +27,8 @@ export async function runProbes(program: string, input: ProbePlanInput, signal: 
 }
 
 async function lackOf(address: string): Promise<Pick<ProbeAnswer, 'lacksAddress'>> {
-  const { status, stdout } = await hostCommand('')(['ip', ...SURVEY_ARGS])
-  const { addresses } = hostSurvey(status === 0 ? stdout : '')
+  const { status, stdout } = await hostCommand('')(['ip', ...INTERFACE_LIST_ARGS])
+  const { addresses } = hostInterfaces(status === 0 ? stdout : '')
   if (status !== 0 || deviceWith(addresses, address) !== undefined) return {}
   const usable = addresses.filter(
     ({ device, isLasting }) => isLasting && !OWN_LINK.test(device) && !ENGINE_LINK.test(device),

@@ -6,7 +6,7 @@ import { type DataPlaneProblem, FORWARD_DROPPED, FORWARDING_OFF, TUNNEL_DROPPED 
 import { tryJson } from '../../lib/encoding/try-json.ts'
 import { containsAddress, parseAddress, parseCidr } from '../../lib/ip/cidr.ts'
 import type { Command } from '../kernel/commands.ts'
-import { deviceWith, hostSurvey, SURVEY_ARGS } from '../kernel/host-survey.ts'
+import { deviceWith, hostInterfaces, INTERFACE_LIST_ARGS } from '../kernel/host-interfaces.ts'
 import { forwardingOf } from '../kernel/settings.ts'
 
 /** The fields that are read from the JSON of `nft`; see libnftables-json(5). */
@@ -252,8 +252,8 @@ async function outerLinks(command: Command, address: string): Promise<readonly s
     'show',
     'default',
   ])
-  const { status, stdout } = await command(['ip', ...SURVEY_ARGS])
-  const own = deviceWith(hostSurvey(status === 0 ? stdout : '').addresses, address)
+  const { status, stdout } = await command(['ip', ...INTERFACE_LIST_ARGS])
+  const own = deviceWith(hostInterfaces(status === 0 ? stdout : '').addresses, address)
   // The kernel lists first the route that it uses. Those with a higher metric are fallbacks.
   const used = (routes ?? []).filter(({ metric }) => metric === routes?.[0]?.metric)
   return [own, ...used.map(({ dev }) => dev)].filter((link) => link !== undefined)

@@ -3,7 +3,7 @@
 // are discarded, instead of leaving unencrypted.
 
 import type { Command } from '../kernel/commands.ts'
-import type { ListedLink } from '../kernel/host-survey.ts'
+import type { ListedLink } from '../kernel/host-interfaces.ts'
 import { type DataPlaneConfig, wireguardDevices } from '../records/data-plane-config.ts'
 import { hostCidr, type Tunnels } from './plan.ts'
 

@@ -15,10 +15,10 @@ import { daemonAddress, loginText, requireLogin } from '../hosts/login.ts'
 import { choosePackages, packageFiles, packageFlag } from '../package/package-source.ts'
 import { readContext, saveContext } from '../saved-context.ts'
 import { addressPoolFlags, askedPool } from './address-pool.ts'
+import { type FoundCluster, findCluster, inspectHosts, readCluster } from './inspect-hosts.ts'
 import { type EncryptionPlan, inClearText } from './plan-encryption.ts'
 import { type Goal, planSetup, type SetupPlan } from './plan-setup.ts'
 import { SetupRun, stepText } from './setup-run.ts'
-import { type FoundCluster, findCluster, readCluster, surveyHosts } from './survey.ts'
 import { tryAddresses } from './try-addresses.ts'
 
 const MAX_HOSTS = 100
@@ -89,21 +89,21 @@ async function setUp(
   const files = packageFiles(flags)
   const contextName = goal.kind === 'create' ? goal.name : context.contextName
   stdout.write(`Checking ${countText(logins.length, 'host')}\n`)
-  const survey = await surveyHosts(context, logins)
-  const found = known ?? (await findCluster(clock, survey, contextName))
+  const inspection = await inspectHosts(context, logins)
+  const found = known ?? (await findCluster(clock, inspection, contextName))
   const cluster = typeof found === 'string' ? undefined : found
   const advertise = flags.list('advertise-addr')
   const dataPort = cluster?.facts.dataPort ?? DEFAULT_DATA_PATH_PORT
-  const isTested = goal.kind === 'create' && survey.failures.length === 0
+  const isTested = goal.kind === 'create' && inspection.failures.length === 0
   const plan = planSetup({
     goal,
-    hosts: survey.hosts,
-    failures: [...survey.failures, ...(typeof found === 'string' ? [found] : [])],
+    hosts: inspection.hosts,
+    failures: [...inspection.failures, ...(typeof found === 'string' ? [found] : [])],
     cluster: cluster?.facts,
     context: readContext(config.directory, contextName),
     advertise,
     reach: isTested
-      ? await tryAddresses({ ...survey, dataPort, wanted: advertise, random: new SystemRandom() })
+      ? await tryAddresses({ ...inspection, dataPort, wanted: advertise, random: new SystemRandom() })
       : undefined,
     encrypt: flags.changed('encrypt') ? flags.on('encrypt') : undefined,
     takesSocket: flags.on('docker-socket'),
@@ -122,7 +122,7 @@ async function setUp(
   const run = new SetupRun({
     context,
     contextName,
-    shells: survey.shells,
+    shells: inspection.shells,
     packageOf,
     encryption,
     manager: cluster?.client,
@@ -136,7 +136,7 @@ async function setUp(
   if (encryption.setting) await run.setEncryption(encryption.setting)
   stdout.write('Checking the network\n')
   const [problems, contextProblems] = await Promise.all([
-    checkNetwork(context, run, encryption, survey.hosts),
+    checkNetwork(context, run, encryption, inspection.hosts),
     goal.kind === 'create' ? switchContext(context, contextName, plan.contextLogins[0]!) : [],
   ])
   if (problems.length + contextProblems.length > 0) {
@@ -144,7 +144,7 @@ async function setUp(
       `${[...problems, ...contextProblems].join('\n')}\nAll hosts have joined. When this is repaired, run the command again to check it.`,
     )
   }
-  const names = survey.hosts.map(({ hostname }) => hostname).join(', ')
+  const names = inspection.hosts.map(({ hostname }) => hostname).join(', ')
   stdout.write(goal.kind === 'create' ? `The cluster ${contextName} is ready: ${names}\n` : `Ready: ${names}\n`)
 }
 

@@ -4,7 +4,7 @@
 import { formatAddress, parseAddress } from '../../lib/ip/cidr.ts'
 import { ENGINE_GATEWAY_BRIDGE, TAILSCALE_LINK } from '../records/data-plane-config.ts'
 
-export interface HostSurvey {
+export interface HostInterfaces {
   /** The addresses of all links, also of those without a carrier. */
   readonly addresses: readonly HostAddress[]
   /** IPv4 address of `docker_gwbridge`; empty: the host has none. */
@@ -43,10 +43,10 @@ export interface ListedLink {
   }[]
 }
 
-export const SURVEY_ARGS: readonly string[] = ['-json', '-details', 'addr', 'show']
+export const INTERFACE_LIST_ARGS: readonly string[] = ['-json', '-details', 'addr', 'show']
 
-/** @param listing output of `ip` with SURVEY_ARGS */
-export function hostSurvey(listing: string): HostSurvey {
+/** @param listing output of `ip` with INTERFACE_LIST_ARGS */
+export function hostInterfaces(listing: string): HostInterfaces {
   const links = JSON.parse(listing.trim() || '[]') as readonly Partial<ListedLink>[]
   const addresses = links.flatMap(({ ifname = '', addr_info = [] }) =>
     addr_info.flatMap(({ local, prefixlen, scope, temporary, deprecated, dynamic }): readonly HostAddress[] => {

@@ -18,7 +18,7 @@ import { ShellOpener } from '../hosts/open-shells.ts'
 import { persist } from '../persist.ts'
 import type { ClusterFacts } from './plan-setup.ts'
 
-export interface Survey {
+export interface Inspection {
   readonly hosts: readonly HostFacts[]
   /** by login */
   readonly shells: ReadonlyMap<string, HostShell>
@@ -32,7 +32,7 @@ export interface FoundCluster {
 
 const SETTLE_MS = 60_000
 
-export async function surveyHosts(context: Context, logins: readonly string[]): Promise<Survey> {
+export async function inspectHosts(context: Context, logins: readonly string[]): Promise<Inspection> {
   const opener = new ShellOpener(context)
   const read = async (login: string): Promise<{ readonly shell: HostShell; readonly facts: HostFacts }> => {
     const shell = await opener.open(login)
@@ -72,7 +72,7 @@ async function settledFacts(shell: HostShell, clock: Clock): Promise<HostFacts> 
  */
 export async function findCluster(
   clock: Clock,
-  { hosts, shells }: Survey,
+  { hosts, shells }: Inspection,
   name: string,
 ): Promise<FoundCluster | string | undefined> {
   let other: FoundCluster | undefined
