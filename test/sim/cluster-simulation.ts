@@ -38,8 +38,8 @@ import { stallLeader, stallWorker } from './faults/cluster-stall.ts'
 import { playScenario } from './scenarios/cluster-scenarios.ts'
 import { drawDisruption } from './users/cluster-disruptions.ts'
 import { admit, type Formation, formCluster } from './users/cluster-formation.ts'
-import { GuestOperator } from './users/cluster-guests.ts'
 import { type Operation, Operator, type OperatorContext } from './users/cluster-operator.ts'
+import { PlainContainerOperator } from './users/cluster-plain-containers.ts'
 import { RbacUsers } from './users/cluster-rbac.ts'
 import { Pipelines } from './users/cluster-releases.ts'
 import { Requests } from './users/cluster-requests.ts'
@@ -106,7 +106,7 @@ class ClusterSimulation {
   readonly #dataOperator: DataOperator
   readonly #advice: DataAdvice
   readonly #machineRandom: SeededRandom
-  readonly #guests: GuestOperator
+  readonly #plainContainers: PlainContainerOperator
   readonly #starting: StartingTasksWatch
   readonly #rbacRandom: SeededRandom
   readonly #damage: WorkerDamage | undefined
@@ -146,7 +146,7 @@ class ClusterSimulation {
     this.#dataOperator = new DataOperator({ cluster, commands, rewinds: this.#rewinds, random: random.fork() })
     this.#advice = new DataAdvice({ ...this.#formation, commands })
     this.#machineRandom = random.fork()
-    this.#guests = new GuestOperator(cluster, requests, random.fork())
+    this.#plainContainers = new PlainContainerOperator(cluster, requests, random.fork())
     this.#starting = new StartingTasksWatch(cluster)
     if (profile.hasHooks) new HookWatch(cluster).begin()
     if (profile.hasCauses) new CauseWatch(cluster).begin()
@@ -293,7 +293,7 @@ class ClusterSimulation {
         ...(cluster.profile.volumeOperationShare > 0 ? this.#advice.follow() : []),
         ...complaints(machines, orphans),
         ...this.#checker.complaints(),
-        ...this.#guests.complaints(),
+        ...this.#plainContainers.complaints(),
         ...(this.#rbacUsers?.watch.complaints() ?? []),
         ...(this.#pipelines?.watch.complaints() ?? []),
         ...(this.#pipelines?.objects.complaints() ?? []),
@@ -391,7 +391,7 @@ class ClusterSimulation {
       if (mayRenumber && random.float() < 0.15) {
         cluster.trace(machine.host, 'gets a new address')
         void machine.renumber()
-      } else this.#guests.operate()
+      } else this.#plainContainers.operate()
       this.#commandMachineLater()
     })
   }

@@ -21,7 +21,7 @@ import type { NodeVolumes } from '../../../src/worker/volumes/node-volumes.ts'
 import type { SimulatedDataPlane } from '../machine/simulated-data-plane.ts'
 import type { SimulatedEngine } from '../machine/simulated-engine.ts'
 import { SimulatedExecutor } from '../machine/simulated-executor.ts'
-import type { SimulatedGuests } from '../machine/simulated-guests.ts'
+import type { SimulatedPlainContainers } from '../machine/simulated-plain-containers.ts'
 import type { SimulatedDisk } from '../world/disk.ts'
 import type { SimulatedNetwork } from '../world/network.ts'
 import { type Certificate, type CertifiedPeer, isWanted, tlsInfoOf, verifies } from './cluster-certificate.ts'
@@ -43,7 +43,7 @@ export interface NodeFiles {
 export interface DaemonOptions {
   readonly host: string
   readonly ip: string
-  readonly guests: SimulatedGuests
+  readonly plainContainers: SimulatedPlainContainers
   readonly files: NodeFiles
   readonly featureLevel: number
   readonly network: SimulatedNetwork
@@ -127,7 +127,7 @@ export class Daemon {
       attachmentsInUse: () => this.attachments.inUse(),
       onAssigned: () => this.attachments.resendStates(),
     })
-    this.attachments = new ContainerAttachments({ agent: this.#agent, leases: options.guests, log })
+    this.attachments = new ContainerAttachments({ agent: this.#agent, leases: options.plainContainers, log })
   }
 
   get manager(): ManagerPart['manager'] | undefined {

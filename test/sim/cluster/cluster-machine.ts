@@ -16,7 +16,7 @@ import { MemorySealedFiles } from '../../worker/memory-sealed-files.ts'
 import { SimulatedBackups } from '../machine/simulated-backups.ts'
 import { SimulatedDataPlane } from '../machine/simulated-data-plane.ts'
 import { SimulatedEngine } from '../machine/simulated-engine.ts'
-import { SimulatedGuests } from '../machine/simulated-guests.ts'
+import { SimulatedPlainContainers } from '../machine/simulated-plain-containers.ts'
 import type { SimulatedRepository } from '../machine/simulated-repository.ts'
 import { SimulatedSockets, type SocketsOptions } from '../machine/simulated-sockets.ts'
 import { SimulatedVolumes } from '../machine/simulated-volumes.ts'
@@ -63,7 +63,7 @@ export class SimMachine {
   readonly dataPlane: SimulatedDataPlane
   readonly volumes: SimulatedVolumes
   readonly sockets: SimulatedSockets
-  readonly guests = new SimulatedGuests()
+  readonly plainContainers = new SimulatedPlainContainers()
   readonly raftDisk: SimulatedDisk
   readonly workerDisk: SimulatedDisk
   readonly #options: MachineOptions
@@ -350,7 +350,7 @@ export class SimMachine {
     return new Daemon({
       host,
       ip: this.ip,
-      guests: this.guests,
+      plainContainers: this.plainContainers,
       files: this.files!,
       featureLevel: this.featureLevel,
       network,

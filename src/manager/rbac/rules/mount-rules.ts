@@ -132,7 +132,7 @@ function volumeViolation(mount: MountSpec, spec: ServiceSpec, scope: Scope): Vio
   const namesakes = services.flatMap(usesOf).filter((use) => use.pattern?.overlaps(pattern))
   const isForeign =
     records.some((volume) => hasForeignData(volume, stack)) ||
-    namesakes.some((use) => use.stack !== stack && !isGuestReader(use.mount, stack))
+    namesakes.some((use) => use.stack !== stack && !isOutsideReader(use.mount, stack))
   if (isForeign)
     return { rule: 'foreign-volume', does: isOwnName ? `${mounts}, which has data from outside its stack` : badName }
   const drivers = namesakes.map((use) => use.mount.VolumeOptions?.DriverConfig).filter((driver) => !isPlain(driver))
@@ -158,7 +158,7 @@ function usesOf(service: Service): readonly Use[] {
 }
 
 /** Whether a mount from outside the stack only reads the stack's volume, as an admin's backup service does. */
-function isGuestReader({ ReadOnly, VolumeOptions }: MountSpec, stack: string): boolean {
+function isOutsideReader({ ReadOnly, VolumeOptions }: MountSpec, stack: string): boolean {
   return ReadOnly === true && (stackIn(VolumeOptions) ?? stack) === stack
 }
 

@@ -4,7 +4,7 @@ import type { Task } from '../../../src/api/objects.ts'
 import type { ContainerAttachmentsOptions } from '../../../src/daemon/container-attachments.ts'
 import { untilAborted } from '../../../src/lib/async/scope.ts'
 
-export interface Guest {
+export interface PlainContainer {
   readonly id: string
   readonly name: string
   readonly nodeId: string
@@ -16,23 +16,23 @@ export interface Guest {
 
 type Executor = ContainerAttachmentsOptions['leases']
 
-export class SimulatedGuests implements Executor {
+export class SimulatedPlainContainers implements Executor {
   /** by the id of their attachment */
-  readonly #guests = new Map<string, Guest>()
+  readonly #containers = new Map<string, PlainContainer>()
   readonly #listeners = new Set<() => void>()
 
-  list(): readonly Guest[] {
-    return [...this.#guests.values()]
+  list(): readonly PlainContainer[] {
+    return [...this.#containers.values()]
   }
 
   /** Starts, stops or renames a container. */
-  put(guest: Guest): void {
-    this.#guests.set(guest.attachmentId, guest)
+  put(container: PlainContainer): void {
+    this.#containers.set(container.attachmentId, container)
     for (const listener of this.#listeners) listener()
   }
 
-  remove({ attachmentId }: Guest): void {
-    this.#guests.delete(attachmentId)
+  remove({ attachmentId }: PlainContainer): void {
+    this.#containers.delete(attachmentId)
     for (const listener of this.#listeners) listener()
   }
 
@@ -42,8 +42,8 @@ export class SimulatedGuests implements Executor {
 
   release(): void {}
 
-  async attachmentsInUse(attachments: readonly Task[]): Promise<ReadonlyMap<string, Guest>> {
-    return new Map([...this.#guests].filter(([id]) => attachments.some((one) => one.id === id)))
+  async attachmentsInUse(attachments: readonly Task[]): Promise<ReadonlyMap<string, PlainContainer>> {
+    return new Map([...this.#containers].filter(([id]) => attachments.some((one) => one.id === id)))
   }
 
   async watchDepartures(listener: () => void, signal: AbortSignal): Promise<void> {

@@ -9,13 +9,13 @@ import { createNetwork } from '../../../src/manager/control/networks/networks.ts
 import { resolverOf } from '../checks/cluster-names.ts'
 import type { SimMachine } from '../cluster/cluster-machine.ts'
 import type { SimulatedCluster } from '../cluster/simulated-cluster.ts'
-import type { Guest } from '../machine/simulated-guests.ts'
+import type { PlainContainer } from '../machine/simulated-plain-containers.ts'
 import type { Requests } from './cluster-requests.ts'
 
 const NETWORK = 'guests'
-const GUESTS_MAX = 4
+const CONTAINERS_MAX = 4
 
-export class GuestOperator {
+export class PlainContainerOperator {
   readonly #cluster: SimulatedCluster
   readonly #requests: Requests
   readonly #random: SeededRandom
@@ -30,28 +30,30 @@ export class GuestOperator {
 
   operate(): void {
     const cluster = this.#cluster
-    const all = cluster.machines.flatMap((machine) => machine.guests.list().map((guest) => ({ machine, guest })))
-    const chosen = all[this.#random.below(GUESTS_MAX)]
+    const all = cluster.machines.flatMap((machine) =>
+      machine.plainContainers.list().map((container) => ({ machine, container })),
+    )
+    const chosen = all[this.#random.below(CONTAINERS_MAX)]
     const name = `guest${++this.#made}`
     if (!chosen) {
       void this.#run(cluster.machines[this.#random.below(cluster.machines.length)]!, name)
       return
     }
-    const { machine, guest } = chosen
+    const { machine, container } = chosen
     if (!machine.on || machine.isStalled) return
     const choice = this.#random.float()
     if (choice < 0.3) {
-      cluster.trace(machine.host, `${guest.name} ${guest.isStopped ? 'starts' : 'stops'}`)
-      machine.guests.put({ ...guest, isStopped: !guest.isStopped })
+      cluster.trace(machine.host, `${container.name} ${container.isStopped ? 'starts' : 'stops'}`)
+      machine.plainContainers.put({ ...container, isStopped: !container.isStopped })
       return
     }
     const stays = choice < 0.7
-    cluster.trace(machine.host, `${guest.name} is ${stays ? `renamed to ${name}` : 'removed'}`)
-    this.#formerNames.add(guest.name)
+    cluster.trace(machine.host, `${container.name} is ${stays ? `renamed to ${name}` : 'removed'}`)
+    this.#formerNames.add(container.name)
     if (stays) {
       cluster.mark(`a plain container is renamed${machine.up && cluster.leader() ? '' : ' unseen'}`)
-      machine.guests.put({ ...guest, name })
-    } else machine.guests.remove(guest)
+      machine.plainContainers.put({ ...container, name })
+    } else machine.plainContainers.remove(container)
   }
 
   /** @returns texts for people; empty if everything is right */
@@ -61,17 +63,17 @@ export class GuestOperator {
     const attachments = store?.list('task').filter((task) => isAttachment(task) && !isTerminal(task.status.state)) ?? []
     const unused = new Set(attachments.map(({ id }) => id))
     const wrong = machines.flatMap((machine) =>
-      machine.guests.list().flatMap((guest) => {
+      machine.plainContainers.list().flatMap((container) => {
         // A container loses its attachment with its node's membership, or with the entries that a new cluster lacks.
-        const mayLack = guest.nodeId !== machine.files?.nodeId || rewinds > 0
-        if (unused.delete(guest.attachmentId)) return this.#wrongNames(machine, guest)
-        return mayLack ? [] : [`${guest.name} on ${machine.host} has lost its attachment`]
+        const mayLack = container.nodeId !== machine.files?.nodeId || rewinds > 0
+        if (unused.delete(container.attachmentId)) return this.#wrongNames(machine, container)
+        return mayLack ? [] : [`${container.name} on ${machine.host} has lost its attachment`]
       }),
     )
     return [...wrong, ...[...unused].map((id) => `attachment ${id} has no container`)]
   }
 
-  #wrongNames(machine: SimMachine, { id, name, networkId, address, isStopped }: Guest): readonly string[] {
+  #wrongNames(machine: SimMachine, { id, name, networkId, address, isStopped }: PlainContainer): readonly string[] {
     const resolve = resolverOf(machine)
     return [
       ...[name, id.slice(0, 12)]
@@ -99,7 +101,7 @@ export class GuestOperator {
       if (machine.attachments !== attachments) return
       this.#cluster.trace(machine.host, `${name} runs with attachment ${attachmentId}`)
       const [address = ''] = addresses[0]?.split('/') ?? []
-      machine.guests.put({
+      machine.plainContainers.put({
         id: this.#random.id(),
         name,
         nodeId: files.nodeId,
