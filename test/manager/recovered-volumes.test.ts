@@ -122,8 +122,8 @@ t.test('the leftover of a machine that joins later is kept and named, and a user
 t.test('a copy that a rehearsal has left does not stand in for the volume', async (t) => {
   const r = await recovering(t, { db: spec([DATA]) })
   const details = [{ takenAt: '', lineage: rehearsed(r) }]
-  const { orphans, strays } = surveyCopies(r.c.store, 'm1', [{ id: 'copy', generations: [1], details }])
-  t.same([orphans.length, strays.length], [0, 1])
+  const { orphans, copiesToKeep } = surveyCopies(r.c.store, 'm1', [{ id: 'copy', generations: [1], details }])
+  t.same([orphans.length, copiesToKeep.length], [0, 1])
 })
 
 t.test(

@@ -44,7 +44,7 @@ t.test('after a removal by name, the task starts on that node, and the copy is k
     await report(c, 'n3')
     await remove(c, 's1')
     await report(c, 'n3', ...found)
-    t.match((await reportCopy(c, id)).strays, [{ id }])
+    t.match((await reportCopy(c, id)).copiesToKeep, [{ id }])
     await c.scale('db', 1)
     t.equal(await places(c), 'n3', found.length > 0 ? 'restored' : 'not surveyed since the restore')
   }

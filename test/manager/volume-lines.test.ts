@@ -220,8 +220,8 @@ t.test('a copy under an id that no record has belongs to the volume of its line'
 t.test('a copy with writes that the recovery lacks becomes kept data', async (t) => {
   const c = await start(spec([COPIED]))
   await report(c, 'n1', { lineage: RECOVERED })
-  const { strays } = await reportWithCopies(c, 'n3', [], copies(record(c).id, first.copy, second.copy))
-  t.match(strays, [{ generation: second.copy.state }])
+  const { copiesToKeep } = await reportWithCopies(c, 'n3', [], copies(record(c).id, first.copy, second.copy))
+  t.match(copiesToKeep, [{ generation: second.copy.state }])
   t.match(record(c).copies, [{ generation: first.copy.state }])
 })
 
@@ -339,11 +339,11 @@ t.test('a copy of 0.2.0 that a recovery has passed over becomes kept data', asyn
   await report(c, 'n1', { lineage: RECOVERED })
   const at = (second: number): string => `2026-01-01T00:00:0${second}.000000000Z`
   await c.write([updated(record(c), { recovery: { fromHostname: 'n9', takenAt: at(2), lostAt: at(4), at: at(5) } })])
-  const strays = async (second: number) => {
+  const copiesToKeep = async (second: number) => {
     const has = [{ id: record(c).id, generations: [second], details: [{ takenAt: at(second) }] }]
-    return (await reportWithCopies(c, 'n3', [], has)).strays.length
+    return (await reportWithCopies(c, 'n3', [], has)).copiesToKeep.length
   }
-  t.same([await strays(1), await strays(3), await strays(6)], [0, 1, 0])
+  t.same([await copiesToKeep(1), await copiesToKeep(3), await copiesToKeep(6)], [0, 1, 0])
 })
 
 t.test('after a restore, a copy shows that the disk of its volume was set back', async (t) => {
@@ -557,7 +557,7 @@ t.test('after a restore, a node is asked again while a move keeps its copy from 
   await c.write(withMove([record(c)], { id: 'm', toNodeId: 'n2', cause: 'user', phase: 'copying' }))
   const found = { ...inventory(), copies: copies('other', capture(RECOVERED).copy) }
   const survey = () => surveyNode(c.store, 'n3', found, { index: c.store.index }, { nowMs: c.clock.wallMs(), random })
-  t.same(survey(), { changes: [], isOutdated: true, strays: [] })
+  t.same(survey(), { changes: [], isOutdated: true, copiesToKeep: [] })
   await c.changeNode('n3', () => ({ surveyedIn: 'h' }))
   t.equal(survey().isOutdated, false, 'a node that has reported can wait for the next survey')
 })

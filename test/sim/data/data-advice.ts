@@ -153,8 +153,8 @@ export class DataAdvice {
     if (recovered && node && (!chosen || random.float() < 0.5)) return commands.recover(recovered, node)
     if (chosen) return commands.use(chosen)
     const [apart, together] = gatheringIn(text)
-    const stray = volumeAt(apart)
-    if (stray && together) return commands.move(stray, together)
+    const toMove = volumeAt(apart)
+    if (toMove && together) return commands.move(toMove, together)
     const moved = volumeAt(/volume move (\S+) NODE/.exec(text)?.[1])
     if (moved) return commands.move(moved, pick(view.list('node'))!.id)
     const constrained = constrainedIn(text)
@@ -176,8 +176,8 @@ export function usableCopyIn(text: string): readonly string[] {
 export function gatheringIn(text: string): readonly string[] {
   // The cluster leaves it to the user to set other data aside.
   const [, volumes, node] = /on different nodes \((.*?)\).* node (\S+) has other data/.exec(text) ?? []
-  const stray = volumes?.split(', ').find((reference) => !reference.startsWith(`${node}/`))
-  if (stray && node) return [stray, node]
+  const toMove = volumes?.split(', ').find((reference) => !reference.startsWith(`${node}/`))
+  if (toMove && node) return [toMove, node]
   return /volume move (\S+) (\S+)` brings/.exec(text)?.slice(1) ?? []
 }
 

@@ -112,7 +112,7 @@ export function remediesFor(view: StoreView, volume: Volume, nowMs: number): rea
     const apart = usersOf(view, volume)
       .flatMap(({ service, slot }) => view.volumesOfSlot(service.spec.Name ?? '', slot))
       .filter((other) => other.nodeId !== volume.nodeId && other.storage === 'plain' && usersOf(view, other).length > 0)
-    const [stray] = apart.filter((other) => !isLost(view, other) && !moveObstacle(view, groupOf(view, other), node.id))
+    const [toMove] = apart.filter((other) => !isLost(view, other) && !moveObstacle(view, groupOf(view, other), node.id))
     const isStuck = node.spec.Availability === 'drain' && !hasTarget(view, groupOf(view, volume))
     const move = isStuck
       ? 'no other node can take the volume with its tasks'
@@ -120,9 +120,9 @@ export function remediesFor(view: StoreView, volume: Volume, nowMs: number): rea
     const activate = activationCommand(view, volume)
     return [
       ...(activate ? [`\`${activate}\` lets the task start on its data`] : []),
-      ...(stray
+      ...(toMove
         ? [
-            `\`swarmctl volume move ${volumeReference(view, stray)} ${nodeReference(view, node.id)}\` brings the slot's volumes together`,
+            `\`swarmctl volume move ${volumeReference(view, toMove)} ${nodeReference(view, node.id)}\` brings the slot's volumes together`,
           ]
         : []),
       ...(volume.storage === 'plain' ? [move] : []),

@@ -29,7 +29,7 @@ export interface CopySurvey {
   /** The copies that belong to no volume record; only the newest copy of each such volume is listed. */
   readonly orphans: readonly FoundCopy[]
   /** Copies of replaced or removed data that contain writes which no valid volume has. They should be kept as volumes of another name. */
-  readonly strays: readonly (FoundCopy & { readonly lineage: Lineage })[]
+  readonly copiesToKeep: readonly (FoundCopy & { readonly lineage: Lineage })[]
 }
 
 export function eachCopy(copies: readonly FoundCopies[]): readonly FoundCopy[] {
@@ -94,7 +94,7 @@ export function surveyCopies(view: StoreView, nodeId: string, copies: readonly F
     orphans: heads.filter(
       ({ lineage }) => !lineage || !(isReplaced(lineage) || isKept(lineage) || isOfReplacement(lineage)),
     ),
-    strays: [
+    copiesToKeep: [
       ...heads.flatMap(({ lineage, ...copy }) => (lineage && isReplaced(lineage) ? [{ ...copy, lineage }] : [])),
       ...passedOver,
     ],

@@ -56,7 +56,7 @@ export interface Survey {
   readonly changes: readonly Change[]
   /** True if the node has to be asked again, because some records are newer than its report or need a second change. */
   readonly isOutdated: boolean
-  readonly strays: CopySurvey['strays']
+  readonly copiesToKeep: CopySurvey['copiesToKeep']
 }
 
 export interface Asked {
@@ -76,8 +76,8 @@ export function surveyNode(
   const pass = new SurveyPass(view, nodeId, asked, context)
   pass.repairRecords(inventory.volumes)
   pass.discover(inventory.volumes)
-  const strays = inventory.problem && inventory.copies.length === 0 ? [] : pass.repairCopies(inventory)
-  return { changes: [...pass.changes.values()], isOutdated: pass.isOutdated, strays }
+  const copiesToKeep = inventory.problem && inventory.copies.length === 0 ? [] : pass.repairCopies(inventory)
+  return { changes: [...pass.changes.values()], isOutdated: pass.isOutdated, copiesToKeep }
 }
 
 class SurveyPass {
@@ -149,9 +149,9 @@ class SurveyPass {
     }
   }
 
-  repairCopies(inventory: Inventory): CopySurvey['strays'] {
+  repairCopies(inventory: Inventory): CopySurvey['copiesToKeep'] {
     const [view, nodeId] = [this.#view, this.#nodeId]
-    const { listed, reached, orphans, strays } = surveyCopies(view, nodeId, inventory.copies)
+    const { listed, reached, orphans, copiesToKeep } = surveyCopies(view, nodeId, inventory.copies)
     for (const [id, copy] of listed) {
       const volume = view.get('volume', id)!
       const lineage = reached.get(id)
@@ -175,7 +175,7 @@ class SurveyPass {
       const object = recordOfOrphan(nodeId, copy, this.#context)
       if (!view.volumeAt(object.nodeId, object.spec.Name)) this.#add(object, { kind: 'create', object })
     }
-    return strays.filter(({ lineage }) => !this.#isUnsettled(lineage.name, true))
+    return copiesToKeep.filter(({ lineage }) => !this.#isUnsettled(lineage.name, true))
   }
 
   /** Whether the node's data of this name belongs to another node's record, because a move is installing it or has left it behind. */

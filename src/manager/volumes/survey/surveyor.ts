@@ -96,7 +96,7 @@ export class Surveyor {
     const listed = parseInventory(await commands.call(nodeId, command, signal))
     const inventory = { ...listed, copies: listed.copies.filter(({ id }) => !isDownloadId(id)) }
     const asked = { index, isDropping: this.#drops.begun > dropped }
-    const { changes, isOutdated, strays } = surveyNode(view, nodeId, inventory, asked, {
+    const { changes, isOutdated, copiesToKeep } = surveyNode(view, nodeId, inventory, asked, {
       nowMs: clock.wallMs(),
       random,
     })
@@ -105,7 +105,7 @@ export class Surveyor {
     const results = await Promise.allSettled(packChanges(units).map((part) => proposer.propose(part)))
     if (isOutdated || results.some(({ status }) => status === 'rejected')) this.#again(nodeId)
     else await this.#heard(nodeId)
-    for (const stray of strays) await this.dropping(() => this.#keep(nodeId, stray, signal))
+    for (const copy of copiesToKeep) await this.dropping(() => this.#keep(nodeId, copy, signal))
     for (const { id } of listed.copies)
       if (isDownloadId(id) && !needsDownload(view, nodeId, id))
         await commands.call(nodeId, { kind: 'drop', id }, signal)
@@ -130,7 +130,7 @@ export class Surveyor {
 
   async #keep(
     nodeId: string,
-    { id, generation, lineage }: Survey['strays'][number],
+    { id, generation, lineage }: Survey['copiesToKeep'][number],
     signal: AbortSignal,
   ): Promise<void> {
     const { commands, clock, random } = this.#options
