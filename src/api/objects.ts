@@ -285,7 +285,10 @@ export interface Service extends Base {
   readonly preStartOf?: StepJob
   /** Set if the service is the job of a one-off command. Such a job is not part of its stack's releases either. */
   readonly oneOff?: OneOff
-  /** Why `backup recover` keeps the service's tasks from starting, as text for users. `service update --force` ends the hold. */
+  /**
+   * The start block: why `backup recover` keeps the service's tasks from starting, as text for users. `service update --force` lifts it.
+   * The stored name keeps an older word.
+   */
   readonly hold?: string | undefined
   /** Set from `compose stop` until a start, an update or a deployment. The service has no tasks meanwhile. From feature level 17 on. */
   readonly stopped?: ServiceStop

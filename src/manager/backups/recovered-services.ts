@@ -34,11 +34,11 @@ export function recoveredService(view: StoreView, service: Service, isRehearsal:
     const notices = isUnfinished && !schedule ? [`${spec.Name} had not finished, and is not resumed: ${again}.`] : []
     return { objects: [withoutRun(service), ...tasks], notices }
   }
-  const reason = holdReason(view, service, isRehearsal)
-  const hold = reason && `${reason}. Then run \`swarmctl service update --force ${spec.Name}\``
+  const reason = startBlockReason(view, service, isRehearsal)
+  const startBlock = reason && `${reason}. Then run \`swarmctl service update --force ${spec.Name}\``
   return {
-    objects: [hold ? { ...service, hold } : service, ...keptTasks(service, tasks)],
-    notices: hold ? [`${spec.Name} will wait: ${hold}.`] : folderNotices(view, service),
+    objects: [startBlock ? { ...service, hold: startBlock } : service, ...keptTasks(service, tasks)],
+    notices: startBlock ? [`${spec.Name} will wait: ${startBlock}.`] : folderNotices(view, service),
   }
 }
 
@@ -55,7 +55,7 @@ function keptTasks(service: Service, tasks: readonly Task[]): readonly Task[] {
   })
 }
 
-function holdReason(view: StoreView, service: Service, isRehearsal: boolean): string | undefined {
+function startBlockReason(view: StoreView, service: Service, isRehearsal: boolean): string | undefined {
   const shared = isRehearsal ? service.spec.TaskTemplate?.ContainerSpec?.Mounts?.find(mayWriteToNetwork) : undefined
   if (shared)
     return `the original cluster may use the storage of its volume ${shared.Source ?? ''} too. Give it another volume`
