@@ -11,7 +11,7 @@ import { connect as connectSecure } from 'node:tls'
 import t from 'tap'
 import { silentLog } from '../../src/lib/log.ts'
 import { SystemClock } from '../../src/lib/time/clock.ts'
-import { holdConnections } from '../../src/worker/proxy/hold-connections.ts'
+import { delayConnections } from '../../src/worker/proxy/delay-connections.ts'
 import { WEB_ROOT } from '../support/label-sites.ts'
 import { enterOwnNetwork } from '../support/own-network.ts'
 import { realProxy } from '../support/real-proxy.ts'
@@ -36,7 +36,7 @@ const options = {
 }
 const one = { 'io.swarmctl.http': 'http://a.test' }
 const reload = (allow: string): Promise<void> =>
-  holdConnections(options, async () => {
+  delayConnections(options, async () => {
     await serve({ one, two: { 'io.swarmctl.http': 'http://b.test', 'io.swarmctl.http.allow': allow } })
   })
 
@@ -70,8 +70,8 @@ t.test('a client that connects late in a slow reload finishes its handshake with
   await tasks.start('secure')
   await serve({ secure })
   let connected: Promise<Socket> | undefined
-  await holdConnections(options, async () => {
-    // longer than the kernel keeps a hold that nobody renews
+  await delayConnections(options, async () => {
+    // longer than the kernel keeps a delay that nobody renews
     await sleep(5_500)
     const socket = connectPlain(443, '127.0.0.1')
     connected = once(socket, 'connect').then(() => socket)

@@ -39,10 +39,10 @@ t.test('the link to a log does not look like a rotation to those who watch the f
   const watcher = watch(LogPath, (event) => events.add(event))
   t.teardown(() => watcher.close())
   const origin = { taskId: 't', serviceId: 's', serviceName: 'web', slot: 1 }
-  await links.hold({ containerId: 'c' } as ObservedContainer, origin, signal)
+  await links.retain({ containerId: 'c' } as ObservedContainer, origin, signal)
   appendFileSync(LogPath, 'line')
   await once(watcher, 'change')
-  t.same(await links.held(), [origin])
+  t.same(await links.retained(), [origin])
   t.same([...events], ['change'])
 })
 

@@ -20,7 +20,12 @@ export async function withLastWarnings<T>({ stderr }: Context, work: (last: Last
  * Prints the cluster's warnings about a service, or adds them to `last`. Docker's answer has only texts, so the wording of another version
  * is printed at once.
  */
-export function printOrHold({ stderr }: Context, service: string, texts: readonly string[], last?: LastWarnings): void {
+export function printOrDefer(
+  { stderr }: Context,
+  service: string,
+  texts: readonly string[],
+  last?: LastWarnings,
+): void {
   for (const text of texts) {
     if (last && text === emptyReplicasWarning(service)) last.push(text)
     else stderr.write(`${text}\n`)

@@ -23,7 +23,7 @@ export class ProposedSubnets {
   }
 
   /** Reserves the network's subnets. Call the returned function to release them when the proposal is answered. */
-  hold(network: Network): () => void {
+  reserve(network: Network): () => void {
     const subnets = subnetsOf(network)
     for (const cidr of subnets) this.#tree.add(cidr, network)
     return () => {

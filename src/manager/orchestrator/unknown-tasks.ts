@@ -45,7 +45,7 @@ function changesFor(plan: ServicePlan, view: StoreView, slot: Slot, task: Task):
   const { isStoppedWithService: _mark, stopGraceMs: _grace, ...unmarked } = stopped
   const back: Task = { ...unmarked, desiredState: plan.runningState }
   const verdict = hasFinished(task) ? verdictOnFinished(plan, slot, task) : verdictOf(plan, view, slot, task, back)
-  if (verdict !== 'stays') return verdict === 'stops' ? [updateTo(stopped), ...holdSpares(plan, view, slot)] : []
+  if (verdict !== 'stays') return verdict === 'stops' ? [updateTo(stopped), ...holdBackSpares(plan, view, slot)] : []
   // A spare that stayed as history would be the slot's newest task, and the restart policy would judge it instead of the original.
   const spares = slot.live
     .filter((one) => one.jobIteration === task.jobIteration && one.status.state !== 'complete')
@@ -54,7 +54,7 @@ function changesFor(plan: ServicePlan, view: StoreView, slot: Slot, task: Task):
 }
 
 /** The node can report the original's end again, so a spare that no node has got yet waits for it, like any successor under stop-first. */
-function holdSpares(plan: ServicePlan, view: StoreView, { live }: Slot): readonly Change[] {
+function holdBackSpares(plan: ServicePlan, view: StoreView, { live }: Slot): readonly Change[] {
   if (startsFirst(view, plan.service)) return []
   return live
     .filter(({ nodeId, desiredState }) => nodeId === '' && desiredState === 'running')

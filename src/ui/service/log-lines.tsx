@@ -19,7 +19,7 @@ interface LogLinesProps {
 }
 
 /** The lines that are shown while the user has scrolled up. They are a copy, because new lines would soon push them out of the buffer. */
-interface Held {
+interface Paused {
   readonly buffer: LogBuffer
   readonly lines: readonly LogLine[]
   readonly dropped: number
@@ -33,53 +33,53 @@ const UPWARD_KEYS: ReadonlySet<string> = new Set(['Home', 'PageUp', 'ArrowUp'])
 
 export function LogLines({ buffer, nameOf, search, emptyText }: LogLinesProps): VNode {
   const scroller = useRef<HTMLDivElement>(null)
-  const [held, setHeld] = useState<Held>()
+  const [paused, setPaused] = useState<Paused>()
   const [topRow, setTopRow] = useState(0)
   /** the last known scroll position */
   const placedPx = useRef(0)
   const rowToKeep = useRef<number | undefined>(undefined)
-  const lines = held?.lines ?? buffer?.lines ?? []
+  const lines = paused?.lines ?? buffer?.lines ?? []
   useLayoutEffect(() => {
     const element = scroller.current!
-    if (held && buffer && held.buffer !== buffer) {
-      const { timestamp, taskId } = held.lines[topRow] ?? {}
+    if (paused && buffer && paused.buffer !== buffer) {
+      const { timestamp, taskId } = paused.lines[topRow] ?? {}
       rowToKeep.current = Math.max(
         0,
         buffer.lines.findIndex((line) => line.timestamp === timestamp && line.taskId === taskId),
       )
       setTopRow(rowToKeep.current)
-      return setHeld(hold(buffer))
+      return setPaused(pausedView(buffer))
     }
     if (rowToKeep.current !== undefined) element.scrollTop = rowToKeep.current * ROW_PX
     rowToKeep.current = undefined
     // A scroll event arrives one frame late, so the position is checked here too: a render before the event must not undo the scroll.
-    if (held || hasLeftTheEnd(element, placedPx.current)) return
+    if (paused || hasLeftTheEnd(element, placedPx.current)) return
     if (!isAtTheEnd(element)) element.scrollTop = element.scrollHeight
     placedPx.current = element.scrollTop
   })
   const follow = (): void => {
     placedPx.current = 0
-    setHeld(undefined)
+    setPaused(undefined)
   }
   // The key or wheel event itself stops the automatic scrolling to the end. Browsers animate the user's scrolling, and a new line would
   // cancel that animation.
   const pause = (): void => {
     const { scrollTop, scrollHeight, clientHeight } = scroller.current!
-    if (held || !buffer || scrollHeight <= clientHeight) return
+    if (paused || !buffer || scrollHeight <= clientHeight) return
     setTopRow(Math.floor(scrollTop / ROW_PX))
-    setHeld(hold(buffer))
+    setPaused(pausedView(buffer))
   }
   const onScroll = (): void => {
     const element = scroller.current!
     setTopRow(Math.floor(element.scrollTop / ROW_PX))
-    if (held && isAtTheEnd(element) && element.scrollTop > placedPx.current) follow()
-    else if (held) placedPx.current = element.scrollTop
+    if (paused && isAtTheEnd(element) && element.scrollTop > placedPx.current) follow()
+    else if (paused) placedPx.current = element.scrollTop
     else if (hasLeftTheEnd(element, placedPx.current)) pause()
   }
-  const first = Math.max(0, (held ? topRow : lines.length - VISIBLE_ROWS) - SPARE_ROWS)
+  const first = Math.max(0, (paused ? topRow : lines.length - VISIBLE_ROWS) - SPARE_ROWS)
   const rows = lines.slice(first, first + VISIBLE_ROWS + 2 * SPARE_ROWS)
-  const offset = first + ((held ?? buffer)?.dropped ?? 0)
-  const unseen = held && buffer ? buffer.dropped + buffer.lines.length - held.dropped - held.lines.length : 0
+  const offset = first + ((paused ?? buffer)?.dropped ?? 0)
+  const unseen = paused && buffer ? buffer.dropped + buffer.lines.length - paused.dropped - paused.lines.length : 0
   const nameWidth = Math.max(0, ...rows.map((line) => nameOf(line).length))
   return (
     <div class="log">
@@ -102,7 +102,7 @@ export function LogLines({ buffer, nameOf, search, emptyText }: LogLinesProps): 
         </div>
         {lines.length === 0 && <p class="empty">{emptyText}</p>}
       </div>
-      {held && (
+      {paused && (
         <button
           type="button"
           class="primary"
@@ -147,7 +147,7 @@ function pixels(rows: number): string {
   return `${rows * ROW_PX}px`
 }
 
-function hold(buffer: LogBuffer): Held {
+function pausedView(buffer: LogBuffer): Paused {
   return { buffer, lines: [...buffer.lines], dropped: buffer.dropped }
 }
 

@@ -51,7 +51,7 @@ export class LogLinks implements LogSafeguards {
     this.#log = options.log
   }
 
-  async hold(container: ObservedContainer, origin: LogOrigin, signal: AbortSignal): Promise<void> {
+  async retain(container: ObservedContainer, origin: LogOrigin, signal: AbortSignal): Promise<void> {
     const { taskId } = origin
     if (this.#unfit.has(taskId)) return
     const path = this.#path(taskId, 'link')
@@ -72,7 +72,7 @@ export class LogLinks implements LogSafeguards {
     }
   }
 
-  async held(): Promise<readonly LogOrigin[]> {
+  async retained(): Promise<readonly LogOrigin[]> {
     return [...(await this.#load()).values()].map(({ origin }) => origin)
   }
 
@@ -158,10 +158,10 @@ function frameOf(text: string): Buffer | undefined {
 /** What LogKeeper needs from the engine besides the executor's `logs`. */
 export interface LogSafeguards {
   /** Preserves the log of a running container, in case somebody else removes the container. Never throws. */
-  hold(container: ObservedContainer, origin: LogOrigin, signal: AbortSignal): Promise<void>
-  /** The tasks whose logs are held, including those held by an earlier process. */
-  held(): Promise<readonly LogOrigin[]>
-  /** The held log as frames, with timestamps and details. Yields nothing if the engine has since rotated the file. */
+  retain(container: ObservedContainer, origin: LogOrigin, signal: AbortSignal): Promise<void>
+  /** The tasks whose logs are retained, including those retained by an earlier process. */
+  retained(): Promise<readonly LogOrigin[]>
+  /** The retained log as frames, with timestamps and details. Yields nothing if the engine has since rotated the file. */
   read(taskId: string): AsyncIterable<Uint8Array>
   release(taskId: string): Promise<void>
   /** Reads the task's identity from the container's labels. */

@@ -5,7 +5,7 @@ import type { Log } from '../../lib/log.ts'
 import type { Clock } from '../../lib/time/clock.ts'
 import { type ObservedContainer, type ProxyAccess, taskFailed } from '../executor.ts'
 import { LOG_FOLDER } from '../proxy/caddy-access-log.ts'
-import { holdConnections } from '../proxy/hold-connections.ts'
+import { delayConnections } from '../proxy/delay-connections.ts'
 import { PasswordSockets } from '../proxy/password-sockets.ts'
 import { goVersion, loadConfig, loadedId, probe, proxyFolderOf } from './caddy-admin.ts'
 import { TASK_ID_LABEL } from './container-body.ts'
@@ -67,7 +67,7 @@ export class ProxyAdmin {
   async #reload(taskId: string, config: string, signal: AbortSignal): Promise<void> {
     const { files, clock, log } = this.#options
     const { SandboxKey: sandbox = '' } = (await this.#inspectRunning(taskId)).NetworkSettings
-    return holdConnections({ clock, log, sandbox, signal }, () => loadConfig(files, taskId, config, signal))
+    return delayConnections({ clock, log, sandbox, signal }, () => loadConfig(files, taskId, config, signal))
   }
 
   #inspect(containerId: string): Promise<InspectedContainer> {

@@ -171,11 +171,11 @@ export class LogKeeper {
     const { safeguards, clock } = this.#options
     await sleep(clock, READER_WAIT_MS, this.#loaded.signal)
     if (!this.#running) throw new Error('it cannot read its kept logs: see the log of its swarmd')
-    const held = (await safeguards.held()).filter((origin) => origin.serviceName === serviceName)
+    const retained = (await safeguards.retained()).filter((origin) => origin.serviceName === serviceName)
     const present = [...this.#entries.values()].filter(({ origin }) => !origin || origin.serviceName === serviceName)
-    const taskIds = this.#isListed ? [...present, ...held].map(({ taskId }) => taskId) : undefined
+    const taskIds = this.#isListed ? [...present, ...retained].map(({ taskId }) => taskId) : undefined
     const count = await this.store.delete(serviceName, clock.wallMs(), taskIds)
-    for (const { taskId } of held) await safeguards.release(taskId)
+    for (const { taskId } of retained) await safeguards.release(taskId)
     return count
   }
 
@@ -212,10 +212,10 @@ export class LogKeeper {
     const bounds = this.#bounds()
     if (bounds) await this.store.trim(bounds, clock.wallMs())
     if (!this.#isListed) return
-    // A held log without an entry belongs to a container that was removed while swarmd was stopped.
-    for (const origin of await safeguards.held())
+    // A retained log without an entry belongs to a container that was removed while swarmd was stopped.
+    for (const origin of await safeguards.retained())
       if (!this.#entries.has(origin.taskId)) this.#gone(this.#insert(origin.taskId, origin))
-    // Link the logs of running containers again, because the engine may have rotated the file that `safeguards` holds.
+    // Link the logs of running containers again, because the engine may have rotated the file that `safeguards` retains.
     for (const entry of this.#entries.values()) if (entry.endedMs === undefined) this.#due.add(entry)
   }
 
@@ -245,7 +245,7 @@ export class LogKeeper {
     try {
       if (endedMs !== undefined) await this.#copy(entry, endedMs, bounds, signal)
       else if (container?.state === 'running' && origin && bounds.sizeBytes > 0)
-        return await safeguards.hold(container, origin, signal)
+        return await safeguards.retain(container, origin, signal)
       await safeguards.release(taskId)
     } catch (error) {
       // The log is tried again after the next `onList`, when the engine is back.
@@ -292,7 +292,7 @@ export class LogKeeper {
   /** Finds out whose log this is if the task is not in the assignments, which can happen after a restart of the worker. */
   async #unassignedOrigin({ taskId, container }: Entry, signal: AbortSignal): Promise<LogOrigin | undefined> {
     const { safeguards } = this.#options
-    const held = (await safeguards.held()).find((origin) => origin.taskId === taskId)
-    return held ?? (container && (await safeguards.originOf(container, signal)))
+    const retained = (await safeguards.retained()).find((origin) => origin.taskId === taskId)
+    return retained ?? (container && (await safeguards.originOf(container, signal)))
   }
 }

@@ -15,7 +15,7 @@ export interface Probe {
 }
 
 export const PROBE_SOCKET = 'probe.sock'
-/** An address that no client uses, so that a reload need not block it (hold-connections.ts). */
+/** An address that no client uses, so that a reload need not block it (delay-connections.ts). */
 export const PROBE_ADDRESS = '127.0.0.2'
 
 const DOMAIN = 'probe.swarmctl.invalid'

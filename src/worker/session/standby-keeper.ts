@@ -102,7 +102,7 @@ export class StandbyKeeper {
       const connection = await dialManager(dialer, { manager, path: '/standby', isBusy: true, signal })
       if (connection instanceof CodedError) continue
       if (signal.aborted) connection.close()
-      else if (await this.#hold(standby, connection)) failures = -1
+      else if (await this.#keepOpen(standby, connection)) failures = -1
     }
   }
 
@@ -111,7 +111,7 @@ export class StandbyKeeper {
    * has become a session.
    * @returns whether to dial again without backing off
    */
-  #hold(standby: Standby, connection: Connection): Promise<boolean> {
+  #keepOpen(standby: Standby, connection: Connection): Promise<boolean> {
     standby.connection = connection
     return new Promise((resolve) => {
       connection.listen({

@@ -83,7 +83,7 @@ export class FolderGuard {
     const outdated = this.#recordsOf(entry)
     if (outdated.length === 0) return
     const erased = records.erase(outdated)
-    this.#hold(
+    this.#holdBackDuring(
       entry,
       withinTime(clock, ERASE_WITHIN_MS, scope.signal, (limited) => unlessAborted(erased, limited)),
     )
@@ -97,10 +97,10 @@ export class FolderGuard {
     const own = serverDirectory(entry)
     if (own !== undefined && !known.includes(own) && !willRestart(entry, step)) directories.add(own)
     if (directories.size > 0)
-      this.#hold(entry, Promise.all([...directories].map((directory) => this.#record(directory, entry))))
+      this.#holdBackDuring(entry, Promise.all([...directories].map((directory) => this.#record(directory, entry))))
   }
 
-  #hold(entry: TaskEntry, work: Promise<unknown>): void {
+  #holdBackDuring(entry: TaskEntry, work: Promise<unknown>): void {
     this.#held.add(entry)
     this.#options.scope.spawn('folder record', async () => {
       await work

@@ -110,7 +110,7 @@ export class LeaderlessRestarts {
     const times = { aloneSinceMs: this.#alone?.sinceMs, nowMs: clock.nowMs(), wallMs: clock.wallMs() }
     const mayResume = (): boolean => this.#mayResume(entry)
     const isToResume = (): boolean => this.#isToResume(entry)
-    const isHeldBack = (): boolean => this.#holdOf(entry) !== undefined
+    const isHeldBack = (): boolean => this.#resumeObstacle(entry) !== undefined
     return (
       task &&
       restartStep(view, {
@@ -180,8 +180,8 @@ export class LeaderlessRestarts {
       const { task, status, assigned } = entry
       if (!task || !assigned || !isToRun(task.desiredState)) return []
       const hasWriter = this.#outages.get(entry)?.verdict === 'writer'
-      const hold = status.isStoppedByHand ? 'stopped' : hasWriter ? 'writer' : undefined
-      return nodeTaskJson(task, status, this.#whyDown(entry, task), hold, this.#resumeWait(entry))
+      const obstacle = status.isStoppedByHand ? 'stopped' : hasWriter ? 'writer' : undefined
+      return nodeTaskJson(task, status, this.#whyDown(entry, task), obstacle, this.#resumeWait(entry))
     })
     const Resumes = this.#options.resumes?.records.isOn === true
     return { ...(this.#alone && { NoLeaderSince: this.#alone.since }), Resumes, Tasks }
@@ -200,11 +200,11 @@ export class LeaderlessRestarts {
 
   #resumeWait(entry: TaskEntry): ResumeWait | undefined {
     if (!this.#alone || !awaitsRestart(entry.status) || !this.#isToResume(entry)) return undefined
-    const hold = this.#holdOf(entry)
+    const obstacle = this.#resumeObstacle(entry)
     const isEarly = this.#options.clock.nowMs() < this.#alone.sinceMs + TIMES.resumeAloneMs
-    if (isEarly && hold?.kind !== 'refused') return { kind: 'leader' }
+    if (isEarly && obstacle?.kind !== 'refused') return { kind: 'leader' }
     const reason = this.#outages.get(entry)?.problem
-    return hold ?? (reason === undefined ? undefined : { kind: 'preparation', reason })
+    return obstacle ?? (reason === undefined ? undefined : { kind: 'preparation', reason })
   }
 
   /** @returns why the container cannot start yet */
@@ -222,7 +222,7 @@ export class LeaderlessRestarts {
     }
   }
 
-  #holdOf({ task }: TaskEntry): ResumeWait | undefined {
+  #resumeObstacle({ task }: TaskEntry): ResumeWait | undefined {
     const reason = this.#options.resumes?.refusal()
     if (reason !== undefined) return { kind: 'refused', reason }
     if (!task || dependenciesOf(task.serviceLabels).length === 0) return undefined

@@ -5,12 +5,12 @@ import { RECOVERED_AFTER_MS, restartSettings } from '../../api/restart-settings.
 import { parseTime } from '../../lib/time/clock.ts'
 
 /** These keep a container down without ending its task, so that the user can still start it. */
-export const HOLDS = {
+export const RESTART_OBSTACLES = {
   stopped: 'it was stopped by hand; `docker start` starts it again',
   writer: 'another container has its volume writable',
 } as const
 
-export type Hold = keyof typeof HOLDS
+export type RestartObstacle = keyof typeof RESTART_OBSTACLES
 
 /** Of the slot's earlier restarts, a worker knows only the failures in a row that have led to this task. */
 export function policyAllows(task: Task, { restarts }: TaskStatus, hasFailed: boolean, wallMs: number): boolean {

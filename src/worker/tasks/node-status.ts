@@ -7,7 +7,7 @@ import { EXCLUSIONS, type Exclusion } from '../../api/restart-exclusions.ts'
 import { isTerminal } from '../../api/spec.ts'
 import { TIMES } from '../../api/times.ts'
 import type { WorkerStatus } from '../../api/worker-task.ts'
-import { HOLDS, type Hold } from './may-restart.ts'
+import { RESTART_OBSTACLES, type RestartObstacle } from './may-restart.ts'
 import type { ResumeWait } from './restart-step.ts'
 
 /** @param exclusion why the worker does not restart the task, if that is known */
@@ -15,20 +15,20 @@ export function nodeTaskJson(
   task: Task,
   status: WorkerStatus,
   exclusion: Exclusion | undefined,
-  hold: Hold | undefined,
+  obstacle: RestartObstacle | undefined,
   wait: ResumeWait | undefined,
 ): NodeTaskJson {
   const { state, timestamp, error, cause, restarts, restartPhase, resumedAt } = status
   return {
     ID: task.id,
     Name: task.slot > 0 ? `${task.serviceName}.${task.slot}` : task.serviceName,
-    State: hold ? 'shutdown' : restartPhase ? 'restarting' : state,
+    State: obstacle ? 'shutdown' : restartPhase ? 'restarting' : state,
     Since: timestamp,
     Restarts: restarts?.count ?? 0,
     Error: withCause(error, cause, 'without-output') || (restarts?.reason ?? ''),
     ...(isTerminal(state) && exclusion && { NotRestarted: EXCLUSIONS[exclusion] }),
     ...(wait && { NotRestarted: waitText(wait) }),
-    ...(hold && { NotRestarted: HOLDS[hold] }),
+    ...(obstacle && { NotRestarted: RESTART_OBSTACLES[obstacle] }),
     ...(resumedAt && { ResumedAt: resumedAt }),
   }
 }

@@ -13,7 +13,7 @@ import { TIMES } from '../../api/times.ts'
 import { formatTime } from '../../lib/time/clock.ts'
 import type { ObservedContainer } from '../executor.ts'
 import { passesCheck } from './listen-wait.ts'
-import { type Hold, policyAllows } from './may-restart.ts'
+import { policyAllows, type RestartObstacle } from './may-restart.ts'
 import { exitError, failure, isUnhealthy, nextStep, type Step, stopStep, type TaskView } from './next-step.ts'
 
 /** What a worker remembers from the end of a container until its restart. */
@@ -26,7 +26,7 @@ export interface Outage {
   /** true once a leader has answered */
   readonly hasLeader?: true
   /** what the engine and the volumes have said; undefined until they were asked */
-  readonly verdict?: Exclusion | Hold | 'allowed'
+  readonly verdict?: Exclusion | RestartObstacle | 'allowed'
   /** when they were asked */
   readonly checkedMs?: number
   /** true if the engine has said that it, or the machine, has started since the container's end */

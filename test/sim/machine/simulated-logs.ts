@@ -63,12 +63,12 @@ export class SimulatedLogs implements LogSafeguards {
     yield Buffer.concat(lines.slice(1))
   }
 
-  async hold({ taskId }: ObservedContainer, origin: LogOrigin): Promise<void> {
+  async retain({ taskId }: ObservedContainer, origin: LogOrigin): Promise<void> {
     const lines = this.lines.get(taskId)
     if (lines) this.links.set(taskId, { origin, lines })
   }
 
-  async held(): Promise<readonly LogOrigin[]> {
+  async retained(): Promise<readonly LogOrigin[]> {
     return [...this.links.values()].map(({ origin }) => origin)
   }
 

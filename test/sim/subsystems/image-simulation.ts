@@ -74,7 +74,7 @@ export async function simulateImages(options: {
     events.push(line)
     options.onTrace?.(line)
   }
-  const hold = (isTrue: boolean, invariant: ClusterProperty, detail: string): void => {
+  const ensure = (isTrue: boolean, invariant: ClusterProperty, detail: string): void => {
     if (!isTrue) failure ??= new ClusterViolation(invariant, detail)
   }
   const marks: Record<string, number> = {}
@@ -96,22 +96,30 @@ export async function simulateImages(options: {
     const what = `${name} from ${from.id} to ${to.id}`
     const [source, target] = [machines.get(from.id)!, machines.get(to.id)!]
     const container = containers.get(containerId ?? '')
-    hold(target.assigned.has(image) && name !== PRIVATE, 'a node gets only images that its tasks may run', what)
+    ensure(target.assigned.has(image) && name !== PRIVATE, 'a node gets only images that its tasks may run', what)
     if (containerId) {
       const isOwn = container?.isOwn === true && container.nodeId === from.id && name === copyName('web', PRIVATE)
-      hold(isOwn && hasRegistryFailed, 'an image of a registry goes only to a service that has run it, as a copy', what)
+      ensure(
+        isOwn && hasRegistryFailed,
+        'an image of a registry goes only to a service that has run it, as a copy',
+        what,
+      )
     } else
-      hold(BUILT.includes(image) || from.role === 'manager', 'a worker sends only images whose names prove them', what)
+      ensure(
+        BUILT.includes(image) || from.role === 'manager',
+        'a worker sends only images whose names prove them',
+        what,
+      )
     // An engine keeps the image of a container.
     const isThere = (): boolean => container !== undefined || source.images.has(image)
-    hold(!receiving.has(to.id), 'a node gets one image at a time', what)
+    ensure(!receiving.has(to.id), 'a node gets one image at a time', what)
     receiving.add(to.id)
     await sleep(clock, random.below(800), signal)
     const isSent = isThere() && from.id !== to.id
     const isRelayed = await (isSent ? paths.pass(image, [from.id, to.id], signal) : Promise.resolve(false)).finally(
       () => receiving.delete(to.id),
     )
-    hold(!(isRelayed && isCalm), 'without faults, the leader carries no data', what)
+    ensure(!(isRelayed && isCalm), 'without faults, the leader carries no data', what)
     if (signal.aborted || !source.worker || !target.worker || random.float() < failureRate) throw new Error('lost')
     if (!isThere()) return false
     trace(`copied ${what}`)
@@ -209,8 +217,8 @@ export async function simulateImages(options: {
   paths.setFaultRate(0)
   for (const id of NODES) if (!machines.get(id)!.worker) await connect(id)
   await clock.advance(CALM_MS)
-  hold(unanswered.size === 0, 'convergence', `no answer for ${[...unanswered].join()}`)
-  hold(paths.openSockets === 0, 'a link ends with its transfer', `${paths.openSockets} sockets are open`)
+  ensure(unanswered.size === 0, 'convergence', `no answer for ${[...unanswered].join()}`)
+  ensure(paths.openSockets === 0, 'a link ends with its transfer', `${paths.openSockets} sockets are open`)
   paths.newLeader()
   isCalm = true
   setRegistry('up')
@@ -223,14 +231,14 @@ export async function simulateImages(options: {
       : image === 'pushed:1' && holders.some((one) => one[0] === 'm')
     const problem = await clock.wait((await startTask(id, image, id)).answer, CALM_MS)
     const isRight = (problem === '') === isDue && machines.get(id)!.images.has(image) === isDue
-    hold(isRight, 'convergence', `${id} heard "${problem}" of ${image}, which ${holders.join() || 'no nodes'} have`)
+    ensure(isRight, 'convergence', `${id} heard "${problem}" of ${image}, which ${holders.join() || 'no nodes'} have`)
   }
   for (const { id } of SERVICES) await runPrivate('w1', id)
   for (const state of ['down', 'deleted'] as const) {
     setRegistry(state)
     for (const { id } of SERVICES) {
       const problem = await clock.wait((await startTask('w2', PRIVATE, 'w2', id)).answer, CALM_MS)
-      hold((problem === '') === (id === 'web'), 'convergence', `${id} heard "${problem}" (registry: ${state})`)
+      ensure((problem === '') === (id === 'web'), 'convergence', `${id} heard "${problem}" (registry: ${state})`)
     }
   }
   await paths.tryEachFault(['m1', 'w1'])

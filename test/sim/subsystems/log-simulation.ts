@@ -45,7 +45,7 @@ export async function simulateLogs(options: {
     events.push(line)
     options.onTrace?.(line)
   }
-  const hold = (isTrue: boolean, invariant: string, detail: string): void => {
+  const ensure = (isTrue: boolean, invariant: string, detail: string): void => {
     if (!isTrue) failure ??= new Error(`${invariant}: ${detail}`)
   }
   const usedBytes = (): number =>
@@ -59,7 +59,7 @@ export async function simulateLogs(options: {
     const pause = async (): Promise<void> => {
       await sleep(clock, random.below(20))
       if (life.signal.aborted) await new Promise(() => {})
-      hold(usedBytes() <= BOUNDS.sizeBytes, 'kept logs stay within their bounds', `${usedBytes()} bytes`)
+      ensure(usedBytes() <= BOUNDS.sizeBytes, 'kept logs stay within their bounds', `${usedBytes()} bytes`)
     }
     engine.pause = () => sleep(clock, random.below(100))
     const parts = { executor: engine, safeguards: engine, pressure: () => pressure, clock, log: silentLog }
@@ -102,7 +102,7 @@ export async function simulateLogs(options: {
     const startMs = clock.nowMs()
     await clock.wait(keeper.beforeRemoval(observed(id), life.signal), CALM_MS)
     const waitedMs = clock.nowMs() - startMs
-    hold(waitedMs <= 3_000, 'convergence', `the removal of ${id} has waited ${waitedMs} ms`)
+    ensure(waitedMs <= 3_000, 'convergence', `the removal of ${id} has waited ${waitedMs} ms`)
     if (!engine.links.has(id) && !keeper.store.logs.has(id)) unlinked.add(id)
     if (waitedMs === 3_000 && unlinked.has(id)) owed.delete(id)
     engine.lines.delete(id)
@@ -142,7 +142,7 @@ export async function simulateLogs(options: {
     if (!swarmd) return
     setPressure(PRESSURE)
     await clock.advance(CALM_MS)
-    hold(usedBytes() <= BOUNDS.sizeBytes / 32, 'kept logs stay within their bounds', `${usedBytes()} under pressure`)
+    ensure(usedBytes() <= BOUNDS.sizeBytes / 32, 'kept logs stay within their bounds', `${usedBytes()} under pressure`)
     owed.clear()
     setPressure([])
     trace('the disk was under pressure')
@@ -175,17 +175,17 @@ export async function simulateLogs(options: {
   for (const id of [...running]) finish(id)
   await clock.advance(CALM_MS)
   const { store } = swarmd!.keeper
-  for (const id of owed.keys()) hold(store.logs.has(id), 'a noisy service evicts no log of a quiet one', id)
+  for (const id of owed.keys()) ensure(store.logs.has(id), 'a noisy service evicts no log of a quiet one', id)
   for (const [id, log] of store.logs) {
     const blocks = await clock.wait(Promise.all(log.blocks.map((block) => store.read(log, block))), CALM_MS)
     const lines = blocks.flat()
     const isWhole = blocks.every(({ length }) => length > 0) && lines.length === (owed.get(id) ?? lines.length)
-    hold(isWhole && lines.at(-1)!.payload.includes(' bye'), 'convergence', `the log of ${id} is not whole`)
+    ensure(isWhole && lines.at(-1)!.payload.includes(' bye'), 'convergence', `the log of ${id} is not whole`)
     const deletedUs = (deletedUntilMs.get(log.origin.serviceName) ?? 0) * 1000
-    hold(timeOfLine(lines[0]?.payload ?? Buffer.of()) > deletedUs, 'deleted logs stay deleted', id)
+    ensure(timeOfLine(lines[0]?.payload ?? Buffer.of()) > deletedUs, 'deleted logs stay deleted', id)
   }
   const strays = [...files.keys()].filter((name) => name.endsWith(LOG_SUFFIX)).length - store.logs.size
-  hold(
+  ensure(
     strays === 0 && engine.links.size === 0,
     'convergence',
     `${strays} files and ${engine.links.size} links are left`,

@@ -33,7 +33,7 @@ export async function simulatePaths(options: {
     events.push(`${(clock.nowMs() / 1000).toFixed(3)} ${line}`)
     options.onTrace?.(events.at(-1)!)
   }
-  const hold = (isTrue: boolean, invariant: string, detail: string): void => {
+  const ensure = (isTrue: boolean, invariant: string, detail: string): void => {
     if (!isTrue) failure ??= new Error(`${invariant}: ${detail}`)
   }
   const views = () =>
@@ -56,8 +56,8 @@ export async function simulatePaths(options: {
         if (isBackUnheard(one)) continue
         // Nothing can be known of an older node.
         if (paths.works(node, one) || !paths.nodeOf(one).peer.answersProbes)
-          hold(isChosen, 'what works is used', detail)
-        else if (hasChoice && isHeard(paths.nodeOf(one), node)) hold(!isChosen, 'what is dead is bypassed', detail)
+          ensure(isChosen, 'what works is used', detail)
+        else if (hasChoice && isHeard(paths.nodeOf(one), node)) ensure(!isChosen, 'what is dead is bypassed', detail)
       }
     }
   }
@@ -71,7 +71,7 @@ export async function simulatePaths(options: {
     for (let leftMs = durationMs; leftMs > 0 && !failure; leftMs -= LOOK_MS) {
       await clock.advance(Math.min(leftMs, LOOK_MS))
       for (const { node, service, chosen } of views())
-        hold(chosen.length > 0, 'the last task is never bypassed', `${service}, from ${node.peer.nodeId}`)
+        ensure(chosen.length > 0, 'the last task is never bypassed', `${service}, from ${node.peer.nodeId}`)
       look()
     }
   }
@@ -112,7 +112,7 @@ export async function simulatePaths(options: {
         .join(' ')
     const before = text()
     const look = (): void =>
-      hold(text() === before, 'a stall or restart moves no traffic', `${node.peer.nodeId} ${kind}`)
+      ensure(text() === before, 'a stall or restart moves no traffic', `${node.peer.nodeId} ${kind}`)
     trace(`${node.peer.nodeId} ${kind}`)
     if (kind === 'restarts') paths.stop(node)
     else node.clock.stall()

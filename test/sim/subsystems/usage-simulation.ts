@@ -100,7 +100,7 @@ class UsageRun {
     await this.#checkPresent(true)
     await this.#checkHistory()
     await clock.advance(2 * SAMPLE_MS)
-    hold(this.world.store.index === index, 'samples stay out of Raft', `${index} became ${this.world.store.index}`)
+    ensure(this.world.store.index === index, 'samples stay out of Raft', `${index} became ${this.world.store.index}`)
     for (const machine of this.#machines) await machine.stop()
     await this.world.stopLeading()
     if (this.#violation) throw this.#violation
@@ -225,13 +225,13 @@ class UsageRun {
     const { Rows, Missing } = answers[USAGE_GROUPS.indexOf('task')]!
     for (const row of Rows) {
       const load = loadOf(store.get('task', row.ID)!)
-      hold(isClose(row, load), 'usage is what the tasks use', `${JSON.stringify(row)} for ${JSON.stringify(load)}`)
+      ensure(isClose(row, load), 'usage is what the tasks use', `${JSON.stringify(row)} for ${JSON.stringify(load)}`)
     }
-    if (isCalm) hold(Missing.length === 0, 'convergence', JSON.stringify(Missing))
+    if (isCalm) ensure(Missing.length === 0, 'convergence', JSON.stringify(Missing))
     if (before !== living() || index !== store.index) return
     for (const { task } of this.#machines.flatMap((machine) => machine.living())) {
       const isTold = Rows.some(({ ID }) => ID === task.id) || Missing.some(({ Node }) => Node === task.nodeId)
-      hold(
+      ensure(
         isTold || store.get('task', task.id)?.status.state !== 'running',
         'usage is what the tasks use',
         `${task.id} is absent`,
@@ -239,7 +239,7 @@ class UsageRun {
     }
     if (answers.some((answer) => answer.Missing.some(({ Reason }) => Reason.includes('did not answer')))) return
     for (const { Rows: others } of answers)
-      hold(isClose(total(others), total(Rows)), 'the sums of usage agree', JSON.stringify([others, Rows]))
+      ensure(isClose(total(others), total(Rows)), 'the sums of usage agree', JSON.stringify([others, Rows]))
     if (Rows.length > 0) this.comparisons++
   }
 
@@ -250,7 +250,7 @@ class UsageRun {
     const [services, stacks, , nodes] = await this.#askAll(ADMIN, 24 * HOUR_MS)
     for (const answer of [stacks!, nodes!])
       for (const [at, cores] of coresOf(answer).entries())
-        hold(Math.abs(cores - coresOf(services!)[at]!) < 0.05 * cores + 1e-3, 'the sums of usage agree', `step ${at}`)
+        ensure(Math.abs(cores - coresOf(services!)[at]!) < 0.05 * cores + 1e-3, 'the sums of usage agree', `step ${at}`)
     for (const machine of this.#machines) {
       const window = { nowMs: clock.wallMs(), stepMs: 300_000, steps: 289 }
       const query = { by: 'node', services: [], removed: { existing: [] }, window } as const
@@ -267,7 +267,7 @@ class UsageRun {
         most += (loadOf(task).Cores * ((endMs ?? clock.nowMs()) - startMs)) / 1e3
       }
       const detail = `${machine.id} has counted ${counted} s of CPU, not ${least} to ${most}`
-      hold(counted >= least * 0.999 && counted <= most * 1.001, 'usage is what the tasks use', detail)
+      ensure(counted >= least * 0.999 && counted <= most * 1.001, 'usage is what the tasks use', detail)
     }
   }
 
@@ -276,10 +276,10 @@ class UsageRun {
     const [services, stacks, , nodes] = await this.#askAll(VIEWER, HOUR_MS)
     const detail = JSON.stringify([own, services!.Rows.map(({ ID }) => ID), stacks!.Rows.map(({ ID }) => ID)])
     const isOwn = services!.Rows.every(({ ID }) => own.includes(ID)) && stacks!.Rows.every(({ ID }) => ID === 'shop')
-    hold(isOwn, 'a user stays within his rights', detail)
+    ensure(isOwn, 'a user stays within his rights', detail)
     const mostBytes = Math.max(0, ...own.map((serviceId) => loadOf({ serviceId }).MemoryBytes))
     for (const { Name, Series } of nodes!.Rows)
-      hold(Series!.TaskPeakMemoryBytes <= mostBytes, 'a user stays within his rights', `the peak of ${Name}`)
+      ensure(Series!.TaskPeakMemoryBytes <= mostBytes, 'a user stays within his rights', `the peak of ${Name}`)
   }
 
   #checkWrite(machine: UsageMachine, bytes: Uint8Array): void {
@@ -314,7 +314,7 @@ class UsageRun {
   }
 }
 
-function hold(isTrue: boolean, invariant: ClusterProperty, detail: string): void {
+function ensure(isTrue: boolean, invariant: ClusterProperty, detail: string): void {
   if (!isTrue) throw new ClusterViolation(invariant, detail)
 }
 

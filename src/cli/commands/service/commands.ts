@@ -16,7 +16,7 @@ import { readBytes } from '../../line/text-file.ts'
 import { inspect } from '../../output/inspect.ts'
 import { serviceShape } from '../../output/shapes/swarm.ts'
 import { isNamed, logsWords, orEngineCommands } from '../engine-commands.ts'
-import { type LastWarnings, printOrHold, withLastWarnings } from '../last-warnings.ts'
+import { type LastWarnings, printOrDefer, withLastWarnings } from '../last-warnings.ts'
 import { serviceRebalanceCommand } from '../rebalance.ts'
 import { removeAll } from '../shared.ts'
 import { bareTagStarts } from './bare-tag-starts.ts'
@@ -88,7 +88,7 @@ async function postUpdate(
     body: spec,
     headers: options.auth ? { 'X-Registry-Auth': options.auth } : {},
   })
-  printOrHold(context, service.Spec.Name ?? '', answer?.Warnings ?? [], options.last)
+  printOrDefer(context, service.Spec.Name ?? '', answer?.Warnings ?? [], options.last)
 }
 
 async function update(context: Context, flags: Flags, operands: readonly string[], last: LastWarnings): Promise<void> {

@@ -8,7 +8,7 @@ import type { Context } from '../../command.ts'
 import type { ApiClient } from '../../docker/client.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { anyOf } from '../../line/flags.ts'
-import { type LastWarnings, printOrHold } from '../last-warnings.ts'
+import { type LastWarnings, printOrDefer } from '../last-warnings.ts'
 import { authOf, type DesiredStack } from './desired-stack.ts'
 import type { Removal } from './stack-objects.ts'
 
@@ -88,7 +88,7 @@ export function warnOfService(
 ): void {
   const own = warnings.get(name)
   const news = (texts ?? []).filter((text) => !told?.has(`service ${name}: ${text}`))
-  printOrHold(context, name, [...news, ...(own === undefined ? [] : [own])], last)
+  printOrDefer(context, name, [...news, ...(own === undefined ? [] : [own])], last)
 }
 
 interface Found {

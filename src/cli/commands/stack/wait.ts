@@ -195,7 +195,7 @@ export class ServiceWait {
     this.line = this.#text(look, updateWait(service)?.reason, checkWaitText(rest.tasks))
   }
 
-  #text({ stage, isRollingBack, waiting }: Look, hold: string | undefined, check: string): string {
+  #text({ stage, isRollingBack, waiting }: Look, obstacle: string | undefined, check: string): string {
     switch (stage.kind) {
       case 'failed':
         return stage.reason
@@ -203,7 +203,7 @@ export class ServiceWait {
         return [this.#count, ...[stage.why, check ? `a new task ${check}` : waiting].filter(Boolean)].join(' - ')
       case 'verifying':
         if (stage.leftMs > 0) return `${this.#count}, verifying that tasks are stable`
-        return `${this.#count}, ${hold ?? (isRollingBack ? 'rolling back' : 'updating')}`
+        return `${this.#count}, ${obstacle ?? (isRollingBack ? 'rolling back' : 'updating')}`
       case 'converged':
         return this.finalLine
     }

@@ -54,7 +54,7 @@ export async function createNetwork(context: ControlContext, spec: NetworkSpec):
     if (allocation.kind === 'refused')
       throw notAllocated({ ...allocation, message: redactedText(view, allocation.message) })
     const object = { ...network, allocated: allocation.allocated }
-    release = proposed.hold(object)
+    release = proposed.reserve(object)
     return [{ kind: 'create', object }]
   }
   await proposeCurrent(context, build).finally(() => release?.())

@@ -8,7 +8,7 @@ import type { Log } from '../../lib/log.ts'
 import { type Clock, sleep } from '../../lib/time/clock.ts'
 import { PROBE_ADDRESS } from './probe.ts'
 
-export interface HoldOptions {
+export interface DelayOptions {
   /** path of the network namespace of the proxy's container */
   readonly sandbox: string
   readonly clock: Clock
@@ -19,7 +19,7 @@ export interface HoldOptions {
 const NAME = 'inet swarmctl_reload'
 const TABLE = `table ${NAME}`
 /** The nftables script that drops new connections. The ports in its set expire, so they open again even if swarmd dies during a reload. */
-const HOLD = `${TABLE}; delete ${TABLE}; ${TABLE} {
+const DROP_SCRIPT = `${TABLE}; delete ${TABLE}; ${TABLE} {
   set ports { type inet_service; timeout 5s; elements = { 80, 443 }; }
   chain input {
     type filter hook input priority filter;
@@ -49,8 +49,8 @@ const SETTLE_MS = 500
 const REOPEN_MS = 1_200
 
 /** Blocks new connections while `reload` runs. If blocking fails, `reload` runs anyway. */
-export async function holdConnections(
-  { sandbox, clock, log, signal }: HoldOptions,
+export async function delayConnections(
+  { sandbox, clock, log, signal }: DelayOptions,
   reload: () => Promise<void>,
 ): Promise<void> {
   const inside = async (argv: readonly string[], input = ''): Promise<string> => {
@@ -63,7 +63,7 @@ export async function holdConnections(
       return ''
     }
   }
-  await inside(['nft', HOLD])
+  await inside(['nft', DROP_SCRIPT])
   const ended = new AbortController()
   const renew = async (): Promise<void> => {
     const untilMs = clock.nowMs() + RENEW_FOR_MS
