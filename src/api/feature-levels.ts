@@ -2,7 +2,7 @@
 // possible successor understands it too. A worker tells the leader its own level, and gets only what it understands.
 
 import { CodedError } from '../lib/errors.ts'
-import { FINISH_COMMAND, holdsLevel } from './rollout.ts'
+import { FINISH_COMMAND, pinsLevel } from './rollout.ts'
 import type { SwarmSpec } from './spec.ts'
 import { managerRefusal } from './validation/refusal.ts'
 
@@ -91,8 +91,8 @@ export const LEVELS = {
   nestedBackups: 12,
   /** An older leader would make no backup to the repository. */
   backups: 12,
-  /** An older leader would raise the level although an upgrade holds it. */
-  hold: 12,
+  /** An older leader would raise the level although an upgrade pins it. */
+  pin: 12,
   /** An older leader would go on with an update whose new task listens on none of its published ports. */
   publicPorts: 13,
   /** An older leader would not finish a restore that deletes the volume's data to make room. */
@@ -172,8 +172,8 @@ export function requireLevel(
 ): void {
   const current = cluster?.featureLevel ?? 0
   if (current >= level) return
-  const advice = holdsLevel(cluster?.spec)
-    ? `an upgrade holds it there until "${FINISH_COMMAND}"`
+  const advice = pinsLevel(cluster?.spec)
+    ? `an upgrade pins it there until "${FINISH_COMMAND}"`
     : 'upgrade swarmd on every manager first, and start any manager that is down'
   const message = `${what} needs feature level ${level} and the cluster is at ${current}: ${advice}`
   throw code === 'FEATURE_LEVEL' ? new CodedError(code, message) : managerRefusal(code, message)

@@ -5,8 +5,8 @@ import { tryJson } from '../lib/encoding/try-json.ts'
 import type { SwarmSpec } from './spec.ts'
 
 export const ROLLOUT_LABEL_PREFIX = 'io.swarmctl-rollout.'
-/** While the cluster has this label, its feature level does not rise. The value identifies the upgrade. */
-export const HOLD_LABEL = `${ROLLOUT_LABEL_PREFIX}hold`
+/** While the cluster has this label, its feature level does not rise. The value identifies the upgrade. The name keeps an older word. */
+export const PIN_LABEL = `${ROLLOUT_LABEL_PREFIX}hold`
 /** The JSON of the `Rollout` that has not ended. */
 export const ROLLOUT_LABEL = `${ROLLOUT_LABEL_PREFIX}progress`
 
@@ -37,8 +37,8 @@ export interface Rollout {
   readonly turn?: { readonly nodeId: string; readonly bootId: string } | undefined
 }
 
-export function holdsLevel(spec: SwarmSpec | undefined): boolean {
-  return spec?.Labels?.[HOLD_LABEL] !== undefined
+export function pinsLevel(spec: SwarmSpec | undefined): boolean {
+  return spec?.Labels?.[PIN_LABEL] !== undefined
 }
 
 /** undefined if there is none, or if somebody has damaged the label */

@@ -140,7 +140,7 @@ export class ConsensusMember {
     }
   }
 
-  /** At the start, the store may have lacked the entry with another address. The level to record changes with a hold. */
+  /** At the start, the store may have lacked the entry with another address. The level to record changes with a pin. */
   #hasOutdatedRecord(): boolean {
     const { manager, address, featureLevel } = this.#options
     const stored = manager.store.get('node', manager.nodeId)?.manager
@@ -151,16 +151,16 @@ export class ConsensusMember {
     return manager.isLeader ? stored.featureLevel !== level : stored.featureLevel < level
   }
 
-  /** Returns early at the end of a hold, because a user may need a new feature right after `cluster upgrade --finish`. */
+  /** Returns early at the end of a pin, because a user may need a new feature right after `cluster upgrade --finish`. */
   async #untilNextCheck(signal: AbortSignal): Promise<void> {
     const { manager, featureLevel, clock } = this.#options
     const toRecord = (): number => levelToRecord(manager.store.cluster(), featureLevel)
     const before = toRecord()
-    const holdEnded = new AbortController()
+    const pinEnded = new AbortController()
     const unsubscribe = manager.store.subscribe(() => {
-      if (toRecord() > before) holdEnded.abort()
+      if (toRecord() > before) pinEnded.abort()
     })
-    await sleep(clock, LEADERLESS_CHECK_MS, signal, holdEnded.signal)
+    await sleep(clock, LEADERLESS_CHECK_MS, signal, pinEnded.signal)
     unsubscribe()
   }
 

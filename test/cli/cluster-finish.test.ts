@@ -1,7 +1,7 @@
 // What `swarmctl cluster upgrade --finish` says.
 
 import t from 'tap'
-import { HOLD_LABEL } from '../../src/api/rollout.ts'
+import { PIN_LABEL } from '../../src/api/rollout.ts'
 import { updateTo } from '../../src/manager/store/types.ts'
 import { ask } from '../support/api-client.ts'
 import { aNode } from '../support/objects.ts'
@@ -15,7 +15,7 @@ t.test('--finish names a manager that is away, because its record may keep the l
   cluster.apply([{ kind: 'create', object: aNode('m2', { role: 'manager', manager }) }])
   const finish = async (reachability: 'reachable' | 'unreachable'): Promise<string> => {
     const stored = cluster.store.cluster()!
-    cluster.apply([updateTo({ ...stored, spec: { ...stored.spec, Labels: { [HOLD_LABEL]: '1' } } })])
+    cluster.apply([updateTo({ ...stored, spec: { ...stored.spec, Labels: { [PIN_LABEL]: '1' } } })])
     cluster.become({ reachability: () => reachability })
     return (await swarmctl(['cluster', 'upgrade', '--finish'], { HOME: folder, DOCKER_HOST: `unix://${socket}` }))
       .stdout

@@ -1,7 +1,7 @@
 // The loop of `cluster upgrade` and `cluster reboot` on a model, which throws if a node changes too early.
 
 import t from 'tap'
-import { HOLD_LABEL, ROLLOUT_LABEL, type RolloutKind, rolloutOf } from '../../src/api/rollout.ts'
+import { PIN_LABEL, ROLLOUT_LABEL, type RolloutKind, rolloutOf } from '../../src/api/rollout.ts'
 import { type RolloutOptions, RolloutRun } from '../../src/cli/commands/cluster/rolling/rollout-run.ts'
 import { errorMessage } from '../../src/lib/errors.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
@@ -49,8 +49,8 @@ function start(
     isForced: false,
     timeoutMs: undefined,
     say: () => {},
-    ...(kind === 'upgrade' && { holdId: '1' }),
-    endsHold: kind === 'rollback',
+    ...(kind === 'upgrade' && { pinId: '1' }),
+    endsPin: kind === 'rollback',
     ...options,
   })
   return run.run().then(() => '', errorMessage)
@@ -85,7 +85,7 @@ for (const kind of ['upgrade', 'reboot'] as const) {
         const hasEnded = world.changed.length > 0 && !(ROLLOUT_LABEL in world.labels)
         if (isKilled) outcome = hasEnded ? '' : await roll(world, kind)
         const found = [outcome, world.changed.toSorted(), Object.keys(world.labels), world.changed.at(-1)]
-        const wanted = ['', world.machines.map(({ id }) => id), kind === 'upgrade' ? [HOLD_LABEL] : [], 'n1']
+        const wanted = ['', world.machines.map(({ id }) => id), kind === 'upgrade' ? [PIN_LABEL] : [], 'n1']
         if (JSON.stringify(found) !== JSON.stringify(wanted)) t.same(found, wanted, `seed ${seed}, step ${at}`)
       }
     }
@@ -107,7 +107,7 @@ for (const kind of ['upgrade', 'reboot'] as const) {
   })
 }
 
-quickTest('a rollback takes over an upgrade at any moment, and ends the hold', async (t) => {
+quickTest('a rollback takes over an upgrade at any moment, and ends the pin', async (t) => {
   for (let afterMs = 2_000; afterMs < 70_000; afterMs += 3_300) {
     const world = three()
     const upgrade = start(world, 'upgrade')
@@ -132,7 +132,7 @@ for (const fault of ['bad-package', 'never-connects'] as const) {
     world.machine('n2').fault = fault
     t.match(await roll(world, 'upgrade'), /has stopped at node n2/)
     t.equal(versions(world), 'old old old new')
-    t.same([rolloutOf({ Labels: world.labels })?.turn, world.labels[HOLD_LABEL]], [undefined, '1'])
+    t.same([rolloutOf({ Labels: world.labels })?.turn, world.labels[PIN_LABEL]], [undefined, '1'])
   })
 }
 

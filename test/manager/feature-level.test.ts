@@ -4,7 +4,7 @@ import t from 'tap'
 import { settingsAndAccesses } from '../../src/api/cluster-settings.ts'
 import { LEVELS, requireLevel } from '../../src/api/feature-levels.ts'
 import type { Node } from '../../src/api/objects.ts'
-import { HOLD_LABEL, ROLLOUT_LABEL } from '../../src/api/rollout.ts'
+import { PIN_LABEL, ROLLOUT_LABEL } from '../../src/api/rollout.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import { admitLevel, FeatureLevel, levelToRecord } from '../../src/manager/membership/feature-level.ts'
 import { forcedChanges } from '../../src/manager/membership/forced-cluster.ts'
@@ -53,21 +53,21 @@ function upgraded(Labels: Readonly<Record<string, string>>): Store {
   return store
 }
 
-t.test('the level rises only when the hold ends', async (t) => {
-  const store = upgraded({ [HOLD_LABEL]: '1' })
+t.test('the level rises only when the pin ends', async (t) => {
+  const store = upgraded({ [PIN_LABEL]: '1' })
   const controller = new FeatureLevel()
   t.same(controller.reconcile(store).transactions, [])
   t.doesNotThrow(() => admitLevel(store, OLD), 'the old version may return')
-  const held = store.cluster()!
-  const finished = { ...held, spec: { ...held.spec, Labels: {} } }
+  const pinned = store.cluster()!
+  const finished = { ...pinned, spec: { ...pinned.spec, Labels: {} } }
   store.apply(2, 0, [[updateTo(finished)]])
-  t.same(controller.affected({ objectKind: 'cluster', old: held, new: finished } as StoreEvent), ['cluster'])
+  t.same(controller.affected({ objectKind: 'cluster', old: pinned, new: finished } as StoreEvent), ['cluster'])
   store.apply(3, 0, controller.reconcile(store).transactions)
   t.equal(store.cluster()?.featureLevel, OWN_FEATURE_LEVEL)
 })
 
-t.test('a forced cluster keeps a held level, and raises any other', async (t) => {
-  const levels = [{ [HOLD_LABEL]: '1' }, {}].map((labels) => {
+t.test('a forced cluster keeps a pinned level, and raises any other', async (t) => {
+  const levels = [{ [PIN_LABEL]: '1' }, {}].map((labels) => {
     const store = upgraded(labels)
     store.apply(2, 0, [forcedChanges(store, 'm1', record('m1', OWN_FEATURE_LEVEL)!, {}, new SeededRandom(1))])
     return [store.cluster()?.featureLevel, store.get('node', 'm1')?.manager?.featureLevel]
@@ -78,30 +78,30 @@ t.test('a forced cluster keeps a held level, and raises any other', async (t) =>
   ])
 })
 
-t.test('a record has the true level if the old version knows the hold, or the manager is older', async (t) => {
-  const held = upgraded({ [HOLD_LABEL]: '1' }).cluster()!
-  t.equal(levelToRecord({ ...held, featureLevel: LEVELS.hold }, OWN_FEATURE_LEVEL), OWN_FEATURE_LEVEL)
-  t.equal(levelToRecord(held, OWN_FEATURE_LEVEL - 1), OWN_FEATURE_LEVEL - 1)
+t.test('a record has the true level if the old version knows the pin, or the manager is older', async (t) => {
+  const pinned = upgraded({ [PIN_LABEL]: '1' }).cluster()!
+  t.equal(levelToRecord({ ...pinned, featureLevel: LEVELS.pin }, OWN_FEATURE_LEVEL), OWN_FEATURE_LEVEL)
+  t.equal(levelToRecord(pinned, OWN_FEATURE_LEVEL - 1), OWN_FEATURE_LEVEL - 1)
 })
 
 t.test('status names a rollback that has not ended, and offers --finish only without one', async (t) => {
   const turn = { nodeId: 'm1', bootId: '' }
   const rollback = JSON.stringify({ kind: 'rollback', runId: '', startedAt: '', tolerated: {}, doneNodeIds: [], turn })
   const hints = (labels: Record<string, string>): readonly string[] =>
-    rolloutHints(upgraded({ [HOLD_LABEL]: '1', ...labels })).map(({ Summary, Command }) => `${Summary}: ${Command}`)
-  t.same(hints({}), [`an upgrade holds the feature level at ${OLD}: swarmctl cluster upgrade --finish`])
+    rolloutHints(upgraded({ [PIN_LABEL]: '1', ...labels })).map(({ Summary, Command }) => `${Summary}: ${Command}`)
+  t.same(hints({}), [`an upgrade pins the feature level at ${OLD}: swarmctl cluster upgrade --finish`])
   t.same(hints({ [ROLLOUT_LABEL]: rollback }), [
     'the rollback of the nodes has not ended; it is at node m1: swarmctl cluster upgrade --rollback',
   ])
 })
 
-t.test('a spec without labels keeps the hold', async (t) => {
-  t.same(settingsAndAccesses({ [HOLD_LABEL]: '1', team: 'a' }), { [HOLD_LABEL]: '1' })
+t.test('a spec without labels keeps the pin', async (t) => {
+  t.same(settingsAndAccesses({ [PIN_LABEL]: '1', team: 'a' }), { [PIN_LABEL]: '1' })
 })
 
-t.test('the refusal of a newer feature names the command that ends the hold', async (t) => {
+t.test('the refusal of a newer feature names the command that ends the pin', async (t) => {
   const refuse = (labels: Record<string, string>) => () =>
     requireLevel(upgraded(labels).cluster(), LEVELS.rbac, 'a user')
-  t.throws(refuse({ [HOLD_LABEL]: '1' }), { message: /swarmctl cluster upgrade --finish/ })
+  t.throws(refuse({ [PIN_LABEL]: '1' }), { message: /swarmctl cluster upgrade --finish/ })
   t.throws(refuse({}), { message: /upgrade swarmd on every manager first, and start any manager that is down$/ })
 })

@@ -3,7 +3,7 @@
 import t from 'tap'
 import { LEVELS } from '../../src/api/feature-levels.ts'
 import type { Cluster } from '../../src/api/objects.ts'
-import { HOLD_LABEL } from '../../src/api/rollout.ts'
+import { PIN_LABEL } from '../../src/api/rollout.ts'
 import { CodedError, errorCode } from '../../src/lib/errors.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
@@ -272,11 +272,11 @@ t.test('a manager reports its address again if an entry with another one arrives
   await stop()
 })
 
-t.test('a manager keeps a level held for 0.3.0 in its record, and lets it rise as soon as the hold ends', async (t) => {
+t.test('a manager keeps a level pinned for 0.3.0 in its record, and raises it as soon as the pin ends', async (t) => {
   const clock = new VirtualClock()
   const { manager, stop } = await startManager(clock, new SimulatedDisk({ clock, random: new SeededRandom(2) }), {})
   const own = { raftId: 'n1-1', address: '127.0.0.1:2377', featureLevel: OWN_FEATURE_LEVEL }
-  const old = LEVELS.hold - 1
+  const old = LEVELS.pin - 1
   const label = (Labels: Record<string, string>): Promise<unknown> => {
     const cluster = manager.store.cluster()!
     const changed = { ...cluster, featureLevel: old, spec: { ...cluster.spec, Labels } }
@@ -286,7 +286,7 @@ t.test('a manager keeps a level held for 0.3.0 in its record, and lets it rise a
     manager.store.get('node', 'n1')?.manager?.featureLevel,
     manager.store.cluster()?.featureLevel,
   ]
-  await label({ [HOLD_LABEL]: '1' })
+  await label({ [PIN_LABEL]: '1' })
   const ask = (): Promise<void> => Promise.reject(new Error('a leader asks nobody'))
   const member = new ConsensusMember({ ...own, manager, joined: true, managers: () => [], ask, clock, log: silentLog })
   const abort = new AbortController()

@@ -197,7 +197,7 @@ t.test('a node whose new swarmd hangs gets the old one back before its tasks are
   before = before.with(1, '')
 })
 
-t.test('an upgrade unlocks the managers, and holds the feature level', async (t) => {
+t.test('an upgrade unlocks the managers, and pins the feature level', async (t) => {
   await leaveHostAlone(t, ['upgrade'])
   t.match(await cluster(t, ['upgrade']), { code: 0, output: /Upgraded 3 nodes/ })
   const own = (await must(lab.clientArgv(['swarmctl', '--version']))).trim().split(' ').at(-1)

@@ -1,4 +1,4 @@
-// The only server is upgraded from each release in the middle of an update, and goes back before its end. The feature level is held, as
+// The only server is upgraded from each release in the middle of an update, and goes back before its end. The feature level is pinned, as
 // `cluster upgrade` does. A new task becomes healthy only when the test says so.
 
 import { join } from 'node:path'
@@ -6,7 +6,7 @@ import t from 'tap'
 import { callApi } from '../../lab/engine-api.ts'
 import { readState } from '../../lab/state.ts'
 import type { SwarmJson } from '../../src/api/docker-json.ts'
-import { HOLD_LABEL } from '../../src/api/rollout.ts'
+import { PIN_LABEL } from '../../src/api/rollout.ts'
 import { Cluster } from '../e2e/support/cluster.ts'
 import { bareLab, leaveAll } from '../e2e/support/fresh-cluster.ts'
 import { startLoad } from '../e2e/support/outside.ts'
@@ -25,10 +25,10 @@ const lab = await bareLab(t)
 const n1 = lab.host('n1')
 const current = readState(lab.dir)?.hosts[0]?.swarmd ?? {}
 
-async function holdLevel(): Promise<void> {
+async function pinLevel(): Promise<void> {
   const socket = n1.paths.swarmdSocket
   const { Version, Spec } = JSON.parse((await callApi(socket, { path: '/swarm' })).body) as SwarmJson
-  const body = { ...Spec, Labels: { ...Spec?.Labels, [HOLD_LABEL]: 'true' } }
+  const body = { ...Spec, Labels: { ...Spec?.Labels, [PIN_LABEL]: 'true' } }
   await callApi(socket, { method: 'POST', path: `/swarm/update?version=${Version?.Index}`, body })
 }
 
@@ -48,7 +48,7 @@ for (const commit of RELEASES) {
     const cluster = await Cluster.form(lab, 'swarmd', (host) => (host === n1 ? 'manager' : 'outside'))
     const swarmctl = (line: string, ...more: readonly string[]): Promise<string> =>
       cluster.swarmctl(n1, ...line.split(' '), ...more)
-    await holdLevel()
+    await pinLevel()
     // On a busy machine, a restart of swarmd can take so long that its node counts as down.
     await swarmctl('swarm update --dispatcher-heartbeat 2m')
     for (const [order, port] of Object.entries(PORTS)) {

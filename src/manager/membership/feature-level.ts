@@ -1,9 +1,9 @@
 // Raises the cluster's feature level, which is the highest level that all managers support. The level rises after an upgrade and never
-// falls. `swarmctl cluster upgrade` holds it back until `--finish`, so that the managers can return to the old version.
+// falls. `swarmctl cluster upgrade` pins it until `--finish`, so that the managers can return to the old version.
 
 import { hasFeature } from '../../api/feature-levels.ts'
 import type { Cluster, Node } from '../../api/objects.ts'
-import { holdsLevel } from '../../api/rollout.ts'
+import { pinsLevel } from '../../api/rollout.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { type Controller, type Decision, NOTHING } from '../loop/controller.ts'
 import { OWN_FEATURE_LEVEL } from '../store/own-level.ts'
@@ -12,19 +12,19 @@ import { unchanged } from '../store/unchanged.ts'
 
 /** Returns the cluster's new feature level, or undefined if the level stays the same. */
 function raisedFeatureLevel(cluster: Cluster, nodes: readonly Node[]): number | undefined {
-  if (holdsLevel(cluster.spec)) return undefined
+  if (pinsLevel(cluster.spec)) return undefined
   const levels = nodes.flatMap((node) => (node.manager ? [node.manager.featureLevel] : []))
   const common = levels.length > 0 ? Math.min(...levels) : cluster.featureLevel
   return common > cluster.featureLevel ? common : undefined
 }
 
 /**
- * The level to store for a manager that supports `featureLevel`. After a rollback, a version that ignores the hold could lead before it has
- * stored its own level, and would raise the cluster's level beyond its reach. So the records keep the held level until the hold ends.
+ * The level to store for a manager that supports `featureLevel`. After a rollback, a version that ignores the pin could lead before it has
+ * stored its own level, and would raise the cluster's level beyond its reach. So the records keep the pinned level until the pin ends.
  * An older manager gets its true level, because it would not report that again.
  */
 export function levelToRecord(cluster: Cluster | undefined, featureLevel: number): number {
-  if (!cluster || !holdsLevel(cluster.spec) || hasFeature(cluster, 'hold')) return featureLevel
+  if (!cluster || !pinsLevel(cluster.spec) || hasFeature(cluster, 'pin')) return featureLevel
   return featureLevel < OWN_FEATURE_LEVEL ? featureLevel : cluster.featureLevel
 }
 

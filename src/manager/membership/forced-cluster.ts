@@ -3,7 +3,7 @@
 import { swarmSpecWithDefaults } from '../../api/defaults.ts'
 import type { Node } from '../../api/objects.ts'
 import { withoutNewAccesses } from '../../api/remote-access.ts'
-import { holdsLevel } from '../../api/rollout.ts'
+import { pinsLevel } from '../../api/rollout.ts'
 import type { SwarmSpec } from '../../api/spec.ts'
 import type { Random } from '../../lib/random.ts'
 import { requireMovableRanges } from '../addresses/node-range-choice.ts'
@@ -40,7 +40,7 @@ export function forcedChanges(
     requireMovableRanges(view, spec)
     const locks = spec.EncryptionConfig?.AutoLockManagers === true
     const unlockKey = locks ? cluster.unlockKey || newUnlockKey(random) : ''
-    const featureLevel = holdsLevel(spec) ? cluster.featureLevel : Math.max(cluster.featureLevel, manager.featureLevel)
+    const featureLevel = pinsLevel(spec) ? cluster.featureLevel : Math.max(cluster.featureLevel, manager.featureLevel)
     changes.push(updateTo({ ...cluster, spec, unlockKey, featureLevel }))
   }
   return changes

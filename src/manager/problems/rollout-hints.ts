@@ -1,8 +1,8 @@
-// Reminds of a rollout that has not ended, and of an upgrade that holds the feature level. Neither is a problem: the rollout may be
+// Reminds of a rollout that has not ended, and of an upgrade that pins the feature level. Neither is a problem: the rollout may be
 // running, and a user may keep the way back open for days.
 
 import type { HintJson } from '../../api/observe/problems.ts'
-import { FINISH_COMMAND, holdsLevel, ROLLOUT_COMMANDS, rolloutOf } from '../../api/rollout.ts'
+import { FINISH_COMMAND, pinsLevel, ROLLOUT_COMMANDS, rolloutOf } from '../../api/rollout.ts'
 import type { StoreView } from '../store/types.ts'
 
 export function rolloutHints(view: StoreView): readonly HintJson[] {
@@ -20,9 +20,9 @@ export function rolloutHints(view: StoreView): readonly HintJson[] {
     })
   }
   // --finish cannot be undone, so it is not offered in the middle of an upgrade or a rollback.
-  if (holdsLevel(cluster.spec) && (!rollout || rollout.kind === 'reboot')) {
+  if (pinsLevel(cluster.spec) && (!rollout || rollout.kind === 'reboot')) {
     hints.push({
-      Summary: `an upgrade holds the feature level at ${cluster.featureLevel}`,
+      Summary: `an upgrade pins the feature level at ${cluster.featureLevel}`,
       Advice:
         'When all nodes are upgraded and work, finish it. That turns the new features on; --rollback is then no longer possible.',
       Command: FINISH_COMMAND,

@@ -5,7 +5,7 @@ import { isBypassed, isBypassedAsMissing } from '../../../src/api/missing-node.t
 import { isNodeLocal } from '../../../src/api/node-local-network.ts'
 import { heldVirtualIps } from '../../../src/api/object-facts.ts'
 import type { Cluster, Node, Service, Task } from '../../../src/api/objects.ts'
-import { HOLD_LABEL } from '../../../src/api/rollout.ts'
+import { PIN_LABEL } from '../../../src/api/rollout.ts'
 import { compareTaskStates, isTerminal } from '../../../src/api/spec.ts'
 import type { Store } from '../../../src/manager/store/store.ts'
 import type { StoreEvent } from '../../../src/manager/store/types.ts'
@@ -113,7 +113,7 @@ export class ClusterCheckers {
     this.#dependencies.observe(event, store)
     this.#pausedUpdates.observe(event, store)
     if (next?.kind === 'task' && old === undefined && next.origin?.kind === 'replica') checkSlot(next, store)
-    if (next?.kind === 'cluster' && old?.kind === 'cluster') checkHold(old, next)
+    if (next?.kind === 'cluster' && old?.kind === 'cluster') checkPin(old, next)
     if (next?.kind === 'service') checkService(next, store)
     if (next?.kind === 'service' && old?.kind === 'service') checkLogin(old, next)
     if (next?.kind === 'service' && old?.kind === 'service') checkLiveSpecs(old, next, store)
@@ -127,7 +127,7 @@ export class ClusterCheckers {
     if (next?.kind === 'task') checkExitCode(next)
     if (next?.kind === 'node') checkNode(next, store)
     if (next?.kind === 'node' && old?.kind === 'node') checkBypass(old, next)
-    if (next?.kind === 'node' && old?.kind === 'node') checkHeldRecord(old, next, store)
+    if (next?.kind === 'node' && old?.kind === 'node') checkPinnedRecord(old, next, store)
     if (next?.kind !== 'task' || next.nodeId === '') return
     if (old?.kind === 'task' ? old.nodeId === '' : next.placement) checkAssignment(next, store)
     if (old?.kind === 'task' && old.status.state === 'pending' && next.status.state === 'assigned')
@@ -135,19 +135,19 @@ export class ClusterCheckers {
   }
 }
 
-function checkHold(old: Cluster, next: Cluster): void {
-  if (next.spec.Labels?.[HOLD_LABEL] === undefined || old.spec.Labels?.[HOLD_LABEL] === undefined) return
+function checkPin(old: Cluster, next: Cluster): void {
+  if (next.spec.Labels?.[PIN_LABEL] === undefined || old.spec.Labels?.[PIN_LABEL] === undefined) return
   if (next.featureLevel === old.featureLevel) return
-  throw new ClusterViolation('a held feature level stays', `${old.featureLevel} → ${next.featureLevel}`)
+  throw new ClusterViolation('a pinned feature level stays', `${old.featureLevel} → ${next.featureLevel}`)
 }
 
-/** A version that ignores the hold takes the cluster's level from the managers' records. */
-function checkHeldRecord(old: Node, next: Node, store: Store): void {
+/** A version that ignores the pin takes the cluster's level from the managers' records. */
+function checkPinnedRecord(old: Node, next: Node, store: Store): void {
   const cluster = store.cluster()
-  if (cluster?.spec.Labels?.[HOLD_LABEL] === undefined || cluster.featureLevel >= LEVELS.hold) return
+  if (cluster?.spec.Labels?.[PIN_LABEL] === undefined || cluster.featureLevel >= LEVELS.pin) return
   const [before = 0, after = 0] = [old.manager?.featureLevel, next.manager?.featureLevel]
   if (after <= Math.max(before, cluster.featureLevel)) return
-  throw new ClusterViolation('an old version can return under a hold', `${next.id}: level ${before} → ${after}`)
+  throw new ClusterViolation('an old version can return under a pin', `${next.id}: level ${before} → ${after}`)
 }
 
 function checkBypass(old: Node, next: Node): void {

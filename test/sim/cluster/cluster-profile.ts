@@ -56,8 +56,8 @@ export interface ClusterProfile {
   readonly cutsCables: boolean
   /** all machines begin at feature level 5, and are upgraded one by one */
   readonly startsOld: boolean
-  /** that upgrade holds the feature level, as `cluster upgrade` does; one by hand does not */
-  readonly holdsLevel: boolean
+  /** that upgrade pins the feature level, as `cluster upgrade` does; one by hand does not */
+  readonly pinsLevel: boolean
   /** how often the cluster is restored from a backup or forced anew while faults last */
   readonly rewinds: number
   /** share of the operator's turns in which a machine that is in no cluster joins */
@@ -148,7 +148,7 @@ export function drawClusterProfile(random: SeededRandom): ClusterProfile {
     growthEveryMs: every(0.2, 20_000, 60_000),
     ...beforeFaults(random.float(), 0.1),
     startsOld: false,
-    holdsLevel: false,
+    pinsLevel: false,
     rewinds: 0,
     joinShare: 1,
     rbacEveryMs: Infinity,
@@ -250,8 +250,8 @@ export function drawReleaseProfile(random: SeededRandom): ClusterProfile {
   }
 }
 
-function upgradeOf(drawn: number): Pick<ClusterProfile, 'startsOld' | 'holdsLevel'> {
-  return { startsOld: drawn < 0.15, holdsLevel: drawn > 0.06 }
+function upgradeOf(drawn: number): Pick<ClusterProfile, 'startsOld' | 'pinsLevel'> {
+  return { startsOld: drawn < 0.15, pinsLevel: drawn > 0.06 }
 }
 
 function beforeFaults(

@@ -3,7 +3,7 @@
 
 import { dataMounts } from '../../../src/api/data-mounts.ts'
 import type { Task } from '../../../src/api/objects.ts'
-import { holdsLevel } from '../../../src/api/rollout.ts'
+import { pinsLevel } from '../../../src/api/rollout.ts'
 import { WRITERS_LABEL } from '../../../src/api/volumes/labels.ts'
 import { errorMessage } from '../../../src/lib/errors.ts'
 import { matchingVolumes } from '../../../src/manager/control/volumes/volumes.ts'
@@ -60,9 +60,9 @@ export class DataAdvice {
     ]
     if (this.#isBusy()) return open
     const calmMs = nowMs - this.#actedMs
-    // The operator tries the new version before `--finish`, long enough for a level to rise that is not held.
+    // The operator tries the new version before `--finish`, long enough for a level to rise that is not pinned.
     if (
-      holdsLevel(view.cluster()?.spec) &&
+      pinsLevel(view.cluster()?.spec) &&
       calmMs < TIMEOUT_MS &&
       !cluster.machines.some(({ volumes }) => volumes.isOld)
     )
@@ -101,7 +101,7 @@ export class DataAdvice {
     const commands = this.#commands
     const old = cluster.machines.find(({ volumes }) => volumes.isOld)
     if (old) return commands.upgrade(old)
-    if (holdsLevel(view.cluster()?.spec)) return commands.holdLevel(false)
+    if (pinsLevel(view.cluster()?.spec)) return commands.pinLevel(false)
     const idle = cluster.machines.find(({ files }) => !files)
     if (idle) return commands.command('swarm join', idle.host, () => admit(this.#formation, leader, idle, 'worker'))
     const stopped = [...this.#stopped].find(

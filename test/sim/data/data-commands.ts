@@ -3,7 +3,7 @@
 
 import { writtenMounts } from '../../../src/api/data-mounts.ts'
 import type { Node, Volume } from '../../../src/api/objects.ts'
-import { HOLD_LABEL } from '../../../src/api/rollout.ts'
+import { PIN_LABEL } from '../../../src/api/rollout.ts'
 import type { ServiceSpec } from '../../../src/api/spec.ts'
 import { CodedError, errorCode } from '../../../src/lib/errors.ts'
 import { sleep } from '../../../src/lib/time/clock.ts'
@@ -208,12 +208,12 @@ export class DataCommands {
   }
 
   /** What `cluster upgrade` does before its first node, and with `--finish`. */
-  holdLevel(isHeld: boolean): Operation {
-    const { perform } = clusterUpdate('', ({ Labels: { [HOLD_LABEL]: _before, ...others } = {}, ...spec }) => ({
+  pinLevel(isPinned: boolean): Operation {
+    const { perform } = clusterUpdate('', ({ Labels: { [PIN_LABEL]: _before, ...others } = {}, ...spec }) => ({
       ...spec,
-      Labels: { ...others, ...(isHeld && { [HOLD_LABEL]: '1' }) },
+      Labels: { ...others, ...(isPinned && { [PIN_LABEL]: '1' }) },
     }))
-    return this.command(`cluster upgrade${isHeld ? '' : ' --finish'}`, '', perform)
+    return this.command(`cluster upgrade${isPinned ? '' : ' --finish'}`, '', perform)
   }
 
   upgrade(machine: SimMachine): Operation {

@@ -2,7 +2,7 @@
 
 import { hasFeature } from '../../../src/api/feature-levels.ts'
 import type { Node, Service } from '../../../src/api/objects.ts'
-import { holdsLevel } from '../../../src/api/rollout.ts'
+import { pinsLevel } from '../../../src/api/rollout.ts'
 import type { ServiceSpec } from '../../../src/api/spec.ts'
 import { CodedError } from '../../../src/lib/errors.ts'
 import type { SeededRandom } from '../../../src/lib/random.ts'
@@ -67,10 +67,10 @@ export class DataOperator {
       return this.#commands.command('service create', `${reader.Name}`, (context) => createService(context, reader, ''))
     if (calm) return this.#weighted(this.#harmless())
     const old = this.#pick(machines.filter(({ volumes }) => volumes.isOld))
-    const isHeld = holdsLevel(view.cluster()?.spec)
-    const needsHold = profile.holdsLevel && !isHeld
-    if (old && random.float() < 0.25) return needsHold ? this.#commands.holdLevel(true) : this.#commands.upgrade(old)
-    if (!old && isHeld && random.float() < 0.1) return this.#commands.holdLevel(false)
+    const isPinned = pinsLevel(view.cluster()?.spec)
+    const needsPin = profile.pinsLevel && !isPinned
+    if (old && random.float() < 0.25) return needsPin ? this.#commands.pinLevel(true) : this.#commands.upgrade(old)
+    if (!old && isPinned && random.float() < 0.1) return this.#commands.pinLevel(false)
     if (random.float() < profile.nodeOperationShare) return this.#weighted(this.#onNodes(view))
     return this.#weighted([
       ...this.#harmless(),

@@ -42,7 +42,7 @@ export interface HostWork {
   readonly undo?: Hosts['undo']
 }
 
-type RollOptions = Pick<RolloutOptions, 'holdId' | 'endsHold'> & { readonly ownNodeId?: string | undefined }
+type RollOptions = Pick<RolloutOptions, 'pinId' | 'endsPin'> & { readonly ownNodeId?: string | undefined }
 
 const POLL_MS = 500
 /** An interrupted run may have left the managers in an election, or the only one in a reboot. */
@@ -170,7 +170,7 @@ export class Fleet {
   }
 
   /** Makes the backup, unless an interrupted run is in the middle of a node, and changes node after node. @throws {CliError} */
-  async roll(work: HostWork, { ownNodeId, ...hold }: RollOptions): Promise<void> {
+  async roll(work: HostWork, { ownNodeId, ...pin }: RollOptions): Promise<void> {
     const [context, flags, kind] = [this.#context, this.#flags, this.#kind]
     const { swarm } = this.state
     const failure = await this.#readUnlockKey()
@@ -197,7 +197,7 @@ export class Fleet {
       isForced: flags.on('force'),
       timeoutMs: timeout === undefined ? undefined : timeout / NANOS_PER_MS,
       say: (node, text) => this.say(`${node}: ${text}`),
-      ...hold,
+      ...pin,
     }).run()
   }
 

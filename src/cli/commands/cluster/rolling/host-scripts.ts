@@ -101,12 +101,12 @@ const KEEP_UNLOCKED = `key=$(timeout ${HANDOVER_SECONDS} cat "$1")
 [ -z "$key" ] || while sleep 1; do echo "$key" | timeout 30 ${HOST_SWARMCTL} swarm unlock >/dev/null 2>&1 || :; done &`
 
 /** Sets `dir` to the folder with the packages from before this upgrade. `first` names the oldest, and `last` the newest. */
-function inFolder(holdId: string): string {
-  return `${COMMON}\ndir=${keptFolder(holdId)}`
+function inFolder(pinId: string): string {
+  return `${COMMON}\ndir=${keptFolder(pinId)}`
 }
 
-function keptFolder(holdId: string): string {
-  return `${BACKUP_FOLDER}/packages-${holdId.replace(/\W/g, '_').slice(0, 64)}`
+function keptFolder(pinId: string): string {
+  return `${BACKUP_FOLDER}/packages-${pinId.replace(/\W/g, '_').slice(0, 64)}`
 }
 
 /** Prints the hash of the staged package's swarmd, and `older` if the installed one is newer. A package that is refused is removed. */
@@ -127,18 +127,18 @@ offered=$(order_of <"$file.$$")
 }
 
 /** Prints something if this upgrade has changed the host. */
-export function wasUpgradedScript(holdId: string): string {
-  return `${inFolder(holdId)}\n[ ! -e "$dir/first" ] || echo yes`
+export function wasUpgradedScript(pinId: string): string {
+  return `${inFolder(pinId)}\n[ ! -e "$dir/first" ] || echo yes`
 }
 
 /** `installing` outlasts a power cut in the middle of an installation, so that the next run repeats it. */
-export function lacksBuild(holdId: string, build: Build | undefined): string {
+export function lacksBuild(pinId: string, build: Build | undefined): string {
   const lacks = build ? `[ "$(program | hash_of)" != ${shellWord(build.hash)} ]` : 'false'
-  return `${inFolder(holdId)}\nneeds_change() { [ -e "$dir/installing" ] || ${lacks}; }`
+  return `${inFolder(pinId)}\nneeds_change() { [ -e "$dir/installing" ] || ${lacks}; }`
 }
 
-export function lacksKept(holdId: string, which: 'first' | 'last'): string {
-  return `${inFolder(holdId)}
+export function lacksKept(pinId: string, which: 'first' | 'last'): string {
+  return `${inFolder(pinId)}
 needs_change() { [ -e "$dir/${which}" ] && { [ -e "$dir/installing" ] || [ "$(readlink "$dir/${which}" | cut -c-32)" != "$(program | hash_of)" ]; }; }`
 }
 
@@ -178,9 +178,9 @@ export function rebootScript(bootId: string): string {
 systemctl is-active --quiet ${unit} || systemd-run --quiet --collect --unit=${unit} sh -c 'sleep 1; systemctl reboot'`
 }
 
-export function upgradeScript(holdId: string, build: Build): string {
+export function upgradeScript(pinId: string, build: Build): string {
   return detached(
-    lacksBuild(holdId, build),
+    lacksBuild(pinId, build),
     `trap 'echo "cannot keep the installed version in $dir, so nothing was installed; $dir/log has the reason" >"$dir/failure"' EXIT
 for other in ${BACKUP_FOLDER}/packages-*; do [ "$other" = "$dir" ] || rm -rf "$other"; done
 if [ ! -e "$dir/installing" ]; then
@@ -221,9 +221,9 @@ fi`,
   )
 }
 
-export function restoreScript(holdId: string, which: 'first' | 'last'): string {
+export function restoreScript(pinId: string, which: 'first' | 'last'): string {
   return detached(
-    lacksKept(holdId, which),
+    lacksKept(pinId, which),
     `touch "$dir/installing"
 sync "$dir"
 if restore "$dir/$(readlink "$dir/${which}")" && starts ${START_SECONDS.old}; then

@@ -1,7 +1,7 @@
 // Runs the steps of next-step.ts, until all nodes are done or one of them waits for too long.
 
 import {
-  HOLD_LABEL,
+  PIN_LABEL,
   REBOOT_MS,
   ROLLOUT_COMMANDS,
   ROLLOUT_LABEL,
@@ -52,10 +52,10 @@ export interface RolloutOptions {
   readonly isForced: boolean
   /** how long a wait may last without progress; undefined: the defaults */
   readonly timeoutMs: number | undefined
-  /** The label that holds the feature level is written together with the rollout's, before any node changes. */
-  readonly holdId?: string
-  /** whether the hold ends together with the rollout */
-  readonly endsHold?: boolean
+  /** The label that pins the feature level is written together with the rollout's, before any node changes. */
+  readonly pinId?: string
+  /** whether the pin ends together with the rollout */
+  readonly endsPin?: boolean
   readonly say: (node: string, text: string) => void
 }
 
@@ -140,7 +140,7 @@ export class RolloutRun {
   }
 
   async #claim(cluster: ClusterState): Promise<string | undefined> {
-    const { kind, runId, clock, isForced, holdId } = this.#options
+    const { kind, runId, clock, isForced, pinId } = this.#options
     refuseOtherRollout(cluster, kind)
     const stored = rolloutOf(cluster.swarm.Spec)
     const continued = stored?.kind === kind ? stored : undefined
@@ -154,7 +154,7 @@ export class RolloutRun {
       doneNodeIds: kind === 'reboot' ? (continued?.doneNodeIds ?? []) : [],
       turn: this.#keptTurn(cluster, stored),
     }
-    return this.#store(cluster, rollout, holdId === undefined ? {} : { [HOLD_LABEL]: holdId })
+    return this.#store(cluster, rollout, pinId === undefined ? {} : { [PIN_LABEL]: pinId })
   }
 
   /** --force gives up a node that has not come back. */
@@ -166,7 +166,7 @@ export class RolloutRun {
 
   /** @returns why the step has failed, if it may succeed later */
   async #take(step: Step, rollout: Rollout, cluster: ClusterState | string): Promise<string | undefined> {
-    const { managers, hosts, clock, endsHold } = this.#options
+    const { managers, hosts, clock, endsPin } = this.#options
     switch (step.kind) {
       case 'wait':
         await this.#wait(nextNodeId(rollout, cluster, this.#options.reach), step.on, step.reasons)
@@ -204,7 +204,7 @@ export class RolloutRun {
       case 'end':
         this.#isEnding = true
         if (typeof cluster === 'string') return cluster
-        return managers.relabel(cluster, { [ROLLOUT_LABEL]: undefined, ...(endsHold && { [HOLD_LABEL]: undefined }) })
+        return managers.relabel(cluster, { [ROLLOUT_LABEL]: undefined, ...(endsPin && { [PIN_LABEL]: undefined }) })
     }
   }
 

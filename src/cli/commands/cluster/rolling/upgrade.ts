@@ -1,8 +1,8 @@
-// `swarmctl cluster upgrade` installs a version on node after node, and holds the feature level. `--rollback` returns to the packages
-// that the nodes had before, and `--finish` ends the hold.
+// `swarmctl cluster upgrade` installs a version on node after node, and pins the feature level. `--rollback` returns to the packages
+// that the nodes had before, and `--finish` ends the pin.
 
 import type { NodeJson } from '../../../../api/docker-json.ts'
-import { FINISH_COMMAND, HOLD_LABEL, ROLLOUT_COMMANDS, ROLLOUT_LABEL, rolloutOf } from '../../../../api/rollout.ts'
+import { FINISH_COMMAND, PIN_LABEL, ROLLOUT_COMMANDS, ROLLOUT_LABEL, rolloutOf } from '../../../../api/rollout.ts'
 import { poll } from '../../../../lib/async/poll.ts'
 import { countText } from '../../../../lib/text/count-text.ts'
 import type { Command, Context } from '../../../command.ts'
@@ -28,19 +28,19 @@ async function run(context: Context, flags: Flags): Promise<void> {
   if (packageFiles(flags).length > 0) given.push(packageFlag.name)
   if (given.length > 1) throw new CliError(`--${given[0]} and --${given[1]} cannot be combined`)
   const fleet = await Fleet.read(context, flags, flags.on('rollback') ? 'rollback' : 'upgrade')
-  const holdId = fleet.state.swarm.Spec.Labels?.[HOLD_LABEL]
+  const pinId = fleet.state.swarm.Spec.Labels?.[PIN_LABEL]
   if (flags.on('finish'))
-    return holdId === undefined ? fleet.say('No upgrade holds the feature level.') : finish(fleet, flags)
-  if (!flags.on('rollback')) return upgrade(context, flags, fleet, holdId)
-  if (holdId !== undefined) return rollBack(flags, fleet, holdId)
+    return pinId === undefined ? fleet.say('No upgrade pins the feature level.') : finish(fleet, flags)
+  if (!flags.on('rollback')) return upgrade(context, flags, fleet, pinId)
+  if (pinId !== undefined) return rollBack(flags, fleet, pinId)
   throw new CliError(
     'there is nothing to roll back: no upgrade has begun, or it is finished or rolled back. After --finish, only a backup leads back: see "Downgrade" in the guide to upgrades',
   )
 }
 
-async function upgrade(context: Context, flags: Flags, fleet: Fleet, heldId: string | undefined): Promise<void> {
+async function upgrade(context: Context, flags: Flags, fleet: Fleet, existingPinId: string | undefined): Promise<void> {
   await fleet.logIn()
-  const holdId = heldId ?? fleet.timestamp
+  const pinId = existingPinId ?? fleet.timestamp
   const hosts = await inParallel(fleet.nodes, async (node) => ({
     node,
     facts: await checkedFacts(context, fleet, node),
@@ -59,28 +59,28 @@ async function upgrade(context: Context, flags: Flags, fleet: Fleet, heldId: str
   const unknown = (nodeId: string): scripts.Build | undefined =>
     outdated.some(({ node }) => node.ID === nodeId) ? { path: '', hash: '' } : undefined
   const work: HostWork = {
-    needs: (nodeId) => scripts.lacksBuild(holdId, builds.get(nodeId) ?? unknown(nodeId)),
+    needs: (nodeId) => scripts.lacksBuild(pinId, builds.get(nodeId) ?? unknown(nodeId)),
     change: (nodeId) => {
       const build = builds.get(nodeId)
-      return build ? scripts.upgradeScript(holdId, build) : scripts.restoreScript(holdId, 'last')
+      return build ? scripts.upgradeScript(pinId, build) : scripts.restoreScript(pinId, 'last')
     },
-    undo: (nodeId) => undo(context, fleet, nodeId, holdId),
+    undo: (nodeId) => undo(context, fleet, nodeId, pinId),
   }
   const nodes = await fleet.plan(work)
   const isNeeded = nodes.length > 0 || fleet.interrupted !== undefined
   if (!isNeeded) fleet.say('All nodes have this version already.')
   else if (flags.on('dry-run')) {
-    fleet.say('Would back up the cluster, hold its feature level, and upgrade in this order:')
+    fleet.say('Would back up the cluster, pin its feature level, and upgrade in this order:')
     for (const node of nodes) {
       const { facts } = hosts.find((host) => host.node === node)!
       const { version, name } = packageOf(facts)
       fleet.say(`  ${nodeName(node)}: from ${node.Description?.SwarmdVersion ?? facts.version} to ${version ?? name}`)
     }
   } else {
-    await fleet.roll(work, { holdId })
+    await fleet.roll(work, { pinId })
     fleet.say(`Upgraded ${countText(nodes.length, 'node')}.`)
   }
-  if (heldId !== undefined || (isNeeded && !flags.on('dry-run'))) {
+  if (existingPinId !== undefined || (isNeeded && !flags.on('dry-run'))) {
     fleet.say(`New features stay off until "${FINISH_COMMAND}". Until then, --rollback loses nothing.`)
   }
   fleet.requireAllNodes()
@@ -108,26 +108,26 @@ async function stage(fleet: Fleet, node: NodeJson, facts: HostFacts, hostPackage
 }
 
 /** For a swarmd that runs, but does not return to the cluster. One that does not start is replaced by its host. */
-async function undo({ clock }: Context, fleet: Fleet, nodeId: string, holdId: string): Promise<string> {
-  const failure = await fleet.change(nodeId, scripts.restoreScript(holdId, 'last'))
+async function undo({ clock }: Context, fleet: Fleet, nodeId: string, pinId: string): Promise<string> {
+  const failure = await fleet.change(nodeId, scripts.restoreScript(pinId, 'last'))
   if (failure !== undefined)
     return `The previous version could not be put back, so the node may have either: ${failure}`
   const host = await poll(clock, { everyMs: POLL_MS, withinMs: WAIT_MS }, async () => {
-    const state = await fleet.look(nodeId, scripts.lacksKept(holdId, 'last'))
+    const state = await fleet.look(nodeId, scripts.lacksKept(pinId, 'last'))
     return state.kind === 'seen' && state
   })
   if (!host) return 'The node is still installing its previous version.'
   return host.needsChange ? host.failure : 'The node has its previous version again.'
 }
 
-async function rollBack(flags: Flags, fleet: Fleet, holdId: string): Promise<void> {
+async function rollBack(flags: Flags, fleet: Fleet, pinId: string): Promise<void> {
   await fleet.logIn()
   const work: HostWork = {
-    needs: () => scripts.lacksKept(holdId, 'first'),
-    change: () => scripts.restoreScript(holdId, 'first'),
+    needs: () => scripts.lacksKept(pinId, 'first'),
+    change: () => scripts.restoreScript(pinId, 'first'),
   }
   const nodes = await fleet.plan(work)
-  const joined = await joinedSince(fleet, holdId, nodes)
+  const joined = await joinedSince(fleet, pinId, nodes)
   const notes = joined.map(
     (node) => `Node ${nodeName(node)} has no package from before the upgrade, and keeps its version.`,
   )
@@ -135,10 +135,10 @@ async function rollBack(flags: Flags, fleet: Fleet, holdId: string): Promise<voi
     fleet.say('Would back up the cluster, and return to the old version in this order:')
     for (const node of nodes) fleet.say(`  ${nodeName(node)}`)
   } else {
-    // Without the hold, the level would rise as soon as only managers of the new version are left.
-    const endsHold = fleet.hasAllNodes && !joined.some(({ ManagerStatus }) => ManagerStatus)
-    await fleet.roll(work, { endsHold })
-    if (!endsHold) notes.push('The feature level stays held.')
+    // Without the pin, the level would rise as soon as only managers of the new version are left.
+    const endsPin = fleet.hasAllNodes && !joined.some(({ ManagerStatus }) => ManagerStatus)
+    await fleet.roll(work, { endsPin })
+    if (!endsPin) notes.push('The feature level stays pinned.')
     fleet.say(`Rolled back ${countText(nodes.length, 'node')}.`)
   }
   for (const note of notes) fleet.say(note)
@@ -146,13 +146,13 @@ async function rollBack(flags: Flags, fleet: Fleet, holdId: string): Promise<voi
 }
 
 /** The nodes that have the new version without having been upgraded by this command. */
-async function joinedSince(fleet: Fleet, holdId: string, upgraded: readonly NodeJson[]): Promise<readonly NodeJson[]> {
+async function joinedSince(fleet: Fleet, pinId: string, upgraded: readonly NodeJson[]): Promise<readonly NodeJson[]> {
   const versionOf = ({ Description }: NodeJson): string | undefined => Description?.SwarmdVersion
   const alike = fleet.nodes.filter(
     (node) => !upgraded.includes(node) && upgraded.map(versionOf).includes(versionOf(node)),
   )
   const found = await inParallel(alike, async (node) => {
-    const output = await (await fleet.shell(node.ID)).run(scripts.wasUpgradedScript(holdId))
+    const output = await (await fleet.shell(node.ID)).run(scripts.wasUpgradedScript(pinId))
     return output === '' ? [node] : []
   })
   return found.flat()
@@ -172,10 +172,9 @@ async function finish(fleet: Fleet, flags: Flags): Promise<void> {
       `${why}: run "${ROLLOUT_COMMANDS.upgrade}" or "${ROLLOUT_COMMANDS.rollback}" first, or add --force`,
     )
   }
-  if (flags.on('dry-run'))
-    return fleet.say('Would end the hold of the feature level. --rollback would then be refused.')
+  if (flags.on('dry-run')) return fleet.say('Would unpin the feature level. --rollback would then be refused.')
   const failure = await fleet.managers.relabel(state, {
-    [HOLD_LABEL]: undefined,
+    [PIN_LABEL]: undefined,
     ...(isOurs && { [ROLLOUT_LABEL]: undefined }),
   })
   if (failure !== undefined) throw new CliError(failure)
