@@ -12,7 +12,7 @@ import type { ProbeAnswer, ProbeRequest } from '../api/network-check.ts'
 import type { Task } from '../api/objects.ts'
 import type { NodeStatusJson } from '../api/observe/own-restarts.ts'
 import type { UsageQuery } from '../api/observe/usage-report.ts'
-import type { HoldJson } from '../api/retirement.ts'
+import type { BlockerJson } from '../api/retirement.ts'
 import { unlessAborted } from '../lib/async/scope.ts'
 import { Histogram } from '../lib/collections/histogram.ts'
 import type { ExternalSigner } from '../manager/ca/external-ca.ts'
@@ -80,12 +80,12 @@ export class LocalClusterAccess implements ClusterAccess {
     return this.#swarmd.leave(force)
   }
 
-  async ownHolds(): Promise<readonly HoldJson[]> {
+  async ownBlockers(): Promise<readonly BlockerJson[]> {
     const { client, managers } = this.#node()
     return await askRetirement(client, managers)
   }
 
-  async ownProgress(): Promise<readonly HoldJson[]> {
+  async ownProgress(): Promise<readonly BlockerJson[]> {
     const { client, managers } = this.#node()
     return await askRetirement(client, managers, 'leader')
   }

@@ -2,13 +2,13 @@
 // with a current store can answer, so the worker need not know the leader, and only one manager must be new enough to know the path.
 
 import type { ManagerAddress } from '../api/manager-address.ts'
-import type { HoldJson } from '../api/retirement.ts'
+import type { BlockerJson } from '../api/retirement.ts'
 import type { TransferJson } from '../api/volumes/json.ts'
 import { CodedError, errorMessage } from '../lib/errors.ts'
 import { type PeerClient, readBody } from '../lib/net/tls-request.ts'
 import type { Clock } from '../lib/time/clock.ts'
 import type { StoreView } from '../manager/store/types.ts'
-import { volumeHolds } from '../manager/volumes/removal/retirement.ts'
+import { volumeBlockers } from '../manager/volumes/removal/retirement.ts'
 import type { ControlPort } from './control-port.ts'
 
 const PATH = '/retirement'
@@ -24,13 +24,13 @@ export interface RetirementSource {
   transfers(): { transferOf(volumeId: string): TransferJson | undefined } | undefined
 }
 
-/** Answers a node with the list of its volumes that are still needed (its "holds"). A node cannot ask about other nodes. */
+/** Answers a node with the list of its volumes that are still needed (its blockers). A node cannot ask about other nodes. */
 export function serveRetirement(port: ControlPort, source: RetirementSource, clock: Clock): void {
   const answer = (view: StoreView, nodeId: string) => {
     const transfers = source.transfers()
-    const holds = volumeHolds(view, nodeId, clock.wallMs())
+    const blockers = volumeBlockers(view, nodeId, clock.wallMs())
     return {
-      holds: holds.map((hold) => ({ ...hold, Transfer: transfers?.transferOf(hold.ID) })),
+      holds: blockers.map((blocker) => ({ ...blocker, Transfer: transfers?.transferOf(blocker.ID) })),
       isLeader: transfers !== undefined,
     }
   }
@@ -57,13 +57,14 @@ export async function askRetirement(
   client: PeerClient,
   managers: readonly ManagerAddress[],
   whose: 'any' | 'leader' = 'any',
-): Promise<readonly HoldJson[]> {
+): Promise<readonly BlockerJson[]> {
   let isOld = false
-  const ask = async ({ address, nodeId }: ManagerAddress): Promise<readonly HoldJson[]> => {
+  const ask = async ({ address, nodeId }: ManagerAddress): Promise<readonly BlockerJson[]> => {
     const target = { address, ...(nodeId ? { nodeId } : {}) }
     const { status, message } = await client.request(target, { method: 'GET', path: PATH, timeoutMs: ANSWER_MS })
     const { holds, isLeader, reason } = JSON.parse((await readBody(message, MAX_ANSWER_BYTES)).toString('utf8')) as {
-      readonly holds?: readonly HoldJson[]
+      /** The blockers. The field keeps an older word. */
+      readonly holds?: readonly BlockerJson[]
       readonly isLeader?: boolean
       readonly reason?: string
     }

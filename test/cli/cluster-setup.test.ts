@@ -4,7 +4,7 @@ import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import t from 'tap'
 import type { NodeJson } from '../../src/api/docker-json.ts'
-import type { HoldJson } from '../../src/api/retirement.ts'
+import type { BlockerJson } from '../../src/api/retirement.ts'
 import { SSH_LABEL } from '../../src/api/settings/written.ts'
 import { type HostAddress, type HostFacts, parseFacts } from '../../src/cli/commands/cluster/hosts/host-facts.ts'
 import { loginText, parseLogin } from '../../src/cli/commands/cluster/hosts/login.ts'
@@ -428,7 +428,7 @@ t.test('one warning names the volumes that a removal leaves on the node', async 
   const remove = (
     target: NodeJson,
     volumes: readonly ReturnType<typeof volume>[],
-    obstacles: readonly HoldJson[] = [],
+    obstacles: readonly BlockerJson[] = [],
   ) =>
     planRemoval({
       node: target,

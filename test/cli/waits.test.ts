@@ -158,7 +158,7 @@ const SCALED_TO_ZERO = {
 }
 const STOPPING_TASK = { ServiceID: 'web', DesiredState: 'remove', Status: { State: 'running' } }
 const transfer = (Bytes: number) => ({ Bytes, Percent: 0, ElapsedMs: 1 })
-const holds = (step: number, isDone: boolean) => ({
+const blockers = (step: number, isDone: boolean) => ({
   Availability: 'drain',
   Holds: isDone ? [] : [{ ID: 'v', Subject: 'volume v', Passes: true, State: 'moving', Transfer: transfer(step) }],
 })
@@ -181,12 +181,12 @@ interface Wait {
 const WAITS: readonly Wait[] = [
   {
     line: 'node update --availability drain --detach=false n',
-    answers: (...work) => ({ ...NODES, 'POST /nodes/n/update': {}, 'GET /swarmd/nodes/n/drain': holds(...work) }),
+    answers: (...work) => ({ ...NODES, 'POST /nodes/n/update': {}, 'GET /swarmd/nodes/n/drain': blockers(...work) }),
     noProgress: { minutes: 30, stderr: /drained, but nothing has changed for 30m0s:\n {2}volume v: moving\n$/ },
   },
   {
     line: 'swarm leave',
-    answers: (...work) => ({ 'POST /swarm/leave': HELD, 'GET /swarmd/retirement': holds(...work) }),
+    answers: (...work) => ({ 'POST /swarm/leave': HELD, 'GET /swarmd/retirement': blockers(...work) }),
     noProgress: {
       minutes: 30,
       stderr: /^Waiting for volume v: moving\nthis node has not left .* 30m0s:\n {2}volume v/,
@@ -194,7 +194,7 @@ const WAITS: readonly Wait[] = [
   },
   {
     line: 'node rm n',
-    answers: (...work) => ({ 'DELETE /nodes/n': HELD, 'GET /swarmd/nodes/n/drain': holds(...work) }),
+    answers: (...work) => ({ 'DELETE /nodes/n': HELD, 'GET /swarmd/nodes/n/drain': blockers(...work) }),
     noProgress: { minutes: 30, stderr: /^Waiting for volume v: moving\nnode n has not left .* 30m0s:\n {2}volume v/ },
   },
   {

@@ -4,7 +4,7 @@ import { PassThrough } from 'node:stream'
 import t, { type Test } from 'tap'
 import type { ManagerAddress } from '../../src/api/manager-address.ts'
 import type { Node, Task } from '../../src/api/objects.ts'
-import type { HoldJson } from '../../src/api/retirement.ts'
+import type { BlockerJson } from '../../src/api/retirement.ts'
 import type { Labels } from '../../src/api/spec.ts'
 import type { VolumeMove, VolumeRecord } from '../../src/api/volumes/record.ts'
 import { run } from '../../src/cli/run.ts'
@@ -26,7 +26,7 @@ import { aNode, aService, aTask } from '../support/objects.ts'
 import { type ServedApi, serveApi, serveSwarm } from '../support/served-api.ts'
 
 const MOVE: VolumeMove = { id: 'm', toNodeId: 'b', cause: 'drain', phase: 'installing' }
-const MOVING: HoldJson = { ID: 'v', Subject: 'volume data', Passes: true, State: 'moving' }
+const MOVING: BlockerJson = { ID: 'v', Subject: 'volume data', Passes: true, State: 'moving' }
 const silence = (): CodedError => new CodedError('NO_MANAGER', 'no manager answers', { retryable: true })
 const mounting = (Source: string): Task['spec'] => ({
   ContainerSpec: { Image: 'x', Mounts: [{ Type: 'volume', Source, Target: '/data' }] },
@@ -105,7 +105,7 @@ t.test('node rm waits for a move through an election, and asks the leader only t
 t.test('a worker leaves when its volumes have moved, and stays if they do not', async (t) => {
   const api = await asWorker(t)
   const answers = [[MOVING], [{ ...MOVING, FailedAt: 'now', State: 'disk full' }], [MOVING], undefined, []]
-  api.cluster.ownHolds = async () => answers.shift() ?? Promise.reject(silence())
+  api.cluster.ownBlockers = async () => answers.shift() ?? Promise.reject(silence())
   t.match(await ask(api.socket, 'POST', '/swarm/leave'), { status: 409, message: /volume data: disk full\n.*--force/ })
   t.equal(api.cluster.current.kind, 'worker')
   t.equal(await swarmctl(api, 'swarm leave'), '0 Node left the swarm.\n')
@@ -115,7 +115,7 @@ t.test('a worker leaves when its volumes have moved, and stays if they do not', 
 t.test('swarm leave says what it waits for', async (t) => {
   const api = await asWorker(t)
   const stderr = new PassThrough()
-  api.cluster.ownHolds = async () => (stderr.readableLength === 0 ? [MOVING] : [])
+  api.cluster.ownBlockers = async () => (stderr.readableLength === 0 ? [MOVING] : [])
   api.cluster.ownProgress = async () => [MOVING]
   const streams = { stdin: new PassThrough().end(), stdout: new PassThrough(), stderr }
   t.equal(await run(['swarm', 'leave'], { HOME: api.folder, DOCKER_HOST: `unix://${api.socket}` }, streams), 0)
@@ -126,26 +126,26 @@ t.test('swarm leave says what it waits for', async (t) => {
 t.test('--force asks nobody, and a worker that is promoted while it waits stays', async (t) => {
   const api = await withData(t)
   api.cluster.current = { kind: 'worker', nodeId: NODE_ID, nodeAddress: '127.0.0.1', managers: [] }
-  api.cluster.ownHolds = async () => {
+  api.cluster.ownBlockers = async () => {
     api.cluster.become()
     return []
   }
   t.match(await swarmctl(api, 'swarm leave'), /^1 .*participating as a manager/)
   const worker = await asWorker(t)
-  worker.cluster.ownHolds = async () => [{ ...MOVING, Passes: false }]
+  worker.cluster.ownBlockers = async () => [{ ...MOVING, Passes: false }]
   t.equal(await swarmctl(worker, 'swarm leave --force'), '0 Node left the swarm.\n')
 })
 
 t.test('a wait ends with its client, and when the managers stay silent', async (t) => {
   const clock = new VirtualClock()
   const client = new AbortController()
-  const wait = (look: () => Promise<readonly HoldJson[]>): Promise<unknown> =>
+  const wait = (look: () => Promise<readonly BlockerJson[]>): Promise<unknown> =>
     clock.wait(awaitRetirement([MOVING], look, clock, client.signal), 120_000, 'the wait')
   await t.rejects(
     wait(() => Promise.reject(silence())),
     { code: 'NO_MANAGER' },
   )
-  const goesAway = async (): Promise<readonly HoldJson[]> => {
+  const goesAway = async (): Promise<readonly BlockerJson[]> => {
     client.abort()
     return []
   }
@@ -155,7 +155,7 @@ t.test('a wait ends with its client, and when the managers stay silent', async (
 t.test('a wait outlasts the slow restart of a manager that the quorum needs', async (t) => {
   const clock = new VirtualClock()
   const backMs = clock.nowMs() + 45_000
-  const look = async (): Promise<readonly HoldJson[]> => (clock.nowMs() < backMs ? Promise.reject(silence()) : [])
+  const look = async (): Promise<readonly BlockerJson[]> => (clock.nowMs() < backMs ? Promise.reject(silence()) : [])
   t.same(await clock.wait(awaitRetirement([MOVING], look, clock, new AbortController().signal), 60_000, 'the wait'), [])
 })
 
@@ -179,7 +179,7 @@ t.test('without an answer, a worker judges by its tasks and its engine', async (
     ['moved', 'plugin', 'removed'],
     'an engine that does not answer may have any volume',
   )
-  api.cluster.ownHolds = () => Promise.reject(silence())
+  api.cluster.ownBlockers = () => Promise.reject(silence())
   api.cluster.ownData = async () => ownData([...harmless, task('data', 1)], volumes)
   t.match(
     await swarmctl(api, 'swarm leave'),
@@ -257,7 +257,7 @@ t.test('any manager with a leader answers a worker, even beside older ones', asy
 
 t.test('a manager that is still starting needs --force to leave, unless it was never admitted', async (t) => {
   const api = await asWorker(t)
-  api.cluster.ownHolds = async () => []
+  api.cluster.ownBlockers = async () => []
   const starting = { kind: 'worker', nodeId: NODE_ID, nodeAddress: '', managers: [], managerWaitsFor: 'space' } as const
   api.cluster.current = { ...starting, hasJoined: true }
   t.match(await swarmctl(api, 'swarm leave'), /^1 .*still starting, and waits for space.*erases all.*--force/)

@@ -2,12 +2,12 @@
 
 import { readdirSync, readFileSync } from 'node:fs'
 import t from 'tap'
-import { holdsText } from '../../src/api/retirement.ts'
+import { blockersText } from '../../src/api/retirement.ts'
 import { formatTime } from '../../src/lib/time/clock.ts'
 import { choiceText } from '../../src/manager/volumes/advice/choice-texts.ts'
 import { remediesFor } from '../../src/manager/volumes/advice/wait-texts.ts'
 import { updated } from '../../src/manager/volumes/claims/binding.ts'
-import { volumeHolds } from '../../src/manager/volumes/removal/retirement.ts'
+import { volumeBlockers } from '../../src/manager/volumes/removal/retirement.ts'
 import { lossyBeginning } from '../support/lossy-advice.ts'
 import { COPIED, DATA, record, spec, start } from './support/volume-cluster.ts'
 
@@ -72,7 +72,7 @@ t.test('the remedies for a volume that is out of reach begin with one that keeps
     const missing = { ...volume, presence: 'missing' } as const
     const texts = [
       ...[volume, missing, { ...volume, nodeId: 'gone' }].map((one) => remediesFor(c.store, one, nowMs).join('; ')),
-      ...['n1', 'n2'].map((id) => holdsText(volumeHolds(c.store, id, nowMs))),
+      ...['n1', 'n2'].map((id) => blockersText(volumeBlockers(c.store, id, nowMs))),
       ...[volume, { ...missing, copies: [] }].map((one) => choiceText(c.store, [one])),
     ]
     t.same(texts.filter(lossyBeginning), [])

@@ -16,6 +16,7 @@ import { serversNeeding } from '../../src/manager/tasks/database-folder.ts'
 import { updated } from '../../src/manager/volumes/claims/binding.ts'
 import { ownData } from '../../src/worker/tasks/own-data.ts'
 import {
+  blockers,
   constrain,
   controlOf,
   type DatabaseOptions,
@@ -23,7 +24,6 @@ import {
   digests,
   FOLDER,
   finds,
-  holds,
   startDatabase,
 } from './support/database-cluster.ts'
 import type { SmallCluster } from './support/small-cluster.ts'
@@ -41,7 +41,7 @@ t.test('other programs, replicas of a cluster and `binds=anywhere` leave a drain
   for (const [name, options] of Object.entries(cases)) {
     const c = await startDatabase(database(options))
     await c.setAvailability('n1', 'drain')
-    t.same([holds(c), await places(c)], ['', options.replicas ? 'n3 n2' : 'n2'], name)
+    t.same([blockers(c), await places(c)], ['', options.replicas ? 'n3 n2' : 'n2'], name)
   }
 })
 
@@ -53,14 +53,14 @@ t.test('a member of a database cluster starts on an empty folder, which the othe
   )
   await places(c)
   await c.setAvailability('n1', 'drain')
-  t.same([holds(c), await places(c)], ['', 'n3'])
+  t.same([blockers(c), await places(c)], ['', 'n3'])
 })
 
 t.test('a server follows its constraint to a copy of its folder', async (t) => {
   const c = await startDatabase()
   await finds(c, 'n3', 'copy')
   await constrain(c, 'node.id==n3')
-  t.same([await places(c), holds(c)], ['n3', ''])
+  t.same([await places(c), blockers(c)], ['n3', ''])
   t.match(bindDataProblems(c.store), [{ Command: 'volume rm', Advice: 'lacks all that was written since' }])
 })
 
@@ -68,12 +68,12 @@ t.test('a server on shared storage leaves a drained node, and later a dead one',
   for (const found of ['network', 'original'] as const) {
     const c = await startDatabase(database(), found)
     await c.setAvailability('n1', 'drain')
-    t.same([holds(c), await places(c)], ['', 'n2'], found)
+    t.same([blockers(c), await places(c)], ['', 'n2'], found)
     t.same(bindDataProblems(c.store), [], 'no data stays behind')
     await c.setAvailability('n1', 'active')
     await c.takeDown('n2')
     await c.clock.advance(300_000)
-    t.same([await places(c), holds(c, 'n2')], ['n1', ''], found)
+    t.same([await places(c), blockers(c, 'n2')], ['n1', ''], found)
   }
 })
 
@@ -89,7 +89,7 @@ t.test('a server waits for its drained node, whatever the others have in that fo
     await c.setAvailability('n1', 'drain')
     t.equal(await places(c), '', found)
     t.match(waitText(c), /it is in \/srv\/pg on node n1, which is drained: make that node active.*binds=anywhere/)
-    t.match(holds(c), /directory \/srv\/pg: .*db would lose all of this data\n.*--availability active n1/)
+    t.match(blockers(c), /directory \/srv\/pg: .*db would lose all of this data\n.*--availability active n1/)
     t.equal(stateOf(c.store, record(c, 'n1', '/srv/pg'), false), 'idle')
     await c.setAvailability('n1', 'active')
     t.equal(await places(c), 'n1')
@@ -123,7 +123,7 @@ t.test('the label `anywhere` ends the wait', async (t) => {
   await c.setAvailability('n1', 'drain')
   t.equal(await places(c), '')
   await c.update('db', (old) => ({ ...old, Labels: { ...old.Labels, 'io.swarmctl.binds': 'anywhere' } }))
-  t.same([await places(c), holds(c)], ['n2', ''])
+  t.same([await places(c), blockers(c)], ['n2', ''])
 })
 
 t.test('a server runs on while its constraint leads to a folder without a database', async (t) => {
@@ -233,7 +233,7 @@ t.test('the records and reports of 0.6.0 protect a server, and it does not resta
   for (const id of ['n1', 'n2', 'n3'])
     await c.changeNode(id, ({ description: { LargeFolders: _new, ...description } }) => ({ description }))
   await c.write([updated(record(c, 'n1', '/srv/pg'), { hasDatabase: undefined })])
-  t.match(holds(c), '/srv/pg')
+  t.match(blockers(c), '/srv/pg')
   c.elect()
   await places(c)
   t.same(c.running('db'), before)
@@ -344,7 +344,7 @@ t.test('a replica that was scaled away holds no node, unless it was the last; a 
   t.strictSame([Holds, Folders], [[], [{ Path: '/srv/pg', Replicas: ['db.2'] }]])
   await c.scale('db', 0)
   await places(c)
-  t.match(holds(c), 'directory /srv/pg')
+  t.match(blockers(c), 'directory /srv/pg')
 })
 
 t.test('a server starts on the copy with its data if its folder is gone from its drained node', async (t) => {
@@ -357,10 +357,10 @@ t.test('a server starts on the copy with its data if its folder is gone from its
     await digests(c, 'n2', 'FolderCopies', 'monday')
     await digests(c, 'n3', 'FolderCopies')
     await finds(c, 'n1', 'missing')
-    t.match(holds(c), '/srv/pg', 'its disk may only be unmounted')
+    t.match(blockers(c), '/srv/pg', 'its disk may only be unmounted')
     await drain(c, 'n1')
     await places(c)
-    t.equal(holds(c), '')
+    t.equal(blockers(c), '')
     if (isRetired) await retire(c, 'n1')
     await c.scale('db', 1)
     t.equal(await places(c), 'n3')
@@ -406,7 +406,7 @@ t.test('a server waits beside a copy that may be outdated, says why, and follows
     t.equal(await places(c), '')
     t.match(waitText(c), why)
     t.match(waitText(c), '(`rsync -a --delete --numeric-ids`), constrain it to that node with node.hostname==NAME')
-    t.match(holds(c), '/srv/pg')
+    t.match(blockers(c), '/srv/pg')
     await constrain(c, 'node.id==n3')
     t.equal(await places(c), 'n3')
   }

@@ -3,7 +3,7 @@
 import t from 'tap'
 import { databaseRole } from '../../src/api/database/role.ts'
 import { databaseLabelProblem, serviceLabelProblem } from '../../src/api/label-checks.ts'
-import { blockingHolds } from '../../src/api/retirement.ts'
+import { lastingBlockers } from '../../src/api/retirement.ts'
 import type { Labels, MountSpec, ServiceSpec } from '../../src/api/spec.ts'
 import type { StackPlan } from '../../src/api/stack-plan.ts'
 import { workerNeed } from '../../src/api/worker-needs.ts'
@@ -17,7 +17,7 @@ import { AssignmentSet } from '../../src/manager/dispatcher/assignment-set.ts'
 import { slotOf } from '../../src/manager/tasks/mount-settings.ts'
 import { withPresentRole } from '../../src/manager/tasks/service-role.ts'
 import { isSoleServer } from '../../src/manager/tasks/sole-server.ts'
-import { constrain, database, FOLDER, finds, holds, startDatabase } from './support/database-cluster.ts'
+import { blockers, constrain, database, FOLDER, finds, startDatabase } from './support/database-cluster.ts'
 import type { SmallCluster } from './support/small-cluster.ts'
 import { places } from './support/volume-cluster.ts'
 
@@ -73,12 +73,12 @@ t.test('a new label reaches the running task without a restart, and so does its 
       .difference(c.store, [id])
       .set.flatMap((one) => (one.kind === 'task' ? [one.task.serviceLabels[LABEL]] : []))
   const stopsFirst = (): boolean => isSoleServer(c.store, c.store.byName('service', 'db')!.spec)
-  t.strictSame([sent(), stopsFirst(), holds(c)], [[undefined], false, ''])
+  t.strictSame([sent(), stopsFirst(), blockers(c)], [[undefined], false, ''])
   await relabel(c, DECLARED)
   t.strictSame([await places(c), sent(), stopsFirst()], ['n1', [PG], true])
-  t.match(holds(c), '/srv/pg')
+  t.match(blockers(c), '/srv/pg')
   await relabel(c, {})
-  t.strictSame([await places(c), sent(), stopsFirst(), holds(c)], ['n1', [undefined], false, ''])
+  t.strictSame([await places(c), sent(), stopsFirst(), blockers(c)], ['n1', [undefined], false, ''])
   t.equal(c.running('db')[0]?.id, id)
 })
 
@@ -102,7 +102,11 @@ t.test('a member of a cluster waits with the label, and nothing waits with `none
     const c = await startDatabase(database({ labels, replicas }))
     await c.setAvailability('n1', 'drain')
     await places(c)
-    t.same([holds(c) !== '', c.running('db').length], [waits, waits ? replicas - 1 : replicas], JSON.stringify(labels))
+    t.same(
+      [blockers(c) !== '', c.running('db').length],
+      [waits, waits ? replicas - 1 : replicas],
+      JSON.stringify(labels),
+    )
   }
 })
 
@@ -110,7 +114,7 @@ t.test('a drain fails for the folder only when the server has stopped', async (t
   const c = await startDatabase(database({ container: REDIS, labels: DECLARED }))
   const blocking = (): readonly string[] => {
     const { Holds } = drainOf(c.store, c.store.get('node', 'n1')!, c.clock.wallMs())
-    return blockingHolds(Holds, Holds).map(({ Subject }) => Subject)
+    return lastingBlockers(Holds, Holds).map(({ Subject }) => Subject)
   }
   t.same(blocking(), [])
   await c.setAvailability('n1', 'drain')

@@ -2,7 +2,7 @@
 
 import t from 'tap'
 import type { Volume } from '../../src/api/objects.ts'
-import { blockingHolds, type HoldJson, holdsText } from '../../src/api/retirement.ts'
+import { type BlockerJson, blockersText, lastingBlockers } from '../../src/api/retirement.ts'
 import type { Labels, MountSpec, ServiceSpec } from '../../src/api/spec.ts'
 import type { VolumeMove, VolumeRecord } from '../../src/api/volumes/record.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
@@ -10,7 +10,7 @@ import { drainOf } from '../../src/manager/control/cluster/drain.ts'
 import { removeNode } from '../../src/manager/control/cluster/nodes.ts'
 import { removed, updated } from '../../src/manager/volumes/claims/binding.ts'
 import { abandonMove, completeMove } from '../../src/manager/volumes/moves/moves.ts'
-import { volumeHolds } from '../../src/manager/volumes/removal/retirement.ts'
+import { volumeBlockers } from '../../src/manager/volumes/removal/retirement.ts'
 import { SmallCluster } from './support/small-cluster.ts'
 
 const DATA: MountSpec = { Type: 'volume', Source: 'data', Target: '/data' }
@@ -38,10 +38,11 @@ async function start(given: ServiceSpec = spec([DATA])): Promise<SmallCluster> {
   return c
 }
 
-const holds = (c: SmallCluster, nodeId = 'n1'): readonly HoldJson[] => volumeHolds(c.store, nodeId, c.clock.wallMs())
-const verdict = (found: readonly HoldJson[]): string =>
-  found.length === 0 ? 'go' : blockingHolds(found, found).length > 0 ? 'refuse' : 'wait'
-const verdicts = (c: SmallCluster): string => ['n1', 'n2', 'n3'].map((id) => verdict(holds(c, id))).join(' ')
+const blockers = (c: SmallCluster, nodeId = 'n1'): readonly BlockerJson[] =>
+  volumeBlockers(c.store, nodeId, c.clock.wallMs())
+const verdict = (found: readonly BlockerJson[]): string =>
+  found.length === 0 ? 'go' : lastingBlockers(found, found).length > 0 ? 'refuse' : 'wait'
+const verdicts = (c: SmallCluster): string => ['n1', 'n2', 'n3'].map((id) => verdict(blockers(c, id))).join(' ')
 const record = (c: SmallCluster): Volume => c.store.volumesNamed('data')[0]!
 const change = (c: SmallCluster, fields: Partial<VolumeRecord>): Promise<number> =>
   c.write([updated(record(c), fields)])
@@ -54,7 +55,7 @@ function remove(c: SmallCluster, force: boolean): Promise<void> {
 t.test('a node is refused until it is drained, waits for the move and the renaming, and may go then', async (t) => {
   const c = await start()
   t.equal(
-    holdsText(holds(c)),
+    blockersText(blockers(c)),
     `  volume data: its node is not drained. Without this node, db would lose all of this data
 \`swarmctl node update --availability drain --detach=false n1\` moves the node's volumes.`,
   )
@@ -68,20 +69,20 @@ t.test('a node is refused until it is drained, waits for the move and the renami
   await c.clock.advance(60_000)
   t.equal(verdicts(c), 'wait refuse go')
   await change(c, { problem: { action: 'rename', nodeId: 'n1', message: 'in use', at: '' } })
-  t.equal(verdicts(c), 'go refuse go', 'a renaming that fails holds no node')
+  t.equal(verdicts(c), 'go refuse go', 'a renaming that fails blocks no node')
   await change(c, { leftBehind: [], problem: undefined })
   t.equal(verdicts(c), 'go refuse go')
 })
 
-t.test('the best copy of a volume holds its node if the volume is missing on a node that is ready', async (t) => {
+t.test('the best copy of a volume blocks its node if the volume is missing on a node that is ready', async (t) => {
   const c = await start()
   await change(c, { copies: [copyOn('n2', 2)] })
-  t.equal(verdict(holds(c, 'n2')), 'go')
+  t.equal(verdict(blockers(c, 'n2')), 'go')
   await change(c, { presence: 'missing' })
-  t.equal(verdict(holds(c, 'n2')), 'refuse')
+  t.equal(verdict(blockers(c, 'n2')), 'refuse')
 })
 
-t.test('data that no slot returns to holds no node', async (t) => {
+t.test('data that no slot returns to blocks no node', async (t) => {
   const nfs = { ...DATA, VolumeOptions: { DriverConfig: { Name: 'local', Options: { type: 'nfs' } } } }
   const cases: Readonly<Record<string, ServiceSpec>> = {
     'no volume': spec([]),
@@ -113,11 +114,11 @@ t.test('a drained node is refused with the cause if its data cannot move', async
   for (const [given, text] of cases) {
     const c = await start(given)
     const { Obstacles = [] } = drainOf(c.store, c.store.get('node', 'n1')!, c.clock.wallMs())
-    t.match(holdsText(Obstacles), text, 'the cause is known before the drain')
+    t.match(blockersText(Obstacles), text, 'the cause is known before the drain')
     await c.setAvailability('n1', 'drain')
     await c.clock.advance(5_000)
     t.equal(verdicts(c), 'refuse go go')
-    t.match(holdsText(holds(c)), text)
+    t.match(blockersText(blockers(c)), text)
   }
 })
 
@@ -129,7 +130,7 @@ t.test('a drain that finds no node for a volume gives the reason of each node', 
     'n2: db cannot run there: scheduling constraints not satisfied (node.hostname!=n2: the node has n2)',
     'n3: db cannot run there: not available for new tasks (its availability is pause)',
   ]
-  t.equal(holds(c)[0]?.State, `${NO_TARGET} (${reasons.join('; ')})`)
+  t.equal(blockers(c)[0]?.State, `${NO_TARGET} (${reasons.join('; ')})`)
 })
 
 t.test('the reasons of many nodes stay short, and the rare ones come first', async (t) => {
@@ -148,32 +149,32 @@ t.test('the reasons of many nodes stay short, and the rare ones come first', asy
     ...['n2', 'n3', 'w10'].map((id) => `${id}: ${excluded} (node.hostname==n1: the node has ${id})`),
     `w11, w12, w13 and 15 more: ${excluded}`,
   ]
-  t.equal(holds(c)[0]?.State, `${NO_TARGET} (${reasons.join('; ')})`)
+  t.equal(blockers(c)[0]?.State, `${NO_TARGET} (${reasons.join('; ')})`)
   for (const id of ids) await setProblem(id, `the disk of ${id} is read-only`)
-  t.match(holds(c)[0]?.State, /; w17: the disk of w17 is read-only; and 14 more nodes\)$/)
+  t.match(blockers(c)[0]?.State, /; w17: the disk of w17 is read-only; and 14 more nodes\)$/)
 })
 
-t.test('a replica that borrows the volume of another one holds its node until its own data is given up', async (t) => {
+t.test('a replica that borrows the volume of another one blocks its node until its own data is given up', async (t) => {
   const c = await start({ ...spec([DATA]), Mode: { Replicated: { Replicas: 3 } } })
   await c.setAvailability('n1', 'drain')
   await c.clock.advance(10_000)
   t.equal(c.running('db').length, 3)
-  t.match(holds(c), [{ Passes: false, Advice: [/says why a node cannot/, /volume rm --force n1\/data/] }])
+  t.match(blockers(c), [{ Passes: false, Advice: [/says why a node cannot/, /volume rm --force n1\/data/] }])
   await c.write([removed(c.store.volumeAt('n1', 'data')!)])
-  t.equal(verdict(holds(c)), 'go')
+  t.equal(verdict(blockers(c)), 'go')
 })
 
 t.test('a failed move ends the wait, unless it failed before the wait began', async (t) => {
   const c = await start()
   await c.setAvailability('n1', 'drain')
-  const before = holds(c)
+  const before = blockers(c)
   const fail = (): Promise<number> => c.write(abandonMove(c.store, [record(c)], MOVE, 'disk full', c.clock.wallMs()))
   await fail()
-  const failed = holds(c)
-  t.match(blockingHolds(failed, before), [{ State: 'the move to node n2 has failed: disk full' }])
-  t.same(blockingHolds(failed, failed), [])
+  const failed = blockers(c)
+  t.match(lastingBlockers(failed, before), [{ State: 'the move to node n2 has failed: disk full' }])
+  t.same(lastingBlockers(failed, failed), [])
   await fail()
-  t.equal(blockingHolds(holds(c), failed).length, 1)
+  t.equal(lastingBlockers(blockers(c), failed).length, 1)
 })
 
 t.test('a lost node is removed only by force, and the refusal names the loss', async (t) => {
@@ -184,14 +185,14 @@ t.test('a lost node is removed only by force, and the refusal names the loss', a
   await t.rejects(remove(c, false), /writes after 2026-01-01T00:00:02Z[\s\S]*volume move --from-copy n1\/data n3/)
   await change(c, { move: { ...MOVE, cause: 'failover', phase: 'installing', copy: copyOn('n2', 1) } })
   await t.rejects(remove(c, false), /its recovery from the copy on node n2 has not ended/)
-  t.equal(verdict(holds(c, 'n2')), 'refuse')
+  t.equal(verdict(blockers(c, 'n2')), 'refuse')
   await change(c, { move: { ...MOVE, phase: 'installing', copy: copyOn('n2', 3) } })
-  t.equal(verdict(holds(c)), 'wait', 'a move that has sent everything ends without its source')
+  t.equal(verdict(blockers(c)), 'wait', 'a move that has sent everything ends without its source')
   await remove(c, true)
   t.equal(c.store.get('node', 'n1'), undefined)
 })
 
-t.test('a copy holds its node only while it is the best one of a lost volume', async (t) => {
+t.test('a copy blocks its node only while it is the best one of a lost volume', async (t) => {
   const c = await start()
   await change(c, { copies: [copyOn('n2', 1), copyOn('n3', 2)] })
   t.equal(verdicts(c), 'refuse go go')
@@ -206,7 +207,7 @@ t.test('a copy holds its node only while it is the best one of a lost volume', a
 
 t.test('a drain waits for tasks to stop, and not for those of a node that is down', async (t) => {
   const c = await start({ TaskTemplate: { ContainerSpec: { Image: 'ok:stop=5000' } } })
-  const drain = (): readonly HoldJson[] => drainOf(c.store, c.store.get('node', 'n1')!, c.clock.wallMs()).Holds
+  const drain = (): readonly BlockerJson[] => drainOf(c.store, c.store.get('node', 'n1')!, c.clock.wallMs()).Holds
   await c.setAvailability('n1', 'drain')
   await c.clock.advance(1_000)
   t.match(drain(), [{ Subject: 'task db.1', State: 'stopping', Passes: true }])
@@ -217,7 +218,7 @@ t.test('a drain waits for tasks to stop, and not for those of a node that is dow
 t.test('a drain fails if a start-first task gets no successor that runs', async (t) => {
   const c = await start({ ...spec([]), UpdateConfig: { Order: 'start-first' } })
   for (const id of ['n2', 'n3']) c.failOn(id)
-  const drain = (): readonly HoldJson[] => drainOf(c.store, c.store.get('node', 'n1')!, c.clock.wallMs()).Holds
+  const drain = (): readonly BlockerJson[] => drainOf(c.store, c.store.get('node', 'n1')!, c.clock.wallMs()).Holds
   await c.setAvailability('n1', 'drain')
   await c.clock.advance(1_000)
   t.equal(verdict(drain()), 'wait')

@@ -26,7 +26,7 @@ import { withMove } from '../../src/manager/volumes/moves/moves.ts'
 import { takeoverOf } from '../../src/manager/volumes/moves/recovery.ts'
 import { nodesInDoubt } from '../../src/manager/volumes/records/history.ts'
 import { volumeReference } from '../../src/manager/volumes/records/volume-texts.ts'
-import { volumeHolds } from '../../src/manager/volumes/removal/retirement.ts'
+import { volumeBlockers } from '../../src/manager/volumes/removal/retirement.ts'
 import { outsideUser, removalObstacle, unlistedObstacle } from '../../src/manager/volumes/removal/stack-data.ts'
 import { surveyNode } from '../../src/manager/volumes/survey/survey.ts'
 import type { SmallCluster } from './support/small-cluster.ts'
@@ -278,7 +278,7 @@ t.test('data that comes back with a machine that has joined again is a divergenc
   for (const id of ['n1', 'n2', 'n3']) await hear(c, id, id === 'n1' ? [{ lineage: OLD }] : [])
   await hear(c, 'n3', [{ lineage: write(firstLineage('data', 'late')) }])
   t.same(record(c, 'n3').rivals, ['n1/data'])
-  t.match(volumeHolds(c.store, 'n3', 0), [{ Passes: false, State: 'it has diverged from other data' }])
+  t.match(volumeBlockers(c.store, 'n3', 0), [{ Passes: false, State: 'it has diverged from other data' }])
 })
 
 t.test('a new replica does not take the data that a machine brings back as a new node', async (t) => {
@@ -413,7 +413,7 @@ t.test('a node that may have newer data than the backup is not removed without f
   await c.takeDown('n3')
   await hear(c, 'n1', [])
   await hear(c, 'n2', [])
-  t.match(volumeHolds(c.store, 'n3', c.clock.wallMs()), [{ Passes: false, State: /has not reported its volumes/ }])
+  t.match(volumeBlockers(c.store, 'n3', c.clock.wallMs()), [{ Passes: false, State: /has not reported its volumes/ }])
 })
 
 t.test("a removed stack's volume that another service has taken over is not the stack's to delete", async (t) => {

@@ -3,7 +3,7 @@
 import t, { type Test } from 'tap'
 import type { Volume } from '../../src/api/objects.ts'
 import { ADMIN, type Rights } from '../../src/api/rbac/rights.ts'
-import { holdsText } from '../../src/api/retirement.ts'
+import { blockersText } from '../../src/api/retirement.ts'
 import type { Labels, MountSpec } from '../../src/api/spec.ts'
 import { STACK_LABEL } from '../../src/api/stack-plan.ts'
 import type { VolumeCopy } from '../../src/api/volumes/record.ts'
@@ -19,7 +19,7 @@ import { scopedView } from '../../src/manager/rbac/scoped-view.ts'
 import { volumeLines } from '../../src/manager/volumes/advice/problems.ts'
 import { remediesFor } from '../../src/manager/volumes/advice/wait-texts.ts'
 import { updated } from '../../src/manager/volumes/claims/binding.ts'
-import { volumeHolds } from '../../src/manager/volumes/removal/retirement.ts'
+import { volumeBlockers } from '../../src/manager/volumes/removal/retirement.ts'
 import { aRepository } from '../support/objects.ts'
 import { RestoreCluster } from './support/restore-cluster.ts'
 import type { SmallCluster } from './support/small-cluster.ts'
@@ -61,7 +61,7 @@ function whyLost(c: SmallCluster, rights: Rights = ADMIN): string {
 }
 
 function drainText(c: SmallCluster): string {
-  return holdsText(drainOf(c.store, c.store.get('node', 'n1')!, c.clock.wallMs()).Holds)
+  return blockersText(drainOf(c.store, c.store.get('node', 'n1')!, c.clock.wallMs()).Holds)
 }
 
 const RESTORED = { id: 'r', snapshotId: 'a'.repeat(64), takenAt: at(10), at: at(40), keptAs: 'x', generation: 1 }
@@ -122,7 +122,7 @@ t.test('the time at which a copy takes over comes with a warning if the backup i
 t.test('the refusal of a removal names the older copy that --force would start', async (t) => {
   const c = await lose(t, { copies: [copy('n2', 58)], backup: backup(at(59)) }, [COPIED])
   t.match(
-    holdsText(volumeHolds(c.store, 'n1', c.clock.wallMs())),
+    blockersText(volumeBlockers(c.store, 'n1', c.clock.wallMs())),
     'db would lose the writes after 2025-12-31T23:58:00Z, because a removal with --force starts the copy of that time on node n2 at once. First restore the newer backup of 2025-12-31T23:59:00Z\n',
   )
   t.equal(commandsIn(drainText(c))[0], RESTORE)
@@ -241,8 +241,8 @@ t.test('a copy that cannot be used yet keeps its place, with what it needs', asy
 t.test('a restore is offered with a reservation while the node only does not answer', async (t) => {
   const c = await lose(t, { backup: backup(at(30)) })
   await c.changeNode('n1', ({ status }) => ({ status: { ...status, state: 'unknown' } }))
-  const holds = volumeHolds(c.store, 'n1', c.clock.wallMs() + 60_000)
-  t.match(holdsText(holds), /backup restore n1\/data` .*, but only once node n1 is down or removed/)
+  const blockers = volumeBlockers(c.store, 'n1', c.clock.wallMs() + 60_000)
+  t.match(blockersText(blockers), /backup restore n1\/data` .*, but only once node n1 is down or removed/)
 })
 
 t.test("the copy of a task's volumes does not come before the newer backup of one of them", async (t) => {

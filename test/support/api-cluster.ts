@@ -9,7 +9,7 @@ import type { LogOptions } from '../../src/api/logs/log-options.ts'
 import type { ManagerAddress } from '../../src/api/manager-address.ts'
 import type { ProbeAnswer, ProbeRequest } from '../../src/api/network-check.ts'
 import type { Task } from '../../src/api/objects.ts'
-import type { HoldJson } from '../../src/api/retirement.ts'
+import type { BlockerJson } from '../../src/api/retirement.ts'
 import type { AttachmentAccess, ClusterAccess } from '../../src/daemon/api/cluster-access.ts'
 import type { ClusterState } from '../../src/daemon/api/node-state.ts'
 import type { InitRequest, JoinRequest, RestoreRequest } from '../../src/daemon/membership-requests.ts'
@@ -55,8 +55,8 @@ export class ApiCluster implements ClusterAccess {
   /** whether services get their specs as soon as a release is stored; nothing evaluates them later */
   appliesReleases = true
   /** the managers' answer, if this node is a worker */
-  ownHolds: () => Promise<readonly HoldJson[]> = async () => []
-  ownProgress: () => Promise<readonly HoldJson[]> = async () => []
+  ownBlockers: () => Promise<readonly BlockerJson[]> = async () => []
+  ownProgress: () => Promise<readonly BlockerJson[]> = async () => []
   ownData: () => Promise<readonly OwnData[]> = async () => []
   nodeStatus: ClusterAccess['nodeStatus'] = () => ({ Tasks: [] })
   rotations = 0

@@ -1,6 +1,12 @@
 // `swarmctl node update --detach=false` waits until a drained node's tasks have left and its volumes have moved, and shows the progress.
 
-import { blockingHolds, type DrainJson, type HoldJson, holdsProgress, holdsText } from '../../api/retirement.ts'
+import {
+  type BlockerJson,
+  blockersProgress,
+  blockersText,
+  type DrainJson,
+  lastingBlockers,
+} from '../../api/retirement.ts'
 import { poll } from '../../lib/async/poll.ts'
 import { NO_PROGRESS_MS, NoProgressTimer, noProgressText } from '../../lib/time/no-progress.ts'
 import type { Context } from '../command.ts'
@@ -20,7 +26,7 @@ export async function warnAboutDatabases(context: Context, nodeId: string, name:
   const drain = await client.json<DrainJson>('GET', `/swarmd/nodes/${nodeId}/drain`).catch(() => undefined)
   const folders = drain?.Obstacles?.filter(({ IsDatabase }) => IsDatabase) ?? []
   if (folders.length > 0)
-    context.stderr.write(`WARNING: a database is down while node ${name} is drained:\n${holdsText(folders)}\n`)
+    context.stderr.write(`WARNING: a database is down while node ${name} is drained:\n${blockersText(folders)}\n`)
   nameFolders(context, drain, name)
 }
 
@@ -48,8 +54,8 @@ export async function followDrain(context: Context, nodeId: string, name: string
       )
     })
   const noProgress = new NoProgressTimer()
-  let first: readonly HoldJson[] | undefined
-  let shown: readonly HoldJson[] = []
+  let first: readonly BlockerJson[] | undefined
+  let shown: readonly BlockerJson[] = []
   const drained = await poll(context.clock, { everyMs: POLL_MS, signal: interrupted }, async () => {
     const drain = await reader.read(read)
     if (!drain) return false
@@ -57,10 +63,10 @@ export async function followDrain(context: Context, nodeId: string, name: string
     if (Availability !== 'drain')
       throw new CliError(`the drain has ended early: node ${name} is set to ${Availability}`)
     first ??= Holds
-    const lasting = blockingHolds(Holds, first)
-    if (lasting.length > 0) throw new CliError(`node ${name} is drained, but not empty:\n${holdsText(lasting)}`)
-    if (noProgress.lastedMs(holdsProgress(Holds), context.clock.nowMs()) >= NO_PROGRESS_MS) {
-      throw new CliError(`node ${name} is drained, but ${noProgressText(NO_PROGRESS_MS)}:\n${holdsText(Holds)}`)
+    const lasting = lastingBlockers(Holds, first)
+    if (lasting.length > 0) throw new CliError(`node ${name} is drained, but not empty:\n${blockersText(lasting)}`)
+    if (noProgress.lastedMs(blockersProgress(Holds), context.clock.nowMs()) >= NO_PROGRESS_MS) {
+      throw new CliError(`node ${name} is drained, but ${noProgressText(NO_PROGRESS_MS)}:\n${blockersText(Holds)}`)
     }
     const staying = new Set(Holds.map(({ Subject }) => Subject))
     for (const { Subject } of shown) if (!staying.has(Subject)) display.update({ id: Subject, action: 'has left' })

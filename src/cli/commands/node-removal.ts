@@ -23,7 +23,7 @@ export async function removeNode(context: Context, { reference, name, isForced }
         method: 'DELETE',
         path,
         headers,
-        holdsPath: `/swarmd${path}/drain`,
+        blockersPath: `/swarmd${path}/drain`,
         node: `node ${name}`,
       })
   const { Notes = [] } = JSON.parse(answer.trim() || '{}') as Partial<NodeRemovalJson>

@@ -1,7 +1,7 @@
 // The daemon delays its answer to `swarm leave` and `node rm` while volumes move. Meanwhile these commands print what they wait for, and
 // cancel the request if there is no progress.
 
-import { type HoldJson, holdsProgress, holdsText } from '../../api/retirement.ts'
+import { type BlockerJson, blockersProgress, blockersText } from '../../api/retirement.ts'
 import { sleep } from '../../lib/time/clock.ts'
 import { NO_PROGRESS_MS, NoProgressTimer, noProgressText } from '../../lib/time/no-progress.ts'
 import type { Context } from '../command.ts'
@@ -15,7 +15,7 @@ export interface Retirement {
   readonly path: string
   readonly headers?: Readonly<Record<string, string>>
   /** the API path that returns the volumes and tasks that still need the node */
-  readonly holdsPath: string
+  readonly blockersPath: string
   /** how messages name the node, such as `this node` or `node n2` */
   readonly node: string
 }
@@ -34,7 +34,7 @@ export async function retire(context: Context, retirement: Retirement): Promise<
         signal: over.signal,
         lasts: 'long',
       }),
-      showHolds(context, client, retirement, over.signal),
+      showBlockers(context, client, retirement, over.signal),
     ])
     return answer ?? ''
   } finally {
@@ -42,10 +42,10 @@ export async function retire(context: Context, retirement: Retirement): Promise<
   }
 }
 
-async function showHolds(
+async function showBlockers(
   { clock, stderr }: Context,
   client: ApiClient,
-  { holdsPath, node }: Retirement,
+  { blockersPath, node }: Retirement,
   over: AbortSignal,
 ): Promise<void> {
   const noProgress = new NoProgressTimer()
@@ -53,7 +53,7 @@ async function showHolds(
   for (await sleep(clock, POLL_MS, over); !over.aborted; await sleep(clock, POLL_MS, over)) {
     // Errors are ignored: an older daemon lacks this route, and any other lasting error also fails the main request.
     const answer = await client
-      .json<{ readonly Holds: readonly HoldJson[] }>('GET', holdsPath, { signal: over })
+      .json<{ readonly Holds: readonly BlockerJson[] }>('GET', blockersPath, { signal: over })
       .catch(() => undefined)
     if (!answer) continue
     const { Holds } = answer
@@ -61,8 +61,8 @@ async function showHolds(
       if (shown.get(Subject) !== State) stderr.write(`Waiting for ${Subject}: ${State}\n`)
       shown.set(Subject, State)
     }
-    if (noProgress.lastedMs(holdsProgress(Holds), clock.nowMs()) >= NO_PROGRESS_MS) {
-      const why = Holds.length > 0 ? `:\n${holdsText(Holds)}` : ''
+    if (noProgress.lastedMs(blockersProgress(Holds), clock.nowMs()) >= NO_PROGRESS_MS) {
+      const why = Holds.length > 0 ? `:\n${blockersText(Holds)}` : ''
       throw new CliError(`${node} has not left the swarm: ${noProgressText(NO_PROGRESS_MS)}${why}`)
     }
   }

@@ -14,7 +14,7 @@ import type { ProbeAnswer, ProbeRequest } from '../../api/network-check.ts'
 import type { Task } from '../../api/objects.ts'
 import type { NodeStatusJson } from '../../api/observe/own-restarts.ts'
 import type { UsageQuery } from '../../api/observe/usage-report.ts'
-import type { HoldJson } from '../../api/retirement.ts'
+import type { BlockerJson } from '../../api/retirement.ts'
 import type { ExternalSigner } from '../../manager/ca/external-ca.ts'
 import type { VolumeLoops } from '../../manager/control/volumes/volume-maintenance.ts'
 import type { StoreView } from '../../manager/store/types.ts'
@@ -91,12 +91,12 @@ export interface MembershipAccess {
 export interface RetirementAccess {
   leave(force: boolean): Promise<void>
   /**
-   * Asks the managers for this node's "holds": its volumes that services still need.
+   * Asks the managers for this node's blockers: its volumes that services still need.
    * @throws {CodedError} NO_MANAGER (retryable), NOT_IN_SWARM
    */
-  ownHolds(): Promise<readonly HoldJson[]>
-  /** Like `ownHolds`, but asks the leader, which also reports the progress of volume moves. */
-  ownProgress(): Promise<readonly HoldJson[]>
+  ownBlockers(): Promise<readonly BlockerJson[]>
+  /** Like `ownBlockers`, but asks the leader, which also reports the progress of volume moves. */
+  ownProgress(): Promise<readonly BlockerJson[]>
   /**
    * The volumes and bind mounts on this node that services may still need, as estimated from the node's own tasks without a manager.
    * @throws {CodedError} NOT_IN_SWARM

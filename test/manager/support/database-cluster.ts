@@ -1,12 +1,12 @@
 // Three nodes with a database whose data is in a bind mount. The test reports what each node has in that folder.
 
 import { EMPTY_FOLDER } from '../../../src/api/bind-sources.ts'
-import { holdsText } from '../../../src/api/retirement.ts'
+import { blockersText } from '../../../src/api/retirement.ts'
 import type { ContainerSpec, Labels, MountSpec, ServiceSpec } from '../../../src/api/spec.ts'
 import { STACK_LABEL } from '../../../src/api/stack-plan.ts'
 import type { ControlContext } from '../../../src/manager/control/context.ts'
 import { createNetwork } from '../../../src/manager/control/networks/networks.ts'
-import { volumeHolds } from '../../../src/manager/volumes/removal/retirement.ts'
+import { volumeBlockers } from '../../../src/manager/volumes/removal/retirement.ts'
 import { SmallCluster } from './small-cluster.ts'
 import { places, random } from './volume-cluster.ts'
 
@@ -101,6 +101,6 @@ export function constrain(c: SmallCluster, ...Constraints: readonly string[]): P
 }
 
 /** What a drain, `swarm leave` and `node rm` say about the node. */
-export function holds(c: SmallCluster, nodeId = 'n1'): string {
-  return holdsText(volumeHolds(c.store, nodeId, c.clock.wallMs()))
+export function blockers(c: SmallCluster, nodeId = 'n1'): string {
+  return blockersText(volumeBlockers(c.store, nodeId, c.clock.wallMs()))
 }

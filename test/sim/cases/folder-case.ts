@@ -9,7 +9,7 @@ import { errorMessage } from '../../../src/lib/errors.ts'
 import { silentLog } from '../../../src/lib/log.ts'
 import { removeNode } from '../../../src/manager/control/cluster/nodes.ts'
 import { createService, removeService } from '../../../src/manager/control/services/services.ts'
-import { volumeHolds } from '../../../src/manager/volumes/removal/retirement.ts'
+import { volumeBlockers } from '../../../src/manager/volumes/removal/retirement.ts'
 import { VirtualClock } from '../world/virtual-clock.ts'
 import { wrapped } from './case.ts'
 import { CaseCluster } from './case-cluster.ts'
@@ -266,7 +266,7 @@ class FolderRun {
 
   /** The guide's steps, which end at the first refusal. */
   async #retire(node: CaseNode): Promise<void> {
-    const isHeld = (): boolean => volumeHolds(this.#cluster.store, node.name, this.#clock.wallMs()).length > 0
+    const isHeld = (): boolean => volumeBlockers(this.#cluster.store, node.name, this.#clock.wallMs()).length > 0
     await this.#set(node, 'drain')
     if (isHeld()) return this.#checkHold(node)
     if (node.isOn) node.powerOff()

@@ -20,7 +20,7 @@ import { find } from '../../../src/manager/store/lookup.ts'
 import { proposeCurrent } from '../../../src/manager/store/propose-current.ts'
 import { updateTo } from '../../../src/manager/store/types.ts'
 import { replicas } from '../../../src/manager/tasks/service-settings.ts'
-import { volumeHolds } from '../../../src/manager/volumes/removal/retirement.ts'
+import { volumeBlockers } from '../../../src/manager/volumes/removal/retirement.ts'
 import type { SimMachine } from '../cluster/cluster-machine.ts'
 import type { SimulatedCluster } from '../cluster/simulated-cluster.ts'
 import type { Operation, OperatorContext } from '../users/cluster-operator.ts'
@@ -187,20 +187,20 @@ export class DataCommands {
     )
   }
 
-  /** Follows daemon/api/cluster/swarm/retirement-routes.ts: without force, it waits while all holds pass by themselves. */
+  /** Follows daemon/api/cluster/swarm/retirement-routes.ts: without force, it waits while all blockers pass by themselves. */
   leave(machine: SimMachine, isForced: boolean): Operation {
     const nodeId = machine.files?.nodeId ?? ''
     return this.command(`swarm leave${isForced ? ' --force' : ''}`, machine.host, async ({ view, clock }) => {
       for (let waitedMs = 0; !isForced && view.get('node', nodeId); waitedMs += LEAVE_POLL_MS) {
         if (this.#cluster.leader()?.manager?.store !== view) throw new CodedError('NO_MANAGER', 'no manager answers')
         const { done } = this.checker.retiring(nodeId)
-        const holds = volumeHolds(view, nodeId, clock.wallMs())
-        if (holds.length === 0) {
+        const blockers = volumeBlockers(view, nodeId, clock.wallMs())
+        if (blockers.length === 0) {
           done?.()
           break
         }
-        if (waitedMs > LEAVE_WAITS_MS || holds.some(({ Passes }) => !Passes))
-          throw new CodedError('CONFLICT', `data would stay behind: ${holds[0]?.State}`)
+        if (waitedMs > LEAVE_WAITS_MS || blockers.some(({ Passes }) => !Passes))
+          throw new CodedError('CONFLICT', `data would stay behind: ${blockers[0]?.State}`)
         await sleep(clock, LEAVE_POLL_MS)
       }
       if (machine.files?.nodeId === nodeId) await this.#occupy(machine, () => machine.leave())

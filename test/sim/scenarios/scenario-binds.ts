@@ -5,7 +5,7 @@ import type { MountSpec, ServiceSpec } from '../../../src/api/spec.ts'
 import { atOnce } from '../../../src/lib/async/slices.ts'
 import { findProblems } from '../../../src/manager/problems/find-problems.ts'
 import { isReadyAndActive } from '../../../src/manager/tasks/slots.ts'
-import { volumeHolds } from '../../../src/manager/volumes/removal/retirement.ts'
+import { volumeBlockers } from '../../../src/manager/volumes/removal/retirement.ts'
 import { COMMON_PATH, PICKY_HOST, PICKY_PATH } from '../cluster/cluster-programs.ts'
 import { ClusterViolation } from '../world/cluster-violation.ts'
 import { type Stage, TIMEOUT_MS } from './scenario-stage.ts'
@@ -50,7 +50,7 @@ export const BIND_SCENARIOS = {
         if (stray) throw new ClusterViolation(ON_ITS_DATA, `pg answers on ${stray.machine.host}`)
       }
       const isHeld = (): boolean =>
-        volumeHolds(stage.view, task.nodeId, cluster.clock.wallMs()).some(({ IsDatabase }) => IsDatabase)
+        volumeBlockers(stage.view, task.nodeId, cluster.clock.wallMs()).some(({ IsDatabase }) => IsDatabase)
       await stage.expect(ON_ITS_DATA, 'the folder keeps its node from leaving', 0, isHeld)
     }
     const isHome = (): boolean => client.answering('pg')[0]?.machine === machine

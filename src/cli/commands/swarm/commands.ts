@@ -415,7 +415,7 @@ export const swarmCommands: readonly Command[] = [
       const client = await context.client()
       const path = '/swarm/leave'
       if (flags.on('force')) await client.text('POST', path, { query: { force: '1' } })
-      else await retire(context, { method: 'POST', path, holdsPath: '/swarmd/retirement', node: 'this node' })
+      else await retire(context, { method: 'POST', path, blockersPath: '/swarmd/retirement', node: 'this node' })
       context.stdout.write('Node left the swarm.\n')
     },
   },

@@ -1,7 +1,7 @@
 // Says what a drain still waits for: the tasks that have not left the node, and the volumes that have not moved. Pure.
 
 import type { Node, Task } from '../../../api/objects.ts'
-import type { DrainJson, HoldJson } from '../../../api/retirement.ts'
+import type { BlockerJson, DrainJson } from '../../../api/retirement.ts'
 import type { StoreView } from '../../store/types.ts'
 import { databaseFolder, unneededFolders } from '../../tasks/database-folder.ts'
 import { lacksDatabase } from '../../tasks/former-folders.ts'
@@ -11,7 +11,7 @@ import { isDown, isLive, mayRun, newest } from '../../tasks/slots.ts'
 import { stopAtMs } from '../../tasks/stop-time.ts'
 import { moveHolders } from '../../volumes/moves/move-holders.ts'
 import { toSecond } from '../../volumes/records/volume-texts.ts'
-import { drainObstacles, volumeHolds } from '../../volumes/removal/retirement.ts'
+import { drainObstacles, volumeBlockers } from '../../volumes/removal/retirement.ts'
 
 const MAX_FAILED_SUCCESSORS = 3
 const USUAL_STOP_MS = 5_000
@@ -24,7 +24,7 @@ export function drainOf(view: StoreView, node: Node, nowMs: number): DrainJson {
     .filter((task) => task.serviceId !== '' && mayRun(task) && (isLive(task) || !isDown(node)))
   return {
     Availability: node.spec.Availability ?? 'active',
-    Holds: [...volumeHolds(view, node.id, nowMs), ...staying.map((task) => taskHold(view, task, nowMs))],
+    Holds: [...volumeBlockers(view, node.id, nowMs), ...staying.map((task) => taskBlocker(view, task, nowMs))],
     Obstacles: drainObstacles(view, node, nowMs),
     Folders: unneededFolders(view, node.id)
       .filter(({ spec }) => !lacksDatabase(node, { directory: spec.Name, mayBeSmall: false }))
@@ -44,17 +44,17 @@ function stoppingText(view: StoreView, task: Task, nowMs: number): string {
   return `stopping${Until ? ` (until ${toSecond(Until)} at the latest)` : ''}${names.length > 0 ? `; the move of ${names.join(', ')} waits for it` : ''}`
 }
 
-function taskHold(view: StoreView, task: Task, nowMs: number): HoldJson {
+function taskBlocker(view: StoreView, task: Task, nowMs: number): BlockerJson {
   const { id, serviceId, serviceName, slot, nodeId } = task
   const isServer = databaseFolder(view, task) !== undefined
-  const hold = { ID: id, Subject: `task ${serviceName}.${slot || nodeId}`, ...(isServer && { IsDatabase: true }) }
-  if (!isLive(task)) return { ...hold, Passes: true, State: stoppingText(view, task, nowMs) }
+  const blocker = { ID: id, Subject: `task ${serviceName}.${slot || nodeId}`, ...(isServer && { IsDatabase: true }) }
+  if (!isLive(task)) return { ...blocker, Passes: true, State: stoppingText(view, task, nowMs) }
   // A task runs until its successor is prepared and it is this task's turn to stop. With start-first, it runs until its successor runs.
   const others = slot === 0 ? [] : view.tasksOfSlot(serviceId, slot).filter((other) => other.nodeId !== nodeId)
   const successor = newest(others.filter(isLive))
   const service = view.get('service', serviceId)
   const text = service && leavingText(service, task)
-  const waiting = { ...hold, Passes: true, State: text ? `it ${text.state}. ${text.advice}` : task.status.state }
+  const waiting = { ...blocker, Passes: true, State: text ? `it ${text.state}. ${text.advice}` : task.status.state }
   if (!successor) return waiting
   const Advice = [`\`swarmctl why ${serviceName}\` explains the service's tasks`, ...(text ? [text.advice] : [])]
   const { status, failures = 0 } = successor
@@ -63,5 +63,5 @@ function taskHold(view: StoreView, task: Task, nowMs: number): HoldJson {
   }
   if (failures - (task.failures ?? 0) < MAX_FAILED_SUCCESSORS) return waiting
   const error = newest(others.filter((other) => other.status.error !== ''))?.status.error ?? 'they end at once'
-  return { ...hold, Passes: false, State: `it runs on, because its successors fail: ${error}`, Advice }
+  return { ...blocker, Passes: false, State: `it runs on, because its successors fail: ${error}`, Advice }
 }

@@ -1,7 +1,7 @@
 // Changes, removes and lists nodes. Checks that a demotion leaves a quorum of managers.
 
 import type { Node } from '../../../api/objects.ts'
-import { type HoldJson, retirementRefusal } from '../../../api/retirement.ts'
+import { type BlockerJson, retirementRefusal } from '../../../api/retirement.ts'
 import type { NodeSpec } from '../../../api/spec.ts'
 import { managerRefusal, refusal } from '../../../api/validation/refusal.ts'
 import { validateLabelSize } from '../../../api/validation/sizes.ts'
@@ -14,7 +14,7 @@ import { type Change, MAX_CHANGES_PER_ENTRY, type StoreView, updateTo } from '..
 import { folderMark, movedTo, serversOf, unneededFolders } from '../../tasks/database-folder.ts'
 import { hasEnded } from '../../tasks/slots.ts'
 import { nodeName } from '../../volumes/records/volume-texts.ts'
-import { volumeHolds } from '../../volumes/removal/retirement.ts'
+import { volumeBlockers } from '../../volumes/removal/retirement.ts'
 import { type ControlContext, proposeRemoval } from '../context.ts'
 import { beginsWithOne, type Filters, hasLabels } from '../filters.ts'
 
@@ -116,8 +116,8 @@ function retirements(view: StoreView, nodeId: string): readonly Change[] {
 function requireRemovable({ view, clock }: ControlContext, node: Node, force: boolean): Node {
   const refused = removalRefusal(node, force)
   if (refused) throw refused
-  const holds = force ? [] : volumeHolds(view, node.id, clock.wallMs())
-  if (holds.length > 0) throw dataRefusal(view, node.id, holds)
+  const blockers = force ? [] : volumeBlockers(view, node.id, clock.wallMs())
+  if (blockers.length > 0) throw dataRefusal(view, node.id, blockers)
   return node
 }
 
@@ -133,8 +133,8 @@ export function removalRefusal(node: Node, force: boolean): CodedError | undefin
   return managerRefusal('FAILED_PRECONDITION', `node ${node.id} is not down and can't be removed`)
 }
 
-export function dataRefusal(view: StoreView, nodeId: string, holds: readonly HoldJson[]): CodedError {
-  return managerRefusal('FAILED_PRECONDITION', retirementRefusal(`node ${nodeName(view, nodeId)}`, holds))
+export function dataRefusal(view: StoreView, nodeId: string, blockers: readonly BlockerJson[]): CodedError {
+  return managerRefusal('FAILED_PRECONDITION', retirementRefusal(`node ${nodeName(view, nodeId)}`, blockers))
 }
 
 function orphanings(context: ControlContext, view: StoreView, nodeId: string): readonly Change[] {

@@ -1,7 +1,7 @@
 // Decides whether a node can leave the cluster without taking away data that a service's slot still needs. Pure.
 
 import type { Node, Volume } from '../../../api/objects.ts'
-import type { HoldJson } from '../../../api/retirement.ts'
+import type { BlockerJson } from '../../../api/retirement.ts'
 import { isFolder } from '../../../api/stored-folders.ts'
 import type { VolumeCopy, VolumeMove } from '../../../api/volumes/record.ts'
 import { parseTime } from '../../../lib/time/clock.ts'
@@ -40,30 +40,30 @@ const PHASES: Readonly<Record<VolumeMove['phase'], string>> = {
   installing: 'switching over',
 }
 
-type Finding = Omit<HoldJson, 'ID' | 'Subject'>
+type Finding = Omit<BlockerJson, 'ID' | 'Subject'>
 
 /**
- * Lists the reasons ("holds") why the node cannot leave yet, one for each group of volumes. `swarm leave` and `node rm` wait if all holds
- * will end by themselves (`Passes`), and refuse otherwise. The id of a hold is that of its group's first volume.
+ * Lists the reasons (blockers) why the node cannot leave yet, one for each group of volumes. `swarm leave` and `node rm` wait if all blockers
+ * will end by themselves (`Passes`), and refuse otherwise. The id of a blocker is that of its group's first volume.
  */
-export function volumeHolds(view: StoreView, nodeId: string, nowMs: number): readonly HoldJson[] {
+export function volumeBlockers(view: StoreView, nodeId: string, nowMs: number): readonly BlockerJson[] {
   const node = view.get('node', nodeId)
-  return node ? holdsOf(view, node, nowMs) : []
+  return node ? blockersOf(view, node, nowMs) : []
 }
 
-/** The holds that a drain of the node would not end. */
-export function drainObstacles(view: StoreView, node: Node, nowMs: number): readonly HoldJson[] {
+/** The blockers that a drain of the node would not end. */
+export function drainObstacles(view: StoreView, node: Node, nowMs: number): readonly BlockerJson[] {
   const drained: Node = { ...node, spec: { ...node.spec, Availability: 'drain' } }
-  return holdsOf(view, drained, nowMs).filter(({ Passes }) => !Passes)
+  return blockersOf(view, drained, nowMs).filter(({ Passes }) => !Passes)
 }
 
-function holdsOf(view: StoreView, node: Node, nowMs: number): readonly HoldJson[] {
+function blockersOf(view: StoreView, node: Node, nowMs: number): readonly BlockerJson[] {
   const nodeId = node.id
   const concerns = (volume: Volume): boolean =>
     [volume, ...volume.copies, ...volume.leftBehind].some((place) => place.nodeId === nodeId) ||
     (volume.move ?? volume.restore)?.toNodeId === nodeId
   const seen = new Set<Volume>()
-  const holds: HoldJson[] = []
+  const blockers: BlockerJson[] = []
   for (const volume of view.list('volume').filter(concerns)) {
     if (seen.has(volume)) continue
     const group = groupOf(view, volume)
@@ -73,16 +73,16 @@ function holdsOf(view: StoreView, node: Node, nowMs: number): readonly HoldJson[
       (volume.nodeId === nodeId
         ? (asHolder(view, group, node, nowMs) ?? asDatabaseHolder(view, volume, node))
         : (asTarget(view, group, node) ?? asCopyHolder(view, group, node, nowMs) ?? asFormerHolder(view, group, node)))
-    if (finding) holds.push({ ID: group[0].id, Subject: subjectOf(group), ...finding })
+    if (finding) blockers.push({ ID: group[0].id, Subject: subjectOf(group), ...finding })
   }
-  return holds.length > 0 ? holds : asUnheard(view, node)
+  return blockers.length > 0 ? blockers : asUnheard(view, node)
 }
 
 /**
  * The reason why a node cannot leave if it has not reported since a restore: the records do not show what data the node has received since
  * the backup.
  */
-function asUnheard(view: StoreView, node: Node): readonly HoldJson[] {
+function asUnheard(view: StoreView, node: Node): readonly BlockerJson[] {
   if (!isUnheard(view, node.id)) return []
   const volume = view.list('volume').find((one) => isUsed(view, [one]) && nodesInDoubt(view, one).includes(node.id))
   if (!volume) return []
@@ -177,7 +177,7 @@ function asTarget(view: StoreView, group: VolumeGroup, node: Node): Finding | un
   const { move } = first
   if (move?.toNodeId !== node.id) return undefined
   if (isFromCopy(move)) return recovering(view, group, move, lossOf(view, group, node.id))
-  // A move to a node that is down is abandoned, and a volume that arrives on a drained node moves on. So this hold ends by itself.
+  // A move to a node that is down is abandoned, and a volume that arrives on a drained node moves on. So this blocker ends by itself.
   if (isDown(node) || node.spec.Availability === 'drain') return { Passes: true, State: moveText(view, move) }
   const Advice = [`\`swarmctl volume move --stop ${volumeReference(view, first)}\` ends the move`]
   return { Passes: false, State: moveText(view, move), Loss: 'the move fails', Advice }

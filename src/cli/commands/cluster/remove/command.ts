@@ -184,7 +184,7 @@ async function leave(target: Target): Promise<void> {
   await retire(withClient(context, host), {
     method: 'POST',
     path,
-    holdsPath: '/swarmd/retirement',
+    blockersPath: '/swarmd/retirement',
     node: `node ${nodeName(node)}`,
   })
 }

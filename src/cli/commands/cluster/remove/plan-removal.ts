@@ -1,7 +1,7 @@
 // Decides how `cluster remove` takes a node out. The steps follow from the node's state, so a second run continues the first. Pure.
 
 import type { NodeJson } from '../../../../api/docker-json.ts'
-import { type HoldJson, holdsText } from '../../../../api/retirement.ts'
+import { type BlockerJson, blockersText } from '../../../../api/retirement.ts'
 import { SSH_LABEL } from '../../../../api/settings/written.ts'
 import type { VolumeJson } from '../../../../api/volumes/json.ts'
 import { someOf } from '../../../../lib/text/some-of.ts'
@@ -18,7 +18,7 @@ export interface Removal {
   readonly node: NodeJson
   readonly nodes: readonly NodeJson[]
   /** the volumes that a drain would leave on the node */
-  readonly obstacles: readonly HoldJson[]
+  readonly obstacles: readonly BlockerJson[]
   /** the cluster's volumes */
   readonly volumes?: readonly Volume[] | undefined
   /** why no ssh login leads to the node; undefined if one does */
@@ -51,7 +51,7 @@ export function planRemoval({ node, nodes, obstacles, volumes = [], sshFailure, 
     const force = isDown ? '\nWith --force, the node is removed without this data.' : ''
     return {
       kind: 'refusal',
-      message: `node ${name} has data that would stay behind:\n${holdsText(obstacles)}${force}`,
+      message: `node ${name} has data that would stay behind:\n${blockersText(obstacles)}${force}`,
     }
   }
   const losses = obstacles.map(
@@ -87,7 +87,7 @@ function stayingVolumesWarning(
   node: NodeJson,
   reference: string,
   volumes: readonly Volume[],
-  obstacles: readonly HoldJson[],
+  obstacles: readonly BlockerJson[],
 ): readonly string[] {
   const stays = ({ ID, State, Copies }: Volume): boolean =>
     State === 'unused' || (State === 'unreachable' && Copies.length === 0 && !obstacles.some((one) => one.ID === ID))

@@ -1,7 +1,7 @@
 // Makes `swarm leave` and `node rm` wait for volumes that are being moved. The wait runs on the node that has the client's connection, so
 // it survives a change of the leader and the time limit of forwarded requests, and it ends when the client disconnects.
 
-import { blockingHolds, type HoldJson } from '../../../../api/retirement.ts'
+import { type BlockerJson, lastingBlockers } from '../../../../api/retirement.ts'
 import { unlessAborted } from '../../../../lib/async/scope.ts'
 import { CodedError } from '../../../../lib/errors.ts'
 import { type Clock, sleep } from '../../../../lib/time/clock.ts'
@@ -11,26 +11,26 @@ const POLL_MS = 250
 const TIMEOUT_MS = 60_000
 
 /**
- * Waits as long as all holds (volumes and tasks that still need the node) will end by themselves.
- * @param first the current holds
- * @param look reads the holds again; its retryable errors are tolerated for TIMEOUT_MS
- * @returns the holds that will not end; empty if the node can leave
+ * Waits as long as all blockers (volumes and tasks that still need the node) will end by themselves.
+ * @param first the current blockers
+ * @param look reads the blockers again; its retryable errors are tolerated for TIMEOUT_MS
+ * @returns the blockers that will not end; empty if the node can leave
  * @throws {CodedError} CONNECTION_ABORTED if the client has disconnected, so that the node does not leave later; the errors of `look`
  */
 export async function awaitRetirement(
-  first: readonly HoldJson[],
-  look: () => Promise<readonly HoldJson[]>,
+  first: readonly BlockerJson[],
+  look: () => Promise<readonly BlockerJson[]>,
   clock: Clock,
   signal: AbortSignal,
-): Promise<readonly HoldJson[]> {
-  let holds = first
+): Promise<readonly BlockerJson[]> {
+  let blockers = first
   let silentSinceMs: number | undefined
   while (!signal.aborted) {
-    const lasting = blockingHolds(holds, first)
-    if (holds.length === 0 || lasting.length > 0) return lasting
+    const lasting = lastingBlockers(blockers, first)
+    if (blockers.length === 0 || lasting.length > 0) return lasting
     await sleep(clock, POLL_MS, signal)
     try {
-      holds = (await unlessAborted(look(), signal)) ?? holds
+      blockers = (await unlessAborted(look(), signal)) ?? blockers
       silentSinceMs = undefined
     } catch (error) {
       silentSinceMs ??= clock.nowMs()

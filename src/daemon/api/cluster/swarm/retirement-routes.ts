@@ -2,8 +2,8 @@
 // wait for volumes that are being moved, and refuse if data would stay behind.
 
 import {
-  type HoldJson,
-  holdsText,
+  type BlockerJson,
+  blockersText,
   NOTES_HEADER,
   type NodeRemovalJson,
   retirementRefusal,
@@ -15,7 +15,7 @@ import { drainOf } from '../../../../manager/control/cluster/drain.ts'
 import { dataRefusal, removalRefusal, removeNode } from '../../../../manager/control/cluster/nodes.ts'
 import { find, findOptional } from '../../../../manager/store/lookup.ts'
 import { removalNotes } from '../../../../manager/volumes/advice/removal-notes.ts'
-import { volumeHolds } from '../../../../manager/volumes/removal/retirement.ts'
+import { volumeBlockers } from '../../../../manager/volumes/removal/retirement.ts'
 import type { RetirementAccess, VolumeAccess } from '../../cluster-access.ts'
 import { type Call, flagParameter, sendEmpty, sendJson } from '../../http/call.ts'
 import { leaderRoute, nodeRoute, type Route } from '../../http/router.ts'
@@ -39,7 +39,7 @@ export function retirementRoutes(server: Server): readonly Route[] {
       async (call, { view }) => {
         const drain = drainOf(view, find(view, 'node', call.id), server.clock.wallMs())
         const { keeper } = server.cluster.volumeLoops()
-        const Holds = drain.Holds.map((hold) => ({ ...hold, Transfer: keeper.transferOf(hold.ID) }))
+        const Holds = drain.Holds.map((blocker) => ({ ...blocker, Transfer: keeper.transferOf(blocker.ID) }))
         sendJson(call, 200, { ...drain, Holds })
       },
     ),
@@ -50,7 +50,7 @@ export function retirementRoutes(server: Server): readonly Route[] {
         action: 'administer',
         object: 'machine',
         purpose: 'Lists the data that keeps this worker from leaving the cluster.',
-        answer: '{ Holds } with HoldJson[]',
+        answer: '{ Holds } with BlockerJson[]',
       },
       async (call) => {
         const { cluster } = server
@@ -103,37 +103,37 @@ function managerLeaveRefusal(state: ManagerState, nowMs: number): CodedError {
   const { view, nodeId } = state
   const refusal = leaveRefusal(view, nodeId, observationOf(state))
   const isLast = !view.list('node').some(({ id, manager }) => manager && id !== nodeId)
-  const holds = isLast ? [] : volumeHolds(view, nodeId, nowMs)
-  if (holds.length === 0) return refusal
+  const blockers = isLast ? [] : volumeBlockers(view, nodeId, nowMs)
+  if (blockers.length === 0) return refusal
   const demote = `After \`swarmctl node demote ${nodeId}\`, \`swarm leave\` needs no \`--force\` and waits for moves.`
-  const data = `With \`--force\`, data would stay behind on this node:\n${holdsText(holds)}\n${demote}`
+  const data = `With \`--force\`, data would stay behind on this node:\n${blockersText(blockers)}\n${demote}`
   return new CodedError(refusal.code, `${refusal.message}\n${data}`)
 }
 
 async function awaitOwnVolumes(server: Server, call: Call, nodeId: string): Promise<void> {
   const { cluster, clock } = server
-  let known: readonly HoldJson[] | undefined
-  const look = async (): Promise<readonly HoldJson[]> => {
+  let known: readonly BlockerJson[] | undefined
+  const look = async (): Promise<readonly BlockerJson[]> => {
     const state = call.state()
     if (state.kind === 'error') return []
     // In the meantime, another request may have made this machine leave the cluster, and even join again under a new node id.
     if (!('nodeId' in state) || state.nodeId !== nodeId) throw notInSwarm()
-    known = await cluster.ownHolds()
+    known = await cluster.ownBlockers()
     return known
   }
-  let lasting: readonly HoldJson[]
+  let lasting: readonly BlockerJson[]
   try {
     lasting = await awaitRetirement(await look(), look, clock, call.signal)
   } catch (error) {
     if (errorCode(error) !== 'NO_MANAGER') throw error
     const Advice = ['Drain the node, and try again when `swarmctl volume ls` on a manager shows the data elsewhere']
     const suspects = known ?? (await suspectedData(server))
-    lasting = suspects.map((hold) => ({ ...hold, Passes: false, State: errorMessage(error), Advice }))
+    lasting = suspects.map((blocker) => ({ ...blocker, Passes: false, State: errorMessage(error), Advice }))
   }
   if (lasting.length > 0) throw new CodedError('CONFLICT', retirementRefusal('This node', lasting))
 }
 
-async function suspectedData({ cluster }: Server): Promise<readonly Pick<HoldJson, 'ID' | 'Subject' | 'Loss'>[]> {
+async function suspectedData({ cluster }: Server): Promise<readonly Pick<BlockerJson, 'ID' | 'Subject' | 'Loss'>[]> {
   return (await cluster.ownData()).map(({ name, serviceName }) => ({
     ID: name,
     Subject: `${isFolder(name) ? 'directory' : 'volume'} ${name}`,
@@ -161,11 +161,11 @@ async function awaitNodesVolumes({ cluster, clock }: Server, call: Call): Promis
   const { view } = requireManager(call.state())
   const node = findOptional(view, 'node', call.id)
   if (!node) return
-  const read = (): readonly HoldJson[] => {
+  const read = (): readonly BlockerJson[] => {
     const current = view.get('node', node.id)
-    return !current || removalRefusal(current, false) ? [] : volumeHolds(view, node.id, clock.wallMs())
+    return !current || removalRefusal(current, false) ? [] : volumeBlockers(view, node.id, clock.wallMs())
   }
-  const look = async (): Promise<readonly HoldJson[]> => {
+  const look = async (): Promise<readonly BlockerJson[]> => {
     await cluster.readIndex().catch(() => {
       requireManager(call.state())
       throw noLeader()
