@@ -327,7 +327,7 @@ export class Agent {
     if (!this.#tasks) return Promise.resolve()
     // The machine's shutdown stops the containers. If the worker recorded those exits, the tasks would have ended, and the node would not
     // resume them after the boot. So it stops recording here, even if it has had no session since its start.
-    if (this.#sealed.isOn) this.#tasks.hold()
+    if (this.#sealed.isOn) this.#tasks.halt()
     const { current } = this.#sessions
     return this.#stop.depart({ taskManager: this.#tasks, tasks: this.tasks(), managers: this.managers, current })
   }

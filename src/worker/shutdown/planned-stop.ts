@@ -25,7 +25,7 @@ export interface PlannedStopOptions {
 }
 
 export interface DepartingWorker {
-  readonly taskManager: Pick<TaskManager, 'hold' | 'container'>
+  readonly taskManager: Pick<TaskManager, 'halt' | 'container'>
   readonly tasks: readonly Task[]
   readonly managers: readonly ManagerAddress[]
   readonly current: ManagerSession | undefined
@@ -60,7 +60,7 @@ export class PlannedStop {
     const welcome = this.#welcome
     if (!welcome) return
     this.#isDeparting = true
-    taskManager.hold()
+    taskManager.halt()
     const others = managers.filter((one) => one.nodeId !== nodeId)
     const first = current ? [current.via ?? current.manager] : []
     const witnessed = witness?.begin({

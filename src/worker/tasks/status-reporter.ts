@@ -18,7 +18,7 @@ export interface StatusReporterOptions {
   readonly onStatus: (task: Task, status: TaskStatus, unhealthy: boolean) => void
   readonly resolve: (task: Task) => ResolvedTask | undefined
   /** true once the worker is about to stop */
-  readonly isHeld: () => boolean
+  readonly isHalted: () => boolean
   readonly clock: Clock
   readonly log: Log
 }
@@ -99,7 +99,7 @@ export class StatusReporter {
   }
 
   reportWait(entry: TaskEntry, wait: WorkerWait | undefined): void {
-    if (!entry.assigned || this.#options.isHeld()) return
+    if (!entry.assigned || this.#options.isHalted()) return
     const { wait: _before, ...status } = entry.status
     entry.status = status
     this.amend(entry, wait ? { wait } : {})
@@ -124,7 +124,7 @@ export class StatusReporter {
   /** Reports changes that leave the state as it is, such as a failed check, a new port, or an OOM kill that was noticed late. */
   reportNews(entry: TaskEntry): void {
     const { task, status, container } = entry
-    if (!task || !entry.assigned || this.#options.isHeld() || typeof container !== 'object') return
+    if (!task || !entry.assigned || this.#options.isHalted() || typeof container !== 'object') return
     if (
       status.state !== 'running' &&
       !container.checkWaitMs &&
@@ -162,7 +162,7 @@ export class StatusReporter {
     const { task, status, container } = entry
     const seenAfter = task?.unknownSince
     if (!task || seenAfter === undefined || status.seenAfter === seenAfter || isTerminal(status.state)) return
-    if (!entry.assigned || this.#options.isHeld() || container === 'unknown') return
+    if (!entry.assigned || this.#options.isHalted() || container === 'unknown') return
     this.amend(entry, { seenAfter })
   }
 

@@ -82,7 +82,7 @@ export class TaskManager implements ContainerWatcher {
   /** Whether the containers' states are known: true from the engine's list of containers until the engine stops answering. */
   #listed = false
   #confirmed = false
-  #isHeld = false
+  #isHalted = false
 
   readonly #reporter: StatusReporter
   readonly #restarts: LeaderlessRestarts
@@ -97,7 +97,7 @@ export class TaskManager implements ContainerWatcher {
   constructor(options: TaskManagerOptions) {
     this.#options = options
     const poke = (entry: TaskEntry): void => this.#poke(entry)
-    const reporter = new StatusReporter({ ...options, isHeld: () => this.#isHeld })
+    const reporter = new StatusReporter({ ...options, isHalted: () => this.#isHalted })
     const shared = { ...options, entries: this.#entries, changes: this.#changes, reporter, poke }
     this.#reporter = reporter
     this.#restarts = new LeaderlessRestarts(shared)
@@ -230,8 +230,8 @@ export class TaskManager implements ContainerWatcher {
    * Call this when the worker is about to stop. From then on, no step begins and no exit is reported. Otherwise a task that ends because
    * the machine shuts down would count as failed, wait for its restart delay, and could be scheduled on this node again.
    */
-  hold(): void {
-    this.#isHeld = true
+  halt(): void {
+    this.#isHalted = true
   }
 
   /** Decides the next step of all tasks again. Call this when an object has arrived that some tasks may need. */
@@ -346,13 +346,13 @@ export class TaskManager implements ContainerWatcher {
   /** Changes the error of a task that stays in its state. */
   setError(taskId: string, error: string): void {
     const entry = this.#entries.get(taskId)
-    if (entry && !this.#isHeld) this.#reporter.amend(entry, { error })
+    if (entry && !this.#isHalted) this.#reporter.amend(entry, { error })
   }
 
   /** Ends a task while the engine does not answer. If the engine shows its container later, the container is stopped. */
   giveUp(taskId: string, state: 'shutdown' | 'failed' | 'rejected', error: string): void {
     const entry = this.#entries.get(taskId)
-    if (!entry || this.#isHeld || (state === 'failed' && this.#restarts.keepForResume(entry, error))) return
+    if (!entry || this.#isHalted || (state === 'failed' && this.#restarts.keepForResume(entry, error))) return
     if (state !== 'shutdown') entry.status = { ...entry.status, cause: { ...entry.status.cause, EndedByNode: true } }
     const message = state === 'shutdown' ? state : entry.status.message
     this.#reporter.report(entry, { kind: 'report', state, message, error })
@@ -483,7 +483,7 @@ export class TaskManager implements ContainerWatcher {
   }
 
   #decide(entry: TaskEntry): Step {
-    if (this.#isHeld || (!entry.task && !this.#confirmed)) return { kind: 'rest' }
+    if (this.#isHalted || (!entry.task && !this.#confirmed)) return { kind: 'rest' }
     const graceMs = firstStartLeftMs(entry, this.#options.clock.wallMs())
     const view = this.#view(entry, graceMs)
     const step = this.#restarts.nextStep(entry, view) ?? nextStep(view)
