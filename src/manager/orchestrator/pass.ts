@@ -10,7 +10,7 @@ import type { ServicePlan } from './service-plan.ts'
 import { isUpdate, type SlotRecord } from './slot-record.ts'
 import { createSuccessor, orderOf, takeTurn } from './successor.ts'
 import { stateOf } from './task-state.ts'
-import { type ClosedTask, closedTask, downTask } from './update-hold.ts'
+import { type ClosedTask, closedTask, downTask } from './update-obstacle.ts'
 import { UpdateSuccessors } from './update-successors.ts'
 
 export class Pass {

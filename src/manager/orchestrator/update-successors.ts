@@ -7,7 +7,7 @@ import type { ServicePlan } from './service-plan.ts'
 import { isUpdate, mayRunOn, type SlotRecord } from './slot-record.ts'
 import { orderOf } from './successor.ts'
 import { isOverdue } from './update-failures.ts'
-import type { Obstacle } from './update-hold.ts'
+import type { Obstacle } from './update-obstacle.ts'
 
 /** If the successor should fit but gets no node, the old task stops after this time: two services may have to swap their nodes. */
 const GIVE_WAY_MS = 2_000

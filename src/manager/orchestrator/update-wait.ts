@@ -6,7 +6,7 @@ import { mayBeMigrating } from '../tasks/may-be-migrating.ts'
 import { slotKey } from '../tasks/slots.ts'
 import type { Pass } from './pass.ts'
 import { isUpdate } from './slot-record.ts'
-import { isLate, type Obstacle } from './update-hold.ts'
+import { isLate, type Obstacle } from './update-obstacle.ts'
 import { unfinishedStart } from './update-outcome.ts'
 
 /** Why the update waits; undefined if it does not, or if other slots still make progress. */

@@ -15,7 +15,7 @@ import type { Pass } from './pass.ts'
 import type { ServicePlan } from './service-plan.ts'
 import type { SlotRecord } from './slot-record.ts'
 import { actOnFailure, isOverdue } from './update-failures.ts'
-import type { Obstacle } from './update-hold.ts'
+import type { Obstacle } from './update-obstacle.ts'
 import { isOfUpdate, isOutdated, outcomeOf } from './update-outcome.ts'
 import { obstacleOf } from './update-wait.ts'
 

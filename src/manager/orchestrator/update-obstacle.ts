@@ -1,4 +1,4 @@
-// Finds the new task that holds an update: one that is down, or lacks its port.
+// Finds the new task that holds up an update: one that is down, or lacks its port.
 
 import { hasExited, isBeforeTurn, oldestFirst } from '../../api/convergence/slot-task.ts'
 import { CLOSED_NOTICE_MS, isClosed, mayBeClosed } from '../../api/listening.ts'
@@ -34,12 +34,12 @@ export function closedTask(plan: ServicePlan, slots: readonly SlotRecord[]): Clo
     isRunning(task) &&
     task.publicPorts?.mayAwaitLock === true &&
     (task.publicPorts.mayStandBy === true || slots.some(({ live }) => live.includes(task) && !live.every(isNew)))
-  const holds = (task: Task): boolean => isNew(task) && mayBeClosed(task) && !mayAwaitLock(task)
+  const isObstacle = (task: Task): boolean => isNew(task) && mayBeClosed(task) && !mayAwaitLock(task)
   // The wait for a slot goes on through restarts of its tasks, until a new one there has passed.
   const awaited = slots.find(({ key }) => key === progressOf(plan.service)?.waitsForSlot)?.tasks ?? []
   const last = newest(awaited.filter((task) => isNew(task) && task.desiredState !== 'remove'))
-  if (last && holds(last) && !isBeforeTurn(last)) return { task: last, isLate: true }
-  const closed = slots.flatMap(({ live }) => live.filter(isClosed).filter(holds)).sort(oldestFirst)
+  if (last && isObstacle(last) && !isBeforeTurn(last)) return { task: last, isLate: true }
+  const closed = slots.flatMap(({ live }) => live.filter(isClosed).filter(isObstacle)).sort(oldestFirst)
   const late = closed.find((task) => isLate(plan, task))
   const task = late ?? closed.find(isRunning)
   return task && { task, isLate: task === late }
