@@ -18,7 +18,7 @@ import { startsFirst } from '../../tasks/update-run.ts'
 import { nodeName } from '../../volumes/records/volume-texts.ts'
 
 const MAX_LINES = 4
-const HOLDS = {
+const AWAITED = {
   node: 'a node fits the next new task',
   image: 'the node of the next new task has the image',
   'new-task': 'the new task that is down runs again',
@@ -102,7 +102,7 @@ function underWay(
 function waitText(waitsFor: NonNullable<UpdateProgress['waitsFor']>, since: string): string {
   if (waitsFor === 'listener')
     return 'the monitor period of a new task begins when it listens and the engine finds it healthy, or when it has run for a minute'
-  return `since ${since}, the update waits until ${HOLDS[waitsFor]}`
+  return `since ${since}, the update waits until ${AWAITED[waitsFor]}`
 }
 
 function actionText(action: 'pause' | 'continue' | 'rollback'): string {
