@@ -10,6 +10,7 @@ import { nodeNames, nodesWithoutExternal } from '../specs/required-level.ts'
 import type { StoreView } from '../store/types.ts'
 import { hasEndpoints } from '../tasks/serving.ts'
 import { isDown } from '../tasks/slots.ts'
+import { nodeReference } from '../volumes/records/volume-texts.ts'
 
 export type Obstacle = Omit<HintJson, 'Command'>
 
@@ -25,7 +26,7 @@ export function externalObstacles(view: StoreView, service: Service): readonly O
   if (lost.length > 0)
     obstacles.push({
       Summary: `${waits}, and a task may still run on ${nodeNames(lost)}`,
-      Advice: `The wait ends when the node returns, or after 24 hours. If the machine is off, \`swarmctl node rm --force ${lost[0]!.description.Hostname || lost[0]!.id}\` ends it now.`,
+      Advice: `Start the node again, or wait 24 hours. If the machine stays off, \`swarmctl node rm --force ${nodeReference(whole, lost[0]!.id)}\` ends the wait now.`,
     })
   else if (tasks.length > 0)
     obstacles.push({
