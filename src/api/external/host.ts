@@ -11,6 +11,9 @@ const NAME_PART = /^[a-z0-9_]([a-z0-9_-]{0,61}[a-z0-9_])?$/
 /** The C library reads a name that ends in a number, such as `127.1` or `0x7f000001`, as an address. */
 const NUMBER = /^(\d+|0x[0-9a-f]*)$/
 
+/** Older versions stored the label as a mark without meaning, mostly with one of these values. */
+const YES_OR_NO: readonly string[] = ['true', 'false', 'yes', 'no', 'on', 'off']
+
 /** Returns an address in its shortest form, or a DNS name in lower case and without a final dot; undefined for any other text. */
 export function parseExternalHost(text: string): string | undefined {
   const host = text.trim().toLowerCase()
@@ -19,5 +22,5 @@ export function parseExternalHost(text: string): string | undefined {
   const name = host.replace(/\.$/, '')
   const parts = name.split('.')
   const isName = name.length <= MAX_HOST_LENGTH && parts.every((part) => NAME_PART.test(part))
-  return isName && !NUMBER.test(parts.at(-1) ?? '') ? name : undefined
+  return isName && !YES_OR_NO.includes(name) && !NUMBER.test(parts.at(-1) ?? '') ? name : undefined
 }

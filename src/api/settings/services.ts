@@ -140,7 +140,7 @@ export const SERVICE = {
     label: 'io.swarmctl.external',
     help: 'the host outside the cluster to which the names and routes of a service with 0 replicas lead',
     format: formatOf(
-      `a DNS name of at most ${MAX_HOST_LENGTH} characters or an IP address, without scheme or port`,
+      `the host, as a DNS name of at most ${MAX_HOST_LENGTH} characters or an IP address, without scheme or port`,
       [],
       parseExternalHost,
     ),
