@@ -52,17 +52,22 @@ async function allRoutes(context: Context): Promise<readonly RouteJson[]> {
 async function list(context: Context, flags: Flags): Promise<void> {
   const routes = await allRoutes(context)
   const rows = routes.map(({ URL, Service, Port, Tasks, External = '', Options, Certificate, Problems }) =>
-    row('*route.routeContext', {
-      URL,
-      Service,
-      Port: String(Port),
-      Tasks: String(Tasks),
-      External,
-      Options: Options.join(' '),
-      Issuer: Certificate?.Issuer.replace(/^https:\/\/([^/]+).*/, '$1') ?? '',
-      Expires: Certificate?.Expires.split('T')[0] ?? '',
-      Problem: Problems[0] ?? '',
-    }),
+    row(
+      '*route.routeContext',
+      {
+        URL,
+        Service,
+        Port: String(Port),
+        Tasks: String(Tasks),
+        ...(External && { External }),
+        Options: Options.join(' '),
+        Issuer: Certificate?.Issuer.replace(/^https:\/\/([^/]+).*/, '$1') ?? '',
+        Expires: Certificate?.Expires.split('T')[0] ?? '',
+        Problem: Problems[0] ?? '',
+      },
+      // A template can name the field in every row, though JSON leaves an empty one out.
+      { External },
+    ),
   )
   const outside = routes.some(({ External }) => External) ? ['External'] : []
   const columns = ['URL', 'Service', 'Port', 'Tasks', ...outside, 'Issuer', 'Expires', 'Problem']
