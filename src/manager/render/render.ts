@@ -11,6 +11,7 @@ import {
 import { pressureText } from '../../api/disk-pressure.ts'
 import type { ServiceJson, TaskJson } from '../../api/docker-json.ts'
 import { hasEarlyTraffic } from '../../api/early-health.ts'
+import { externalHost } from '../../api/external-host.ts'
 import { LEVELS } from '../../api/feature-levels.ts'
 import { closedPorts, listenWarning, targetPorts } from '../../api/listening.ts'
 import { isNodeLocal } from '../../api/node-local-network.ts'
@@ -94,6 +95,7 @@ function updateWaitsFor({
 }
 
 function service(stored: Service, show: (spec: ServiceSpec) => ServiceSpec) {
+  const External = externalHost(stored.spec)
   return {
     ...head(stored),
     Spec: withPrivileges(show(stored.spec)),
@@ -102,6 +104,7 @@ function service(stored: Service, show: (spec: ServiceSpec) => ServiceSpec) {
     ...(stored.updateStatus === undefined ? {} : { UpdateStatus: stored.updateStatus }),
     ...updateWaitsFor(stored),
     ...(stored.stopped && { StoppedAt: stored.stopped.since }),
+    ...(External && { External }),
     ...(stored.problem && {
       Problem: { Code: stored.problem.code, Message: stored.problem.message, Since: stored.problem.since },
     }),

@@ -7,8 +7,8 @@ import type { ProjectService } from './services.ts'
 /** Says on standard error that such a service has no container. */
 export function inCluster({ stderr }: Context, services: readonly ProjectService[]): readonly ProjectService[] {
   for (const { service } of services) {
-    const text = standsForText(service.Spec)
+    const text = service.External && standsForText(service.Spec)
     if (text) stderr.write(`${text}, and has no container. Its name and routes stay as they are\n`)
   }
-  return services.filter(({ service }) => !standsForText(service.Spec))
+  return services.filter(({ service }) => !service.External)
 }

@@ -3,7 +3,6 @@
 import { newestFirst } from '../../../api/convergence/slot-state.ts'
 import { dependenciesOf } from '../../../api/depends-on.ts'
 import type { ServiceJson, TaskJson } from '../../../api/docker-json.ts'
-import { externalHost } from '../../../api/external-host.ts'
 import { isTerminal, type ServiceSpec } from '../../../api/spec.ts'
 import { poll } from '../../../lib/async/poll.ts'
 import type { Context } from '../../command.ts'
@@ -39,7 +38,7 @@ export async function untilAllCompleted(
 export async function awaitCompletions(context: Context, spec: ServiceSpec): Promise<void> {
   for (const { service } of dependenciesOf(spec.Labels).filter(({ condition }) => condition === 'completed')) {
     const found = await orUndefined((await context.client()).json<ServiceJson>('GET', `/services/${service}`))
-    if (externalHost(found?.Spec)) continue
+    if (found?.External) continue
     const last = await poll(context.clock, { everyMs: POLL_MS, signal: context.interrupted() }, async () => {
       const task = await newestTask(context, service)
       return task && (isTerminal(task.Status.State) || task.Failures) ? task : undefined

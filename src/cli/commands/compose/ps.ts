@@ -2,7 +2,6 @@
 
 import { newestFirst } from '../../../api/convergence/slot-state.ts'
 import type { NodeJson, ServiceJson, TaskJson } from '../../../api/docker-json.ts'
-import { externalHost } from '../../../api/external-host.ts'
 import { addressAndPort, addressesOfOpenPort } from '../../../api/publish-addresses.ts'
 import { isTerminal } from '../../../api/spec.ts'
 import { STACK_IMAGE_LABEL } from '../../../api/stack-plan.ts'
@@ -71,8 +70,8 @@ export async function ps(context: Context, flags: Flags, names: readonly string[
 }
 
 /** Counts as running, so that a script which looks for stopped services does not find it. */
-function outsideRow(Project: string, { key: Service, service: { Spec } }: ProjectService): readonly Replica[] {
-  const host = externalHost(Spec)
+function outsideRow(Project: string, { key: Service, service }: ProjectService): readonly Replica[] {
+  const { Spec, External: host } = service
   if (host === undefined) return []
   const names = { ID: '', Name: Spec.Name ?? '', Image: Spec.Labels?.[STACK_IMAGE_LABEL] ?? '', Project, Service }
   return [{ ...names, Node: '', Ports: '', State: 'running', Health: '', Status: `External: ${host}`, ExitCode: 0 }]

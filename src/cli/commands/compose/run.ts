@@ -2,6 +2,7 @@
 
 import type { TaskJson } from '../../../api/docker-json.ts'
 import { standsForText } from '../../../api/external-host.ts'
+import { LEVELS } from '../../../api/feature-levels.ts'
 import { withoutImageVolumes } from '../../../api/image-volumes.ts'
 import { runServiceName } from '../../../api/run-service.ts'
 import { SERVICE } from '../../../api/settings/services.ts'
@@ -35,7 +36,7 @@ import { hasMounts, silentPlan, warnOfEdits, withSmallFolders } from './unsent-e
 import { upFlags } from './up.ts'
 
 /** The settings that make a service get traffic, run something by itself, or count as a server. */
-const ACTIVE = /^(http|publish|network\.|schedule|pre-start|depends-on|database)/
+const ACTIVE = /^(http|external$|publish|network\.|schedule|pre-start|depends-on|database)/
 
 /** As in Compose, input is passed on, and a terminal is used if there is one. */
 function streamsOf({ stdin, stdout }: Context, flags: Flags): Streams {
@@ -100,9 +101,9 @@ export async function run(context: Context, flags: Flags, [name = '', ...Cmd]: r
     if (needed) await withHeldOutput(context, isWatched || fillsVolume(needed), (held) => deployProject(held, needed))
     return (await planProject(aside, given, { ...choice, extent: 'services', isOneOff: true }))!
   })
-  const outside = standsForText(planned.prepared.desired.services[0]!.Spec)
+  const { Actions, ImageVolumes, FeatureLevel = 0 } = planned.prepared.plan
+  const outside = FeatureLevel >= LEVELS.externalServices && standsForText(planned.prepared.desired.services[0]!.Spec)
   if (outside) throw new CliError(`${outside}, and has no container: run the command in another service`)
-  const { Actions, ImageVolumes } = planned.prepared.plan
   if (!ImageVolumes) throw new CliError('compose run needs a newer swarmd on every manager: use `swarmctl run`')
   const { warnings, ...mounts } = addedMounts(context, planned, asked)
   for (const text of warnings) context.stderr.write(`${text}\n`)

@@ -1,7 +1,6 @@
 // The tables of `service ls` and `service ps`.
 
 import type { NodeJson, ServiceJson, TaskJson } from '../../../api/docker-json.ts'
-import { externalHost } from '../../../api/external-host.ts'
 import { addressAndPort, addressesOfOpenPort } from '../../../api/publish-addresses.ts'
 import type { PortConfig, ServiceSpec } from '../../../api/spec.ts'
 import { compareNatural } from '../../../lib/go-text/natural-order.ts'
@@ -46,8 +45,8 @@ export async function printServices(
   services.sort((a, b) => compareNatural(a.Spec.Name ?? '', b.Spec.Name ?? ''))
   const chosen = format || (quiet ? '' : (context.config.servicesFormat ?? ''))
   // Scripts compare the two counts, so only the default table names an outside host.
-  const hostNote = ({ Spec }: ServiceJson): string =>
-    ['', 'table'].includes(chosen) && externalHost(Spec) ? ` (external: ${externalHost(Spec)})` : ''
+  const hostNote = ({ External }: ServiceJson): string =>
+    ['', 'table'].includes(chosen) && External ? ` (external: ${External})` : ''
   printListing(context, {
     format: chosen,
     quiet,

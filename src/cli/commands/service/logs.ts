@@ -143,7 +143,7 @@ async function findTarget(client: ApiClient, target: string): Promise<Target> {
       paths: [ofService],
       tty: service.Spec.TaskTemplate?.ContainerSpec?.TTY ?? false,
       width,
-      outside: standsForText(service.Spec),
+      outside: service.External && standsForText(service.Spec),
     }
   }
   const task = (await orUndefined(client.json<TaskJson>('GET', `/tasks/${id}`))) ?? (await taskOfSlot(client, target))

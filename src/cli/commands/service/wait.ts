@@ -3,7 +3,6 @@
 
 import { ServiceWatch, type WatchOptions } from '../../../api/convergence/service-watch.ts'
 import type { NodeJson, ServiceJson, TaskJson } from '../../../api/docker-json.ts'
-import { externalHost } from '../../../api/external-host.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import { sleep } from '../../../lib/time/clock.ts'
 import type { Context } from '../../command.ts'
@@ -148,7 +147,7 @@ async function waitUntilStopped(
   service: ServiceJson,
   display: ProgressDisplay | undefined,
 ): Promise<boolean> {
-  const host = externalHost(service.Spec)
+  const host = service.External
   if (host !== undefined) return await waitForMoveOut(context, service, host, display)
   const filters = { service: { [service.ID]: true } } as const
   const end = await waitForStop(context, { of: 'service', services: [service], filters }, display)
