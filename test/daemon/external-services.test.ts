@@ -1,7 +1,10 @@
 // What the API and the commands accept, refuse and show for a service that stands for a host outside the cluster.
 
+import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
+import { createServer, request } from 'node:http'
 import { join } from 'node:path'
+import { text as textOf } from 'node:stream/consumers'
 import t, { type Test } from 'tap'
 import { nextImageOf } from '../../src/api/images/next-image.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
@@ -25,9 +28,9 @@ async function served(t: Test) {
     const { exitCode, stdout, stderr } = await api.swarmctl(line.split(' '))
     return `${exitCode} ${stdout}${stderr}`
   }
-  const stack = (text: string, command = 'deploy -d'): Promise<string> => {
+  const stack = (text: string, command = 'deploy -d', before = ''): Promise<string> => {
     writeFileSync(join(api.folder, 's.yml'), text)
-    return run(`stack ${command} --resolve-image never -c ${join(api.folder, 's.yml')} s`)
+    return run(`${before}stack ${command} --resolve-image never -c ${join(api.folder, 's.yml')} s`)
   }
   const service = (name: string) => api.cluster.store.byName('service', name)!
   return { api, cluster: api.cluster, run, stack, service }
@@ -42,6 +45,7 @@ t.test('the label is refused with what needs tasks, and the refusal says what to
     [`--mode replicated-job ${outside()}`, /cannot be a job/],
     [`${outside()} -l swarm.cronjob.enable=true -l swarm.cronjob.schedule=@daily`, /cannot have a schedule/],
     [outside('db.example.com:5432'), /without scheme or port/],
+    [outside('true'), /must be the host, as a DNS name/],
   ]
   for (const [flags, text] of cases) t.match(await run(`${CREATE} --name db ${flags} x`), text)
   for (const command of ['plan', 'deploy -d'])
@@ -100,7 +104,7 @@ t.test('an older worker blocks the label, and is named if it joins later', async
 })
 
 t.test('a label that an older version has stored blocks nothing', async (t) => {
-  for (const value of ['true', 'https://example.com/']) {
+  for (const value of ['partner', 'true', 'https://example.com/']) {
     const { run, cluster, service } = await served(t)
     await run(`${CREATE} --name web x`)
     await cluster.update(service('web').id, (spec) => ({ ...spec, Labels: { [LABEL]: value } }))
@@ -108,6 +112,71 @@ t.test('a label that an older version has stored blocks nothing', async (t) => {
     for (const line of ['update -d -e A=1 web', 'scale -d web=0', 'scale -d web=2', 'rollback -d web'])
       t.match(await run(`service ${line.replace('-e', '--env-add')}`), /^0 /, `${value}: ${line}`)
   }
+})
+
+t.test('a stored yes or no never takes effect, even without replicas', async (t) => {
+  const { run, cluster, service } = await served(t)
+  for (const [at, value] of ['true', 'False', 'yes', 'no', 'on', 'off', ''].entries()) {
+    const name = `web${at}`
+    await run(`${CREATE} --name ${name} --replicas 0 x`)
+    for (const team of ['a', 'b'])
+      await cluster.update(service(name).id, (spec) => ({ ...spec, Labels: { [LABEL]: value, team } }))
+    t.equal(servingHost(cluster.store, service(name)), undefined, value)
+    t.match(await run(`service scale -d ${name}=1`), /^0 /, value)
+  }
+})
+
+t.test('the temporary service of compose run does not get a stored label', async (t) => {
+  const { api, run, stack, cluster, service } = await served(t)
+  await stack('services: {web: {image: x}}', 'deploy')
+  await cluster.update(service('s_web').id, (spec) => ({ ...spec, Labels: { ...spec.Labels, [LABEL]: 'partner' } }))
+  const file = join(api.folder, 'run.yml')
+  writeFileSync(file, `services: {web: {image: exits, pull_policy: never, deploy: {labels: {${LABEL}: partner}}}}`)
+  const labels: (string | undefined)[] = []
+  api.beforeWrite = async (changes) => {
+    for (const change of changes) {
+      if (change.kind !== 'create' || change.object.kind !== 'service') continue
+      if (change.object.oneOff) throw new Error('the command would start now')
+      labels.push(change.object.spec.Labels?.[LABEL])
+    }
+  }
+  t.match(await run(`compose -f ${file} -p s run --no-deps -T web true`), /the command would start now/)
+  t.same(labels, [undefined])
+})
+
+t.test('commands claim no outside host if the daemon ignores the label', async (t) => {
+  const { api, stack } = await served(t)
+  await stack(`services: {db: {image: x, ${external()}}}`, 'deploy')
+  const socket = join(api.folder, 'older.sock')
+  const older = createServer((asked, response) => {
+    const { method, url: path, headers } = asked
+    const passed = request({ socketPath: api.socket, method, path, headers }, (answer) => {
+      const { 'content-length': _, ...kept } = answer.headers
+      response.writeHead(answer.statusCode!, kept)
+      void textOf(answer).then((body) => response.end(body.replaceAll(`,"External":"${HOST}"`, '')))
+    })
+    asked.pipe(passed)
+  })
+  await once(older.listen(socket), 'listening')
+  t.teardown(() => void older.close().closeAllConnections())
+  const compose = `compose -f ${join(api.folder, 's.yml')} -p s`
+  for (const line of ['service ls', 'stack services s', 'service logs s_db', `${compose} ps`, `${compose} stop`]) {
+    const namesHost = async (at: string): Promise<boolean> => {
+      const { stdout, stderr } = await api.swarmctl(line.split(' '), { environment: { DOCKER_HOST: `unix://${at}` } })
+      return `${stdout}${stderr}`.includes(HOST)
+    }
+    t.same([await namesHost(api.socket), await namesHost(socket)], [true, false], line)
+  }
+})
+
+t.test('route ls has the key External only in the rows of such services', async (t) => {
+  const { run } = await served(t)
+  await run('network create -d overlay --ingress ingress')
+  await run(`${CREATE} --name web -l io.swarmctl.http=http://a.test x`)
+  t.match(await run('route ls --format json'), /^0 \{"Expires":"","Issuer"/)
+  await run(`${CREATE} --name nas ${outside()} -l io.swarmctl.http=http://b.test x`)
+  t.match(await run('route ls --format json'), `"External":"${HOST}"`)
+  t.equal(await run('route ls --format {{.Service}}={{.External}}'), `0 web=\nnas=${HOST}\n`)
 })
 
 t.test('it satisfies every depends_on, is never down, and commands name its host', async (t) => {
@@ -210,4 +279,47 @@ t.test('a deployer may deploy it again, but changes neither the label nor what t
   t.match(await dan(deploy), /^0 /)
   write('deploy: {replicas: 1}')
   t.match(await dan(deploy), /^1 .*would lose its label/s)
+})
+
+t.test("a deployer's route may ask the stack's own service, but never an external one of the same name", async (t) => {
+  const api = await rbacApi(t)
+  await api.admin.swarmctl('network', 'create', '-d', 'overlay', '--ingress', 'ingress')
+  await api.admin.swarmctl('stack', 'allow', 's', '--host', 'app.test')
+  await api.admin.swarmctl(...`${CREATE} --name auth ${outside()} x`.split(' '))
+  const deployer = await api.user('dan', { role: 'deployer', stacks: ['s'] })
+  const dan = async (line: string): Promise<string> => {
+    const { code, stderr } = await deployer.swarmctl(...line.split(' '))
+    return `${code} ${stderr}`
+  }
+  const file = join(api.folder, 's.yml')
+  const stack = (command: string, ...services: readonly string[]): Promise<string> => {
+    writeFileSync(file, `services: {${services.join(', ')}}`)
+    return dan(`stack ${command} --resolve-image never -c ${file} s`)
+  }
+  const auth = 'auth: {image: x}'
+  const web = (server: string): string =>
+    `web: {image: x, deploy: {labels: {io.swarmctl.http: app.test, io.swarmctl.http.forward-auth: "http://${server}/"}}}`
+  t.match(await stack('plan', web('auth')), /^1 .*outside the cluster.*full name s_auth/s)
+  t.match(await stack('plan', auth, web('auth')), /^[02] /)
+  const create = `${CREATE} -l com.docker.stack.namespace=s --name`
+  const asking = `${create} s_web -l io.swarmctl.http=app.test -l io.swarmctl.http.forward-auth=http://auth/ x`
+  t.match(await dan(asking), /^1 .*outside the cluster/)
+  t.match(await dan(`${create} s_auth x`), /^0 /)
+  t.match(await dan(asking), /^0 /)
+  t.match(await stack('deploy -d', auth, web('auth')), /^0 /)
+  t.match(await dan('service rm s_auth'), /^1 .*would otherwise ask a host outside/)
+  t.match(await stack('deploy -d --prune', web('auth')), /^1 .*would otherwise ask a host outside/s)
+  t.match(await dan('service rm s_web s_auth'), /^0 /)
+})
+
+t.test("in a deployer's release, a route waits for the stack's own auth server", async (t) => {
+  const { run, stack, service } = await served(t)
+  await run('network create -d overlay --ingress ingress')
+  await run('user create dan --role deployer --stack s')
+  await run('stack allow s --host app.test')
+  await run(`${CREATE} --name auth ${outside()} x`)
+  const labels = '{io.swarmctl.http: "http://app.test", io.swarmctl.http.forward-auth: "http://auth/"}'
+  const file = `services: {api: {image: x, deploy: {replicas: 0, labels: ${labels}}}, auth: {image: x}}`
+  t.match(await stack(file, 'deploy', '--as dan '), /^0 /)
+  t.ok(service('s_api'))
 })

@@ -18,6 +18,7 @@ import { requireAction } from './require-action.ts'
 import { lostHostViolation } from './rules/external-rules.ts'
 import { isPlain, isRemote } from './rules/mount-rules.ts'
 import { networkViolations, payloadViolations } from './rules/object-rules.ts'
+import { uncoveredHostViolation } from './rules/route-rules.ts'
 import { serviceViolations } from './rules/service-rules.ts'
 import { OUTSIDE_STACKS, stackIn } from './rules/stack-names.ts'
 import { forbidden, isLocking, type Scope, scopeOf, type Violation, violationKey } from './rules/violation.ts'
@@ -63,7 +64,7 @@ export function authorizeChange(view: StoreView, asker: Asker, change: Change): 
       }
       const object = ofStackKind(change.object)
       const stored = change.kind === 'update' ? view.get(object.kind, object.id) : undefined
-      authorizeWanted(view, asker, object, stored, originOf(view, object))
+      authorizeWanted(view, asker, object, stored, { origin: originOf(view, object) })
       return stackIn(object.spec)
     }
     case 'remove': {
@@ -84,7 +85,8 @@ export function authorizeChange(view: StoreView, asker: Asker, change: Change): 
 
 /**
  * @param stored undefined for a new object
- * @param origin the object whose settings `wanted` may keep, even those that only an admin could have given it
+ * @param options.origin the object whose settings `wanted` may keep, even those that only an admin could have given it
+ * @param options.planned see `Scope.planned`
  * @throws {CodedError} as `authorizeChange`
  */
 export function authorizeWanted(
@@ -92,7 +94,7 @@ export function authorizeWanted(
   asker: Asker,
   wanted: Wanted,
   stored: StackObject | undefined,
-  origin: StackObject | undefined = stored,
+  { origin = stored, planned = [] }: { readonly origin?: StackObject | undefined } & Pick<Scope, 'planned'> = {},
 ): void {
   const stack = stackIn(wanted.spec)
   if (stored && stackIn(stored.spec) !== stack)
@@ -101,7 +103,7 @@ export function authorizeWanted(
   requireRight(asker, update.kind === 'deploy' ? 'deploy' : 'operate', stored ?? wanted, update.fields, !stored)
   if (update.kind === 'scale or restart') return
 
-  const scope = scopeOf(view, stack ?? '')
+  const scope = { ...scopeOf(view, stack ?? ''), planned }
   const violations = violationsOf(wanted, scope)
   const before = origin && violations.length > 0 ? violationsOf(origin, scope) : []
   const added = without(violations, before)
@@ -133,6 +135,8 @@ export function authorizeRemoval(view: StoreView, asker: Asker, object: StackObj
   if (object.kind === 'network' && object.spec.Ingress)
     throw forbidden(object, { rule: 'network', does: 'is the ingress network' })
   if (object.kind === 'service' && !object.oneOff) requireDriversKept(object, {})
+  const uncovered = object.kind === 'service' && uncoveredHostViolation(object, scopeOf(view, stack ?? ''))
+  if (uncovered) throw forbidden(object, uncovered)
   if (usersOf(view, object).some((user) => user !== stack))
     throw new CodedError('FAILED_PRECONDITION', `${object.kind} ${object.spec.Name} is in use outside its stack`)
 }

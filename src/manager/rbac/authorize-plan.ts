@@ -26,13 +26,14 @@ export function authorizePlan(
 ): void {
   const whole = wholeView(view)
   const wanted = wantedObjects(view, asker.rights, stack, actions)
+  const planned = actions.flatMap(({ Kind, Action, Name }) => (Kind === 'service' && Action === 'create' ? Name : []))
   const check = (action: PlannedAction): void => {
     const { Kind, Action, ID = '' } = action
     const stored = Action === 'rotate' ? undefined : view.get(Kind, ID)
     // Removals are checked only for services. A client that may not remove an unused network, secret or config skips that removal.
     if (Action === 'remove' && stored?.kind === 'service') authorizeRemoval(whole, asker, stored)
     if (Action === 'create' || Action === 'update' || Action === 'rotate')
-      authorizeWanted(whole, asker, wanted(action), stored)
+      authorizeWanted(whole, asker, wanted(action), stored, { planned })
   }
   // Refusals that a stack exception could lift are reported last, so that no admin grants an exception to a stack that would fail anyway.
   let allowable: Error | undefined

@@ -96,9 +96,13 @@ export function nextSteps(
     } catch (error) {
       if (!(error instanceof CodedError)) throw error
       if (!awaitsPort(view, evaluated, revisions.get(step.service)?.spec)) refused.add(step.service)
+      // A deployer's route may become allowed once another step has created the server that it asks.
+      const mayPassLater =
+        error.details?.rule === 'route' &&
+        evaluated.some((other) => other !== step && other.action === 'create' && isWaiting(other))
       return inState(
         step,
-        step.action === 'remove' || error.code === 'FORBIDDEN' ? 'failed' : 'waiting',
+        step.action === 'remove' || (error.code === 'FORBIDDEN' && !mayPassLater) ? 'failed' : 'waiting',
         withoutGrpcPrefix(error.message),
       )
     }

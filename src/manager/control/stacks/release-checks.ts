@@ -140,6 +140,7 @@ export function checkSteps(
   const services = releasedServices(whole, stack)
   const byName = new Map(specs.map((spec) => [spec.Name, spec]))
   const isRestricted = asker.rights.role !== 'admin'
+  const planned = steps.flatMap(({ service, action }) => (action === 'create' ? service : []))
   for (const { service: name, action, runsPreStart } of steps.filter((step) => step.action !== 'keep')) {
     const [current, spec] = [services.get(name), byName.get(name)]
     if (action === 'remove' && current && isRestricted) authorizeRemoval(whole, asker, current)
@@ -150,7 +151,7 @@ export function checkSteps(
       checkExternalRollback(view, spec, current)
       if (runsPreStart) checkPreStart(whole, spec, current)
     })
-    if (isRestricted) authorizeWanted(whole, asker, { kind: 'service', spec }, current)
+    if (isRestricted) authorizeWanted(whole, asker, { kind: 'service', spec }, current, { planned })
     // This comes after the rights, so that it tells nobody which secrets other stacks have.
     naming(current, name, () => checkRouteLabels(whole, spec, current?.spec))
   }

@@ -177,14 +177,59 @@ function peerViolations(step: PeerStep, spec: ServiceSpec, outside: Outside, sco
   const { peer } = step
   const name = peer.kind === 'url' ? shortName(peer.host) : peer.name
   // The admin has chosen which ports and paths of an outside host the proxy reaches.
-  const externals = scope.view.list('service').filter((service) => externalHost(service.spec))
-  if (peerCandidates(externals, peer, spec).length > 0)
-    return [{ rule: 'route', does: `lets the proxy ask ${name}, which is outside the cluster`, detail: step }]
+  if (mayMeanExternal(peer, spec, scope)) {
+    const first = firstChoice(peer, scope)
+    const stored = first === undefined ? undefined : scope.view.byName('service', first)?.spec
+    const isMeant = (one = ''): boolean => one.toLowerCase() === first
+    const isInside = stored ? stackIn(stored) === scope.stack && !externalHost(stored) : scope.planned?.some(isMeant)
+    if (isInside) return []
+    const advice = first && !stored ? `For a service of your stack, write its full name ${first}` : undefined
+    return [{ rule: 'route', does: `lets the proxy ask ${name}, which is outside the cluster`, detail: step, advice }]
+  }
   const found = peerCandidates(outside.services, peer, spec)
   const isOwnName = !name.includes('.') && (!name.includes('_') || ownsName(scope, name))
   const isOwn = peer.kind !== 'url' || (isOwnName && !outside.hosts.has(peer.host))
   if (found.length > 0 ? found.every((service) => isNeighbour(service, scope)) : isOwn) return []
   return [{ rule: 'route', does: `lets the proxy ask ${name}, which is outside its stack`, detail: step }]
+}
+
+/** The name, in lower case, of the stack's service that the proxy prefers to all others for this server. */
+function firstChoice(peer: PeerName, { stack }: Scope): string | undefined {
+  return peer.kind === 'url' && peer.stack === stack ? `${stack}_${shortName(peer.host)}`.toLowerCase() : undefined
+}
+
+/** Whether the name fits an external service. An alias counts on every network that the stack is on or may join. */
+function mayMeanExternal(peer: PeerName, user: ServiceSpec, { view, stack, exceptions }: Scope): boolean {
+  const all = view.list('service')
+  const externals = all.filter(({ spec }) => externalHost(spec))
+  if (externals.length === 0) return false
+  const own = [user, ...all.map(({ spec }) => spec).filter((spec) => stackIn(spec) === stack)]
+  const Networks = [
+    ...own.flatMap(({ TaskTemplate }) => TaskTemplate?.Networks ?? []),
+    ...exceptions.networks.flatMap((name) => view.byName('network', name) ?? []).map(({ id }) => ({ Target: id })),
+  ]
+  return peerCandidates(externals, peer, { TaskTemplate: { Networks } }).length > 0
+}
+
+/** Refuses to remove a service if a route that asks it would then ask an external service of the same name. */
+export function uncoveredHostViolation(removed: Service, scope: Scope): Violation | undefined {
+  const all = scope.view.list('service')
+  if (externalHost(removed.spec) || !all.some(({ spec }) => externalHost(spec))) return undefined
+  const find = middlewareFinder(scope.view)
+  const asks = (spec: ServiceSpec | undefined): boolean =>
+    spec !== undefined &&
+    peersIn([...routesOf(spec, find).flatMap(({ steps }) => steps), ...middlewareStepsIn(spec.Labels)]).some(
+      ({ peer }) => firstChoice(peer, scope) === removed.spec.Name?.toLowerCase() && mayMeanExternal(peer, spec, scope),
+    )
+  // An update that fails may roll back by itself.
+  const mayAsk = (user: Service): boolean =>
+    specsInUse(user).some(asks) || (user.updateStatus?.State === 'updating' && asks(user.previousSpec))
+  if (!all.some((user) => user.id !== removed.id && mayAsk(user))) return undefined
+  return {
+    rule: 'route',
+    does: 'answers for a route that would otherwise ask a host outside the cluster',
+    advice: `First remove that route, or write the full name ${removed.spec.Name} in it`,
+  }
 }
 
 /** Refuses Traefik labels that reach beyond the stack. The names of Traefik's middlewares are global, so stacks must not share them. */

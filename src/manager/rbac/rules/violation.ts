@@ -55,6 +55,8 @@ export interface Scope {
   readonly view: StoreView
   readonly stack: string
   readonly exceptions: Exceptions
+  /** the names of the services that a deployment will create. Only a plan gives them: each write is checked again without them. */
+  readonly planned?: readonly string[]
 }
 
 export function scopeOf(view: StoreView, stack: string): Scope {
