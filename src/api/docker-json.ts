@@ -28,6 +28,8 @@ interface ObjectJson {
 export interface ServiceJson extends ObjectJson {
   readonly Spec: ServiceSpec
   readonly PreviousSpec?: ServiceSpec
+  /** Only swarmd sends this field: a sentence, if a rollback would move the service into or out of the cluster, or to another host. */
+  readonly RollbackWarning?: string
   readonly Endpoint?: {
     readonly Spec?: EndpointSpec
     readonly Ports?: readonly PortConfig[] | null

@@ -1,6 +1,7 @@
 // Services that lack replicas, keep failing, do not get what their spec asks for, or whose routes keep answering with 5xx or hang.
 
 import { failureHint } from '../../api/convergence/slot-condition.ts'
+import { withRollbackWarning } from '../../api/external/rollback-warning.ts'
 import { CLIENT_LEFT } from '../../api/http/access-log.ts'
 import { listenWarning } from '../../api/listening.ts'
 import type { Service, Task } from '../../api/objects.ts'
@@ -62,7 +63,7 @@ function withPausedAdvice(view: StoreView, service: Service, finding: Finding): 
   const rollback = isPaused(service.updateStatus?.State) ? rollbackCommand(view, service) : undefined
   if (!rollback) return finding
   const Advice = `${finding.Advice} See \`${finding.Command}\`. To undo the update, roll the service back.`
-  return { ...finding, Advice, Command: rollback }
+  return { ...finding, Advice: withRollbackWarning(Advice, service), Command: rollback }
 }
 
 function crashLoop({ service, loops, steady, desired }: ReplicaCount): Finding | undefined {
@@ -144,7 +145,9 @@ function notListening(view: StoreView, { service, closedPort }: ReplicaCount): F
     Severity: isEverywhere ? 'critical' : 'warning',
     Summary: `${Name} has ${isEverywhere ? 'no task that listens' : 'a task that does not listen'} on its published port`,
     Cause: listenWarning(task.status),
-    Advice: `Correct the program or the port${rollback ? ', or roll the service back' : ''}.`,
+    Advice: rollback
+      ? withRollbackWarning('Correct the program or the port, or roll the service back.', service)
+      : 'Correct the program or the port.',
     Command: (isEverywhere && rollback) || command('why', '--type', 'service', Name),
     Since: task.meta.updatedAt,
     ...migrationAdvice(view, service),

@@ -3,6 +3,7 @@
 
 import { isEndedByNode } from '../../api/convergence/failure-series.ts'
 import { failureHint } from '../../api/convergence/slot-condition.ts'
+import { withRollbackWarning } from '../../api/external/rollback-warning.ts'
 import { LISTEN_MAX_MS } from '../../api/listening.ts'
 import type { Release, Service, Task } from '../../api/objects.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'
@@ -17,6 +18,7 @@ import { ageMs } from '../loop/waits.ts'
 import { wholeView } from '../rbac/scoped-view.ts'
 import { withShownReasons } from '../rbac/shown-texts.ts'
 import { hasRolledBackItself, lastGood, revisionsIn } from '../releases/history.ts'
+import { releaseRollbackWarning } from '../releases/rollback-warning.ts'
 import { isWayBack, lossAdvice } from '../specs/way-back.ts'
 import type { StoreView } from '../store/types.ts'
 import { awaitsNode, newest } from '../tasks/slots.ts'
@@ -64,12 +66,13 @@ function paused(view: StoreView, service: Service): Finding | undefined {
   if (!isPaused(State)) return undefined
   const rollback = rollbackCommand(view, service)
   const advice = [failureHint(lastFailed(view, service)), lossAdvice(view, service)].filter(Boolean).join(' ')
+  const remedy = advice || `Update the service again${rollback ? ', or roll it back' : ''}.`
   return {
     Kind: 'update-paused',
     Severity: 'warning',
     Summary: `the ${State === 'paused' ? 'update' : 'rollback'} of ${Name} is paused`,
     Cause: causeOf(view, service),
-    Advice: advice || `Update the service again${rollback ? ', or roll it back' : ''}.`,
+    Advice: rollback ? withRollbackWarning(remedy, service) : remedy,
     Command: rollback ?? command('why', '--type', 'service', Name),
     Since: StartedAt,
   }
@@ -112,7 +115,9 @@ function waiting(view: StoreView, service: Service, nowMs: number): Finding | un
     Severity: 'warning',
     Summary: `the update of ${Name} waits for ${what}`,
     Cause: [updateStatus?.Message ?? '', ...(task ? roomHolders(view, task) : [])].join('; '),
-    Advice: `${remedy}${isWayBack(view, service.previousSpec) ? ', or roll the service back' : ''}.`,
+    Advice: isWayBack(view, service.previousSpec)
+      ? withRollbackWarning(`${remedy}, or roll the service back.`, service)
+      : `${remedy}.`,
     Command: command('why', '--type', 'service', Name),
     Since: since,
     ...migrationAdvice(view, service),
@@ -170,6 +175,7 @@ function failure(view: StoreView, failed: Release, rollback: Release | undefined
   const good = lastGood(view.releasesOf(stack))
   const revisions = good ? [...revisionsIn(view, good).values()] : []
   const wayBack = revisions.every(({ spec }) => isWayBack(view, spec)) ? ', or roll it back' : ''
+  const warning = good && wayBack && !rollback ? releaseRollbackWarning(view, good) : undefined
   return {
     Key: step ? serviceKey(step.service) : `stack/${stack}`,
     Object: { Type: 'stack', ID: stack, Name: stack },
@@ -178,7 +184,7 @@ function failure(view: StoreView, failed: Release, rollback: Release | undefined
     Severity: 'warning',
     Summary: `release ${number} of stack ${stack} has failed${rollback ? ` and was rolled back to ${rollback.restores}` : ''}`,
     Cause: step ? `${step.service}: ${step.reason ?? 'failed'}` : reason,
-    Advice: `Correct the stack and deploy it again${rollback ? '. Without a new release, this warning ends an hour after the failure' : wayBack}.`,
+    Advice: `Correct the stack and deploy it again${rollback ? '. Without a new release, this warning ends an hour after the failure' : wayBack}.${warning ? ` ${warning}` : ''}`,
     Command: command('stack', 'inspect', stack, String(number)),
     Since: endedAt,
   }

@@ -12,6 +12,7 @@ import { pressureText } from '../../api/disk-pressure.ts'
 import type { ServiceJson, TaskJson } from '../../api/docker-json.ts'
 import { hasEarlyTraffic } from '../../api/early-health.ts'
 import { externalHost } from '../../api/external-host.ts'
+import { rollbackWarning } from '../../api/external/rollback-warning.ts'
 import { LEVELS } from '../../api/feature-levels.ts'
 import { closedPorts, listenWarning, targetPorts } from '../../api/listening.ts'
 import { isNodeLocal } from '../../api/node-local-network.ts'
@@ -86,6 +87,11 @@ function withPrivileges(spec: ServiceSpec): object {
   return { ...spec, TaskTemplate: { ...spec.TaskTemplate, ContainerSpec: { ...container, Privileges } } }
 }
 
+function rollbackNote({ spec, previousSpec }: Service): Pick<ServiceJson, 'RollbackWarning'> {
+  const RollbackWarning = rollbackWarning([spec, previousSpec])
+  return RollbackWarning ? { RollbackWarning } : {}
+}
+
 function updateWaitsFor({
   updateStatus,
   updateProgress,
@@ -100,6 +106,7 @@ function service(stored: Service, show: (spec: ServiceSpec) => ServiceSpec) {
     ...head(stored),
     Spec: withPrivileges(show(stored.spec)),
     ...(stored.previousSpec === undefined ? {} : { PreviousSpec: withPrivileges(stored.previousSpec) }),
+    ...rollbackNote(stored),
     Endpoint: endpoint(openEndpoint(stored)),
     ...(stored.updateStatus === undefined ? {} : { UpdateStatus: stored.updateStatus }),
     ...updateWaitsFor(stored),

@@ -2,6 +2,7 @@
 // same with and without an update, so `whyService` says that.
 
 import { isBeforeTurn } from '../../../api/convergence/slot-task.ts'
+import { rollbackWarning } from '../../../api/external/rollback-warning.ts'
 import type { Service, Task, UpdateProgress } from '../../../api/objects.ts'
 import { progressDeadlineMs } from '../../../api/service-labels.ts'
 import { compareTaskStates } from '../../../api/spec.ts'
@@ -46,7 +47,8 @@ export function updateAccount(view: StoreView, service: Service, tasks: readonly
   if (state !== 'paused' && state !== 'rollback_paused') return { because: [], waits: [] }
   const loss = lossAdvice(view, service)
   const rest = `${dirtyText(view, service, tasks)}; the next update${loss ? '' : ' or rollback'} of the service ends the pause`
-  return { because: [...failures, rest, ...(loss ? [loss] : [])], waits: [] }
+  const warning = loss ?? rollbackWarning([service.spec, service.previousSpec])
+  return { because: [...failures, rest, ...(warning ? [warning] : [])], waits: [] }
 }
 
 function dirtyText(view: StoreView, service: Service, tasks: readonly Task[]): string {
