@@ -194,3 +194,26 @@ t.test("a new node with the lost one's host name meets its constraint, and ids t
   await r.restore({ Name: listedReference(shown(r)) })
   t.match(shown(r), { Node: 'db', NodeReference: 'n3', Restored: { Replaced: { Node: 'db', NodeReference: 'n1' } } })
 })
+
+t.test('a service that has moved out neither starts nor waits, and its volume stays protected', async (t) => {
+  const r = await start(t, COPIED)
+  await backUp(r, 'last')
+  const service = r.c.store.get('service', 'db')!
+  const outside = { Mode: { Replicated: { Replicas: 0 } }, Labels: { 'io.swarmctl.external': 'db.example.net' } }
+  await r.c.write([updateTo({ ...service, spec: { ...service.spec, ...outside } })])
+  await r.c.clock.advance(60_000)
+  await lose(r)
+  const why = volumeLines(r.c.store, findVolume(r.c.store, 'data'), r.c.clock.wallMs()).join('\n')
+  await t.rejects(
+    r.request((context) => removeNode(context, 'n1', false)),
+    /db would lose/,
+  )
+  for (const text of [why, await remove(r)]) {
+    t.match(text, 'db stands for db.example.net outside the cluster, and needs this data only to move back in')
+    t.match(text, /backup restore \S+` recovers the data from the backup/)
+    t.match(text, /volume rm --force \S+` gives up the data/)
+    t.notMatch(text, /starts|waits/)
+  }
+  await r.c.clock.advance(600_000)
+  t.equal(findVolume(r.c.store, 'data').nodeId, 'n1', 'no older copy takes over')
+})

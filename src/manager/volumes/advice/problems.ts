@@ -21,6 +21,7 @@ import {
 import { restoreText } from '../restores/restore-step.ts'
 import { isRestoring } from '../restores/restores.ts'
 import { divergenceText } from './choice-texts.ts'
+import { unneededText } from './external-users.ts'
 import { passedOverLines } from './newer-way.ts'
 import { remediesFor, unplacedRemedy } from './wait-texts.ts'
 import { waysBackTexts } from './way-texts.ts'
@@ -101,5 +102,6 @@ function unreachableLines(view: StoreView, volumes: VolumeGroup, nowMs: number):
     isLost(view, volume) && volume.presence !== 'missing' && !volume.move && !volume.restore
   if (!volumes.some(isStranded) || volumes.some((volume) => rivalsOf(view, volume).length > 0)) return []
   const names = namesOf(volumes).toSorted().join(' with ')
-  return [[`volume ${names} is out of reach`, ...waysBackTexts(view, volumes, nowMs)].join(';\n')]
+  const unneeded = unneededText(view, volumes) ?? []
+  return [[`volume ${names} is out of reach`, unneeded, ...waysBackTexts(view, volumes, nowMs)].flat().join(';\n')]
 }

@@ -1,5 +1,6 @@
 // Says what the removal of a node has set in motion for the services whose data it had. Pure.
 
+import { externalHost } from '../../../api/external-host.ts'
 import type { Volume } from '../../../api/objects.ts'
 import { isFolder } from '../../../api/stored-folders.ts'
 import type { VolumeCopy } from '../../../api/volumes/record.ts'
@@ -11,6 +12,7 @@ import { takeoverOf } from '../moves/recovery.ts'
 import { nodeName, toSecond } from '../records/volume-texts.ts'
 import { groupOf, namesOf, usersOf, type VolumeGroup } from '../records/volume-users.ts'
 import { isRestoring } from '../restores/restores.ts'
+import { unneededText } from './external-users.ts'
 import { type NewerWay, newerWays, newerWayWords } from './newer-way.ts'
 import { restoreWaitText } from './wait-texts.ts'
 import { waysBackTexts } from './way-texts.ts'
@@ -39,7 +41,13 @@ export function removalNotes(view: StoreView, nodeId: string, nowMs: number): re
 
 function noteOf(view: StoreView, group: VolumeGroup, nowMs: number): string {
   const [{ move }] = group
-  const services = servicesOf(view, group)
+  const ways = (): readonly string[] => waysBackTexts(view, group, nowMs).map((text) => `  ${text}`)
+  const unneeded = unneededText(view, group)
+  if (unneeded) {
+    const note = `The node had ${volumesText(group)}. ${unneeded}`
+    return move || group.some(isRestoring) ? `${note}.` : [`${note}:`, ...ways()].join('\n')
+  }
+  const services = servicesOf(view, group).filter((name) => !externalHost(view.byName('service', name)?.spec))
   const subject = (one: string, several: string): string =>
     `${services.join(' and ')} ${services.length > 1 ? several : one}`
   const restoring = group.find(isRestoring)
@@ -51,8 +59,7 @@ function noteOf(view: StoreView, group: VolumeGroup, nowMs: number): string {
   const takeover = takeoverOf(view, group, { nowMs })
   const copy = move && isFromCopy(move) ? move.copy : takeover.kind === 'due' ? takeover.copy : undefined
   if (copy) return [`${starts} ${copyText(view, group, copy)}`, ...newerLines(view, group, copy)].join('\n')
-  const ways = waysBackTexts(view, group, nowMs).map((text) => `  ${text}`)
-  return [`${subject('waits', 'wait')} for ${volumesText(group)}:`, ...ways].join('\n')
+  return [`${subject('waits', 'wait')} for ${volumesText(group)}:`, ...ways()].join('\n')
 }
 
 function copyText(view: StoreView, group: VolumeGroup, { nodeId, takenAt }: VolumeCopy): string {

@@ -14,6 +14,7 @@ import { RESTORE_ADVICE } from './choice-texts.ts'
 import { activationCommand } from './closed-home.ts'
 import { constraintAdvice } from './constraint-advice.ts'
 import { emptiedAdvice } from './emptied-advice.ts'
+import { hasOnlyExternalUsers } from './external-users.ts'
 import { lostPartners } from './lost-partners.ts'
 import { type CopyWay, emptyWay, type WayBack, waysBack } from './ways-back.ts'
 
@@ -47,19 +48,21 @@ export function newerWay(ways: readonly WayBack[], { takenAt }: VolumeCopy): Way
 }
 
 function wayText(view: StoreView, way: WayBack, volumes: VolumeGroup, nowMs?: number): string {
+  const isIdle = hasOnlyExternalUsers(view, volumes)
+  const starts = isIdle ? 'recovers the data' : 'starts'
   switch (way.kind) {
     case 'node':
-      return returnText(view, volumes[0])
+      return returnText(view, volumes[0], isIdle)
     case 'copy':
-      return copyText(way, nowMs)
+      return copyText(way, starts, nowMs)
     case 'backup': {
       if (way.isOfStoppedRestore) return stoppedRestoreAdvice(view, way.volume).join()
-      const what = volumes.includes(way.volume) ? 'starts' : "restores the task's other volume"
+      const what = volumes.includes(way.volume) ? starts : "restores the task's other volume"
       return `\`${way.command}\` ${what} from the backup of ${timeText(way.at, nowMs)}${restoreCaveat(view, way.volume)}`
     }
     case 'volume':
       return way.command
-        ? `\`${way.command}\` starts on ${isKept(way.volume) ? 'the data that is kept' : 'the data'} there${writtenText(way.volume)}`
+        ? `\`${way.command}\` ${isIdle ? 'chooses' : 'starts on'} ${isKept(way.volume) ? 'the data that is kept' : 'the data'} there${writtenText(way.volume)}`
         : `data of it is kept as ${volumeReference(view, way.volume)}${writtenText(way.volume)}, where another replica has its volume`
     case 'empty': {
       const when = unheardNodes(view).length > 0 ? ' once every node has reported or was removed' : ''
@@ -67,23 +70,23 @@ function wayText(view: StoreView, way: WayBack, volumes: VolumeGroup, nowMs?: nu
       const partners = lostPartners(view, volumes[0]).filter((other) => !other.restore && !volumes.includes(other))
       const all: VolumeGroup = [...volumes, ...partners]
       const copies = all.some((volume) => volume.copies.length > 0) ? ', and deletes its copies' : ''
-      return `\`${emptyWay(view, all).command}\` starts without ${volumes[0].isReplaced ? 'the missing' : 'the'} data${when}${copies}`
+      return `\`${emptyWay(view, all).command}\` ${isIdle ? 'gives up' : 'starts without'} ${volumes[0].isReplaced ? 'the missing' : 'the'} data${when}${copies}`
     }
   }
 }
 
-function returnText(view: StoreView, volume: Volume): string {
+function returnText(view: StoreView, volume: Volume, isIdle: boolean): string {
   if (!view.get('node', volume.nodeId)) return 'let its machine join again to keep all data'
   const back = `if node ${distinctNodeName(view, volume.nodeId)} comes back`
-  const activate = activationCommand(view, volume)
+  const activate = isIdle ? '' : activationCommand(view, volume)
   return activate
     ? `${back}, it must be active to run the task: start it and run \`${activate}\` to keep all data`
     : `${back}, nothing else is needed: start it to keep all data`
 }
 
-function copyText({ before, command, at, isAlone, obstacle }: CopyWay, nowMs?: number): string {
+function copyText({ before, command, at, isAlone, obstacle }: CopyWay, verb: string, nowMs?: number): string {
   return [
-    `${before && `after \`${before}\`, `}\`${command}\` starts from the copy of ${timeText(at, nowMs)}`,
+    `${before && `after \`${before}\`, `}\`${command}\` ${verb} from the copy of ${timeText(at, nowMs)}`,
     ...(isAlone ? ['which does not match the other volumes of the task'] : []),
     ...(obstacle ? [`but that node cannot take it yet: ${obstacle}`] : []),
   ].join(', ')
