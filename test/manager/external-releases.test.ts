@@ -1,8 +1,10 @@
 // Releases and rollbacks of a service that moves out of the cluster, and back.
 
 import t from 'tap'
+import { rollbackWarning } from '../../src/api/external/rollback-warning.ts'
 import { externalHost } from '../../src/api/external-host.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
+import { movingOut } from '../../src/manager/releases/moving-out.ts'
 import { servingHost } from '../../src/manager/tasks/external.ts'
 import { hasEndpoints } from '../../src/manager/tasks/serving.ts'
 import { aNetwork } from '../support/objects.ts'
@@ -47,7 +49,7 @@ t.test('a task on a node that is down holds the name, and the release says how t
     await stack.pass(5_000)
     await stack.submit([outside()])
     await stack.pass(100_000)
-    const reason = `on ${nodeId} has ended, and that node is down. If it is off for good, run \`swarmctl node rm ${nodeId}\``
+    const reason = `on ${nodeId} has ended, and that node is down. Start it again. If it stays off, give it up with its volumes: run \`swarmctl node rm --force ${nodeId}\``
     t.match(stepOf(stack), { state: 'applied', reason })
     await stack.pass(40_000)
     t.match(stepOf(stack), { state: 'failed', reason })
@@ -153,6 +155,32 @@ t.test('failure_action: rollback pauses instead of adding the label', async (t) 
     Message: /not rolled back, because only a manual rollback/,
   })
   t.equal(stack.service('db').spec.Labels?.['io.swarmctl.external'], undefined)
+})
+
+t.test('the advice selects a node with a namesake by its id, and demotes a manager first', async (t) => {
+  const stack = await ReleasedStack.start(t)
+  const { cluster } = stack
+  await stack.deploy([inside()])
+  const { nodeId } = cluster.running(stack.service('db').id)[0]!
+  await cluster.takeDown(nodeId)
+  await stack.submit([outside()])
+  await stack.pass(5_000)
+  for (const { id } of cluster.store.list('node'))
+    await cluster.changeNode(id, ({ description, spec }) => ({
+      description: { ...description, Hostname: 'twin' },
+      spec: { ...spec, Role: 'manager' },
+    }))
+  t.match(
+    movingOut(cluster.store, stack.service('db')),
+    `run \`swarmctl node demote ${nodeId}\` and then \`swarmctl node rm --force ${nodeId}\``,
+  )
+})
+
+t.test('the warning names each service that changes its side or host, and no other', async (t) => {
+  const warning = (move: string): string => `A rollback ${move}, without the writes since the move.`
+  t.equal(rollbackWarning([outside(), inside()], [web('ok:v2'), web('ok:v1')]), warning(`brings db back from ${HOST}`))
+  t.equal(rollbackWarning([outside('192.0.2.7'), outside()]), warning(`leads db back to ${HOST}`))
+  t.equal(rollbackWarning([outside(), outside(HOST, { team: 'old' })], [outside(), undefined]), undefined)
 })
 
 t.test('a service that moves out takes no later scale, and runs no pre_start step', async (t) => {

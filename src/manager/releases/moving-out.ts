@@ -10,6 +10,7 @@ import type { StoreView } from '../store/types.ts'
 import { hasEndpoints } from '../tasks/serving.ts'
 import { isDown } from '../tasks/slots.ts'
 import { stopTimeMs } from '../tasks/stop-time.ts'
+import { nodeName, nodeReference } from '../volumes/records/volume-texts.ts'
 
 /** What the service waits for before it stands for its host; undefined if it does already, or has no such host. */
 export function movingOut(view: StoreView, service: Service): string | undefined {
@@ -20,7 +21,11 @@ export function movingOut(view: StoreView, service: Service): string | undefined
     host,
     tasks.map(({ serviceName, slot, nodeId }) => {
       const node = view.get('node', nodeId)
-      return { name: `${serviceName}.${slot}`, node: node?.description.Hostname || nodeId, isNodeDown: isDown(node) }
+      const downNode =
+        node && isDown(node)
+          ? { reference: nodeReference(view, nodeId), isManager: node.spec.Role === 'manager' }
+          : undefined
+      return { name: `${serviceName}.${slot}`, node: nodeName(view, nodeId), downNode }
     }),
   )
 }

@@ -2,8 +2,7 @@
 // is down, because the names do.
 
 import type { NodeJson, ServiceJson, TaskJson } from '../../../api/docker-json.ts'
-import { LAST_TASK_MS, type LastTask, lastTaskText } from '../../../api/external/last-task-text.ts'
-import { isTerminal } from '../../../api/spec.ts'
+import { LAST_TASK_MS, lastTaskText } from '../../../api/external/last-task-text.ts'
 import { poll } from '../../../lib/async/poll.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import { NoProgressTimer, noProgressText } from '../../../lib/time/no-progress.ts'
@@ -13,6 +12,7 @@ import { RetryingReader } from '../../docker/retrying-reader.ts'
 import { CliError } from '../../line/cli-error.ts'
 import type { ProgressDisplay } from '../../output/progress-display.ts'
 import { stopMs } from '../wait-for-stop.ts'
+import { lastTasks } from './last-tasks.ts'
 
 const POLL_MS = 200
 
@@ -22,10 +22,11 @@ const POLL_MS = 200
  */
 export async function waitForMoveOut(
   context: Context,
-  { ID, Spec, PreviousSpec = Spec }: ServiceJson,
+  service: ServiceJson,
   host: string,
   display: ProgressDisplay | undefined,
 ): Promise<boolean> {
+  const { Spec, PreviousSpec = Spec } = service
   const client = await context.client()
   const reader = new RetryingReader(context.clock)
   const noProgress = new NoProgressTimer()
@@ -33,7 +34,7 @@ export async function waitForMoveOut(
   let awaited: ReadonlySet<string> | undefined
   let isShown = false
   const hasMoved = await poll(context.clock, { everyMs: POLL_MS, signal: context.interrupted() }, async () => {
-    const all = await reader.read(() => tasksThatMayRun(client, ID, Spec.Name ?? ID))
+    const all = await reader.read(() => tasksThatMayRun(client, service))
     if (!all) return undefined
     // Later tasks are those of somebody else's update, which has removed the label again.
     awaited ??= new Set(all.map(({ id }) => id))
@@ -51,17 +52,7 @@ export async function waitForMoveOut(
   return hasMoved === true
 }
 
-async function tasksThatMayRun(
-  client: ApiClient,
-  serviceId: string,
-  service: string,
-): Promise<readonly (LastTask & { readonly id: string })[]> {
-  const tasks = await client.json<TaskJson[]>('GET', '/tasks', { filters: { service: { [serviceId]: true } } })
-  const nodes = await client.json<NodeJson[]>('GET', '/nodes')
-  return tasks.flatMap(({ ID: id, NodeID, Slot, Status }) => {
-    if (!NodeID || isTerminal(Status.State)) return []
-    const node = nodes.find(({ ID }) => ID === NodeID)
-    const isNodeDown = node?.Status?.State === 'down'
-    return { id, name: `${service}.${Slot}`, node: node?.Description?.Hostname ?? NodeID, isNodeDown }
-  })
+async function tasksThatMayRun(client: ApiClient, service: ServiceJson): Promise<ReturnType<typeof lastTasks>> {
+  const tasks = await client.json<TaskJson[]>('GET', '/tasks', { filters: { service: { [service.ID]: true } } })
+  return lastTasks(service, tasks, await client.json<NodeJson[]>('GET', '/nodes'))
 }

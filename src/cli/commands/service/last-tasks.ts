@@ -1,0 +1,23 @@
+// Finds the tasks for which the names of an external service still wait.
+
+import type { NodeJson, ServiceJson, TaskJson } from '../../../api/docker-json.ts'
+import type { LastTask } from '../../../api/external/last-task-text.ts'
+import { isTerminal } from '../../../api/spec.ts'
+import { nodeName, nodeReference } from '../cluster/hosts/node-logins.ts'
+
+/** The service's tasks that may still run, also on a node that is down. */
+export function lastTasks(
+  { ID: serviceId, Spec }: ServiceJson,
+  tasks: readonly TaskJson[],
+  nodes: readonly NodeJson[],
+): readonly (LastTask & { readonly id: string })[] {
+  return tasks.flatMap(({ ID: id, ServiceID, NodeID, Slot, Status }) => {
+    if (ServiceID !== serviceId || !NodeID || isTerminal(Status.State)) return []
+    const node = nodes.find(({ ID }) => ID === NodeID)
+    const downNode =
+      node?.Status?.State === 'down'
+        ? { reference: nodeReference(node, nodes), isManager: node.Spec.Role === 'manager' }
+        : undefined
+    return { id, name: `${Spec.Name ?? serviceId}.${Slot}`, node: node ? nodeName(node) : NodeID, downNode }
+  })
+}
