@@ -393,8 +393,9 @@ export class ServiceWatch {
       return { kind: 'coming', ...lack }
     }
     const when = lack.wait.For === 'node' ? 'a node fits' : 'they can'
+    const warning = service.RollbackWarning
     const next = isUpdating(service)
-      ? `The update goes on as soon as ${held?.waitsFor === 'node' ? when : 'its tasks can start'}; \`swarmctl service rollback ${service.Spec.Name ?? service.ID}\` undoes it`
+      ? `The update goes on as soon as ${held?.waitsFor === 'node' ? when : 'its tasks can start'}; \`swarmctl service rollback ${service.Spec.Name ?? service.ID}\` undoes it${warning ? `. ${warning.slice(0, -1)}` : ''}`
       : `The tasks start as soon as ${when}`
     return { kind: 'failed', reason: lack.why, next }
   }

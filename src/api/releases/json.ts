@@ -122,6 +122,8 @@ export interface ReleaseJson {
    * next rollback returns, if there is one.
    */
   readonly UndoesOnlyScale?: { readonly EarlierVersion?: number }
+  /** Only on an earlier release: a sentence about the external services that a rollback to it would lead to other data. */
+  readonly RollbackWarning?: string
   readonly User: string
   readonly Message: string
   readonly CreatedAt: string

@@ -1,5 +1,6 @@
 // A rollback is the usual remedy for a version that does not listen, but it would start the old one on half-migrated data.
 
+import { withRollbackWarning } from '../../api/external/rollback-warning.ts'
 import { isClosed } from '../../api/listening.ts'
 import type { Service } from '../../api/objects.ts'
 import type { StoreView } from '../store/types.ts'
@@ -12,7 +13,10 @@ export function migrationAdvice(view: StoreView, service: Service): Pick<Finding
   const tasks = view.tasksOfService(service.id)
   if (!tasks.some((task) => isLive(task) && isClosed(task) && mayBeMigrating(service, task, tasks))) return undefined
   return {
-    Advice: 'The task may be migrating data, so read its log before you correct the program or roll the service back.',
+    Advice: withRollbackWarning(
+      'The task may be migrating data, so read its log before you correct the program or roll the service back.',
+      service,
+    ),
     Command: command('service', 'logs', service.spec.Name ?? ''),
   }
 }

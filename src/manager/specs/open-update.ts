@@ -2,6 +2,7 @@
 // the spec before it the target of a rollback. During an incident, either effect would replace the tasks that still work with broken ones.
 
 import { serves } from '../../api/convergence/slot-task.ts'
+import { externalHost } from '../../api/external-host.ts'
 import { hasFeature } from '../../api/feature-levels.ts'
 import type { Service, Task } from '../../api/objects.ts'
 import { RECOVERED_AFTER_MS } from '../../api/restart-settings.ts'
@@ -33,6 +34,8 @@ export function keepingOpenUpdate(view: StoreView, current: Service, next: Servi
 
 /** During a paused update, only the running tasks still have the working version. */
 export function lastOldTasksWarning(view: StoreView, current: Service, { spec }: Service): readonly string[] {
+  // A service that moves out of the cluster has no next scale, and a rollback would undo the move.
+  if (externalHost(spec) !== undefined) return []
   const isStopped = spec.Mode?.Replicated?.Replicas === 0 && specsEqual(spec.TaskTemplate, current.spec.TaskTemplate)
   if (!isStopped || current.updateStatus?.State !== 'paused' || !hasOldServing(view, current)) return []
   return [

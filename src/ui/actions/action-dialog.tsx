@@ -22,7 +22,7 @@ export function ActionDialog({
   const [run, start] = useRun()
   const action = offered.kind === 'scale' && replicas !== '' ? { ...offered, replicas: Number(replicas) } : offered
   const { verb, object, effect } = actionTexts(action)
-  const { changes, isReading = false, obstacle, accept } = usePreview(offered, run !== undefined)
+  const { changes, warning, isReading = false, obstacle, accept } = usePreview(offered, run !== undefined)
   const isOff = isReading || obstacle !== undefined
   const submit = (event: Event): void => {
     event.preventDefault()
@@ -47,6 +47,7 @@ export function ActionDialog({
           </label>
         )}
         {obstacle && <Warning>{obstacle}</Warning>}
+        {warning && <Warning>{warning}</Warning>}
         {changes}
         <Command line={shellText(['swarmctl', ...argumentsOf(action)])} />
         {run && <RunOutput run={run} />}

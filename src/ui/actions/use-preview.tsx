@@ -16,6 +16,8 @@ export interface Preview {
   readonly changes?: ComponentChildren
   /** true while `changes` is being fetched, and so is not up to date yet */
   readonly isReading?: boolean
+  /** what the user must know before confirming */
+  readonly warning?: string | undefined
   /** why the action cannot be done now */
   readonly obstacle?: string | undefined
   /** Acknowledges that the object has changed since the dialog was opened. Set only if that change is the obstacle. */
@@ -60,7 +62,8 @@ function useServicePreview(id: string | undefined, isRollback: boolean): Preview
     )
   }
   const changes = <WhenLoaded loaded={loaded}>{show}</WhenLoaded>
-  return { changes, isReading: (now?.Version?.Index ?? -1) < version, ...change }
+  const warning = now?.RollbackWarning
+  return { changes, warning, isReading: (now?.Version?.Index ?? -1) < version, ...change }
 }
 
 function useStackPreview(action: Extract<PlainAction, { kind: 'roll-back-stack' }> | undefined): Preview {
@@ -73,8 +76,9 @@ function useStackPreview(action: Extract<PlainAction, { kind: 'roll-back-stack' 
   const target = loaded.value?.find((release) => release.Number === action.release)
   if (!target) return { obstacle: 'This release is not kept any more.' }
   const changes = <ReleaseChanges key={newest.ID} release={target} before={newest} />
-  if (shown?.ID === newest.ID) return { changes }
-  return { changes, obstacle: 'The stack has changed since you opened this dialog.', accept }
+  const warning = target.RollbackWarning
+  if (shown?.ID === newest.ID) return { changes, warning }
+  return { changes, warning, obstacle: 'The stack has changed since you opened this dialog.', accept }
 }
 
 /**

@@ -22,6 +22,8 @@ export interface NextStep {
   /** "To return to release 4" */
   readonly purpose: string
   readonly command: string
+  /** a sentence that the user must read before running the command */
+  readonly warning?: string | undefined
 }
 
 export interface Block {
@@ -56,7 +58,9 @@ export function outcomeLines(
   next: NextStep | undefined,
   columns = Infinity,
 ): readonly string[] {
-  const text = [...states.map(availabilityText), next && `${next.purpose}:`].filter(Boolean).join(' ')
+  const text = [...states.map(availabilityText), printable(next?.warning ?? ''), next && `${next.purpose}:`]
+    .filter(Boolean)
+    .join(' ')
   const lines = text === '' ? [] : wrapWords(text, columns)
   if (!next) return lines
   const last = `${lines.at(-1)} ${next.command}`

@@ -30,11 +30,19 @@ function stackRollback(releases: readonly ReleaseJson[]): NextStep | undefined {
   const good = releases.findLast(({ State }) => State === 'live' || State === 'superseded')
   const newest = releases.at(-1)
   if (!good || good === newest || newest?.Restores === good.Number) return undefined
-  return { purpose: `To return to release ${good.Number}`, command: `${PROGRAM} stack rollback ${good.Stack}` }
+  return {
+    purpose: `To return to release ${good.Number}`,
+    command: `${PROGRAM} stack rollback ${good.Stack}`,
+    warning: good.RollbackWarning,
+  }
 }
 
 function serviceRollback(service: ServiceJson): NextStep | undefined {
   const { Spec, PreviousSpec, UpdateStatus: { State } = {} } = service
   if (!PreviousSpec || !State || State.startsWith('rollback') || hasFailedToRollBack(service)) return undefined
-  return { purpose: 'To undo the last change', command: `${PROGRAM} service rollback ${Spec.Name}` }
+  return {
+    purpose: 'To undo the last change',
+    command: `${PROGRAM} service rollback ${Spec.Name}`,
+    warning: service.RollbackWarning,
+  }
 }

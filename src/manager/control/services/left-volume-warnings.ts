@@ -1,6 +1,7 @@
 // `docker stack deploy` updates services one by one, and has no flag that could answer a refusal. So it gets a warning where
 // `swarmctl stack deploy` refuses to replace a volume of `up`.
 
+import { rollbackWarning } from '../../../api/external/rollback-warning.ts'
 import { leftByUpdate } from '../../../api/left-project-volumes.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import { placesOf, switchSentence } from '../../../api/volumes/data-places.ts'
@@ -8,8 +9,9 @@ import type { StoreView } from '../../store/types.ts'
 
 export function leftVolumeWarnings(view: StoreView, spec: ServiceSpec, before: ServiceSpec): readonly string[] {
   const volumes = placesOf(before).flatMap(({ source }) => view.volumesNamed(source).map((volume) => volume.spec))
+  const warning = rollbackWarning([spec, before])
   return leftByUpdate(before, spec, volumes).map(
     (left) =>
-      `${switchSentence(spec.Name ?? '', left, 'now gets')} That volume is from \`swarmctl up\`, and is kept. To return to it, run \`swarmctl service rollback ${spec.Name}\`, and deploy with \`swarmctl up\` from then on`,
+      `${switchSentence(spec.Name ?? '', left, 'now gets')} That volume is from \`swarmctl up\`, and is kept. To return to it, run \`swarmctl service rollback ${spec.Name}\`, and deploy with \`swarmctl up\` from then on${warning ? `. ${warning.slice(0, -1)}` : ''}`,
   )
 }

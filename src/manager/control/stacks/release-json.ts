@@ -12,6 +12,7 @@ import { CodedError } from '../../../lib/errors.ts'
 import { redactedText, wholeView } from '../../rbac/scoped-view.ts'
 import { extraTimeMs } from '../../releases/extra-time.ts'
 import { withoutRunReleases } from '../../releases/history.ts'
+import { releaseRollbackWarning } from '../../releases/rollback-warning.ts'
 import type { StoreView } from '../../store/types.ts'
 import { earlierVersion, undoesOnlyScale } from './rollback-target.ts'
 
@@ -47,6 +48,7 @@ function outline(view: StoreView, release: Release, next: Release | undefined): 
   const isRolledBack = next?.cause === 'take-back' && next.number === number + 1
   // Also without a time limit, because a command that joins the release may have one of its own.
   const ExtraTimeMs = state === 'running' ? extraTimeMs(wholeView(view), release) : 0
+  const RollbackWarning = next && releaseRollbackWarning(view, release)
   return {
     ID: id,
     Stack: stack,
@@ -54,6 +56,7 @@ function outline(view: StoreView, release: Release, next: Release | undefined): 
     Cause: cause,
     ...(restores !== undefined && { Restores: restores }),
     ...(!next && scaleNote(wholeView(view), release)),
+    ...(RollbackWarning && { RollbackWarning }),
     User: user,
     Message: message,
     CreatedAt: meta.createdAt,

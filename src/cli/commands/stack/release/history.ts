@@ -161,7 +161,7 @@ export async function rollBackStack(context: Context, flags: Flags, operands: re
   const { Outcome, Release: release, Warnings } = answer
   if (Outcome === 'new') {
     context.stdout.write(`Rolling back: release ${release.Number} restores release ${release.Restores ?? 0}\n`)
-    if (release.UndoesOnlyScale) context.stdout.write(`${scaleNote(stack, release.UndoesOnlyScale.EarlierVersion)}\n`)
+    if (release.UndoesOnlyScale) context.stdout.write(`${scaleNote(history, release.UndoesOnlyScale.EarlierVersion)}\n`)
     for (const { Service, ServiceID, Action } of release.Steps) {
       if (Action === 'remove') context.stdout.write(`Removing service ${Service}\n`)
       else if (Action !== 'keep')
@@ -173,7 +173,8 @@ export async function rollBackStack(context: Context, flags: Flags, operands: re
   await awaitRelease(context, answer, () => true, { ...choice, releases, watch })
 }
 
-function scaleNote(stack: string, earlier: number | undefined): string {
+function scaleNote({ releases: { stack }, kept }: History, earlier: number | undefined): string {
   if (earlier === undefined) return 'This only undoes a scale. The history has no earlier version that was live.'
-  return `This only undoes a scale. The earlier version is release ${earlier}: another \`${PROGRAM} stack rollback ${stack}\` returns to it.`
+  const warning = kept.find((release) => release.Number === earlier)?.RollbackWarning
+  return `This only undoes a scale. The earlier version is release ${earlier}: another \`${PROGRAM} stack rollback ${stack}\` returns to it.${warning ? ` ${printable(warning)}` : ''}`
 }
