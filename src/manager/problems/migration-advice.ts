@@ -1,6 +1,6 @@
 // A rollback is the usual remedy for a version that does not listen, but it would start the old one on half-migrated data.
 
-import { withRollbackWarning } from '../../api/external/rollback-warning.ts'
+import { withRollbackWarning } from '../../api/external-rollback.ts'
 import { isClosed } from '../../api/listening.ts'
 import type { Service } from '../../api/objects.ts'
 import type { StoreView } from '../store/types.ts'

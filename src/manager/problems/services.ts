@@ -1,7 +1,7 @@
 // Services that lack replicas, keep failing, do not get what their spec asks for, or whose routes keep answering with 5xx or hang.
 
 import { failureHint } from '../../api/convergence/slot-condition.ts'
-import { withRollbackWarning } from '../../api/external/rollback-warning.ts'
+import { withRollbackWarning } from '../../api/external-rollback.ts'
 import { CLIENT_LEFT } from '../../api/http/access-log.ts'
 import { listenWarning } from '../../api/listening.ts'
 import type { Service, Task } from '../../api/objects.ts'

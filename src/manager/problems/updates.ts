@@ -3,7 +3,7 @@
 
 import { isEndedByNode } from '../../api/convergence/failure-series.ts'
 import { failureHint } from '../../api/convergence/slot-condition.ts'
-import { withRollbackWarning } from '../../api/external/rollback-warning.ts'
+import { withRollbackWarning } from '../../api/external-rollback.ts'
 import { LISTEN_MAX_MS } from '../../api/listening.ts'
 import type { Release, Service, Task } from '../../api/objects.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'

@@ -2,8 +2,8 @@
 
 import type { NodeJson, ServiceJson, TaskJson } from '../../../api/docker-json.ts'
 import type { LastTask } from '../../../api/external/last-task-text.ts'
+import { referenceAmong } from '../../../api/references.ts'
 import { isTerminal } from '../../../api/spec.ts'
-import { nodeName, nodeReference } from '../cluster/hosts/node-logins.ts'
 
 /** The service's tasks that may still run, also on a node that is down. */
 export function lastTasks(
@@ -11,13 +11,15 @@ export function lastTasks(
   tasks: readonly TaskJson[],
   nodes: readonly NodeJson[],
 ): readonly (LastTask & { readonly id: string })[] {
+  const named = nodes.map(({ ID, Description }) => ({ ID, Name: Description?.Hostname || ID }))
   return tasks.flatMap(({ ID: id, ServiceID, NodeID, Slot, Status }) => {
     if (ServiceID !== serviceId || !NodeID || isTerminal(Status.State)) return []
     const node = nodes.find(({ ID }) => ID === NodeID)
+    const name = node?.Description?.Hostname || NodeID
     const downNode =
       node?.Status?.State === 'down'
-        ? { reference: nodeReference(node, nodes), isManager: node.Spec.Role === 'manager' }
+        ? { reference: referenceAmong({ ID: NodeID, Name: name }, named), isManager: node.Spec.Role === 'manager' }
         : undefined
-    return { id, name: `${Spec.Name ?? serviceId}.${Slot}`, node: node ? nodeName(node) : NodeID, downNode }
+    return { id, name: `${Spec.Name ?? serviceId}.${Slot}`, node: name, downNode }
   })
 }

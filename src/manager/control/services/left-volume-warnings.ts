@@ -1,7 +1,7 @@
 // `docker stack deploy` updates services one by one, and has no flag that could answer a refusal. So it gets a warning where
 // `swarmctl stack deploy` refuses to replace a volume of `up`.
 
-import { rollbackWarning } from '../../../api/external/rollback-warning.ts'
+import { rollbackWarning } from '../../../api/external-rollback.ts'
 import { leftByUpdate } from '../../../api/left-project-volumes.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import { placesOf, switchSentence } from '../../../api/volumes/data-places.ts'

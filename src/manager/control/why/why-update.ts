@@ -2,7 +2,7 @@
 // same with and without an update, so `whyService` says that.
 
 import { isBeforeTurn } from '../../../api/convergence/slot-task.ts'
-import { rollbackWarning } from '../../../api/external/rollback-warning.ts'
+import { rollbackWarning } from '../../../api/external-rollback.ts'
 import type { Service, Task, UpdateProgress } from '../../../api/objects.ts'
 import { progressDeadlineMs } from '../../../api/service-labels.ts'
 import { compareTaskStates } from '../../../api/spec.ts'
