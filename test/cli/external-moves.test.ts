@@ -84,3 +84,19 @@ t.test('the advice to roll a service back says that its name returns to the outs
   await served.pass(120_000)
   t.match((await run('status')).stdout, `roll the service back. ${warning}`, 'and when the service keeps failing')
 })
+
+t.test('the listings say that the name waits, until the last task has ended', async (t) => {
+  const { served, cluster, run } = await serve(t)
+  const listings = (): Promise<readonly string[]> =>
+    Promise.all(
+      ['service ls', 'stack services shop', 'compose -p shop ps'].map(async (words) => (await run(words)).stdout),
+    )
+  await cluster.takeDown('n1')
+  await run('service update --detach --replicas 0 --label-add io.swarmctl.external=db.example.net shop_db')
+  await served.pass(10_000)
+  for (const text of await listings()) t.match(text, /external: db.example.net, waits for its last task/i)
+  t.match((await run('service ls --format {{.Name}}={{.Replicas}}')).stdout, 'shop_db=0/0\n')
+  await cluster.heal('n1')
+  await served.pass(10_000)
+  for (const text of await listings()) t.match(text, /external: db.example.net[) ]/i)
+})

@@ -14,6 +14,7 @@ import type { Context } from '../../command.ts'
 import { CliError } from '../../line/cli-error.ts'
 import type { Flags } from '../../line/flags.ts'
 import { printListing, row } from '../../output/listing.ts'
+import { lastTaskNote } from '../service/last-tasks.ts'
 import { plannedFilters } from '../stack/stack-objects.ts'
 import { isUnconfirmed } from './is-unconfirmed.ts'
 import { deployedServices, type ProjectService } from './services.ts'
@@ -50,7 +51,7 @@ export async function ps(context: Context, flags: Flags, names: readonly string[
         }
       }),
     )
-    .concat(services.flatMap((one) => outsideRow(stack, one)))
+    .concat(services.flatMap((one) => outsideRow(stack, one, tasks)))
     .filter(({ State }) => (states.length > 0 ? states.includes(State) : flags.on('all') || State !== 'exited'))
     .sort((a, b) => compareText(a.Name, b.Name))
   if (flags.on('services'))
@@ -70,11 +71,25 @@ export async function ps(context: Context, flags: Flags, names: readonly string[
 }
 
 /** Counts as running, so that a script which looks for stopped services does not find it. */
-function outsideRow(Project: string, { key: Service, service }: ProjectService): readonly Replica[] {
+function outsideRow(
+  Project: string,
+  { key: Service, service }: ProjectService,
+  tasks: readonly TaskJson[],
+): readonly Replica[] {
   const { Spec, External: host } = service
   if (host === undefined) return []
   const names = { ID: '', Name: Spec.Name ?? '', Image: Spec.Labels?.[STACK_IMAGE_LABEL] ?? '', Project, Service }
-  return [{ ...names, Node: '', Ports: '', State: 'running', Health: '', Status: `External: ${host}`, ExitCode: 0 }]
+  return [
+    {
+      ...names,
+      Node: '',
+      Ports: '',
+      State: 'running',
+      Health: '',
+      Status: `External: ${host}${lastTaskNote(service, tasks)}`,
+      ExitCode: 0,
+    },
+  ]
 }
 
 function statesOf(flags: Flags): readonly string[] {

@@ -23,3 +23,8 @@ export function lastTasks(
     return { id, name: `${Spec.Name ?? serviceId}.${Slot}`, node: name, downNode }
   })
 }
+
+/** Follows the host in a listing; empty once the names lead there. */
+export function lastTaskNote(service: ServiceJson, tasks: readonly TaskJson[]): string {
+  return lastTasks(service, tasks, []).length > 0 ? ', waits for its last task' : ''
+}

@@ -11,6 +11,7 @@ import { displayImage } from '../../docker/reference.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { anyOf, type Filters, type Flags, filterFlag, formatFlag, quietFlag } from '../../line/flags.ts'
 import { printListing, row } from '../../output/listing.ts'
+import { lastTaskNote } from './last-tasks.ts'
 
 export const serviceListCommand: Command = {
   name: 'ls',
@@ -45,8 +46,11 @@ export async function printServices(
   services.sort((a, b) => compareNatural(a.Spec.Name ?? '', b.Spec.Name ?? ''))
   const chosen = format || (quiet ? '' : (context.config.servicesFormat ?? ''))
   // Scripts compare the two counts, so only the default table names an outside host.
-  const hostNote = ({ External }: ServiceJson): string =>
-    ['', 'table'].includes(chosen) && External ? ` (external: ${External})` : ''
+  const outside = !quiet && ['', 'table'].includes(chosen) ? services.filter(({ External }) => External) : []
+  const filters = { service: anyOf(outside.map(({ ID }) => ID)) }
+  const tasks = outside.length > 0 ? await client.json<TaskJson[]>('GET', '/tasks', { filters }) : []
+  const hostNote = (service: ServiceJson): string =>
+    outside.includes(service) ? ` (external: ${service.External}${lastTaskNote(service, tasks)})` : ''
   printListing(context, {
     format: chosen,
     quiet,
