@@ -26,7 +26,7 @@ export function lastTaskText(host: string, tasks: readonly LastTask[]): string |
 }
 
 /** Without `--force`, `node rm` refuses a node that has the service's volume. It always refuses a manager. */
-function downNodeAdvice({ reference, isManager }: DownNode): string {
+export function downNodeAdvice({ reference, isManager }: DownNode): string {
   const demote = isManager ? `\`swarmctl node demote ${reference}\` and then ` : ''
   return `Start it again. If it stays off, give it up with its volumes: run ${demote}\`swarmctl node rm --force ${reference}\``
 }

@@ -1,5 +1,6 @@
 // Says what keeps the names and routes of a service from leading to its outside host, for `why` and `status`.
 
+import { downNodeAdvice } from '../../api/external/last-task-text.ts'
 import { externalHost } from '../../api/external-host.ts'
 import type { Service } from '../../api/objects.ts'
 import type { HintJson } from '../../api/observe/problems.ts'
@@ -23,10 +24,11 @@ export function externalObstacles(view: StoreView, service: Service): readonly O
   const tasks = whole.tasksOfService(service.id).filter(hasEndpoints)
   const lost = whole.list('node').filter((node) => isDown(node) && tasks.some(({ nodeId }) => nodeId === node.id))
   const waits = `the name of ${Name} leads to ${host} only after its last task has ended`
-  if (lost.length > 0)
+  const [down] = lost
+  if (down)
     obstacles.push({
       Summary: `${waits}, and a task may still run on ${nodeNames(lost)}`,
-      Advice: `Start the node again, or wait 24 hours. If the machine stays off, \`swarmctl node rm --force ${nodeReference(whole, lost[0]!.id)}\` ends the wait now.`,
+      Advice: `${downNodeAdvice({ reference: nodeReference(whole, down.id), isManager: down.spec.Role === 'manager' })}. Otherwise the wait ends after 24 hours.`,
     })
   else if (tasks.length > 0)
     obstacles.push({
